@@ -116,7 +116,8 @@ static int receive(struct link *link)
     tls_feed(link->tls, sealed, (size_t)bytes);
     int status = decrypt(link);
     tls_feed(link->tls, NULL, 0);
-    link_flush(link); /* the handshake's next step, or its alert */
+    if (status != LINK_BAD_TLS)
+        link_flush(link); /* the handshake's next step */
     return status;
 }
 

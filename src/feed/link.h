@@ -6,6 +6,8 @@
  * take waits here, and a sender of much data stops while link_is_blocked(). So a peer that never
  * reads costs about one TLS record of memory, and an idle link holds no buffer at all.
  *
+ * After LINK_BAD_TLS the alert that tells the peer is sent only if the owner calls link_flush().
+ *
  * A link is embedded in its owner. Callbacks run only from the event loop, never from a call below.
  * Thread: that loop's.
  */

@@ -43,7 +43,7 @@ static void deliver(struct inbox_item *item)
         forget_tree(s);
         break;
     case NEWS_CLUSTER:
-        server_set_cluster(s, news->cluster.id, news->cluster.message);
+        server_set_cluster(s, news->cluster.id, news->cluster.has_quorum, news->cluster.message);
         break;
     case NEWS_BARRIER:
         server_barrier_done(s, news->barrier.status, news->barrier.index);
@@ -141,7 +141,8 @@ void clients_cluster_changed(struct clients *c)
     } else {
         last->bytes = 0;
         array_append(last, message.data, message.bytes);
-        clients_post(c, (struct news){.kind = NEWS_CLUSTER, .cluster = {cluster->id, message}});
+        clients_post(c, (struct news){.kind = NEWS_CLUSTER,
+                                      .cluster = {cluster->id, cluster->quorum, message}});
     }
     memory_free(cluster);
     memory_free(raft);

@@ -47,6 +47,7 @@ struct news {
         struct store_volume_change change;
         struct {
             uint64_t id;
+            bool has_quorum;
             struct array message;
         } cluster;
         struct {

@@ -4,6 +4,10 @@
  *
  * The client is not trusted. Its key alone selects the volume; the position that it claims only
  * decides where in that volume it starts. Anything unexpected ends the connection.
+ *
+ * A client believes a refusal of its key, and stops falling back to its replica. But a member that
+ * is empty or behind does not know every valid key. So the alert of a failed handshake is *held*
+ * until a barrier has passed. If none can, the member closes the connection as if it were down.
  */
 #include <errno.h>
 #include <stdarg.h>
@@ -59,6 +63,11 @@ void connection_end(struct connection *c)
     s->client_count--;
 }
 
+static bool holds_alert(const struct connection *c)
+{
+    return !c->credential && c->barrier != BARRIER_NONE;
+}
+
 void connection_refuse(struct connection *c, enum feed_reason reason, const char *format, ...)
 {
     struct server *s = c->server;
@@ -72,8 +81,37 @@ void connection_refuse(struct connection *c, enum feed_reason reason, const char
     (report_is_due(&s->reported_us) ? report_warn : report_debug)(
         "refused the client %s%sat %s: %s", name, *name ? " " : "", c->remote, refusal.why);
     feed_put_refusal(&c->link.out, &refusal);
-    link_flush(&c->link);
+    if (!holds_alert(c))
+        link_flush(&c->link);
     connection_end(c);
+}
+
+/* It joins the next tick's round, so unauthenticated connections cause no more barriers than that.
+ */
+static void hold_alert(struct connection *c)
+{
+    struct server *s = c->server;
+    if (holds_alert(c)) { /* the socket has failed meanwhile */
+        connection_end(c);
+        return;
+    }
+    c->barrier = BARRIER_ASKED;
+    c->reloads = s->reloads;
+    list_push_back(&s->asking, &c->of_round);
+    link_pause(&c->link, true);
+    if (!s->has_quorum || server_unavailable(s))
+        connection_refuse(c, FEED_BY_TEXT,
+                          "its key is unknown here, but this member is not up to date");
+}
+
+/* If the credentials have changed since, the key may be among them. The client will try again. */
+static void release_alert(struct connection *c)
+{
+    c->barrier = BARRIER_NONE;
+    if (c->reloads != c->server->reloads || server_unavailable(c->server))
+        connection_end(c);
+    else
+        connection_refuse(c, FEED_BY_TEXT, "its key is wrong or revoked, or it is not a client");
 }
 
 static void on_closed(struct link *link)
@@ -87,7 +125,7 @@ static void on_broken(struct link *link, int status)
     if (status == LINK_TOO_LARGE)
         connection_refuse(c, FEED_BY_TEXT, "it sent a message of over %zu bytes", link->most_bytes);
     else if (status == LINK_BAD_TLS && !link->open)
-        connection_refuse(c, FEED_BY_TEXT, "its key is wrong or revoked, or it is not a client");
+        hold_alert(c);
     else
         connection_end(c);
 }
@@ -218,6 +256,10 @@ static void on_barrier(struct connection *c, struct feed_barrier barrier)
 /* A replica that is ahead of all that is committed has a history which the cluster has lost. */
 void connection_pass(struct connection *c, uint64_t read_index)
 {
+    if (holds_alert(c)) {
+        release_alert(c);
+        return;
+    }
     const struct volume *v = c->credential->volume;
     if (c->claimed_index > read_index && c->position == c->claimed_index)
         note_diverged(c);

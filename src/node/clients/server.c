@@ -30,10 +30,11 @@ void server_schedule(struct connection *c)
         list_push_back(&c->server->runnable, &c->runnable);
 }
 
-void server_set_cluster(struct server *s, uint64_t cluster, struct array message)
+void server_set_cluster(struct server *s, uint64_t cluster, bool has_quorum, struct array message)
 {
     array_free(&s->cluster_message);
     s->cluster = cluster;
+    s->has_quorum = has_quorum;
     s->cluster_message = message;
     s->cluster_version++;
     list_for_each_entry (struct connection, c, &s->clients, of_server)

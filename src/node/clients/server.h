@@ -134,6 +134,7 @@ struct connection {
     uint64_t moved_tick;  /* the last time that it was not blocked */
     uint32_t unanswered;  /* messages, in this second */
     size_t partial_bytes; /* of the message that was arriving FEED_BUSY_MS ago */
+    uint64_t reloads;     /* server.reloads when the handshake failed */
 
     /* From HELLO on. */
     struct credential *credential;
@@ -199,6 +200,7 @@ struct server {
     uint64_t reported_us;
 
     uint64_t cluster;
+    bool has_quorum;
     struct array cluster_message;
     uint64_t cluster_version;
 
@@ -252,7 +254,7 @@ void *server_run(void *server);
 void server_stop(struct server *s);
 
 /* Takes over a CLUSTER message. */
-void server_set_cluster(struct server *s, uint64_t cluster, struct array message);
+void server_set_cluster(struct server *s, uint64_t cluster, bool has_quorum, struct array message);
 void server_barrier_done(struct server *s, int status, uint64_t index);
 
 /* connection_pump() follows in this iteration. */
