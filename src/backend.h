@@ -61,7 +61,7 @@ struct backend_barrier {
 enum backend_fallback {
     BACKEND_FALLBACK_NEVER,  /* no consistency=fallback, or a replica that is not fit for it */
     BACKEND_FALLBACK_READY,  /* the quorum is not known to be lost */
-    BACKEND_FALLBACK_ACTIVE, /* there has been no quorum for the timeout: read the replica */
+    BACKEND_FALLBACK_ACTIVE, /* an outage, or the catching up after it: read the replica */
 };
 
 /*

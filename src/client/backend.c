@@ -61,6 +61,7 @@ void client_barriers_pass(struct client *c, uint64_t token)
     b->passed = token;
     inflow_note_passed(c, token);
     b->stalled_ms = 0;
+    outage_observe(&c->fallback.outage, OUTAGE_OVER, 0);
     contact_progress(&c->session.contact, clock_mono_us());
     uplink_confirm(c);
     for (struct backend_barrier *first; (first = first_of(&b->waiting)) && first->index <= token;)
@@ -101,11 +102,6 @@ static struct backend_barrier *first_hopeless(const struct client *c)
     return NULL;
 }
 
-static bool has_quorum(const struct client *c)
-{
-    return c->uplink.state >= UPLINK_WELCOMED && c->notes.view.quorum;
-}
-
 void client_barriers_tick(struct client *c)
 {
     struct client_barriers *b = &c->barriers;
@@ -114,10 +110,7 @@ void client_barriers_tick(struct client *c)
     bool waits = b->passed < b->sent || c->uplink.state != UPLINK_CONFIRMED;
     if (waits && b->stalled_ms < INT32_MAX)
         b->stalled_ms += CLIENT_TICK_MS;
-    if (has_quorum(c))
-        b->quorumless_ms = c->uplink.silent_ms;
-    else if (b->quorumless_ms < INT32_MAX)
-        b->quorumless_ms += CLIENT_TICK_MS;
+    client_fallback_tick(c);
     while (is_stalled(c) && (first = first_hopeless(c)))
         finish(first, -ETIMEDOUT);
     while ((first = first_of(&b->repairing)) &&
@@ -139,19 +132,6 @@ static bool is_current(void *ctx)
 {
     const struct client *c = ctx;
     return c->local_reads && client_has_replica(c);
-}
-
-/* A refused key or a failed disk is no lack of a quorum, and neither is catching up. */
-enum backend_fallback client_fallback(const struct client *c)
-{
-    const struct uplink *u = &c->uplink;
-    bool has_caught_up = c->notes.cluster && (c->barriers.passed || c->notes.current_ns);
-    if (c->options->consistency != CONSISTENCY_FALLBACK || !client_has_replica(c) ||
-        !has_caught_up || c->inflow.corrupt || c->inflow.diverged || u->revoked ||
-        u->problem.kind >= PROBLEM_KEY)
-        return BACKEND_FALLBACK_NEVER;
-    bool lacks_quorum = !has_quorum(c) && c->barriers.quorumless_ms >= c->options->timeout_ms;
-    return is_stalled(c) && lacks_quorum ? BACKEND_FALLBACK_ACTIVE : BACKEND_FALLBACK_READY;
 }
 
 static enum backend_fallback fallback(void *ctx)

@@ -185,7 +185,7 @@ uint64_t cache_dir_room_bytes(const char *dir)
 
 /*
  * A head, WELCOME and CLUSTER as they were sent, and a checksum. Then connect_crc, which 0.3.0
- * neither writes nor reads.
+ * neither writes nor reads, and the ID of a revoked key if there is one, which 0.5.0 ignores.
  */
 struct buf *cache_dir_encode(const struct cache_notes *notes)
 {
@@ -201,6 +201,8 @@ struct buf *cache_dir_encode(const struct cache_notes *notes)
     uint32_t connect_crc = htole32(notes->connect_crc);
     array_append(&all, &checksum, sizeof(checksum));
     array_append(&all, &connect_crc, sizeof(connect_crc));
+    if (notes->has_revoked_key)
+        array_append(&all, notes->revoked_key_id, KEY_ID_BYTES);
     struct buf *encoded = buf_copy(all.data, (uint32_t)all.bytes);
     array_free(&all);
     return encoded;
@@ -221,6 +223,9 @@ static bool decode(struct cache_notes *notes, const uint8_t *data, size_t bytes)
     if (bytes_get_u32(&r) != checksum || r.bad)
         return false;
     notes->connect_crc = bytes_left(&r) ? bytes_get_u32(&r) : 0;
+    notes->has_revoked_key = bytes_left(&r) >= KEY_ID_BYTES;
+    if (notes->has_revoked_key)
+        memcpy(notes->revoked_key_id, r.at, KEY_ID_BYTES);
     return feed_get_welcome(&welcome, &notes->welcome) && feed_get_cluster(&view, &notes->view);
 }
 

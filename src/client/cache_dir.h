@@ -16,6 +16,7 @@
 #define RAFTFS_CLIENT_CACHE_DIR_H
 
 #include "feed/protocol.h"
+#include "raft/net/keys.h"
 #include "store/store.h"
 
 enum { CACHE_DIR_WHY_BYTES = STORE_WHY_BYTES };
@@ -27,6 +28,8 @@ struct cache_notes {
     struct feed_welcome welcome; /* the last one; cluster 0: none yet */
     struct feed_cluster view;
     uint32_t connect_crc; /* of the -connect under which the view was learnt; 0: unknown */
+    bool has_revoked_key; /* a member has said so, and no barrier has passed since */
+    uint8_t revoked_key_id[KEY_ID_BYTES];
 };
 
 void cache_dir_path(const char *dir, const char *name, char path[PATH_MAX]);

@@ -13,6 +13,7 @@
 #include "client/client.h"
 #include "client/replica.h"
 #include "daemon/changes.h"
+#include "daemon/outage.h"
 #include "feed/link.h"
 #include "fuse/mount.h"
 
@@ -24,6 +25,10 @@ enum { CLIENT_BEHIND_MS = 5000 }; /* without a barrier that has passed, until `h
 #define CLIENT_CHANGES_STALLED                                                                   \
     "changes stalled: none has completed for over %d s. Check the network and MTU between this " \
     "client and its member, and health: there"
+
+#define CLIENT_KEY_REVOKED \
+    "the key in %s was revoked: replace it with one from raftfsctl client add, and send SIGHUP"
+#define CLIENT_NO_QUORUM "%s at %s has no quorum: see its health"
 
 /* Failures to use a member. Of several, the most informative is shown: the last in this list. */
 enum problem_kind {
@@ -57,11 +62,11 @@ struct uplink {
 
     struct array untried; /* the addresses left in this round */
     bool in_round;
+    bool round_met_quorum;  /* a member of this round, or the last, has said that it has one */
     uint32_t failed_rounds; /* in a row */
     uint32_t nth_key;
     uint64_t keys_version;
     uint8_t key_id[KEY_ID_BYTES];
-    uint8_t revoked_id[KEY_ID_BYTES];
     bool revoked; /* a member has said so, of the key in use: no request waits */
 
     struct problem problem;
@@ -69,6 +74,7 @@ struct uplink {
     enum problem_kind reported;
     uint64_t reported_us;
     uint64_t connections;
+    uint64_t pieces; /* messages that bring an item, or say that one is being made */
 };
 
 /* It has arrived, and waits for its rewrites to end, or for a barrier to pass. */
@@ -109,9 +115,15 @@ struct client_barriers {
     uint64_t sent;   /* the last token */
     uint64_t urgent; /* the last one for which a request waits */
     uint64_t passed;
-    uint32_t idle_ms;       /* since one was sent */
-    uint32_t stalled_ms;    /* without a connection, or with a barrier unanswered */
+    uint32_t idle_ms;    /* since one was sent */
+    uint32_t stalled_ms; /* without a connection, or with a barrier unanswered */
+};
+
+struct client_fallback {
+    struct outage outage;
     uint32_t quorumless_ms; /* since a member that has a quorum was last heard */
+    uint64_t pieces;        /* uplink.pieces at the last tick, */
+    uint64_t transfers;     /* and vfs_transfers() */
 };
 
 struct client_session {
@@ -161,6 +173,7 @@ struct client {
     struct inflow inflow;
     struct client_session session;
     struct client_barriers barriers;
+    struct client_fallback fallback;
     char health[CLIENT_HEALTH_BYTES]; /* as pollers were last told */
 
     atomic_bool may_mount;       /* waiting longer for the members is of no use */
@@ -174,6 +187,12 @@ struct client {
 static inline bool client_has_replica(const struct client *c)
 {
     return store_applied_index(c->store) > 0;
+}
+
+/* As its member says. */
+static inline bool client_has_quorum(const struct client *c)
+{
+    return c->uplink.state >= UPLINK_WELCOMED && c->notes.view.quorum;
 }
 
 static inline bool client_may_write(const struct client *c)
@@ -192,6 +211,9 @@ void uplink_flush(struct client *c);
 
 /* A barrier has passed, and all before it is applied. */
 void uplink_confirm(struct client *c);
+
+/* Whether the key file has a key that was revoked, and no barrier has passed since. */
+bool uplink_holds_revoked_key(const struct client *c);
 
 /* Closes the connection, and starts afresh at the next tick. */
 void uplink_redial(struct client *c);
@@ -260,7 +282,6 @@ int session_find_lock(void *ctx, const struct command *lock, struct store_lock *
 /* ---- backend.c ---- */
 
 struct backend client_backend(struct client *c);
-enum backend_fallback client_fallback(const struct client *c);
 void client_barriers_init(struct client_barriers *b);
 void client_barriers_tick(struct client *c);
 
@@ -270,6 +291,11 @@ void client_barriers_pass(struct client *c, uint64_t token);
 bool client_barriers_need_revealed(const struct client *c, uint64_t token);
 void client_barriers_repaired(struct client *c);
 void client_barriers_session_open(struct client *c);
+
+/* ---- fallback.c ---- */
+
+void client_fallback_tick(struct client *c);
+enum backend_fallback client_fallback(const struct client *c);
 
 /* ---- lock_checks.c ---- */
 

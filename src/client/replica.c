@@ -14,6 +14,7 @@
 #include "fuse/inotify/removals.h"
 #include "fuse/mount.h"
 #include "store/snapshot/install.h"
+#include "store/sqlite/vfs.h"
 #include "store/tables/volume_record.h"
 
 enum {
@@ -309,6 +310,7 @@ static void reclaim(struct replica *r)
 static void *run(void *arg)
 {
     struct replica *r = arg;
+    vfs_count_reads();
     pthread_mutex_lock(&r->lock);
     while (first_job(r) || !r->closing) {
         bool garbage = !r->closing && store_has_garbage(r->options.store);

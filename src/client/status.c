@@ -13,6 +13,7 @@
 #include "base/misconfig.h"
 #include "client/client_state.h"
 #include "daemon/exposition.h"
+#include "raft/net/keyring.h"
 #include "store/sqlite/vfs.h"
 
 enum { UNREADABLE_US = 60 * 1000 * 1000, LABELS_BYTES = RAFT_NAME_BYTES + 3 * PATH_MAX + 64 };
@@ -29,6 +30,11 @@ int64_t client_age_ms(const struct client *c)
 static bool is_connected(const struct client *c)
 {
     return c->uplink.state >= UPLINK_WELCOMED;
+}
+
+static bool is_fed(const struct client *c)
+{
+    return c->uplink.state == UPLINK_CONFIRMED && client_has_quorum(c);
 }
 
 static const char *name_of(const struct client *c)
@@ -75,13 +81,20 @@ static void add_age(const struct client *c, struct text *t)
         text_add(t, "which is %" PRId64 " hours old", minutes / 60);
 }
 
+static bool receives_copy(const struct client *c)
+{
+    return c->inflow.item.is_copy && c->inflow.received < c->inflow.item.bytes;
+}
+
 static bool add_feed_problem(const struct client *c, struct text *t)
 {
     const struct uplink *u = &c->uplink;
     if (u->state == UPLINK_CONFIRMED && c->barriers.stalled_ms < CLIENT_BEHIND_MS &&
-        !c->inflow.too_slow)
+        !c->inflow.too_slow && !falls_back(c))
         return false;
-    if (u->problem.kind == PROBLEM_UNREACHABLE && u->failed_rounds > 0 && !is_connected(c))
+    if (u->problem.kind < PROBLEM_KEY && !client_has_quorum(c) && uplink_holds_revoked_key(c))
+        text_add(t, CLIENT_KEY_REVOKED, keyring_path(c->options->keyring));
+    else if (u->problem.kind == PROBLEM_UNREACHABLE && u->failed_rounds > 0)
         text_add(t, "no member is reachable: %s", u->problem.text);
     else if (is_connected(c) && c->inflow.too_slow && u->problem.kind < PROBLEM_KEY)
         text_add(t,
@@ -91,8 +104,11 @@ static bool add_feed_problem(const struct client *c, struct text *t)
                  c->notes.welcome.member, u->address);
     else if (u->problem.kind != PROBLEM_NONE)
         text_add(t, "%s", u->problem.text);
+    else if (is_connected(c) && !client_has_quorum(c))
+        text_add(t, CLIENT_NO_QUORUM, c->notes.welcome.member, u->address);
     else if (is_connected(c))
-        text_add(t, "catching up with %s at %s", c->notes.welcome.member, u->address);
+        text_add(t, "catching up with %s at %s%s", c->notes.welcome.member, u->address,
+                 receives_copy(c) ? ": fetching a copy of the volume" : "");
     else
         text_add(t, "connecting to %s", c->options->connect);
     if (c->inflow.corrupt && u->problem.kind != PROBLEM_LOCAL)
@@ -174,10 +190,9 @@ static void add_cluster(struct text *t, const struct client *c)
         voters += view->members[i].voter;
         up += view->members[i].voter && view->members[i].up && is_connected(c);
     }
-    bool quorum = view->quorum && c->uplink.state == UPLINK_CONFIRMED;
     text_add(t, "term: %" PRIu64 "\n", view->term);
     text_add(t, "leader: %s\n", leader ? leader->name : "-");
-    text_add(t, "quorum: %s %u/%u\n", quorum ? "yes" : "no", up, voters);
+    text_add(t, "quorum: %s %u/%u\n", is_fed(c) ? "yes" : "no", up, voters);
 }
 
 static void add_members(struct text *t, const struct client *c)
@@ -266,9 +281,9 @@ size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *
     int64_t age_ms = client_age_ms(c);
     const struct metric_number numbers[] = {
         {"client_connected", "gauge", "Whether a member with a quorum feeds this client.",
-         c->uplink.state == UPLINK_CONFIRMED},
+         is_fed(c)},
         {"client_key_refused", "gauge", "Whether the members refuse the key as wrong or revoked.",
-         c->uplink.problem.kind == PROBLEM_KEY},
+         c->uplink.problem.kind == PROBLEM_KEY || uplink_holds_revoked_key(c)},
         {"client_displaced", "gauge", "Whether another client has taken over the rw credential.",
          c->session.displaced},
         {"client_applied_index", "gauge", "The log index whose state the replica has.",

@@ -7,6 +7,10 @@
  * one without a quorum passes no barrier, so it counts as silent. After a round that fails, the
  * client backs off, raises its timeout, and offers its next key.
  *
+ * A revocation that a member has stated is saved, and only a barrier clears it: a member that lags
+ * still accepts the key. A refused handshake is not saved, since anything at that address can
+ * cause one.
+ *
  * What was told under another -connect is not tried: the new one may name a restored cluster, and
  * the original would accept the same key.
  */
@@ -102,20 +106,30 @@ void uplink_fail_by_message(struct client *c, uint8_t type)
                 c->uplink.address, type);
 }
 
+bool uplink_holds_revoked_key(const struct client *c)
+{
+    struct keys keys;
+    if (!c->notes.has_revoked_key)
+        return false;
+    keyring_get(c->options->keyring, &keys);
+    bool holds = keys_find(&keys, c->notes.revoked_key_id) != NULL;
+    explicit_bzero(&keys, sizeof(keys));
+    return holds;
+}
+
 static void fail_by_key(struct client *c, bool revoked)
 {
     struct uplink *u = &c->uplink;
+    struct cache_notes *notes = &c->notes;
     const char *path = keyring_path(c->options->keyring);
     if (revoked) {
-        memcpy(u->revoked_id, u->key_id, KEY_ID_BYTES);
-        u->revoked = true;
+        memcpy(notes->revoked_key_id, u->key_id, KEY_ID_BYTES);
+        notes->has_revoked_key = u->revoked = true;
+        inflow_save_notes(c);
         session_abandon_changes(c);
     }
-    if (memcmp(u->revoked_id, u->key_id, KEY_ID_BYTES) == 0)
-        uplink_fail(c, PROBLEM_KEY,
-                    "the key in %s was revoked: replace it with one from raftfsctl client add, and "
-                    "send SIGHUP",
-                    path);
+    if (notes->has_revoked_key && memcmp(notes->revoked_key_id, u->key_id, KEY_ID_BYTES) == 0)
+        uplink_fail(c, PROBLEM_KEY, CLIENT_KEY_REVOKED, path);
     else
         uplink_fail(c, PROBLEM_KEY,
                     "%s has refused the key in %s: it is wrong or revoked, or that is not a "
@@ -127,6 +141,8 @@ static void on_broken(struct link *link, int status)
 {
     struct client *c = client_of(link);
     struct uplink *u = &c->uplink;
+    if (status == LINK_BAD_TLS)
+        link_flush(link);
     if (status == LINK_BAD_TLS && !link->open)
         fail_by_key(c, false);
     else if (u->state != UPLINK_CONNECTING)
@@ -139,8 +155,9 @@ static void on_broken(struct link *link, int status)
                     u->address);
     else
         uplink_fail(c, PROBLEM_UNREACHABLE,
-                    "cannot connect to %s: %s. Check that a member runs with that -client-addr",
-                    u->address, strerror(-status));
+                    "cannot connect to %s: %s. Check that a member runs with that -client-addr%s",
+                    u->address, strerror(-status),
+                    status == LINK_CLOSED ? ", and has a quorum" : "");
 }
 
 static void fail_by_silence(struct client *c)
@@ -148,10 +165,10 @@ static void fail_by_silence(struct client *c)
     const struct uplink *u = &c->uplink;
     const struct feed_cluster *view = &c->notes.view;
     if (u->state >= UPLINK_WELCOMED && (!view->quorum || !view->leader))
-        uplink_fail(c, PROBLEM_NOT_SERVED, "%s at %s has no quorum: see its health",
-                    c->notes.welcome.member, u->address);
+        uplink_fail(c, PROBLEM_NOT_SERVED, CLIENT_NO_QUORUM, c->notes.welcome.member, u->address);
     else
-        uplink_fail(c, PROBLEM_UNREACHABLE, "%s has not %s for %u s", u->address,
+        uplink_fail(c, u->state == UPLINK_WELCOMED ? PROBLEM_NOT_SERVED : PROBLEM_UNREACHABLE,
+                    "%s has not %s for %u s", u->address,
                     u->state == UPLINK_RESOLVING ? "resolved" : "answered", u->silent_ms / 1000);
 }
 
@@ -169,6 +186,8 @@ static bool take_welcome(struct client *c, struct bytes_reader *body)
     c->notes.welcome = welcome;
     c->inflow.room_bytes = 0;
     c->uplink.revoked = false;
+    if (c->uplink.problem.kind == PROBLEM_UNREACHABLE)
+        c->uplink.problem.kind = PROBLEM_NONE;
     c->access_differs = welcome.writes != c->writes;
     if (c->access_differs && !c->may_mount) {
         c->starts_over = true;
@@ -215,6 +234,7 @@ static bool take_cluster(struct client *c, struct bytes_reader *body)
         bool changed = merge_addresses(view, &c->notes.view);
         c->notes.view = *view;
         c->notes.connect_crc = connect_crc(c);
+        c->uplink.round_met_quorum = c->uplink.round_met_quorum || view->quorum;
         session_note_leader(c);
         if (changed)
             inflow_save_notes(c);
@@ -223,6 +243,15 @@ static bool take_cluster(struct client *c, struct bytes_reader *body)
     }
     memory_free(view);
     return valid;
+}
+
+/* A member with a quorum feeds this client, so earlier failures of members or keys are over. */
+static void note_piece(struct client *c)
+{
+    struct uplink *u = &c->uplink;
+    u->pieces++;
+    if (client_has_quorum(c) && u->problem.kind < PROBLEM_LOCAL)
+        u->problem.kind = PROBLEM_NONE;
 }
 
 static bool take(struct client *c, uint8_t type, struct bytes_reader *body)
@@ -234,6 +263,8 @@ static bool take(struct client *c, uint8_t type, struct bytes_reader *body)
         return take_refusal(c, body);
     if (u->state == UPLINK_CONNECTING)
         return type == FEED_WELCOME && take_welcome(c, body);
+    if (type == FEED_ITEM || type == FEED_DATA || type == FEED_BUSY)
+        note_piece(c);
     switch (type) {
     case FEED_CLUSTER:
         return take_cluster(c, body);
@@ -281,6 +312,7 @@ void uplink_confirm(struct client *c)
     u->state = UPLINK_CONFIRMED;
     u->in_round = false;
     u->failed_rounds = 0;
+    c->notes.has_revoked_key = false;
     u->problem.kind = u->reported = PROBLEM_NONE;
     session_note_leader(c);
     report_info("connected to %s at %s as %s; up to date at index %ju", c->notes.welcome.member,
@@ -375,6 +407,7 @@ static void begin_round(struct client *c)
         if (same_connect && m->client_address[0])
             add_address(u, m->client_address, strlen(m->client_address));
     u->in_round = true;
+    u->round_met_quorum = false;
     u->of_round.kind = PROBLEM_NONE;
 }
 

@@ -9,6 +9,7 @@
 #include "base/thread.h"
 #include "node/alarm.h"
 #include "node/clients/survey.h"
+#include "node/fallback.h"
 #include "node/identity/directory_check.h"
 #include "node/identity/persisting.h"
 #include "node/node_state.h"
@@ -109,6 +110,7 @@ static void settle(struct node *n, uint64_t now_us)
     again_us = earlier(again_us, clock_watch_pump(n, now_us));
     store_repair_check(n);
     again_us = earlier(again_us, node_pump_catchup(n, store_repair_is_running(n), now_us));
+    again_us = earlier(again_us, node_pump_fallback(n, now_us));
     again_us = earlier(again_us, quorum_watch_pump(n, now_us));
     health_watch_pump(n, now_us);
     status_files_pump(n);

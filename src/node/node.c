@@ -29,6 +29,7 @@
 #include "node/applier.h"
 #include "node/clients/clients.h"
 #include "node/dispatch.h"
+#include "node/fallback.h"
 #include "node/history/recorder.h"
 #include "node/identity/identity_state.h"
 #include "node/identity/keyed.h"
@@ -52,6 +53,7 @@ struct life {
     struct loop_state loop;
     struct status_state status;
     struct restart restart;
+    struct fallback fallback;
     struct store_repair repair;
     struct integrity integrity;
     struct catchup catchup;
@@ -340,6 +342,7 @@ static int live(struct datadir *dir, const struct node_options *options,
                        .loop_state = &life->loop,
                        .status = &life->status,
                        .restart = &life->restart,
+                       .fallback = &life->fallback,
                        .repair = &life->repair,
                        .integrity = &life->integrity,
                        .catchup = &life->catchup,

@@ -65,6 +65,7 @@ struct node {
     struct loop_state *loop_state;
     struct status_state *status;
     struct restart *restart;
+    struct fallback *fallback;
     struct store_repair *repair;
     struct integrity *integrity;
     struct clients *clients; /* NULL: it serves none */

@@ -282,11 +282,14 @@ static bool is_stalled(const struct facts *f)
     return *stalled && strcmp(stalled, "-") != 0 && strcmp(stalled, "housekeeping") != 0;
 }
 
-/* A joining node sees the quorum as soon as the leader replicates to it, before it is added. */
+/*
+ * A joining node sees the quorum as soon as the leader replicates to it, before it is added. One
+ * that falls back sees it before it has caught up, and its reads are stale until then.
+ */
 static bool is_ready(const struct facts *f)
 {
     static const char joining[] = "not a member yet";
-    return facts_has_quorum(f) && !is_stalled(f) &&
+    return facts_has_quorum(f) && !is_stalled(f) && strcmp(facts_get(f, "fallback"), "yes") != 0 &&
            strncmp(facts_get(f, "health"), joining, strlen(joining)) != 0;
 }
 

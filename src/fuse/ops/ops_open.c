@@ -529,7 +529,9 @@ static void create_afterwards(struct request *r)
 
 static void create_start(struct request *r)
 {
-    if (fallback_is_active(r->mount)) { /* a deferred creation would succeed, and fail at close */
+    const struct backend *backend = r->mount->backend;
+    bool falls_back = fallback_is_active(r->mount); /* a deferred creation could fail at close */
+    if (falls_back && !backend->has_leader(backend->ctx)) {
         request_reply(r, -EROFS);
         return;
     }
@@ -537,7 +539,7 @@ static void create_start(struct request *r)
         return;
     if (is_tmpfile_name(r->name))
         create_tmpfile(r);
-    else if (is_write_only(r->fi.flags) && !(r->fi.flags & O_EXCL))
+    else if (is_write_only(r->fi.flags) && !(r->fi.flags & O_EXCL) && !falls_back)
         fence_check_request(r, create_unless_fenced);
     else
         create_now(r);

@@ -17,13 +17,22 @@ bool fallback_is_active(const struct mount *m)
     return state_of(m) == BACKEND_FALLBACK_ACTIVE;
 }
 
+static void read_replica(struct request *r)
+{
+    r->mount->op_stats.fallback_reads++;
+    r->unreached = NULL;
+    r->after_fallback(r);
+}
+
 void fallback_read(struct request *r, request_fn *then)
 {
     r->after_fallback = then;
-    if (request_needs_barrier(r))
-        request_barrier(r, (struct backend_barrier){.may_fall_back = true}, then);
-    else
+    if (!request_needs_barrier(r))
         then(r);
+    else if (fallback_is_active(r->mount))
+        read_replica(r);
+    else
+        request_barrier(r, (struct backend_barrier){.may_fall_back = true}, then);
 }
 
 static void ask_again(struct request *r)
@@ -37,9 +46,7 @@ bool fallback_continue(struct request *r)
     enum backend_fallback state = state_of(m);
     uint64_t until_us = r->since_us + (2ull * m->backend->timeout_ms + DETECTION_MS) * 1000;
     if (state == BACKEND_FALLBACK_ACTIVE) {
-        m->op_stats.fallback_reads++;
-        r->unreached = NULL;
-        r->after_fallback(r);
+        read_replica(r);
         return true;
     }
     if (state == BACKEND_FALLBACK_NEVER || m->leaving || clock_mono_us() >= until_us)

@@ -7,6 +7,9 @@
  * to give a stale answer. The loss of a quorum may be noticed a little later than the timeout, so
  * the read asks again for a while before it fails.
  *
+ * Once the fallback has begun, reads ask for no barrier: it would wait while the node catches up.
+ * The backend finds out by itself when that is over (daemon/outage.h).
+ *
  * Only requests that call fallback_read() take part: LOOKUP, GETATTR, listings, extended attributes
  * and an OPEN for reading. Locks, transactions, writers and the readers of a file that is being
  * rewritten use request_look() or request_confirm(), which never fall back.

@@ -40,6 +40,7 @@ struct fetching {
     uint64_t handed_over_us;
     uint32_t transfers; /* of leadership, tried since the store was found corrupt */
     uint64_t pause_until_us;
+    uint64_t failed_us;
     uint64_t reported_us;
 
     struct snapshot what; /* being received or installed; id 0: none known yet */
@@ -128,6 +129,7 @@ static void failed(struct fetching *f, const char *what, int status, uint64_t no
     if (report_is_due(&f->reported_us))
         report_error("%s: %s: %s. Free up space or repair the disk; retrying", f->dir, what,
                      strerror(-status));
+    f->failed_us = now_us;
     pause_for(f, now_us, FAILED_PAUSE_US);
 }
 
@@ -497,6 +499,14 @@ bool fetching_is_needed(const struct fetching *f, uint64_t now_us)
 {
     bool said = f->need_index && now_us < f->needed_us + NEED_HOLDS_US;
     return f->state == INSTALLING || (said && would_help(f, f->need_index));
+}
+
+bool fetching_has_advanced(const struct fetching *f, uint64_t since_us, bool disk_advanced,
+                           uint64_t now_us)
+{
+    if (f->failed_us && now_us < f->failed_us + NO_PROGRESS_US)
+        return false;
+    return (f->state == RECEIVING && f->progress_us > since_us) || (f->working && disk_advanced);
 }
 
 void fetching_peer_changed(struct fetching *f, raft_id peer)

@@ -90,6 +90,13 @@ void fetching_piece(struct fetching *fetching, raft_id from,
 /* This node cannot catch up before one is installed. */
 bool fetching_is_needed(const struct fetching *fetching, uint64_t now_us);
 
+/*
+ * Whether a piece has arrived after since_us, or a snapshot is being checked or installed and
+ * `disk_advanced`. A retry after a failure does not count.
+ */
+bool fetching_has_advanced(const struct fetching *fetching, uint64_t since_us, bool disk_advanced,
+                           uint64_t now_us);
+
 /* What has been asked of this member may be lost. */
 void fetching_peer_changed(struct fetching *fetching, raft_id peer);
 

@@ -15,6 +15,7 @@
 #include "store/snapshot/snapshot_dir.h"
 #include "store/snapshot/snapshot_sink.h"
 #include "store/snapshot/snapshot_source.h"
+#include "store/sqlite/vfs.h"
 
 struct intake {
     struct store *store;
@@ -179,6 +180,7 @@ static void *intake_thread(void *arg)
 {
     struct intake *in = arg;
     struct intake_result result;
+    vfs_count_reads(); /* a scrub is progress */
     pthread_mutex_lock(&in->lock);
     while (!in->closing) {
         if (!in->running || in->done) {

@@ -358,6 +358,17 @@ static bool far_behind(const struct health_facts *f, struct text *t)
     return f->needs_snapshot;
 }
 
+static bool falls_back(const struct health_facts *f, struct text *t)
+{
+    if (f->falls_back)
+        text_add(t, "catching up after an outage: reads come from this node's replica, which may "
+                    "be stale");
+    else if (f->fallback_suspended)
+        text_add(t, "catching up after an outage, but without progress: reads fail. Check this "
+                    "node's network and disk");
+    return f->falls_back || f->fallback_suspended;
+}
+
 static bool member_far_behind(const struct health_facts *f, struct text *t)
 {
     if (!f->snapshot_failed || !add_members(t, f->raft, needs_snapshot))
@@ -543,10 +554,11 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     member_far_behind, member_corrupt,
     scrub_failed,      bad_snapshot,
     member_disk_full,  member_disk_stalled,
-    work_stalled,      wrong_clock,
-    overloaded,        upgrade_not_over,
-    left_open,         history_lost,
-    other_file,        feature_off,
+    work_stalled,      falls_back,
+    wrong_clock,       overloaded,
+    upgrade_not_over,  left_open,
+    history_lost,      other_file,
+    feature_off,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

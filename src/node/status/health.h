@@ -43,6 +43,8 @@ struct health_facts {
     bool cannot_apply;            /* a change needs a bad page */
     bool has_repair_source;       /* another member is reachable and reports no corruption */
     bool needs_snapshot;          /* this node, to catch up */
+    bool falls_back;              /* node/fallback.h */
+    bool fallback_suspended;      /* likewise */
     bool snapshot_failed;         /* the last one that this node has tried to take */
     const char *disk_trouble;     /* disk_watch_describe(); NULL: none */
     bool identity_unwritable;     /* so this start cannot be recorded */

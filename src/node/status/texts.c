@@ -18,6 +18,12 @@
 #include "node/status/status.h"
 #include "node/status/status_state.h"
 
+/* `raftfsctl wait` must not take a suspended fallback for one that has ended. */
+static uint8_t stalls_of(struct node *n, const struct raft_driver_status *raft)
+{
+    return progress_watch_stalls(n, raft) | (node_fallback_is_suspended(n) ? RAFT_STALL_READS : 0);
+}
+
 size_t texts_status(void *ctx, char *out, size_t out_bytes)
 {
     struct node *n = ctx;
@@ -43,7 +49,7 @@ size_t texts_status(void *ctx, char *out, size_t out_bytes)
                                    .scrub = scrubber_state(n->integrity->scrubber),
                                    .scrub_round = n->integrity->round,
                                    .health = health,
-                                   .stalls = progress_watch_stalls(n, raft),
+                                   .stalls = stalls_of(n, raft),
                                    .history = recorder_state(n->recorder),
                                    .consistency = consistency_name(n->options->consistency),
                                    .falls_back = node_fallback(n) == BACKEND_FALLBACK_ACTIVE,
@@ -103,7 +109,7 @@ size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size
                                     .snapshot = &snapshot,
                                     .healthy = strcmp(health, "ok") == 0,
                                     .falls_back = node_fallback(n) == BACKEND_FALLBACK_ACTIVE,
-                                    .stalls = progress_watch_stalls(n, raft),
+                                    .stalls = stalls_of(n, raft),
                                     .level = store_level(n->store),
                                     .uptime_ms = (clock_mono_us() - n->started_us) / 1000,
                                     .log_bytes = raft_driver_log_bytes(n->driver),

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "base/misconfig.h"
 #include "node/clients/clients.h"
+#include "node/fallback.h"
 #include "node/history/recorder.h"
 #include "node/identity/identity_state.h"
 #include "node/node_state.h"
@@ -92,6 +93,8 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .has_repair_source = store_repair_has_source(n, raft),
             .bad_page = replica_has_bad_page(evidence.state),
             .has_evicted = store_repair_has_evicted(n),
+            .falls_back = node_fallback(n) == BACKEND_FALLBACK_ACTIVE,
+            .fallback_suspended = node_fallback_is_suspended(n),
             .needs_snapshot = fetching_is_needed(n->catchup->fetching, now_us),
             .snapshot_failed = snapshots_have_failed(n->catchup->snapshots),
             .history = recorder_usage(n->recorder),

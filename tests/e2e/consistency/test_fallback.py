@@ -3,13 +3,17 @@
 import errno
 import fcntl
 import os
+import shutil
 import subprocess
 
 import pytest
 
 from clients import fails_with
-from cluster import PATIENCE_S, no_quorum, until_done, write_until_done
+from cluster import PATIENCE_S, free_port, no_quorum, until_done, write_until_done
 from commands import CTL
+from released import SIXTH, released
+from restarts import eventually
+from snapshots import fill as outrun_log
 from web import Server
 
 FALLBACK = ["-o", "consistency=fallback,timeout=1"]
@@ -118,6 +122,90 @@ def test_a_client_reads_its_replica_in_an_outage(fleet):
     client.wait_health("revoked")
     fails_with(errno.ETIMEDOUT, client.read, "app/key")
     assert client.status()["fallback"] == "no"
+
+
+@pytest.mark.parametrize("release", [None, pytest.param(SIXTH, marks=pytest.mark.release)])
+def test_a_client_outlasts_a_blank_member_and_remembers_a_revocation(fleet, release):
+    """With a release, the client runs that until it is revoked, and again at the end."""
+    def reboot(program):
+        client.stop()
+        client.program = program
+        client.start(options=["-o", "consistency=fallback,timeout=0.5"])
+
+    def falls_back():
+        client.wait("the fallback", lambda s: s["fallback"] == "yes")
+        assert client.read("key") == "value"
+
+    fleet.start(1)
+    member, = fleet.nodes
+    client = fleet.new_client(fleet.volume("v"))
+    member.write("v/key", "value")
+    current = client.program
+    client.program = first = released(release) if release else current
+    client.start(options=["-o", "consistency=fallback,timeout=0.5"])
+    client.wait_value("key", "value")
+
+    member.stop()
+    os.rename(member.data, image := f"{member.data}.image")
+    member.start(join=f"127.0.0.1:{free_port()}")
+    member.hear("its key is unknown here")
+    client.wait("the attempt's end", lambda s: "reset by peer" in s["health"] or "key" in s["health"])
+    falls_back()
+    member.stop()
+
+    shutil.rmtree(member.data)
+    shutil.copytree(image, member.data)
+    if release:
+        reboot(current)
+        falls_back()
+    member.start()
+    client.wait_healthy()
+    fleet.ctl("client", "remove", "v")
+    client.wait_health("was revoked")
+    member.stop()
+    reboot(current)
+    fails_with(errno.ETIMEDOUT, client.read, "key")
+    assert "was revoked" in client.status()["health"] and client.metric("client_key_refused") == 1
+    if release:  # it ignores the revocation, and keeps the replica
+        reboot(first)
+        falls_back()
+
+    shutil.rmtree(member.data)
+    os.rename(image, member.data)  # in which the key is valid
+    member.start()
+    client.wait_healthy()
+    member.stop()
+    reboot(current)
+    falls_back()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("by", ["log", pytest.param("snapshot", marks=pytest.mark.release)])
+def test_a_member_reads_its_replica_while_it_catches_up(cluster, links, by):
+    links(2, 0, rate=1000000)
+    a, b = cluster.nodes
+    cluster.start_all([*FALLBACK, "-o", "snapshot=200"])
+    b.wait_level()
+    assert ctl(a, "members", "demote", b.name).returncode == 0
+    write_until_done(a, "key", "old")
+    assert until_done(lambda: b.read("key")) == "old"
+    b.stop()
+    for k in range(30):
+        with open(a.path(f"filler{k}"), "wb") as f:
+            f.write(os.urandom(100000))
+    if by == "snapshot":
+        outrun_log(a, pad=0, without=b)
+    write_until_done(a, "key", "new")
+    a.stop()
+    b.restart()
+    assert b.read("key") == "old"
+
+    a.restart()
+    b.wait("the leader", lambda s: s["leader"] == a.name)
+    with subprocess.Popen([CTL, "-m", b.mount, "wait"]) as waiting:
+        assert b.read("key") == "old" and b.status()["health"] != "ok"
+        eventually("the end of `wait`", lambda: b.read("key") and waiting.poll() is not None)
+    assert waiting.returncode == 0 and b.status()["fallback"] == "no" and b.read("key") == "new"
 
 
 @pytest.mark.long

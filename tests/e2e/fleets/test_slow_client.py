@@ -9,10 +9,10 @@ import time
 
 import pytest
 
-from clients import Client, fails_with
+from clients import Client, fails_with, forget_records
 from cluster import PLAIN, free_port
 from disks import MIB
-from faults import MODULE
+from faults import MODULE, FaultyDisk
 from restarts import eventually
 
 FILE_MIB = 8  # more than the sockets hold
@@ -129,4 +129,45 @@ def test_time_behind_a_backlog_does_not_count_towards_a_fallback(fleet):
         client.wait("the fallback", lambda s: s["fallback"] == "yes")
         assert time.monotonic() - lost > timeout_s - silence_s
         assert client.read("key") == "old"
+        client.stop()
+
+
+@pytest.mark.long
+def test_a_fallback_lasts_while_the_client_fetches_a_copy_but_not_while_it_is_stuck(fleet):
+    member, port = fleet.add(), free_port()
+    address = member.own_options[-1] = f"member.test:{port}"
+    resolve(member, MEMBER_IP)
+    fleet.start_all()
+    client = Client(fleet.top, "slow", fleet.volume("v"), [address])
+    fleet.clients.append(client)
+    member.write("v/key", "old")
+    disk = FaultyDisk(client, "store.db")
+    faults = client.environment
+    resolve(client, RELAY_IP)
+    preload = f"{faults['LD_PRELOAD']} {client.environment['LD_PRELOAD']}"
+    client.environment = {**faults, **client.environment, "LD_PRELOAD": preload}
+    with contextlib.closing(Line(port)) as line:
+        client.start(options=["-o", "consistency=fallback,timeout=1"])
+        client.wait_value("key", "old")
+    member.stop()
+    member.restart()
+    with open(member.path("v/file"), "wb") as f:
+        f.write(os.urandom(2 * MIB))
+    member.write("v/key", "new")
+    forget_records(member)
+    client.wait_health("Serving the last known state")
+
+    with contextlib.closing(Line(port)) as line:
+        line.is_fast = lambda: False
+        status = client.wait("a connection", lambda s: s["connected"] != "-")
+        assert "cannot connect" not in status["health"]
+        client.wait_health(f"catching up with {member.name} at {address}: fetching a copy")
+        assert client.read("key") == "old"
+        with disk.stall():
+            line.is_fast = lambda: True
+            disk.wait_stalled()
+            client.wait_health("Reads fail meanwhile")
+            assert client.status()["fallback"] == "no"
+        client.wait_healthy()
+        assert client.read("key") == "new"
         client.stop()
