@@ -175,6 +175,7 @@ static bool drain(struct mount *m)
         end_wait(r);
     if (find_request(m, false))
         return false;
+    retained_drop_all(m, "the tree was replaced");
     for (struct handle *h; (h = find_closable(m));)
         revoke_handle(h);
     ending_drop_failed(m);

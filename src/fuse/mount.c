@@ -85,6 +85,7 @@ static const struct hooks hooks = {.count_opens = count_opens,
                                    .lock_lease = lock_lease,
                                    .end_lock_lease = held_locks_end,
                                    .check_fence = fence_check,
+                                   .supersede = retained_supersede,
                                    .is_replayer = is_replayer,
                                    .answer_replay = answers_change};
 
@@ -111,6 +112,8 @@ static struct mount *new_mount(const struct mount_options *options)
     pins_init(&m->pins);
     held_locks_init(&m->locks);
     fence_init(&m->fence);
+    retained_init(&m->retained);
+    list_init(&m->pause.held);
     notify_init(m, options->cache_names);
     event_file_init(m);
     relay_init(m);
@@ -241,13 +244,15 @@ static void detach(struct mount *m)
 }
 
 /*
- * Commits pending creations, also of a request that ran until now, then ends all rewrites and all
- * locks; with nothing left it is the end.
+ * Commits pending creations, also of a request that ran until now, and retained bytes, then ends
+ * all rewrites and all locks; with nothing left it is the end.
  */
 static void leave(struct mount *m)
 {
     m->running++;
     deferred_commit_creations(m);
+    if (m->running == 1)
+        retained_commit_all(m);
     if (m->running == 1) {
         stream_close_all(m);
         rewrite_end_all(m);
@@ -327,9 +332,14 @@ int mount_suspend(struct mount *m, char why[MOUNT_WHY_BYTES])
         return 0;
     }
     relay_resume(m);
-    snprintf(why, MOUNT_WHY_BYTES,
-             "requests were still in progress after %d s, such as a snapshot; try again later",
-             SUSPENSION_LIMIT_S);
+    if (m->suspension.writeback_error)
+        snprintf(why, MOUNT_WHY_BYTES,
+                 "mapped pages of a locked file cannot be written back: %s; try again later",
+                 strerror(-m->suspension.writeback_error));
+    else
+        snprintf(why, MOUNT_WHY_BYTES,
+                 "requests were still in progress after %d s, such as a snapshot; try again later",
+                 SUSPENSION_LIMIT_S);
     return -EBUSY;
 }
 

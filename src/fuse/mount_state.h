@@ -30,6 +30,7 @@
 #include "fuse/inotify/relay.h"
 #include "fuse/lock/fence.h"
 #include "fuse/lock/held_locks.h"
+#include "fuse/lock/retained.h"
 #include "fuse/mount.h"
 #include "fuse/request/allowance.h"
 #include "fuse/request/hooks.h"
@@ -103,8 +104,10 @@ struct mount {
     uint64_t claim_counter; /* the number of the last claim */
     struct endings endings;
     enum submit_fault next_fault;
+    struct submit_pause pause;
     struct held_locks locks;
     struct fence fence;
+    struct retained retained;
     struct list newly_paged;     /* inodes, since a lock was last released (cache/mappings.h) */
     struct writeback *writeback; /* the latest that such a release has begun; NULL: all are done */
     bool has_left_pages;         /* unwritten, because the notifier had stopped */

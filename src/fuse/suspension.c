@@ -177,7 +177,8 @@ static void on_poll(struct timer *timer)
     struct suspension *s = &m->suspension;
     uint64_t now_us = clock_mono_us();
     const struct census census = take_census(m);
-    if (!s->committed && now_us > s->until_us) {
+    s->writeback_error = retained_error(m);
+    if (!s->committed && (now_us > s->until_us || s->writeback_error)) {
         stop_holding_back(m);
         channel_set_paused(m, false);
         sem_post(&s->ended);
@@ -208,6 +209,7 @@ static void begin(struct inbox_item *item)
     struct suspension *s = &m->suspension;
     s->until_us = clock_mono_us() + SUSPENSION_LIMIT_S * 1000000ull;
     s->poll.expired = on_poll;
+    retained_commit_all(m);
     timer_start(&m->timers, &s->poll, TIMER_NOW);
 }
 

@@ -11,7 +11,8 @@
  * of a writeback. Then the mount serves for a moment, and pauses again. Requests that would wait
  * for further invalidations are *held back* meanwhile, and handed over unserved; otherwise a loop
  * of them would prevent the restart. So are invalidations for which no request waits. If the mount
- * finds no rest for half a minute it gives up.
+ * finds no rest for half a minute, or cannot commit its retained bytes (lock/retained.h), it gives
+ * up.
  *
  * Thread: the loop's, except suspension_wait().
  */
@@ -38,6 +39,7 @@ struct suspension {
     bool committed;    /* there is no way back */
     bool done;         /* nothing runs, and nothing is sent any more */
     bool holds_back;
+    int writeback_error;       /* for which it has given up, or 0 */
     struct handover held_back; /* requests, oldest first */
     struct array requests;     /* that are handed over, newest first */
     uint64_t lock_ticket; /* in the successor: of the request that is being served afresh, or 0 */

@@ -124,7 +124,7 @@ void flusher_leave(struct mount *m)
 
 /* ---- Writeback ---- */
 
-static void note_answered(struct request *r)
+void flusher_note_answered(struct request *r)
 {
     r->mount->flusher.writebacks--;
     r->mount->flusher.answered++;
@@ -145,7 +145,6 @@ void flusher_admit(struct request *r, request_fn *then)
     extend_run(f, r);
     if (++f->writebacks > f->peak)
         f->peak = f->writebacks;
-    r->cleanup = note_answered;
     /* Ever more rarely, since an earlier child has not helped. */
     bool is_due = f->run_pages >= RUN_PAGES && (f->run_pages & (f->run_pages - 1)) == 0;
     if (is_due && f->state == FLUSHER_IDLE && spawn_child(r->mount))
@@ -168,8 +167,7 @@ static bool has_writeback(const struct flusher_wait *w)
     if (m->flusher.writebacks == 0)
         return false;
     list_for_each_entry (const struct request, r, &m->watchdog.live, in_watchdog)
-        if (r->cleanup == note_answered && r->since_us <= w->read_us &&
-            (!w->nodeid || r->nodeid == w->nodeid))
+        if (r->fi.writepage && r->since_us <= w->read_us && (!w->nodeid || r->nodeid == w->nodeid))
             return true;
     return false;
 }

@@ -63,8 +63,9 @@ struct flusher_wait {
     bool was_full;     /* so many that others may have had no slot */
 };
 
-/* A WRITE of dirty pages has arrived. `then` runs, now or later. Takes r->cleanup. */
+/* A WRITE of dirty pages has arrived. `then` runs, now or later. */
 void flusher_admit(struct request *r, void (*then)(struct request *r));
+void flusher_note_answered(struct request *r);
 
 /* An FSYNC ends the run: msync(2) has asked for its pages. */
 void flusher_note_fsync(struct mount *m);

@@ -63,18 +63,19 @@ struct handle {
 
     struct inode *inode;
     struct list_link of_inode;
-    bool opened;              /* OPEN or CREATE is answered */
-    bool released;            /* RELEASE has come */
-    bool flushed;             /* one of its descriptors was closed */
-    bool copied;              /* from, by copy_file_range(2) */
-    struct view view;         /* pins.h */
-    struct rewriter rewriter; /* rewrite.h */
-    bool owes_close;          /* stream.h */
-    bool owes_pause;          /* at its close (request/pacing.h) */
-    bool lost;                /* its lock was (lock/fence.h) */
-    struct list_link of_lost; /* in mount->fence.lost */
-    bool fenced;              /* its deferred change and its pages are refused (likewise) */
-    uint32_t record_slot;     /* 0, or its entry in the lock record (lock/lock_record.h) */
+    bool opened;                /* OPEN or CREATE is answered */
+    bool released;              /* RELEASE has come */
+    bool flushed;               /* one of its descriptors was closed */
+    bool copied;                /* from, by copy_file_range(2) */
+    struct view view;           /* pins.h */
+    struct rewriter rewriter;   /* rewrite.h */
+    bool owes_close;            /* stream.h */
+    bool owes_pause;            /* at its close (request/pacing.h) */
+    bool lost;                  /* its lock was (lock/fence.h) */
+    struct list_link of_lost;   /* in mount->fence.lost */
+    bool fenced;                /* its deferred change and its pages are refused (likewise) */
+    bool has_unlocked_retained; /* lock/retained.h */
+    uint32_t record_slot;       /* 0, or its entry in the lock record (lock/lock_record.h) */
     enum deferred_state deferred_state;
     struct deferred *deferred;    /* its pending change, or NULL (deferred.h) */
     struct special_file *special; /* special.h */

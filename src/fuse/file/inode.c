@@ -78,6 +78,14 @@ void inode_note_named(struct mount *m, uint64_t ino)
         inode->named_index = store_applied_index(m->store);
 }
 
+static void note_size(struct inode *inode, uint64_t size_bytes)
+{
+    uint64_t least = inode->least_size;
+    while (size_bytes < least &&
+           !atomic_compare_exchange_weak(&inode->least_size, &least, size_bytes))
+        continue;
+}
+
 void inode_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     pthread_mutex_lock(&m->open_lock);
@@ -87,6 +95,8 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
             inode->changed_version = item->attr.version;
         if (inode && item->attr.ino && !item->local)
             inode->remote_version = item->attr.version;
+        if (inode && item->attr.ino)
+            note_size(inode, item->emptied ? 0 : item->attr.size_bytes);
         if (inode && item->emptied)
             inode->emptied_version = item->emptied;
         if (inode && item->emptied && item->local && item->attr.size_bytes == 0)

@@ -2,9 +2,10 @@
 /*
  * inode.h - the files that are in use on this node, and aliases.
  *
- * An inode lives while it has references: one for each handle, and one for each end of a rewrite
- * that has not landed. An *alias* is a nodeid that the kernel got for a file which was to be
- * created, but which another node created first: it stands for that file until FORGET.
+ * An inode lives while it has references: one for each handle, one for each end of a rewrite that
+ * has not landed, and one for retained bytes. An *alias* is a nodeid that the kernel got for a file
+ * which was to be created, but which another node created first: it stands for that file until
+ * FORGET.
  *
  * Thread: the loop's. Other threads look the tables up, and use the atomic fields, under
  * mount->open_lock, under which the loop changes the tables.
@@ -47,6 +48,10 @@ struct inode {
     _Atomic(uint64_t) remote_version;    /* changed other than through this kernel */
     int write_error;                     /* of its last WRITE, or 0 (failed_write.h) */
     uint64_t write_end;                  /* of its last WRITE */
+
+    /* lock/retained.h */
+    struct retained_file *retained;
+    _Atomic(uint64_t) least_size; /* that a change has left, since that module last asked */
 
     /* deferred.h */
     struct deferred *pending;

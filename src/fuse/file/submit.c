@@ -18,6 +18,8 @@ struct submission {
     struct buf *command; /* NULL: it was refused */
     bool claims;
     bool empties;
+    bool is_pausable;
+    struct waiter behind_pause;
     enum submit_fault fault;
     struct ending *ending; /* those that are piggybacked on it, or NULL */
     uint64_t ends_begun;   /* before it was asked for; 0: it follows none */
@@ -37,10 +39,33 @@ struct submission {
     };
 };
 
+static void supersede(const struct submission *s, const struct store_result *result)
+{
+    struct command change;
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    if (command_decode(&change, groups, s->command->data, s->command->bytes))
+        s->mount->hooks->supersede(s->mount, &change, result);
+}
+
+static void leave_flight(struct submit_pause *pause)
+{
+    struct waiter *waiter = pause->waiter;
+    assert(pause->in_flight > 0);
+    if (--pause->in_flight > 0 || !waiter)
+        return;
+    pause->waiter = NULL;
+    waiter_resume(waiter, 0);
+}
+
 static void finish(struct submission *s, int status, const struct store_result *result)
 {
     struct mount *m = s->mount;
+    const bool was_in_flight = s->is_pausable && s->command;
+    if (was_in_flight && status == 0 && m->retained.memory_bytes)
+        supersede(s, result);
     s->done(s->ctx, status, result);
+    if (was_in_flight)
+        leave_flight(&m->pause);
     buf_unref(s->command);
     memory_free(s);
     mount_ran(m);
@@ -229,7 +254,16 @@ static void on_fence(void *ctx, int status)
     send_unless_fenced(s, status);
 }
 
-/* Other changes may pass one that waits at the fence, so its ends go ahead without it. */
+/* Other changes may pass one that waits here, so its ends go ahead without it. */
+static void shed_ends(struct submission *s)
+{
+    struct ending *ends = s->ending;
+    if (!ends)
+        return;
+    drop_ends(s);
+    ending_note_carrier(ends, -EAGAIN);
+}
+
 static void ask_fence(struct submission *s)
 {
     s->asks_fence = true;
@@ -239,11 +273,45 @@ static void ask_fence(struct submission *s)
         return;
     }
     s->asks_fence = false;
-    struct ending *ends = s->ending;
-    if (!ends)
+    shed_ends(s);
+}
+
+static void dispatch(struct submission *s)
+{
+    struct submit_pause *pause = &s->mount->pause;
+    if (s->is_pausable && pause->is_on) {
+        waiters_add(&pause->held, &s->behind_pause);
+        shed_ends(s);
         return;
-    drop_ends(s);
-    ending_note_carrier(ends, -EAGAIN);
+    }
+    pause->in_flight += s->is_pausable;
+    if (s->options.target == SUBMIT_ORPHAN)
+        send_to_orphan(s);
+    else if (s->options.passed_fence)
+        send_unless_fenced(s, 0);
+    else
+        ask_fence(s);
+}
+
+static void on_pause_ended(struct waiter *waiter, int status)
+{
+    (void)status;
+    struct submission *s = map_entry(waiter, struct submission, behind_pause);
+    ending_resend_failed(s->mount);
+    dispatch(s);
+}
+
+bool submit_pause(struct mount *m, struct waiter *waiter)
+{
+    m->pause.is_on = true;
+    m->pause.waiter = m->pause.in_flight ? waiter : NULL;
+    return m->pause.waiter != NULL;
+}
+
+void submit_resume(struct mount *m)
+{
+    m->pause.is_on = false;
+    waiters_resume(&m->pause.held, 0);
 }
 
 static void start(struct submission *s, const struct command *command)
@@ -253,14 +321,10 @@ static void start(struct submission *s, const struct command *command)
     int refusal = to_orphan ? 0 : command_refusal(command->op, store_level(m->store));
     s->command = refusal ? NULL : command_encode(command);
     m->running++;
-    if (!s->command)
-        refuse(s, refusal ? refusal : -EINVAL);
-    else if (to_orphan)
-        send_to_orphan(s);
-    else if (s->options.passed_fence)
-        send_unless_fenced(s, 0);
+    if (s->command)
+        dispatch(s);
     else
-        ask_fence(s);
+        refuse(s, refusal ? refusal : -EINVAL);
 }
 
 void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx)
@@ -277,6 +341,12 @@ static bool empties(const struct command *command)
     return command->flags & COMMAND_TRUNCATE;
 }
 
+static bool may_change_content(const struct command *command)
+{
+    return command_content(command) != COMMAND_KEEPS_CONTENT ||
+           command->op == COMMAND_TRANSACTION || command->op == COMMAND_TRANSACTION_NO_GROWTH;
+}
+
 void submit_change(struct mount *m, const struct command *command,
                    const struct submit_options *options, submit_fn *done, void *ctx)
 {
@@ -286,6 +356,8 @@ void submit_change(struct mount *m, const struct command *command,
     *s = (struct submission){
         .mount = m, .options = *options, .claims = command->claim, .done = done, .ctx = ctx};
     s->empties = empties(command);
+    s->is_pausable = may_change_content(command) && !options->ignores_pause;
+    s->behind_pause.resume = on_pause_ended;
     if (m->next_fault != SUBMIT_FAULT_NO_SPACE || command->data_bytes > 0) {
         s->fault = m->next_fault;
         m->next_fault = SUBMIT_FAULT_NONE;

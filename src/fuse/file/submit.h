@@ -15,6 +15,8 @@
  * A file that has left the tree lives on as this node's *orphan* (store/orphans/orphans.h). A
  * change through a descriptor means that very file, so it is applied to the orphan instead.
  *
+ * Changes of content can be *paused*, for one that has to be ordered with all others.
+ *
  * A command counts as running (mount_state.h) until its `done` has returned.
  *
  * Thread: the loop's.
@@ -23,6 +25,7 @@
 #define RAFTFS_FUSE_FILE_SUBMIT_H
 
 #include "fuse/request/hooks.h"
+#include "fuse/request/waiter.h"
 #include "store/apply/command.h"
 #include "store/store.h"
 
@@ -52,12 +55,25 @@ struct submit_options {
     uint64_t lease;             /* if it has ended, the status is -EIO; for a lock -EOWNERDEAD */
     struct fence_origin origin; /* its handle is also that of a claim or an orphan */
     bool passed_fence;          /* already, or it changes nothing */
+    bool ignores_pause;         /* it is what the others are paused for */
     struct request *request;    /* whose fatal signal cancels it, or NULL */
+};
+
+/* A mount's. */
+struct submit_pause {
+    bool is_on;
+    uint32_t in_flight;    /* changes of content */
+    struct waiter *waiter; /* for the end of those, or NULL */
+    struct list held;
 };
 
 /* Both copy the command. */
 void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx);
 void submit_change(struct mount *m, const struct command *command,
                    const struct submit_options *options, submit_fn *done, void *ctx);
+
+/* Holds further changes of content back. True: `waiter` is resumed once none is in flight. */
+bool submit_pause(struct mount *m, struct waiter *waiter);
+void submit_resume(struct mount *m);
 
 #endif

@@ -22,7 +22,8 @@ struct delivery {
     /* What an UNLOCK waits for. */
     bool is_marking;
     struct deferred_horizon horizon;
-    struct waiter behind_deferred;
+    struct waiter behind;
+    int lost_status; /* for which retained bytes were dropped, or 0 */
 };
 
 /* ---- Sending ---- */
@@ -33,7 +34,7 @@ static void free_delivery(struct delivery *d)
 {
     list_remove(&d->link);
     timer_stop(&d->again);
-    waiter_remove(&d->behind_deferred);
+    waiter_remove(&d->behind);
     memory_free(d);
 }
 
@@ -59,6 +60,9 @@ static void on_delivered(void *ctx, int status, const struct store_result *resul
     struct mount *m = d->mount;
     uint64_t ino = d->command.op == COMMAND_END_LEASE ? STORE_ANY_INO : d->command.ino;
     struct request *r = d->request;
+    int reply = result ? status : 0;
+    if (r && r->opcode == FUSE_FLUSH && d->lost_status) /* its caller is not fenced */
+        reply = d->lost_status;
     d->request = NULL;
     d->failed = !result;
     if (result && status == 0 && d->command.op == COMMAND_LOCK)
@@ -68,7 +72,7 @@ static void on_delivered(void *ctx, int status, const struct store_result *resul
     else
         timer_start(&m->timers, &d->again, TIMER_1_S);
     if (r)
-        request_reply(r, result ? status : 0);
+        request_reply(r, reply);
     waiters_resume(&m->locks.tests, 0);
     lock_waiters_resume(m, ino);
 }
@@ -86,26 +90,59 @@ static void on_again(struct timer *timer)
     lock_waiters_resume(m, STORE_ANY_INO);
 }
 
-static void send_again(struct delivery *d)
+static bool keeps_shared_memory(const struct inode *inode)
 {
-    if (d->mount->suspension.done)
-        return; /* the successor sends it */
-    d->failed = false;
-    if (d->command.op != COMMAND_UNLOCK ||
-        !deferred_await_all(d->mount, d->horizon, &d->behind_deferred))
+    const struct lock_owner *o = inode->locks;
+    while (o && !o->replicated)
+        o = o->next;
+    return o && inode->shared_memory;
+}
+
+static void on_retained_settled(struct waiter *waiter, int status)
+{
+    struct delivery *d = map_entry(waiter, struct delivery, behind);
+    if (retained_is_outage(status)) {
+        on_delivered(d, status, NULL);
+        return;
+    }
+    if (status < 0) {
+        d->lost_status = status;
+        retained_drop(inode_find(d->mount, d->command.ino),
+                      "they cannot be written back before an unlock");
+    }
+    send_again(d);
+}
+
+static void send_behind_retained(struct delivery *d)
+{
+    struct inode *inode = inode_find(d->mount, d->command.ino);
+    d->behind.resume = on_retained_settled;
+    if (!inode || keeps_shared_memory(inode) || !retained_await(inode, &d->behind))
         submit(d->mount, &d->command, on_delivered, d);
 }
 
 /* Unlocking works on full disks. */
 static void on_deferred_settled(struct waiter *waiter, int status)
 {
-    struct delivery *d = map_entry(waiter, struct delivery, behind_deferred);
+    struct delivery *d = map_entry(waiter, struct delivery, behind);
     if (status == -ENOSPC)
-        submit(d->mount, &d->command, on_delivered, d);
+        send_behind_retained(d);
     else if (status < 0)
         on_delivered(d, status, NULL);
     else
         send_again(d);
+}
+
+static void send_again(struct delivery *d)
+{
+    if (d->mount->suspension.done)
+        return; /* the successor sends it */
+    d->failed = false;
+    d->behind.resume = on_deferred_settled;
+    if (d->command.op != COMMAND_UNLOCK)
+        submit(d->mount, &d->command, on_delivered, d);
+    else if (!deferred_await_all(d->mount, d->horizon, &d->behind))
+        send_behind_retained(d);
 }
 
 static struct delivery *new_delivery(struct mount *m, const struct command *command,
@@ -119,7 +156,6 @@ static struct delivery *new_delivery(struct mount *m, const struct command *comm
     d->since_us = m->op_stats.woken_us;
     d->request = r;
     d->horizon = deferred_horizon(m);
-    d->behind_deferred.resume = on_deferred_settled;
     list_push_back(&m->locks.sent, &d->link);
     return d;
 }
@@ -156,10 +192,10 @@ void delivery_send_unlock(struct mount *m, const struct command *command,
 static bool could_end(const struct delivery *d, const struct command *lock)
 {
     const struct command *c = &d->command;
-    return c->op == COMMAND_END_LEASE || (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino &&
-                                          (c->owner == lock->owner || d->is_marking ||
-                                           list_is_linked(&d->behind_deferred.link)) &&
-                                          !(c->mode & COMMAND_LOCK_WAITS));
+    return c->op == COMMAND_END_LEASE ||
+           (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino &&
+            (c->owner == lock->owner || d->is_marking || list_is_linked(&d->behind.link)) &&
+            !(c->mode & COMMAND_LOCK_WAITS));
 }
 
 enum unlock_state delivery_last_unlock(const struct lock_request *l)

@@ -172,6 +172,7 @@ struct examination {
     struct inquiry inquiry;
     struct check check;
     bool with_mappings;
+    uint64_t loss; /* the last one that it knows of */
     struct lost_descriptors *lost;
     enum lost_verdict verdict;
 };
@@ -199,16 +200,21 @@ static void start_examination(const struct check *check, bool with_mappings,
         .inquiry = {.ask = examine, .answered = answered, .destroy = destroy_examination},
         .check = *check,
         .with_mappings = with_mappings,
+        .loss = check->mount->fence.loss,
         .lost = lost_descriptors_collect(check->mount),
         .verdict = LOST_NO};
     inquiry_start(&e->inquiry, check->mount->inbox, process_owner(check->origin.caller));
 }
 
+/* The loss of one file's locks leaves the lease running, so the store would not refuse the change.
+ */
 static void on_examined(struct inquiry *inquiry, bool known)
 {
     const struct examination *e = (struct examination *)inquiry;
     if (!known && e->with_mappings)
         start_examination(&e->check, false, on_examined);
+    else if (e->loss != e->check.mount->fence.loss)
+        fence_check(e->check.mount, e->check.origin, e->check.done, e->check.ctx);
     else
         e->check.done(e->check.ctx, !known || e->verdict == LOST_YES ? -EIO : 0);
 }
@@ -234,8 +240,15 @@ static void await_surveys(const struct check *check)
     waiters_add(&check->mount->fence.waiting, &waiting->waiter);
 }
 
+bool fence_await_surveys(struct mount *m, struct waiter *waiter)
+{
+    if (m->fence.surveys)
+        waiters_add(&m->fence.waiting, waiter);
+    return m->fence.surveys > 0;
+}
+
 /* Mappings share their pages, and the kernel writes them through any one of the handles. */
-static bool are_pages_fenced(const struct inode *inode)
+bool fence_refuses_pages(const struct inode *inode)
 {
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
         if (may_be_mapped(h) && (h->lost || h->fenced))
@@ -258,7 +271,7 @@ void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void 
     } else if (m->fence.surveys) {
         await_surveys(&check);
     } else {
-        bool fenced = origin.writeback ? are_pages_fenced(handle->inode) : handle->fenced;
+        bool fenced = origin.writeback ? fence_refuses_pages(handle->inode) : handle->fenced;
         done(ctx, fenced ? -EIO : 0);
     }
 }

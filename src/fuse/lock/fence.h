@@ -34,6 +34,7 @@
 #include "fuse/request/waiter.h"
 
 struct handle;
+struct inode;
 struct lock_record;
 struct mount;
 struct request;
@@ -73,6 +74,12 @@ void fence_check_request(struct request *r, void (*then)(struct request *r));
 /* The handle's lock is lost. After the last one, call fence_survey(). */
 void fence_lose(struct handle *handle);
 void fence_survey(struct mount *m);
+
+/* True: `waiter` is resumed once the running surveys have ended. */
+bool fence_await_surveys(struct mount *m, struct waiter *waiter);
+
+/* After those: whether a fenced process may have stored to the file's pages. */
+bool fence_refuses_pages(const struct inode *inode);
 
 /* Whether any descriptor of the handle's file is lost, also on an earlier mount. */
 bool fence_file_is_lost(const struct handle *handle);

@@ -75,6 +75,8 @@ void held_locks_unlock(struct lock_request *l)
         return;
     }
     holders_note_releaser(&(*at)->holders, l->request.caller);
+    if (lock_owner_holds(*at))
+        retained_note_unlock(l->request.handle);
     /* An owner that holds nothing has nothing to lose, and must not be fenced. */
     ranges_remove(&(*at)->bytes, (struct range){l->lock.offset, l->lock.size});
     if (all || (ranges_are_empty(&(*at)->bytes) && !(*at)->asking))
@@ -107,6 +109,22 @@ void held_locks_release(struct handle *handle)
         at = &handle->inode->locks; /* waiters may have changed the list */
     }
     fence_release(handle);
+}
+
+/* Their deferred changes are fenced, so none has to precede the UNLOCK. */
+void held_locks_release_lost(struct inode *inode)
+{
+    struct lock_owner **at = &inode->locks;
+    while (*at) {
+        if (!lock_owner_holds(*at) || !(*at)->handle->lost) {
+            at = &(*at)->next;
+            continue;
+        }
+        const struct command all = lock_owner_unlock_all(inode, *at);
+        lock_owner_clear(inode->mount, at);
+        unlock(inode->mount, &all, NULL, NULL);
+        at = &inode->locks; /* waiters may have changed the list */
+    }
 }
 
 /* ---- Locking ---- */

@@ -27,6 +27,7 @@
 
 struct handle;
 struct handover;
+struct inode;
 struct local_locks;
 struct lock_request;
 struct mount;
@@ -98,6 +99,9 @@ bool held_locks_flush(struct request *r);
 void held_locks_release(struct handle *handle);
 
 /* ---- Losing them ---- */
+
+/* Releases the file's locks whose handles are lost (fence.h). The lease goes on. */
+void held_locks_release_lost(struct inode *inode);
 
 /* That lease has ended. */
 void held_locks_end(struct mount *m, uint64_t lease);

@@ -42,6 +42,7 @@ void held_locks_end(struct mount *m, uint64_t lease)
     assert(m->locks.holders == 0);
     m->locks.lease = 0;
     m->locks.lost_leases++;
+    retained_drop_all(m, "the lock lease has ended");
     if (owners) {
         report_warn("lock lease ended after a partition or pause: %u holders have lost their "
                     "locks, and get EIO until they close the locked files",

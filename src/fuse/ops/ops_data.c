@@ -37,6 +37,8 @@ struct data_request {
 
     struct reader reader;
     uint64_t view_version; /* the only one that may be returned; 0: any (file/pins.h) */
+    uint64_t removals;     /* of retained bytes, before its query */
+    request_fn *after_query;
     struct handle *target; /* of a copy */
     uint64_t target_offset;
 
@@ -74,6 +76,24 @@ static int read_query(const struct request *r, struct query_result *result)
 static int read_whole_query(const struct request *r, struct query_result *result)
 {
     return store_read(r->store, r->ino, 0, PINS_VALUE_BYTES, r->out, &result->bytes, &result->attr);
+}
+
+static void read_store(struct request *r, query_fn *query, request_fn *then);
+
+static void add_retained(struct request *r)
+{
+    const struct data_request *op = data_of(r);
+    if (retained_read(r, op->removals))
+        op->after_query(r);
+    else
+        read_store(r, r->query.run, op->after_query);
+}
+
+static void read_store(struct request *r, query_fn *query, request_fn *then)
+{
+    data_of(r)->removals = r->mount->retained.removals;
+    data_of(r)->after_query = then;
+    request_ask(r, query, add_retained);
 }
 
 static struct process process_of(const struct request *r)
@@ -137,6 +157,8 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
     uint64_t size = r->result.attr.size_bytes;
     if (handle_writes(r->handle) || size == 0 || size > PINS_VALUE_BYTES)
         return true;
+    if (retained_concerns(r)) /* those bytes belong to no version */
+        return true;
     if (pins_look_at(&r->mount->pins, &r->handle->view, process_of(r), &r->result.attr, r->bytes,
                      bytes == size ? data : NULL) ||
         bytes == size)
@@ -145,7 +167,7 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
     _Static_assert((int)PINS_VALUE_BYTES == (int)COMMAND_DATA_BYTES,
                    "a large r->out keeps its size");
     r->out = memory_realloc(r->out, PINS_VALUE_BYTES);
-    request_ask(r, read_whole_query, await_value);
+    read_store(r, read_whole_query, await_value);
     return false;
 }
 
@@ -179,12 +201,12 @@ static void read_start(struct request *r)
         deferred_note_paged(handle->inode);
     }
     if (!direct || r->offset > 0) {
-        request_ask(r, read_query, reply_read);
+        read_store(r, read_query, reply_read);
         return;
     }
     r->cleanup = leave_readers;
     readers_enter(r, &data_of(r)->reader);
-    request_ask(r, read_query, await_value);
+    read_store(r, read_query, await_value);
 }
 
 static void read_content(struct request *r)
@@ -269,8 +291,6 @@ static void written(struct request *r, int status, const struct store_result *re
     bool again = !r->fi.writepage && deferred_end_write(handle, &op->sent, status, result);
     if (status == 0 && !r->fi.writepage)
         handle_note_change(r->mount, handle_ino(handle), process_of(r), rewrite);
-    if (status < 0 && r->fi.writepage)
-        notify_drop_pages_later(r->mount, r->nodeid); /* they hold what was never written */
     if (status == REWRITES_QUEUED)
         propose_later(r, write_start);
     else if (again)
@@ -359,6 +379,21 @@ static void write_start(struct request *r)
     propose(r, &command, skips_log ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN, write_applied);
 }
 
+/* It may also fail while it is parked. */
+static void end_writeback(struct request *r)
+{
+    if (r->status < 0)
+        retained_add(r);
+    flusher_note_answered(r);
+}
+
+static void begin_writeback(struct request *r)
+{
+    r->cleanup = end_writeback;
+    retained_watch(r);
+    flusher_admit(r, write_start);
+}
+
 void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes, off_t offset,
               struct fuse_file_info *fi)
 {
@@ -383,7 +418,7 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
         request_keep_data(r);
     failed_write_watch(r);
     if (fi->writepage)
-        flusher_admit(r, write_start);
+        begin_writeback(r);
     else if (fi->lock_owner == 0) /* through the page cache, which blocks */
         write_start(r);
     else
@@ -530,11 +565,21 @@ static int seek_query(const struct request *r, struct query_result *result)
     return store_seek(r->store, r->ino, r->offset, hole, &result->number);
 }
 
+/* Retained bytes may lie in a hole, so their file is reported to have none. */
+static int seek_without_holes_query(const struct request *r, struct query_result *result)
+{
+    bool hole = request_state(r, struct range_request)->mode == SEEK_HOLE;
+    int status = store_getattr(r->store, r->ino, &result->attr);
+    result->number = hole ? result->attr.size_bytes : r->offset;
+    return status == 0 && r->offset >= result->attr.size_bytes ? -ENXIO : status;
+}
+
 static void seek_start(struct request *r)
 {
     r->ino = handle_ino(r->handle);
     if (nodeid_is_local(r->nodeid) || !deferred_hold(r, DEFERRED_CONTENT, r->ino, seek_start))
-        request_ask(r, seek_query, request_reply_offset);
+        request_ask(r, retained_concerns(r) ? seek_without_holes_query : seek_query,
+                    request_reply_offset);
 }
 
 /* The kernel asks for SEEK_DATA and SEEK_HOLE alone. */

@@ -218,12 +218,27 @@ static void ask(struct request *r)
     fence_check_request(r, ask_unless_fenced);
 }
 
+/* A holder's LOCK may weaken what it has. An UNLOCK waits likewise, but cannot fail (delivery.h).
+ */
+static bool may_weaken(const struct lock_request *l)
+{
+    return l->lock.op == COMMAND_LOCK && !(l->lock.mode & COMMAND_LOCK_EXCLUSIVE) &&
+           !nodeid_is_own(l->request.nodeid);
+}
+
+/* flock(2) releases the old lock first, also for a stronger one. */
+static bool follows_retained(const struct lock_request *l)
+{
+    return (may_weaken(l) || (l->lock.mode & COMMAND_LOCK_WHOLE)) && held_locks_has_any(l) &&
+           !l->request.handle->inode->shared_memory;
+}
+
 static void lock_or_unlock(struct request *r)
 {
     struct lock_request *l = lock_request_of(r);
     if (l->lock.op == COMMAND_UNLOCK)
         held_locks_unlock(l);
-    else
+    else if (!follows_retained(l) || !retained_hold(r, lock_or_unlock))
         ask(r);
 }
 
@@ -237,14 +252,6 @@ static void on_marked(void *ctx)
 {
     struct lock_request *l = ctx;
     after_pending(&l->request);
-}
-
-/* A holder's LOCK may weaken what it has. An UNLOCK waits likewise, but cannot fail (delivery.h).
- */
-static bool may_weaken(const struct lock_request *l)
-{
-    return l->lock.op == COMMAND_LOCK && !(l->lock.mode & COMMAND_LOCK_EXCLUSIVE) &&
-           !nodeid_is_own(l->request.nodeid);
 }
 
 static void begin(struct request *r);

@@ -656,7 +656,7 @@ void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 /* Whatever was acknowledged is durable on a majority; only what is pending remains. */
 static void fsync_start(struct request *r)
 {
-    if (deferred_hold_fsync(r, fsync_start))
+    if (deferred_hold_fsync(r, fsync_start) || retained_hold(r, fsync_start))
         return;
     rewrite_end(r->handle);
     request_reply(r, 0);

@@ -6,7 +6,7 @@
  * reads the attribute `trusted.raftfs.WORD` of a special file:
  *
  *     idle       rewrites end by time, and deferred creations reach their deadline
- *     deadline   so do deferred truncations
+ *     deadline   so do deferred truncations, and a second passes for retained bytes
  *     land       the next change is applied, but times out
  *     lose       the next change times out, and is never applied
  *     refuse     the next change with data fails with ENOSPC

@@ -17,6 +17,7 @@ struct command;
 struct handle;
 struct mount;
 struct request;
+struct store_result;
 
 /* Where a change comes from. */
 struct fence_origin {
@@ -40,6 +41,10 @@ struct hooks {
     /* lock/fence.h: calls `done`, at once or later, with 0 or -EIO. */
     void (*check_fence)(struct mount *m, struct fence_origin origin,
                         void (*done)(void *ctx, int status), void *ctx);
+
+    /* lock/retained.h: a change of content has succeeded, while the mount retains bytes. */
+    void (*supersede)(struct mount *m, const struct command *change,
+                      const struct store_result *result);
 
     /* inotify/answers.h: whether a thread only replays changes; answers its change. */
     bool (*is_replayer)(struct mount *m, pid_t thread);

@@ -11,7 +11,7 @@ foreach name : ['cache', 'deferred', 'loop', 'read', 'rewrite_ends', 'rewrite_re
     suite: name in ['rewrite_ends', 'rewrite_readers'] ? ['unit', 'slow', 'slow-asan'] : 'unit')
 endforeach
 
-foreach name : ['backlog', 'event_ring', 'pins', 'ranges', 'walk']
+foreach name : ['backlog', 'event_ring', 'overlay', 'pins', 'ranges', 'walk']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', include_directories: inc,
     link_with: [mount_lib, base], dependencies: [cmocka])
   test('fuse-' + name, exe, suite: 'unit')

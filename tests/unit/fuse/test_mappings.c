@@ -56,6 +56,7 @@ static void read_requests(void *ctx)
     for (; unsent > 0 && unanswered < SLOTS; unsent--) {
         struct request *r = memory_alloc(sizeof(*r));
         *r = (struct request){.mount = m, .nodeid = handle.nodeid, .since_us = clock_mono_us()};
+        r->fi.writepage = true;
         m->channel.requests++;
         flusher_admit(r, begin_write);
     }
@@ -67,7 +68,7 @@ static void answer_writes(void)
 {
     for (struct request *r; (r = watchdog_newest(&m->watchdog)); unanswered--) {
         watchdog_remove(r);
-        r->cleanup(r);
+        flusher_note_answered(r);
         memory_free(r);
     }
 }

@@ -1,0 +1,471 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/lock/retained.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+
+#include "base/memory.h"
+#include "base/report.h"
+#include "fuse/cache/coherence.h"
+#include "fuse/file/handle.h"
+#include "fuse/lock/overlay.h"
+
+enum { ROUND_COMMANDS = 32, LONGEST_RETRY_S = 16 };
+
+/* Only a round frees it, so it may be empty for a moment. */
+struct retained_file {
+    struct list_link link; /* in retained.files */
+    struct inode *inode;   /* a reference */
+    struct overlay bytes;
+    uint64_t lease;      /* under which they were stored */
+    bool is_due;         /* for a round */
+    bool was_dropped;    /* and nothing was retained since */
+    bool has_grown;      /* since the last round sent its commands */
+    struct list waiters; /* for the next round */
+};
+
+static void on_timer(struct timer *timer);
+
+void retained_init(struct retained *retained)
+{
+    *retained = (struct retained){.timer.expired = on_timer};
+    list_init(&retained->files);
+}
+
+/* ---- A file's bytes ---- */
+
+static void make_due(struct retained_file *f)
+{
+    struct mount *m = f->inode->mount;
+    f->is_due = true;
+    if (m->retained.state != RETAINED_IDLE)
+        return;
+    m->retained.state = RETAINED_DUE;
+    m->running++;
+    timer_start(&m->timers, &m->retained.timer, TIMER_NOW);
+}
+
+static void remove_bytes(struct retained_file *f, uint64_t start, uint64_t end)
+{
+    struct retained *all = &f->inode->mount->retained;
+    if (start >= end || overlay_count(&f->bytes) == 0)
+        return;
+    all->memory_bytes -= f->bytes.memory_bytes;
+    overlay_remove(&f->bytes, start, end);
+    all->memory_bytes += f->bytes.memory_bytes;
+    all->removals++;
+    if (overlay_count(&f->bytes) > 0)
+        return;
+    list_for_each_entry (struct handle, h, &f->inode->handles, of_inode)
+        h->has_unlocked_retained = false;
+    make_due(f);
+}
+
+/* Truncations by transactions and by other nodes are known only from the changes of the tree. */
+static void follow_truncations(struct retained_file *f)
+{
+    remove_bytes(f, atomic_exchange(&f->inode->least_size, UINT64_MAX), UINT64_MAX);
+}
+
+/* NULL if the inode has no retained bytes, or is NULL itself. */
+static struct retained_file *find(const struct inode *inode)
+{
+    struct retained_file *f = inode ? inode->retained : NULL;
+    if (f)
+        follow_truncations(f);
+    return f && overlay_count(&f->bytes) > 0 ? f : NULL;
+}
+
+/* ---- Dropping ---- */
+
+static bool may_have_mapping(const struct handle *h)
+{
+    return (h->flags & O_ACCMODE) == O_RDWR && !h->lost && !h->released;
+}
+
+/* A process that has opened shared memory may have seen the holder's lock, and trusts it for that.
+ */
+static bool relies_on_bytes(const struct handle *h)
+{
+    return (h->has_unlocked_retained && !h->released) || held_locks_any_through(h) ||
+           (h->inode->shared_memory && may_have_mapping(h) && !h->flushed);
+}
+
+static void drop(struct inode *inode, const char *why)
+{
+    struct mount *m = inode->mount;
+    uint32_t fenced = 0;
+    list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
+        if (!m->leaving && relies_on_bytes(h)) { /* else the next daemon fences them */
+            fence_lose(h);
+            fenced++;
+        }
+    }
+    report_warn("changes to the mapping of inode %" PRIu64 " are lost because %s%s",
+                inode->link.key, why,
+                fenced ? ". Its lock holders get EIO until they close the file" : "");
+    if (inode->retained) {
+        inode->retained->was_dropped = true;
+        remove_bytes(inode->retained, 0, UINT64_MAX);
+    }
+    notify_drop_pages_later(m, inode->link.key);
+    if (fenced) {
+        fence_survey(m);
+        retained_commit_all(m); /* which drops what the survey fences */
+        held_locks_release_lost(inode);
+    }
+}
+
+void retained_drop(struct inode *inode, const char *why)
+{
+    if (find(inode))
+        drop(inode, why);
+}
+
+void retained_drop_all(struct mount *m, const char *why)
+{
+    list_for_each_entry (const struct retained_file, f, &m->retained.files, link)
+        retained_drop(f->inode, why);
+}
+
+static void keep_bound(struct retained *all)
+{
+    while (all->memory_bytes > RETAINED_MAX_BYTES) {
+        const struct retained_file *largest = NULL;
+        list_for_each_entry (const struct retained_file, f, &all->files, link)
+            if (!largest || f->bytes.memory_bytes > largest->bytes.memory_bytes)
+                largest = f;
+        assert(largest);
+        drop(largest->inode, "too many pages cannot be written back");
+    }
+}
+
+/* Why bytes that were stored under this lease must never be committed, or NULL. */
+static const char *find_obstacle(const struct inode *inode, uint64_t lease)
+{
+    if (lease == 0)
+        return "they cannot be written back";
+    if (lease != inode->mount->locks.lease)
+        return "the lock lease has ended";
+    return fence_refuses_pages(inode) ? "a process that has lost a lock has the file open" : NULL;
+}
+
+/* ---- Writeback ---- */
+
+void retained_watch(struct request *r)
+{
+    if (r->handle->inode->locks)
+        request_keep_data(r);
+}
+
+static bool may_undo_stores_of_holder(const struct inode *inode)
+{
+    bool is_locked = false, is_mapped = false;
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode) {
+        is_locked = is_locked || held_locks_any_through(h);
+        is_mapped = is_mapped || may_have_mapping(h);
+    }
+    return is_locked && is_mapped;
+}
+
+static struct retained_file *add_file(struct inode *inode)
+{
+    struct mount *m = inode->mount;
+    struct retained *all = &m->retained;
+    struct retained_file *f = memory_alloc(sizeof(*f));
+    *f = (struct retained_file){.inode = inode_get(m, inode->link.key)};
+    list_init(&f->waiters);
+    if (list_is_empty(&all->files)) {
+        report_warn("mapped pages of inode %" PRIu64 " cannot be written back: %s. They are kept "
+                    "in memory while the file is locked, and written as soon as possible",
+                    inode->link.key, strerror(-all->error));
+        all->retry_s = 1;
+        all->idle_s = 0;
+        if (all->state == RETAINED_IDLE)
+            timer_start(&m->timers, &all->timer, TIMER_STRETCHED_1_S);
+    }
+    list_push_back(&all->files, &f->link);
+    return inode->retained = f;
+}
+
+/* Bytes that a later write has replaced are skipped, as by the writeback itself. */
+static void put_bytes(struct retained_file *f, const struct request *r)
+{
+    struct retained *all = &r->mount->retained;
+    const uint64_t end = r->offset + r->bytes;
+    follow_truncations(f);
+    all->memory_bytes -= f->bytes.memory_bytes;
+    for (struct extent part = {r->offset, r->offset}; part.end < end;) {
+        part = coherence_next_part(r, (struct extent){part.end, end});
+        overlay_put(&f->bytes, part.start, (const char *)r->kept + (part.start - r->offset),
+                    part.end - part.start);
+    }
+    all->memory_bytes += f->bytes.memory_bytes;
+    f->has_grown = true;
+    f->was_dropped = false;
+}
+
+/* Without r->kept the stores came before the lock. */
+void retained_add(struct request *r)
+{
+    struct mount *m = r->mount;
+    struct inode *inode = r->handle->inode;
+    if (!r->kept || !may_undo_stores_of_holder(inode)) {
+        notify_drop_pages_later(m, r->nodeid); /* they hold what was never written */
+        return;
+    }
+    const struct retained_file *earlier = find(inode);
+    uint64_t lease = r->lease ? r->lease : held_locks_lease(&m->locks);
+    if (earlier && earlier->lease != m->locks.lease) /* its end was not noticed */
+        lease = earlier->lease;
+    const char *obstacle = find_obstacle(inode, lease);
+    if (obstacle) {
+        drop(inode, obstacle);
+        return;
+    }
+    m->retained.error = r->status;
+    struct retained_file *f = inode->retained ? inode->retained : add_file(inode);
+    f->lease = lease;
+    put_bytes(f, r);
+    keep_bound(&m->retained);
+}
+
+/* ---- Reads and changes ---- */
+
+bool retained_concerns(const struct request *r)
+{
+    return find(r->handle->inode) && !nodeid_is_local(r->nodeid);
+}
+
+bool retained_read(struct request *r, uint64_t removals)
+{
+    if (r->status == 0 && retained_concerns(r))
+        overlay_read(&r->handle->inode->retained->bytes, r->offset, r->out, r->result.bytes);
+    return r->status < 0 || removals == r->mount->retained.removals;
+}
+
+static struct extent extent_changed(const struct command *change, uint64_t size_bytes)
+{
+    switch (command_content(change)) {
+    case COMMAND_WRITES:
+        if (change->flags & COMMAND_TRUNCATE)
+            return (struct extent){0, UINT64_MAX};
+        if (change->flags & COMMAND_APPEND)
+            return (struct extent){size_bytes - change->data_bytes, size_bytes};
+        return (struct extent){change->offset, change->offset + change->data_bytes};
+    case COMMAND_ALLOCATES:
+        if (change->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE))
+            return (struct extent){change->offset, change->offset + change->size};
+        break;
+    case COMMAND_RESIZES:
+        return (struct extent){size_bytes, UINT64_MAX};
+    case COMMAND_KEEPS_CONTENT:
+        break;
+    }
+    return (struct extent){0};
+}
+
+/* A piece that is split costs more than before. */
+void retained_supersede(struct mount *m, const struct command *change,
+                        const struct store_result *result)
+{
+    struct retained_file *f = find(inode_find(m, result->attr.ino));
+    if (!f)
+        return;
+    const struct extent changed = extent_changed(change, result->attr.size_bytes);
+    remove_bytes(f, changed.start, changed.end);
+    keep_bound(&m->retained);
+}
+
+/* ---- Rounds ---- */
+
+static struct retained_file *find_due(const struct retained *all)
+{
+    list_for_each_entry (struct retained_file, f, &all->files, link)
+        if (f->is_due)
+            return f;
+    return NULL;
+}
+
+static void free_file(struct retained_file *f, struct list *waiters)
+{
+    list_splice(waiters, &f->waiters);
+    list_remove(&f->link);
+    f->inode->retained = NULL;
+    inode_put(f->inode);
+    memory_free(f);
+}
+
+static void note_outcome(struct retained *all, struct retained_file *f)
+{
+    if (all->status == 0) {
+        if (!f->has_grown) /* else the next round sends them again */
+            remove_bytes(f, 0, all->end);
+        f->is_due = true;
+        return;
+    }
+    all->error = all->status;
+    if (all->retry_s < LONGEST_RETRY_S && !retained_is_outage(all->status))
+        all->retry_s *= 2;
+    if (f->inode->mount->leaving)
+        retained_drop(f->inode, "the node stops, and they cannot be written back");
+}
+
+/* The files take turns. */
+static void end_round(struct mount *m)
+{
+    struct retained *all = &m->retained;
+    struct retained_file *f = all->file;
+    note_outcome(all, f);
+    all->file = NULL;
+    list_remove(&f->link);
+    list_push_back(&all->files, &f->link);
+    const int status = f->was_dropped ? -EIO : all->status;
+    if (!find(f->inode))
+        free_file(f, &all->waiters);
+    waiters_resume(&all->waiters, status);
+    submit_resume(m);
+    if (find_due(all)) {
+        all->state = RETAINED_DUE;
+        timer_start(&m->timers, &all->timer, TIMER_NOW);
+        return;
+    }
+    all->state = RETAINED_IDLE;
+    all->idle_s = 0;
+    if (!list_is_empty(&all->files))
+        timer_start(&m->timers, &all->timer, TIMER_STRETCHED_1_S);
+    mount_ran(m);
+}
+
+static void on_sent(void *ctx, int status, const struct store_result *result)
+{
+    struct mount *m = ctx;
+    struct retained *all = &m->retained;
+    if (status < 0)
+        all->status = result && retained_is_outage(status) ? -EIO : status;
+    if (--all->unanswered == 0)
+        end_round(m);
+}
+
+static void send_piece(struct mount *m, const struct retained_file *f,
+                       const struct overlay_piece *piece)
+{
+    const struct command write = {.op = COMMAND_WRITE,
+                                  .caller.uid = COMMAND_NO_USER,
+                                  .ino = f->inode->link.key,
+                                  .offset = piece->start,
+                                  .data = piece->data,
+                                  .data_bytes = (uint32_t)(piece->end - piece->start)};
+    const struct submit_options options = {.target = f->inode->orphan ? SUBMIT_ORPHAN
+                                                                      : SUBMIT_TREE_OR_ORPHAN,
+                                           .lease = f->lease,
+                                           .passed_fence = true,
+                                           .ignores_pause = true};
+    m->retained.end = piece->end;
+    m->retained.unanswered++;
+    rewrite_note_plain_change(m, write.ino, NULL);
+    submit_change(m, &write, &options, on_sent, m);
+}
+
+static void send_round(struct mount *m, struct retained_file *f)
+{
+    struct retained *all = &m->retained;
+    all->state = RETAINED_SENDING;
+    all->unanswered = 1; /* so that the round outlives this loop */
+    f->has_grown = false;
+    size_t bytes = 0;
+    for (size_t i = 0; i < overlay_count(&f->bytes) && i < ROUND_COMMANDS &&
+                       bytes < COMMAND_DATA_BYTES && all->status == 0;
+         i++) {
+        const struct overlay_piece *piece = overlay_piece(&f->bytes, i);
+        bytes += piece->end - piece->start;
+        send_piece(m, f, piece);
+    }
+    on_sent(m, 0, NULL);
+}
+
+static void on_paused(struct waiter *waiter, int status)
+{
+    (void)status;
+    struct mount *m = map_entry(waiter, struct mount, retained.pause);
+    struct retained_file *f = m->retained.file;
+    if (find(f->inode) && (fence_await_surveys(m, waiter) || submit_pause(m, waiter)))
+        return;
+    const char *obstacle = find_obstacle(f->inode, f->lease);
+    if (obstacle)
+        retained_drop(f->inode, obstacle);
+    send_round(m, f);
+}
+
+static void begin_round(struct retained *all)
+{
+    struct retained_file *f = all->file = find_due(all);
+    assert(f);
+    f->is_due = false;
+    waiters_move(&f->waiters, &all->waiters);
+    all->state = RETAINED_PAUSING;
+    all->status = 0;
+    all->end = 0;
+    all->pause.resume = on_paused;
+    on_paused(&all->pause, 0);
+}
+
+/* Without a leader a round would only hold other changes up. */
+static void on_timer(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, retained.timer);
+    struct retained *all = &m->retained;
+    if (all->state == RETAINED_DUE)
+        begin_round(all);
+    else if (++all->idle_s >= all->retry_s && m->backend->has_leader(m->backend->ctx))
+        retained_commit_all(m);
+    else
+        timer_start(&m->timers, timer, TIMER_STRETCHED_1_S);
+}
+
+/* ---- Waiting for a commit ---- */
+
+void retained_commit_all(struct mount *m)
+{
+    list_for_each_entry (struct retained_file, f, &m->retained.files, link)
+        make_due(f);
+}
+
+bool retained_await(struct inode *inode, struct waiter *waiter)
+{
+    struct retained_file *f = find(inode);
+    if (!f)
+        return false;
+    waiters_add(&f->waiters, waiter);
+    make_due(f);
+    return true;
+}
+
+bool retained_is_outage(int status)
+{
+    return status == -EROFS || status == -ETIMEDOUT || status == -EINTR;
+}
+
+bool retained_hold(struct request *r, request_fn *again)
+{
+    if (!retained_concerns(r))
+        return false;
+    struct retained_file *f = r->handle->inode->retained;
+    request_park(r, &f->waiters, again);
+    r->fails_with_wait = true;
+    make_due(f);
+    return true;
+}
+
+void retained_note_unlock(struct handle *handle)
+{
+    if (find(handle->inode))
+        handle->has_unlocked_retained = true;
+}
+
+int retained_error(const struct mount *m)
+{
+    const struct retained *all = &m->retained;
+    return all->state == RETAINED_IDLE && !list_is_empty(&all->files) ? all->error : 0;
+}
