@@ -154,6 +154,51 @@ def test_a_mapping_shows_what_was_appended_to_its_last_page(pair):
                 assert mapping[:] == size * b"x"
 
 
+def test_the_size_is_right_for_a_descriptor_whose_open_lost_the_race_to_create_the_file(pair):
+    """The kernel has two inodes for that file."""
+    other, node = pair
+    with opened(node.path("new"), os.O_WRONLY | os.O_CREAT | os.O_APPEND) as fd:
+        other.write("new", "")
+        os.write(fd, b"x")
+        assert os.fstat(fd).st_ino == os.stat(other.path("new")).st_ino
+        for size in SIZES:
+            os.truncate(other.path("new"), size)
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            assert end_by_append(fd) == size
+            fcntl.flock(fd, fcntl.LOCK_UN)
+
+
+def keep_resizing():
+    fd = os.open("f", os.O_WRONLY)
+    for i in iterations(100):
+        os.ftruncate(fd, mmap.PAGESIZE + i * 1000 % 7000)
+
+
+def keep_storing_and_asking(call):
+    fd = os.open("f", os.O_RDWR)
+    offset = len(call)
+    calls = {"stat": lambda: os.fstat(fd), "lseek": lambda: os.lseek(fd, 0, os.SEEK_END),
+             "lock it": lambda: fcntl.flock(fd, fcntl.LOCK_SH), "read it all": lambda: os.pread(fd, 9000, 0)}
+    with mmap.mmap(fd, mmap.PAGESIZE) as mapping:
+        for i in iterations(30):
+            assert mapping[offset] == i % 256
+            mapping[offset] = (i + 1) % 256
+            calls[call]()
+
+
+@pytest.mark.long
+def test_resizing_beside_a_mapping_loses_no_store_and_prevents_no_restart(cluster, pair):
+    other, node = pair
+    os.truncate(other.path("f"), PAGE)
+    with processes(cluster) as group:
+        group.python(other, keep_resizing)
+        for call in "stat", "lseek", "lock it", "read it all":
+            group.python(node, keep_storing_and_asking, call)
+        group.wait_done()
+        restart(node)
+        group.stop()
+
+
 def test_the_size_is_settled_after_a_restart_in_place(pair):
     other, node = pair
     with opened(node.path("f"), os.O_RDWR | os.O_APPEND) as fd:
@@ -179,7 +224,7 @@ def test_a_stat_by_a_process_without_a_descriptor_leaves_a_shrunk_file_to_the_ne
             assert os.lseek(fd, 0, os.SEEK_END) == size
 
 
-@pytest.mark.members_only
+@pytest.mark.members_only("a client does not count its requests")
 @pytest.mark.common_paths
 def test_growth_costs_no_request_and_shrinking_one(pair):
     other, node = pair
