@@ -195,10 +195,17 @@ struct handover_walk {
 
 /* ---- The kernel's caches (fuse/cache/), and inotify ---- */
 
+/* fuse/cache/recheck.h. It ends the record that it is part of, so fields can be appended. */
+struct handover_permissions {
+    uint64_t mode, uid, gid, older_modes, has_older_owner, is_unknown, had_xattrs, is_answered;
+    uint64_t disturbed_us, revoked_index;
+};
+
 /* The root has no lookups. */
 struct handover_kernel_inode {
     uint64_t nodeid, lookups, is_dir;
     uint64_t mode, uid, gid, has_xattrs;
+    struct handover_permissions permissions;
 };
 
 /* Data: the name. */
@@ -230,6 +237,7 @@ struct handover_handle {
     uint64_t flushed, copied, lost, fenced;
     uint64_t admitted_us, admitted_revocations, admitted_version;
     uint64_t opening_process;
+    uint64_t admitted_index;
 };
 
 /* Of some handle. */

@@ -31,7 +31,7 @@ ALLOWANCES = {
     "refusal": "posix.md: if the first write fails for lack of space, close(2) drops the truncation or "
                "creation.",
     "revocation": "consistency.md: with consistency=local, a read by another user than the owner may fail "
-                  "with ESTALE while a change of permissions arrives.",
+                  "with ESTALE while a chmod arrives that may deny it the file or its directory.",
 }
 
 
@@ -186,7 +186,8 @@ class Model:
         # Behind another rewrite a command is put off, or lands only to be queued, before it times out.
         self.is_contended = sum("t" in c.flags or "x" in c.flags or c.kind == "ftruncate"
                                 for c in case.calls()) > 1
-        self.new_mode = 0o660 if case.has("acl") else 0o666
+        self.has_acl = case.has("acl")
+        self.new_mode = 0o660 if self.has_acl else 0o666
         old = (File(UIDS["A"], self.new_mode, OLD_VALUE),)
         self.start = (World(old, 0) if case.has("old") else World((), None))._replace(has_acl=case.has("acl"))
 
@@ -239,9 +240,10 @@ class Model:
 
     def may_be_revoked(self, w: World, process: str, number: int) -> bool:
         file = w.files[number]
-        had_chmod = file.mode != self.new_mode or not w.writable
+        # Everybody may still search the directory, but its mode shows that only if it has no ACL.
+        may_be_closed = file.mode != self.new_mode or (self.has_acl and not w.writable)
         return ("revocation" in self.allowed and self.is_local and is_at_home(process) and
-                UIDS[process] != file.uid and had_chmod)
+                UIDS[process] != file.uid and may_be_closed)
 
     def use_name(self, w: World, call: Call) -> Outcomes:
         if any(d.pending == "creation" and not d.failure for d in w.pending_beside(call.process)):

@@ -24,6 +24,7 @@ struct known_inode {
     bool is_dir : 1;
     struct list names;
     struct kernel_access access;
+    struct kernel_permissions permissions;
 };
 
 static struct known_inode *find(const struct kernel_cache *cache, uint64_t ino)
@@ -200,6 +201,14 @@ static struct kernel_access *find_access(struct kernel_cache *cache, uint64_t in
     return ino == STORE_ROOT_INO ? &cache->root : inode ? &inode->access : NULL;
 }
 
+struct kernel_permissions *kernel_cache_permissions(struct kernel_cache *cache, uint64_t nodeid)
+{
+    if (nodeid == STORE_ROOT_INO)
+        return &cache->root_permissions;
+    struct known_inode *inode = find(cache, nodeid);
+    return inode ? &inode->permissions : NULL;
+}
+
 void kernel_cache_set_access(struct kernel_cache *cache, uint64_t ino,
                              const struct store_attr *attr)
 {
@@ -257,7 +266,9 @@ void kernel_cache_list_directories(const struct kernel_cache *cache, kernel_cach
 void kernel_cache_forget_all_but(struct kernel_cache *cache, const struct map *kept,
                                  kernel_cache_each_fn *each, void *ctx)
 {
+    cache->root_permissions.revoked_index = 0; /* the next epoch has indexes of its own */
     map_for_each (link, &cache->inodes) {
+        map_entry(link, struct known_inode, link)->permissions.revoked_index = 0;
         if (map_find(kept, link->key))
             continue;
         list_inode(map_entry(link, struct known_inode, link), each, ctx);
@@ -283,6 +294,42 @@ void kernel_cache_close(struct kernel_cache *cache)
 
 /* ---- A restart in place ---- */
 
+static struct handover_permissions save_permissions(const struct kernel_permissions *p)
+{
+    return (struct handover_permissions){.mode = p->mode,
+                                         .uid = p->uid,
+                                         .gid = p->gid,
+                                         .older_modes = p->older_modes,
+                                         .has_older_owner = p->has_older_owner,
+                                         .is_unknown = p->is_unknown,
+                                         .had_xattrs = p->had_xattrs,
+                                         .is_answered = p->is_answered,
+                                         .disturbed_us = p->disturbed_us,
+                                         .revoked_index = p->revoked_index};
+}
+
+/* Before 0.6.0 they were recorded only with consistency=local. Otherwise they may be any. */
+static struct kernel_permissions restore_permissions(const struct handover_kernel_inode *record)
+{
+    const struct handover_permissions *p = &record->permissions;
+    if (!p->mode)
+        return (struct kernel_permissions){.mode = (uint16_t)record->mode,
+                                           .uid = (uint32_t)record->uid,
+                                           .gid = (uint32_t)record->gid,
+                                           .had_xattrs = record->has_xattrs,
+                                           .is_unknown = !record->mode};
+    return (struct kernel_permissions){.mode = (uint16_t)p->mode,
+                                       .uid = (uint32_t)p->uid,
+                                       .gid = (uint32_t)p->gid,
+                                       .older_modes = (uint16_t)p->older_modes,
+                                       .has_older_owner = p->has_older_owner,
+                                       .is_unknown = p->is_unknown,
+                                       .had_xattrs = p->had_xattrs,
+                                       .is_answered = p->is_answered,
+                                       .disturbed_us = p->disturbed_us,
+                                       .revoked_index = p->revoked_index};
+}
+
 static void save_inode(uint64_t nodeid, const struct known_inode *inode, struct handover *h)
 {
     const struct handover_kernel_inode record = {.nodeid = nodeid,
@@ -291,13 +338,17 @@ static void save_inode(uint64_t nodeid, const struct known_inode *inode, struct 
                                                  .mode = inode->access.mode,
                                                  .uid = inode->access.uid,
                                                  .gid = inode->access.gid,
-                                                 .has_xattrs = inode->access.has_xattrs};
+                                                 .has_xattrs = inode->access.has_xattrs,
+                                                 .permissions =
+                                                     save_permissions(&inode->permissions)};
     handover_add(h, HANDOVER_KERNEL_INODE, record);
 }
 
 void kernel_cache_save(const struct kernel_cache *cache, struct handover *h)
 {
-    save_inode(STORE_ROOT_INO, &(struct known_inode){.access = cache->root}, h);
+    save_inode(STORE_ROOT_INO,
+               &(struct known_inode){.access = cache->root, .permissions = cache->root_permissions},
+               h);
     map_for_each (link, &cache->inodes)
         save_inode(link->key, map_entry(link, struct known_inode, link), h);
     map_for_each (link, &cache->names) {
@@ -325,6 +376,7 @@ void kernel_cache_restore(struct kernel_cache *cache, const struct handover *h)
                                          .uid = (uint32_t)record.uid,
                                          .gid = (uint32_t)record.gid,
                                          .has_xattrs = (uint32_t)record.has_xattrs};
+        *kernel_cache_permissions(cache, record.nodeid) = restore_permissions(&record);
     }
     handover_for_each (cursor, h, HANDOVER_KERNEL_NAME, name)
         bind_name(cache, find(cache, name.nodeid), (struct kernel_name){name.dir, cursor.data});

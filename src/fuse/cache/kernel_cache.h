@@ -28,11 +28,26 @@ struct kernel_access {
     uint32_t has_xattrs; /* an access control list may be among them */
 };
 
+/* The mode and owner that it was given last, and those that it may still have (recheck.h). */
+struct kernel_permissions {
+    uint64_t disturbed_us;
+    uint64_t revoked_index; /* of the last change that has outdated its cache (revocation.h) */
+    uint32_t uid;
+    uint32_t gid;
+    uint16_t mode;        /* 0: none yet */
+    uint16_t older_modes; /* the union of their bits; 0: none */
+    bool has_older_owner; /* or group */
+    bool is_unknown;      /* it may have any, as when an ACL that it has cached changes */
+    bool had_xattrs;      /* at any time */
+    bool is_answered;     /* while it was closed, and not disturbed since */
+};
+
 struct kernel_cache {
     struct map inodes;         /* by nodeid */
     struct list by_use;        /* the same, least recently used first */
     struct map names;          /* by a hash of directory and name */
     struct kernel_access root; /* which is never looked up or forgotten */
+    struct kernel_permissions root_permissions;
 };
 
 struct kernel_name {
@@ -67,6 +82,9 @@ void kernel_cache_rename(struct kernel_cache *cache, struct kernel_name from, st
 /* Removes the names of the inode, unless it is a directory, and passes each to `each`. */
 void kernel_cache_take_names(struct kernel_cache *cache, uint64_t nodeid,
                              void (*each)(void *ctx, struct kernel_name name), void *ctx);
+
+/* NULL if the kernel does not know the inode. */
+struct kernel_permissions *kernel_cache_permissions(struct kernel_cache *cache, uint64_t nodeid);
 
 /* The kernel is told of the inode's attributes. */
 void kernel_cache_set_access(struct kernel_cache *cache, uint64_t ino,

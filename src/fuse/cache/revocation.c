@@ -4,14 +4,12 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "fuse/cache/recheck.h"
 #include "fuse/caller/credentials.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
 #include "store/apply/permit.h"
-
-/* A request may be queued in the kernel while this node is stalled. */
-enum { RECENT_US = 1000 * 1000 };
 
 /* Marks a retried walk that has ended at a directory; no number of the tree has this bit. */
 #define ONLY_ITSELF NODEID_SPECIAL
@@ -29,12 +27,31 @@ static void revoke_access(struct mount *m, uint64_t ino)
     notify_take_back_attributes(m, ino);
 }
 
+static bool grants_everybody(const struct store_attr *attr, unsigned want)
+{
+    return !attr->has_xattrs && (attr->mode & want * 0111) == want * 0111;
+}
+
+static void note_new_permissions(struct mount *m, const struct store_change *change)
+{
+    struct kernel_cache *cache = &m->notifier.cache;
+    struct kernel_permissions *p = kernel_cache_permissions(cache, change->ino);
+    p->revoked_index = change->index;
+    p->is_unknown = p->is_unknown || (!change->local && p->had_xattrs);
+    if (S_ISDIR(change->attr.mode) && !grants_everybody(&change->attr, PERMIT_EXECUTE)) {
+        revoke_access(m, change->ino);
+        return;
+    }
+    notify_take_back_attributes(m, change->ino);
+    kernel_cache_set_access(cache, change->ino, &change->attr); /* the next change counts anew */
+}
+
 /* A directory that has moved may be beneath one that forbids access. */
 static void note_change(struct mount *m, const struct store_change *change)
 {
     struct kernel_cache *cache = &m->notifier.cache;
     if (store_change_is_of_inode(change) && kernel_cache_is_outdated(cache, change))
-        revoke_access(m, change->ino);
+        note_new_permissions(m, change);
     if (store_change_is_rename(change) && kernel_cache_has_dir_access(cache, change->ino))
         revoke_access(m, change->ino);
     if (change->kind == STORE_CHANGE_EXCHANGE && kernel_cache_has_dir_access(cache, change->other))
@@ -44,25 +61,43 @@ static void note_change(struct mount *m, const struct store_change *change)
 void revocation_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     struct notifier *n = &m->notifier;
-    if (!n->caches_names)
-        return;
     pthread_mutex_lock(&n->lock);
-    for (uint32_t i = 0; i < count; i++)
-        note_change(m, &items[i]);
+    for (const struct store_change *change = items; change < items + count; change++) {
+        if (store_change_is_of_inode(change))
+            recheck_note_change(m, change);
+        if (n->caches_names)
+            note_change(m, change);
+    }
     pthread_mutex_unlock(&n->lock);
 }
 
-bool revocation_is_recent(struct mount *m)
+static bool is_recent_time(uint64_t time_us)
+{
+    return time_us && clock_mono_us() < time_us + REVOCATION_RECENT_US;
+}
+
+/* Whether a request may have taken a path that is closed by now. Any thread. */
+static bool is_recent(struct mount *m)
 {
     struct notifier *n = &m->notifier;
     const struct revocations *r = &n->revocations;
     if (!n->caches_names)
         return false;
     pthread_mutex_lock(&n->lock);
-    bool recent =
-        r->invalidated < r->made || (r->made && clock_mono_us() < r->invalidated_us + RECENT_US);
+    bool recent = r->invalidated < r->made || is_recent_time(r->invalidated_us) ||
+                  is_recent_time(r->trespass_us);
     pthread_mutex_unlock(&n->lock);
     return recent;
+}
+
+/* Whether the inode has got new permissions after this index. */
+static bool has_new_permissions(struct mount *m, uint64_t nodeid, uint64_t index)
+{
+    pthread_mutex_lock(&m->notifier.lock);
+    const struct kernel_permissions *p = kernel_cache_permissions(&m->notifier.cache, nodeid);
+    const bool has_new = p && p->revoked_index > index;
+    pthread_mutex_unlock(&m->notifier.lock);
+    return has_new;
 }
 
 static uint64_t made_until_now(struct mount *m)
@@ -80,24 +115,36 @@ enum {
     LOOKUP_DEAD_END = 1 << 1,  /* the caller may go no further */
 };
 
-static int check_root(const struct request *r, struct query_result *result)
+static int check_access(const struct request *r, const struct store_attr *attr, unsigned want)
 {
-    struct store_attr root;
-    int status = store_getattr(r->mount->store, STORE_ROOT_INO, &root);
+    if (r->replays) /* it changes and reads nothing */
+        return 0;
+    return (r->rechecks ? caller_recheck : caller_access)(r->fuse, r->store, attr, want);
+}
+
+static int check_directory(const struct request *r, struct query_result *result)
+{
+    struct store_attr dir;
+    int status = store_getattr(r->store, nodeid_ino(r->nodeid), &dir);
     if (status == 0)
-        status = caller_access(r->fuse, r->mount->store, &root, PERMIT_EXECUTE);
+        status = check_access(r, &dir, PERMIT_EXECUTE);
     result->number |= status == -EACCES ? LOOKUP_FORBIDDEN : 0;
     return status == -EAGAIN ? status : 0;
 }
 
 int revocation_check_lookup(const struct request *r, struct query_result *result)
 {
-    int status = r->nodeid == STORE_ROOT_INO ? check_root(r, result) : 0;
-    if (status || !S_ISDIR(result->attr.mode) || !revocation_is_recent(r->mount))
+    int status = r->nodeid == STORE_ROOT_INO || r->rechecks ? check_directory(r, result) : 0;
+    if (status || !S_ISDIR(result->attr.mode) || !is_recent(r->mount))
         return status;
     status = caller_access(r->fuse, r->store, &result->attr, PERMIT_EXECUTE);
     result->number |= status == -EACCES ? LOOKUP_DEAD_END : 0;
     return status == -EAGAIN ? status : 0;
+}
+
+static uint64_t walker_to(const struct request *r, uint64_t nodeid)
+{
+    return r->caller ? (uint64_t)r->caller : request_user_walker(r, nodeid);
 }
 
 static void note_rewalk(const struct request *r)
@@ -115,17 +162,52 @@ void revocation_looked_up(struct request *r)
         note_rewalk(r);
     walk_note(&m->looked, r->caller, r->result.attr.ino);
     if (r->result.number & LOOKUP_FORBIDDEN)
-        walk_note(&m->refused, r->caller, r->result.attr.ino);
+        walk_note(&m->refused, walker_to(r, r->result.attr.ino), r->result.attr.ino);
+    else /* no GETATTR may have followed an earlier one */
+        (void)walk_take(&m->refused, walker_to(r, r->result.attr.ino));
     if ((r->result.number & LOOKUP_DEAD_END) && walk_take(&m->retried, request_walker(r)))
         walk_note(&m->retried, request_walker(r), r->result.attr.ino | ONLY_ITSELF);
 }
 
 bool revocation_refuses(struct request *r)
 {
-    return walk_take(&r->mount->refused, r->caller) == r->nodeid;
+    return walk_take(&r->mount->refused, walker_to(r, r->nodeid)) == r->nodeid;
+}
+
+/*
+ * If the kernel discards a directory's attributes, the walk goes on through cached names, and no
+ * LOOKUP can be rechecked. So its open must walk again. An ACL that is not in memory counts as
+ * refusing: the path to .status must not wait for the disk.
+ */
+static void note_trespass(struct request *r)
+{
+    struct notifier *n = &r->mount->notifier;
+    if (!recheck_is_due(r, r->nodeid, PERMIT_EXECUTE) ||
+        caller_recheck(r->fuse, r->store, &r->result.attr, PERMIT_EXECUTE) == 0)
+        return;
+    pthread_mutex_lock(&n->lock);
+    n->revocations.trespass_us = clock_mono_us();
+    pthread_mutex_unlock(&n->lock);
+}
+
+bool revocation_check_getattr(struct request *r)
+{
+    struct mount *m = r->mount;
+    if (!m->notifier.caches_names || nodeid_is_local(r->nodeid))
+        return true;
+    if (S_ISDIR(r->result.attr.mode))
+        note_trespass(r);
+    return !has_new_permissions(m, r->nodeid, store_applied_index(m->store));
 }
 
 /* ---- OPEN, OPENDIR, READ ---- */
+
+/* The kernel keeps the root's attributes in any mode. */
+int revocation_check_open(const struct request *r, const struct store_attr *attr, unsigned want)
+{
+    const bool checks = r->rechecks || r->nodeid == STORE_ROOT_INO || is_recent(r->mount);
+    return checks ? check_access(r, attr, want) : 0;
+}
 
 uint64_t revocation_take_stale(struct request *r)
 {
@@ -163,13 +245,14 @@ bool revocation_is_unchecked(struct request *r, uint64_t retried)
     r->rewalked_at = use_rewalk(r);
     bool checked =
         r->rewalked_at || (retried && (retried == r->nodeid || r->just_looked == r->nodeid));
-    return !checked && !nodeid_is_local(r->nodeid) && revocation_is_recent(r->mount);
+    return !checked && !nodeid_is_local(r->nodeid) && is_recent(r->mount);
 }
 
 /* A revocation that is only about to be visible has not been seen by any check of this OPEN. */
 void revocation_begin_open(struct request *r)
 {
     struct notifier *n = &r->mount->notifier;
+    r->handle->admission.index = store_applied_index(r->mount->store);
     pthread_mutex_lock(&n->lock);
     r->handle->admission.revocations = n->caches_names ? n->revocations.queued : 0;
     pthread_mutex_unlock(&n->lock);
@@ -191,13 +274,21 @@ int revocation_opened(struct request *r)
     return shows_newer && !caller_is_root_with(r->fuse, CAP_DAC_OVERRIDE) ? -ESTALE : 0;
 }
 
+static bool may_have_lost_access(const struct request *r)
+{
+    const struct admission *a = &r->handle->admission;
+    return made_until_now(r->mount) != a->revocations ||
+           (has_new_permissions(r->mount, r->nodeid, a->index) &&
+            !grants_everybody(&r->result.attr, PERMIT_READ));
+}
+
 void revocation_check_read(struct request *r)
 {
     struct admission *a = &r->handle->admission;
     if (r->status < 0 || a->at_us == 0)
         return;
-    if (r->result.attr.version != a->version && made_until_now(r->mount) != a->revocations &&
-        clock_mono_us() < a->at_us + RECENT_US && !caller_is_root_with(r->fuse, CAP_DAC_OVERRIDE))
+    if (r->result.attr.version != a->version && is_recent_time(a->at_us) &&
+        may_have_lost_access(r) && !caller_is_root_with(r->fuse, CAP_DAC_OVERRIDE))
         r->status = -ESTALE;
     else
         a->at_us = 0;

@@ -4,9 +4,13 @@
  *
  * The kernel checks permissions against its cached names and attributes: the root's in any mode,
  * and all with consistency=local. A change that revokes access invalidates the attributes before it
- * becomes visible, so that they give no access to later writes. But the names of a moved directory
- * are invalidated later (that needs a lock), and a request may be in flight. So until shortly after
- * all invalidations are complete, requests are also checked here:
+ * becomes visible, so that they give no access to later writes. But a request may be in flight. If
+ * only the inode itself is concerned, that request is rechecked (recheck.h).
+ *
+ * A *revocation* is a change that may close a path to other inodes: the rename of a directory, or
+ * new permissions under which not everybody may search it. No request shows which path it has
+ * taken, and the names of a moved directory are invalidated later (that needs a lock). So until
+ * shortly after all invalidations are complete, all requests are also checked here:
  *
  *     OPEN, OPENDIR  fail with ESTALE. The kernel then repeats the path walk and looks up each
  *                    component. The open that ends this walk counts as checked if its inode is the
@@ -15,7 +19,8 @@
  *                    revoked during this walk, it does not open for reading what was written since
  *                    it began
  *     READ           fails with ESTALE if the file was opened just before this replica learned of
- *                    the revocation, and has been written since; not with CAP_DAC_OVERRIDE
+ *                    the revocation, and has been written since; not with CAP_DAC_OVERRIDE. New
+ *                    permissions of the file itself count too, unless everybody may read it
  *
  * A chmod that only adds bits counts too. Added sticky and set-ID bits restrict access, and a reply
  * with the wider mode may be on its way to the kernel when the next chmod takes it back.
@@ -24,9 +29,9 @@
  * from their others. A *rewalk* is therefore recorded by user and inode. Once a LOOKUP has found
  * the inode again, the next open counts as checked, and so do all until the next revocation.
  *
- * A LOOKUP in a root that the caller may not search must not fail, or the kernel would drop the
- * dentry and anything mounted on it: the following request fails instead. A path walk in progress
- * at that moment can still see names and attributes, but no content.
+ * A LOOKUP in the root, or in a directory that is rechecked, must not fail for want of permission:
+ * the kernel would drop the dentry and anything mounted on it. The following GETATTR fails instead.
+ * A path walk in progress at that moment can still see names and attributes, but no content.
  *
  * Thread: the loop's, unless stated.
  */
@@ -39,15 +44,20 @@
 struct mount;
 struct query_result;
 struct request;
+struct store_attr;
 struct store_change;
 
-/* Counts of changes that revoked access; under the notifier's lock. */
+/* A request may be queued in the kernel while this node is stalled. */
+enum { REVOCATION_RECENT_US = 1000 * 1000 };
+
+/* Counts of revocations; under the notifier's lock. */
 struct revocations {
     uint64_t made;           /* about to be visible, or visible */
     uint64_t queued;         /* visible; the other invalidations are queued */
     uint64_t invalidated;    /* the kernel has forgotten all of it */
     uint64_t invalidated_us; /* when the last of these was */
     uint64_t after_index;    /* the replica did not show the last one made at this index */
+    uint64_t trespass_us;    /* a walk may have passed a closed directory; 0: none has */
 };
 
 /* The state at the time when a user opened another user's file. */
@@ -55,13 +65,11 @@ struct admission {
     uint64_t at_us;       /* 0: opened by its owner, or read since */
     uint64_t revocations; /* that its checks have seen */
     uint64_t version;     /* of the data */
+    uint64_t index;       /* the replica had applied at least this */
 };
 
 /* A batch is about to be visible. The applying thread. */
 void revocation_note_changes(struct mount *m, const struct store_change *items, uint32_t count);
-
-/* Whether a request may have passed a check against revoked permissions. Any thread. */
-bool revocation_is_recent(struct mount *m);
 
 /* ---- LOOKUP, GETATTR ---- */
 
@@ -74,7 +82,13 @@ void revocation_looked_up(struct request *r);
 /* Whether the caller's last LOOKUP should have failed, and this request does instead. */
 bool revocation_refuses(struct request *r);
 
+/* A GETATTR is about to be answered with r->result.attr. False: the kernel must not keep that. */
+bool revocation_check_getattr(struct request *r);
+
 /* ---- OPEN, OPENDIR, READ ---- */
+
+/* The end of their query: 0, -EACCES or -EAGAIN. `want` is a sum of permit_want. */
+int revocation_check_open(const struct request *r, const struct store_attr *attr, unsigned want);
 
 /*
  * The nodeid for which the caller was last told ESTALE, or 0; forgets it. The kernel walks a path

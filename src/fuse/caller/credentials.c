@@ -19,6 +19,7 @@
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/mount_state.h"
+#include "store/apply/acl.h"
 #include "store/apply/permit.h"
 
 enum {
@@ -427,20 +428,84 @@ uint16_t caller_write_suid_flag(fuse_req_t req)
     return (write->write_flags & FUSE_WRITE_KILL_SUIDGID) && counts ? COMMAND_KILL_SUID : 0;
 }
 
-int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr, unsigned want)
+/* Whether the request's own ids settle it, without a read of /proc. */
+static bool ids_suffice(const struct fuse_ctx *ctx, const struct store_attr *attr, unsigned want)
 {
-    unsigned owner = attr->mode >> 6, all = owner & attr->mode >> 3 & attr->mode;
-    if ((!(want & ~all) && !attr->has_xattrs) ||
-        (!(want & ~owner) && fuse_req_ctx(req)->uid == attr->uid))
-        return 0;
+    const unsigned owner = attr->mode >> 6, group = attr->mode >> 3;
+    if (ctx->uid == attr->uid)
+        return !(want & ~owner);
+    return !attr->has_xattrs && !(want & ~(ctx->gid == attr->gid ? group : group & attr->mode));
+}
+
+/* -ESRCH: the caller is unknown. */
+static int access_if_known(fuse_req_t req, struct store *store, const struct store_attr *attr,
+                           unsigned want)
+{
     struct command_caller caller;
-    if (read_credentials(&caller, fuse_req_ctx(req), CHECKED, NULL) != VISIBLE)
+    if (ids_suffice(fuse_req_ctx(req), attr, want))
         return 0;
+    if (read_credentials(&caller, fuse_req_ctx(req), CHECKED, NULL) != VISIBLE)
+        return -ESRCH;
     abbreviate(&caller);
     caller_prefer(&caller, req, attr->gid);
     int status = store_access(store, &caller, attr, want);
     caller_close(&caller);
     return status;
+}
+
+int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr, unsigned want)
+{
+    int status = access_if_known(req, store, attr, want);
+    return status == -ESRCH ? 0 : status;
+}
+
+/* One group that grants is enough, and so is being in none: it tries all that count, and none. */
+static int access_in_any_groups(const struct fuse_ctx *ctx, struct store *store,
+                                const struct store_attr *attr, unsigned want)
+{
+    uint32_t groups[ACL_ENTRIES + 1] = {attr->gid};
+    struct command_caller caller = {.uid = ctx->uid, .gid = ctx->gid, .groups = groups};
+    struct buf *value = NULL;
+    struct acl acl;
+    int status = store_access(store, &caller, attr, want);
+    if (status != -EACCES)
+        return status;
+    status = attr->has_xattrs ? store_getxattr(store, attr->ino, ACL_ACCESS, &value) : -ENODATA;
+    if (status < 0 && status != -ENODATA)
+        return status;
+    caller.group_count = 1;
+    if (value && acl_decode(&acl, value->data, value->bytes))
+        for (uint32_t i = 0; i < acl.count; i++)
+            groups[caller.group_count++] = acl.entries[i].id; /* a user's does no harm */
+    buf_unref(value);
+    return store_access(store, &caller, attr, want);
+}
+
+int caller_recheck(fuse_req_t req, struct store *store, const struct store_attr *attr,
+                   unsigned want)
+{
+    int status = access_if_known(req, store, attr, want);
+    return status == -ESRCH ? access_in_any_groups(fuse_req_ctx(req), store, attr, want) : status;
+}
+
+/* Distributions turn it on, so that is assumed if it cannot be read. */
+static bool are_hardlinks_protected(void)
+{
+    FILE *file = fopen("/proc/sys/fs/protected_hardlinks", "re");
+    if (!file)
+        return true;
+    const bool are_protected = fgetc(file) != '0';
+    fclose(file);
+    return are_protected;
+}
+
+int caller_recheck_link(fuse_req_t req, struct store *store, const struct store_attr *attr)
+{
+    if (fuse_req_ctx(req)->uid == attr->uid || caller_is_root_with(req, CAP_FOWNER) ||
+        !are_hardlinks_protected())
+        return 0;
+    int status = caller_recheck(req, store, attr, PERMIT_READ | PERMIT_WRITE);
+    return status == -EACCES ? -EPERM : status;
 }
 
 /* ---- Unchecked requests ---- */

@@ -101,6 +101,16 @@ uint16_t caller_write_suid_flag(fuse_req_t req);
 int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr,
                   unsigned want);
 
+/*
+ * The same where the kernel's check may have been wrong (cache/recheck.h). An unknown caller other
+ * than uid 0 is refused what no membership of groups would allow.
+ */
+int caller_recheck(fuse_req_t req, struct store *store, const struct store_attr *attr,
+                   unsigned want);
+
+/* Likewise for link(2): -EPERM if fs.protected_hardlinks forbids it for want of permission. */
+int caller_recheck_link(fuse_req_t req, struct store *store, const struct store_attr *attr);
+
 /* ---- Unchecked requests ---- */
 
 /* The credentials of an OPEN, which limit the later requests of its handle. */

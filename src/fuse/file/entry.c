@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "fuse/cache/names.h"
+#include "fuse/cache/recheck.h"
 #include "fuse/file/inode.h"
 #include "fuse/file/kept.h"
 #include "fuse/nodeid.h"
@@ -13,13 +14,14 @@
 /* A removal that takes longer to become visible has failed, or is a snapshot's. */
 enum { REMOVAL_US = 1000 * 1000 };
 
-static bool note(struct mount *m, uint64_t dir, const char *name, uint64_t nodeid, uint32_t mode,
-                 bool unless_doomed)
+static bool note(struct mount *m, uint64_t dir, const char *name, uint64_t nodeid,
+                 const struct store_attr *attr, bool unless_doomed)
 {
     if (nodeid_is_in_snapshot(nodeid))
         return true;
-    if (!notify_told(m, dir, name, nodeid, S_ISDIR(mode), unless_doomed))
+    if (!notify_told(m, dir, name, nodeid, S_ISDIR(attr->mode), unless_doomed))
         return false;
+    recheck_note_entry(m, nodeid, attr);
     kept_named(m, nodeid_ino(nodeid));
     return true;
 }
@@ -29,7 +31,7 @@ static bool try_reply(struct request *r, const struct store_attr *attr, bool unl
     struct mount *m = r->mount;
     struct fuse_entry_param entry;
     attr_to_entry(attr, nodeid_tree(r->nodeid), &entry);
-    if (!note(m, r->nodeid, r->name, entry.ino, attr->mode, unless_doomed))
+    if (!note(m, r->nodeid, r->name, entry.ino, attr, unless_doomed))
         return false;
     entry.entry_timeout = r->replays ? 0 : notify_entry_timeout(m, r->nodeid, r->name);
     if (request_reply_entry(r, &entry) && nodeid_is_in_snapshot(entry.ino))
@@ -54,7 +56,7 @@ void entry_reply_lookup(struct request *r, request_fn *again)
 
 bool entry_reply_create(struct request *r, const struct store_attr *attr)
 {
-    note(r->mount, r->nodeid, r->name, attr->ino, attr->mode, false);
+    note(r->mount, r->nodeid, r->name, attr->ino, attr, false);
     return request_reply_create(r, attr);
 }
 
@@ -65,7 +67,9 @@ void entry_note_listing(struct mount *m, uint64_t dir, char *entries, size_t byt
         struct fuse_direntplus *entry = (void *)entries;
         memcpy(name, entry->dirent.name, entry->dirent.namelen);
         name[entry->dirent.namelen] = '\0';
-        note(m, dir, name, entry->entry_out.nodeid, entry->entry_out.attr.mode, false);
+        const struct fuse_attr *given = &entry->entry_out.attr;
+        const struct store_attr attr = {.mode = given->mode, .uid = given->uid, .gid = given->gid};
+        note(m, dir, name, entry->entry_out.nodeid, &attr, false);
         entry->entry_out.nodeid = epoch_kernel_id(m, entry->entry_out.nodeid);
         entries += FUSE_DIRENTPLUS_SIZE(entry);
     }

@@ -143,6 +143,7 @@ void handle_save_all(struct mount *m, struct handover *h)
             .admitted_us = handle->admission.at_us,
             .admitted_revocations = handle->admission.revocations,
             .admitted_version = handle->admission.version,
+            .admitted_index = handle->admission.index,
             .opening_process = (uint32_t)handle->opening_process};
         handover_add(h, HANDOVER_HANDLE, record);
         if (handle->view.active)
@@ -171,7 +172,8 @@ void handle_restore_all(struct mount *m, const struct handover *h)
         handle->fenced = record.fenced;
         handle->admission = (struct admission){.at_us = record.admitted_us,
                                                .revocations = record.admitted_revocations,
-                                               .version = record.admitted_version};
+                                               .version = record.admitted_version,
+                                               .index = record.admitted_index};
         handle->lost = record.lost;
         if (handle->lost)
             list_push_back(&m->fence.lost, &handle->of_lost);

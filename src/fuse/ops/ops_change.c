@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "fuse/cache/names.h"
+#include "fuse/cache/recheck.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
@@ -22,6 +23,7 @@
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
+#include "store/apply/permit.h"
 
 struct name_request {
     struct request request;
@@ -147,6 +149,21 @@ static void link_send(struct request *r)
     propose_as_caller(r, &command, SUBMIT_TREE, linked);
 }
 
+static int link_query(const struct request *r, struct query_result *result)
+{
+    int status = store_getattr(r->store, r->ino, &result->attr);
+    return status < 0 ? status : caller_recheck_link(r->fuse, r->store, &result->attr);
+}
+
+/* A file that the store does not have is left to the command. */
+static void link_rechecked(struct request *r)
+{
+    if (r->status < 0 && r->status != -ESTALE)
+        request_reply(r, r->status);
+    else
+        link_send(r);
+}
+
 /* Between two trees there are no links. */
 void op_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *name)
 {
@@ -158,7 +175,10 @@ void op_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *n
     if (!r)
         return;
     r->ino = nodeid;
-    link_send(r);
+    if (recheck_is_due(r, nodeid, PERMIT_READ | PERMIT_WRITE))
+        request_ask(r, link_query, link_rechecked);
+    else
+        link_send(r);
 }
 
 /* ---- Names that go ---- */
@@ -397,6 +417,8 @@ static void reply_setattr(struct request *r, int status, const struct store_resu
     if (status == 0 && (op->to_set & FUSE_SET_ATTR_SIZE))
         handle_note_change(r->mount, r->ino, (struct process){.thread = r->caller},
                            op->stat.st_size == 0);
+    recheck_note_setattr(r->mount, r->nodeid, status == 0 ? &result->attr : NULL,
+                         to_set_bits(op->to_set));
     request_reply_attr(r, 0);
 }
 

@@ -15,7 +15,7 @@
 
 #include "base/memory.h"
 #include "fuse/cache/names.h"
-#include "fuse/caller/caller.h"
+#include "fuse/cache/recheck.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
 #include "fuse/file/listings.h"
@@ -42,10 +42,7 @@ static int opendir_query(const struct request *r, struct query_result *result)
         return status;
     if (!S_ISDIR(result->attr.mode))
         return -ENOTDIR;
-    /* The kernel keeps the root's attributes. */
-    return r->nodeid == STORE_ROOT_INO || revocation_is_recent(r->mount)
-               ? caller_access(r->fuse, r->store, &result->attr, PERMIT_READ)
-               : 0;
+    return revocation_check_open(r, &result->attr, PERMIT_READ);
 }
 
 static void reply_opendir(struct request *r)
@@ -61,6 +58,7 @@ static void reply_opendir(struct request *r)
 
 static void opendir_ask(struct request *r)
 {
+    r->rechecks = recheck_is_due(r, r->nodeid, PERMIT_READ);
     request_ask(r, opendir_query, reply_opendir);
 }
 

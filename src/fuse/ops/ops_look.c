@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "fuse/cache/names.h"
+#include "fuse/cache/recheck.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
@@ -26,6 +27,7 @@
 #include "fuse/request/fallback.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
+#include "store/apply/permit.h"
 #include "store/fleet.h"
 
 enum { BLOCK_BYTES = 4096 };
@@ -83,6 +85,7 @@ static void reply_lookup(struct request *r)
 
 static void lookup_ask(struct request *r)
 {
+    r->rechecks = !is_dots(r->name) && recheck_is_due(r, r->nodeid, PERMIT_EXECUTE);
     request_ask(r, lookup_query, reply_lookup);
 }
 
@@ -265,8 +268,10 @@ static void reply_getattr(struct request *r)
         return;
     }
     own_new_root(r->mount, &r->result.attr);
-    request_state(r, struct getattr_request)->timeout_s =
-        notify_attr_timeout(r->mount, r->nodeid, &r->result.attr);
+    const double timeout_s = notify_attr_timeout(r->mount, r->nodeid, &r->result.attr);
+    recheck_note_getattr(r->mount, r->nodeid, &r->result.attr);
+    const bool lasts = revocation_check_getattr(r);
+    request_state(r, struct getattr_request)->timeout_s = lasts ? timeout_s : 0;
     sizes_settle(r, reply_attributes);
 }
 

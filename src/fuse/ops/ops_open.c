@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "fuse/cache/mappings.h"
+#include "fuse/cache/recheck.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
@@ -68,7 +69,8 @@ static unsigned wanted_access(const struct handle *handle)
 {
     if (handle_executes(handle))
         return PERMIT_EXECUTE;
-    return (handle_reads(handle) ? PERMIT_READ : 0) | (handle_writes(handle) ? PERMIT_WRITE : 0);
+    const bool changes = handle_writes(handle) || (handle->flags & O_TRUNC);
+    return (handle_reads(handle) ? PERMIT_READ : 0) | (changes ? PERMIT_WRITE : 0);
 }
 
 /*
@@ -191,9 +193,7 @@ static int open_query(const struct request *r, struct query_result *result)
     if (status == 0 && handle_writes(r->handle) && !r->replays)
         status = store_is_stand_in(r->store, r->ino, &is_stand_in);
     result->number = (has_ttl ? FOUND_TTL : 0) | (is_stand_in ? FOUND_STAND_IN : 0);
-    if (status < 0 || !revocation_is_recent(r->mount))
-        return status;
-    return caller_access(r->fuse, r->store, &result->attr, wanted_access(r->handle));
+    return status < 0 ? status : revocation_check_open(r, &result->attr, wanted_access(r->handle));
 }
 
 /* The kernel refuses other writers before OPEN, but O_RDONLY|O_TRUNC only afterwards. */
@@ -247,6 +247,8 @@ static void opened(struct request *r)
         r->status = -ESTALE;
     if (r->status == 0)
         r->status = revocation_opened(r);
+    if (r->status == 0 && handle_executes(handle) && recheck_has_old_set_id(r->mount, r->nodeid))
+        r->status = -ETXTBSY;
     if (r->status < 0) {
         request_reply(r, r->status);
         return;
@@ -283,6 +285,7 @@ static void open_ask(struct request *r)
     if (handle_reads(r->handle) && !(r->fi.flags & O_TRUNC))
         readers_enter(r, &open_of(r)->reader);
     revocation_begin_open(r);
+    r->rechecks = recheck_is_due(r, r->nodeid, wanted_access(r->handle));
     request_ask(r, open_query, await_value);
 }
 
@@ -643,8 +646,8 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 
 void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
-    (void)nodeid;
     struct handle *handle = handle_of(req, fi);
+    recheck_note_release(fuse_req_userdata(req), nodeid);
     held_locks_release(handle);
     if (handle->special)
         special_close(handle);

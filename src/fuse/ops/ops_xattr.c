@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "fuse/cache/recheck.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
@@ -22,6 +23,7 @@
 #include "fuse/ops/test_control.h"
 #include "fuse/request/fallback.h"
 #include "fuse/request/request.h"
+#include "store/apply/permit.h"
 
 /* ---- Changes ---- */
 
@@ -139,12 +141,37 @@ static int capability_query(const struct request *r, struct query_result *result
     return status == 0 || status == -EAGAIN ? status : -ENODATA;
 }
 
-static void query_ask(struct request *r)
+static void query_permitted(struct request *r)
 {
     query_fn *get = precedes_write(r)          ? capability_query
                     : changed_is_name(r->name) ? changed_query
                                                : get_query;
     request_ask(r, *r->name ? get : list_query, reply_query);
+}
+
+static int recheck_query(const struct request *r, struct query_result *result)
+{
+    int status = store_getattr(r->store, r->ino, &result->attr);
+    return status < 0 ? status : caller_recheck(r->fuse, r->store, &result->attr, PERMIT_READ);
+}
+
+/* A file that the store does not have is left to reply_query(). */
+static void on_rechecked(struct request *r)
+{
+    if (r->status < 0 && r->status != -ESTALE)
+        request_reply(r, r->status);
+    else
+        query_permitted(r);
+}
+
+/* Only the `user` namespace depends on the file's permissions. */
+static void query_ask(struct request *r)
+{
+    if (strncmp(r->name, "user.", strlen("user.")) == 0 &&
+        recheck_is_due(r, r->nodeid, PERMIT_READ))
+        request_ask(r, recheck_query, on_rechecked);
+    else
+        query_permitted(r);
 }
 
 /* The kernel reads the root's ACL, and a security module its label, to permit any path walk. */

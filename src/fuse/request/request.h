@@ -79,8 +79,9 @@ struct request {
     struct list_link in_watchdog;
 
     /* The caller. */
-    pid_t caller; /* thread id, 0 if unknown */
-    bool replays; /* it only replays another node's change (inotify/answers.h) */
+    pid_t caller;  /* thread id, 0 if unknown */
+    bool replays;  /* it only replays another node's change (inotify/answers.h) */
+    bool rechecks; /* its query tests the caller's permission (cache/recheck.h) */
     enum request_holder holder;
     uint64_t just_looked; /* the nodeid of which it has just been told (walk.h) */
     uint64_t stale;       /* the nodeid for which it was told ESTALE, once that is asked */

@@ -144,20 +144,22 @@ for line in sys.stdin:
 """
 
 
-def test_a_file_opened_just_before_a_revocation_shows_nothing_newer(cluster):
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("closed", ["dir", "dir/file"])
+def test_a_file_opened_just_before_a_revocation_shows_nothing_newer(cluster, closed):
     """With consistency=local the replica may have been late: then that open should have failed."""
     cluster.start(2, options=["-o", "consistency=local"])
     a, b = cluster.nodes
     os.mkdir(a.path("dir"))
     user = User(b.mount, LATE_READER)
     while True:
-        os.chmod(a.path("dir"), 0o755)
         a.write("dir/file", "public")
+        os.chmod(a.path(closed), 0o755)
         cluster.wait_equal()
         begun = time.monotonic()
         user.say("open")
         assert user.hear() == "open"
-        os.chmod(a.path("dir"), 0o700)
+        os.chmod(a.path(closed), 0o700)
         a.write("dir/file", "secret")
         cluster.wait_equal()
         user.say("read")
@@ -166,6 +168,31 @@ def test_a_file_opened_just_before_a_revocation_shows_nothing_newer(cluster):
             assert answer == "ESTALE"
             break
         assert answer in ("ESTALE", "secret")
+    user.end()
+
+
+@pytest.mark.on_clients
+def test_a_change_that_takes_no_access_away_fails_no_read(cluster):
+    cluster.start(2, options=["-o", "consistency=local"])
+    a, b = cluster.nodes
+    a.wait_level()
+    a.shell("mkdir dir; touch dir/file other").check_returncode()
+    eventually("the files", lambda: os.path.exists(b.path("other")))
+    user = User(b.mount, LATE_READER)
+    changes = ["chmod 600 other", "setfacl -m u:1:r other", "chmod 664 dir/file", "chmod 711 dir"]
+    with open(b.path("other")):
+        for node in a, b:
+            for script in changes:
+                for path in "dir", "dir/file", "other":
+                    os.stat(b.path(path))
+                user.say("open")
+                assert user.hear() == "open"
+                node.shell(script).check_returncode()
+                node.write("dir/file", script)
+                eventually("the value", lambda: b.read("dir/file") == script)
+                user.say("read")
+                assert user.hear() == script
+            node.shell("setfacl -b other; chmod 644 other dir/file; chmod 755 dir").check_returncode()
     user.end()
 
 

@@ -1,0 +1,290 @@
+# SPDX-License-Identifier: MIT
+"""The kernel discards attributes while a file is being changed, and checks permissions by old ones."""
+import contextlib
+import ctypes
+import os
+import pathlib
+import shutil
+import struct
+import subprocess
+import sys
+import time
+
+import pytest
+
+import costs
+from cluster import RAFTFS, run
+from restarts import eventually, install, restart
+from watchdog import connections, fusectl
+
+USER, GROUP = 65534, 4242
+PIDFD_GETFD, NOTIFY_INVAL_INODE = 438, 2
+SETTLED_S = 1.1  # doubts and revocations last for a second (src/fuse/cache/)
+
+CALLER = """
+import errno, os, subprocess, sys
+def opens(flags, path="dir/f"):
+    os.close(os.open(path, flags))
+def link():
+    os.link("dir/f", "public/link")
+    os.unlink("public/link")
+for line in sys.stdin:
+    try:
+        print(eval(line) or "ok", flush=True)
+    except OSError as e:
+        print(errno.errorcode[e.errno], flush=True)
+"""
+
+# The kernel takes no attributes while a copy extends the file.
+COPIER = """
+import os
+source, target, at = os.open("source", os.O_RDONLY), os.open("dir/f", os.O_WRONLY), 1
+print(flush=True)
+while True:
+    at += os.copy_file_range(source, target, 1, 0, at)
+"""
+
+
+@contextlib.contextmanager
+def python(node, script, *prefix):
+    with subprocess.Popen([*prefix, sys.executable, "-c", script], cwd=node.mount, text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+@contextlib.contextmanager
+def user(node, groups=()):
+    """Gives a function that evaluates an expression as that user: its value, "ok" or an errno."""
+    ids = f"--reuid={USER}", f"--regid={USER}"
+    member = f"--groups={','.join(map(str, groups))}" if groups else "--clear-groups"
+    with python(node, CALLER, "setpriv", *ids, member) as process:
+        def call(expression, meanwhile=lambda: None):
+            print(expression, file=process.stdin, flush=True)
+            meanwhile()
+            return process.stdout.readline().strip()
+        yield call
+
+
+@contextlib.contextmanager
+def copying(node):
+    os.truncate(node.path("dir/f"), 1)
+    with python(node, COPIER) as process:
+        assert process.stdout.readline() == "\n"
+        yield
+
+
+def invalidate(node, ino):
+    """As the daemon does after any change of that inode, and through its descriptor."""
+    fds = pathlib.Path(f"/proc/{node.process.pid}/fd")
+    number = next(int(fd.name) for fd in fds.iterdir() if os.path.realpath(fd) == "/dev/fuse")
+    with open(os.pidfd_open(node.process.pid), "rb") as daemon:
+        fuse = ctypes.CDLL(None).syscall(PIDFD_GETFD, daemon.fileno(), number, 0)
+    os.write(fuse, struct.pack("IiQQqq", 40, NOTIFY_INVAL_INODE, 0, ino, -1, 0))
+    os.close(fuse)
+
+
+def call_with_first_answer_voided(cluster, node, ino, call, expression):
+    def void():
+        eventually("a request", lambda: int(waiting.read_text()))
+        invalidate(node, ino)
+        node.resume()
+
+    with fusectl() as top:
+        waiting = pathlib.Path(top, connections(cluster)[node.mount], "waiting")
+        eventually("the releases", lambda: not int(waiting.read_text()))
+        node.pause()
+        return call(expression, void)
+
+
+def start(cluster, consistency="linearizable", prepare=lambda node: None):
+    """Two nodes: one for the changes, and one for the users."""
+    there, here = cluster.add(), cluster.add()
+    here.own_options = ["-o", f"consistency={consistency}"]
+    prepare(here)
+    cluster.start_all()
+    there.wait_level()
+    os.chmod(cluster.top, 0o755)
+    there.shell("mkdir dir; mkdir -m 777 public; echo > source; echo > dir/f; setfattr -n user.a dir/f")
+    cluster.wait_equal()
+    return there, here
+
+
+def change(there, here, script):
+    """Returns once it applies here too, even with consistency=local."""
+    there.shell(f"set -e; cd dir; {script}").check_returncode()
+    index = int(there.status()["applied_index"])
+    here.wait("the change", lambda status: int(status["applied_index"]) >= index)
+
+
+# What grants it, what revokes it, the call and its error.
+REVOCATIONS = [
+    ("chmod 644 f", "chmod 600 f", "opens(os.O_RDONLY)", "EACCES"),
+    ("chmod 666 f", "chmod 644 f", "opens(os.O_WRONLY)", "EACCES"),
+    ("chmod 666 f", "chmod 644 f", "opens(os.O_RDONLY | os.O_TRUNC)", "EACCES"),
+    ("chmod 666 f", "chmod 644 f", "os.truncate('dir/f', 1)", "EACCES"),
+    ("chmod 666 f", "chmod 644 f", "os.utime('dir/f')", "EACCES"),
+    ("chmod 666 f", "chmod 644 f", "os.setxattr('dir/f', 'user.a', b'')", "EACCES"),
+    ("chmod 644 f", "chmod 600 f", "os.getxattr('dir/f', 'user.a')", "EACCES"),
+    (f"chmod 600 f; chown {USER} f", "chown 0 f", "opens(os.O_RDONLY)", "EACCES"),
+    (f"chmod 600 f; chown {USER} f", "chown 0 f", "os.chmod('dir/f', 0o644)", "EPERM"),
+    (f"chmod 640 f; chgrp {GROUP} f", "chgrp 0 f", "opens(os.O_RDONLY)", "EACCES"),
+    (f"chmod 600 f; setfacl -m u:{USER}:r f", "setfacl -b f", "opens(os.O_RDONLY)", "EACCES"),
+    ("setfacl -b f; chmod 604 f", f"setfacl -m u:{USER}:-,g::r f", "opens(os.O_RDONLY)", "EACCES"),
+]
+
+
+@pytest.mark.on_clients
+@pytest.mark.parametrize("consistency", ["linearizable", "local",
+                                         pytest.param("fallback", marks=pytest.mark.release)])
+def test_revoked_access_is_refused_beside_a_copy(cluster, consistency):
+    there, here = start(cluster, consistency)
+    with user(here, [GROUP]) as call:
+        for grants, revokes, expression, error in REVOCATIONS:
+            change(there, here, grants)
+            assert call(expression) == "ok", (grants, expression)
+            with copying(here):
+                change(there, here, revokes)
+                assert [call(expression) for _ in range(3)] == [error] * 3, (revokes, expression)
+
+
+@pytest.mark.long
+def test_a_protected_file_is_not_linked(cluster):
+    there, here = start(cluster)
+    is_protected = pathlib.Path("/proc/sys/fs/protected_hardlinks").read_text() == "1\n"
+    with user(here) as call:
+        for _ in range(3):
+            change(there, here, "chmod 666 f")
+            assert call("link()") == "ok"
+            with copying(here):
+                change(there, here, "chmod 644 f")
+                assert call("link()") == ("EPERM" if is_protected else "ok")
+
+
+@pytest.mark.long
+@pytest.mark.real_deadlines
+def test_the_doubt_lasts_as_long_as_the_copy_and_through_a_restart(cluster):
+    there, here = start(cluster)
+    with user(here) as call:
+        assert call("opens(os.O_RDONLY)") == "ok"
+        with copying(here):
+            change(there, here, "chmod 600 f")
+            for _ in range(2):
+                end = time.monotonic() + SETTLED_S
+                while time.monotonic() < end:
+                    assert call("opens(os.O_RDONLY)") == "EACCES"
+                restart(here)
+            assert call("opens(os.O_RDONLY)") == "EACCES"
+        change(there, here, "chmod 604 f")
+        assert call("opens(os.O_RDONLY)") == "ok"
+
+
+@pytest.mark.long
+def test_a_caller_that_cannot_be_seen_is_refused_what_no_group_allows(cluster):
+    def hide_callers(node):
+        node.program = f"{cluster.top}/in-namespace"
+        install(node.program, script=f'exec unshare --pid --fork --kill-child {RAFTFS} "$@"')
+
+    there, here = start(cluster, prepare=hide_callers)
+    try:
+        with user(here, [GROUP]) as call:
+            for script, result in [("chmod 600 f", "EACCES"), (f"chmod 640 f; chgrp {GROUP} f", "ok"),
+                                   (f"chmod 600 f; setfacl -m g:{GROUP}:r f", "ok"),
+                                   (f"setfacl -m u:{USER}:-,g::r f", "EACCES")]:
+                change(there, here, "setfacl -b f; chmod 604 f; chgrp 0 f")
+                assert call("opens(os.O_RDONLY)") == "ok"
+                with copying(here):
+                    change(there, here, script)
+                    if result == "ok":  # the kernel may refuse by the old mode
+                        eventually("the open", lambda: call("opens(os.O_RDONLY)") == "ok")
+                    else:
+                        assert call("opens(os.O_RDONLY)") == result, script
+    finally:
+        here.kill()  # unshare passes no other signal on
+
+
+@pytest.mark.parametrize("consistency", ["local", "linearizable"])
+def test_a_closed_directory_is_neither_searched_nor_listed(cluster, consistency):
+    there, here = start(cluster, consistency)
+    ino = os.stat(here.path("dir")).st_ino
+    with user(here) as call:
+        fd = call("os.open('dir', os.O_PATH)")
+        for mode, expression in [(700, f"os.close(os.open('f', os.O_RDONLY, dir_fd={fd}))"),
+                                 (711, f"opens(os.O_RDONLY, '/proc/self/fd/{fd}')")]:
+            change(there, here, "chmod 755 .")
+            assert call(expression) == "ok"
+            change(there, here, f"chmod {mode} .")
+            if consistency == "local":
+                time.sleep(SETTLED_S)  # until then, every walk is repeated anyway
+            assert call_with_first_answer_voided(cluster, here, ino, call, expression) == "EACCES"
+
+
+@pytest.mark.long
+def test_a_set_id_bit_that_is_gone_does_not_apply(cluster):
+    def allow_set_ids(node):
+        node.own_options += ["-o", "suid"]
+
+    there, here = start(cluster, prepare=allow_set_ids)
+    shutil.copy(shutil.which("id"), there.path("dir/id"))
+    ino = os.stat(here.path("dir/id")).st_ino
+    with user(here) as call:
+        fd = call("os.open('dir/id', os.O_PATH)")
+        runs = f"subprocess.check_output(['/proc/self/fd/{fd}', '-u'], pass_fds=[{fd}], text=True).strip()"
+        change(there, here, "chmod 4755 id")
+        assert call(runs) == "0"
+        with open(here.path("dir/id"), "rb"):  # AIO on it would void answers
+            change(there, here, "chmod 755 id")
+            assert call_with_first_answer_voided(cluster, here, ino, call, runs) == "ETXTBSY"
+        eventually("a run", lambda: call(runs) != "ETXTBSY")  # RELEASE follows close(2)
+        assert call(runs) == str(USER)
+
+
+@pytest.mark.long
+@pytest.mark.real_deadlines
+def test_rights_that_only_overlayfs_has_are_not_refused(cluster, tmp_path):
+    """It copies a file up with its mounter's capabilities, which the caller's entry in /proc lacks."""
+    there, here = start(cluster)
+    for name in "upper", "work", "merged":
+        (tmp_path / name).mkdir()
+    here.shell("cd dir; for f in local remote; do echo > $f; done; chown 1 local remote; chmod 600 local")
+    change(there, here, "chmod 600 remote")
+    layers = f"lowerdir={here.path('dir')},upperdir={tmp_path}/upper,workdir={tmp_path}/work"
+    mounted = run("mount", "-t", "overlay", "-o", layers, "overlay", f"{tmp_path}/merged", check=False)
+    if mounted.returncode != 0:
+        pytest.skip(f"no overlayfs here: {mounted.stderr.strip()}")
+    try:
+        for name, wait_s in ("local", 0), ("remote", SETTLED_S):
+            time.sleep(wait_s)
+            run("setpriv", "--bounding-set=-all", "--inh-caps=-all", "mv", f"{tmp_path}/merged/{name}",
+                f"{tmp_path}/merged/{name}.moved")
+            assert (tmp_path / f"upper/{name}.moved").read_text() == "\n"
+    finally:
+        run("umount", "--lazy", f"{tmp_path}/merged")
+
+
+@pytest.mark.common_paths
+@pytest.mark.real_deadlines
+@pytest.mark.parametrize("consistency", ["linearizable", "local"])
+def test_a_member_of_the_group_reads_without_a_look_into_proc(cluster, consistency):
+    """At once after a local change, and soon after a remote one, though the reads never pause."""
+    there, here = start(cluster, consistency)
+    trace = pathlib.Path(cluster.top, "opens")
+
+    def looks_into_proc():
+        (loop,) = costs.threads(here, "loop")
+        argv = ["strace", "-e", "trace=openat", "-o", trace, "-p", loop.name]
+        with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True) as strace:
+            assert "attached" in strace.stderr.readline()
+            results = {call("len(open('dir/f').read())") for _ in range(50)}
+            strace.terminate()
+        assert results == {"1"}
+        return "/proc/" in trace.read_text()
+
+    with user(here, [GROUP]) as call:
+        eventually("the end of the start's checks", lambda: not looks_into_proc())
+        here.shell(f"chgrp {GROUP} dir/f; chmod 640 dir/f").check_returncode()
+        assert not looks_into_proc()
+        change(there, here, "chown 1 f")
+        eventually("the end of the doubt", lambda: not looks_into_proc())
