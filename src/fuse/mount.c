@@ -89,6 +89,13 @@ static const struct hooks hooks = {.count_opens = count_opens,
                                    .is_replayer = is_replayer,
                                    .answer_replay = answers_change};
 
+/* Root's mount lets all users in by default (connection.c). */
+static void start_relay(struct mount *m, const char *fuse_options)
+{
+    relay_start(m, connection_has_option(fuse_options, "ro"),
+                m->owner_uid != 0 && !connection_has_option(fuse_options, "allow_other"));
+}
+
 static struct mount *new_mount(const struct mount_options *options)
 {
     struct mount *m = memory_zalloc(sizeof(*m));
@@ -227,7 +234,7 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
     *out = m;
     if (status == 0) {
         mountpoint_look_up_special(m->mountpoint);
-        relay_start(m, connection_has_option(options->fuse_options, "ro"));
+        start_relay(m, options->fuse_options);
     } else {
         snprintf(why, MOUNT_WHY_BYTES, "%s cannot be served: %s", m->mountpoint, strerror(-status));
         mount_close(m);
@@ -364,7 +371,7 @@ void mount_resume(struct mount *m, const struct mount_options *options)
 {
     m->guard = guard_start(m->mountpoint);
     notify_start(m);
-    relay_start(m, connection_has_option(options->fuse_options, "ro"));
+    start_relay(m, options->fuse_options);
 }
 
 void mount_abandon(const char *mountpoint, const struct handover *h)

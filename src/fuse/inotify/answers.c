@@ -9,6 +9,11 @@
  * Denying a name that the kernel has cached makes it drop the dentry: with a directory, what is
  * mounted there and the working directories beneath it; with an open file, the path that /proc
  * shows. Such a name is *in use*, and is answered as it is. The call then fails or never arrives.
+ *
+ * A daemon that is not root may lack the permission for a call. That is then repeated, and its
+ * GETATTRs are answered with a *widened* mode. The kernel has one inode for all callers, so another
+ * request may pass by that mode, and is rechecked (cache/recheck.h). Since that is not exact for
+ * all callers, a mount that other users can reach widens only the daemon's own files.
  */
 #include "fuse/inotify/answers.h"
 
@@ -16,6 +21,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fuse/cache/recheck.h"
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
 #include "fuse/inotify/replayer.h"
@@ -220,6 +226,43 @@ void answers_lookup(struct request *r, request_fn *otherwise)
     } else {
         otherwise(r);
     }
+}
+
+/* ---- Permissions ---- */
+
+static bool is_written_by(const struct store_change *change, uint64_t ino)
+{
+    if (store_change_is_of_inode(change))
+        return ino == change->ino;
+    return ino == change->name.dir || ino == change->from.dir || ino == change->ino ||
+           ino == change->other; /* a directory that moves gets another ".." */
+}
+
+static uint32_t missing_bits(const struct mount *m, const struct store_change *change,
+                             const struct store_attr *attr)
+{
+    const uint32_t search = S_ISDIR(attr->mode) ? S_IXOTH : 0;
+    const uint32_t needed = search | (is_written_by(change, attr->ino) ? S_IWOTH : 0);
+    if (attr->uid == m->owner_uid)
+        return needed * 0100 & ~attr->mode;
+    return m->relay.is_private ? needed * 0011 & ~attr->mode : 0;
+}
+
+bool answers_widen_mode(struct request *r)
+{
+    struct relay *relay = &r->mount->relay;
+    if (!r->replays)
+        return false;
+    pthread_mutex_lock(&relay->lock);
+    const uint32_t bits = relay->replay.may_widen
+                              ? missing_bits(r->mount, &relay->replay.change, &r->result.attr)
+                              : 0;
+    relay->replay.widened = relay->replay.widened || bits;
+    pthread_mutex_unlock(&relay->lock);
+    r->result.attr.mode |= bits;
+    if (bits)
+        recheck_note_wider_mode(r->mount, r->nodeid, r->result.attr.mode);
+    return bits;
 }
 
 /* ---- Changes ---- */

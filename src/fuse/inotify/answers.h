@@ -23,6 +23,9 @@ bool answers_is_in_use(struct mount *m, const struct store_attr *attr, uint64_t 
 /* LOOKUP of r->name: answers if it is a name of the change, or continues at `otherwise`. */
 void answers_lookup(struct request *r, request_fn *otherwise);
 
+/* Any GETATTR that has found r->result.attr. True: its mode is widened, and must not be cached. */
+bool answers_widen_mode(struct request *r);
+
 /* In place of proposing the command: r->changed gets a success or a refusal. */
 void answers_change(struct request *r, const struct command *command);
 

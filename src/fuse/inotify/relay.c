@@ -461,7 +461,7 @@ void relay_init(struct mount *m)
     relay->closing = true;
 }
 
-void relay_start(struct mount *m, bool read_only)
+void relay_start(struct mount *m, bool read_only, bool is_private)
 {
     struct relay *relay = &m->relay;
     struct replay_task *task = memory_zalloc(sizeof(*task));
@@ -469,6 +469,7 @@ void relay_start(struct mount *m, bool read_only)
     if (mountpoint_device(m->mountpoint, &task->device_major, &task->device_minor) < 0)
         return;
     relay->read_only = read_only;
+    relay->is_private = is_private;
     if (read_only)
         replay_prepare_read_only(m->mountpoint);
     watches_init(&relay->watches, task->device_major, task->device_minor);

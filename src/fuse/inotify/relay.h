@@ -47,12 +47,15 @@ struct replay {
     bool handshake;    /* the replayer has only to be recognized */
     bool name_shown;   /* change.name was answered as it was before the change */
     bool from_shown;
-    bool reached; /* the call itself has arrived */
+    bool reached;   /* the call itself has arrived */
+    bool may_widen; /* modes (answers.c) */
+    bool widened;
 };
 
 struct relay {
     bool started;
-    bool read_only; /* the mount is */
+    bool read_only;  /* the mount is */
+    bool is_private; /* no other user but root can reach it */
     pthread_t thread;
     pthread_mutex_t lock; /* of what follows; held for microseconds */
     pthread_cond_t added;
@@ -116,7 +119,7 @@ void relay_note_stale(struct relay *relay, const struct array *stale);
 void relay_init(struct mount *m);
 
 /* Once the mount is there; it does without a relay where /proc does not show it. */
-void relay_start(struct mount *m, bool read_only);
+void relay_start(struct mount *m, bool read_only, bool is_private);
 
 /* While the loop still answers. Suspending lets the current replay finish. */
 void relay_stop(struct mount *m);

@@ -20,6 +20,9 @@
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
 
+/* The kernel discards a widened mode if another answer about the inode overtakes it. */
+enum { WIDENED_TRIES = 16 };
+
 /* ---- The replayer ---- */
 
 static int spawn_replayer(struct mount *m, int socket, pid_t *child)
@@ -85,6 +88,14 @@ static bool has_reached(struct relay *relay)
     bool reached = relay->replay.reached;
     pthread_mutex_unlock(&relay->lock);
     return reached;
+}
+
+static bool has_widened(struct relay *relay)
+{
+    pthread_mutex_lock(&relay->lock);
+    bool widened = relay->replay.widened;
+    pthread_mutex_unlock(&relay->lock);
+    return widened;
 }
 
 /*
@@ -223,8 +234,7 @@ static void invalidate_names(struct mount *m, const struct store_change *change)
         invalidate_name(m, &change->name, change->index);
 }
 
-/* 0: the kernel has raised the call's events. */
-static int run_replay(struct mount *m, enum replay_call what, const struct replay *now)
+static int try_replay(struct mount *m, enum replay_call what, const struct replay *now)
 {
     const struct store_change *change = &now->change;
     struct relay *relay = &m->relay;
@@ -241,9 +251,14 @@ static int run_replay(struct mount *m, enum replay_call what, const struct repla
     return status == 0 && !has_reached(relay) && what != REPLAY_CLOSE ? -EEXIST : status;
 }
 
+/* 0: the kernel has raised the call's events. */
 static int replay(struct mount *m, enum replay_call what, const struct store_change *change)
 {
-    return run_replay(m, what, &(struct replay){.change = *change});
+    int status = try_replay(m, what, &(struct replay){.change = *change});
+    for (int i = 0; status == -EACCES && i < WIDENED_TRIES && (i == 0 || has_widened(&m->relay));
+         i++)
+        status = try_replay(m, what, &(struct replay){.change = *change, .may_widen = true});
+    return status;
 }
 
 /* ---- Changes of an inode ---- */
@@ -258,6 +273,14 @@ bool replay_is_gone(struct mount *m, uint64_t ino)
     struct store_attr attr;
     int status = store_getattr(m->store, ino, &attr);
     return status == -ESTALE || (status == 0 && attr.nlink == 0);
+}
+
+/* Its owner can raise IN_MODIFY on a file that it cannot open. */
+static int replay_or_modify(struct mount *m, enum replay_call what,
+                            const struct store_change *change)
+{
+    int status = replay(m, what, change);
+    return status == -EACCES && what == REPLAY_WRITE ? replay(m, REPLAY_MODIFY, change) : status;
 }
 
 /* By the name that `source` has. A directory is reached by its own path, which is always current.
@@ -276,11 +299,11 @@ static void replay_on_inode(struct mount *m, enum replay_call what,
         (void)replay(m, REPLAY_ATTRIB, &change);
         return;
     }
-    if (change.name.bytes && replay(m, what, &change) == 0)
+    if (change.name.bytes && replay_or_modify(m, what, &change) == 0)
         return;
     change.name = scratch;
     if (!source->repeated)
-        (void)replay(m, what, &change);
+        (void)replay_or_modify(m, what, &change);
 }
 
 static enum replay_call call_for(const struct store_change *change)
@@ -333,7 +356,7 @@ void replay_stale(struct mount *m, const struct stale_inode *inode)
 {
     const struct store_change change = {
         .kind = STORE_CHANGE_UNLINK, .ino = inode->ino, .attr.mode = inode->type, .name = scratch};
-    (void)run_replay(m, REPLAY_REMOVE,
+    (void)try_replay(m, REPLAY_REMOVE,
                      &(struct replay){.change = change, .stale_id = inode->kernel_id});
 }
 

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """A node of an ordinary user's, who mounts through fusermount3."""
+import concurrent.futures
 import os
+import pathlib
 import shutil
 import subprocess
 
@@ -106,6 +108,65 @@ with inotify.Watcher("mnt/dir") as watcher:
         flock -w 60 ~/.local/state/raftfs/n1/lock true
     """)
     assert r.returncode == 0, r
+
+
+# As nobody, with a watch on each directory. Root makes the changes, on another node.
+WATCHER = """
+import inotify, os, sys
+paths = ["mnt/own", "mnt/own/closed", "mnt/foreign"]
+with inotify.Watcher(*paths) as watcher:
+    for line in sys.stdin:
+        watcher.wait(*eval(line))
+        print(oct(os.stat("mnt/own/444").st_mode), os.access("mnt/own/444", os.W_OK), flush=True)
+"""
+
+
+@pytest.mark.parametrize("consistency", ["linearizable", "local"])
+def test_they_are_told_of_files_that_they_may_not_write(user, top, cluster, consistency):
+    cluster.start(1)
+    (there,) = cluster.nodes
+    there.shell("""set -e; mkdir -p own/closed foreign; touch foreign/644 foreign/600; chmod 600 foreign/600
+                   for mode in 444 000 200; do touch own/$mode; chmod $mode own/$mode; done
+                   chown -R nobody own""").check_returncode()
+    shutil.copyfile(f"{os.path.dirname(__file__)}/../support/inotify.py", f"{top}/inotify.py")
+    pathlib.Path(top, "watcher.py").write_text(WATCHER)
+    for name in "orders", "answers":
+        os.mkfifo(f"{top}/{name}")
+        os.chmod(f"{top}/{name}", 0o666)
+
+    def written(name):
+        return [("modify", name), ("close_write", name)]
+
+    steps = [(f"echo >> {path}", written(os.path.basename(path)))
+             for path in ("own/444", "own/000", "own/200", "foreign/644", "foreign/600")]
+    steps += [("chmod 640 foreign/600", [("attrib", "600")]),
+              ("chmod 000 own/closed", [("attrib dir", "closed")])]
+    for dir in "own/closed", "foreign":
+        steps += [(f"umask 222; echo > {dir}/a", [("create", "a"), ("close_write", "a")]),
+                  (f"mv {dir}/a {dir}/b", [("moved_from", "a"), ("moved_to", "b")]),
+                  (f"rm {dir}/b", [("delete", "b")]),
+                  (f"mkdir -m 500 {dir}/c", [("create dir", "c")]),
+                  (f"mv {dir}/c own/d", [("moved_from dir", "c"), ("moved_to dir", "d")]),
+                  ("rmdir own/d", [("delete dir", "d")])]
+    # With O_RDWR a FIFO opens at once, even if the script never does.
+    orders = open(os.open(f"{top}/orders", os.O_RDWR), "w")
+    answers = open(os.open(f"{top}/answers", os.O_RDWR))
+    with answers, concurrent.futures.ThreadPoolExecutor() as pool:
+        result = pool.submit(user, f"""
+            set -e
+            exec <../orders >../answers
+            start n2 -join {there.address} -o consistency={consistency} </dev/null >/dev/null
+            trap 'fusermount3 -uz mnt; flock -w 60 ~/.local/state/raftfs/n2/lock true' EXIT
+            until [ -O mnt/own/closed -a -O mnt/own ]; do sleep 0.01; done
+            PYTHONDONTWRITEBYTECODE=1 python3 ../watcher.py
+        """)
+        result.add_done_callback(lambda _: os.write(answers.fileno(), b"ended\n"))
+        with orders:
+            for script, events in [("true", []), *steps]:
+                there.shell(script).check_returncode()
+                print(events, file=orders, flush=True)
+                assert answers.readline() == "0o100444 False\n", (script, result.result().stderr)
+        assert result.result().returncode == 0, result.result()
 
 
 def test_what_their_dead_node_has_left_is_detached(user):
