@@ -33,6 +33,7 @@ void channel_serve(struct mount *m, const void *request, size_t bytes)
 {
     const struct fuse_buf buf = {.mem = (void *)request, .size = bytes};
     m->op_stats.woken_us = clock_mono_us();
+    replier_note(m, request);
     process(m, &buf);
 }
 

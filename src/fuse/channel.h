@@ -34,7 +34,7 @@ void channel_open(struct mount *m);
 
 void channel_set_paused(struct mount *m, bool paused);
 
-/* Serves a request that the predecessor has read. */
+/* Serves a request that was held, or that the predecessor has read. */
 void channel_serve(struct mount *m, const void *request, size_t bytes);
 
 /* Stops reading and closes the libuv handle. */

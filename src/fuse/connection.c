@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -48,7 +47,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     conn->want |= conn->capable & (FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
     /* The kernel resolves file handles by LOOKUP of "." and ".." (ops/ops_look.c). */
     conn->want |= conn->capable & FUSE_CAP_EXPORT_SUPPORT;
-    /* ASYNC_DIO stays: without it io_uring repeats a short read's data until its buffer is full. */
+    /* ASYNC_DIO stays, although it makes replies block (request/replier.h). */
     conn->max_write = COMMAND_DATA_BYTES;
     conn->max_read = m->max_read; /* libfuse needs it here and as a mount option */
     conn->max_background = MAX_BACKGROUND;
@@ -107,6 +106,43 @@ static void note_init(struct mount *m, const struct fuse_in_header *in)
                      (init->flags2 & DIRECT_IO_ALLOW_MMAP);
 }
 
+/* ---- Requests and replies ---- */
+
+static void serve_held_reads(struct timer *timer);
+
+static void hold_read(struct mount *m, const struct fuse_in_header *in)
+{
+    const struct handover_request record = {0};
+    handover_add(&m->held_reads, HANDOVER_REQUEST, record);
+    handover_add_data(&m->held_reads, in, in->len);
+    m->held_reads_poll.expired = serve_held_reads;
+    if (!timer_runs(&m->held_reads_poll))
+        timer_start(&m->timers, &m->held_reads_poll, TIMER_10_MS);
+}
+
+/* False: it was answered or held, and must not be served. */
+static bool admit(struct mount *m, struct fuse_in_header *in)
+{
+    if (replier_is_full(m, in)) {
+        hold_read(m, in);
+        return false;
+    }
+    replier_note(m, in);
+    return epoch_change_admit(m, in) && !suspension_hold_back(m, in);
+}
+
+static void serve_held_reads(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, held_reads_poll);
+    struct handover held = m->held_reads;
+    struct handover_request record;
+    m->held_reads = (struct handover){0};
+    handover_for_each (cursor, &held, HANDOVER_REQUEST, record)
+        if (m->channel.open && admit(m, (void *)cursor.data))
+            channel_serve(m, cursor.data, cursor.data_bytes);
+    handover_free(&held);
+}
+
 /*
  * This libfuse does not know all that is asked of the kernel, so these bits are put into the answer
  * to INIT on its way out; all else passes through.
@@ -131,35 +167,14 @@ static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
             in->opcode = FUSE_CREATE;
         if (in->opcode == FUSE_INIT)
             note_init(m, in);
-        if (epoch_change_admit(m, in) && !suspension_hold_back(m, in))
+        if (admit(m, in))
             return got;
     }
 }
 
-static bool is_aborted(int fd)
-{
-    struct pollfd poll_fd = {.fd = fd};
-    return poll(&poll_fd, 1, 0) == 1 && (poll_fd.revents & POLLERR);
-}
-
-/*
- * libfuse prints every error but ENOENT with perror(3), past the log. After an unmount recent
- * kernels refuse notifications with EINVAL, which is no fault.
- */
-static ssize_t write_or_report(int fd, const struct iovec *iov, int count)
-{
-    ssize_t written = writev(fd, iov, count);
-    int error = errno;
-    if (written >= 0)
-        return written;
-    if (error != ENOENT && !is_aborted(fd))
-        report_warn("the kernel has refused a FUSE message: %s", strerror(error));
-    errno = ENOENT;
-    return -1;
-}
-
 static ssize_t pass_write(int fd, struct iovec *iov, int count, void *userdata)
 {
+    (void)fd;
     struct mount *m = userdata;
     if (m->mutes_replies)
         return 0;
@@ -170,7 +185,7 @@ static ssize_t pass_write(int fd, struct iovec *iov, int count, void *userdata)
         out->flags2 |= DIRECT_IO_ALLOW_MMAP;
         m->answered = true;
     }
-    return write_or_report(fd, iov, count);
+    return replier_write(m, iov, count);
 }
 
 static const struct fuse_custom_io custom_io = {.read = pass_read, .writev = pass_write};
@@ -311,6 +326,7 @@ int connection_mount(struct mount *m, const char *user_options, char why[MOUNT_W
     if (!mounted)
         return -EIO;
     (void)fuse_session_custom_io(m->session, &custom_io, fuse_session_fd(m->session));
+    replier_open(m);
     return 0;
 }
 
@@ -320,6 +336,7 @@ int connection_resume(struct mount *m, const char *user_options, int fd, const v
     m->session = new_session(user_options, m);
     if (!m->session || fuse_session_custom_io(m->session, &custom_io, fd) != 0)
         return -EIO;
+    replier_open(m);
     note_init(m, init);
     m->mutes_replies = m->answered = true;
     channel_serve(m, m->init_request.data, m->init_request.bytes);

@@ -4,11 +4,9 @@
 #include <assert.h>
 #include <errno.h>
 #include <linux/fuse.h>
-#include <unistd.h>
 #include <xxhash.h>
 
 #include "base/memory.h"
-#include "base/report.h"
 #include "fuse/cache/names.h"
 #include "fuse/epoch.h"
 #include "fuse/file/deferred.h"
@@ -54,9 +52,8 @@ static void hold(struct epoch *e, const struct fuse_in_header *in)
 /* Without libfuse, which never sees the request. */
 static void answer(struct mount *m, const struct fuse_in_header *in, int status)
 {
-    const struct fuse_out_header out = {.len = sizeof(out), .error = status, .unique = in->unique};
-    if (write(fuse_session_fd(m->session), &out, sizeof(out)) < 0 && errno != ENOENT)
-        report_debug("the kernel has refused a FUSE message: %s", strerror(errno));
+    struct fuse_out_header out = {.len = sizeof(out), .error = status, .unique = in->unique};
+    (void)replier_write(m, &(struct iovec){.iov_base = &out, .iov_len = sizeof(out)}, 1);
 }
 
 /* The handlers of these need no nodeid, and free what is left of a stale file. */

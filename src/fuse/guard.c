@@ -29,7 +29,7 @@ struct guard {
 /* ---- The abort file ---- */
 
 /* A container rarely has fusectl mounted, but root can make an instance that is mounted nowhere. */
-static int open_fusectl(void)
+int guard_open_fusectl(void)
 {
     int root = -1, context = sys_fsopen("fusectl", FSOPEN_CLOEXEC);
     if (context >= 0 && sys_fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0)
@@ -47,7 +47,7 @@ static int open_abort_file(const char *mountpoint)
     int status = mountpoint_device(mountpoint, &major, &minor);
     if (status < 0)
         return status;
-    int root = open_fusectl();
+    int root = guard_open_fusectl();
     if (root < 0)
         return -errno;
     snprintf(path, sizeof(path), "%u/abort", major << 20 | minor); /* the kernel's own dev_t */
@@ -90,9 +90,8 @@ static int start_shell(struct guard *g, const char *mountpoint)
     return status;
 }
 
-static void end_shell(struct guard *g)
+static void await_shell(struct guard *g)
 {
-    kill(g->shell, SIGKILL);
     while (waitpid(g->shell, NULL, 0) < 0 && errno == EINTR)
         continue;
 }
@@ -130,12 +129,19 @@ static int start_thread(struct guard *g)
 
 void guard_stop(struct guard *g)
 {
+    if (g && g->shell)
+        kill(g->shell, SIGKILL); /* it runs no further, so it does not see the pipe close */
+    guard_abort(g);
+}
+
+void guard_abort(struct guard *g)
+{
     if (!g)
         return;
     if (g->shell) {
-        end_shell(g);
         sem_post(&g->stopped);
         pthread_join(g->thread, NULL);
+        await_shell(g);
         sem_destroy(&g->started);
         sem_destroy(&g->stopped);
     }

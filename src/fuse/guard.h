@@ -24,4 +24,10 @@ struct guard *guard_start(const char *mountpoint);
 /* Once the connection is closed. NULL is allowed. */
 void guard_stop(struct guard *guard);
 
+/* The same, but it aborts the connection, which a blocked thread keeps open. */
+void guard_abort(struct guard *guard);
+
+/* An O_PATH descriptor of fusectl's root directory, or -1 with errno. */
+int guard_open_fusectl(void);
+
 #endif

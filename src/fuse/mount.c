@@ -177,6 +177,7 @@ void mount_free(struct mount *m)
     map_close(&m->senders);
     allowances_close(&m->allowances);
     array_free(&m->init_request);
+    handover_free(&m->held_reads);
     relay_free(m);
     notify_free(m);
     event_file_close(m);
@@ -320,8 +321,12 @@ void mount_close(struct mount *m)
     notify_stop(m);
     relay_stop(m);
     await_step(m, stop_serving);
+    const bool has_replied = replier_close(m);
     connection_close(m);
-    guard_stop(m->guard);
+    if (has_replied)
+        guard_stop(m->guard);
+    else
+        guard_abort(m->guard);
 }
 
 /* ---- A restart in place ---- */

@@ -36,6 +36,7 @@
 #include "fuse/request/hooks.h"
 #include "fuse/request/op_stats.h"
 #include "fuse/request/pacing.h"
+#include "fuse/request/replier.h"
 #include "fuse/request/timer.h"
 #include "fuse/request/walk.h"
 #include "fuse/request/watchdog.h"
@@ -70,6 +71,7 @@ struct mount {
     uint32_t owner_gid;
     int64_t mounted_ns;
     struct channel channel;
+    struct replier replier;
     struct epoch epoch;
     struct suspension suspension;
     struct timers timers;
@@ -92,6 +94,7 @@ struct mount {
     uint32_t inode_counter; /* the low half of the last inode number given */
     struct list handles;    /* newest first */
     struct map handle_ids;
+    uint32_t read_write_handles;
     uint64_t handle_counter; /* the last id */
     struct map creations;    /* pending ones, by parent (deferred.h) */
     uint32_t directory_txns; /* while there are any, none is deferred (txn_directories.h) */
@@ -139,6 +142,8 @@ struct mount {
 
     struct fuse_session *session; /* from here on: mount.c's and connection.c's */
     struct array init_request;    /* the kernel's, for a successor */
+    struct handover held_reads;   /* while their users' queues are full (request/replier.h) */
+    struct timer held_reads_poll; /* runs while there are any */
     char *mountpoint;
     struct guard *guard;
     unsigned max_read;                   /* 0: as much as the kernel likes */

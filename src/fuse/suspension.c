@@ -9,7 +9,7 @@
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 
-enum { BLOCKED_US = 2 * 1000 }; /* an invalidation that takes so long waits for something */
+enum { BLOCKED_US = 2 * 1000 }; /* an invalidation or reply that takes so long is waiting */
 
 struct waiting_request {
     struct handover_request record;
@@ -158,7 +158,13 @@ static bool needs_requests(struct mount *m, const struct census *census, uint64_
     uint64_t notifying_us = m->watchdog.notify_since_us;
     return census->orders || m->writeback || m->flusher.state != FLUSHER_IDLE ||
            coherence_is_invalidating(m) || m->sizes.settlings ||
-           (notifying_us && now_us > notifying_us + BLOCKED_US);
+           (notifying_us && now_us > notifying_us + BLOCKED_US) ||
+           replier_is_blocked(m, now_us - BLOCKED_US);
+}
+
+static bool has_unanswered_reads(struct mount *m)
+{
+    return !replier_is_idle(m) || timer_runs(&m->held_reads_poll);
 }
 
 static void finish(struct mount *m)
@@ -195,11 +201,11 @@ static void on_poll(struct timer *timer)
     channel_set_paused(m, !serves);
     if (!serves)
         postpone_polls(m);
-    if (serves || m->running > census.waiting || !notify_suspend(m))
+    if (serves || m->running > census.waiting || has_unanswered_reads(m) || !notify_suspend(m))
         return;
     s->committed = true;
     hand_over_all(m);
-    if (m->running == 0)
+    if (m->running == 0 && !has_unanswered_reads(m))
         finish(m);
 }
 

@@ -26,11 +26,13 @@ static void detach(struct handle *handle)
     inode_put(inode);
 }
 
-static struct handle *add(struct mount *m, uint64_t id, uint64_t nodeid, uint64_t ino)
+static struct handle *add(struct mount *m, uint64_t id, uint64_t nodeid, uint64_t ino, int flags)
 {
     struct handle *handle = memory_zalloc(sizeof(*handle));
     handle->mount = m;
     handle->nodeid = nodeid;
+    handle->flags = flags;
+    m->read_write_handles += (flags & O_ACCMODE) == O_RDWR;
     attach(handle, ino);
     map_insert(&m->handle_ids, id, &handle->id);
     list_push_front(&m->handles, &handle->of_mount);
@@ -40,8 +42,7 @@ static struct handle *add(struct mount *m, uint64_t id, uint64_t nodeid, uint64_
 struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t opener)
 {
     uint64_t ino = nodeid_is_in_snapshot(nodeid) ? nodeid : inode_resolve(m, nodeid);
-    struct handle *handle = add(m, ++m->handle_counter, nodeid, ino);
-    handle->flags = flags;
+    struct handle *handle = add(m, ++m->handle_counter, nodeid, ino, flags);
     handle->opener = opener;
     bool may_look_lost =
         handle->inode->locks || !list_is_empty(&m->fence.lost) || m->fence.has_survivors;
@@ -56,8 +57,7 @@ struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t op
 
 struct handle *handle_reopen_revoked(const struct handle *was)
 {
-    struct handle *handle = add(was->mount, was->id.key, was->nodeid, NODEID_REVOKED);
-    handle->flags = was->flags;
+    struct handle *handle = add(was->mount, was->id.key, was->nodeid, NODEID_REVOKED, was->flags);
     handle->opener = was->opener;
     handle->opening_process = was->opening_process;
     handle->opened_us = was->opened_us;
@@ -72,6 +72,7 @@ void handle_close(struct handle *handle)
     assert(handle->deferred_state == DEFERRED_NONE && handle->rewriter.state == REWRITE_NONE);
     pins_drop(&m->pins, &handle->view);
     detach(handle);
+    m->read_write_handles -= (handle->flags & O_ACCMODE) == O_RDWR;
     map_remove(&m->handle_ids, &handle->id);
     list_remove(&handle->of_mount);
     memory_free(handle);
@@ -158,10 +159,9 @@ void handle_restore_all(struct mount *m, const struct handover *h)
     struct handover_view view;
     handover_for_each (cursor, h, HANDOVER_HANDLE, record) {
         bool held_twice = nodeid_is_in_snapshot(record.ino) && !inode_find(m, record.ino);
-        struct handle *handle = add(m, record.handle, record.nodeid, record.ino);
+        struct handle *handle = add(m, record.handle, record.nodeid, record.ino, (int)record.flags);
         if (held_twice) /* the history has restored its own count */
             history_release(m->history, nodeid_snapshot(record.ino));
-        handle->flags = (int)record.flags;
         handle->opener = (pid_t)record.opener;
         handle->opened = true;
         handle->flushed = handle->closed_by_opener = record.flushed;

@@ -43,7 +43,7 @@ class Queue(contextlib.AbstractContextManager["Queue"]):
     def _reap(self) -> int:
         """A count, or a negative errno."""
 
-    def _result(self) -> int:
+    def result(self) -> int:
         result = self._reap()
         if result < 0:
             raise OSError(-result, os.strerror(-result))
@@ -52,18 +52,26 @@ class Queue(contextlib.AbstractContextManager["Queue"]):
     def read(self, fd: int, size: int, offset: int) -> bytes:
         buffer = ctypes.create_string_buffer(size)
         self._submit(self.READ, fd, ctypes.addressof(buffer), size, offset)
-        count = self._result()
+        count = self.result()
         return buffer.raw[:count]
+
+    def submit_read(self, fd: int, mapping: mmap.mmap, offset: int) -> None:
+        address = ctypes.addressof(ctypes.c_char.from_buffer(mapping))
+        self._submit(self.READ, fd, address, len(mapping), offset)
+
+    def read_into(self, fd: int, mapping: mmap.mmap, offset: int) -> int:
+        self.submit_read(fd, mapping, offset)
+        return self.result()
 
     def write(self, fd: int, data: bytes, offset: int, meanwhile: Callable[[], None] = lambda: None) -> int:
         buffer = ctypes.create_string_buffer(data, len(data))
         self._submit(self.WRITE, fd, ctypes.addressof(buffer), len(data), offset)
         meanwhile()
-        return self._result()
+        return self.result()
 
     def fsync(self, fd: int) -> None:
         self._submit(self.FSYNC, fd, 0, 0, 0)
-        self._result()
+        self.result()
 
 
 class Aio(Queue):
@@ -148,11 +156,11 @@ class Ring(Queue):
         """No descriptor table has the file, so closing it sends no FLUSH."""
         name = ctypes.create_string_buffer(path.encode())
         self._submit(self.OPENAT, -100, ctypes.addressof(name), 0o644, 0, flags)
-        self._result()
+        self.result()
 
     def close_direct(self) -> None:
         self._submit(self.CLOSE, 0, 0, 0, 0)
-        self._result()
+        self.result()
 
     def open_and_close_direct(self, path: str, flags: int) -> None:
         self.open_direct(path, flags)

@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: MIT
+"""A reply that waits for the lock of its caller's page delays nobody else (src/fuse/request/replier.h)."""
+import contextlib
+import ctypes
+import errno
+import mmap
+import os
+import signal
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import async_io
+from async_io import Aio, Burst
+from cluster import PATIENCE_S
+from locking import opened
+from processes import iterations, processes
+from restarts import eventually, proc_text, restart
+from watchdog import blocked_threads
+
+MIB = 1024 * 1024
+
+
+def read_into_a_mapping(support, queue, source):
+    """Returns the distinct results: counts and negative errnos."""
+    import sys
+    sys.path.append(support)
+    import async_io
+    fd = os.open(source, os.O_RDONLY | os.O_DIRECT | os.O_NONBLOCK * (source == ".raft/events"))
+    mapping = mmap.mmap(os.open("target", os.O_RDWR), 0)
+    results = set()
+    for _ in iterations(100):
+        try:
+            results.add(async_io.QUEUES[queue]().read_into(fd, mapping, 0))
+        except OSError as e:
+            results.add(-e.errno)
+    return sorted(results)
+
+
+def drop_pages():
+    """Each open(2) locks the dirty pages until they are written back."""
+    for _ in iterations(30):
+        os.close(os.open("target", os.O_RDONLY))
+
+
+@contextlib.contextmanager
+def reading_into_a_mapping(cluster, queue, source):
+    cluster.start(1)
+    [node] = cluster.nodes
+    node.write("source", "x" * 1000)
+    node.write("target", "\0" * 4 * mmap.PAGESIZE)
+    with processes(cluster) as group:
+        group.python(node, read_into_a_mapping, os.path.dirname(async_io.__file__), queue, source)
+        group.python(node, drop_pages)
+        group.wait_done()
+        yield group
+
+
+@pytest.mark.parametrize("queue, source", [
+    pytest.param("aio", "source", marks=pytest.mark.old_kernel),
+    pytest.param("uring", "source",
+                 marks=pytest.mark.skipif(not async_io.has_io_uring(), reason="this kernel has no io_uring")),
+    ("aio", ".leader")])
+def test_a_read_into_a_mapping_of_the_same_mount(cluster, queue, source):
+    with reading_into_a_mapping(cluster, queue, source) as group:
+        assert group.stop()[0] == [len(cluster.nodes[0].read(source))]
+
+
+@pytest.mark.long
+def test_a_failed_read_into_a_mapping(cluster):
+    with reading_into_a_mapping(cluster, "aio", ".raft/events") as group:
+        assert -errno.EAGAIN in group.stop()[0]
+
+
+@pytest.mark.long
+def test_reads_into_a_mapping_outlast_a_restart(cluster):
+    with reading_into_a_mapping(cluster, "aio", "source") as group:
+        restart(cluster.nodes[0])
+        assert group.stop()[0] == [1000]
+
+
+def hold_page_lock():
+    """mmap(2) drops the file's pages, and keeps a dirty one locked until it is written back."""
+    import ctypes
+    import signal
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+    fd = os.open("target", os.O_RDONLY)
+    print("done", flush=True)
+    signal.sigwait([signal.SIGUSR1])
+    size = ctypes.c_size_t(mmap.PAGESIZE)  # mmap.mmap() would wait in fstat(2)
+    assert ctypes.CDLL(None).mmap(None, size, mmap.PROT_READ, mmap.MAP_PRIVATE, fd, ctypes.c_long(0)) != -1
+
+
+@contextlib.contextmanager
+def blocked_reply(cluster, node, other):
+    """A reply of `node` to this thread waits for a page of `other`, which is paused meanwhile."""
+    os.mknod(other.path("target"))  # no close, whose event could come late
+    os.truncate(other.path("target"), mmap.PAGESIZE)
+    with (processes(cluster) as group, opened(other.path("target")) as fd, mmap.mmap(fd, 0) as mapping,
+          Aio() as queue):
+        holder = group.python(other, hold_page_lock)
+        group.wait_done()
+        os.stat(node.path("target"))  # so that its events precede the next open
+        with opened(node.path(".raft/events"), os.O_RDONLY | os.O_DIRECT) as events:
+            mapping[0] = 1
+            queue.submit_read(events, mapping, 0)
+            other.pause()
+            try:
+                holder.send_signal(signal.SIGUSR1)
+                eventually("the writeback", lambda: "State:\tD" in proc_text(f"/proc/{holder.pid}/status"))
+                os.mkdir(node.path("event"))
+                eventually("the wait", lambda: any("folio" in f for f in blocked_threads(node.process.pid)))
+                yield
+            finally:
+                other.resume()
+            assert queue.result() > 0
+        group.stop()
+
+
+def read_as(uid, node, name):
+    """On another thread. A child would wait for the paused node, to close what it has inherited."""
+    def read():
+        ctypes.CDLL(None).setfsuid(uid)
+        return os.pread(fd, 100, 0)
+
+    with opened(node.path(name), os.O_RDONLY) as fd, ThreadPoolExecutor(1) as pool:
+        return pool.submit(read).result()
+
+
+def test_a_read_into_a_mapping_of_a_paused_node(three):
+    node = three.leader()
+    node.write("large", "x" * MIB)
+    with (opened(node.path("large"), os.O_RDONLY | os.O_DIRECT) as large,
+          contextlib.closing(Burst(40, MIB)) as burst):
+        with blocked_reply(three, node, three.others(node)[0]):
+            node.write("key", "new")
+            assert read_as(0, node, "key") == b"new"
+            for _ in range(40):  # these wait behind the blocked reply, and fill root's queue
+                burst.submit(Aio.READ, large)
+            assert read_as(65534, node, "key") == b"new"
+        assert burst.reap(40, PATIENCE_S) == [MIB] * 40
