@@ -81,7 +81,8 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
     const struct inode *inode = r->replays ? NULL : inode_find(r->mount, ino);
     if (!inode) /* as for every directory */
         return need == DEFERRED_CHANGE && deferred_hold_name(r, need, ino, "", again);
-    if (need == DEFERRED_CONTENT && hold_holders_read(r, inode, again))
+    bool reads_own = r->opcode == FUSE_READ && r->handle->deferred; /* also for the page cache */
+    if ((need == DEFERRED_CONTENT || reads_own) && hold_holders_read(r, inode, again))
         return true;
     for (struct deferred *d = inode->pending; d; d = d->next) {
         if (need == DEFERRED_CHANGE && deferred_hold_change(d, r, again))

@@ -157,7 +157,8 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
             r->holder = HOLDER_YES;
             return false;
         }
-        held = h->opened && !opener ? h : held;
+        if (h->opened && !opener && (own || !held || !is_in_opening_process(held, r->caller)))
+            held = h; /* the one that the caller is likeliest to have */
         opener = opener || own;
     }
     r->holder = opener ? HOLDER_YES : HOLDER_NO; /* unless /proc knows better */

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/level.h"
 #include "base/memory.h"
 #include "base/stretch.h"
@@ -14,7 +15,7 @@
 #include "fuse/file/readers.h"
 
 /* Time is counted in ticks, so that a daemon that was stopped or starved blames no writer. */
-enum { TICK_MS = 50, IDLE_MS = 250, GUESSED_IDLE_MS = 1000, LONGEST_MS = 2000 };
+enum { TICK_MS = 50, IDLE_MS = 250, GUESSED_IDLE_MS = 1000, LONGEST_MS = 2000, CHAIN_MS = 1000 };
 
 /* The store has ended a rewrite: on its way to the loop. */
 struct news {
@@ -67,6 +68,7 @@ static void end_unused_claim(struct inode *inode)
     if (!inode->claimed)
         return;
     inode->claimed = inode->marked = false;
+    inode->chained_us = 0;
     inode->whole_version = inode->rewritten_version;
     ending_begin(inode);
     readers_wake(inode);
@@ -142,9 +144,43 @@ static void yield_next_value(const struct handle *ended)
     if (!next || list_is_empty(&inode->openers))
         return;
     const struct rewriter *w = &next->rewriter;
-    if (next->opened && w->thread && w->thread == ended->rewriter.thread && !w->written &&
-        w->state == REWRITE_TURN && is_at_rest(w))
+    bool is_successor = (w->thread && w->thread == ended->rewriter.thread) ||
+                        (next->opening_process && next->opening_process == ended->opening_process);
+    if (next->opened && is_successor && !w->written && w->state == REWRITE_TURN && is_at_rest(w))
         give_up_turn(next);
+}
+
+bool rewrite_overlaps_value(const struct handle *handle)
+{
+    list_for_each_entry (const struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
+        if (h != handle && h->rewriter.written)
+            return true;
+    return false;
+}
+
+static bool may_prolong_chain(const struct request *r)
+{
+    const struct handle *handle = r->handle;
+    if (r->replays || !handle_writes(handle) || (handle->flags & O_APPEND) ||
+        rewrite_is_active(handle->rewriter.state))
+        return false;
+    list_for_each_entry (const struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
+        if (h->opening_process && h->opening_process == handle->opening_process)
+            return true;
+    return false;
+}
+
+bool rewrite_hold_chain(struct request *r, request_fn *again)
+{
+    struct inode *inode = r->handle->inode;
+    if (!inode->chained_us || clock_mono_us() < inode->chained_us + stretched(CHAIN_MS) * 1000 ||
+        !may_prolong_chain(r))
+        return false;
+    if (rewrite_by_flags(r->handle->flags, false))
+        request_park_in_line(r, &inode->openers, &inode->progress, again);
+    else /* it needs no turn, and the end of the claim wakes readers */
+        request_park(r, &inode->readers, again);
+    return true;
 }
 
 void rewrite_begin(struct handle *handle)
@@ -201,6 +237,9 @@ void rewrite_move(struct handle *handle, uint64_t ino)
 void rewrite_end(struct handle *handle)
 {
     bool had_value = rewrite_has_turn(handle->rewriter.state) && handle->rewriter.written;
+    if (handle->rewriter.state == REWRITE_DISPLACED && handle->inode->claimed &&
+        !handle->inode->chained_us)
+        handle->inode->chained_us = clock_mono_us();
     rewrite_step(&handle->rewriter.state, REWRITE_ON_END);
     drop_copy(handle);
     if (!handle->rewriter.claiming) /* else its result does that */
@@ -537,6 +576,8 @@ void rewrite_write(struct request *r, struct command *command)
         w->copy_lost = w->copy_lost && !(command->flags & COMMAND_TRUNCATE);
     }
     add_to_copy(handle, command);
+    if (rewrite_is_displaced(w->state)) /* holding an open might stall a value half way */
+        handle->inode->chained_us = 0;
     if (rewrite_is_displaced(w->state) && !w->copy_lost) {
         command->flags |= COMMAND_TRUNCATE;
         command->offset = 0;

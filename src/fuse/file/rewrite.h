@@ -23,6 +23,12 @@
  * loses both at that open, and claims again if it writes more. Otherwise they share the turn, and
  * its close passes that to an OPEN that waits.
  *
+ * Another thread's open proves nothing about the earlier value, so the two share the turn. Its
+ * truncation is deferred in every mode, and a close that comes first ends the mark on a whole
+ * value. If instead each value is displaced before its close, the rewrites form a *chain* that
+ * shows none. After CHAIN_MS of that, the process's next open waits until the running rewrite has
+ * ended.
+ *
  * Two rules keep values from mixing where turns cannot:
  *
  * - *Replacing.* If a rewrite has emptied the file, lost its turn, and another has put a value
@@ -93,6 +99,12 @@ bool rewrite_is_enabled(const struct mount *m);
  * once would keep each other's claim, and the mark that blocks them, for ever.
  */
 bool rewrite_hold_open(struct request *r, request_fn *again);
+
+/* Any OPEN, before that. True: it waits for the end of a chain, and resumes at `again`. */
+bool rewrite_hold_chain(struct request *r, request_fn *again);
+
+/* Whether another rewrite with this node's turn has written, so that its value is in progress. */
+bool rewrite_overlaps_value(const struct handle *handle);
 
 /* The thread starts a new value, so the rewrite that has its current one gives up the turn. */
 void rewrite_yield_previous(struct inode *inode, pid_t thread);

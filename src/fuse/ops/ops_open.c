@@ -205,12 +205,19 @@ static bool is_running(const struct inode *inode)
     return false;
 }
 
+static bool defers_truncation(const struct handle *handle)
+{
+    return is_write_only(handle->flags) || handle->inode->orphan ||
+           (handle_writes(handle) && rewrite_is_active(handle->rewriter.state) &&
+            rewrite_overlaps_value(handle));
+}
+
 static void open_for_truncation(struct request *r)
 {
     const struct command renew = {.op = COMMAND_RENEW, .ino = r->ino};
     if (!handle_writes(r->handle) && is_running(r->handle->inode))
         request_reply(r, -ETXTBSY);
-    else if (!is_write_only(r->fi.flags) && !r->handle->inode->orphan)
+    else if (!defers_truncation(r->handle))
         truncate_now(r);
     else if ((r->result.number & FOUND_TTL) &&
              command_refusal(renew.op, store_level(r->mount->store)) == 0)
@@ -293,7 +300,8 @@ static void open_start(struct request *r)
 {
     bool change = (r->fi.flags & O_TRUNC) && !is_write_only(r->fi.flags);
     enum deferred_need need = change ? DEFERRED_CHANGE : DEFERRED_LOOK;
-    if (rewrite_by_flags(r->fi.flags, false) && rewrite_hold_open(r, open_start))
+    if (rewrite_hold_chain(r, open_start) ||
+        (rewrite_by_flags(r->fi.flags, false) && rewrite_hold_open(r, open_start)))
         return;
     if (!nodeid_is_local(r->nodeid) && deferred_hold(r, need, handle_ino(r->handle), open_start))
         return;

@@ -213,3 +213,66 @@ def test_a_file_that_is_reopened_before_its_close_starves_no_reader_or_writer(cl
     # This waits for the end of the last rewrite, which would otherwise hold up the last node's stop.
     assert re.fullmatch(r"<(\d+) \1>", cluster.nodes[1].read("key"))
     assert cluster.rewrite_timeouts() == 0
+
+
+def reopen_in_two_threads(how):
+    """Tasks of a thread pool: each opens the file before the last one's descriptor is closed."""
+    from concurrent.futures import ThreadPoolExecutor
+    files = []
+
+    def write(f, text):
+        assert f.write(text.encode()) == len(text)
+
+    def task(i):
+        f = open("key", "r+b" if how == "ftruncate" else "w+b", buffering=0)
+        if how == "ftruncate":
+            f.truncate(0)
+        if how == "read back" and i % 3 == 0:
+            assert os.pread(f.fileno(), 100, 0) in (b"", b"<0 0>")  # the second is another process's
+        if how == "interleaved":
+            for last in files:
+                write(last, f" {i - 1}>")
+        if files and how != "closed late":
+            files.pop().close()
+        for part in {"interleaved": [f"<{i}"], "closed late": [f"<{i} {i}>"],
+                     "ftruncate": [f"<{i} {i}>"]}.get(how, [f"<{i}", f" {i}>"]):
+            write(f, part)
+        if files:
+            files.pop().close()
+        files.append(f)
+
+    pools = ThreadPoolExecutor(1), ThreadPoolExecutor(1)
+    for i in iterations(3):
+        pools[i % 2].submit(task, i).result()
+        time.sleep(0.01)
+    if how == "interleaved":
+        write(files[0], f" {i}>")
+
+
+def read_beside_two_threads(cluster, how, times):
+    cluster.start(2, ["-o", f"timeout={PATIENCE_S}"])
+    cluster.nodes[0].wait_level()
+    cluster.nodes[0].write("key", "<0 0>")
+    with processes(cluster) as group:
+        group.python(cluster.nodes[0], reopen_in_two_threads, how)
+        group.wait_done()
+        for node in cluster.nodes * times:
+            assert re.fullmatch(r"<(\d+) \1>", node.read("key"))
+            node.write("key", "<0 0>")
+        group.stop()
+    assert re.fullmatch(r"<(\d+) \1>", cluster.nodes[1].read("key"))
+
+
+@pytest.mark.parametrize("how", ["in turn", "interleaved",
+                                 pytest.param("read back", marks=pytest.mark.old_kernel)])
+def test_two_threads_that_reopen_a_file_starve_nobody_and_show_no_half(cluster, how):
+    read_beside_two_threads(cluster, how, 3)
+    assert cluster.rewrite_timeouts() == 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("how", ["closed late", pytest.param("ftruncate", marks=pytest.mark.release)])
+def test_a_chain_of_rewrites_by_two_threads_is_interrupted(cluster, how, monkeypatch):
+    """Each value is replaced before its close, so only a pause can end one."""
+    monkeypatch.setenv(STRETCH, "3")
+    read_beside_two_threads(cluster, how, 1)
