@@ -93,10 +93,10 @@ void sizes_unsettle_all(struct mount *m)
     map_for_each (link, &m->inodes) {
         struct kernel_size *k = &map_entry(link, struct inode, link)->size;
         limit_store(k, 0);
-        *k = (struct kernel_size){.most_bytes = UINT64_MAX,
-                                  .is_unsettled = true,
-                                  .has_lost_change = k->has_lost_change,
-                                  .settling = k->settling};
+        k->attr = (struct store_attr){0};
+        k->most_bytes = UINT64_MAX;
+        k->is_unsettled = true;
+        k->settled_version = k->tried_version = 0;
     }
     pthread_mutex_unlock(&m->open_lock);
 }
@@ -119,6 +119,14 @@ void sizes_note_open(const struct request *r, const struct store_attr *attr)
         k->most_bytes = max(k->most_bytes, told - 1);
     }
     pthread_mutex_unlock(&m->open_lock);
+}
+
+void sizes_note_hidden(struct inode *inode, uint64_t bytes)
+{
+    pthread_mutex_lock(&inode->mount->open_lock);
+    inode->size.is_unsettled = true;
+    inode->size.most_bytes = max(inode->size.most_bytes, bytes);
+    pthread_mutex_unlock(&inode->mount->open_lock);
 }
 
 void sizes_note_lost_change(const struct request *r)

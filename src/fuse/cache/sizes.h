@@ -7,8 +7,9 @@
  * older answer that a slow thread has only now taken in, by one of our invalidations, or on some
  * kernels by the end of an AIO read. Nothing tells the daemon.
  *
- * The kernel follows the resizing that it requests itself. Any other leaves an open file
- * *unsettled*, and the next lock call or GETATTR waits until its size is *settled*:
+ * The kernel follows the resizing that it requests itself, unless that is deferred or times out.
+ * Any other leaves an open file *unsettled*, and the next lock call or GETATTR waits until its size
+ * is *settled*:
  *
  *     growth     FUSE_NOTIFY_STORE raises the size, and discards the answers on their way. Cached
  *                pages are dropped first: the last one has zeros beyond the old end.
@@ -70,6 +71,9 @@ void sizes_unsettle_all(struct mount *m);
 
 /* An OPEN or CREATE is about to be answered. */
 void sizes_note_open(const struct request *r, const struct store_attr *attr);
+
+/* The kernel is told the size before a deferred truncation, and no write will lower it again. */
+void sizes_note_hidden(struct inode *inode, uint64_t bytes);
 
 /* A change of r->handle's file has an unknown outcome. */
 void sizes_note_lost_change(const struct request *r);

@@ -219,12 +219,14 @@ static blksize_t writer_block_bytes(const struct inode *inode, const struct stor
 /* A deferred truncation shows only to its holders: lseek(SEEK_END) would leave a hole otherwise. */
 static void reply_attributes(struct request *r)
 {
-    const struct inode *inode = nodeid_is_local(r->nodeid) ? NULL : inode_find(r->mount, r->ino);
+    struct inode *inode = nodeid_is_local(r->nodeid) ? NULL : inode_find(r->mount, r->ino);
     bool hidden = inode && deferred_hides_content(inode) && r->result.attr.size_bytes > 0;
     if (hidden && holder_ask(r, inode, reply_attributes))
         return;
     if (hidden && holder_is_caller(r))
         r->result.attr.size_bytes = 0;
+    else if (hidden)
+        sizes_note_hidden(inode, r->result.attr.size_bytes);
     r->block_bytes = writer_block_bytes(inode, &r->result.attr);
     request_reply_attr(r, request_state(r, struct getattr_request)->timeout_s);
 }

@@ -168,6 +168,26 @@ def test_the_size_is_right_for_a_descriptor_whose_open_lost_the_race_to_create_t
             fcntl.flock(fd, fcntl.LOCK_UN)
 
 
+def test_the_size_is_right_after_a_stat_has_shown_what_a_deferred_truncation_removes(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.write("f", "old value")
+    stats = "import os, sys\nf = open(sys.argv[1])\nfor _ in sys.stdin: print(os.fstat(f.fileno()).st_size)"
+    with opened(node.path("f"), os.O_WRONLY | os.O_APPEND) as fd, subprocess.Popen(
+            [sys.executable, "-uc", stats, node.path("f")],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
+        def others_size():
+            os.write(other.stdin.fileno(), b"\n")
+            return int(other.stdout.readline())
+
+        assert others_size() == 9
+        with opened(node.path("f"), os.O_WRONLY | os.O_TRUNC) as writer:
+            assert others_size() == 9
+            os.write(writer, b"new")
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        assert end_by_append(fd) == 3
+
+
 def keep_resizing():
     fd = os.open("f", os.O_WRONLY)
     for i in iterations(100):
