@@ -8,7 +8,7 @@
  *     keys/         get, put, rm, txn, watch PATH, lock
  *     cluster/      status, members, wait, lead, restart, snapshot, backup, verify
  *     fleet/        volume, client
- *     the rest      what they share: finding the mount, paths, questions, .status, errors
+ *     the rest      what they share: finding the mount, paths, questions, .status, output, signals
  *
  * Calls go down this list only.
  *

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: MIT */
 /* raftfsctl.c - the command line. */
-#include <errno.h>
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +11,9 @@
 #include "base/duration.h"
 #include "ctl/ctl.h"
 #include "ctl/help.h"
+#include "ctl/signals.h"
 #include "ctl/status_file.h"
+#include "ctl/streams.h"
 #include "ctl/suggestion.h"
 
 static const char usage[] =
@@ -431,10 +432,11 @@ int main(int argc, char **argv)
 {
     struct ctl ctl = {.timeout_s = -1};
     (void)argc;
+    streams_open();
     int status = parse(&ctl, argv, false);
     if (status == CTL_DONE)
         status = parse_and_run(&ctl);
-    if (status <= CTL_DONE && (fflush(stdout) != 0 || ferror(stdout)))
-        return ctl_fail(CTL_FAILED, "standard output: %s", strerror(errno));
-    return status < 0 ? CTL_DONE : status;
+    status = streams_finish(status < 0 ? CTL_DONE : status);
+    signals_deliver();
+    return status;
 }

@@ -65,8 +65,14 @@ struct deploy_change {
     enum deploy_action action;
     const char *key;   /* from the root of the mount */
     uint32_t mode;     /* the new one; of a deletion, the old one */
+    uint64_t bytes;    /* of the content that it writes */
     uint32_t old_mode; /* of the inode or content that it destroys; 0: none */
     uint64_t old_bytes;
+
+    /* Of what is at the path, also if only its attributes change. */
+    uint32_t old_links; /* 0: nothing is, or only a leftover of staging */
+    size_t old_xattr_count;
+    size_t old_xattr_bytes; /* names and values */
 };
 
 enum { DEPLOY_WHY_BYTES = 8192, DEPLOY_NOTES = 4 };
@@ -92,6 +98,8 @@ struct deploy {
     /* Called after each transaction: changes from `first` up to `end` are made. May be NULL. */
     void (*applied)(const struct deploy *deploy, size_t first, size_t end);
     void (*progressed)(const struct deploy *deploy); /* within a large file. May be NULL */
+    /* Asked before each batch, and within a large file. May be NULL. */
+    bool (*stops)(const struct deploy *deploy);
     void *ctx;
 
     /* From deploy_plan(), in the order in which they are made. */
@@ -102,10 +110,12 @@ struct deploy {
     const char *notes[DEPLOY_NOTES + 1]; /* what the user should be told, up to a NULL */
 
     uint64_t bytes_done;
+    size_t changes_begun;       /* those that are made, and one whose old file is deleted so far */
     uint64_t first_index;       /* of the first transaction; 0: there was none, or it is unknown */
     size_t transactions;        /* that were applied */
     uint64_t index;             /* of the last transaction; 0: there was none */
     char why[DEPLOY_WHY_BYTES]; /* of a failure: one line, with paths escaped */
+    const char *remedy;         /* for that failure, or NULL */
     bool read_only;             /* the mount is, so -EROFS says nothing of the quorum */
     struct deploy_plan *plan;
 };
@@ -116,7 +126,10 @@ struct deploy {
  */
 int deploy_plan(struct deploy *deploy);
 
-/* Likewise. -ECANCELED: a path has changed since the plan. Earlier batches stay applied. */
+/*
+ * Likewise. -ECANCELED: a path has changed since the plan. -EINTR: `stops` has said so. Earlier
+ * batches stay applied.
+ */
 int deploy_apply(struct deploy *deploy);
 
 /*
@@ -133,6 +146,9 @@ void deploy_free(struct deploy *deploy);
  */
 struct stat;
 bool deploy_is_source(const struct deploy_entry *entry, const struct stat *st);
+
+/* Whether a mount's or a volume's root reserves the name, which ends at a slash or a NUL. */
+bool deploy_is_reserved(const char *name);
 
 /* Whether the path is, or is in, a directory of Consul's sessions. */
 bool deploy_is_of_sessions(const char *path);

@@ -311,6 +311,11 @@ static void clear(struct batch *b)
     b->fresh = NULL;
 }
 
+static int check_stop(struct deploy *d)
+{
+    return d->stops && d->stops(d) ? deploy_fail(d, -EINTR, NULL, "interrupted") : 0;
+}
+
 /* `last` is the last task in the script. */
 static int flush(struct batch *b, const struct task *last)
 {
@@ -329,6 +334,7 @@ static int flush(struct batch *b, const struct task *last)
         d->first_index = d->plan->reply.index;
     d->index = d->plan->reply.index;
     d->transactions++;
+    d->changes_begun = last->changes_end;
     if (d->applied)
         d->applied(d, b->changes_done, last->changes_end);
     b->changes_done = last->changes_end;
@@ -349,7 +355,9 @@ static int write_content(struct batch *b, const struct task *task, int fd)
     while (error == 0 && content.done < task->wanted->bytes) {
         uint64_t left = task->wanted->bytes - content.done;
         size_t bytes = left < PIECE_BYTES ? left : PIECE_BYTES;
-        error = deploy_read(b->d, &content, b->piece, bytes);
+        error = task->deletes_first ? 0 : check_stop(b->d); /* the path must not stay absent */
+        if (error == 0)
+            error = deploy_read(b->d, &content, b->piece, bytes);
         for (size_t done = 0; error == 0 && done < bytes;) {
             ssize_t written = write(fd, b->piece + done, bytes - done);
             error = written < 0 ? fail_errno(b->d, task->key) : 0;
@@ -424,6 +432,7 @@ static int delete_first(struct batch *b, struct task *task)
         for (struct task *next = task->next_link; next; next = next->next_link)
             next->tag = r.tag;
     task->next_link = NULL;
+    d->changes_begun = task->changes_end;
     d->index = d->plan->reply.index;
     if (d->transactions++ == 0)
         d->first_index = d->index;
@@ -436,10 +445,13 @@ static int stage(struct batch *b, struct task *task)
     clear(b);
     if (!S_ISREG(task->mode))
         return deploy_fail(b->d, -E2BIG, task->key, "its attributes do not fit a transaction");
+    int error = check_stop(b->d);
+    if (error)
+        return error;
     add_parents(b, task);
-    int error = task->deletes_first ? delete_first(b, task)
-                : b->script.lines   ? deploy_run(b->d, &b->script)
-                                    : 0;
+    error = task->deletes_first ? delete_first(b, task)
+            : b->script.lines   ? deploy_run(b->d, &b->script)
+                                : 0;
     clear(b);
     int dir = error ? error : deploy_open_parent(b->d, task->key, &name);
     if (dir < 0)
@@ -460,7 +472,9 @@ static int stage(struct batch *b, struct task *task)
 static int end_batch(struct batch *b, const struct task *last)
 {
     size_t count = (size_t)(last - b->first) + 1;
-    int error = flush(b, last);
+    int error = b->script.lines ? check_stop(b->d) : 0;
+    if (error == 0)
+        error = flush(b, last);
     if (error == -E2BIG && count > 1 && !b->d->atomic) {
         b->most_tasks = count / 2;
         return HALVED;

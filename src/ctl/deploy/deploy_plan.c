@@ -389,9 +389,22 @@ static struct pair *make_pairs(const struct planner *p, const char *dir, const s
     return (void *)pairs.data;
 }
 
-static bool is_special(const char *key)
+/* Checks the key's first name below `place`. That is its last, unless the root lacks parents. */
+static int check_unreserved(struct deploy *d, struct place *place, const char *key)
 {
-    return !strcmp(key, ".raft") || !strcmp(key, ".status") || !strcmp(key, ".leader");
+    const char *name = key + strlen(place->key);
+    if (!deploy_is_reserved(name + (*name == '/')))
+        return 0;
+    bool is_top = !*place->key;
+    int error = is_top ? 0 : deploy_find_volume(d, place);
+    if (error || !(is_top || (place->volume && strcmp(place->volume->key, place->key) == 0)))
+        return error;
+    if (key != d->plan->root)
+        d->remedy = "--exclude with that name skips it";
+    return deploy_fail(d, -EPERM, key,
+                       is_top
+                           ? "that is the name of a special file"
+                           : "a volume's root reserves .raft, .status and .leader for its clients");
 }
 
 static bool is_staged(const struct pair *pair)
@@ -580,8 +593,9 @@ static int plan_pair(struct planner *p, const struct pair *pair, const char *key
         return deploy_fail(p->d, -ENAMETOOLONG, key, "a path is limited to 4095 bytes");
     if (!wanted || wanted->kind == DEPLOY_ABSENT)
         return pair->found ? plan_removal(p, pair, key) : 0;
-    if (is_special(key))
-        return deploy_fail(p->d, -EPERM, key, "that is the name of a special file");
+    int error = check_unreserved(p->d, pair->place, key);
+    if (error)
+        return error;
     if (S_ISDIR(wanted->mode))
         return plan_directory(p, pair, key, deletes);
     if (!S_ISREG(wanted->mode) && !S_ISLNK(wanted->mode))
@@ -607,16 +621,31 @@ static int find_top(struct deploy *d, struct place **top)
     }
 }
 
+static void describe_versions(struct task *task)
+{
+    struct deploy_change *change = &task->change;
+    const struct found *found = task->found;
+    bool writes = task->wanted && task->kind != TASK_ATTRIBUTES && !S_ISDIR(task->mode);
+    change->bytes = writes ? task->wanted->bytes : 0;
+    if (!found || deploy_is_staging(task->key))
+        return;
+    change->old_links = found->entry.links;
+    change->old_xattr_count = found->xattr_count;
+    change->old_xattr_bytes = 0;
+    for (size_t i = 0; i < found->xattr_count; i++)
+        change->old_xattr_bytes += strlen(found->xattrs[i].name) + found->xattrs[i].bytes;
+    if (task->kind != TASK_ATTRIBUTES) {
+        change->old_mode = found->entry.mode;
+        change->old_bytes = found->entry.size;
+    }
+}
+
 static void list_changes(struct deploy *d)
 {
     struct task *tasks = (void *)d->plan->tasks.data;
     d->plan->changes.bytes = 0;
     for (size_t i = 0; i < d->plan->tasks.bytes / sizeof(*tasks); i++) {
-        if (tasks[i].found && tasks[i].kind != TASK_ATTRIBUTES &&
-            !deploy_is_staging(tasks[i].key)) {
-            tasks[i].change.old_mode = tasks[i].found->entry.mode;
-            tasks[i].change.old_bytes = tasks[i].found->entry.size;
-        }
+        describe_versions(&tasks[i]);
         if (tasks[i].change.key)
             array_append(&d->plan->changes, &tasks[i].change, sizeof(tasks[i].change));
         tasks[i].changes_end = d->change_count = d->plan->changes.bytes / sizeof(*d->changes);

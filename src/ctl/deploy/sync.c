@@ -4,25 +4,25 @@
  * it, and prints each change once it is made.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "access/facts.h"
 #include "access/json.h"
 #include "base/escape.h"
 #include "ctl/deploy/deploy.h"
 #include "ctl/deploy/results.h"
+#include "ctl/deploy/rollback.h"
 #include "ctl/deploy/source_tree.h"
 #include "ctl/deploy/unkept.h"
 #include "ctl/keys/keys.h"
 #include "ctl/paths.h"
 #include "ctl/question.h"
+#include "ctl/signals.h"
 #include "ctl/status_file.h"
+#include "ctl/streams.h"
 
 #define NOT_ATOMIC "nothing was changed. Without --atomic it goes in batches"
 
@@ -62,67 +62,6 @@ static void show_progress(const struct deploy *d)
         bar[i] = i * all < done * BAR_COLUMNS ? '#' : '-';
     ctl_progress("[%s] %" PRIu64 " of %" PRIu64 " bytes, %zu of %zu changes", bar, d->bytes_done,
                  d->bytes, sync->done, d->change_count);
-}
-
-/* As one word of a shell's command line. */
-static void print_quoted(const char *text)
-{
-    static const char plain[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_+=:,./@%";
-    const char *quote = text[strspn(text, plain)] ? "'" : "";
-    fputs(quote, stderr);
-    for (const unsigned char *at = (const unsigned char *)text; *at; at++) {
-        if (*at == '\'')
-            fputs("'\\''", stderr);
-        else if (*at < ' ' || *at == 0x7f)
-            fprintf(stderr, "'$'\\%03o''", *at);
-        else
-            fputc(*at, stderr);
-    }
-    fputs(quote, stderr);
-}
-
-/* The user and place for running undo, if the caller cannot run it on this mount. */
-static const char *describe_undoer(const struct ctl *ctl)
-{
-    static struct facts facts;
-    int fd = ctl_open(ctl, ".status", O_RDONLY);
-    bool is_on =
-        fd >= 0 && facts_read(fd, &facts) && strcmp(facts_get(&facts, "history"), "on") == 0;
-    if (fd >= 0)
-        close(fd);
-    if (!is_on)
-        return ", on a member that keeps a history (this one does not)";
-    fd = ctl_open(ctl, ".raft/history", O_RDONLY | O_DIRECTORY);
-    if (fd < 0)
-        return ", as root";
-    close(fd);
-    return "";
-}
-
-/* A client has no history, and does not know where its volume is in a member's tree. */
-static void print_undo(const struct sync *sync)
-{
-    const struct deploy *d = &sync->deploy;
-    bool on_client = d->on_client;
-    char *key = deploy_normalize(d->root);
-    const char *loss = unkept_describe(sync->ctl, d);
-    if (loss)
-        ctl_fail(CTL_DONE, "sync: this %s", loss);
-    fprintf(stderr, "raftfsctl: sync: to take %s back%s: raftfsctl undo ", loss ? "the rest" : "it",
-            on_client ? ", on a member and with the volume's directory for VOLUME"
-                      : describe_undoer(sync->ctl));
-    print_quoted(on_client ? "VOLUME" : sync->ctl->mount);
-    fputs(*key ? "/" : "", stderr);
-    print_quoted(key);
-    fprintf(stderr, " --to %" PRIu64 " --delete%s", d->first_index - 1,
-            loss ? " --skip-missing" : "");
-    for (const char *const *pattern = d->excludes; pattern && *pattern; pattern++) {
-        fputs(" --exclude=", stderr);
-        print_quoted(*pattern);
-    }
-    fputc('\n', stderr);
-    memory_free(key);
 }
 
 static void on_applied(const struct deploy *d, size_t first, size_t end)
@@ -232,7 +171,8 @@ static int report_failure(const struct sync *sync, int error)
     if (error == -E2BIG && sync->ctl->atomic && d->change_count > 1)
         return ctl_fail(status, "sync: %s; " NOT_ATOMIC, d->why);
     bool is_said = status == CTL_NO_QUORUM || strstr(d->why, "nothing was changed");
-    return ctl_fail(status, "sync: %s%s", d->why, is_said ? "" : "; nothing was changed");
+    ctl_fail(status, "sync: %s%s", d->why, is_said ? "" : "; nothing was changed");
+    return d->remedy ? ctl_fail(status, "sync: %s", d->remedy) : status;
 }
 
 /* A source without files is more often a failed build or a missing mount than what was meant. */
@@ -263,6 +203,8 @@ static int apply(struct sync *sync)
 {
     const struct ctl *ctl = sync->ctl;
     struct deploy *d = &sync->deploy;
+    if (!d->atomic && !ctl->dry_run)
+        signals_defer();
     if (!d->atomic)
         ctl_fail(CTL_DONE, "sync: the difference does not fit one transaction, so it %s in batches",
                  ctl->dry_run ? "would go" : "goes");
@@ -292,16 +234,20 @@ static int run(struct sync *sync)
         return ctl_fail(CTL_FAILED, "sync: the difference does not fit one transaction "
                                     "(1000 lines, 1 MiB); " NOT_ATOMIC);
     print_notes(sync);
+    unkept_warn(ctl, d);
     int status = confirm_emptying(sync);
     if (status != CTL_DONE)
         return status;
     error = apply(sync);
     if (ctl->json)
         print_json(sync);
-    status = error ? report_failure(sync, error) : CTL_DONE;
-    if (!d->atomic && d->first_index)
-        print_undo(sync);
-    return keys_flush_output(status);
+    if (error)
+        status = report_failure(sync, error);
+    else
+        rollback_confirm_completion(ctl, d);
+    if (!d->atomic)
+        rollback_print(ctl, d);
+    return status;
 }
 
 static int scan_and_run(const struct ctl *ctl, const char *key, int mount_fd)
@@ -323,6 +269,7 @@ static int scan_and_run(const struct ctl *ctl, const char *key, int mount_fd)
                                    .excludes = ctl->excludes,
                                    .applied = on_applied,
                                    .progressed = show_progress,
+                                   .stops = rollback_stops,
                                    .ctx = &sync}};
     if (status == CTL_DONE)
         status = run(&sync);
@@ -335,7 +282,7 @@ int ctl_sync(const struct ctl *ctl)
 {
     char *key = NULL;
     int mount_fd = -1;
-    signal(SIGPIPE, SIG_IGN); /* `| head` must not leave half a deployment */
+    streams_survive_failure(); /* `| head` must not leave half a deployment */
     int status = find_destination(ctl, &key);
     if (status == CTL_DONE)
         status = check_overlap(ctl, key);

@@ -16,6 +16,7 @@
 #include "access/json.h"
 #include "ctl/fleet/connections.h"
 #include "ctl/fleet/fleet.h"
+#include "ctl/streams.h"
 
 #define CLIENTS ".raft/clients"
 
@@ -94,6 +95,7 @@ static int add(const struct ctl *ctl, int fd, const char *what)
     if (status != CTL_DONE)
         return status;
     snprintf(line, sizeof(line), "add %s %" PRIu64 " %s %s", name, dir.ino, ctl->args[3], key);
+    streams_survive_failure();
     status = send_request(fd, line, what);
     if (status == CTL_DONE && !print_key(ctl, name, key))
         return ctl_fail(CTL_FAILED, "%s: its key cannot be written: %s; remove it and add it again",

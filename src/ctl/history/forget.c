@@ -18,7 +18,6 @@
 #include "access/json.h"
 #include "base/editor_files.h"
 #include "ctl/history/history.h"
-#include "ctl/keys/keys.h"
 #include "ctl/question.h"
 
 enum { EDITOR_FILES_LEVEL = 4, PAGE_LINES = 10000, MOST_PLACES = 1000 };
@@ -395,5 +394,5 @@ int ctl_forget(const struct ctl *ctl)
         array_free(&f.found[kind]);
     }
     history_close(&f.history);
-    return keys_flush_output(status);
+    return status;
 }

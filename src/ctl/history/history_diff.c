@@ -297,5 +297,5 @@ int ctl_diff(const struct ctl *ctl)
         close(mount_fd);
     past_free(&past);
     history_close(&h);
-    return keys_flush_output(status);
+    return status;
 }

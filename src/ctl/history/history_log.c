@@ -10,7 +10,6 @@
 #include "base/clock.h"
 #include "ctl/history/history.h"
 #include "ctl/history/moment.h"
-#include "ctl/keys/keys.h"
 
 enum { USERS = 64, USER_BYTES = 64 };
 
@@ -192,5 +191,5 @@ int ctl_log(const struct ctl *ctl)
         history_report_unrecorded(&h, CTL_DONE);
     }
     history_close(&h);
-    return keys_flush_output(status);
+    return status;
 }

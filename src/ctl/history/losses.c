@@ -16,8 +16,7 @@ static size_t count_names(int mount_fd, const char *key)
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     for (const struct dirent *entry; dir && (entry = readdir(dir));) {
         const char *name = entry->d_name;
-        bool is_reserved = !key[0] && (!strcmp(name, ".raft") || !strcmp(name, ".status") ||
-                                       !strcmp(name, ".leader") || deploy_is_of_sessions(name));
+        bool is_reserved = !key[0] && (deploy_is_reserved(name) || deploy_is_of_sessions(name));
         count += !is_reserved && strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
     }
     if (dir)
@@ -49,7 +48,7 @@ int losses_confirm(const struct history_path *h, const struct deploy *plan, uint
     const struct ctl *ctl = h->ctl;
     if (ctl->yes || plan->change_count == 0)
         return CTL_DONE;
-    const char *text = unkept_describe(ctl, plan);
+    const char *text = unkept_find(ctl, plan, plan->change_count).text;
     const char *removal = describe_removal(plan, h->path[0] ? h->path + 1 : "");
     if (!removal)
         return text ? question_confirm(ctl, "undo %s", text) : CTL_DONE;

@@ -21,10 +21,13 @@
 #include "ctl/deploy/deploy_plan.h"
 #include "ctl/deploy/exclude.h"
 #include "ctl/deploy/results.h"
+#include "ctl/deploy/rollback.h"
 #include "ctl/history/history.h"
 #include "ctl/history/latest.h"
 #include "ctl/history/losses.h"
 #include "ctl/keys/keys.h"
+#include "ctl/signals.h"
+#include "ctl/streams.h"
 
 enum { NAMED_MISSING = 20, RECENT_LINES = 16 };
 
@@ -250,7 +253,8 @@ static int want_all(struct undo *u)
     if (u->missing && !u->ctl->skip_missing)
         return ctl_fail(CTL_FAILED, "undo: nothing was changed%s%s",
                         u->others_may_know ? ". Try another member" : "",
-                        is_dir ? "; --skip-missing restores the rest" : "");
+                        is_dir ? "; --skip-missing restores the rest, which mixes two versions"
+                               : "");
     return CTL_DONE;
 }
 
@@ -299,6 +303,7 @@ static void print_changes(const struct deploy *d, size_t first, size_t end)
                change->key[0] ? history_shown(change->key) : "",
                change->key[0] && S_ISDIR(change->mode) ? "/" : "");
     }
+    fflush(stdout);
 }
 
 static void print_json(const struct undo *u)
@@ -318,6 +323,19 @@ static void print_json(const struct undo *u)
     json_end_object();
 }
 
+/* The user's own --to or --last may mean another index by now. */
+static void print_rest(const struct undo *u)
+{
+    const struct ctl *ctl = u->ctl;
+    bool deletes = ctl->delete_extra || ctl->last;
+    if (ctl->skip_missing)
+        ctl_fail(CTL_DONE, "undo: to make the rest, run it again with --to %" PRIu64 "%s",
+                 u->past.index, ctl->last ? " --delete in place of --last" : "");
+    else
+        rollback_print_undo(ctl, &u->deploy, "make the rest", u->history.path, u->past.index,
+                            deletes);
+}
+
 static int report_error(const struct undo *u, int error)
 {
     const struct deploy *d = &u->deploy;
@@ -325,9 +343,11 @@ static int report_error(const struct undo *u, int error)
     bool may_have_changed = d->transactions || status == CTL_NO_QUORUM;
     bool is_said = may_have_changed || strstr(d->why, "nothing was changed");
     ctl_fail(status, "undo: %s%s", d->why, is_said ? "" : "; nothing was changed");
-    if (u->done)
-        ctl_fail(status, "undo: %zu of %zu changes were made; --to %" PRIu64 " makes the rest",
-                 u->done, u->deploy.change_count, u->past.index);
+    if (d->transactions == 0)
+        return d->remedy ? ctl_fail(status, "undo: %s", d->remedy) : status;
+    ctl_fail(status, "undo: %zu of %zu changes were made", u->done, d->change_count);
+    print_rest(u);
+    rollback_print(u->ctl, d);
     return status;
 }
 
@@ -449,6 +469,7 @@ static int restore(struct undo *u)
     d->keeps_modes = true; /* of directories that have not changed, with their ACLs */
     d->excludes = u->ctl->excludes;
     d->applied = print_changes;
+    d->stops = rollback_stops;
     d->ctx = u;
     int error = d->entry_count ? deploy_plan(d) : 0;
     bool has_batches = error == 0 && d->change_count && !d->atomic;
@@ -463,6 +484,8 @@ static int restore(struct undo *u)
         return status;
     for (const char *const *note = d->notes; *note; note++)
         ctl_fail(CTL_DONE, "undo: %s", *note);
+    if (has_batches && !u->ctl->dry_run)
+        signals_defer();
     if (d->change_count > 1 && !d->atomic)
         ctl_fail(CTL_DONE, "undo: %zu changes do not fit one transaction; they are made in batches",
                  d->change_count);
@@ -474,7 +497,10 @@ static int restore(struct undo *u)
         return rename_back(u); /* only root on a member can tell that from the plan */
     if (u->ctl->json)
         print_json(u);
-    return error ? report_error(u, error) : report_outcome(u);
+    if (error)
+        return report_error(u, error);
+    rollback_confirm_completion(u->ctl, d);
+    return report_outcome(u);
 }
 
 int ctl_undo(const struct ctl *ctl)
@@ -482,6 +508,8 @@ int ctl_undo(const struct ctl *ctl)
     static struct undo undo;
     struct undo *u = &undo;
     *u = (struct undo){.ctl = ctl, .root = u->history.path, .deploy.mount_fd = -1};
+    if (!ctl->dry_run)
+        streams_survive_failure(); /* `| head` must not leave half a rollback */
     int status = history_open(&u->history, ctl, "undo", ctl->args[0]);
     if (status == CTL_DONE)
         status = keys_open_mount(ctl, &u->deploy.mount_fd);
@@ -500,5 +528,5 @@ int ctl_undo(const struct ctl *ctl)
     past_free(&u->past);
     past_free(&u->above);
     history_close(&u->history);
-    return keys_flush_output(status);
+    return status;
 }

@@ -98,7 +98,7 @@ static int run_job(const struct ctl *ctl, size_t key_count, enum path_use use,
     for (size_t i = 0; status == CTL_DONE && i < key_count; i++)
         status = paths_to_key(ctl, &ctl->args[i], use);
     if (status == CTL_DONE)
-        status = keys_flush_output(run(&job));
+        status = run(&job);
     if (job.mount_fd >= 0)
         close(job.mount_fd);
     txn_script_free(&job.script);

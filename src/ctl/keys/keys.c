@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <string.h>
 
 int keys_open_mount(const struct ctl *ctl, int *fd)
@@ -17,10 +16,4 @@ int keys_exit_status(int error, bool read_only)
     if (error == -ECANCELED)
         return CTL_CONDITION;
     return error == -ETIMEDOUT || (error == -EROFS && !read_only) ? CTL_NO_QUORUM : CTL_FAILED;
-}
-
-int keys_flush_output(int status)
-{
-    bool failed = fflush(stdout) != 0 || ferror(stdout);
-    return failed ? ctl_fail(CTL_FAILED, "standard output: %s", strerror(errno)) : status;
 }

@@ -11,7 +11,4 @@ int keys_open_mount(const struct ctl *ctl, int *fd);
 /* For the negative errno of a transaction, on a mount that is read-only or not. */
 int keys_exit_status(int error, bool read_only);
 
-/* Returns `status`, unless standard output has failed. */
-int keys_flush_output(int status);
-
 #endif

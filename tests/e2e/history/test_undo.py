@@ -256,7 +256,7 @@ def blocked_on_a_warning(node, *args):
 
     def blocks():
         with open(f"/proc/{process.pid}/syscall") as f:
-            return f.read().split()[1:2] == ["0x2"]
+            return "0x2" in f.read().split()[1:3]  # write(2, …), or poll(…, 2, …) once it defers signals
     eventually("the warning", blocks)
     return process, open(reader)
 

@@ -111,7 +111,7 @@ def new_source(rng, top):
 @pytest.mark.long
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_command_that_is_printed_works(pair, top, seed):
-    """All comes back but large files, and then sync has said so."""
+    """All comes back; if a large file cannot, sync has said so and prints no command."""
     a, b = pair
     rng = random.Random(seed)
     dest = create_top(a, f"printed{seed}", seed % 2) + rng.choice(["", "", "/new/app"])
@@ -120,21 +120,18 @@ def test_a_command_that_is_printed_works(pair, top, seed):
         before = flatten(describe(a.mount + dest), dest)
         said = ctl(a, "sync", new_source(rng, top), dest, "--delete").stderr
         after = flatten(describe(a.mount + dest), dest)
-        printed = re.search(r"to take (it|the rest) back: raftfsctl (.*)", said)
-        assert bool(printed) == ("in batches" in said), said
-        if not printed:
-            continue
+        printed = re.search(r"to take it back.*?: raftfsctl (.*)", said)
+        assert bool(printed) == ("in batches" in said and "for good" not in said), said
         lost = {path for path in differing(before, after) if path in before and is_large(before[path])
                 and before[path][-1] != after.get(path, [None])[-1]}
-        assert bool(lost) <= (printed[1] == "the rest"), said
+        assert all(re.search(f"warning: .* {re.escape(path)} .*for good", said) for path in lost), said
+        if not printed:
+            continue
         last = ctl(b, "undo", dest, "--last", "--dry-run", "--skip-missing", "-o", "json")
         partly = {f"/{c['key']}" for c in json.loads(last.stdout)["changes"]}
-        assert lost or partly >= differing(before, after) or "--to" in last.stderr, (said, last)
-        r = ctl(a, *printed[2].split())
-        result = flatten(describe(a.mount + dest), dest)
-        for path in differing(before, result):
-            assert any(f"undo {gone}: " in r.stderr for gone in before
-                       if is_large(before[gone]) and f"{path}/".startswith(f"{gone}/")), (path, said, r)
+        assert partly >= differing(before, after) or "--to" in last.stderr, (said, last)
+        ctl(a, *printed[1].split())
+        assert flatten(describe(a.mount + dest), dest) == before, said
         followed += 1
         ctl(a, "sync", f"{top}/src", dest, "--delete")
 

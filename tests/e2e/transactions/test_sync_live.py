@@ -78,8 +78,7 @@ def test_it_names_changes_that_cannot_be_undone(one: Node, src: str, old: str) -
     shell(src, "echo 2 > conf; truncate -s 1200000 program")
     said = sync(one, src).stderr
     assert "/app/program" in said and "for good" in said and "to take it back" not in said
-    shell(src, f"PATH={os.path.dirname(src)}:$PATH; {said.split('to take the rest back: ')[1]}")
-    assert one.read("app/conf") == "1\n"
+    assert "undo cannot take this back" in said and "raftfsctl undo" not in said
 
 
 def test_it_names_the_user_that_can_undo_it(one: Node, src: str) -> None:
@@ -346,7 +345,8 @@ def test_on_a_client_batches_keep_within_the_limit_of_attributes(fleet: Fleet, s
     assert "nothing was changed. Without --atomic it goes in batches" in r.stderr
     assert listing(client.path("app")) == before
     r = sync(client, src, "--delete")
-    assert r.stderr.count("goes in batches") == 1 and "to take it back" in r.stderr
+    assert r.stderr.count("goes in batches") == 1 and "undo cannot take this back" in r.stderr
+    assert "attributes are too many or too large" in r.stderr
     deletions = [f"delete app/{letter}{i}" for letter in "ab" for i in range(9)]
     assert r.stdout.splitlines() == ["create app/new", *deletions]
     assert listing(member.path("v/app")) == listing(src)
