@@ -4,15 +4,16 @@
 #
 # Each node mounts on /raft/mnt. /raft is a directory of the host with shared propagation, so the
 # mount appears on the host and in the containers that bind the same directory, also after the node
-# was restarted.
+# was restarted. While a node is stopped, protect=on makes writes to its /raft/mnt fail; the next
+# mount would hide them.
 
 x-node: &node
   image: localhost/raftfs
   command: >-
     raftfs -f -key /etc/raftfs/key -addr 0.0.0.0:8001 -join node1:8001,node2:8001,node3:8001
-    -bootstrap -o voters=3 /raft/mnt
+    -bootstrap -o voters=3 -o protect=on /raft/mnt
   devices: [/dev/fuse]
-  cap_add: [SYS_ADMIN, SYS_PTRACE]
+  cap_add: [SYS_ADMIN, SYS_PTRACE, LINUX_IMMUTABLE]
   security_opt: ["apparmor=unconfined"]
   restart: unless-stopped
   stop_grace_period: 90s
@@ -56,8 +57,7 @@ services:
     volumes:
       - /srv/raft/node1:/raft:rslave
 
-  # It needs no privileges. It writes in a subdirectory: while its node is stopped, that path does
-  # not exist, so nothing lands in the directory beneath the mount.
+  # It needs no privileges.
   app:
     image: localhost/raftfs
     command:

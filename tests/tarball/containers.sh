@@ -153,6 +153,7 @@ the_compose_file_runs() {
     fails grep -q /srv/raft/node2/mnt /proc/self/mountinfo
     await podman healthcheck run raft_node1_1
     await fails curl -fs http://127.0.0.1:8500/health
+    fails touch /srv/raft/node2/mnt/lost
     [ -z "$(ls -A /srv/raft/node2/mnt)" ]
     podman start raft_node2_1
     await_compose

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: MIT
 """A node in a container, which has processes, mounts and capabilities of its own."""
+import re
+
 import pytest
 
+from commands import SOURCE
 from machine import run_on_machine
 
 
@@ -46,4 +49,21 @@ def test_callers_outside_its_pid_namespace():
         echo value >key
         : >key
         [ ! -s key ] || exit 3
+    """)
+
+
+def test_a_stopped_node_of_the_compose_file_refuses_writes():
+    """With the file's -o options, and only those of its capabilities that a container lacks."""
+    with open(f"{SOURCE}/examples/compose.yaml") as f:
+        node = re.search(r"^x-node:.*?^$", f.read(), re.M | re.S)[0]
+    options = " ".join(re.findall(r"-o \S+", node))
+    added = "".join(f",+{name.lower()}" for name in re.search(r"cap_add: \[(.*)\]", node)[1].split(", "))
+    run_on_machine(f"""
+        mkdir /mnt/raft
+        setpriv --bounding-set -all,+chown,+dac_override,+fowner,+setgid,+setuid,+setpcap{added} \\
+            raftfs -f -id node1 -addr 127.0.0.1:8001 {options} /mnt/raft &
+        until [ -e /mnt/raft/.status ]; do sleep 0.1; done
+        kill $!
+        wait $!
+        if touch /mnt/raft/lost; then false; fi
     """)
