@@ -30,7 +30,7 @@ sources = files(
   'special/history_files.c',
   'special/special_names.c', 'special/special_orders.c', 'special/special_poll.c',
   'special/special_pages.c', 'special/txn_admission.c',
-  'special/fleet_file.c', 'special/fleet_text.c',
+  'special/fleet_file.c', 'special/fleet_text.c', 'special/lock_file.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',
   'special/event_line.c', 'special/txn_commit.c', 'special/txn_directories.c',
   'special/txn_executables.c', 'special/txn_text.c', 'special/txn_turns.c',

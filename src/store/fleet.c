@@ -3,13 +3,11 @@
 
 #include <string.h>
 
-#include "base/array.h"
 #include "base/level.h"
-#include "base/map.h"
 #include "store/apply/confine.h"
+#include "store/inode_paths.h"
 #include "store/store_state.h"
 #include "store/tables/credentials.h"
-#include "store/tables/dentry.h"
 #include "store/tables/downtimes.h"
 #include "store/tables/inode.h"
 #include "store/tables/progress.h"
@@ -134,81 +132,18 @@ int store_find_volume_lock(struct store *s, uint32_t id, const struct command *l
 
 /* ---- Paths ---- */
 
-/*
- * A directory on the way to a volume. Its row has its parent but not its name, which takes a scan
- * of that parent. So all are collected first, and each parent is scanned once.
- */
-struct step {
-    struct map_link link; /* by inode number */
-    struct store_name name;
-};
-
-static struct step *find_step(const struct map *steps, uint64_t ino)
-{
-    return map_entry(map_find(steps, ino), struct step, link);
-}
-
-static void add_steps(struct sql *sql, struct map *steps, uint64_t ino)
-{
-    struct inode dir;
-    while (ino != STORE_ROOT_INO && !find_step(steps, ino) && inode_table_get(sql, ino, &dir)) {
-        struct step *step = memory_zalloc(sizeof(*step));
-        step->name.dir = dir.dotdot;
-        map_insert(steps, ino, &step->link);
-        ino = dir.dotdot;
-    }
-}
-
-static void name_steps(struct sql *sql, const struct map *steps, uint64_t parent)
-{
-    sqlite3_stmt *s = dentry_table_list_names(sql, parent);
-    while (sql_step(sql, s)) {
-        struct step *step = find_step(steps, sql_u64(s, 1));
-        if (!step)
-            continue;
-        struct name name = tree_name_column(s, 0);
-        step->name.bytes = name.bytes;
-        memcpy(step->name.text, name.text, name.bytes);
-    }
-    sql_done(s);
-}
-
-static const char *path_of(struct sql *sql, const struct map *steps, uint64_t ino,
-                           struct array *path)
-{
-    size_t bytes = 0;
-    for (struct step *s = find_step(steps, ino); s; s = find_step(steps, s->name.dir)) {
-        if (s->name.bytes == 0)
-            name_steps(sql, steps, s->name.dir);
-        bytes += s->name.bytes + 1u;
-    }
-    path->bytes = 0;
-    char *at = (char *)array_extend(path, bytes + 1) + bytes;
-    *at = '\0';
-    for (struct step *s = find_step(steps, ino); s; s = find_step(steps, s->name.dir)) {
-        at -= s->name.bytes;
-        memcpy(at, s->name.text, s->name.bytes);
-        *--at = '/';
-    }
-    return bytes ? at + 1 : at;
-}
-
 static void list_volumes(struct sql *sql, store_volume_fn *each, void *ctx)
 {
     struct store_volume volume = {0};
-    struct array path = {0};
-    struct map steps;
-    map_init(&steps);
+    struct inode_paths paths;
+    inode_paths_init(&paths, sql);
     while (volumes_read_next(sql, &volume))
-        add_steps(sql, &steps, volume.root);
-    for (volume.id = 0; volumes_read_next(sql, &volume);)
-        each(ctx, &volume, path_of(sql, &steps, volume.root, &path));
-    map_for_each (link, &steps) {
-        map_remove(&steps, link);
-        memory_free(map_entry(link, struct step, link));
+        inode_paths_add(&paths, volume.root);
+    for (volume.id = 0; volumes_read_next(sql, &volume);) {
+        const char *path = inode_paths_get(&paths, volume.root, SIZE_MAX);
+        each(ctx, &volume, path ? path : "");
     }
-    map_close(&steps);
-    array_free(&path);
+    inode_paths_close(&paths);
 }
 
 int store_list_volumes(struct store *s, store_volume_fn *each, void *ctx)

@@ -1,5 +1,6 @@
 sources = files(
-  'batch.c', 'fleet.c', 'hooks.c', 'path_index.c', 'query.c', 'scrub.c', 'store.c',
+  'batch.c', 'fleet.c', 'hooks.c', 'inode_paths.c', 'lock_list.c', 'path_index.c',
+  'query.c', 'scrub.c', 'store.c',
   'apply/acl.c', 'apply/apply.c', 'apply/apply_data.c', 'apply/apply_names.c',
   'apply/apply_volumes.c', 'apply/apply_xattrs.c', 'apply/change_set.c', 'apply/command.c',
   'apply/confine.c', 'apply/elapsed.c', 'apply/events.c', 'apply/expiry.c', 'apply/operations.c',

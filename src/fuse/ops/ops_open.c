@@ -34,6 +34,7 @@
 #include "fuse/special/event_file.h"
 #include "fuse/special/fleet_file.h"
 #include "fuse/special/history_files.h"
+#include "fuse/special/lock_file.h"
 #include "fuse/special/special.h"
 #include "store/apply/acl.h"
 #include "store/apply/permit.h"
@@ -342,8 +343,11 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         event_file_open(req, nodeid, fi);
         return;
     }
-    if (special_is_fleet(nodeid) && (fi->flags & O_ACCMODE) == O_RDONLY) {
-        fleet_file_open(req, nodeid, fi);
+    if (special_is_list(nodeid) && (fi->flags & O_ACCMODE) == O_RDONLY) {
+        if (nodeid == SPECIAL_LOCKS)
+            lock_file_open(req, fi);
+        else
+            fleet_file_open(req, nodeid, fi);
         return;
     }
     if (history_files_has(nodeid)) {

@@ -19,18 +19,8 @@ static int list_query(const struct request *r, struct query_result *result)
 
 static void reply_opened(struct request *r)
 {
-    struct handle *handle;
-    if (r->status == 0)
-        r->status = special_open(r->fuse, r->nodeid, r->fi.flags, &handle);
-    if (r->status != 0) {
-        request_reply(r, r->status);
-        return;
-    }
-    special_set_text(handle, (const char *)r->result.value->data, r->result.value->bytes);
-    r->fi.fh = handle->id.key;
-    r->fi.direct_io = true;
-    if (!request_reply_open(r))
-        special_close(handle);
+    const struct buf *text = r->status == 0 ? r->result.value : NULL;
+    special_reply_list(r, text ? (const char *)text->data : "", text ? text->bytes : 0);
 }
 
 static void list(struct request *r)

@@ -114,6 +114,22 @@ int special_open(fuse_req_t req, uint64_t nodeid, int flags, struct handle **out
     return status < 0 ? status : open_file(req, nodeid, flags, "", out);
 }
 
+void special_reply_list(struct request *r, const char *text, size_t bytes)
+{
+    struct handle *handle;
+    if (r->status == 0)
+        r->status = special_open(r->fuse, r->nodeid, r->fi.flags, &handle);
+    if (r->status != 0) {
+        request_reply(r, r->status);
+        return;
+    }
+    special_set_text(handle, bytes ? text : "", bytes);
+    r->fi.fh = handle->id.key;
+    r->fi.direct_io = true;
+    if (!request_reply_open(r))
+        special_close(handle);
+}
+
 int special_create(fuse_req_t req, uint64_t parent, const char *name, int flags,
                    struct handle **out, struct fuse_entry_param *entry)
 {
@@ -157,7 +173,7 @@ const struct command_caller *special_opener(const struct handle *handle)
 size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *out)
 {
     struct special_file *file = handle->special;
-    if (offset == 0 && !special_is_fleet(file->nodeid)) {
+    if (offset == 0 && !special_is_list(file->nodeid)) {
         format(file); /* which may call mount_health_changed() */
         file->seen = handle->mount->state_counter;
     }
@@ -192,7 +208,7 @@ void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t byt
         refuse_writeback(req, nodeid);
     else if (special_is_txn(nodeid))
         txn_file_write(req, data, bytes, fi);
-    else if (special_is_fleet(nodeid))
+    else if (special_is_list(nodeid))
         fleet_file_write(req, nodeid, data, bytes, fi);
     else if (history_files_has(nodeid))
         history_files_write(req, nodeid, bytes, fi);

@@ -16,6 +16,7 @@
  *     .raft/volumes           volumes and their quotas (fleet_file.h). Likewise
  *     .raft/clients           credentials. Likewise
  *     .raft/connections       the connected clients of all members. Likewise
+ *     .raft/locks             all locks and their waiters (lock_file.h). Likewise
  *     .raft/history/          earlier versions (history_files.h). Likewise
  *     .raft/local/            the root of the local tree (nodeid.h)
  *     .raft/snapshots/TIME/   the root of a snapshot's tree (store/snapshot/history.h)
@@ -83,12 +84,17 @@ unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph);
 
 bool special_is_txn(uint64_t nodeid);
 
-/* The files of fleet_file.h, whose text is what was set last. */
+/* The *lists*: the files of fleet_file.h and lock_file.h. Their text is what was set last. */
 #define SPECIAL_VOLUMES     (NODEID_SPECIAL | 48)
 #define SPECIAL_CLIENTS     (NODEID_SPECIAL | 49)
 #define SPECIAL_CONNECTIONS (NODEID_SPECIAL | 50)
-bool special_is_fleet(uint64_t nodeid);
+#define SPECIAL_LOCKS       (NODEID_SPECIAL | 51)
+bool special_is_list(uint64_t nodeid);
 void special_set_text(struct handle *handle, const char *text, size_t bytes);
+
+/* Replies to the open of a list: with r->status if that is an error, else with this text. */
+struct request;
+void special_reply_list(struct request *r, const char *text, size_t bytes);
 
 /* .raft/events@INDEX, and the index; SPECIAL_EVENTS_NOW is that of .raft/events. */
 #define SPECIAL_EVENTS_NOW (((uint64_t)1 << 48) - 1)

@@ -42,6 +42,7 @@ static const struct {
     {SPECIAL_RAFT_DIR, "events", EVENTS(SPECIAL_EVENTS_NOW)},
     {SPECIAL_RAFT_DIR, "history", HISTORY_FILES_ROOT},
     {SPECIAL_RAFT_DIR, "local", LOCAL_ROOT},
+    {SPECIAL_RAFT_DIR, "locks", SPECIAL_LOCKS},
     {SPECIAL_RAFT_DIR, "members", SPECIAL_MEMBERS_DIR},
     {SPECIAL_RAFT_DIR, "metrics", SPECIAL_METRICS},
     {SPECIAL_RAFT_DIR, "scrub", SPECIAL_SCRUB},
@@ -110,9 +111,10 @@ bool special_is_txn(uint64_t nodeid)
     return nodeid_is_special(nodeid) && (nodeid & TXN_MARK);
 }
 
-bool special_is_fleet(uint64_t nodeid)
+bool special_is_list(uint64_t nodeid)
 {
-    return nodeid == SPECIAL_VOLUMES || nodeid == SPECIAL_CLIENTS || nodeid == SPECIAL_CONNECTIONS;
+    return nodeid == SPECIAL_VOLUMES || nodeid == SPECIAL_CLIENTS ||
+           nodeid == SPECIAL_CONNECTIONS || nodeid == SPECIAL_LOCKS;
 }
 
 /*
@@ -143,8 +145,8 @@ bool special_is_writable(uint64_t nodeid)
     if (history_files_has(nodeid))
         return nodeid & HISTORY_FILES_WRITABLE;
     return special_is_txn(nodeid) || nodeid == SPECIAL_LEADER || nodeid == SPECIAL_SNAPSHOT ||
-           nodeid == SPECIAL_SCRUB || special_is_member(nodeid) ||
-           (special_is_fleet(nodeid) && nodeid != SPECIAL_CONNECTIONS);
+           nodeid == SPECIAL_SCRUB || special_is_member(nodeid) || nodeid == SPECIAL_VOLUMES ||
+           nodeid == SPECIAL_CLIENTS;
 }
 
 void special_fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
@@ -165,7 +167,7 @@ void special_fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
                           .st_atim = since,
                           .st_mtim = since,
                           .st_ctim = since};
-    if (special_is_fleet(nodeid))
+    if (special_is_list(nodeid))
         stat->st_mode &= S_IFREG | S_IRWXU;
     if (history_files_has(nodeid))
         history_files_stat(m, nodeid, stat);
@@ -198,7 +200,7 @@ int special_getattr(struct mount *m, uint64_t nodeid, struct stat *stat)
 /* A member may go at any time, and the local tree's root may change: only the others last. */
 static int fill_entry(struct mount *m, uint64_t nodeid, struct fuse_entry_param *entry)
 {
-    if (special_is_fleet(nodeid) && store_is_replica(m->store))
+    if (special_is_list(nodeid) && store_is_replica(m->store))
         return -ENOENT;
     if (special_is_txn(nodeid)) {
         *entry = (struct fuse_entry_param){.ino = take_txn_nodeid(m), .attr_timeout = DAY_S};
@@ -207,7 +209,8 @@ static int fill_entry(struct mount *m, uint64_t nodeid, struct fuse_entry_param 
     *entry = (struct fuse_entry_param){.ino = nodeid};
     if (nodeid == HISTORY_FILES_ROOT && !m->backend->read_history)
         return -ENOENT;
-    if (!special_is_member(nodeid) && !history_files_has(nodeid))
+    /* After a restart in place into 0.5.0, a cached .raft/locks would read as empty. */
+    if (!special_is_member(nodeid) && !history_files_has(nodeid) && nodeid != SPECIAL_LOCKS)
         entry->entry_timeout = DAY_S;
     if (nodeid != LOCAL_ROOT) {
         /* A file's size is never cached: O_TRUNC leaves 0, and lseek(2) needs the text's. */
@@ -268,7 +271,7 @@ bool special_entry(struct mount *m, uint64_t dir, unsigned k, char name[NAME_MAX
         return false;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         bool hidden = names[i].nodeid == SPECIAL_RAFT_DIR || special_is_events(names[i].nodeid) ||
-                      special_is_txn(names[i].nodeid) || special_is_fleet(names[i].nodeid) ||
+                      special_is_txn(names[i].nodeid) || special_is_list(names[i].nodeid) ||
                       history_files_has(names[i].nodeid);
         if (names[i].parent == dir && !hidden && k-- == 0) {
             snprintf(name, NAME_MAX + 1, "%s", names[i].name);

@@ -25,6 +25,8 @@ SQL_STATEMENT(SQL_LOCK_GET, "SELECT " LOCK_COLUMNS " FROM lock "
                             "ORDER BY first DESC LIMIT 1");
 SQL_STATEMENT(SQL_LOCK_LIST, "SELECT " LOCK_COLUMNS " FROM lock "
                              "WHERE ino=?1 AND kind=?2 AND first<=?4 AND last>=?3");
+SQL_STATEMENT(SQL_LOCK_LIST_HELD, "SELECT " LOCK_COLUMNS " FROM lock WHERE " LOCK_IS_HELD,
+              .scans = "lock");
 SQL_STATEMENT(SQL_LOCK_LIST_OWNER,
               "SELECT " LOCK_COLUMNS " FROM lock WHERE session=?1 AND owner=?2 AND kind=?3");
 SQL_STATEMENT(SQL_LOCK_OF_SESSION, "SELECT " LOCK_COLUMNS " FROM lock WHERE session=?1 LIMIT 1");
@@ -115,6 +117,11 @@ sqlite3_stmt *lock_table_list_owner(struct sql *sql, uint64_t session, uint64_t 
     sql_bind_u64(sql, s, 2, owner);
     sql_bind_u64(sql, s, 3, kind);
     return s;
+}
+
+sqlite3_stmt *lock_table_list_held(struct sql *sql)
+{
+    return sql_get(sql, SQL_LOCK_LIST_HELD);
 }
 
 bool lock_table_next(struct sql *sql, sqlite3_stmt *s, struct lock_row *l)

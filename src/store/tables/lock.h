@@ -57,6 +57,7 @@ sqlite3_stmt *lock_table_list(struct sql *sql, uint64_t ino, uint64_t kind, uint
                               uint64_t last); /* those that share a byte with the range */
 sqlite3_stmt *lock_table_list_owner(struct sql *sql, uint64_t session, uint64_t owner,
                                     uint64_t kind);
+sqlite3_stmt *lock_table_list_held(struct sql *sql); /* all locks; reads the whole table */
 bool lock_table_next(struct sql *sql, sqlite3_stmt *s, struct lock_row *l);
 
 /* The last row of this owner, inode and kind that shares a byte with [first, last]. */

@@ -28,7 +28,9 @@ static const char schema[] =
     "SELECT 0, 0, 0, (SELECT count(*) FROM i) = (SELECT count(pid) FROM t) "         \
     "AND NOT EXISTS(SELECT " columns " FROM t EXCEPT SELECT * FROM i)"
 
-SQL_STATEMENT(SQL_LOCK_WAIT_ALL, "SELECT " WAIT_COLUMNS " FROM lock_wait", .scans = "lock_wait");
+SQL_STATEMENT(SQL_LOCK_WAIT_ALL,
+              "SELECT " WAIT_COLUMNS " FROM lock_wait ORDER BY ino, kind, waiting, place",
+              .scans = "lock_wait");
 SQL_STATEMENT(SQL_LOCK_WAIT_LIST, "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE ino=?1 AND kind=?2 "
                                   "ORDER BY waiting, place");
 SQL_STATEMENT(SQL_LOCK_WAIT_FROM_CLASS,
@@ -137,6 +139,11 @@ uint64_t lock_wait_next_inode(struct sql *sql, uint64_t ino)
 sqlite3_stmt *lock_wait_list(struct sql *sql, uint64_t ino, uint64_t kind)
 {
     return SQL_BOUND(sql, SQL_LOCK_WAIT_LIST, ino, kind);
+}
+
+sqlite3_stmt *lock_wait_list_all(struct sql *sql)
+{
+    return sql_get(sql, SQL_LOCK_WAIT_ALL);
 }
 
 sqlite3_stmt *lock_wait_list_from_class(struct sql *sql, const struct lock_row *l)

@@ -41,6 +41,7 @@ bool lock_wait_next(struct sql *sql, sqlite3_stmt *s, struct lock_waiter *w);
 
 /* A queue: those that have their turn, then the others by place. */
 sqlite3_stmt *lock_wait_list(struct sql *sql, uint64_t ino, uint64_t kind);
+sqlite3_stmt *lock_wait_list_all(struct sql *sql); /* every queue so */
 
 /* A queue class by class, from that of `l` on. */
 sqlite3_stmt *lock_wait_list_from_class(struct sql *sql, const struct lock_row *l);

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/special/lock_file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/array.h"
+#include "base/escape.h"
+#include "fuse/request/request.h"
+#include "fuse/special/special.h"
+#include "store/lock_list.h"
+
+enum { MOST_BYTES = 64 << 20 }; /* clients choose how many locks there are, and their paths */
+
+/*
+ * Only the loop knows the members' names. So the query leaves a *draft*: for each line this record,
+ * and the text up to the member's name.
+ */
+struct draft_line {
+    uint64_t writer;
+    bool of_member;
+    size_t bytes;
+};
+
+static void append_text(struct array *text, const char *more)
+{
+    array_append(text, more, strlen(more));
+}
+
+static bool draft_lock(void *ctx, const struct store_listed_lock *l)
+{
+    struct array *draft = ctx;
+    char end[24] = "EOF", words[256];
+    const char *path = l->path ? l->path : "";
+    if (l->lock.last < INT64_MAX)
+        snprintf(end, sizeof(end), "%" PRIu64, l->lock.last);
+    snprintf(words, sizeof(words),
+             " inode=%" PRIu64 " state=%s kind=%s mode=%s start=%" PRIu64 " end=%s pid=%" PRIu32
+             " %s=%s",
+             l->ino, l->waiting ? "waiting" : "held", l->whole ? "flock" : "fcntl",
+             l->lock.exclusive ? "exclusive" : "shared", l->lock.first, end, l->lock.pid,
+             l->of_client ? "client" : "node", l->client);
+    size_t path_bytes = escape_length(path, strlen(path));
+    const struct draft_line line = {l->writer, !l->of_client, 1 + path_bytes + strlen(words)};
+    array_append(draft, &line, sizeof(line));
+    append_text(draft, l->path ? "/" : "-");
+    escape_encode(array_extend(draft, path_bytes), path, strlen(path));
+    append_text(draft, words);
+    return draft->bytes <= MOST_BYTES;
+}
+
+static int list_query(const struct request *r, struct query_result *result)
+{
+    struct array draft = {0};
+    if (!r->query.may_wait)
+        return -EAGAIN;
+    int status = store_list_locks(r->store, draft_lock, &draft);
+    if (status == 0 && draft.bytes > MOST_BYTES)
+        status = -EFBIG;
+    if (status == 0)
+        result->value = buf_copy(draft.bytes ? draft.data : "", (uint32_t)draft.bytes);
+    array_free(&draft);
+    return status;
+}
+
+static void finish_draft(const struct backend *backend, const struct buf *draft, struct array *text)
+{
+    char name[NAME_MAX + 1] = "";
+    uint64_t named = 0;
+    struct draft_line line;
+    for (size_t at = 0; at < draft->bytes; at += sizeof(line) + line.bytes) {
+        memcpy(&line, draft->data + at, sizeof(line));
+        array_append(text, draft->data + at + sizeof(line), line.bytes);
+        if (line.of_member && line.writer != named) {
+            named = line.writer;
+            if (!backend->writer(backend->ctx, named, name, sizeof(name)))
+                name[0] = '\0';
+        }
+        append_text(text, line.of_member ? name : "");
+        append_text(text, "\n");
+    }
+}
+
+static void on_listed(struct request *r)
+{
+    struct array text = {0};
+    if (r->status == 0)
+        finish_draft(r->mount->backend, r->result.value, &text);
+    special_reply_list(r, text.data, text.bytes);
+    array_free(&text);
+}
+
+static void list(struct request *r)
+{
+    request_ask(r, list_query, on_listed);
+}
+
+void lock_file_open(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    struct request *r = request_new(req, SPECIAL_LOCKS);
+    r->fi = *fi;
+    request_confirm(r, list);
+}

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/lock_list.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+
+#include "base/level.h"
+#include "store/inode_paths.h"
+#include "store/store_state.h"
+#include "store/tables/credentials.h"
+#include "store/tables/lease.h"
+#include "store/tables/lock_wait.h"
+
+struct item {
+    struct lock_row row;
+    bool waiting;
+    size_t order;
+};
+
+static void add(struct array *items, const struct lock_row *row, bool waiting)
+{
+    const struct item item = {*row, waiting, items->bytes};
+    array_append(items, &item, sizeof(item));
+}
+
+static void collect(struct sql *sql, struct array *items)
+{
+    struct lock_waiter w;
+    sqlite3_stmt *s = lock_table_list_held(sql);
+    for (struct lock_row row; lock_table_next(sql, s, &row);)
+        add(items, &row, false);
+    sql_done(s);
+    s = lock_wait_list_all(sql);
+    while (lock_wait_next(sql, s, &w))
+        add(items, &w.wanted, true);
+    sql_done(s);
+}
+
+static int by_file(const void *left, const void *right)
+{
+    const struct item *a = left, *b = right;
+    if (a->row.ino != b->row.ino)
+        return a->row.ino < b->row.ino ? -1 : 1;
+    return (a->order > b->order) - (a->order < b->order);
+}
+
+/* The lease knows its node also after the session has ended. */
+static struct store_listed_lock describe(struct sql *sql, const struct item *item, const char *path)
+{
+    const struct lock_row *row = &item->row;
+    uint64_t node = lease_table_get(&(struct txn){.sql = sql}, row->session).node;
+    struct store_listed_lock listed = {.lock = {.session = row->session,
+                                                .first = row->first,
+                                                .last = row->last,
+                                                .exclusive = row->exclusive,
+                                                .pid = (uint32_t)row->pid},
+                                       .ino = row->ino,
+                                       .path = path,
+                                       .whole = row->kind == LOCK_WHOLE,
+                                       .waiting = item->waiting,
+                                       .of_client = store_is_credential(node)};
+    if (listed.of_client)
+        credentials_name(sql, node, listed.client);
+    else
+        listed.writer = tree_writer(node);
+    return listed;
+}
+
+static void list(struct sql *sql, store_listed_lock_fn *each, void *ctx)
+{
+    struct array all = {0};
+    struct inode_paths paths;
+    collect(sql, &all);
+    struct item *items = (void *)all.data;
+    size_t count = all.bytes / sizeof(*items);
+    if (count > 0)
+        qsort(items, count, sizeof(*items), by_file);
+    inode_paths_init(&paths, sql);
+    for (size_t i = 0; i < count; i++)
+        inode_paths_add(&paths, items[i].row.ino);
+    const char *path = NULL;
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || items[i].row.ino != items[i - 1].row.ino)
+            path = inode_paths_get(&paths, items[i].row.ino, PATH_MAX);
+        const struct store_listed_lock listed = describe(sql, &items[i], path);
+        if (!each(ctx, &listed))
+            break;
+    }
+    inode_paths_close(&paths);
+    array_free(&all);
+}
+
+int store_list_locks(struct store *s, store_listed_lock_fn *each, void *ctx)
+{
+    int error;
+    if (store_level(s) < LEVEL_LOCK_QUEUES)
+        return -EOPNOTSUPP;
+    struct sql *sql = query_begin_saved(s, &error);
+    if (!sql)
+        return error;
+    list(sql, each, ctx);
+    return query_end(s, sql, 0);
+}
