@@ -103,12 +103,39 @@ static bool lacks_connect(const struct node_options *node, char why[NODE_WHY_BYT
     return true;
 }
 
+/* False: the node could only wait for ever. */
+static bool check_list(const struct options *options, char why[NODE_WHY_BYTES])
+{
+    enum options_list list = options_judge_list(options, why);
+    if (list == OPTIONS_LIST_UNUSABLE && !has_run(&options->node))
+        return false;
+    if (list != OPTIONS_LIST_GOOD)
+        report_warn("%s", why);
+    return true;
+}
+
+/* Only libfuse knows its options, so ours are suggested for one that it has refused. */
+static int refuse_mount_options(const char *list, char why[NODE_WHY_BYTES])
+{
+    char *copy = memory_strdup(list), form[OPTIONS_FORM_BYTES], said[MOUNT_WHY_BYTES];
+    for (char *rest = copy, *option; (option = strsep(&rest, ","));) {
+        if (mount_check_options(option, said) < 0 && options_find_mount_form(option, form)) {
+            snprintf(why, NODE_WHY_BYTES, "unknown option -o %s; did you mean %s?", option, form);
+            break;
+        }
+    }
+    memory_free(copy);
+    return fail(why, OPTIONS_USAGE);
+}
+
 static int run(struct options *options, enum unit_conf_verdict conf, char why[NODE_WHY_BYTES])
 {
     if (mount_check_options(options->node.fuse_options, why) < 0)
-        return fail(why, OPTIONS_USAGE);
+        return refuse_mount_options(options->node.fuse_options, why);
     if (prepare_paths(options, why) < 0)
         return fail(why, OPTIONS_FAILED);
+    if (!check_list(options, why))
+        return fail(why, OPTIONS_USAGE);
     if (conf != UNIT_CONF_GOOD && !has_run(&options->node))
         return fail("not started, because a part of the conf file has no effect: correct it",
                     OPTIONS_USAGE);
@@ -218,6 +245,8 @@ int main(int argc, char **argv)
     int status = options_parse(&options, argc, argv);
     if (status != OPTIONS_RUN)
         return status == OPTIONS_DONE ? 0 : status;
+    if (options.check_backup)
+        return node_check_backup(options.check_backup, why) < 0 ? fail(why, OPTIONS_FAILED) : 0;
     return options.recover || options.restore ? run_offline(&options, why)
                                               : run(&options, conf, why);
 }

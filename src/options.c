@@ -15,6 +15,7 @@
 #include "base/build.h"
 #include "base/duration.h"
 #include "base/size.h"
+#include "base/spelling.h"
 #include "host/absolute.h"
 #include "raft/net/net.h"
 
@@ -51,6 +52,16 @@ __attribute__((format(printf, 2, 3))) static int fail(int status, const char *fo
     return status;
 }
 
+/* Answers --help or its like. */
+__attribute__((format(printf, 1, 2))) static int print(const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    bool printed = vprintf(format, args) >= 0 && fflush(stdout) == 0;
+    va_end(args);
+    return printed ? OPTIONS_DONE : fail(OPTIONS_FAILED, "standard output: %s", strerror(errno));
+}
+
 /* ---- Keys ---- */
 
 /* Only made absolute: each time it is read, symlinks on the way may lead elsewhere. */
@@ -81,10 +92,9 @@ static int print_new_key(void)
     char text[KEY_TEXT_BYTES];
     keep_from_others(STDOUT_FILENO);
     int status = key_new(text);
-    if (status < 0 || printf("%s\n", text) < 0 || fflush(stdout) != 0)
-        return fail(OPTIONS_FAILED, "cannot generate a key: %s",
-                    strerror(status < 0 ? -status : errno));
-    return OPTIONS_DONE;
+    if (status < 0)
+        return fail(OPTIONS_FAILED, "cannot generate a key: %s", strerror(-status));
+    return print("%s\n", text);
 }
 
 /* ---- -o ---- */
@@ -343,6 +353,49 @@ static int add_addresses(char list[JOIN_BYTES], const char *option, const char *
     return OPTIONS_RUN;
 }
 
+/* Other programs' lists have these between addresses, or after a name. No host name has them. */
+#define LIST_SEPARATORS ";|"
+#define NOT_IN_HOST     LIST_SEPARATORS "=\"'"
+
+static void append_text(char *out, size_t out_bytes, const char *text, size_t bytes)
+{
+    size_t used = strlen(out);
+    snprintf(out + used, out_bytes - used, "%.*s", (int)bytes, text);
+}
+
+/* With commas, and without names or quotes. */
+static void append_corrected_list(char *out, size_t out_bytes, const char *list)
+{
+    const char *comma = "";
+    for (const char *at = list; *at; at += *at != '\0') {
+        size_t bytes = strcspn(at, "," NOT_IN_HOST);
+        if (bytes > 0 && at[bytes] != '=') {
+            append_text(out, out_bytes, comma, strlen(comma));
+            append_text(out, out_bytes, at, bytes);
+            comma = ",";
+        }
+        at += bytes;
+    }
+}
+
+enum options_list options_judge_list(const struct options *o, char why[NODE_WHY_BYTES])
+{
+    const char *option = o->node.connect ? "-connect" : "-join";
+    const char *list = o->node.connect ? o->node.connect : o->node.join;
+    if (!list || !strpbrk(list, NOT_IN_HOST))
+        return OPTIONS_LIST_GOOD;
+    snprintf(why, NODE_WHY_BYTES,
+             "%s '%.400s': give only HOST:PORT of each member, separated by commas: write %s ",
+             option, list, option);
+    append_corrected_list(why, NODE_WHY_BYTES, list);
+    for (const char *at = list; *at; at += *at != '\0') {
+        if (strcspn(at, ",") <= strcspn(at, NOT_IN_HOST))
+            return OPTIONS_LIST_PARTLY_USABLE;
+        at += strcspn(at, ",");
+    }
+    return OPTIONS_LIST_UNUSABLE;
+}
+
 static int check_bootstrap(const struct node_options *n)
 {
     unsigned count = 0;
@@ -475,6 +528,7 @@ enum {
     OPTION_FORCE,
     OPTION_CUT_LOG,
     OPTION_RESTORE,
+    OPTION_CHECK_BACKUP,
     OPTION_HELP,
     OPTION_VERSION
 };
@@ -496,6 +550,7 @@ static const struct option long_options[] = {
     {"force", no_argument, NULL, OPTION_FORCE},
     {"cut-log", no_argument, NULL, OPTION_CUT_LOG},
     {"restore", required_argument, NULL, OPTION_RESTORE},
+    {"check-backup", required_argument, NULL, OPTION_CHECK_BACKUP},
     {"help", no_argument, NULL, OPTION_HELP},
     {"version", no_argument, NULL, OPTION_VERSION},
     {NULL, 0, NULL, 0},
@@ -558,17 +613,18 @@ static int one_option(struct options *o, int option)
     case OPTION_RESTORE:
         o->restore = optarg;
         return OPTIONS_RUN;
+    case OPTION_CHECK_BACKUP:
+        o->check_backup = optarg;
+        return OPTIONS_RUN;
     case 'f':
         o->foreground = true;
         return OPTIONS_RUN;
     case 'o':
         return mount_options(o, optarg);
     case OPTION_HELP:
-        fputs(options_usage, stdout);
-        return OPTIONS_DONE;
+        return print("%s", options_usage);
     case OPTION_VERSION:
-        printf("raftfs %s\n", build_text);
-        return OPTIONS_DONE;
+        return print("raftfs %s\n", build_text);
     default:
         return fail(OPTIONS_USAGE, "%s: %s", optind > 0 ? "the command line" : "raftfs",
                     "an unknown option, or one without its value");
@@ -577,13 +633,18 @@ static int one_option(struct options *o, int option)
 
 /* ---- The same behind -o, as NAME=VALUE: fstab has no other place for them ---- */
 
+static bool has_named_form(const struct option *option)
+{
+    return option->has_arg && option->val != OPTION_RESTORE && option->val != OPTION_CHECK_BACKUP;
+}
+
 static const struct option *find_long_option(const char *text)
 {
     const struct option *at = long_options;
     size_t n = strcspn(text, "=");
     while (at->name && (strlen(at->name) != n || strncmp(at->name, text, n) != 0))
         at++;
-    return text[n] && at->name && at->has_arg && at->val != OPTION_RESTORE ? at : NULL;
+    return text[n] && at->name && has_named_form(at) ? at : NULL;
 }
 
 static int named_option(struct options *o, char *option)
@@ -594,6 +655,107 @@ static int named_option(struct options *o, char *option)
     optarg = strchr(option, '=') + 1; /* as getopt(3) leaves it */
     return one_option(o, same->val);
 }
+
+/* ---- What an unknown option may have meant ---- */
+
+/* What other programs call the options here, and the two of FUSE that are in common use. */
+static const char *equivalent_of(const char *name)
+{
+    static const char *const equivalents[][2] = {{"data-dir", "data"},
+                                                 {"datadir", "data"},
+                                                 {"dir", "data"},
+                                                 {"name", "id"},
+                                                 {"node", "id"},
+                                                 {"node-id", "id"},
+                                                 {"address", "addr"},
+                                                 {"bind", "addr"},
+                                                 {"listen", "addr"},
+                                                 {"port", "addr"},
+                                                 {"peers", "join"},
+                                                 {"retry-join", "join"},
+                                                 {"initial-cluster", "join"},
+                                                 {"advertise-addr", "advertise"},
+                                                 {"key-file", "key"},
+                                                 {"keyfile", "key"},
+                                                 {"verify", "check-backup"},
+                                                 {"foreground", "-f"},
+                                                 {"d", "-o log=debug"},
+                                                 {"debug", "-o log=debug"},
+                                                 {"verbose", "-o log=debug"},
+                                                 {"allow-other", "-o allow_other"},
+                                                 {"ro", "-o ro"},
+                                                 {"read-only", "-o ro"}};
+    for (size_t i = 0; i < sizeof(equivalents) / sizeof(equivalents[0]); i++)
+        if (strcasecmp(name, equivalents[i][0]) == 0)
+            return equivalents[i][1];
+    return name;
+}
+
+/* The settings of -o are those with a line "  -o NAME=VALUE" in the help. NULL: none is near. */
+static const char *nearest_setting(const char *name, const char *rival)
+{
+    enum { MOST = 32 };
+    static const char start[] = "\n  -o ";
+    char names[MOST][SPELLING_NAME_BYTES];
+    const char *words[MOST + 1] = {rival}, *lines[MOST + 1] = {NULL};
+    size_t count = 1;
+    for (const char *at = options_usage; count <= MOST && (at = strstr(at, start));) {
+        at += strlen(start);
+        if (at[strcspn(at, "= ")] != '=')
+            continue;
+        spelling_option_name(at, names[count - 1]);
+        words[count] = names[count - 1];
+        lines[count++] = at;
+    }
+    const char *nearest = spelling_nearest(name, words, count);
+    while (--count > 0 && words[count] != nearest)
+        continue;
+    return lines[count];
+}
+
+/* `value` is the word's own, the word after it, or NULL. False: nothing is near. */
+static bool find_right_form(const char *word, const char *value, bool behind_o,
+                            char form[OPTIONS_FORM_BYTES])
+{
+    char typed[SPELLING_NAME_BYTES];
+    spelling_option_name(word, typed);
+    const char *name = equivalent_of(typed);
+    const struct option *option = spelling_nearest_option(name, long_options);
+    const char *setting = nearest_setting(name, option ? option->name : "");
+    if (*name == '-')
+        snprintf(form, OPTIONS_FORM_BYTES, "%s", name);
+    else if (setting && value)
+        snprintf(form, OPTIONS_FORM_BYTES, "-o %.*s=%s", (int)strcspn(setting, "="), setting,
+                 value);
+    else if (setting)
+        snprintf(form, OPTIONS_FORM_BYTES, "-o %.*s", (int)strcspn(setting, " \n"), setting);
+    else if (option && behind_o && has_named_form(option))
+        snprintf(form, OPTIONS_FORM_BYTES, "-o %s=%s", option->name, value ? value : "VALUE");
+    else if (option && option->has_arg)
+        snprintf(form, OPTIONS_FORM_BYTES, "-%s %s", option->name, value ? value : "VALUE");
+    else if (option)
+        snprintf(form, OPTIONS_FORM_BYTES, "-%s", option->name);
+    return *name == '-' || setting || option;
+}
+
+/* `next` is the word after it, or NULL. */
+static int refuse_option(const char *word, const char *next)
+{
+    char form[OPTIONS_FORM_BYTES];
+    const char *equals = strchr(word, '=');
+    const char *value = equals ? equals + 1 : next && *next != '-' ? next : NULL;
+    if (find_right_form(word, value, false, form))
+        return fail(OPTIONS_USAGE, "unknown option %s; did you mean %s?", word, form);
+    return fail(OPTIONS_USAGE, "unknown option %s", word);
+}
+
+bool options_find_mount_form(const char *option, char form[OPTIONS_FORM_BYTES])
+{
+    const char *equals = strchr(option, '=');
+    return find_right_form(option, equals ? equals + 1 : NULL, true, form);
+}
+
+/* ---- Parsing ---- */
 
 /* Of --recover and --restore. Nothing is guessed: what is named wrong would be lost. */
 static int set_offline(struct options *o, bool has_mountpoint)
@@ -634,8 +796,9 @@ static int parse_words(struct options *o, int argc, char **argv)
     opterr = 0;
     while (status == OPTIONS_RUN &&
            (option = getopt_long_only(argc, argv, ":fo:", long_options, NULL)) != -1) {
-        if (option == '?')
-            return fail(OPTIONS_USAGE, "unknown option %s", argv[optind - 1]);
+        /* getopt takes -foreground for -f -o reground. */
+        if (option == '?' || (option == 'o' && strcmp(argv[optind - 1], "-foreground") == 0))
+            return refuse_option(argv[optind - 1], optind < argc ? argv[optind] : NULL);
         if (option == ':')
             return fail(OPTIONS_USAGE, "%s needs a value", argv[optind - 1]);
         status = one_option(o, option);
@@ -648,6 +811,10 @@ int options_parse(struct options *o, int argc, char **argv)
     int status = parse_words(o, argc, argv);
     if (status != OPTIONS_RUN)
         return status;
+    if (o->check_backup && (o->recover || o->restore || optind < argc))
+        return fail(OPTIONS_USAGE, "--check-backup takes one file, and restores or mounts nothing");
+    if (o->check_backup)
+        return OPTIONS_RUN;
     if ((status = check_client_options(o)) != OPTIONS_RUN ||
         (status = check_bootstrap(&o->node)) != OPTIONS_RUN ||
         (status = complete_address(o)) != OPTIONS_RUN)

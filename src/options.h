@@ -15,12 +15,13 @@ struct options {
     const char *member_option; /* one that was given and means nothing to a client */
     bool debug_log;
     bool foreground;
-    bool protect;        /* make the directory beneath the mount immutable */
-    bool no_mount;       /* node.mountpoint is NULL */
-    bool recover;        /* then only data_dir and perhaps the name are set */
-    bool force;          /* recover without asking the other members */
-    bool cut_log;        /* recover even if that takes cutting a corrupt tail of the log */
-    const char *restore; /* a snapshot file, or NULL; then there is no mount point */
+    bool protect;             /* make the directory beneath the mount immutable */
+    bool no_mount;            /* node.mountpoint is NULL */
+    bool recover;             /* then only data_dir and perhaps the name are set */
+    bool force;               /* recover without asking the other members */
+    bool cut_log;             /* recover even if that takes cutting a corrupt tail of the log */
+    const char *restore;      /* a snapshot file, or NULL; then there is no mount point */
+    const char *check_backup; /* a snapshot file, or NULL; then nothing else counts */
 };
 
 extern const char options_usage[];
@@ -33,8 +34,20 @@ extern const char options_usage[];
 int options_parse(struct options *options, int argc, char **argv);
 
 /*
- * The same in a restart in place. Names and paths are taken from the handover, as options_save()
- * has put them there: the working directory is another, and the mount point must not be touched.
+ * Whether the addresses of -join or -connect can be hosts at all; if not, `why` has the right form.
+ * Parsing accepts such a list, since a node that knows its cluster runs without it.
+ */
+enum options_list { OPTIONS_LIST_GOOD, OPTIONS_LIST_PARTLY_USABLE, OPTIONS_LIST_UNUSABLE };
+enum options_list options_judge_list(const struct options *options, char why[NODE_WHY_BYTES]);
+
+/* What one of node.fuse_options, which libfuse has refused, may have meant. False: nothing. */
+enum { OPTIONS_FORM_BYTES = 256 };
+bool options_find_mount_form(const char *option, char form[OPTIONS_FORM_BYTES]);
+
+/*
+ * As options_parse(), in a restart in place. Names and paths are taken from the handover, as
+ * options_save() has put them there: the working directory is another, and the mount point must not
+ * be touched.
  */
 int options_parse_again(struct options *options, int argc, char **argv, const struct handover *h);
 void options_save(const struct options *options, struct handover *h);

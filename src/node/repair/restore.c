@@ -2,6 +2,7 @@
 #include "node/repair/restore.h"
 
 #include <errno.h>
+#include <inttypes.h>
 
 #include "base/report.h"
 #include "node/identity/datadir.h"
@@ -35,5 +36,14 @@ int node_restore(const char *snapshot_path, const struct node_options *o, char w
         offline_report_next_steps(&dir, o->address, keyring_path(o->keyring));
     }
     datadir_close(&dir);
+    return status;
+}
+
+int node_check_backup(const char *snapshot_path, char why[NODE_WHY_BYTES])
+{
+    uint64_t index;
+    int status = store_check_snapshot(snapshot_path, &index, why);
+    if (status == 0)
+        report_info("%s is sound: it holds the tree as of index %" PRIu64, snapshot_path, index);
     return status;
 }

@@ -21,4 +21,7 @@
 int node_restore(const char *snapshot_path, const struct node_options *options,
                  char why[NODE_WHY_BYTES]);
 
+/* Reads all of a snapshot file, writes nothing, and logs that it is sound. Returns likewise. */
+int node_check_backup(const char *snapshot_path, char why[NODE_WHY_BYTES]);
+
 #endif

@@ -37,4 +37,10 @@ enum { STORE_RESTORE_INDEX_GAP = 1000 * 1000 * 1000 };
 int store_restore(const char *snapshot_path, const char *dir, uint64_t incarnation,
                   char why[STORE_WHY_BYTES]);
 
+/*
+ * Whether store_restore() would take the file without a warning: all pages pass their checksums,
+ * and the rows match the fingerprint. 0 and its index, or a negative errno with one line in `why`.
+ */
+int store_check_snapshot(const char *snapshot_path, uint64_t *index, char why[STORE_WHY_BYTES]);
+
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * seed.c - store_restore(): the store's part of --restore. node/repair/restore.c has the rest: the
- * directory, its identity and the log.
+ * directory, its identity and the log. store_check_snapshot() reads the same, and writes nothing.
  *
  * The store is made beside its place, as DIR/store.db.restoring, and gets its name once it is whole
  * and synced. Sessions go with what they hold, or the new cluster would keep those of nodes that it
@@ -169,5 +169,50 @@ int store_restore(const char *path, const char *dir, uint64_t incarnation,
     } else {
         warn_of_mismatch(path);
     }
+    return status;
+}
+
+/* A scrub skips some indexes, and pages that hold no rows. A restore copies them all. */
+static int read_all_pages(const char *path)
+{
+    struct sql sql;
+    sqlite3_file *file = NULL;
+    uint8_t page[VFS_PAGE_BYTES];
+    int status = sql_open(&sql, path, SQLITE_OPEN_READONLY);
+    if (status < 0)
+        return status;
+    sql_begin(&sql, false);
+    uint64_t count = sql_page_count(&sql);
+    int rc = sqlite3_file_control(sql.db, "main", SQLITE_FCNTL_FILE_POINTER, &file);
+    for (uint64_t k = 0; rc == SQLITE_OK && k < count; k++)
+        rc = file->pMethods->xRead(file, page, VFS_PAGE_BYTES, (sqlite3_int64)(k * VFS_PAGE_BYTES));
+    status = sql_end(&sql);
+    sql_close(&sql);
+    return rc == SQLITE_OK ? status : sql_errno(rc);
+}
+
+int store_check_snapshot(const char *path, uint64_t *index, char why[STORE_WHY_BYTES])
+{
+    static const atomic_bool never;
+    struct snapshot found = {0};
+    const char *wrong = wrong_file_type(path);
+    if (wrong) {
+        snprintf(why, STORE_WHY_BYTES, "%s cannot be restored: %s", path, wrong);
+        return -EUCLEAN;
+    }
+    int status = vfs_register();
+    if (status == 0)
+        status = snapshot_look(path, &found);
+    if (status == 0)
+        status = read_all_pages(path);
+    if (status == 0)
+        status = scrub_snapshot(path, &never);
+    if (status == SCRUB_MISMATCH)
+        snprintf(why, STORE_WHY_BYTES, "%s is corrupt: its rows do not match its fingerprint",
+                 path);
+    else if (status < 0)
+        snprintf(why, STORE_WHY_BYTES, "%s cannot be restored: %s%s", path, strerror(-status),
+                 advice(status));
+    *index = found.index;
     return status;
 }

@@ -174,6 +174,7 @@ def test_restoring_a_corrupt_backup_warns(cluster):
     r = subprocess.run([RAFTFS, "--restore", backup, "-id", new.name, "-addr", new.address,
                         "-data", new.data], capture_output=True, text=True)
     assert r.returncode == 0 and "rows do not match its fingerprint" in r.stderr, r
+    fails([RAFTFS, "--check-backup", backup], 1, "rows do not match its fingerprint")
 
 
 def test_a_scrub_finds_a_bad_page_that_no_query_reads(three):

@@ -75,6 +75,7 @@ def test_a_data_directory_goes_on(cluster, commit):
 def test_a_snapshot_is_restored(cluster, commit):
     data, expected = unpack(commit, cluster.top)
     (snapshot,) = glob.glob(f"{data}/snapshots/*.db")
+    subprocess.run([RAFTFS, "--check-backup", snapshot], check=True)
     node = cluster.add("new")
     subprocess.run([RAFTFS, "--restore", snapshot, "-id", node.name, "-addr", node.address,
                     "-data", node.data], check=True)
