@@ -6,7 +6,7 @@
  *     history/      log, diff, undo, forget
  *     deploy/       sync, and changing a tree for undo
  *     keys/         get, put, rm, txn, watch PATH, lock
- *     cluster/      status, members, wait, lead, restart, snapshot, backup, verify
+ *     cluster/      status, members, wait, lead, restart, snapshot, backup, verify, locks
  *     fleet/        volume, client
  *     the rest      what they share: finding the mount, paths, questions, .status, output, signals
  *
@@ -76,7 +76,7 @@ typedef int ctl_command_fn(const struct ctl *ctl);
 ctl_command_fn ctl_status, ctl_members, ctl_watch, ctl_wait, ctl_lead, ctl_snapshot, ctl_backup,
     ctl_verify, ctl_lock, ctl_get, ctl_put, ctl_rm, ctl_txn, ctl_restart;
 
-ctl_command_fn ctl_sync;
+ctl_command_fn ctl_locks, ctl_sync;
 ctl_command_fn ctl_log, ctl_diff, ctl_undo, ctl_forget;
 
 /* Before put's options are parsed: moves a value that starts with a dash out of their way. */

@@ -31,6 +31,7 @@ static const struct topic {
     {"backup", "backup backup.db"},
     {"verify", "verify --deep"},
     {"lock", "lock -t 60 nightly -- ./report.sh"},
+    {"locks", "locks app/job.lock"},
     {"help", "help put"},
 };
 

@@ -9,6 +9,7 @@
 #include "base/array.h"
 #include "base/build.h"
 #include "base/duration.h"
+#include "base/spelling.h"
 #include "ctl/ctl.h"
 #include "ctl/help.h"
 #include "ctl/signals.h"
@@ -69,6 +70,7 @@ static const char usage[] =
     "                      each node check all its stored data against its fingerprint\n"
     "  lock FILE -- COMMAND…\n"
     "                      run a command here while holding a cluster-wide lock on FILE\n"
+    "  locks [PATH]        list the holders of locks and their waiters, on all nodes\n"
     "  help [COMMAND]      describe all commands, or one with an example\n"
     "\n"
     "  -m DIR              the mount point (default: the mount that contains the working\n"
@@ -104,6 +106,7 @@ static const struct command {
     {"backup", 1, ctl_backup, "FILE"},
     {"verify", 0, ctl_verify, NULL},
     {"lock", ANY, ctl_lock, "FILE"},
+    {"locks", PERHAPS_ONE, ctl_locks, NULL},
     {"get", SOME, ctl_get, "KEY"},
     {"put", ONE_OR_TWO, ctl_put, "KEY"},
     {"rm", SOME, ctl_rm, "KEY"},
@@ -150,18 +153,39 @@ static void add_exclude(struct ctl *ctl, const char *pattern)
     ctl->excludes = (void *)patterns.data;
 }
 
-/* `word` is the last that getopt has finished. It may be a secret, so only its start is shown. */
-static int refuse_option(int option, const char *word)
+/* "; " and the right form of an option that was typed as `word`, or "". */
+static const char *advise_option(const char *word, const struct option *known)
+{
+    static char advice[64];
+    char name[SPELLING_NAME_BYTES];
+    spelling_option_name(word, name);
+    const char *form = suggestion_option(name);
+    const struct option *nearest = strlen(name) > 2 ? spelling_nearest_option(name, known) : NULL;
+    if (form)
+        snprintf(advice, sizeof(advice), "; use %s", form);
+    else if (nearest)
+        snprintf(advice, sizeof(advice), "; did you mean --%s%s?", nearest->name,
+                 !nearest->has_arg && strchr(word, '=') ? ", without a value" : "");
+    return form || nearest ? advice : "";
+}
+
+/* An unknown option may be a secret, so only its start is shown. */
+static int refuse_option(int option, char **argv, const struct option *known)
 {
     enum { SHOWN_BYTES = 32 };
+    const char *word = argv[optind - 1], *next = argv[optind];
     size_t bytes = strcspn(word, "= \t\r\n");
     if (option == ':')
         return ctl_fail(CTL_USAGE, "%s needs a value", word);
-    if (optopt && (strncmp(word, "--", 2) != 0 || word[bytes] != '='))
-        return ctl_fail(CTL_USAGE, "unknown option -%c", optopt);
-    return ctl_fail(CTL_USAGE, "unknown option %.*s%s",
+    if (optopt && (strncmp(word, "--", 2) != 0 || word[bytes] != '=')) {
+        /* getopt passes a word such as -json only at its last letter. */
+        bool is_inside = next && next[0] == '-' && next[1] != '-' && strchr(next, optopt);
+        return ctl_fail(CTL_USAGE, "unknown option -%c%s", optopt,
+                        advise_option(is_inside ? next : word, known));
+    }
+    return ctl_fail(CTL_USAGE, "unknown option %.*s%s%s",
                     (int)(bytes < SHOWN_BYTES ? bytes : SHOWN_BYTES), word,
-                    word[bytes] == '=' ? "=…" : "");
+                    word[bytes] == '=' ? "=…" : "", advise_option(word, known));
 }
 
 /*
@@ -260,7 +284,7 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
         else if (option == 'V')
             return printf("raftfsctl %s\n", build_text), -1;
         else if (!ctl->help)
-            status = refuse_option(option, argv[optind - 1]);
+            status = refuse_option(option, argv, long_options);
     }
     ctl->args = argv + optind;
     return status;
@@ -280,7 +304,8 @@ static bool needs_a_member(const struct ctl *ctl, const struct command *command)
     ctl_command_fn *run = command->run;
     return run == ctl_volume || run == ctl_client || run == ctl_lead || run == ctl_snapshot ||
            run == ctl_backup || run == ctl_verify || run == ctl_log || run == ctl_diff ||
-           run == ctl_undo || run == ctl_forget || (run == ctl_members && ctl->args[0]);
+           run == ctl_undo || run == ctl_forget || run == ctl_locks ||
+           (run == ctl_members && ctl->args[0]);
 }
 
 static int run_on_mount(const struct ctl *ctl, const struct command *command)
@@ -369,8 +394,9 @@ static int run(struct ctl *ctl, const struct command *command)
         ctl->near = ctl->args[1];
     if (command->run == ctl_client && words > 2)
         ctl->near = ctl->args[2];
-    bool about_path = command->run == ctl_lock || command->run == ctl_watch ||
-                      command->run == ctl_get || command->run == ctl_put || command->run == ctl_rm;
+    bool about_path = command->run == ctl_lock || command->run == ctl_locks ||
+                      command->run == ctl_watch || command->run == ctl_get ||
+                      command->run == ctl_put || command->run == ctl_rm;
     if (about_path || about_history)
         ctl->near = ctl->args[0];
     int status = command->run == ctl_members ? ctl_check_members(ctl) : CTL_DONE;
@@ -393,7 +419,7 @@ static int refuse_command(const char *name)
     for (size_t i = 0; i < COMMANDS; i++)
         names[i] = commands[i].name;
     const char *advice = suggestion_equivalent(name, NULL);
-    const char *nearest = suggestion_nearest(name, names, COMMANDS + 1);
+    const char *nearest = spelling_nearest(name, names, COMMANDS + 1);
     if (advice)
         return ctl_fail(CTL_USAGE, "unknown command %s; %s", name, advice);
     if (nearest)

@@ -34,7 +34,7 @@ _raftfsctl() {
     --y*) mapfile -t COMPREPLY < <(compgen -W --yes -- "$word") && return ;;
     --h*) mapfile -t COMPREPLY < <(compgen -W --help -- "$word") && return ;;
     esac
-    local words='' commands='get put rm txn sync log diff undo forget status members volume client watch wait lead restart snapshot backup verify lock help'
+    local words='' commands='get put rm txn sync log diff undo forget status members volume client watch wait lead restart snapshot backup verify lock locks help'
     case $before:$command in
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
@@ -92,6 +92,7 @@ _raftfsctl() {
             mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
         fi
         ;;
+    *:locks) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
     *:backup | *:txn) mapfile -t COMPREPLY < <(compgen -f -- "$word") && return ;;
     *:watch) mapfile -t COMPREPLY < <(compgen -f -W '--exec -m' -- "$word") && return ;;
     *) words='-m -o -t' ;;
