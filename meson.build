@@ -36,8 +36,9 @@ fuse = dependency('fuse3', version: '>=3.14')
 isal = dependency('libisal')
 ssl = dependency('openssl', version: '>=3.0')
 xxhash = dependency('libxxhash')
-# Without these two, everything but raftfs-http is built.
+# Without these three, everything but raftfs-http is built.
 microhttpd = dependency('libmicrohttpd', version: '>=0.9.71', required: false)
+gnutls = dependency('gnutls', version: '>=3.6.3', required: false) # libmicrohttpd's TLS
 jansson = dependency('jansson', version: '>=2.11', required: false)
 cmocka = dependency('cmocka', required: false)
 

@@ -5,6 +5,7 @@
  *     main.c       the command line, its files, and signals
  *     listener.c   the socket
  *     server.c     connections, TLS and headers: all that knows libmicrohttpd
+ *     certificate.c  the TLS certificate, its renewal and its expiry
  *     routes.c     the table of paths; authentication
  *       probes.c     /health and /metrics
  *       monitor.c    /api/status and its history; rates.c computes the write rates
@@ -23,6 +24,7 @@
 #include <fcntl.h>
 #include <getopt.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -31,7 +33,9 @@
 #include "base/build.h"
 #include "base/report.h"
 #include "base/service.h"
+#include "base/spelling.h"
 #include "base/unit_conf.h"
+#include "http/certificate.h"
 #include "http/consul/blocking.h"
 #include "http/consul/prune.h"
 #include "http/listener.h"
@@ -53,7 +57,7 @@ static const char help[] =
     "  -listen HOST:PORT   where to listen (default 127.0.0.1:8500)\n"
     "  -tokens FILE        lines of TOKEN ro|rw [PREFIX]; SIGHUP reloads it\n"
     "  -sessions DIR       keep Consul's sessions in DIR/.#sessions (default: the mount's root)\n"
-    "  -tls-cert FILE      serve HTTPS with this certificate chain (PEM)\n"
+    "  -tls-cert FILE      serve HTTPS with this certificate chain (PEM); SIGHUP reloads it\n"
     "  -tls-key FILE       its private key (PEM)\n"
     "  -help, -version\n"
     "\n"
@@ -67,6 +71,35 @@ __attribute__((noreturn)) static void usage_error(const char *what, const char *
 {
     fprintf(stderr, "raftfs-http: %s%s; see raftfs-http -help\n", what, detail);
     exit(EXIT_USAGE);
+}
+
+__attribute__((noreturn)) static void refuse_option(const char *word, const struct option *known)
+{
+    static const char *const equivalents[][2] = {
+        {"mount", "m"},     {"mountpoint", "m"},  {"addr", "listen"},          {"bind", "listen"},
+        {"port", "listen"}, {"cert", "tls-cert"}, {"certificate", "tls-cert"}, {"key", "tls-key"}};
+    char name[SPELLING_NAME_BYTES];
+    spelling_option_name(word, name);
+    const struct option *nearest = spelling_nearest_option(name, known);
+    const char *meant = nearest ? nearest->name : NULL;
+    for (size_t i = 0; i < sizeof(equivalents) / sizeof(equivalents[0]); i++)
+        if (strcasecmp(name, equivalents[i][0]) == 0)
+            meant = equivalents[i][1];
+    if (!meant)
+        usage_error("unknown option ", word);
+    fprintf(stderr, "raftfs-http: unknown option %s; did you mean -%s?\n", word, meant);
+    exit(EXIT_USAGE);
+}
+
+__attribute__((noreturn, format(printf, 1, 2))) static void print_and_exit(const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    bool printed = vprintf(format, args) >= 0 && fflush(stdout) == 0;
+    va_end(args);
+    if (!printed)
+        fprintf(stderr, "raftfs-http: standard output: %s\n", strerror(errno));
+    exit(printed ? 0 : EXIT_FAILURE);
 }
 
 static struct options parse_options(int argc, char **argv)
@@ -102,15 +135,13 @@ static struct options parse_options(int argc, char **argv)
             o.private_key = optarg;
             break;
         case 'h':
-            fputs(help, stdout);
-            exit(0);
+            print_and_exit("%s", help);
         case 'v':
-            printf("raftfs-http %s\n", build_text);
-            exit(0);
+            print_and_exit("raftfs-http %s\n", build_text);
         case ':':
             usage_error(argv[optind - 1], " needs a value");
         default:
-            usage_error("unknown option ", argv[optind - 1]);
+            refuse_option(argv[optind - 1], known);
         }
     }
     if (optind < argc)
@@ -210,16 +241,38 @@ static bool load_tokens(const struct options *o)
     return true;
 }
 
+static bool load_certificate(const struct options *o)
+{
+    struct array chain = {0}, key = {0};
+    bool loaded = read_file(o->certificate, PEM_BYTES, false, &chain) &&
+                  read_file(o->private_key, PEM_BYTES, true, &key) &&
+                  certificate_install(o->certificate, &chain, &key);
+    array_free(&chain);
+    array_free(&key);
+    return loaded;
+}
+
+static void reload(const struct options *o)
+{
+    if (o->tokens && !load_tokens(o)) {
+        tokens_mark_outdated();
+        report_warn("tokens not reloaded: the previous ones remain valid");
+    }
+    if (o->certificate && !load_certificate(o)) {
+        certificate_mark_outdated();
+        report_warn("certificate not reloaded: the previous one is still served");
+    }
+}
+
 static void wait_for_stop(const sigset_t *signals, const struct options *o)
 {
     for (;;) {
         int signal = sigtimedwait(signals, NULL, &(struct timespec){.tv_sec = 1});
         if (signal == SIGTERM || signal == SIGINT)
             return;
-        if (signal == SIGHUP && o->tokens && !load_tokens(o)) {
-            tokens_mark_outdated();
-            report_warn("tokens not reloaded: the previous ones remain valid");
-        }
+        if (signal == SIGHUP)
+            reload(o);
+        certificate_check_expiry();
         server_expire();
     }
 }
@@ -227,7 +280,6 @@ static void wait_for_stop(const sigset_t *signals, const struct options *o)
 int main(int argc, char **argv)
 {
     static struct listener listener;
-    static struct array certificate, private_key;
     memory_init();
     report_set_node("http");
     if (unit_conf_open(argv) != UNIT_CONF_GOOD) { /* what has no effect may be -tls-cert */
@@ -252,8 +304,7 @@ int main(int argc, char **argv)
 
     if (o.tokens && !load_tokens(&o))
         return EXIT_USAGE;
-    if (o.certificate && !(read_file(o.certificate, PEM_BYTES, false, &certificate) &&
-                           read_file(o.private_key, PEM_BYTES, true, &private_key)))
+    if (o.certificate && !load_certificate(&o))
         return EXIT_USAGE;
     if (!listener_open(&listener))
         return EXIT_FAILURE;
@@ -262,10 +313,9 @@ int main(int argc, char **argv)
     prune_init();
     mount_init(o.mount);
     monitor_start(blocking_note_outage);
-    if (!server_start(listener.fd, certificate.data, private_key.data)) {
-        report_error("cannot start the server%s",
-                     o.certificate ? ": check -tls-cert and -tls-key" : "");
-        _exit(o.certificate ? EXIT_USAGE : EXIT_FAILURE);
+    if (!server_start(listener.fd, o.certificate != NULL)) {
+        report_error("cannot start the server");
+        _exit(EXIT_FAILURE);
     }
     bool ipv6 = strchr(listener.host, ':');
     report_info("serves %s at %s://%s%s%s:%s/", o.mount, o.certificate ? "https" : "http",

@@ -1,5 +1,5 @@
-if not microhttpd.found() or not jansson.found()
-  message('raftfs-http is not built: it needs libmicrohttpd and Jansson')
+if not microhttpd.found() or not gnutls.found() or not jansson.found()
+  message('raftfs-http is not built: it needs libmicrohttpd, GnuTLS and Jansson')
   subdir_done()
 endif
 
@@ -16,10 +16,11 @@ consul += files('consul/draft.c', 'consul/holders.c', 'consul/prune.c', 'consul/
   'consul/session_api.c', 'consul/session_denial.c',
   'consul/session_end.c', 'consul/swap.c', 'consul/walk.c')
 
-raftfs_http = executable('raftfs-http', 'browse.c', 'changes.c', 'key.c',
+raftfs_http = executable('raftfs-http', 'browse.c', 'certificate.c', 'changes.c', 'key.c',
   'listener.c', 'main.c', 'monitor.c', 'mount.c', 'probes.c', 'rates.c', 'reply.c', 'routes.c',
   'server.c', 'tokens.c', 'tree.c', consul, '../base/service.c', page_c, build_c,
   '../base/env_file.c', '../base/handover.c', '../base/misconfig.c', '../base/unit_conf.c',
-  'token_text.c', 'txn_pool.c',
-  link_with: access, include_directories: inc, dependencies: [jansson, microhttpd, threads, xxhash],
+  '../base/spelling.c', 'token_text.c', 'txn_pool.c',
+  link_with: access, include_directories: inc,
+  dependencies: [gnutls, jansson, microhttpd, threads, xxhash],
   install: true)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* probes.c - /health and /metrics. Each request reads the mount; nothing is cached. */
+#include "http/certificate.h"
 #include "http/mount.h"
 #include "http/request.h"
 
@@ -22,21 +23,29 @@ static struct reply read_health(int root, void *argument)
     return reply;
 }
 
+/* Takes over a reply of /health. */
+static struct reply add_fault(struct reply reply, const char *fault)
+{
+    bool first = reply.status == 200;
+    struct reply both =
+        reply_line(503, "%.*s%s%s: correct the error in the log, and reload",
+                   first ? 0 : (int)reply.bytes - 1, reply.body, first ? "" : "; ", fault);
+    reply_free(&reply);
+    return both;
+}
+
 struct reply serve_health(const struct request *request)
 {
     bool quorum_is_enough = request_parameter(request, "quorum") != NULL;
     struct reply reply =
         mount_call(MOUNT_STATUS, read_health, &quorum_is_enough, sizeof(quorum_is_enough));
-    if (quorum_is_enough || !tokens_are_outdated())
+    if (quorum_is_enough)
         return reply;
-    struct reply both = reply_line(
-        503,
-        "%.*s%sthe tokens file was not reloaded, so revoked tokens still work: correct the error "
-        "in the log, and reload",
-        reply.status == 200 ? 0 : (int)reply.bytes - 1, reply.body,
-        reply.status == 200 ? "" : "; ");
-    reply_free(&reply);
-    return both;
+    if (tokens_are_outdated())
+        reply = add_fault(reply, "the tokens file was not reloaded, so revoked tokens still work");
+    if (certificate_is_outdated())
+        reply = add_fault(reply, "the certificate was not reloaded, so the previous one is served");
+    return reply;
 }
 
 static struct reply read_metrics(int root, void *argument)
@@ -44,6 +53,7 @@ static struct reply read_metrics(int root, void *argument)
     (void)argument;
     struct array text = {0};
     int status = mount_read_metrics(root, &text);
+    certificate_append_metrics(&text);
     struct reply reply =
         status < 0 ? mount_failure(".raft/metrics", -status)
                    : reply_copy("text/plain; version=0.0.4; charset=utf-8", text.data, text.bytes);

@@ -16,6 +16,7 @@
 #include "base/list.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "http/certificate.h"
 #include "http/client_limits.h"
 #include "http/request.h"
 
@@ -322,13 +323,12 @@ static unsigned affordable_connections(void)
     return (unsigned)count;
 }
 
-bool server_start(int listener, const char *certificate, const char *private_key)
+bool server_start(int listener, bool tls)
 {
     static struct MHD_Daemon *daemon; /* runs until the process exits */
     connection_limit = affordable_connections();
-    struct MHD_OptionItem tls[] = {
-        {MHD_OPTION_HTTPS_MEM_CERT, 0, (void *)certificate},
-        {MHD_OPTION_HTTPS_MEM_KEY, 0, (void *)private_key},
+    struct MHD_OptionItem of_tls[] = {
+        {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)certificate_retrieve},
         {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)"NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"},
         {MHD_OPTION_END, 0, NULL},
     };
@@ -337,11 +337,11 @@ bool server_start(int listener, const char *certificate, const char *private_key
         {MHD_OPTION_CONNECTION_LIMIT, connection_limit, NULL},
         {MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, NULL},
         {MHD_OPTION_CONNECTION_MEMORY_LIMIT, LIMIT_HEADER_BYTES, NULL},
-        {certificate ? MHD_OPTION_ARRAY : MHD_OPTION_END, 0, tls},
+        {tls ? MHD_OPTION_ARRAY : MHD_OPTION_END, 0, of_tls},
         {MHD_OPTION_END, 0, NULL},
     };
     unsigned flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC |
-                     MHD_USE_ERROR_LOG | (certificate ? MHD_USE_TLS : 0);
+                     MHD_USE_ERROR_LOG | (tls ? MHD_USE_TLS : 0);
     list_init(&clients);
     starting = true;
     daemon = MHD_start_daemon(flags, 0, NULL, NULL, on_request, NULL,            //

@@ -19,8 +19,8 @@
 
 #include <stdbool.h>
 
-/* Takes over a listening socket. The texts are PEM, or NULL without TLS. False after a message. */
-bool server_start(int listener, const char *certificate, const char *private_key);
+/* Takes over a listening socket. TLS needs certificate_install() first. False after a message. */
+bool server_start(int listener, bool tls);
 
 /* How many queries may block at once: three quarters of the connections. Any thread. */
 unsigned server_blocking_limit(void);
