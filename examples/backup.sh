@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# backup.sh MOUNT DIRECTORY COUNT - adds a checked backup to DIRECTORY, and keeps the newest COUNT.
+# backup.sh MOUNT DIRECTORY COUNT [METRICS] - adds a checked backup to DIRECTORY, and keeps the newest COUNT.
 #
 # Run it on a member, as root or as the node's user; raftfs-backup.timer does so every night.
-# The check is a restore into a temporary directory, which starts no node.
+# The file METRICS gets the time of the backup, for the alert RaftfsBackupOld.
 # If a step fails, no backup is added and none is deleted.
 set -euo pipefail
 umask 077
 die() { echo "backup.sh: $*" >&2; exit 1; }
-[[ $# = 3 && $3 =~ ^[1-9][0-9]{0,5}$ ]] || die "usage: backup.sh MOUNT DIRECTORY COUNT"
+[[ $# = [34] && $3 =~ ^[1-9][0-9]{0,5}$ ]] || die "usage: backup.sh MOUNT DIRECTORY COUNT [METRICS]"
 [ -e "$1/.status" ] || die "no raftfs is mounted on $1"
-mount=$1 directory=$2 count=$3
+mount=$1 directory=$2 count=$3 metrics=${4:-}
 
 mkdir -p "$directory"
 work=$(mktemp -d "$directory/.unchecked.XXXXXX")
@@ -18,12 +18,12 @@ trap 'rm -rf "$work"' EXIT
 
 # Without a quorum, `backup` succeeds with this node's replica, which may be stale.
 raftfsctl -m "$mount" -t 60 wait
+began=$(date +%s)
+cluster=$(sed -n 's/^cluster: //p' "$mount/.status")
 result=$(raftfsctl -m "$mount" -o json backup "$work/backup.db")
 [[ $result == *'"may_be_stale":false'* ]] || die "the quorum was lost, so the backup may be stale"
 
-# --restore only warns of data that does not match its fingerprint.
-said=$(raftfs --restore "$work/backup.db" -id check -data "$work/restored" 2>&1) || die "$said"
-[[ $said != *" is corrupt"* ]] || die "$said"
+raftfs --check-backup "$work/backup.db"
 
 backup=$directory/raftfs-$(date -u +%Y%m%dT%H%M%SZ).db
 mv "$work/backup.db" "$backup"
@@ -34,3 +34,14 @@ backups=("$directory"/raftfs-????????T??????Z.db) # the oldest first
 for ((k = 0; k < ${#backups[@]} - count; k++)); do
     [ "${backups[k]}" = "$backup" ] || rm "${backups[k]}"
 done
+
+# By rename, so that node_exporter never reads half of it.
+if [ -n "$metrics" ]; then
+    cat >"$metrics.new" <<END
+# HELP raftfs_backup_timestamp_seconds When the newest checked backup was taken.
+# TYPE raftfs_backup_timestamp_seconds gauge
+raftfs_backup_timestamp_seconds{cluster="$cluster"} $began
+END
+    chmod 644 "$metrics.new"
+    mv "$metrics.new" "$metrics"
+fi

@@ -142,6 +142,29 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is unhealthy: see the health line of its .status"
 
+  - name: raftfs-upkeep
+    rules:
+      # Prometheus cannot scrape a server whose certificate has expired, so that is remembered for a day.
+      - alert: RaftfsCertificateExpires
+        expr: >
+          last_over_time(raftfs_http_certificate_expiry_timestamp_seconds[1d]) - time() < clamp_max(
+            (last_over_time(raftfs_http_certificate_expiry_timestamp_seconds[1d])
+              - last_over_time(raftfs_http_certificate_start_timestamp_seconds[1d])) / 4, 14 * 86400)
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of raftfs-http on {{ $labels.instance }} has {{ $value | humanizeDuration }} left: renew it, and reload"
+
+      # backup.sh writes this metric. It is remembered in case the machine that took the backups is gone.
+      - alert: RaftfsBackupOld
+        expr: >
+          time() - max by (cluster) (last_over_time(raftfs_backup_timestamp_seconds[30d])) > 36 * 3600
+          and on (cluster) raftfs:node_live
+        labels:
+          severity: warning
+        annotations:
+          summary: "The newest backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old: see journalctl -u raftfs-backup"
+
   # Clients that are not scraped show only in the first two, which use the members' metrics.
   - name: raftfs-clients
     rules:

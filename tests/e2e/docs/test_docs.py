@@ -376,39 +376,43 @@ SCRIPTS = {
             """,
         "A nightly backup": ONE + """
             for dir in /usr/share/doc /usr/local/sbin /var/backups; do mount -t tmpfs tmpfs $dir; done
+            mkdir -p /var/lib/prometheus/node-exporter
             mkdir -p /usr/share/doc/raftfs /etc/systemd/system /var/backups/raftfs
             cp -r /run/examples /usr/share/doc/raftfs
             systemctl() {
                 case $1 in
                 enable) grep OnCalendar= "/etc/systemd/system/$3" ;;
-                start) $(sed -n s/^ExecStart=//p "/etc/systemd/system/$2") ;;
+                start)
+                    mkdir -p "/var/lib/$(sed -n s/^StateDirectory=//p "/etc/systemd/system/$2")"
+                    $(sed -n s/^ExecStart=//p "/etc/systemd/system/$2") ;;
                 esac
             }
             touch /var/backups/raftfs/{notes,raftfs-200001{10..23}T033000Z.db}
             BLOCK 0
             BLOCK 1
+            BLOCK 2
+            metrics=/var/lib/prometheus/node-exporter/raftfs-backup.prom
+            setpriv --reuid 65534 grep ^raftfs_backup_timestamp_seconds $metrics
+            written=$(stat -Lc %y $metrics)
             cd /var/backups/raftfs
             kept=$(ls -A)
             test "$(wc -l <<<"$kept")" = 15
             test -e notes -a ! -e raftfs-20000110T033000Z.db -a -s "$(tail -n 1 <<<"$kept")"
             # A backup that fails its check is not kept, and displaces none.
             export PATH=/tmp:$PATH
-            for check in 'truncate -s 5000 "$2"; exec /run/bin/raftfs "$@"' 'echo "$2 is corrupt" >&2'; do
-                printf '#!/bin/sh\\n%s\\n' "$check" >/tmp/raftfs
-                chmod +x /tmp/raftfs
-                if systemctl start raftfs-backup.service 2>/tmp/said; then false; fi
-                grep corrupt /tmp/said
-                test "$(ls -A)" = "$kept"
-            done
+            printf '#!/bin/sh\\n%s\\n' 'truncate -s 5000 "$2"; exec /run/bin/raftfs "$@"' >/tmp/raftfs
+            chmod +x /tmp/raftfs
+            if systemctl start raftfs-backup.service 2>/tmp/said; then false; fi
+            grep corrupt /tmp/said
+            test "$(ls -A)" = "$kept"
+            test "$(stat -Lc %y $metrics)" = "$written"
             """,
         "Checking a backup": ONE + """
-            mount -t tmpfs tmpfs /var/tmp
             raftfsctl backup backup.db
             {
             BLOCK 0
             } 2>said
-            grep "restored backup.db" said
-            if grep corrupt said; then false; fi
+            grep "backup.db is sound" said
             """,
         "Restoring one directory": ONE + """
             mount -t tmpfs tmpfs /var/tmp
@@ -526,10 +530,14 @@ SCRIPTS = {
             """,
         "Finding and releasing a lock": ONE + """
             fuser() { find /proc/[0-9]*/fd -lname "$1" | cut -d / -f 3; } # psmisc may be missing
+            await "feature_level: [3-9]"
             flock /mnt/raft/job.lock sh -c 'touch held; exec sleep infinity' &
             until test -e held; do sleep 0.1; done
             {
             BLOCK 0
+            } | grep " held  *flock exclusive 0-EOF  */job.lock"
+            {
+            BLOCK 1
             } | grep "flock /mnt/raft/job.lock"
             """,
         "Running a service on one node": ONE + """

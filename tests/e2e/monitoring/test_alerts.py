@@ -11,17 +11,20 @@ import os
 import re
 import shutil
 import socket
+import subprocess
 import time
 
 import pytest
 
+from certificates import DAY_S, Files, connect, request
 from cluster import RAFTFS, no_quorum, run, write_until_done
-from commands import SOURCE, ctl_json
+from commands import CTL, SOURCE, ctl_json
 from disks import MIB, small_disks
 from faults import FaultyDisk, WrongClock
 from mock_client import MockClient
 from prometheus import promtool
 from restarts import eventually
+from web import Server
 
 RULES = f"{SOURCE}/examples/prometheus-alerts.yml"
 
@@ -48,6 +51,13 @@ class Recording:
                             series = f'{name}{{instance="{self.host or node.name}:9100",{labels}}}'
                             self.series.setdefault(series, {})[self.minutes] = value
             self.minutes += 1
+
+    def add_dates(self, instance, text, age_s=0):
+        """Those of its metrics that are dates, for the last minute. promtool's time starts at 0."""
+        for name, labels, value in re.findall(r"^(\w+_timestamp_seconds)\{?(.*?)\}? (\d+)$", text, re.M):
+            if name in self.used:
+                date = int(value) - int(time.time()) - age_s + 60 * (self.minutes - 1)
+                self.series.setdefault(f'{name}{{instance="{instance}",{labels}}}', {})[self.minutes - 1] = str(date)
 
     def expect(self, alerts, *subjects, minutes_later=0):
         """Of the alerts that match, exactly these fire: "NAME", or "NAME MEMBER_OR_NODE"."""
@@ -303,6 +313,43 @@ def test_a_clock_is_wrong(cluster):
     r.scrape(4)
     r.expect("WrongClock", "WrongClock node3")
     r.check()
+
+
+def test_a_certificate_nears_its_expiry(cluster, top):
+    cluster.start(1)
+    files = Files(top)
+    r = Recording(cluster)
+    for start_days, expiry_days, late in (-70, 20, False), (-80, 10, True), (-4, 2, False), (-5, 1, True):
+        files.issue(start_days * DAY_S, expiry_days * DAY_S)
+        with Server(top, cluster.nodes[0].mount, files.options) as server, contextlib.closing(connect(server)) as c:
+            metrics = request(c, "/metrics").text
+        assert (" expires at " in server.log()) == late
+        r.scrape()
+        r.add_dates("node1:8500", metrics)
+        r.expect("CertificateExpires", *["CertificateExpires"] * late)
+    r.expect("CertificateExpires", "CertificateExpires", minutes_later=30)  # scrapes have stopped
+    r.check()
+    promtool("check", "metrics", text=metrics)
+
+
+def test_backups_stop(cluster, top):
+    cluster.start(1)
+    subprocess.run([f"{SOURCE}/examples/backup.sh", cluster.nodes[0].mount, f"{top}/backups", "1", f"{top}/metrics"],
+                   env={**os.environ, "PATH": f"{os.path.dirname(RAFTFS)}:{os.path.dirname(CTL)}:{os.environ['PATH']}"},
+                   check=True)
+    with open(f"{top}/metrics") as f:
+        metrics = f.read()
+    r = Recording(cluster)
+    r.scrape()
+    r.add_dates("node1:9100", metrics, age_s=36 * 3600 - 600)
+    r.expect("BackupOld")
+    r.scrape(12)  # the machine that took it has gone
+    r.expect("BackupOld", "BackupOld")
+    r.scrape()
+    r.add_dates("node2:9100", metrics)
+    r.expect("BackupOld")
+    r.check()
+    promtool("check", "metrics", text=metrics)
 
 
 @pytest.mark.needs_no_mount

@@ -195,5 +195,6 @@ def test_examples_ask_for_what_is_there(fleet):
     texts = dashboard_queries()
     with open(f"{EXAMPLES}/prometheus-alerts.yml") as f:
         texts.append(f.read())
-    asked = set(re.findall(r"raftfs_\w+", " ".join(texts)))
+    # Those of raftfs-http and backup.sh are checked with their alerts.
+    asked = set(re.findall(r"raftfs_(?!http_|backup_)\w+", " ".join(texts)))
     assert len(asked) > 10 and asked <= there, asked - there
