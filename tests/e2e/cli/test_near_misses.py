@@ -68,7 +68,8 @@ def test_such_a_list_stops_no_node_that_can_do_without_it(cluster):
 @pytest.mark.needs_no_mount
 def test_options_and_commands_of_raftfsctl():
     for typed, said in [
-            ("status --json", "use -o json"), ("--json status", "use -o json"), ("status -json", "use -o json"),
+            ("status --json", "use -o json"), ("--json status", "use -o json"),
+            ("status -json", "use -o json"),
             ("status --format=json", "use -o json"), ("wait --timeout 5", "use -t SECONDS"),
             ("--mount /x status", "use -m DIR"), ("undo x -y", "use --yes"),
             ("sync a b --dryrun", "did you mean --dry-run?"), ("sync a b -delete", "did you mean --delete?"),
@@ -85,7 +86,8 @@ def test_options_of_raftfs_http():
 
 @pytest.mark.needs_no_mount
 def test_failed_output_is_reported_with_its_cause():
-    for argv in [RAFTFS, "--help"], [RAFTFS, "--version"], [RAFTFS, "--new-key"], [HTTP, "-help"], [HTTP, "-version"]:
+    for argv in ([RAFTFS, "--help"], [RAFTFS, "--version"], [RAFTFS, "--new-key"], [HTTP, "-help"],
+                 [HTTP, "-version"]):
         with open("/dev/full", "w") as full:
             r = subprocess.run(argv, stdout=full, stderr=subprocess.PIPE, text=True)
         assert r.returncode == 1 and "standard output: No space left on device" in r.stderr, r

@@ -52,7 +52,8 @@ def test_ranges_and_paths(cluster):
     node.wait_level()
     odd = "app/sub/a b\n\\=é"
     os.makedirs(node.path("app/sub"))
-    with opened(node.path(odd)) as ranged, opened(node.path("apple")) as whole, opened(node.path("gone")) as gone:
+    with opened(node.path(odd)) as ranged, opened(node.path("apple")) as whole, \
+            opened(node.path("gone")) as gone:
         fcntl.lockf(ranged, fcntl.LOCK_SH, 10, 5)
         fcntl.lockf(ranged, fcntl.LOCK_EX, 0, 100)
         fcntl.flock(whole, fcntl.LOCK_SH)

@@ -57,7 +57,8 @@ class Recording:
         for name, labels, value in re.findall(r"^(\w+_timestamp_seconds)\{?(.*?)\}? (\d+)$", text, re.M):
             if name in self.used:
                 date = int(value) - int(time.time()) - age_s + 60 * (self.minutes - 1)
-                self.series.setdefault(f'{name}{{instance="{instance}",{labels}}}', {})[self.minutes - 1] = str(date)
+                series = f'{name}{{instance="{instance}",{labels}}}'
+                self.series.setdefault(series, {})[self.minutes - 1] = str(date)
 
     def expect(self, alerts, *subjects, minutes_later=0):
         """Of the alerts that match, exactly these fire: "NAME", or "NAME MEMBER_OR_NODE"."""
@@ -321,8 +322,9 @@ def test_a_certificate_nears_its_expiry(cluster, top):
     r = Recording(cluster)
     for start_days, expiry_days, late in (-70, 20, False), (-80, 10, True), (-4, 2, False), (-5, 1, True):
         files.issue(start_days * DAY_S, expiry_days * DAY_S)
-        with Server(top, cluster.nodes[0].mount, files.options) as server, contextlib.closing(connect(server)) as c:
-            metrics = request(c, "/metrics").text
+        with Server(top, cluster.nodes[0].mount, files.options) as server:
+            with contextlib.closing(connect(server)) as connection:
+                metrics = request(connection, "/metrics").text
         assert (" expires at " in server.log()) == late
         r.scrape()
         r.add_dates("node1:8500", metrics)
@@ -334,9 +336,9 @@ def test_a_certificate_nears_its_expiry(cluster, top):
 
 def test_backups_stop(cluster, top):
     cluster.start(1)
-    subprocess.run([f"{SOURCE}/examples/backup.sh", cluster.nodes[0].mount, f"{top}/backups", "1", f"{top}/metrics"],
-                   env={**os.environ, "PATH": f"{os.path.dirname(RAFTFS)}:{os.path.dirname(CTL)}:{os.environ['PATH']}"},
-                   check=True)
+    path = f"{os.path.dirname(RAFTFS)}:{os.path.dirname(CTL)}:{os.environ['PATH']}"
+    subprocess.run([f"{SOURCE}/examples/backup.sh", cluster.nodes[0].mount, f"{top}/backups", "1",
+                    f"{top}/metrics"], env={**os.environ, "PATH": path}, check=True)
     with open(f"{top}/metrics") as f:
         metrics = f.read()
     r = Recording(cluster)

@@ -42,7 +42,8 @@ class Files:
         """Replaces both files; the dates count from now. Returns the certificate in DER."""
         self.start, self.expiry = int(time.time()) + start_s, int(time.time()) + expiry_s
         start, expiry = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(t)) for t in (self.start, self.expiry))
-        for argv in (["req", "-newkey", *key, "-nodes", "-subj", "/CN=test", "-keyout", self.key, "-out", "csr"],
+        for argv in (["req", "-newkey", *key, "-nodes", "-subj", "/CN=test", "-keyout", self.key,
+                      "-out", "csr"],
                      ["ca", "-batch", "-notext", "-config", "ca.conf", "-selfsign", "-keyfile", self.key,
                       "-startdate", start, "-enddate", expiry, "-in", "csr", "-out", self.chain]):
             subprocess.run(["openssl", *argv], cwd=self.directory, check=True, capture_output=True)
