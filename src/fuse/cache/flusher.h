@@ -12,6 +12,11 @@
  * The child only saves time: no WRITE is answered before it is committed, and without the child the
  * kernel launders the rest. It is no thread, because it may sleep uninterruptibly until we reply.
  *
+ * An unlock cannot write back by itself instead. syncfs(2) only starts FUSE's writeback, and would
+ * cost a process each time. fsync(2) needs an open of each file, takes the inode's lock, consumes
+ * the error that the program's close(2) has to report, and leaves the pages mapped, so that later
+ * stores would go unnoticed (mappings.h). Opens and remote changes launder pages in any case.
+ *
  *     IDLE -> STARTING -> SYNCING -> IDLE
  *
  * Thread: the loop's, except flusher_main().
