@@ -99,6 +99,7 @@ static void drop(struct inode *inode, const char *why)
     list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
         if (!m->leaving && relies_on_bytes(h)) { /* else the next daemon fences them */
             fence_lose(h);
+            fence_record(h);
             fenced++;
         }
     }

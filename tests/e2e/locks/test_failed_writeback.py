@@ -258,6 +258,21 @@ def test_a_refused_commit_fences_only_the_holders_of_that_file(node):
         assert (mapped(ask), node.read("f"), stored(node, "g")) == ("old", "old", "new")
 
 
+def test_a_fenced_process_commits_no_bytes_of_its_other_files(node):
+    node.write("g", "old")
+    with program(node) as ask:
+        map_and_store(ask, "g")
+        fail_writeback(node, ask)
+        ask("other = fd, m; 0")
+        map_and_store(ask)
+        fail_writeback(node, ask)
+        hook(node, "refuse")
+        ask("lockf(fd, LOCK_UN)")
+        with opened(node.path("g")) as fd:
+            wait_free(fd, fcntl.lockf)
+        assert (stored(node), node.read("g")) == ("old", "old")
+
+
 def test_a_close_reports_a_refused_commit(node):
     with program(node) as ask:
         map_and_store(ask)
@@ -407,13 +422,13 @@ def commit_through(node, database, trouble):
         drop_pages(node, shared)
         if database == "sqlite-checkpoint":
             ask("checkpoint")
-        assert ask(10) == 15
+        assert ask(9) == 14  # LMDB would get away with going back by an even number
         trouble(lambda: write_back_in_vain(node, root))
         drop_pages(node, shared)
         committed = ask(3)
     with program(node, DATABASES[database]) as ask:
         assert ask("keys") == list(range(committed))
-    return committed == 18
+    return committed == 17
 
 
 def drop_pages(node, name):
@@ -464,7 +479,7 @@ def test_a_database_keeps_its_commits_through_a_full_disk(small, database):
 
 @pytest.mark.parametrize("database, outage_s", [
     pytest.param(database, outage_s,
-                 marks=pytest.mark.long if (database, outage_s) == ("lmdb", 1) else pytest.mark.release)
+                 marks=pytest.mark.long if (database, outage_s) == ("lmdb", 3) else pytest.mark.release)
     for outage_s in (1, 3, 6, 10, 20) for database in DATABASES])
 @pytest.mark.real_deadlines
 def test_a_database_keeps_its_commits_through_an_outage(cluster, database, outage_s):
@@ -477,6 +492,8 @@ def test_a_database_keeps_its_commits_through_an_outage(cluster, database, outag
         end = time.monotonic() + outage_s
         for other in cluster.others(node):
             other.pause()
+        if outage_s > 1:  # else the writeback times out, and lands later
+            node.wait("the loss of the quorum", lambda status: status["quorum"].startswith("no"))
         write_back()
         time.sleep(max(0, end - time.monotonic()))
         for other in cluster.others(node):
