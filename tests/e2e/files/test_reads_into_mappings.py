@@ -139,3 +139,23 @@ def test_a_read_into_a_mapping_of_a_paused_node(three):
                 burst.submit(Aio.READ, large)
             assert read_as(65534, node, "key") == b"new"
         assert burst.reap(40, PATIENCE_S) == [MIB] * 40
+
+
+def is_disconnected(root):
+    try:
+        os.statvfs(root)
+    except OSError as e:
+        assert e.errno in (errno.ENOTCONN, errno.ECONNABORTED)
+        return True
+    return False
+
+
+@pytest.mark.long
+def test_a_stop_ends_the_connection_although_a_reply_is_blocked(three):
+    node = three.leader()
+    root = os.open(node.mount, os.O_PATH)
+    with blocked_reply(three, node, three.others(node)[0]):
+        node.process.terminate()
+        eventually("the end of the connection", lambda: is_disconnected(root))
+    os.close(root)
+    assert node.reap() == 0
