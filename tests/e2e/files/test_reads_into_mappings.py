@@ -118,26 +118,24 @@ def blocked_reply(cluster, node, other):
 
 
 def read_as(uid, node, name):
-    """On another thread. A child would wait for the paused node, to close what it has inherited."""
-    def read():
+    ctypes.CDLL(None).setfsuid(0)
+    with opened(node.path(name), os.O_RDONLY) as fd:
         ctypes.CDLL(None).setfsuid(uid)
         return os.pread(fd, 100, 0)
 
-    with opened(node.path(name), os.O_RDONLY) as fd, ThreadPoolExecutor(1) as pool:
-        return pool.submit(read).result()
-
 
 def test_a_read_into_a_mapping_of_a_paused_node(three):
+    """Others are threads: a child would wait for the paused node, to close what it has inherited."""
     node = three.leader()
     node.write("large", "x" * MIB)
     with (opened(node.path("large"), os.O_RDONLY | os.O_DIRECT) as large,
-          contextlib.closing(Burst(40, MIB)) as burst):
+          contextlib.closing(Burst(40, MIB)) as burst, ThreadPoolExecutor(1) as pool):
         with blocked_reply(three, node, three.others(node)[0]):
-            node.write("key", "new")
-            assert read_as(0, node, "key") == b"new"
+            pool.submit(node.write, "key", "new").result(PATIENCE_S)
+            assert pool.submit(read_as, 0, node, "key").result(PATIENCE_S) == b"new"
             for _ in range(40):  # these wait behind the blocked reply, and fill root's queue
                 burst.submit(Aio.READ, large)
-            assert read_as(65534, node, "key") == b"new"
+            assert pool.submit(read_as, 65534, node, "key").result(PATIENCE_S) == b"new"
         assert burst.reap(40, PATIENCE_S) == [MIB] * 40
 
 
