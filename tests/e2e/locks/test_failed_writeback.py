@@ -451,6 +451,7 @@ def can_write(node):
 def small(cluster):
     """A node, and a context in which its disk is full."""
     node = cluster.add()
+    node.environment["RAFTFS_SHRINK"] = ""  # small segments would fit into what fill() leaves
     with small_disks(cluster, [node], 200) as [disk]:
         cluster.start_all()
         node.wait_level()
