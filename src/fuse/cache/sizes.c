@@ -6,21 +6,21 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "base/array.h"
 #include "base/memory.h"
 #include "fuse/caller/reopen.h"
+#include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 
 /* Reads are held, so only a local change that runs meanwhile can discard many answers. */
 enum { ASK_TRIES = 32 };
 
-/* The work on one inode. Its requests count as running. */
+/* The work for one request, which counts as running. */
 struct settling {
     struct notify_task task;
+    struct list_link of_inode;
     struct inode *inode; /* a reference */
     struct request *request;
-    struct array followers; /* pointers to the requests that have come since */
     bool holds_reads;
     struct list reads;
 
@@ -29,11 +29,12 @@ struct settling {
     uint64_t nodeid;
     struct store_attr attr;
     uint64_t store_bytes; /* under open_lock: the file has had no smaller size since */
+    bool is_outdated;     /* under open_lock: by something that has no version */
+    bool has_handle;
     bool must_ask;
     bool may_store;   /* if it does not ask, or does so in vain */
     bool invalidates; /* before that */
     int fd;           /* with O_PATH, or -1 */
-    bool was_taken;
 };
 
 static uint64_t min(uint64_t a, uint64_t b)
@@ -51,8 +52,25 @@ static uint64_t max(uint64_t a, uint64_t b)
 /* A STORE that is under way must not undo a truncation. */
 static void limit_store(struct kernel_size *k, uint64_t bytes)
 {
-    if (k->settling)
-        k->settling->store_bytes = min(k->settling->store_bytes, bytes);
+    list_for_each_entry (struct settling, s, &k->settlings, of_inode)
+        s->store_bytes = min(s->store_bytes, bytes);
+}
+
+static void unsettle(struct kernel_size *k, uint64_t most_bytes)
+{
+    k->is_unsettled = true;
+    k->most_bytes = max(k->most_bytes, most_bytes);
+    list_for_each_entry (struct settling, s, &k->settlings, of_inode)
+        s->is_outdated = true;
+}
+
+/* An alias has a size of its own, of which nothing is known. */
+static bool is_due(const struct inode *inode, uint64_t nodeid, uint64_t version, bool has_handle)
+{
+    const struct kernel_size *k = &inode->size;
+    if (nodeid != inode->link.key)
+        return has_handle;
+    return k->is_unsettled && version > (has_handle ? k->settled_version : k->tried_version);
 }
 
 static bool has_same_access(const struct store_attr *a, const struct store_attr *b)
@@ -60,17 +78,22 @@ static bool has_same_access(const struct store_attr *a, const struct store_attr 
     return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid;
 }
 
-/* A change through an alias (file/inode.h) reaches another inode of the kernel. */
+/*
+ * A change through an alias (file/inode.h) reaches another inode of the kernel. A write that
+ * replaces the content is an ordinary one to the kernel, and lowers no size.
+ */
 static void note_change(struct mount *m, struct kernel_size *k, const struct store_change *change)
 {
     const uint64_t bytes = change->attr.size_bytes;
-    const bool is_followed =
-        change->local && !k->is_unsettled && !k->has_lost_change && m->aliases.count == 0;
-    if (!is_followed && (k->attr.ino ? bytes != k->attr.size_bytes : change->data))
+    const bool shrinks_by_write = change->emptied && bytes > 0 && bytes < k->most_bytes;
+    const bool is_followed = change->local && !shrinks_by_write && !k->is_unsettled &&
+                             !k->has_lost_change && m->aliases.count == 0;
+    if (shrinks_by_write ||
+        (!is_followed && (k->attr.ino ? bytes != k->attr.size_bytes : change->data)))
         k->is_unsettled = true;
     if (!change->local && k->attr.ino && !has_same_access(&k->attr, &change->attr))
         k->has_other_access = true;
-    k->most_bytes = is_followed ? bytes : max(k->most_bytes, bytes);
+    k->most_bytes = is_followed ? bytes : max(k->most_bytes, max(k->attr.size_bytes, bytes));
     k->attr = change->attr;
     limit_store(k, bytes);
 }
@@ -94,8 +117,7 @@ void sizes_unsettle_all(struct mount *m)
         struct kernel_size *k = &map_entry(link, struct inode, link)->size;
         limit_store(k, 0);
         k->attr = (struct store_attr){0};
-        k->most_bytes = UINT64_MAX;
-        k->is_unsettled = true;
+        unsettle(k, UINT64_MAX);
         k->settled_version = k->tried_version = 0;
     }
     pthread_mutex_unlock(&m->open_lock);
@@ -114,9 +136,9 @@ void sizes_note_open(const struct request *r, const struct store_attr *attr)
     }
     if (r->fi.flags & O_TRUNC) {
         limit_store(k, 0);
+        k->most_bytes = k->is_unsettled ? k->most_bytes : 0;
     } else if (told && r->opcode == FUSE_OPEN && told - 1 != attr->size_bytes) {
-        k->is_unsettled = true;
-        k->most_bytes = max(k->most_bytes, told - 1);
+        unsettle(k, told - 1);
     }
     pthread_mutex_unlock(&m->open_lock);
 }
@@ -124,17 +146,23 @@ void sizes_note_open(const struct request *r, const struct store_attr *attr)
 void sizes_note_hidden(struct inode *inode, uint64_t bytes)
 {
     pthread_mutex_lock(&inode->mount->open_lock);
-    inode->size.is_unsettled = true;
-    inode->size.most_bytes = max(inode->size.most_bytes, bytes);
+    unsettle(&inode->size, bytes);
     pthread_mutex_unlock(&inode->mount->open_lock);
+}
+
+void sizes_note_entry(struct mount *m, uint64_t nodeid, uint64_t bytes)
+{
+    struct inode *inode = inode_find(m, nodeid);
+    if (inode && bytes > 0 && deferred_hides_content(inode))
+        sizes_note_hidden(inode, bytes);
 }
 
 void sizes_note_lost_change(const struct request *r)
 {
     struct kernel_size *k = &r->handle->inode->size;
     pthread_mutex_lock(&r->mount->open_lock);
-    k->has_lost_change = k->is_unsettled = true;
-    k->most_bytes = UINT64_MAX; /* it may have been a truncation, and be applied already */
+    k->has_lost_change = true;
+    unsettle(k, UINT64_MAX); /* it may have been a truncation, and be applied already */
     pthread_mutex_unlock(&r->mount->open_lock);
 }
 
@@ -168,25 +196,31 @@ static void grow(struct settling *s)
         store_size(m, s->nodeid, bytes);
 }
 
-/* Whether the kernel's inode has these attributes, or later ones. It sends no request. */
-static bool has_taken(int fd, const struct store_attr *attr)
+static int look(int fd, int sync, struct statx *st)
 {
-    struct statx st;
-    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE | STATX_CTIME, &st) < 0)
-        return false;
-    const int64_t ctime_ns = st.stx_ctime.tv_sec * INT64_C(1000000000) + st.stx_ctime.tv_nsec;
-    return ctime_ns > attr->ctime_ns ||
-           (ctime_ns == attr->ctime_ns && st.stx_size == attr->size_bytes);
+    return statx(fd, "", AT_EMPTY_PATH | sync, STATX_SIZE | STATX_CTIME, st);
 }
 
+static int64_t ctime_of(const struct statx *st)
+{
+    return st->stx_ctime.tv_sec * INT64_C(1000000000) + st->stx_ctime.tv_nsec;
+}
+
+/* Each change has another ctime, but a later one need not have a greater. */
 static bool ask_until_taken(int fd, const struct store_attr *attr)
 {
-    struct statx st;
-    for (int tries = 0; !has_taken(fd, attr); tries++)
-        if (tries == ASK_TRIES ||
-            statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st) < 0)
-            return false;
-    return true;
+    struct statx kept, answer;
+    int64_t ctime_ns = attr->ctime_ns;
+    uint64_t bytes = attr->size_bytes;
+    for (int tries = 0; look(fd, AT_STATX_DONT_SYNC, &kept) == 0; tries++) {
+        if (ctime_of(&kept) == ctime_ns && kept.stx_size == bytes)
+            return true;
+        if (tries == ASK_TRIES || look(fd, AT_STATX_FORCE_SYNC, &answer) < 0)
+            break;
+        ctime_ns = ctime_of(&answer);
+        bytes = answer.stx_size;
+    }
+    return false;
 }
 
 static void close_file(struct settling *s)
@@ -196,51 +230,59 @@ static void close_file(struct settling *s)
     s->fd = -1;
 }
 
-static void run(struct notify_task *task)
-{
-    struct settling *s = (struct settling *)task;
-    s->mount->sizes.asker = gettid();
-    s->was_taken = s->fd >= 0 && ask_until_taken(s->fd, &s->attr);
-    close_file(s); /* not on the loop: the last reference waits for the file's pages */
-    if (!s->was_taken && s->may_store)
-        grow(s);
-}
-
-/* ---- Settling ---- */
-
 /* Under open_lock. */
-static void note_settled(struct kernel_size *k, const struct settling *s)
+static void note_settled(struct kernel_size *k, const struct settling *s, bool was_taken)
 {
-    k->tried_version = s->attr.version;
-    if (s->must_ask && !s->was_taken && !s->request->handle)
+    k->tried_version = max(k->tried_version, s->attr.version);
+    if (s->must_ask && !was_taken && !s->has_handle)
         return;
-    k->settled_version = s->attr.version;
-    if (k->attr.version > s->attr.version || k->attr.ctime_ns > s->attr.ctime_ns)
+    k->settled_version = max(k->settled_version, s->attr.version);
+    if (k->attr.version > s->attr.version || (k->attr.ino && !has_same_access(&k->attr, &s->attr)))
         return;
     k->attr = s->attr;
     k->most_bytes = s->attr.size_bytes;
     k->is_unsettled = k->has_other_access = false;
 }
 
+static void settle(struct settling *s)
+{
+    struct mount *m = s->mount;
+    m->sizes.asker = gettid();
+    const bool was_taken = s->fd >= 0 && ask_until_taken(s->fd, &s->attr);
+    if (!was_taken && s->may_store)
+        grow(s);
+    pthread_mutex_lock(&m->open_lock);
+    if (s->nodeid == s->inode->link.key && !s->is_outdated)
+        note_settled(&s->inode->size, s, was_taken);
+    pthread_mutex_unlock(&m->open_lock);
+}
+
+/* The work for an earlier request may have served this one. */
+static void run(struct notify_task *task)
+{
+    struct settling *s = (struct settling *)task;
+    pthread_mutex_lock(&s->mount->open_lock);
+    const bool is_still_due = is_due(s->inode, s->nodeid, s->attr.version, s->has_handle);
+    pthread_mutex_unlock(&s->mount->open_lock);
+    if (is_still_due)
+        settle(s);
+    close_file(s); /* not on the loop: the last reference waits for the file's pages */
+}
+
+/* ---- Settling ---- */
+
 static void on_settled(struct inbox_item *item)
 {
     struct settling *s = (struct settling *)item;
     struct mount *m = s->mount;
-    struct kernel_size *k = &s->inode->size;
     close_file(s); /* if the mount is stopping */
     pthread_mutex_lock(&m->open_lock);
-    k->settling = NULL;
-    if (s->nodeid == s->inode->link.key)
-        note_settled(k, s);
+    list_remove(&s->of_inode);
     pthread_mutex_unlock(&m->open_lock);
     m->sizes.settlings--;
     waiters_resume(&s->reads, 0);
     inode_put(s->inode);
     s->request->then(s->request);
-    struct request **followers = (struct request **)(void *)s->followers.data;
-    for (size_t i = 0; i < s->followers.bytes / sizeof(struct request *); i++)
-        sizes_settle(followers[i], followers[i]->then);
-    array_free(&s->followers);
     memory_free(s);
 }
 
@@ -253,8 +295,8 @@ static void on_reopened(void *ctx, int fd)
 }
 
 /*
- * Under open_lock. Nothing is known of the size of an alias. A GETATTR's answer may be discarded
- * only if a STORE does all that it would have done.
+ * Under open_lock. A GETATTR's answer may be discarded only if a STORE does all that it would have
+ * done.
  */
 static struct settling *new_settling(struct request *r, struct inode *inode)
 {
@@ -263,7 +305,7 @@ static struct settling *new_settling(struct request *r, struct inode *inode)
     const bool is_lock = r->opcode != FUSE_GETATTR;
     const bool may_be_larger = k->most_bytes > attr->size_bytes || r->nodeid != inode->link.key;
     const bool needs_answer = k->has_other_access || (may_be_larger && inode->paged);
-    struct settling *s = k->settling = memory_alloc(sizeof(*s));
+    struct settling *s = memory_alloc(sizeof(*s));
     *s = (struct settling){.task = {.item.deliver = on_settled, .run = run},
                            .inode = inode,
                            .request = r,
@@ -271,11 +313,13 @@ static struct settling *new_settling(struct request *r, struct inode *inode)
                            .nodeid = r->nodeid,
                            .attr = *attr,
                            .store_bytes = attr->size_bytes,
+                           .has_handle = r->handle,
                            .must_ask = may_be_larger || k->has_other_access,
                            .may_store = is_lock || !needs_answer,
                            .invalidates = inode->paged || (is_lock && may_be_larger),
                            .fd = -1};
     list_init(&s->reads);
+    list_push_back(&k->settlings, &s->of_inode);
     if (k->attr.version > attr->version)
         limit_store(k, k->attr.size_bytes);
     return s;
@@ -300,13 +344,9 @@ static void begin(struct settling *s)
  */
 static bool must_settle(const struct request *r, const struct inode *inode)
 {
-    const struct kernel_size *k = &inode->size;
-    if (r->nodeid != inode->link.key)
-        return r->handle;
     if (!r->handle && r->mount->notifier.caches_names && !inode->paged)
         return false;
-    return k->is_unsettled &&
-           r->result.attr.version > (r->handle ? k->settled_version : k->tried_version);
+    return is_due(inode, r->nodeid, r->result.attr.version, r->handle);
 }
 
 /* While a truncation is deferred, the size depends on who asks. */
@@ -331,13 +371,10 @@ void sizes_settle(struct request *r, request_fn *then)
     }
     r->then = then;
     pthread_mutex_lock(&m->open_lock);
-    const bool waits = must_settle(r, inode);
-    struct settling *s = waits && !inode->size.settling ? new_settling(r, inode) : NULL;
+    struct settling *s = must_settle(r, inode) ? new_settling(r, inode) : NULL;
     pthread_mutex_unlock(&m->open_lock);
     if (s)
         begin(s);
-    else if (waits)
-        array_append(&inode->size.settling->followers, (const void *)&r, sizeof(struct request *));
     else
         then(r);
 }
@@ -349,9 +386,11 @@ bool sizes_is_own(const struct request *r)
 
 bool sizes_hold_read(struct request *r, request_fn *again)
 {
-    struct settling *s = r->handle->inode->size.settling;
-    if (!s || !s->holds_reads)
-        return false;
-    request_park(r, &s->reads, again);
-    return true;
+    list_for_each_entry (struct settling, s, &r->handle->inode->size.settlings, of_inode) {
+        if (s->holds_reads) {
+            request_park(r, &s->reads, again);
+            return true;
+        }
+    }
+    return false;
 }

@@ -18,7 +18,8 @@
  *                the new size. Direct reads wait meanwhile. That also serves a file with a new mode
  *                or owner, whose answer a STORE must not discard.
  *
- * If /proc shows no such descriptor, a shrunk file is left to the caller's own answer.
+ * If /proc shows no such descriptor, a shrunk file is left to the caller's own answer. A caller can
+ * make that search as slow as it likes, so no request waits for another's.
  *
  * A file that is not open needs none of this. Of the answers that predate a change the kernel takes
  * at most one, so of the two that open(2) and the next call get, it takes one too.
@@ -36,13 +37,13 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "base/list.h"
 #include "fuse/request/walk.h"
 #include "store/types.h"
 
 struct inode;
 struct mount;
 struct request;
-struct settling;
 
 /* A mount's. */
 struct sizes {
@@ -60,7 +61,7 @@ struct kernel_size {
     uint64_t tried_version;   /* without one, whose caller may have no descriptor */
     bool has_other_access;    /* the kernel may have an older mode or owner */
     bool has_lost_change;     /* one has timed out, so the kernel may miss this node's changes */
-    struct settling *settling;
+    struct list settlings;    /* only the loop changes the list */
 };
 
 /* A batch is about to be visible. The applying thread. */
@@ -74,6 +75,9 @@ void sizes_note_open(const struct request *r, const struct store_attr *attr);
 
 /* The kernel is told the size before a deferred truncation, and no write will lower it again. */
 void sizes_note_hidden(struct inode *inode, uint64_t bytes);
+
+/* The kernel is given this size with a name, which may do the same. */
+void sizes_note_entry(struct mount *m, uint64_t nodeid, uint64_t bytes);
 
 /* A change of r->handle's file has an unknown outcome. */
 void sizes_note_lost_change(const struct request *r);

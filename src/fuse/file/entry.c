@@ -22,6 +22,7 @@ static bool note(struct mount *m, uint64_t dir, const char *name, uint64_t nodei
     if (!notify_told(m, dir, name, nodeid, S_ISDIR(attr->mode), unless_doomed))
         return false;
     recheck_note_entry(m, nodeid, attr);
+    sizes_note_entry(m, nodeid, attr->size_bytes);
     kept_named(m, nodeid_ino(nodeid));
     return true;
 }
@@ -68,7 +69,8 @@ void entry_note_listing(struct mount *m, uint64_t dir, char *entries, size_t byt
         memcpy(name, entry->dirent.name, entry->dirent.namelen);
         name[entry->dirent.namelen] = '\0';
         const struct fuse_attr *given = &entry->entry_out.attr;
-        const struct store_attr attr = {.mode = given->mode, .uid = given->uid, .gid = given->gid};
+        const struct store_attr attr = {
+            .mode = given->mode, .uid = given->uid, .gid = given->gid, .size_bytes = given->size};
         note(m, dir, name, entry->entry_out.nodeid, &attr, false);
         entry->entry_out.nodeid = epoch_kernel_id(m, entry->entry_out.nodeid);
         entries += FUSE_DIRENTPLUS_SIZE(entry);

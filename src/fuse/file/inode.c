@@ -25,6 +25,7 @@ static struct inode *add(struct mount *m, uint64_t ino)
     list_init(&inode->openers);
     list_init(&inode->claims);
     list_init(&inode->readers);
+    list_init(&inode->size.settlings);
     pthread_mutex_lock(&m->open_lock);
     map_insert(&m->inodes, ino, &inode->link);
     pthread_mutex_unlock(&m->open_lock);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The kernel has a file's size once a lock call or a stat has returned (src/fuse/cache/sizes.h)."""
+import concurrent.futures
 import contextlib
 import fcntl
 import mmap
@@ -11,10 +12,12 @@ import threading
 import pytest
 
 import async_io
+from cluster import PATIENCE_S
 from costs import requests_of
+from faults import WrongClock, delayed_calls
 from locking import opened
 from processes import iterations, processes
-from restarts import restart
+from restarts import eventually, restart
 
 PAGE = mmap.PAGESIZE
 SIZES = [3, 9, 2 * PAGE + 1, 3 * PAGE, PAGE, 5, 0, 7, 6, 3 * PAGE + 2]
@@ -186,6 +189,67 @@ def test_the_size_is_right_after_a_stat_has_shown_what_a_deferred_truncation_rem
             os.write(writer, b"new")
         fcntl.flock(fd, fcntl.LOCK_EX)
         assert end_by_append(fd) == 3
+
+
+@pytest.mark.parametrize("look", [lambda path: os.close(os.open(path, os.O_PATH)),
+                                  lambda path: os.listdir(os.path.dirname(path))], ids=["lookup", "listing"])
+def test_the_size_is_right_after_a_name_has_shown_what_a_deferred_truncation_removes(cluster, look):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.write("f", "old value")
+    with opened(node.path("f"), os.O_WRONLY | os.O_APPEND) as fd:
+        with opened(node.path("f"), os.O_WRONLY | os.O_TRUNC) as writer:
+            look(node.path("f"))
+            os.write(writer, b"new")
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        assert end_by_append(fd) == 3
+
+
+def test_the_size_is_right_after_a_rewrite_has_replaced_a_longer_value(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.wait_level()
+    node.write("f", "x")
+    with opened(node.path("f"), os.O_WRONLY | os.O_APPEND) as fd:
+        with opened(node.path("f"), os.O_WRONLY | os.O_TRUNC) as writer:
+            os.write(writer, b"a")
+            with concurrent.futures.ThreadPoolExecutor(1) as thread:
+                other = thread.submit(os.open, node.path("f"), os.O_WRONLY | os.O_TRUNC).result()
+                thread.submit(os.write, other, b"a longer value").result()
+            os.write(writer, b"b")
+        os.close(other)
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        assert (end_by_append(fd), node.read("f")) == (2, "abx")
+
+
+def test_the_size_is_right_after_the_clock_has_gone_back(cluster):
+    other, node = cluster.add(), cluster.add()
+    clocks = [WrongClock(other), WrongClock(node)]
+    cluster.start_all()
+    other.wait_level()
+    other.write("f", "old value")
+    with opened(node.path("f"), os.O_RDWR | os.O_APPEND) as fd:
+        for clock in clocks:
+            clock.set(-60)
+        os.truncate(other.path("f"), 3)
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        assert end_by_append(fd) == 3
+
+
+def test_a_lock_call_does_not_wait_while_the_descriptors_of_another_process_are_searched(pair):
+    other, node = pair
+    count = 4 * int(PATIENCE_S)
+    stats = f"import os, sys\nprint(*(os.dup(0) for _ in range({count})))\ninput()\nos.stat(sys.argv[1])"
+    with opened(node.path("f"), os.O_RDWR | os.O_APPEND) as fd, subprocess.Popen(
+            [sys.executable, "-uc", stats, node.path("f")],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as slow:
+        links = [f"/proc/{slow.pid}/fd/{number}" for number in slow.stdout.readline().split()]
+        os.truncate(other.path("f"), 0)
+        with delayed_calls(node, "statx", 0.5, paths=links) as has_begun:
+            print(file=slow.stdin, flush=True)
+            eventually("the search", has_begun)
+            subprocess.run(["flock", str(fd)], pass_fds=[fd], check=True, timeout=PATIENCE_S)
+            assert end_by_append(fd) == 0
 
 
 def keep_resizing():

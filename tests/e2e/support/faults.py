@@ -6,8 +6,11 @@ belongs to the test.
 """
 import contextlib
 import os
+import pathlib
+import subprocess
 import time
 
+import costs
 from cluster import PATIENCE_S, PLAIN, Timeout
 
 MODULE = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/faults/disk_faults.so")
@@ -27,6 +30,21 @@ class WrongClock:
     def set(self, offset_s):
         os.symlink(str(offset_s), f"{self.link}.new")
         os.rename(f"{self.link}.new", self.link)
+
+
+@contextlib.contextmanager
+def delayed_calls(node, call, seconds, paths=(), thread=None):
+    """System calls on these paths, or by this thread. Gives a function: whether one has begun."""
+    log = pathlib.Path(f"{node.data}.{call}")
+    target = ["-p", costs.threads(node, thread)[0].name] if thread else ["-fp", str(node.process.pid)]
+    argv = ["strace", "--quiet=path-resolution", "-o", log, *target, *(f"-P{path}" for path in paths),
+            "-e", f"trace={call}", "-e", f"inject={call}:delay_enter={int(seconds * 1e6)}"]
+    with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True) as strace:
+        try:
+            assert "attached" in strace.stderr.readline()
+            yield lambda: f"{call}(" in log.read_text()
+        finally:
+            strace.kill()
 
 
 class FaultyDisk:
