@@ -64,11 +64,25 @@ static bool cleans_up(const struct mount *m, const struct fuse_in_header *in)
     return in->opcode == FUSE_FORGET || in->opcode == FUSE_RELEASEDIR;
 }
 
+/*
+ * A running request may wait for this one: for a page's lock or writeback, or for its file's size
+ * (cache/sizes.h). No file outlives the epoch, so holding it would only put its failure off.
+ */
+static bool may_block_draining(const struct mount *m, const struct fuse_in_header *in)
+{
+    if (in->opcode == FUSE_GETATTR)
+        return in->pid && (pid_t)in->pid == m->sizes.asker;
+    return (in->opcode == FUSE_READ || in->opcode == FUSE_WRITE) && !nodeid_is_own(in->nodeid);
+}
+
 bool epoch_change_admit(struct mount *m, struct fuse_in_header *in)
 {
     struct epoch *e = &m->epoch;
     if (e->state >= EPOCH_DRAINING && concerns_tree(in)) {
-        hold(e, in);
+        if (may_block_draining(m, in))
+            answer(m, in, -ESTALE);
+        else
+            hold(e, in);
         return false;
     }
     if (epoch_translate(e, in) || cleans_up(m, in))

@@ -12,7 +12,8 @@ import pytest
 
 from clients import PATIENT, fails_with, forget_records, restore, return_to_image, save_image
 from cluster import PATIENCE_S, until_done, write_until_done
-from faults import FaultyDisk
+from costs import threads
+from faults import FaultyDisk, delayed_calls
 from locking import is_free, opened
 from restarts import eventually, try_restart
 
@@ -184,6 +185,43 @@ def test_a_restore_ends_locks_rewrites_and_waits(fleet):
     with opened(client.path("lock")) as lock:
         assert is_free(lock)
     assert member.read("v/rewritten") == "whole"
+
+
+MAPPER = """
+import fcntl, mmap, os, sys
+fd = os.open(sys.argv[1], os.O_RDWR)
+fcntl.flock(fd, fcntl.LOCK_EX)
+mapping = mmap.mmap(fd, 1)
+print(flush=True)
+exec(input())
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("thread, call, code", [
+    ("sizes", "statx", "os.lseek(fd, 0, os.SEEK_END)"),
+    ("notifier", "writev", "mapping[0] = 1; fcntl.flock(fd, fcntl.LOCK_UN)")], ids=["size", "writeback"])
+def test_a_restore_ends_while_a_call_waits_for_a_request_that_the_daemon_causes(fleet, thread, call, code):
+    fleet.start(1)
+    (member,) = fleet.nodes
+    client = fleet.client(fleet.volume("v", "rw"), options=PATIENT)
+    client.write("f", "saved")
+    fleet.ctl("backup", f"{fleet.top}/backup.db")
+    mapper = subprocess.Popen([sys.executable, "-c", MAPPER, client.path("f")], text=True,
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    assert mapper.stdout.readline() == "\n"
+    if thread == "sizes":
+        os.truncate(member.path("v/f"), 1)
+    with delayed_calls(client, call, 10 * PATIENCE_S, thread=thread) as has_begun:
+        print(code, file=mapper.stdin, flush=True)
+        eventually("the daemon's call", has_begun)
+        restore(fleet, member)
+        (applier,) = threads(client, "apply")  # it polls while the epoch ends
+        eventually("the end of the epoch", lambda: "nanosleep" in (applier / "wchan").read_text())
+    mapper.communicate(timeout=PATIENCE_S)
+    cluster = member.status()["cluster"]
+    client.wait("the new cluster", lambda s: (s["cluster"], s["health"]) == (cluster, "ok"))
+    assert client.read("f") == "saved"
 
 
 @pytest.mark.long
