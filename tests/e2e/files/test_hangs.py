@@ -10,9 +10,9 @@ import sys
 import pytest
 
 import async_io
-from cluster import PATIENCE_S, until_done
+from cluster import PATIENCE_S, close_of_gone, until_done
 from processes import iterations, processes
-from watchdog import watchdog
+from watchdog import Hang, watchdog
 
 
 def increment(share, offset):
@@ -164,3 +164,14 @@ def test_the_sender_of_a_transaction_may_exit(cluster):
     with watchdog(cluster, 2 * PATIENCE_S, "the program"):
         subprocess.run([sys.executable, "-S", "-c", SUBMIT_AND_EXIT], cwd=node.mount, env=env, check=True)
         assert node.read("key") != "old"
+
+
+def test_the_watchdog_ends_a_hang_of_a_mount_on_which_a_file_is_open(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    fd = os.open(node.path("file"), os.O_RDWR | os.O_CREAT)
+    node.pause()
+    with pytest.raises(Hang, match="requests unanswered"), watchdog(cluster, 0.1, "a write"):
+        os.write(fd, b"x")
+    close_of_gone(fd)
+    node.kill()

@@ -6,9 +6,9 @@ fails its request instead. Only connections that are mounted on the cluster's mo
 aborted.
 """
 import contextlib
+import ctypes
 import glob
 import os
-import subprocess
 import tempfile
 import threading
 from collections.abc import Iterator
@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from cluster import Cluster
 
 FUSECTL = "/sys/fs/fuse/connections"
+LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 class Hang(AssertionError):
@@ -31,18 +32,25 @@ def connections(cluster: Cluster) -> dict[str, str]:
             if m[4] in points and m[m.index("-") + 1].startswith("fuse")}
 
 
+def check(result: int, path: str) -> None:
+    if result != 0:
+        error = ctypes.get_errno()
+        raise OSError(error, os.strerror(error), path)
+
+
 @contextlib.contextmanager
 def fusectl() -> Iterator[str]:
+    """Starts no process: a child would close our descriptors of a stuck mount, and wait for its FLUSH."""
     if os.path.ismount(FUSECTL):
         yield FUSECTL
         return
     path = tempfile.mkdtemp(prefix="raftfs-fusectl-")
     try:
-        subprocess.run(["mount", "-t", "fusectl", "fusectl", path], check=True)
+        check(LIBC.mount(b"fusectl", os.fsencode(path), b"fusectl", ctypes.c_ulong(0), None), path)
         try:
             yield path
         finally:
-            subprocess.run(["umount", path], check=True)
+            check(LIBC.umount(os.fsencode(path)), path)
     finally:
         os.rmdir(path)
 
