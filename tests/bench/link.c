@@ -16,6 +16,7 @@
 #include <getopt.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -31,7 +32,7 @@ static const char usage_text[] =
     "usage: raftfs-link [options] PORT:TARGET…\n"
     "\n"
     "Forwards connections to each PORT of 127.0.0.1 to the port TARGET there. Prints \"ready\"\n"
-    "when it listens, and runs until it is killed.\n"
+    "when it listens, and runs until it is killed. SIGUSR1 lifts the rate limit.\n"
     "\n"
     "  --round-trip-ms MS  delay each direction by half of this (0)\n"
     "  --rate BYTES        per second, of all connections to one PORT together (no limit)\n"
@@ -79,6 +80,7 @@ static struct port ports[MAX_PORTS];
 static struct pipe pipes[MAX_PIPES];
 static int port_count, pipe_count;
 static uint64_t delay_ns, rate;
+static volatile sig_atomic_t is_lifted;
 static struct counters unshared, *counters = &unshared;
 
 static void die(const char *what)
@@ -277,6 +279,12 @@ static void share_counters(const char *path)
     close(fd);
 }
 
+static void lift(int signal)
+{
+    (void)signal;
+    is_lifted = true;
+}
+
 int main(int argc, char **argv)
 {
     static const struct option options[] = {{"round-trip-ms", required_argument, NULL, 'd'},
@@ -299,8 +307,11 @@ int main(int argc, char **argv)
     while (optind < argc)
         listen_at(argv[optind++]);
     prctl(PR_SET_TIMERSLACK, 1); /* the default would add 50 us to each delay */
+    signal(SIGUSR1, lift);
     puts("ready");
     fflush(stdout);
-    for (;;)
+    for (;;) {
+        rate = is_lifted ? 0 : rate;
         run_once();
+    }
 }

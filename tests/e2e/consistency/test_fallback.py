@@ -13,7 +13,7 @@ from cluster import PATIENCE_S, free_port, no_quorum, until_done, write_until_do
 from commands import CTL
 from released import SIXTH, released
 from restarts import eventually
-from snapshots import fill as outrun_log
+from snapshots import fill as outrun_log, match
 from web import Server
 
 FALLBACK = ["-o", "consistency=fallback,timeout=1"]
@@ -182,30 +182,41 @@ def test_a_client_outlasts_a_blank_member_and_remembers_a_revocation(fleet, rele
 @pytest.mark.long
 @pytest.mark.parametrize("by", ["log", pytest.param("snapshot", marks=pytest.mark.release)])
 def test_a_member_reads_its_replica_while_it_catches_up(cluster, links, by):
-    links(2, 0, rate=1000000)
+    """The backlog takes longer than any wait of this test, until the link's limit is lifted."""
+    link = links(2, 0, rate=100000)
     a, b = cluster.nodes
     cluster.start_all([*FALLBACK, "-o", "snapshot=200"])
     b.wait_level()
     assert ctl(a, "members", "demote", b.name).returncode == 0
     write_until_done(a, "key", "old")
     assert until_done(lambda: b.read("key")) == "old"
-    b.stop()
-    for k in range(30):
+    write_until_done(b, "own", "")  # with a session, a creation could be deferred
+    a.stop()
+    b.wait("the fallback", lambda s: s["fallback"] == "yes")
+    b.pause()
+    a.restart()
+    until_done(lambda: os.listdir(a.mount))
+    for k in range(100):
         with open(a.path(f"filler{k}"), "wb") as f:
             f.write(os.urandom(100000))
     if by == "snapshot":
-        outrun_log(a, pad=0, without=b)
+        outrun_log(a, pad=0, beyond=match(a.status(), a))
     write_until_done(a, "key", "new")
-    a.stop()
-    b.restart()
-    assert b.read("key") == "old"
+    write_until_done(a, "late", "kept")
 
-    a.restart()
+    b.resume()
     b.wait("the leader", lambda s: s["leader"] == a.name)
     with subprocess.Popen([CTL, "-m", b.mount, "wait"]) as waiting:
         assert b.read("key") == "old" and b.status()["health"] != "ok"
+        fails_with(errno.ENOENT, os.stat, b.path("late"))
+        for flags in os.O_APPEND, os.O_EXCL:  # the replica cannot tell whether the name is free
+            with no_quorum():
+                os.open(b.path("late"), os.O_WRONLY | os.O_CREAT | flags)
+        assert b.read("key") == "old" and waiting.poll() is None
+        link.lift_rate()
         eventually("the end of `wait`", lambda: b.read("key") and waiting.poll() is not None)
     assert waiting.returncode == 0 and b.status()["fallback"] == "no" and b.read("key") == "new"
+    assert until_done(lambda: b.read("late")) == "kept"
 
 
 @pytest.mark.long

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """links.py - nodes that reach each other through tests/bench/link.c, which delays and counts."""
 import os
+import signal
 import struct
 import subprocess
 
@@ -33,6 +34,9 @@ class Links:
         """By all nodes so far."""
         with open(self.counters, "rb") as f:
             return int(struct.unpack("=QQ", f.read())[0])
+
+    def lift_rate(self) -> None:
+        self.process.send_signal(signal.SIGUSR1)
 
     def close(self) -> None:
         self.process.kill()
