@@ -28,7 +28,7 @@ struct cache_notes {
     struct feed_welcome welcome; /* the last one; cluster 0: none yet */
     struct feed_cluster view;
     uint32_t connect_crc; /* of the -connect under which the view was learnt; 0: unknown */
-    bool has_revoked_key; /* a member has said so, and no barrier has passed since */
+    bool has_revoked_key; /* a member has said so (uplink.c) */
     uint8_t revoked_key_id[KEY_ID_BYTES];
 };
 

@@ -212,7 +212,7 @@ void uplink_flush(struct client *c);
 /* A barrier has passed, and all before it is applied. */
 void uplink_confirm(struct client *c);
 
-/* Whether the key file has a key that was revoked, and no barrier has passed since. */
+/* Whether the key file has the key whose revocation is saved. */
 bool uplink_holds_revoked_key(const struct client *c);
 
 /* Closes the connection, and starts afresh at the next tick. */

@@ -7,9 +7,10 @@
  * one without a quorum passes no barrier, so it counts as silent. After a round that fails, the
  * client backs off, raises its timeout, and offers its next key.
  *
- * A revocation that a member has stated is saved, and only a barrier clears it: a member that lags
- * still accepts the key. A refused handshake is not saved, since anything at that address can
- * cause one.
+ * A revocation that a member has stated is saved, and counts while the key file has that key. Only
+ * a barrier that passes meanwhile clears it: a member that lags still accepts the key, and the old
+ * file may be put back after a new one. A refused handshake is not saved, since anything at that
+ * address can cause one.
  *
  * What was told under another -connect is not tried: the new one may name a restored cluster, and
  * the original would accept the same key.
@@ -312,7 +313,8 @@ void uplink_confirm(struct client *c)
     u->state = UPLINK_CONFIRMED;
     u->in_round = false;
     u->failed_rounds = 0;
-    c->notes.has_revoked_key = false;
+    if (uplink_holds_revoked_key(c)) /* it is valid again, or the file has another that is */
+        c->notes.has_revoked_key = false;
     u->problem.kind = u->reported = PROBLEM_NONE;
     session_note_leader(c);
     report_info("connected to %s at %s as %s; up to date at index %ju", c->notes.welcome.member,

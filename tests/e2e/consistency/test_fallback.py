@@ -11,6 +11,7 @@ import pytest
 from clients import fails_with
 from cluster import PATIENCE_S, free_port, no_quorum, until_done, write_until_done
 from commands import CTL
+from key_files import put_keys
 from released import SIXTH, released
 from restarts import eventually
 from snapshots import fill as outrun_log, match
@@ -177,6 +178,39 @@ def test_a_client_outlasts_a_blank_member_and_remembers_a_revocation(fleet, rele
     member.stop()
     reboot(current)
     falls_back()
+
+
+def test_a_revocation_stays_with_its_key(fleet):
+    def falls_back_with(*keys):
+        client.stop()
+        client.key_options = put_keys(client, *keys)
+        client.start(options=["-o", "consistency=fallback,timeout=0.2"])
+        try:
+            return client.read("key") == "value"
+        except TimeoutError:
+            assert "was revoked" in client.status()["health"]
+            return False
+
+    def connect_once():
+        member.start()
+        client.wait_healthy()
+        member.stop()
+
+    fleet.start(1)
+    member, = fleet.nodes
+    old, new = fleet.volume("v"), fleet.credential("new", "v")
+    member.write("v/key", "value")
+    client = fleet.client(old)
+    client.wait_value("key", "value")
+    fleet.ctl("client", "remove", "v")
+    client.wait_health("was revoked")
+    member.stop()
+    assert falls_back_with(new)
+    connect_once()
+    assert not falls_back_with(old)
+    assert not falls_back_with(new, old)
+    connect_once()
+    assert falls_back_with(new, old)
 
 
 @pytest.mark.long
