@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* raftfsctl.c - the command line. */
+#include <ctype.h>
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -160,13 +161,20 @@ static const char *advise_option(const char *word, const struct option *known)
     char name[SPELLING_NAME_BYTES];
     spelling_option_name(word, name);
     const char *form = suggestion_option(name);
-    const struct option *nearest = strlen(name) > 2 ? spelling_nearest_option(name, known) : NULL;
+    const struct option *nearest = strlen(name) > 1 ? spelling_nearest_option(name, known) : NULL;
     if (form)
         snprintf(advice, sizeof(advice), "; use %s", form);
     else if (nearest)
         snprintf(advice, sizeof(advice), "; did you mean --%s%s?", nearest->name,
                  !nearest->has_arg && strchr(word, '=') ? ", without a value" : "");
     return form || nearest ? advice : "";
+}
+
+/* Whether getopt has taken a word such as -ttl for -t with a value, which would then be refused. */
+static bool is_long_option(int option, const char *word, const struct option *known)
+{
+    return strchr("not", option) && optarg == word + 2 && isalpha((unsigned char)*optarg) &&
+           *advise_option(word, known);
 }
 
 /* An unknown option may be a secret, so only its start is shown. */
@@ -177,7 +185,7 @@ static int refuse_option(int option, char **argv, const struct option *known)
     size_t bytes = strcspn(word, "= \t\r\n");
     if (option == ':')
         return ctl_fail(CTL_USAGE, "%s needs a value", word);
-    if (optopt && (strncmp(word, "--", 2) != 0 || word[bytes] != '=')) {
+    if (option == '?' && optopt && (strncmp(word, "--", 2) != 0 || word[bytes] != '=')) {
         /* getopt passes a word such as -json only at its last letter. */
         bool is_inside = next && next[0] == '-' && next[1] != '-' && strchr(next, optopt);
         return ctl_fail(CTL_USAGE, "unknown option -%c%s", optopt,
@@ -229,6 +237,8 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
     while (status == CTL_DONE &&
            (option = getopt_long(count(argv), argv, anywhere ? ":hm:n:o:pt:" : "+:hm:n:o:pt:",
                                  long_options, NULL)) != -1) {
+        if (is_long_option(option, argv[optind - 1], long_options))
+            return refuse_option(option, argv, long_options);
         if (option == 'm')
             ctl->given = optarg;
         else if (option == 't')

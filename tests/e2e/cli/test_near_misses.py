@@ -74,6 +74,10 @@ def test_options_and_commands_of_raftfsctl():
             ("--mount /x status", "use -m DIR"), ("undo x -y", "use --yes"),
             ("sync a b --dryrun", "did you mean --dry-run?"), ("sync a b -delete", "did you mean --delete?"),
             ("verify --deep=yes", "--deep, without a value"), ("rollback app", "use raftfsctl undo PATH"),
+            ("put k v -ttl 5s", "did you mean --ttl?"), ("put k -ttl 5s v", "did you mean --ttl?"),
+            ("put -ttl=5s k v", "did you mean --ttl?"), ("undo x -to 7", "did you mean --to?"),
+            ("wait -timeout 5", "use -t SECONDS"), ("status -output json", "use -o json"),
+            ("sync a b -no-perms", "did you mean --no-perms?"), ("wait -tx", "give seconds"),
             ("snapshot status b.db", "use raftfs --check-backup FILE"), ("lokcs", "did you mean locks?")]:
         fails([CTL, *typed.split()], 2, said)
 
