@@ -18,7 +18,9 @@ enum {
 
 struct pair {
     gnutls_certificate_credentials_t credentials; /* NULL: there is no TLS */
+    time_t valid_from;                            /* of the server's own certificate */
     time_t start, expiry;
+    bool issuer_expires_first; /* then `start` and `expiry` are the issuer's */
 };
 
 enum age { AGE_FRESH, AGE_EXPIRING, AGE_EXPIRED };
@@ -133,15 +135,24 @@ static int parse(struct pair *pair, const struct array *chain, const struct arra
         gnutls_certificate_free_credentials(pair->credentials);
         return status;
     }
-    pair->start = gnutls_x509_crt_get_activation_time(parts.chain[0]);
-    pair->expiry = gnutls_x509_crt_get_expiration_time(parts.chain[0]);
+    gnutls_x509_crt_t own = parts.chain[0], issuer = parts.length > 1 ? parts.chain[1] : own;
+    pair->issuer_expires_first =
+        gnutls_x509_crt_get_expiration_time(issuer) < gnutls_x509_crt_get_expiration_time(own);
+    pair->valid_from = gnutls_x509_crt_get_activation_time(own);
+    pair->start = gnutls_x509_crt_get_activation_time(pair->issuer_expires_first ? issuer : own);
+    pair->expiry = gnutls_x509_crt_get_expiration_time(pair->issuer_expires_first ? issuer : own);
     free_parts(&parts);
     return 0;
 }
 
+static const char *expiry_note(const struct pair *pair)
+{
+    return pair->issuer_expires_first ? " (its issuer's expiry)" : "";
+}
+
 static bool is_valid(const struct pair *pair, time_t now)
 {
-    return pair->credentials && pair->start <= now + CLOCK_SKEW_S && now <= pair->expiry;
+    return pair->credentials && pair->valid_from <= now + CLOCK_SKEW_S && now <= pair->expiry;
 }
 
 bool certificate_install(const char *path, const struct array *chain, const struct array *key)
@@ -156,8 +167,9 @@ bool certificate_install(const char *path, const struct array *chain, const stru
     }
     time_t now = time(NULL);
     if (is_valid(&previous, now) && !is_valid(&next, now)) {
-        report_error("cannot use the certificate %s: it is valid only from %s to %s", path,
-                     format_date(next.start, start), format_date(next.expiry, expiry));
+        report_error("cannot use the certificate %s: it is valid only from %s to %s%s", path,
+                     format_date(next.valid_from, start), format_date(next.expiry, expiry),
+                     expiry_note(&next));
         gnutls_certificate_free_credentials(next.credentials);
         return false;
     }
@@ -169,8 +181,9 @@ bool certificate_install(const char *path, const struct array *chain, const stru
     current_path = path;
     outdated = false;
     reported_age = AGE_FRESH;
-    report_info("certificate loaded from %s: valid from %s to %s", path,
-                format_date(next.start, start), format_date(next.expiry, expiry));
+    report_info("certificate loaded from %s: valid from %s to %s%s", path,
+                format_date(next.valid_from, start), format_date(next.expiry, expiry),
+                expiry_note(&next));
     certificate_check_expiry();
     return true;
 }
@@ -187,8 +200,7 @@ bool certificate_is_outdated(void)
 
 /* ---- Expiry ---- */
 
-/* A certificate that lasts only days is not late until its last quarter. The alert has this rule.
- */
+/* A short-lived certificate is not late until its last quarter. The alert has the same rule. */
 static enum age age_at(time_t now)
 {
     time_t left = current.expiry - now;
@@ -208,11 +220,11 @@ void certificate_check_expiry(void)
     reported_age = age;
     reported_at = now;
     if (age == AGE_EXPIRED)
-        report_error("the certificate from %s expired at %s: renew it, and reload (SIGHUP)",
-                     current_path, format_date(current.expiry, date));
+        report_error("the certificate from %s expired at %s%s: renew it, and reload (SIGHUP)",
+                     current_path, format_date(current.expiry, date), expiry_note(&current));
     else if (age == AGE_EXPIRING)
-        report_warn("the certificate from %s expires at %s: renew it, and reload (SIGHUP)",
-                    current_path, format_date(current.expiry, date));
+        report_warn("the certificate from %s expires at %s%s: renew it, and reload (SIGHUP)",
+                    current_path, format_date(current.expiry, date), expiry_note(&current));
 }
 
 static void append_date(struct array *text, const char *what, const char *help, time_t when)

@@ -5,8 +5,8 @@
  * Each handshake gets a copy of the current pair, which GnuTLS frees with the session. So the pair
  * can be replaced at any time, and no connection notices.
  *
- * The dates are those of the server's own certificate. A chain may hold an expired cross-signature
- * that no client needs.
+ * The dates are those of the server's own certificate, or its issuer's if that is in the chain and
+ * expires first. The rest of a chain may be an expired cross-signature that no client needs.
  *
  * Thread: main, except where noted.
  */

@@ -114,6 +114,20 @@ def test_expiry_is_logged(serve, top, files):
     assert time.strftime("expires at %FT%TZ", time.gmtime(files.expiry)) in server.log()
 
 
+@pytest.mark.needs_no_mount
+def test_the_expiry_of_the_issuer_is_logged(serve, top, files):
+    files.issue(-900 * DAY_S, 5 * DAY_S)
+    issuer, key = f"{top}/issuer.pem", f"{top}/issuer.key"
+    os.rename(files.chain, issuer)
+    os.rename(files.key, key)
+    run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=leaf", "-days", "90",
+        "-config", "/dev/null", "-CA", issuer, "-CAkey", key, "-keyout", files.key, "-out", files.chain)
+    with open(files.chain, "a") as chain, open(issuer) as f:
+        chain.write(f.read())
+    log = serve(top, options=files.options).log()
+    assert time.strftime("expires at %FT%TZ (its issuer's expiry)", time.gmtime(files.expiry)) in log
+
+
 @pytest.mark.long
 @pytest.mark.needs_no_mount
 def test_a_certificate_expires_while_it_is_served(serve, top, files):
