@@ -6,6 +6,7 @@
  *     listener.c   the socket
  *     server.c     connections, TLS and headers: all that knows libmicrohttpd
  *     certificate.c  the TLS certificate, its renewal and its expiry
+ *     entropy.c    avoids a leak in GnuTLS's random numbers
  *     routes.c     the table of paths; authentication
  *       probes.c     /health and /metrics
  *       monitor.c    /api/status and its history; rates.c computes the write rates

@@ -16,8 +16,8 @@ consul += files('consul/draft.c', 'consul/holders.c', 'consul/prune.c', 'consul/
   'consul/session_api.c', 'consul/session_denial.c',
   'consul/session_end.c', 'consul/swap.c', 'consul/walk.c')
 
-raftfs_http = executable('raftfs-http', 'browse.c', 'certificate.c', 'changes.c', 'key.c',
-  'listener.c', 'main.c', 'monitor.c', 'mount.c', 'probes.c', 'rates.c', 'reply.c', 'routes.c',
+raftfs_http = executable('raftfs-http', 'browse.c', 'certificate.c', 'changes.c', 'entropy.c',
+  'key.c', 'listener.c', 'main.c', 'monitor.c', 'mount.c', 'probes.c', 'rates.c', 'reply.c', 'routes.c',
   'server.c', 'tokens.c', 'tree.c', consul, '../base/service.c', page_c, build_c,
   '../base/env_file.c', '../base/handover.c', '../base/misconfig.c', '../base/unit_conf.c',
   '../base/spelling.c', 'token_text.c', 'txn_pool.c',

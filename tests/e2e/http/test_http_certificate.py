@@ -2,6 +2,7 @@
 """The certificate is renewed while the server runs, and its expiry does not go unnoticed."""
 import concurrent.futures
 import os
+import re
 import signal
 import ssl
 import threading
@@ -133,6 +134,19 @@ def test_the_expiry_of_the_issuer_is_logged(serve, top, files):
 def test_a_certificate_expires_while_it_is_served(serve, top, files):
     files.issue(-DAY_S, 3)
     serve(top, options=files.options).hear(" expired at ")
+
+
+@pytest.mark.needs_no_mount
+def test_handshakes_do_not_use_the_generator_that_leaks(serve, top, files):
+    """A link option such as -fvisibility=hidden would undo src/http/entropy.c unnoticed."""
+    leaks = run("pkg-config", "--atleast-version=3.8", "gnutls", check=False).returncode != 0
+    issued = files.issue()
+    server = serve(top, options=files.options,
+                   env={**os.environ, "LD_DEBUG": "bindings", "LD_DEBUG_OUTPUT": f"{top}/bindings"})
+    assert served(server) == issued
+    with open(f"{top}/bindings.{server.process.pid}") as f:
+        definers = re.findall(r"libgnutls\S+ \[0\] to (\S+) .* `gnutls_rnd'", f.read())
+    assert (definers == [server.argv[0]]) == leaks, definers
 
 
 @pytest.mark.needs_no_mount
