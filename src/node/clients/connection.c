@@ -86,8 +86,7 @@ void connection_refuse(struct connection *c, enum feed_reason reason, const char
     connection_end(c);
 }
 
-/* It joins the next tick's round, so unauthenticated connections cause no more barriers than that.
- */
+/* It waits for the next tick's round, so strangers cause at most one barrier in a tick. */
 static void hold_alert(struct connection *c)
 {
     struct server *s = c->server;
