@@ -458,7 +458,7 @@ def small(cluster):
 
         @contextlib.contextmanager
         def full():
-            disk.fill()
+            disk.fill(3)  # too little for a snapshot, which would free log segments
             eventually("a full disk", lambda: not can_write(node))
             yield
             disk.make_room()
@@ -517,7 +517,7 @@ def test_beyond_the_bound_the_largest_file_loses_its_bytes(small):
         map_and_store(ask)
         with full():
             greedy(f"m[:] = b'x' * {65 * MIB}; 0")
-            write_back_in_vain(node, root)
+            ctypes.CDLL(None).syncfs(root)  # for what the kernel has not written back by itself
             node.hear("too many pages")
             assert ask("m.flush()") == errno.ENOSPC
         assert [is_fenced(greedy), is_fenced(ask), mapped(ask)] == [True, False, "new"]

@@ -51,10 +51,10 @@ class SmallDisk:
         else:
             mount_image(self.path, kind, mib)
 
-    def fill(self):
+    def fill(self, left_mib=LEFT_MIB):
         s = os.statvfs(self.path)
         with open(f"{self.path}/filler", "wb") as f:
-            os.posix_fallocate(f.fileno(), 0, s.f_bavail * s.f_frsize - LEFT_MIB * MIB)
+            os.posix_fallocate(f.fileno(), 0, s.f_bavail * s.f_frsize - left_mib * MIB)
 
     def fill_whole(self):
         """To the last byte, as another program's file does that grows until it cannot."""
