@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * signals.h - defers the signals that would kill a command between two of its transactions.
+ * signals.h - defers the signals that would kill a command with its work half done.
  *
  * They are blocked and stay pending, so none interrupts a transaction, whose outcome would then be
  * unknown. SIGINT, SIGQUIT and SIGTERM ask the command to stop. SIGHUP does not: nobody is left to

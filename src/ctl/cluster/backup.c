@@ -3,7 +3,8 @@
  * backup.c - takes a snapshot and copies it to a file.
  *
  * The copy is renamed into place once it is complete and synced, so a backup that exists is valid.
- * Only its owner may read it, because it holds every user's files.
+ * Signals are deferred meanwhile, so that an interrupted copy is removed. Only its owner may read
+ * it, because it holds every user's files.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -18,6 +19,8 @@
 #include "access/json.h"
 #include "access/txn_client.h"
 #include "ctl/ctl.h"
+#include "ctl/signals.h"
+#include "ctl/streams.h"
 
 enum { COPY_BYTES = 1024 * 1024 };
 
@@ -41,7 +44,7 @@ static int copy(int from, int to)
     char *buffer = malloc(COPY_BYTES);
     if (!buffer || fstat(from, &stat) < 0)
         n = -1;
-    while (n > 0 && (n = read(from, buffer, COPY_BYTES)) > 0) {
+    while (n > 0 && !signals_stop_request() && (n = read(from, buffer, COPY_BYTES)) > 0) {
         for (ssize_t at = 0, written; at < n; at += written)
             if ((written = write(to, buffer + at, (size_t)(n - at))) < 0) {
                 n = -1;
@@ -52,7 +55,7 @@ static int copy(int from, int to)
         done += n;
         ctl_progress("copied %jd of %jd MiB", (intmax_t)done >> 20, (intmax_t)stat.st_size >> 20);
     }
-    int error = n < 0 ? errno : 0;
+    int error = n < 0 ? errno : n > 0 ? EINTR : 0;
     free(buffer);
     ctl_progress("%s", "");
     return error;
@@ -98,6 +101,8 @@ static int store(int snapshot, const char *path)
     char temporary[CTL_PATH_BYTES + 8];
     if (snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path) >= (int)sizeof(temporary))
         return ENAMETOOLONG;
+    signals_defer();
+    streams_survive_failure();
     int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd < 0)
         return errno;
@@ -186,7 +191,8 @@ int ctl_backup(const struct ctl *ctl)
                                   : store(snapshot, path);
     close(snapshot);
     if (error)
-        return ctl_fail(CTL_FAILED, "%s: %s", path, strerror(error));
+        return ctl_fail(CTL_FAILED, "%s: %s", path,
+                        error == EINTR ? "interrupted; it was not written" : strerror(error));
     if (json)
         print_json(path, &facts, is_current);
     return CTL_DONE;

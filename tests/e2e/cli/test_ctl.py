@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: MIT
 """raftfsctl: the special files as commands."""
 import contextlib
+import fcntl
 import json
 import os
 import pty
+import resource
 import shlex
 import signal
 import subprocess
@@ -193,6 +195,26 @@ def test_progress_on_a_terminal(cluster, top):
             shown += terminal.read(4096).decode()
     assert "take a snapshot" in shown and "copied 0 of 0 MiB" in shown, shown
     assert shown.endswith("\r\033[K"), shown
+
+
+def test_an_interrupted_backup_leaves_no_file(cluster, top):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.write("key", "value")
+    os.mkdir(backups := f"{top}/backups")
+    args = ["backup", f"{backups}/backup.db"]
+    r = ctl(*args, node=node, preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (4096, 4096)))
+    assert r.returncode == 1 and "File too large" in r.stderr and os.listdir(backups) == [], r
+
+    # With F_NOTIFY, the signal comes from the very call that creates the temporary file.
+    for number in signal.SIGINT, signal.SIGTERM:
+        def signal_on_creation():
+            signal.signal(number, signal.SIG_DFL)
+            os.set_inheritable(fd := os.open(backups, os.O_RDONLY), True)
+            fcntl.fcntl(fd, fcntl.F_SETSIG, number)
+            fcntl.fcntl(fd, fcntl.F_NOTIFY, fcntl.DN_CREATE)
+        r = ctl(*args, node=node, preexec_fn=signal_on_creation, close_fds=False)
+        assert r.returncode == -number and "interrupted" in r.stderr and os.listdir(backups) == [], r
 
 
 def test_one_at_a_time(cluster):
