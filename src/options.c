@@ -614,6 +614,8 @@ static int one_option(struct options *o, int option)
         o->restore = optarg;
         return OPTIONS_RUN;
     case OPTION_CHECK_BACKUP:
+        if (o->check_backup) /* the status would be only that of the last */
+            return fail(OPTIONS_USAGE, "--check-backup takes one file");
         o->check_backup = optarg;
         return OPTIONS_RUN;
     case 'f':

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/file.h"
@@ -108,6 +109,9 @@ static const char *wrong_file_type(const char *path)
     static const char sqlite[16] = "SQLite format 3";
     static const char *const compressed[] = {"\x1f\x8b", "\xfd\x37zXZ", "\x28\xb5\x2f\xfd", "BZh"};
     char header[sizeof(sqlite)] = "";
+    struct stat st;
+    if (stat(path, &st) == 0 && S_ISFIFO(st.st_mode))
+        return "it is a pipe; save it to a file first";
     FILE *file = fopen(path, "re");
     if (!file)
         return NULL;

@@ -35,3 +35,6 @@ def test_every_page_is_checked_and_nothing_is_written(cluster, top):
     fails([RAFTFS, "--check-backup", f"{top}/absent"], 1, "No such file")
     fails([RAFTFS, "--check-backup", top], 1, "it is a directory")
     fails([*check, backup], 2, "takes one file")
+    fails([*check, "--check-backup", backup], 2, "takes one file")
+    os.mkfifo(f"{top}/pipe")
+    fails([RAFTFS, "--check-backup", f"{top}/pipe"], 1, "it is a pipe")
