@@ -11,6 +11,7 @@ die() { echo "backup.sh: $*" >&2; exit 1; }
 [[ $# = [34] && $3 =~ ^[1-9][0-9]{0,5}$ ]] || die "usage: backup.sh MOUNT DIRECTORY COUNT [METRICS]"
 [ -e "$1/.status" ] || die "no raftfs is mounted on $1"
 mount=$1 directory=$2 count=$3 metrics=${4:-}
+[ ! -d "$metrics" ] || die "$metrics is a directory: name a file in it, such as raftfs-backup.prom"
 
 mkdir -p "$directory"
 work=$(mktemp -d "$directory/.unchecked.XXXXXX")

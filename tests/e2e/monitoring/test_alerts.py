@@ -337,8 +337,9 @@ def test_a_certificate_nears_its_expiry(cluster, top):
 def test_backups_stop(cluster, top):
     cluster.start(1)
     path = f"{os.path.dirname(RAFTFS)}:{os.path.dirname(CTL)}:{os.environ['PATH']}"
-    subprocess.run([f"{SOURCE}/examples/backup.sh", cluster.nodes[0].mount, f"{top}/backups", "1",
-                    f"{top}/metrics"], env={**os.environ, "PATH": path}, check=True)
+    for target, status in (top, 1), (f"{top}/metrics", 0):  # in a directory, no alert would find it
+        assert subprocess.run([f"{SOURCE}/examples/backup.sh", cluster.nodes[0].mount, f"{top}/backups",
+                               "1", target], env={**os.environ, "PATH": path}).returncode == status
     with open(f"{top}/metrics") as f:
         metrics = f.read()
     r = Recording(cluster)
