@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 # From the top. A name is a folder, or a file without its suffix; "." is all other loose files.
 LAYERS = {
-    "ctl": ["raftfsctl help", "history", "deploy", "keys", "cluster", "fleet", "."],
+    "ctl": ["raftfsctl help", "sync", "history", "deploy", "keys", "cluster", "fleet", "."],
     "fuse": ["mount", "connection mount_handover", "epoch_change suspension", "channel", "ops",
              "special inotify", "lock", "file cache", "request", "epoch guard",
              "caller request/timer mountpoint nodeid"],

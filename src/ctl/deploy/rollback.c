@@ -49,6 +49,17 @@ static void print_quoted(const char *text)
     fputs(quote, stderr);
 }
 
+/* From another directory, a relative path would name a key. realpath() could wait for a quorum. */
+static void print_mount(const struct ctl *ctl)
+{
+    char here[CTL_PATH_BYTES];
+    if (ctl->mount[0] != '/' && getcwd(here, sizeof(here))) {
+        print_quoted(here);
+        fputs(here[1] ? "/" : "", stderr);
+    }
+    print_quoted(ctl->mount);
+}
+
 /* The user and place for running undo, if the caller cannot run it on this mount. */
 static const char *describe_undoer(const struct ctl *ctl, const struct deploy *d)
 {
@@ -69,7 +80,10 @@ void rollback_print_undo(const struct ctl *ctl, const struct deploy *d, const ch
     char *path = deploy_normalize(key);
     fprintf(stderr, "raftfsctl: %s: to %s%s: raftfsctl undo ", ctl->command, purpose,
             describe_undoer(ctl, d));
-    print_quoted(d->on_client ? "VOLUME" : ctl->mount);
+    if (d->on_client)
+        fputs("VOLUME", stderr);
+    else
+        print_mount(ctl);
     fputs(*path ? "/" : "", stderr);
     print_quoted(path);
     fprintf(stderr, " --to %" PRIu64 "%s", index, deletes ? " --delete" : "");
@@ -81,18 +95,26 @@ void rollback_print_undo(const struct ctl *ctl, const struct deploy *d, const ch
     memory_free(path);
 }
 
-void rollback_print(const struct ctl *ctl, const struct deploy *d)
+void rollback_print(const struct ctl *ctl, const struct deploy *d, enum rollback_record record)
 {
-    if (!d->first_index)
-        return;
     struct unkept loss = unkept_find(ctl, d, d->changes_begun);
-    if (loss.is_certain)
+    const char *purpose = "take it back";
+    if (loss.is_certain) {
         ctl_fail(CTL_DONE,
                  "%s: undo cannot take this back, since it %s. To go back, sync a copy of the "
                  "previous version",
                  ctl->command, loss.text);
-    else
-        rollback_print_undo(
-            ctl, d, loss.text ? "take it back, if the history has kept all of it" : "take it back",
-            d->root, d->first_index - 1, true);
+        return;
+    }
+    if (record == ROLLBACK_PARTIAL) {
+        ctl_fail(CTL_DONE,
+                 "%s: undo cannot take this back here, since this node's history has not kept all "
+                 "of it. To go back, sync a copy of the previous version, or try undo with "
+                 "--to %" PRIu64 " --delete on another member",
+                 ctl->command, d->first_index - 1);
+        return;
+    }
+    if (record == ROLLBACK_UNKNOWN && loss.text)
+        purpose = "take it back, if the history has kept all of it";
+    rollback_print_undo(ctl, d, purpose, d->root, d->first_index - 1, true);
 }

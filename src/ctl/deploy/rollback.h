@@ -17,8 +17,11 @@ bool rollback_stops(const struct deploy *d);
 /* After a run that is complete: says so if the exit status will not. */
 void rollback_confirm_completion(const struct ctl *ctl, const struct deploy *d);
 
-/* After a run, complete or not: the command that takes it back, or why there is none. */
-void rollback_print(const struct ctl *ctl, const struct deploy *d);
+/* How much this node's history has of the tree before a run. */
+enum rollback_record { ROLLBACK_UNKNOWN, ROLLBACK_WHOLE, ROLLBACK_PARTIAL };
+
+/* After a run that has changed something: the command that takes it back, or why there is none. */
+void rollback_print(const struct ctl *ctl, const struct deploy *d, enum rollback_record record);
 
 /* Prints "COMMAND: to PURPOSE: raftfsctl undo ...", with the excludes of the running command. */
 void rollback_print_undo(const struct ctl *ctl, const struct deploy *d, const char *purpose,

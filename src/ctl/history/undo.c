@@ -9,6 +9,8 @@
  * A plan writes copies. Where --last is to reverse a rename of something that cannot be copied from
  * the history, or not in one transaction within the quota, it renames that back instead.
  */
+#include "ctl/history/undo.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -161,25 +163,33 @@ static bool has_xattr(const struct deploy_entry *version, const char *name)
     return deploy_find_xattr(version->xattrs, version->xattr_count, name);
 }
 
-/*
- * An ephemeral file says that its node lives, and would come back under this node's lease. A
- * staging file was a step of a sync.
- */
+/* It says that its node lives, and would come back under this node's lease. */
+static bool is_ephemeral(const struct past_entry *entry)
+{
+    return !S_ISDIR(entry->version.mode) && has_xattr(&entry->version, "user.raftfs.lease");
+}
+
+/* What undo passes over in silence. A staging file was a step of a sync. */
+static bool is_ignored(const struct history_path *h, const struct past_entry *entry)
+{
+    const char *below = entry->path + strlen(h->path);
+    below += *below == '/';
+    return deploy_is_of_sessions(entry->path) ||
+           exclude_covers(h->ctl->excludes, below, S_ISDIR(entry->version.mode)) ||
+           (*below && S_ISREG(entry->version.mode) && deploy_is_staging(entry->path));
+}
+
 static bool is_skipped(const struct undo *u, const struct past_entry *entry)
 {
     bool is_named = entry == u->past.entries;
-    const char *below = is_named ? "" : entry->path + strlen(u->history.path) + 1;
-    if (deploy_is_of_sessions(entry->path) ||
-        exclude_covers(u->ctl->excludes, below, S_ISDIR(entry->version.mode)))
+    if (is_ignored(&u->history, entry))
         return true;
-    if (!S_ISDIR(entry->version.mode) && has_xattr(&entry->version, "user.raftfs.lease")) {
-        ctl_fail(CTL_DONE, "undo %s: %s", history_shown(entry->path),
-                 is_named
-                     ? "it is ephemeral; if undo recreates it, it lasts as long as this node does"
-                     : "skipped: it is ephemeral, so its own node has to create it");
-        return !is_named;
-    }
-    return !is_named && S_ISREG(entry->version.mode) && deploy_is_staging(entry->path);
+    if (!is_ephemeral(entry))
+        return false;
+    ctl_fail(CTL_DONE, "undo %s: %s", history_shown(entry->path),
+             is_named ? "it is ephemeral; if undo recreates it, it lasts as long as this node does"
+                      : "skipped: it is ephemeral, so its own node has to create it");
+    return !is_named;
 }
 
 /* Without --delete or --last, only the path itself is removed, and only if that can be undone. */
@@ -291,6 +301,39 @@ static int check_log(struct undo *u)
     return status;
 }
 
+/* ---- Taking a run back ---- */
+
+static bool is_whole(const struct history_path *h, const struct past *past)
+{
+    for (const struct past_entry *e = past->entries; e < past->entries + past->count; e++)
+        if (e->kind == PAST_MISSING && !is_ignored(h, e) && !is_ephemeral(e))
+            return false;
+    return !past->gap_first;
+}
+
+static enum rollback_record find_record(const struct ctl *ctl, const struct deploy *d)
+{
+    struct history_path h = {.ctl = ctl, .command = ctl->command, .fd = -1};
+    struct past past = {0};
+    enum rollback_record record = ROLLBACK_UNKNOWN;
+    char *key = deploy_normalize(d->root);
+    if (snprintf(h.path, sizeof(h.path), "%s%s", *key ? "/" : "", key) < CTL_PATH_BYTES &&
+        unkept_has_history(ctl))
+        h.fd = ctl_open(ctl, ".raft/history", O_RDONLY | O_DIRECTORY);
+    if (h.fd >= 0 && past_read_at(&h, d->first_index - 1, &past) == CTL_DONE)
+        record = is_whole(&h, &past) ? ROLLBACK_WHOLE : ROLLBACK_PARTIAL;
+    past_free(&past);
+    history_close(&h);
+    memory_free(key);
+    return record;
+}
+
+void undo_print_rollback(const struct ctl *ctl, const struct deploy *d)
+{
+    if (d->first_index)
+        rollback_print(ctl, d, find_record(ctl, d));
+}
+
 /* ---- Output ---- */
 
 static void print_changes(const struct deploy *d, size_t first, size_t end)
@@ -347,7 +390,7 @@ static int report_error(const struct undo *u, int error)
         return d->remedy ? ctl_fail(status, "undo: %s", d->remedy) : status;
     ctl_fail(status, "undo: %zu of %zu changes were made", u->done, d->change_count);
     print_rest(u);
-    rollback_print(u->ctl, d);
+    undo_print_rollback(u->ctl, d);
     return status;
 }
 

@@ -308,6 +308,32 @@ def test_sync_knows_this_nodes_history(cluster, top, history, script, words):
         assert words in said and said.count("\n") == 1, said
 
 
+def test_sync_prints_no_undo_that_the_history_would_refuse(cluster, top):
+    """The limits alone cannot tell: sync warns of both runs."""
+    cluster.start(1, options=["-o", "history=1M"])
+    node = cluster.nodes[0]
+    for count, is_kept in (4, True), (12, False):
+        source, key = f"{top}/src{count}", f"/app{count}"
+        fill = f"cd {source}; for f in $(seq {count}); do yes $V$f | head -c 120000 >$f; done"
+        shell(node, f"mkdir {source}; V=old; {fill}")
+        ctl(node, "sync", source, key)
+        shell(node, f"V=new; {fill}; truncate -s 1100000 large")
+        then = index(node)
+        said = ctl(node, "sync", source, key).stderr
+        assert "sure to keep" in said and ("has not kept all of it" in said) != is_kept, said
+        assert ("raftfsctl undo" in said) == is_kept, said
+        ctl(node, "undo", key, "--to", then, "--delete", status=int(not is_kept))
+
+
+def test_the_printed_undo_works_in_another_directory(node, top):
+    site = Site(node, top, random.Random(0))
+    args, before, _ = site.prepare("sync")
+    parent, name = os.path.split(node.mount)
+    r = subprocess.run([CTL, "-m", name, *args], cwd=parent, capture_output=True, text=True, check=True)
+    run_printed(printed(r.stderr, "take it back"))
+    assert site.tree() == before
+
+
 @pytest.mark.parametrize("name", [".status", ".leader", ".raft"])
 def test_a_volumes_reserved_names_are_checked_first(node, top, name):
     volume = f"/web{name}"

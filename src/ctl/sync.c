@@ -17,6 +17,7 @@
 #include "ctl/deploy/rollback.h"
 #include "ctl/deploy/source_tree.h"
 #include "ctl/deploy/unkept.h"
+#include "ctl/history/undo.h"
 #include "ctl/keys/keys.h"
 #include "ctl/paths.h"
 #include "ctl/question.h"
@@ -246,7 +247,7 @@ static int run(struct sync *sync)
     else
         rollback_confirm_completion(ctl, d);
     if (!d->atomic)
-        rollback_print(ctl, d);
+        undo_print_rollback(ctl, d);
     return status;
 }
 
