@@ -88,15 +88,17 @@ void recheck_note_entry(struct mount *m, uint64_t nodeid, const struct store_att
     unlock_permissions(m);
 }
 
-void recheck_note_getattr(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
+bool recheck_note_getattr(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
 {
     struct kernel_permissions *p = lock_permissions(m, nodeid);
     if (!p)
-        return;
+        return true;
     give(p, attr);
     if (is_in_doubt(p) && !p->is_answered)
         p->is_answered = !is_open(m, nodeid);
+    const bool may_be_cached = !is_in_doubt(p) || p->is_answered;
     unlock_permissions(m);
+    return may_be_cached;
 }
 
 void recheck_note_wider_mode(struct mount *m, uint64_t nodeid, uint32_t mode)

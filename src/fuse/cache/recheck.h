@@ -40,9 +40,11 @@ struct request;
 struct store_attr;
 struct store_change;
 
-/* The kernel is given these attributes: with a name, which it knows by now; or by GETATTR. */
+/* The kernel is given these attributes with a name, which it knows by now. */
 void recheck_note_entry(struct mount *m, uint64_t nodeid, const struct store_attr *attr);
-void recheck_note_getattr(struct mount *m, uint64_t nodeid, const struct store_attr *attr);
+
+/* Or by GETATTR. False: it must not cache them, since only a later GETATTR can end the doubt. */
+bool recheck_note_getattr(struct mount *m, uint64_t nodeid, const struct store_attr *attr);
 
 /* In place of those, it is given a mode with more bits (inotify/answers.h). */
 void recheck_note_wider_mode(struct mount *m, uint64_t nodeid, uint32_t mode);

@@ -271,8 +271,8 @@ static void reply_getattr(struct request *r)
     }
     own_new_root(r->mount, &r->result.attr);
     const double timeout_s = notify_attr_timeout(r->mount, r->nodeid, &r->result.attr);
-    recheck_note_getattr(r->mount, r->nodeid, &r->result.attr);
-    const bool lasts = !answers_widen_mode(r) && revocation_check_getattr(r);
+    const bool may_be_cached = recheck_note_getattr(r->mount, r->nodeid, &r->result.attr);
+    const bool lasts = !answers_widen_mode(r) && revocation_check_getattr(r) && may_be_cached;
     request_state(r, struct getattr_request)->timeout_s = lasts ? timeout_s : 0;
     sizes_settle(r, reply_attributes);
 }

@@ -242,6 +242,19 @@ def test_a_set_id_bit_that_is_gone_does_not_apply(cluster):
 
 
 @pytest.mark.long
+def test_a_program_that_lost_a_set_id_bit_while_it_was_open_runs_again(cluster):
+    there, here = start(cluster, "local")
+    shutil.copy(shutil.which("true"), there.path("dir/true"))
+    change(there, here, "chmod 4755 true")
+    with open(here.path("dir/true"), "rb") as program, user(here) as call:
+        change(there, here, "chmod 755 true")
+        assert call("oct(os.stat('dir/true').st_mode)") == "0o100755"
+        time.sleep(SETTLED_S)  # until then, every walk is repeated anyway
+        program.close()
+        eventually("a run", lambda: call("subprocess.call(['dir/true'])") == "ok")  # RELEASE follows close(2)
+
+
+@pytest.mark.long
 @pytest.mark.real_deadlines
 def test_rights_that_only_overlayfs_has_are_not_refused(cluster, tmp_path):
     """It copies a file up with its mounter's capabilities, which the caller's entry in /proc lacks."""
