@@ -256,6 +256,13 @@ static unsigned max_read_option(const char *options)
     return bytes;
 }
 
+/* libfuse mounts with nosuid unless told otherwise, and mount.raftfs lets no remount change it. */
+static void note_options(struct mount *m, const char *user_options)
+{
+    m->max_read = max_read_option(user_options);
+    m->has_set_ids = connection_has_option(user_options, "suid");
+}
+
 /* Root serves everybody unless told otherwise; for others that is up to /etc/fuse.conf. */
 static struct fuse_session *new_session(const char *user_options, struct mount *m)
 {
@@ -316,7 +323,7 @@ static const char *mount_advice(const char *user_options)
 int connection_mount(struct mount *m, const char *user_options, char why[MOUNT_WHY_BYTES])
 {
     keep_what_is_said(true);
-    m->max_read = max_read_option(user_options);
+    note_options(m, user_options);
     m->session = new_session(user_options, m);
     bool mounted = m->session && fuse_session_mount(m->session, m->mountpoint) == 0;
     if (!mounted)
@@ -332,7 +339,7 @@ int connection_mount(struct mount *m, const char *user_options, char why[MOUNT_W
 
 int connection_resume(struct mount *m, const char *user_options, int fd, const void *init)
 {
-    m->max_read = max_read_option(user_options);
+    note_options(m, user_options);
     m->session = new_session(user_options, m);
     if (!m->session || fuse_session_custom_io(m->session, &custom_io, fd) != 0)
         return -EIO;

@@ -147,6 +147,7 @@ struct mount {
     char *mountpoint;
     struct guard *guard;
     unsigned max_read;                   /* 0: as much as the kernel likes */
+    bool has_set_ids;                    /* -o suid: execve(2) applies set-ID bits */
     bool mutes_replies;                  /* while INIT is replayed */
     bool ready;                          /* INIT is being answered */
     bool answered;                       /* INIT was answered */

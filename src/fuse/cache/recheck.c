@@ -200,7 +200,7 @@ bool recheck_is_due(const struct request *r, uint64_t nodeid, unsigned want)
 /* A program cannot be open for writing, so one answer while it is closed will do. */
 bool recheck_has_old_set_id(struct mount *m, uint64_t nodeid)
 {
-    const struct kernel_permissions *p = lock_permissions(m, nodeid);
+    const struct kernel_permissions *p = m->has_set_ids ? lock_permissions(m, nodeid) : NULL;
     if (!p)
         return false;
     const unsigned old_bits =

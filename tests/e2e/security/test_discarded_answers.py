@@ -221,11 +221,12 @@ def test_a_closed_directory_is_neither_searched_nor_listed(cluster, consistency)
             assert call_with_first_answer_voided(cluster, here, ino, call, expression) == "EACCES"
 
 
+def allow_set_ids(node):
+    node.own_options += ["-o", "suid"]
+
+
 @pytest.mark.long
 def test_a_set_id_bit_that_is_gone_does_not_apply(cluster):
-    def allow_set_ids(node):
-        node.own_options += ["-o", "suid"]
-
     there, here = start(cluster, prepare=allow_set_ids)
     shutil.copy(shutil.which("id"), there.path("dir/id"))
     ino = os.stat(here.path("dir/id")).st_ino
@@ -241,9 +242,18 @@ def test_a_set_id_bit_that_is_gone_does_not_apply(cluster):
         assert call(runs) == str(USER)
 
 
+def test_without_suid_a_set_id_bit_keeps_no_program_from_running(cluster):
+    there, here = start(cluster)
+    shutil.copy(shutil.which("true"), there.path("dir/true"))
+    change(there, here, "chmod 4755 true")
+    with open(here.path("dir/true"), "rb"):
+        change(there, here, "chmod 755 true")
+        subprocess.run([here.path("dir/true")], check=True)
+
+
 @pytest.mark.long
 def test_a_program_that_lost_a_set_id_bit_while_it_was_open_runs_again(cluster):
-    there, here = start(cluster, "local")
+    there, here = start(cluster, "local", allow_set_ids)
     shutil.copy(shutil.which("true"), there.path("dir/true"))
     change(there, here, "chmod 4755 true")
     with open(here.path("dir/true"), "rb") as program, user(here) as call:
