@@ -26,6 +26,8 @@ enum {
     LEAST_LOCK_LEASE_S = 3, /* or an election could end it */
     DEFAULT_SNAPSHOT_ENTRIES = 10000,
     DEFAULT_SCRUB_S = 24 * 3600,
+    LEAST_REMOVE_AFTER_S = 5, /* a node that joins needs time to answer */
+    MOST_REMOVE_AFTER_S = 366 * 24 * 3600,
     MOST_SCRUB_S = 366 * 24 * 3600,
     DEFAULT_HISTORY_BYTES = 64 << 20,
     LEAST_HISTORY_BYTES = 1 << 20,
@@ -131,6 +133,21 @@ static int set_voters(struct options *o, const char *value)
     return OPTIONS_RUN;
 }
 
+static int set_remove_after(struct options *o, const char *value)
+{
+    double seconds = 0;
+    if (strcmp(value, "off") != 0 &&
+        (!duration_parse_option(value, &seconds) ||
+         !(seconds >= LEAST_REMOVE_AFTER_S && seconds <= MOST_REMOVE_AFTER_S)))
+        return fail(
+            OPTIONS_USAGE,
+            "-o remove_after=%s: give a duration from %ds to a year, such as 1h or 3d; or off",
+            value, LEAST_REMOVE_AFTER_S);
+    o->node.sets_remove_after = true;
+    o->node.remove_after_s = (uint32_t)seconds;
+    return OPTIONS_RUN;
+}
+
 static int set_scrub(struct options *o, const char *value)
 {
     double seconds = 0;
@@ -218,9 +235,9 @@ static int named_option(struct options *o, char *option);
 
 static int mount_option(struct options *o, char *option)
 {
-    static const char *const of_members[] = {
-        "lock_lease=", "snapshot=", "scrub=",    "keep=",  "history=",
-        "lease=",      "nonvoter",  "bootstrap", "voters="};
+    static const char *const of_members[] = {"lock_lease=", "snapshot=",    "scrub=",   "keep=",
+                                             "history=",    "lease=",       "nonvoter", "bootstrap",
+                                             "voters=",     "remove_after="};
     bool unused;
     for (size_t i = 0; i < sizeof(of_members) / sizeof(of_members[0]); i++)
         if (strncmp(option, of_members[i], strlen(of_members[i])) == 0)
@@ -233,6 +250,8 @@ static int mount_option(struct options *o, char *option)
         return set_snapshot(o, option + 9);
     if (strncmp(option, "voters=", 7) == 0)
         return set_voters(o, option + 7);
+    if (strncmp(option, "remove_after=", 13) == 0)
+        return set_remove_after(o, option + 13);
     if (strncmp(option, "scrub=", 6) == 0)
         return set_scrub(o, option + 6);
     if (strncmp(option, "history=", 8) == 0)

@@ -8,8 +8,8 @@
  * of snapshots that are sent to others.
  *
  * Level 0 has store format 3, log format 2 and protocol 5. Level 2 came with version 0.2.0,
- * level 3 with 0.3.0, level 4 with 0.4.0 and level 5 with 0.5.0. docs/design/formats.md has the
- * table of formats.
+ * level 3 with 0.3.0, level 4 with 0.4.0, level 5 with 0.5.0 and level 6 with 0.6.0.
+ * docs/design/formats.md has the table of formats.
  *
  * The level is part of the replicated configuration (struct raft_config). A new cluster has the
  * highest that its founders support. The leader raises it, permanently, once every member has
@@ -68,12 +68,15 @@ enum {
 
     LEVEL_MANY_ENDS = 5,   /* of rewrites, in one command (store/apply/command.h) */
     LEVEL_CLOCK_NOTES = 5, /* a member that understands it tells its time (clock_watch.h) */
-    LEVEL_VOTER_LIMIT = 5, /* -o voters, and standbys (raft/core/membership.c) */
+    LEVEL_VOTER_LIMIT = 5, /* -o voters, and standbys (raft/core/standby.c) */
     LEVEL_STALLS = 5,      /* in answers to heartbeats (raft/core/stall.c) */
 
     LEVEL_HISTORY_FILES = 5, /* which 0.4.0 could not forget (node/history/value_files.h) */
 
-    LEVEL_HIGHEST = 5, /* that this program understands */
+    LEVEL_LENT_VOTES = 6,   /* and swaps as one joint change (raft/core/votes.h) */
+    LEVEL_REMOVE_AFTER = 6, /* -o remove_after (raft/core/standby.c) */
+
+    LEVEL_HIGHEST = 6, /* that this program understands */
 };
 
 /*

@@ -85,6 +85,9 @@ int ctl_protect_value(struct ctl *ctl);
 int ctl_watch_status(const struct ctl *ctl);
 int ctl_list_members(const struct ctl *ctl);
 
+/* If that member is a standby, says on standard error why, and how it can get a vote. */
+int ctl_explain_standby(const struct ctl *ctl, const char *name);
+
 /* With -o json, prints what `status` would. */
 int ctl_print_json_status(const struct ctl *ctl);
 

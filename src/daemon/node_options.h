@@ -41,6 +41,8 @@ struct node_options {
     const char *mountpoint;                  /* absolute; NULL: it only votes and stores */
     const char *fuse_options;                /* what -o holds for FUSE itself */
     uint8_t voter_limit;                     /* -o voters; 0: not given */
+    bool sets_remove_after;                  /* -o remove_after was given, */
+    uint32_t remove_after_s;                 /* as this; 0: off */
     bool nonvoter;
     enum consistency consistency;
     bool bootstrap; /* node/identity/bootstrap.h */

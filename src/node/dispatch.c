@@ -11,6 +11,7 @@
 #include "node/clients/survey.h"
 #include "node/history/recorder.h"
 #include "node/identity/identity_state.h"
+#include "node/identity/returning.h"
 #include "node/node_state.h"
 #include "node/opening.h"
 #include "node/repair/integrity.h"
@@ -185,6 +186,7 @@ struct raft_driver_callbacks dispatch_driver(struct node *n)
                                           .change_done = on_change_done,
                                           .duplicate = node_on_duplicate,
                                           .removed = node_on_removed,
+                                          .dropped = node_on_dropped,
                                           .damaged = end_corrupt,
                                           .amnesia = node_on_amnesia,
                                           .known_boot_id = node_known_boot_id,

@@ -15,10 +15,12 @@
 #include "node/node_state.h"
 #include "node/repair/store_repair.h"
 #include "node/requests/requests.h"
+#include "node/restart/node_handover.h"
 #include "node/snapshot/catchup.h"
 #include "node/status/status_state.h"
 
 enum {
+    LEND_MS = 5000, /* an election and two commits, on slow disks */
     HAND_OVER_MS = 1500,
     ITERATION_PASSES = 3, /* then the loop polls, so that a chain of completions starves no event */
 };
@@ -46,11 +48,25 @@ static void close_driver(struct node *n)
     raft_driver_close(n->driver, on_driver_closed, n);
 }
 
+/* A restart in place is back at once, and a node that ends by a fault is in no state to help. */
+static bool is_lending(struct node *n, uint64_t now_us)
+{
+    struct loop_state *s = n->loop_state;
+    if (s->lend_until_us == 0) {
+        bool clean =
+            !n->restart->is_due && n->fault == FAULT_NONE && n->dir.state == DATADIR_MEMBER;
+        s->lend_until_us = clean ? now_us + LEND_MS * 1000 : now_us;
+    }
+    return now_us < s->lend_until_us && !raft_driver_prepare_stop(n->driver);
+}
+
 /* Transfers leadership first, so that the cluster need not wait for an election timeout. */
 static void stop_when_handed_over(struct node *n, uint64_t now_us)
 {
     struct loop_state *s = n->loop_state;
     if (s->hand_over_until_us == 0) {
+        if (is_lending(n, now_us))
+            return;
         bool asked = raft_driver_hand_over(n->driver);
         s->hand_over_until_us = asked ? now_us + HAND_OVER_MS * 1000 : now_us;
     }
@@ -69,8 +85,8 @@ static void on_housekeeping(uv_timer_t *timer)
 static void arm_housekeeping(struct node *n, uint64_t now_us, uint64_t again_us)
 {
     struct requests *r = n->requests;
-    bool waiting = n->loop_state->hand_over_until_us || changes_pending(r->changes) ||
-                   barriers_pending(r->barriers) || !orders_empty(&r->leader_transfer.orders) ||
+    bool waiting = n->stopping || changes_pending(r->changes) || barriers_pending(r->barriers) ||
+                   !orders_empty(&r->leader_transfer.orders) ||
                    !orders_empty(members_orders(r->members)) || contact_is_lost(&r->contact);
     uint64_t in_ms = waiting ? CONTACT_POLL_MS : ALARM_NEVER;
     if (again_us != UINT64_MAX) {

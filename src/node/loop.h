@@ -44,14 +44,15 @@ struct loop_state {
     enum node_deadlines deadlines;
     uint64_t pass_us;            /* when the last pass began */
     uint64_t lost_wakeup_us;     /* when one was last reported */
-    uint64_t hand_over_until_us; /* 0: the node is not stopping yet */
+    uint64_t lend_until_us;      /* 0: the node is not stopping yet */
+    uint64_t hand_over_until_us; /* 0: it has not got so far */
 };
 
 /* The main thread calls these, in this order. A start that fails skips the middle two. */
 void node_init_loop(struct node *node);
 void node_start_loop(struct node *node);
 
-/* Hands leadership over, closes the driver and joins the thread. */
+/* Lends the vote if need be, hands leadership over, closes the driver and joins the thread. */
 void node_stop_loop(struct node *node);
 
 /* Closes what it holds still, the driver too, if the thread did not. */

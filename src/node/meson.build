@@ -10,6 +10,7 @@ sources = files(
   'identity/belonging.c', 'identity/datadir.c', 'identity/persisting.c', 'identity/joining.c',
   'identity/bootstrap.c', 'identity/directory_check.c', 'identity/gaps.c', 'identity/keyed.c',
   'identity/rollback.c', 'identity/renamed.c', 'identity/boot_ids.c', 'identity/listened.c',
+  'identity/returning.c',
   'repair/divergence.c', 'repair/integrity.c', 'repair/scrubber.c', 'repair/verdict.c',
   'repair/damage.c', 'repair/offline.c', 'repair/probe.c', 'repair/recover.c', 'repair/restore.c',
   'repair/states.c', 'repair/store_repair.c',

@@ -35,6 +35,7 @@
 #include "node/identity/keyed.h"
 #include "node/identity/listened.h"
 #include "node/identity/renamed.h"
+#include "node/identity/returning.h"
 #include "node/loop.h"
 #include "node/node_backend.h"
 #include "node/node_state.h"
@@ -168,6 +169,12 @@ static void note_reloaded_keys(struct node *n)
     report_info("keys reloaded; access: %s", access);
 }
 
+/* Whether another life of the node may follow, with an empty log and store. */
+static bool starts_over(enum node_fault fault)
+{
+    return fault == FAULT_CORRUPT || fault == FAULT_ROLLED_BACK || fault == FAULT_DROPPED;
+}
+
 static void serve(struct node *n, struct readiness *readiness)
 {
     char access[KEYRING_TEXT_BYTES];
@@ -192,7 +199,7 @@ static void serve(struct node *n, struct readiness *readiness)
     }
     if (n->restart->is_due)
         return;
-    if (n->fault != FAULT_CORRUPT && n->fault != FAULT_ROLLED_BACK) { /* these start over */
+    if (!starts_over((enum node_fault)n->fault)) {
         directory_lock_announce_exit(n->dir.path);
         stop_deadline_start();
     }
@@ -396,10 +403,12 @@ int node_run(const struct node_options *options, struct node_handovers *handover
         return status;
     do {
         status = live(&dir, options, handovers, &readiness, &fault, why);
-        over = fault == FAULT_CORRUPT || fault == FAULT_ROLLED_BACK;
+        over = starts_over(fault);
         if (over && status < 0)
             report_error("%s", why);
-        if (over)
+        if (fault == FAULT_DROPPED)
+            status = returning_rejoin(&dir, options, why);
+        else if (over)
             status = damage_start_over(&dir, options, fault == FAULT_ROLLED_BACK, why);
     } while (over && status == 0);
     if (status == NODE_RESTARTS)

@@ -31,6 +31,7 @@ enum node_fault {
     FAULT_NONE = 0,
     FAULT_CORRUPT,     /* log or store: it resynchronizes */
     FAULT_ROLLED_BACK, /* the directory was rolled back to an earlier state: likewise */
+    FAULT_DROPPED,     /* it was removed for its silence: it joins again */
     FAULT_FAILED,      /* it cannot go on, and `why` says why: everything is kept */
 };
 

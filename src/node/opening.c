@@ -232,7 +232,10 @@ int node_start_driver(struct node *n)
     struct barriers *barriers = n->requests->barriers;
     assert(n->phase == NODE_STARTING && n->applier);
     reconcile_init(&standing, n->store, n->dir.path);
-    standing.start.voter_limit = n->options->voter_limit;
+    standing.start.settings =
+        (struct raft_driver_settings){.voter_limit = n->options->voter_limit,
+                                      .sets_remove_after = n->options->sets_remove_after,
+                                      .remove_after_s = n->options->remove_after_s};
     standing.start.lease = !n->options->no_lease;
     standing.start.predecessor = n->restart->predecessor;
     standing.start.log_summary = &n->restart->log_summary;

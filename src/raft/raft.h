@@ -31,6 +31,7 @@
 enum {
     RAFT_MAX_VOTERS = 9,
     RAFT_MAX_MEMBERS = 64,
+    RAFT_MAX_DROPPED = 64,
     RAFT_MAX_INFLIGHT = 64,                       /* unanswered appends a peer */
     RAFT_NAME_BYTES = 64,                         /* with the NUL */
     RAFT_ADDRESS_BYTES = 128,                     /* HOST:PORT, with the NUL */
@@ -57,9 +58,11 @@ typedef uint64_t raft_id;
 
 struct raft_member {
     raft_id id;
-    bool voter;     /* of the incoming (new) configuration */
-    bool voter_out; /* of the outgoing (old) one; only in a joint configuration */
-    bool promote;   /* a learner that becomes a voter as soon as it has caught up */
+    bool voter;      /* of the incoming (new) configuration */
+    bool voter_out;  /* of the outgoing (old) one; only in a joint configuration */
+    bool promote;    /* a learner that becomes a voter as soon as it has caught up */
+    bool claim;      /* such a learner that owns a vote (core/votes.h), */
+    raft_id lent_to; /* and the voter that holds it; 0: none does */
     /*
      * A learner that takes this member's place, name and vote as soon as it has caught up: a wiped
      * node comes back under its old name. 0: none.
@@ -69,12 +72,21 @@ struct raft_member {
     char address[RAFT_ADDRESS_BYTES];
 };
 
+/* A member that was removed for its silence (-o remove_after), and may join again. */
+struct raft_dropped {
+    raft_id id;
+    bool promote; /* it was wanted as a voter */
+};
+
 /* A configuration is joint exactly while some member has voter_out. A learner has neither flag. */
 struct raft_config {
     uint32_t level;       /* the feature level (base/level.h), which only grows */
     uint32_t voter_limit; /* -o voters; 0: never set, so it is RAFT_MAX_VOTERS without standbys */
     uint32_t count;
     struct raft_member members[RAFT_MAX_MEMBERS];
+    uint32_t remove_after_s; /* -o remove_after; 0: off */
+    uint32_t dropped_count;
+    struct raft_dropped dropped[RAFT_MAX_DROPPED]; /* the latest, oldest first */
 };
 
 /* Bytes written to `out`, or 0 if they do not fit in `out_bytes`. */
@@ -89,6 +101,9 @@ uint32_t raft_config_level(const uint8_t *data, size_t bytes);
 /* The member with this id (or name), or NULL. */
 const struct raft_member *raft_config_find(const struct raft_config *config, raft_id id);
 const struct raft_member *raft_config_find_name(const struct raft_config *config, const char *name);
+
+/* The record of this former member, or NULL. */
+const struct raft_dropped *raft_config_find_dropped(const struct raft_config *config, raft_id id);
 
 /* ---- Entries and hard state ---- */
 
@@ -259,15 +274,22 @@ enum raft_change_kind {
     RAFT_CHANGE_ADDRESS, /* member.id lives at member.address */
     RAFT_CHANGE_REPLACE, /* `member`, as a learner, to take the place of the member `replaces` */
     RAFT_CHANGE_LEVEL,   /* every member understands `level` */
-    RAFT_CHANGE_VOTER_LIMIT, /* from feature level 5 on */
+    RAFT_CHANGE_VOTER_LIMIT,  /* from feature level 5 on */
+    RAFT_CHANGE_REMOVE_AFTER, /* these two from level 6 on */
+    /*
+     * member.id is about to stop, and lends its vote if that is needed (core/standby.c). To be
+     * repeated while it is refused: once it is accepted, the member may stop.
+     */
+    RAFT_CHANGE_STOP,
 };
 
 struct raft_change {
     enum raft_change_kind kind;
     struct raft_member member;
-    raft_id replaces;     /* REPLACE */
-    uint32_t level;       /* LEVEL */
-    uint32_t voter_limit; /* VOTER_LIMIT: from 1 to RAFT_MAX_VOTERS */
+    raft_id replaces;        /* REPLACE */
+    uint32_t level;          /* LEVEL */
+    uint32_t voter_limit;    /* VOTER_LIMIT: from 1 to RAFT_MAX_VOTERS */
+    uint32_t remove_after_s; /* REMOVE_AFTER */
 };
 
 struct raft_event {
@@ -435,7 +457,7 @@ struct raft_options {
     uint32_t idle_us; /* 0: it takes none */
     /* A silent member's free space counts this much longer than an election timeout (disk.c). */
     uint32_t room_grace_us;
-    /* A voter that is silent for so long loses its vote to a standby (membership.c). */
+    /* A voter that is silent for so long lends its vote; an owner waits as long (standby.c). */
     uint32_t swap_us;
 };
 

@@ -8,7 +8,8 @@ run_script = executable('run-script',
   link_args: sim_link_args, link_whole: [script_lib, sim_node],
   link_with: [raft_driver, raft_core, base])
 
-foreach topic : ['amnesia', 'disk', 'election', 'membership', 'reads', 'replication', 'snapshot', 'transfer']
+foreach topic : ['amnesia', 'disk', 'election', 'membership', 'reads', 'replication', 'snapshot', 'transfer',
+  'votes']
   test('scripts-' + topic, run_script, args: meson.current_source_dir() / topic, suite: 'unit')
 endforeach
 

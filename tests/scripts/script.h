@@ -163,6 +163,8 @@ script_command script_do_address;
 script_command script_do_replace;
 script_command script_do_level;
 script_command script_do_voters;
+script_command script_do_remove_after;
+script_command script_do_notice;
 script_command script_do_bootstrap;
 
 #endif

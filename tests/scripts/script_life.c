@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
+
 enum { MOST_PRESET = 64 };
 
 /* ---- Processes ---- */
@@ -24,6 +26,7 @@ static void elect_silently(struct script *s, struct script_node *n)
 
 /* What `nodes` says. */
 struct cluster {
+    uint64_t standbys;
     uint64_t voters;
     uint64_t learners;
     uint64_t term_runs;
@@ -45,6 +48,7 @@ static bool parse_cluster(struct script_words w, struct cluster *c)
         }
         bool good =
             (script_word_is(w, k, "learners") && script_parse_number(value, &c->learners)) ||
+            (script_word_is(w, k, "standbys") && script_parse_number(value, &c->standbys)) ||
             (script_word_is(w, k, "term-runs") && script_parse_number(value, &c->term_runs)) ||
             (script_word_is(w, k, "lease") && script_parse_duration(value, &c->lease_us)) ||
             (script_word_is(w, k, "leader") && script_parse_id(value, &c->leader));
@@ -52,9 +56,9 @@ static bool parse_cluster(struct script_words w, struct cluster *c)
             return false;
         k++;
     }
-    return c->voters > 0 && c->voters + c->learners <= SCRIPT_NODES && c->leader <= c->voters &&
-           !(c->leader && c->down) && c->term_runs >= 2 && c->term_runs <= SCRIPT_TERMS &&
-           c->lease_us <= RAFT_MAX_LEASE_US;
+    return c->voters > 0 && c->voters + c->standbys + c->learners <= SCRIPT_NODES &&
+           c->leader <= c->voters && !(c->leader && c->down) && c->term_runs >= 2 &&
+           c->term_runs <= SCRIPT_TERMS && c->lease_us <= RAFT_MAX_LEASE_US;
 }
 
 /* A process that starts keeps still until nobody can rely on what it may have promised before. */
@@ -68,11 +72,17 @@ const char *script_do_nodes(struct script *s, struct script_words w)
 {
     struct cluster c;
     if (!parse_cluster(w, &c))
-        return "nodes VOTERS [learners N] [term-runs N] [lease DURATION] [leader ID | down]";
-    struct raft_config config = {.count = (uint32_t)(c.voters + c.learners)};
+        return "nodes VOTERS [standbys N] [learners N] [term-runs N] [lease DURATION] "
+               "[leader ID | down]";
+    struct raft_config config = {.count = (uint32_t)(c.voters + c.standbys + c.learners)};
+    if (c.standbys) {
+        config.level = LEVEL_LENT_VOTES;
+        config.voter_limit = (uint32_t)c.voters;
+    }
     for (uint32_t i = 0; i < config.count; i++) {
         config.members[i] = script_member(i + 1);
         config.members[i].voter = i < c.voters;
+        config.members[i].promote = i >= c.voters && i < c.voters + c.standbys;
     }
     for (raft_id id = 1; id <= SCRIPT_NODES; id++) {
         struct script_node *n = script_node(s, id);

@@ -112,6 +112,23 @@ const char *script_do_voters(struct script *s, struct script_words w)
     return NULL;
 }
 
+const char *script_do_remove_after(struct script *s, struct script_words w)
+{
+    struct script_node *n = script_running_at(s, w, 0);
+    struct raft_event e = {.kind = RAFT_CHANGE, .change.kind = RAFT_CHANGE_REMOVE_AFTER};
+    uint64_t seconds;
+    if (!n || w.count != 2 || !script_parse_number(w.word[1], &seconds) || seconds > UINT32_MAX)
+        return "remove-after AT SECONDS";
+    e.change.remove_after_s = (uint32_t)seconds;
+    script_step(n, &e, NULL);
+    return NULL;
+}
+
+const char *script_do_notice(struct script *s, struct script_words w)
+{
+    return change(s, w, RAFT_CHANGE_STOP, "notice AT MEMBER");
+}
+
 const char *script_do_bootstrap(struct script *s, struct script_words w)
 {
     static const char usage[] = "bootstrap AT MEMBERS VOTERS";

@@ -256,6 +256,8 @@ static const struct {
     {"replace", script_do_replace},
     {"level", script_do_level},
     {"voters", script_do_voters},
+    {"remove-after", script_do_remove_after},
+    {"notice", script_do_notice},
     {"bootstrap", script_do_bootstrap},
     {"status", do_status},
     {"log", do_log},

@@ -12,7 +12,8 @@ rot into a no-op when the code changes. Only that file is compiled: linked befor
 stands in for the file of its name. Each mutant is run over some measured and slow worlds
 (sim_links.c, sim_slow.c) and over seeds 1 to N, and must fail; the code as it is goes the same way
 and must not, but only for the first seeds: other tests run the rest. For mutants named grant-...,
-the seeds are those of raft-sim --leases; those named stall-... get only raft-sim --stalls.
+the seeds are those of raft-sim --leases; those named stall-... get only raft-sim --stalls, and
+those named votes-... only raft-sim --standbys.
 With --every, only each Nth mutant is run, but the pieces of all must occur.
 """
 
@@ -88,6 +89,8 @@ def hunt(args, name, mutant):
         searches.append([family, f'{FIRST_SEEDS + 1}-{last}'])
     if name.startswith('stall-'):
         searches = [['--stalls', '1-20']]
+    if name.startswith('votes-'):
+        searches = [['--standbys', '1-2000']]
     for worlds in searches:
         run = subprocess.run([str(binary), *worlds], capture_output=True, text=True,
                              errors='replace')

@@ -8,6 +8,7 @@
  */
 #include <inttypes.h>
 
+#include "base/level.h"
 #include "base/memory.h"
 #include "sim_world.h"
 
@@ -86,6 +87,52 @@ static uint32_t count_voters(const struct raft_config *config)
     return voters;
 }
 
+static bool is_borrower(const struct raft_config *config, raft_id id)
+{
+    for (uint32_t i = 0; i < config->count; i++)
+        if (config->members[i].lent_to == id)
+            return true;
+    return false;
+}
+
+static bool owns_vote(const struct raft_config *config, raft_id id)
+{
+    const struct raft_member *m = raft_config_find(config, id);
+    return m && (m->claim || (m->voter && !is_borrower(config, id)));
+}
+
+bool sim_owners_are_majority(const struct raft_config *config)
+{
+    uint32_t owners = 0;
+    for (uint32_t i = 0; i < config->count; i++)
+        owners += config->members[i].voter && owns_vote(config, config->members[i].id);
+    return 2 * owners > count_voters(config);
+}
+
+/* What is wrong with a vote that moves, or with a member that is dropped; NULL: nothing. */
+static const char *check_standbys(const struct raft_config *last, const struct raft_config *next)
+{
+    bool moves = false, owners_change = false;
+    for (uint32_t i = 0; i < last->count; i++) {
+        const struct raft_member *was = &last->members[i];
+        const struct raft_member *m = raft_config_find(next, was->id);
+        bool dropped = !m && raft_config_find_dropped(next, was->id) &&
+                       !raft_config_find_dropped(last, was->id);
+        if (dropped && (was->voter || was->voter_out || !last->remove_after_s))
+            return "drops a member that has to stay";
+        if (was->voter_out && was->promote && !m)
+            return "loses the member whose vote has moved";
+        moves |= m && m->promote && (m->voter_out || was->voter_out);
+        owners_change |= owns_vote(last, was->id) != owns_vote(next, was->id);
+        if (m && was->voter && m->promote && !m->voter_out && next->level >= LEVEL_LENT_VOTES &&
+            count_voters(last) <= last->voter_limit)
+            return "swaps in two steps";
+    }
+    if (moves && (owners_change || count_voters(next) != count_voters(last)))
+        return "changes the votes or their owners as one moves";
+    return NULL;
+}
+
 static void remember_config(struct sim_world *w, uint64_t index, const struct raft_config *config)
 {
     struct sim_history *h = &w->history;
@@ -120,6 +167,9 @@ void sim_check_new_config(struct sim_world *w, struct sim_slot *s, uint64_t inde
     if (next->voter_limit && count_voters(next) > count_voters(last) &&
         count_voters(next) > next->voter_limit)
         sim_world_fail(w, "9: the configuration at %" PRIu64 " promotes beyond the limit", index);
+    const char *wrong = check_standbys(last, next);
+    if (wrong)
+        sim_world_fail(w, "9: the configuration at %" PRIu64 " %s", index, wrong);
     if (!quorums_intersect(last, next))
         sim_world_fail(
             w, "9: quorums of the configurations at %" PRIu64 " and %" PRIu64 " need not intersect",

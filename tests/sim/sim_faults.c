@@ -6,6 +6,7 @@
  * configuration that is or may yet come into force, a majority of each half's voters keeps its
  * disk. So whenever the cluster does not come to rest afterwards, the core is to blame.
  */
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/level.h"
@@ -374,12 +375,14 @@ void sim_change(struct sim_world *w, struct sim_slot *leader, enum raft_change_k
     sim_slot_leave(w, leader);
 }
 
-/* A change that the core has to bear, though the driver would not think of it. */
-static void force_change(struct sim_world *w, struct sim_slot *leader, struct raft_change change)
+/* A change that the core has to bear, though the driver would not think of it. False: refused. */
+static bool force_change(struct sim_world *w, struct sim_slot *leader, struct raft_change change)
 {
     sim_slot_enter(w, leader);
     sim_node_step(&leader->node, &(struct raft_event){.kind = RAFT_CHANGE, .change = change}, NULL);
+    bool accepted = leader->node.out->refusal == RAFT_ACCEPTED;
     sim_slot_leave(w, leader);
+    return accepted;
 }
 
 /* Whether the configuration without this voter would still have a majority with disks. */
@@ -505,6 +508,49 @@ static void transfer(struct sim_world *w)
         follow_up(w, SIM_FAULT_RESET, 2 * w->swarm.net_us);
 }
 
+/* ---- Clean stops ---- */
+
+static void give_notice(struct sim_world *w, struct sim_slot *leader, struct sim_slot *s)
+{
+    uint64_t before, after;
+    raft_config(leader->node.core, &before);
+    bool accepted = force_change(
+        w, leader, (struct raft_change){.kind = RAFT_CHANGE_STOP, .member.id = s->node.id});
+    const struct raft_config *config = raft_config(leader->node.core, &after);
+    const struct raft_member *m = raft_config_find(config, s->node.id);
+    /* The leader is never silent, so no swap in the same step can have taken its vote. */
+    bool lent = !accepted && after != before && m && m->voter_out && m->promote;
+    if (lent && s == leader && !sim_owners_are_majority(config))
+        sim_world_fail(w, "9: the loan at %" PRIu64 " leaves the owners no majority", after);
+    if (accepted)
+        sim_fault_crash(w, s);
+}
+
+static void repeat_notices(struct sim_world *w)
+{
+    bool waiting = false;
+    for (uint32_t i = 0; i < w->swarm.slots; i++) {
+        struct sim_slot *s = &w->slots[i], *leader = sim_some_leader(w);
+        if (leader && s->node.up && w->now_us < s->stop_until_us)
+            give_notice(w, leader, s);
+        if (!s->node.up)
+            s->stop_until_us = 0;
+        waiting |= w->now_us < s->stop_until_us;
+    }
+    if (waiting)
+        follow_up(w, SIM_FAULT_NOTICE, w->swarm.heartbeat_us);
+}
+
+/* Sometimes with others, as when a site is shut down. */
+static void stop_cleanly(struct sim_world *w, struct sim_slot *s)
+{
+    do {
+        s->stop_until_us = w->now_us + 4 * (uint64_t)w->swarm.election_us;
+        s = some_slot(w);
+    } while (sim_chance(&w->rng, 500));
+    repeat_notices(w);
+}
+
 /* ---- When ---- */
 
 static void schedule(struct sim_world *w, enum sim_fault fault)
@@ -612,6 +658,12 @@ void sim_fault_strike(struct sim_world *w, enum sim_fault fault)
         break;
     case SIM_FAULT_DEPOSE:
         depose(w);
+        break;
+    case SIM_FAULT_STOP:
+        stop_cleanly(w, s);
+        break;
+    case SIM_FAULT_NOTICE:
+        repeat_notices(w);
         break;
     case SIM_FAULTS:
         break;

@@ -170,6 +170,8 @@ static const char *members_agree(struct sim_world *w)
             continue; /* wiped: nobody answers to that name any more */
         if (awaits_vacant_vote(config, m))
             return "a learner has not been promoted";
+        if (m->lent_to)
+            return "an owner has not taken its vote back";
         if (m->replaces)
             return "a member that came back has not taken its place";
         if (s->commit != l->node.log.last || s->node.log.last != l->node.log.last) {

@@ -124,7 +124,7 @@ void sim_swarm_draw_leases(struct sim_swarm *s, struct sim_rng *rng)
     s->batch = (uint32_t)sim_between(rng, 1, 6);
     s->read_per_mille = sim_chance(rng, 300) ? 990 : (uint32_t)sim_between(rng, 300, 950);
     s->leader_per_mille = 200;
-    for (int f = 0; f < SIM_FAULTS; f++)
+    for (int f = 0; f < SIM_FAULT_STOP; f++)
         if (sim_chance(rng, 500))
             s->fault_us[f] = 0;
     for (size_t i = 0; i < sizeof(aimed) / sizeof(aimed[0]); i++)
@@ -138,13 +138,21 @@ void sim_swarm_draw_standbys(struct sim_swarm *s, struct sim_rng *rng)
     do
         sim_swarm_draw(s, rng);
     while (s->founders < 4 || s->fault_us[SIM_FAULT_MOVE]);
-    s->level = LEVEL_VOTER_LIMIT;
+    s->level = sim_chance(rng, 800) ? LEVEL_LENT_VOTES : LEVEL_VOTER_LIMIT;
     s->learners = (uint32_t)sim_between(rng, 1, s->founders - 3);
     s->voter_limit = s->founders - s->learners - sim_chance(rng, 200); /* it may be lowered */
     s->swap_us = s->election_us * (uint32_t)sim_between(rng, 1, 3);
     s->fault_us[SIM_FAULT_PARTITION] = 2 * (uint64_t)s->election_us;
-    /* A swap may begin just after any loss of a disk, and then needs the member that had it. */
-    s->fault_us[SIM_FAULT_WIPE] = s->fault_us[SIM_FAULT_ROLLBACK] = 0;
+    if (sim_chance(rng, 600))
+        s->fault_us[SIM_FAULT_STOP] = scaled(rng, s->election_us / 2, 4 * (uint64_t)s->election_us);
+    if (s->level >= LEVEL_REMOVE_AFTER && sim_chance(rng, 250))
+        s->remove_after_s = 1 + (uint32_t)sim_between(rng, 1, 4) * s->election_us / 1000000;
+    /*
+     * Where a silent voter is only demoted, that may begin just after any loss of a disk, and then
+     * needs the member that had it.
+     */
+    if (s->level < LEVEL_LENT_VOTES || s->voter_limit < s->founders - s->learners)
+        s->fault_us[SIM_FAULT_WIPE] = s->fault_us[SIM_FAULT_ROLLBACK] = 0;
 }
 
 void sim_swarm_draw_narrow(struct sim_swarm *s, struct sim_rng *rng)

@@ -153,19 +153,32 @@ void sim_config_text(char out[SIM_TEXT_BYTES], const struct raft_config *config)
                 : config->members[i].promote ? "+"
                                              : "-");
     add(out, " ]");
+    for (uint32_t i = 0; i < config->count; i++)
+        if (config->members[i].claim)
+            add(out, " %" PRIu64 "=>%" PRIu64, config->members[i].id, config->members[i].lent_to);
     if (config->level)
         add(out, " level %u", config->level);
     if (config->voter_limit)
         add(out, " voters %u", config->voter_limit);
+    if (config->remove_after_s)
+        add(out, " remove-after %us", config->remove_after_s);
+    for (uint32_t i = 0; i < config->dropped_count; i++)
+        add(out, "%s %" PRIu64, i ? "" : " dropped", config->dropped[i].id);
 }
 
 void sim_event_text(char out[SIM_TEXT_BYTES], const struct raft_event *e)
 {
     static const char *const changes[] = {
-        [RAFT_CHANGE_ADD] = "add",         [RAFT_CHANGE_REMOVE] = "remove",
-        [RAFT_CHANGE_PROMOTE] = "promote", [RAFT_CHANGE_DEMOTE] = "demote",
-        [RAFT_CHANGE_ADDRESS] = "address", [RAFT_CHANGE_REPLACE] = "replace",
-        [RAFT_CHANGE_LEVEL] = "level",     [RAFT_CHANGE_VOTER_LIMIT] = "voters",
+        [RAFT_CHANGE_ADD] = "add",
+        [RAFT_CHANGE_REMOVE] = "remove",
+        [RAFT_CHANGE_PROMOTE] = "promote",
+        [RAFT_CHANGE_DEMOTE] = "demote",
+        [RAFT_CHANGE_ADDRESS] = "address",
+        [RAFT_CHANGE_REPLACE] = "replace",
+        [RAFT_CHANGE_LEVEL] = "level",
+        [RAFT_CHANGE_VOTER_LIMIT] = "voters",
+        [RAFT_CHANGE_REMOVE_AFTER] = "remove-after",
+        [RAFT_CHANGE_STOP] = "stop",
     };
     out[0] = '\0';
     switch (e->kind) {

@@ -592,8 +592,10 @@ void sim_world_free(struct sim_world *w)
 /* The founders share one committed entry, their configuration; the other slots are empty. */
 static void found_cluster(struct sim_world *w)
 {
-    struct raft_config config = {
-        .level = w->swarm.level, .voter_limit = w->swarm.voter_limit, .count = w->swarm.founders};
+    struct raft_config config = {.level = w->swarm.level,
+                                 .voter_limit = w->swarm.voter_limit,
+                                 .remove_after_s = w->swarm.remove_after_s,
+                                 .count = w->swarm.founders};
     for (uint32_t i = 0; i < w->swarm.slots; i++) {
         slot_start(w, &w->slots[i]);
         snprintf(w->slots[i].address, RAFT_ADDRESS_BYTES, "10.0.0.%u:8001", i + 1);

@@ -61,6 +61,9 @@ enum sim_fault {
     SIM_FAULT_RESTART,    /* the leader starts anew, in no time */
     SIM_FAULT_OUTBID,     /* a partitioned follower comes back with a higher term */
     SIM_FAULT_DEPOSE,     /* follows OUTBID: the leader hears of that term */
+    /* Only where sim_swarm_draw_standbys() has: */
+    SIM_FAULT_STOP,   /* a member gives notice, and stops cleanly once that is accepted */
+    SIM_FAULT_NOTICE, /* follows STOP: those that wait repeat their notices */
     SIM_FAULTS,
 };
 
@@ -72,6 +75,7 @@ struct sim_swarm {
     uint32_t slots;
     uint32_t voter_limit; /* not 0: the learners among the founders are standbys */
     uint32_t swap_us;
+    uint32_t remove_after_s;
     uint32_t heartbeat_us;
     uint32_t election_us;
     uint32_t lease_us;            /* 0: none */
@@ -182,8 +186,9 @@ struct sim_slot {
     uint64_t clock_us; /* ahead of the world's; only ever grows */
     int32_t drift_ppm; /* and so much faster */
     uint64_t paused_until_us;
-    uint64_t frozen_at_us; /* since this moment of the pause its clock stands; 0: it goes on */
-    uint64_t frozen_us;    /* so long it has stood in earlier ones */
+    uint64_t stop_until_us; /* it repeats the notice of a clean stop until then */
+    uint64_t frozen_at_us;  /* since this moment of the pause its clock stands; 0: it goes on */
+    uint64_t frozen_us;     /* so long it has stood in earlier ones */
     uint64_t stalled_until_us;
     uint64_t disk_us;
     uint64_t wake_at_us;  /* as its core wants it, by its own clock */
@@ -470,6 +475,7 @@ void sim_check_drained(struct sim_world *w, const struct sim_slot *s, uint64_t t
 /* Whether the members for which `has` says so are a quorum of the configuration (of both halves).
  */
 bool sim_is_quorum(const struct raft_config *config, sim_has has, const void *ctx);
+bool sim_owners_are_majority(const struct raft_config *config); /* of the incoming voters */
 
 /* sim_slow.c: plays a seed in which nothing fails, but everything is slow now and then. */
 void sim_slow(struct sim_world *w, uint64_t seed);

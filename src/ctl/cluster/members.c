@@ -105,6 +105,15 @@ static int change(int dir, char **args, char reply[TEXT_BYTES])
     return write_member(dir, args[1], O_CREAT | O_EXCL, text, reply);
 }
 
+static int show_result(const struct ctl *ctl)
+{
+    char **args = ctl->args;
+    bool wants_vote = strcmp(args[0], "promote") == 0 ||
+                      (strcmp(args[0], "add") == 0 && args[3] && strcmp(args[3], "voter") == 0);
+    int status = wants_vote ? ctl_explain_standby(ctl, args[1]) : CTL_DONE;
+    return status == CTL_DONE && ctl->json ? ctl_list_members(ctl) : status;
+}
+
 int ctl_members(const struct ctl *ctl)
 {
     static const char prefix[] = "error: ";
@@ -120,7 +129,7 @@ int ctl_members(const struct ctl *ctl)
     ctl_progress("%s", "");
     close(dir);
     if (error == 0)
-        return ctl->json ? ctl_list_members(ctl) : CTL_DONE;
+        return show_result(ctl);
     bool explained = strncmp(reply, prefix, strlen(prefix)) == 0 && error != ETIMEDOUT;
     const char *reason = explained ? reply + strlen(prefix) : explain(error);
     return reason ? ctl_fail(CTL_FAILED, "%s: %s", what, reason)

@@ -219,6 +219,21 @@ int ctl_status(const struct ctl *ctl)
     return strcmp(facts_get(&file.facts, "health"), "ok") == 0 ? CTL_DONE : CTL_UNHEALTHY;
 }
 
+int ctl_explain_standby(const struct ctl *ctl, const char *name)
+{
+    struct facts_member m;
+    int status = read_status(ctl);
+    for (int k = 0; status == CTL_DONE && facts_member(&file.facts, k, &m); k++)
+        if (m.standby && strcmp(m.name, name) == 0)
+            return ctl_fail(
+                CTL_DONE,
+                "%s is a standby, and does not vote: the cluster has all the voters that "
+                "-o voters=%s allows. To move a vote to a standby, run: raftfsctl "
+                "members demote VOTER",
+                name, facts_get(&file.facts, "voter_limit"));
+    return status;
+}
+
 int ctl_list_members(const struct ctl *ctl)
 {
     struct facts_member m;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/text.h"
@@ -59,10 +60,30 @@ static void report_standbys(const struct raft_config *before, const struct raft_
     for (uint32_t i = 0; config->voter_limit && i < config->count; i++) {
         const struct raft_member *m = &config->members[i];
         const struct raft_member *was = raft_config_find(before, m->id);
-        if (was && was->voter && m->promote)
+        const struct raft_member *borrower = raft_config_find(config, m->lent_to);
+        if (was && was->voter && m->promote && config->level < LEVEL_LENT_VOTES)
             report_warn("%s has stopped responding, and is a standby now", m->name);
+        else if (was && was->voter && borrower)
+            report_warn("%s is away, and has lent its vote to %s", m->name, borrower->name);
+        else if (was && was->voter && m->promote)
+            report_info("%s is a standby now", m->name);
         else if (was && was->promote && m->voter)
             report_info("%s is a voter now", m->name);
+    }
+}
+
+static void report_dropped(const struct raft_config *before, const struct raft_config *config)
+{
+    if (config->remove_after_s != before->remove_after_s && config->remove_after_s)
+        report_info("the cluster removes a member that does not vote after %u s of silence "
+                    "(-o remove_after)",
+                    config->remove_after_s);
+    else if (config->remove_after_s != before->remove_after_s)
+        report_info("the cluster no longer removes silent members (-o remove_after)");
+    for (uint32_t i = 0; i < before->count; i++) {
+        const struct raft_member *m = &before->members[i];
+        if (!raft_config_find(config, m->id) && raft_config_find_dropped(config, m->id))
+            report_warn("%s has stopped responding, and was removed (-o remove_after)", m->name);
     }
 }
 
@@ -83,6 +104,7 @@ void node_adopt_config(struct node *n, const struct buf *encoded)
     if (encoded && raft_config_decode(config, encoded->data, encoded->bytes)) {
         bool changed = note_peers(&n->dir, config);
         report_standbys(&n->identity->belonging.config, config);
+        report_dropped(&n->identity->belonging.config, config);
         report_overruled_limit(n, config);
         n->identity->belonging.config = *config;
         /* The first configuration that holds this node makes a joining directory a member's. */

@@ -7,6 +7,7 @@
  *             --it bootstraps one (bootstrap.h)--> likewise
  *             --a configuration that holds it is applied--> member
  *     member --a member says that it is none any more--> removed, for ever
+ *            --that was for its silence, and it is readmitted (returning.h)--> joining
  *
  * The states stand in DIR/identity (datadir.h), and so do the other members' addresses.
  *

@@ -420,11 +420,11 @@ int datadir_empty_again(const struct datadir *dir)
 
 /* ---- Starting over ---- */
 
-/* Makes DIR/corrupt-N of the first N that is free. */
-static int make_aside(const struct datadir *dir, char aside[PATH_BYTES])
+/* Makes DIR/LABEL-N of the first N that is free. */
+static int make_aside(const struct datadir *dir, const char *label, char aside[PATH_BYTES])
 {
     for (unsigned n = 1;; n++) {
-        snprintf(aside, PATH_BYTES, "%s/corrupt-%u", dir->path, n);
+        snprintf(aside, PATH_BYTES, "%s/%s-%u", dir->path, label, n);
         if (mkdir(aside, 0700) == 0)
             return 0;
         if (errno != EEXIST)
@@ -453,9 +453,10 @@ static int keep_identity(const struct datadir *dir, const char *aside)
     return link(from, to) < 0 ? -errno : file_sync_dir(aside);
 }
 
-int datadir_start_over(struct datadir *dir, uint64_t incarnation, char aside[PATH_BYTES])
+int datadir_start_over(struct datadir *dir, uint64_t incarnation, const char *label,
+                       char aside[PATH_BYTES])
 {
-    int status = make_aside(dir, aside);
+    int status = make_aside(dir, label, aside);
     if (status == 0)
         status = set_aside(dir, aside);
     if (status == 0)

@@ -106,10 +106,11 @@ int datadir_empty_again(const struct datadir *dir);
 uint64_t datadir_draw(void);
 
 /*
- * Sets log, store and a copy of the identity aside as DIR/corrupt-N, which it names in `aside`, and
+ * Sets log, store and a copy of the identity aside as DIR/LABEL-N, which it names in `aside`, and
  * makes the directory a joining one of the same node, with this incarnation. Cut short, it can be
  * done again. 0 or a negative errno.
  */
-int datadir_start_over(struct datadir *dir, uint64_t incarnation, char aside[DATADIR_PATH_BYTES]);
+int datadir_start_over(struct datadir *dir, uint64_t incarnation, const char *label,
+                       char aside[DATADIR_PATH_BYTES]);
 
 #endif

@@ -12,6 +12,7 @@
 #include "base/report.h"
 #include "base/thread.h"
 #include "node/identity/bootstrap.h"
+#include "node/identity/returning.h"
 #include "node/node_state.h"
 
 enum { FIRST_ANSWER_S = 3 };
@@ -48,10 +49,11 @@ static void report(struct joining *j, const char *why, bool heard)
         report_warn("cannot join yet: %s; retrying%s", why, how_to_join(heard));
 }
 
-static void ignore_reply(void *ctx, const struct raft_net_join_reply *reply)
+static void check_dropped(void *ctx, const struct raft_net_join_reply *reply)
 {
-    (void)ctx;
-    (void)reply;
+    struct joining *j = ctx;
+    if (reply->status == RAFT_JOIN_DROPPED)
+        node_on_dropped(j->node);
 }
 
 /* Whether -join may name a member that has moved, and whose new address was never recorded. */
@@ -72,7 +74,7 @@ static void announce(struct joining *j)
     j->announcing = j->join && may_have_moved(status, j->join);
     memory_free(status);
     if (j->announcing)
-        raft_net_join_start(raft_driver_net(j->driver), j->join, &j->request, ignore_reply, j);
+        raft_net_join_start(raft_driver_net(j->driver), j->join, &j->request, check_dropped, j);
 }
 
 static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
@@ -93,6 +95,7 @@ static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
     memcpy(j->why, why, sizeof(j->why));
     pthread_cond_signal(&j->answered);
     pthread_mutex_unlock(&j->lock);
+    check_dropped(j, reply);
     if (is_refusal((int)reply->status) && !first)
         kill(getpid(), SIGTERM);
     else if (reply->status == RAFT_JOIN_RETRY)

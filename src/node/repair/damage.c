@@ -27,9 +27,10 @@ struct replacement {
     uv_loop_t loop;
     uv_timer_t deadline;
     struct raft_net *net;
-    bool waits;    /* for as long as it takes */
-    bool answered; /* as far as it will be */
-    bool stopped;  /* by a signal */
+    bool waits;         /* for as long as it takes */
+    const char *advice; /* while it does */
+    bool answered;      /* as far as it will be */
+    bool stopped;       /* by a signal */
     uint64_t reported_us;
     struct raft_net_join_reply reply;
 };
@@ -107,9 +108,8 @@ static void on_poll(uv_timer_t *timer)
     if (is_stopped())
         r->answered = r->stopped = true;
     if (!r->answered && report_is_due(&r->reported_us))
-        report_warn("waiting for a majority of the other members to readmit this node: %s. Start "
-                    "the other members. " IF_ALONE,
-                    r->reply.why);
+        report_warn("waiting for a majority of the other members to readmit this node: %s%s",
+                    r->reply.why, r->advice);
 }
 
 static void on_net_closed(void *ctx)
@@ -147,6 +147,30 @@ static int ask(struct replacement *r, const char *addresses, const struct raft_n
     uv_run(&r->loop, UV_RUN_DEFAULT);
     uv_loop_close(&r->loop);
     return status;
+}
+
+int damage_ask_readmission(const struct datadir *dir, const struct node_options *o,
+                           struct raft_net_join *join, bool waits, const char *advice,
+                           struct raft_net_join_reply *reply, char why[NODE_WHY_BYTES])
+{
+    struct replacement r = {.waits = waits,
+                            .advice = advice,
+                            .reply = {.status = RAFT_JOIN_RETRY, .why = "no member has responded"}};
+    char addresses[ADDRESSES_BYTES];
+    bool both = o->join && *dir->peers;
+    snprintf(addresses, sizeof(addresses), "%s%s%s", dir->peers, both ? "," : "",
+             o->join ? o->join : "");
+    memcpy(join->name, dir->identity.name, sizeof(join->name));
+    memcpy(join->address, o->advertise, sizeof(join->address));
+    /* Of no cluster yet: no hello is accepted. */
+    struct raft_net_identity self = {.id = join->id, .boot_id = dir->start, .keyring = o->keyring};
+    memcpy(self.name, join->name, sizeof(self.name));
+    memcpy(self.address, join->address, sizeof(self.address));
+    memcpy(self.listen, o->address, sizeof(self.listen));
+    report_warn("asking the other members (%s) to readmit this node with empty data", addresses);
+    int status = ask(&r, addresses, join, &self, why);
+    *reply = r.reply;
+    return status == 0 && r.stopped ? -EINTR : status;
 }
 
 /* ---- Resynchronizing ---- */
@@ -191,7 +215,7 @@ static int refuse_with_last_resorts(const struct datadir *dir, char why[NODE_WHY
 static int resynchronize(struct datadir *dir, uint64_t incarnation, char why[NODE_WHY_BYTES])
 {
     char quarantine[DATADIR_PATH_BYTES];
-    int status = datadir_start_over(dir, incarnation, quarantine);
+    int status = datadir_start_over(dir, incarnation, "corrupt", quarantine);
     if (status < 0)
         snprintf(why, NODE_WHY_BYTES, "cannot quarantine the log and store in %s: %s", dir->path,
                  strerror(-status));
@@ -205,38 +229,24 @@ static int resynchronize(struct datadir *dir, uint64_t incarnation, char why[NOD
 int damage_start_over(struct datadir *dir, const struct node_options *o, bool waits,
                       char why[NODE_WHY_BYTES])
 {
-    struct replacement r = {.waits = waits,
-                            .reply = {.status = RAFT_JOIN_RETRY, .why = "no member has responded"}};
     struct raft_net_join join = {.id = datadir_draw(), .voter = !o->nonvoter};
-    char addresses[ADDRESSES_BYTES], reason[RAFT_NET_WHY_BYTES + 64];
-    bool both = o->join && *dir->peers;
-    snprintf(addresses, sizeof(addresses), "%s%s%s", dir->peers, both ? "," : "",
-             o->join ? o->join : "");
-    if (addresses[0] == '\0')
+    struct raft_net_join_reply reply;
+    char reason[RAFT_NET_WHY_BYTES + 64];
+    if (dir->peers[0] == '\0' && !o->join)
         return refuse_with_last_resorts(dir, why, "there is no other member to resynchronize from",
                                         "");
     if (dir->state == DATADIR_MEMBER) {
         join.replaces = dir->identity.id;
         join.cluster = dir->identity.cluster;
     }
-    memcpy(join.name, dir->identity.name, sizeof(join.name));
-    memcpy(join.address, o->advertise, sizeof(join.address));
-    /* Of no cluster yet: no hello is accepted. */
-    struct raft_net_identity self = {.id = join.id, .boot_id = dir->start, .keyring = o->keyring};
-    memcpy(self.name, join.name, sizeof(self.name));
-    memcpy(self.address, join.address, sizeof(self.address));
-    memcpy(self.listen, o->address, sizeof(self.listen));
-    report_warn("asking the other members (%s) to readmit this node with empty data", addresses);
-    int status = ask(&r, addresses, &join, &self, why);
+    int status = damage_ask_readmission(dir, o, &join, waits,
+                                        ". Start the other members. " IF_ALONE, &reply, why);
     if (status < 0)
         return status;
-    if (r.stopped)
-        return -EINTR;
-    if (r.reply.status == RAFT_JOIN_OK)
+    if (reply.status == RAFT_JOIN_OK)
         return resynchronize(dir, join.id, why);
-    snprintf(reason, sizeof(reason), "the other members did not readmit this node (%s)",
-             r.reply.why);
-    bool undecided = r.reply.status == RAFT_JOIN_RETRY || r.reply.status == RAFT_JOIN_PENDING;
+    snprintf(reason, sizeof(reason), "the other members did not readmit this node (%s)", reply.why);
+    bool undecided = reply.status == RAFT_JOIN_RETRY || reply.status == RAFT_JOIN_PENDING;
     return undecided ? refuse_with_last_resorts(dir, why, reason, ASK_AGAIN)
                      : refuse(dir, why, reason, "");
 }

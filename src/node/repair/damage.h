@@ -21,4 +21,12 @@
 int damage_start_over(struct datadir *dir, const struct node_options *options, bool waits,
                       char why[NODE_WHY_BYTES]);
 
+/*
+ * Only the asking, at the directory's peers and at -join; fills in the name and address of `join`.
+ * `advice` ends the warning of a long wait. 0 with the last `reply`, or a negative errno as above.
+ */
+int damage_ask_readmission(const struct datadir *dir, const struct node_options *options,
+                           struct raft_net_join *join, bool waits, const char *advice,
+                           struct raft_net_join_reply *reply, char why[NODE_WHY_BYTES]);
+
 #endif

@@ -47,8 +47,24 @@ static bool is_successor(const struct raft_driver_status *raft, uint32_t k)
     return raft->members[k].member.replaces != 0;
 }
 
+/* As OWNER=BORROWER. */
+static void add_loans(struct text *t, const struct raft_driver_status *raft)
+{
+    size_t before = t->used;
+    for (uint32_t i = 0; i < raft->member_count; i++)
+        for (uint32_t k = 0; k < raft->member_count; k++)
+            if (raft->members[i].member.lent_to == raft->members[k].member.id)
+                text_add(t, "%s %s=%s",
+                         t->used > before ? "" : "lent_votes:", raft->members[i].member.name,
+                         raft->members[k].member.name);
+    if (t->used > before)
+        text_add(t, "\n");
+}
+
 static void add_standbys(struct text *t, const struct raft_driver_status *raft)
 {
+    if (raft->remove_after_s)
+        text_add(t, "remove_after: %u\n", raft->remove_after_s);
     if (raft->voter_limit == 0)
         return;
     text_add(t, "voter_limit: %u\nstandbys:", raft->voter_limit);
@@ -57,6 +73,7 @@ static void add_standbys(struct text *t, const struct raft_driver_status *raft)
         if (raft->members[i].member.promote)
             text_add(t, " %s", raft->members[i].member.name);
     text_add(t, "%s\n", t->used > before ? "" : " -");
+    add_loans(t, raft);
 }
 
 /* Behind which entry a member's tree had which fingerprint, and whether this node had the same. */

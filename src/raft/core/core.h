@@ -241,6 +241,19 @@ void membership_roll_back(struct raft *r, uint64_t truncate_from);
 void membership_advance(struct raft *r);
 bool membership_is_voter(const struct raft *r, raft_id id);
 int membership_slot(const struct raft *r, raft_id id);
+bool membership_answers(const struct raft *r, raft_id id);
+bool membership_is_ready(const struct raft *r, const struct progress *p); /* to vote */
+uint32_t membership_count_voters(const struct raft_config *c);
+bool membership_remove(struct raft_config *c, raft_id id);
+
+/* ---- standby.c: `c` is a copy of r->config, to be appended if the result says so ---- */
+enum standby_loan { LOAN_NONE, LOAN_UNDECIDED, LOAN_MADE };
+void standby_watch(struct raft *r);
+void standby_note_stop(struct raft *r, int slot);
+enum standby_loan standby_lend(struct raft *r, struct raft_config *c, int slot);
+bool standby_swap(struct raft *r, struct raft_config *c);
+bool standby_return(struct raft *r, struct raft_config *c);
+bool standby_drop(struct raft *r, struct raft_config *c);
 
 /* ---- quorum.c: pure ---- */
 uint64_t quorum_commit(const struct raft_config *config, const uint64_t *match);

@@ -233,6 +233,7 @@ void leader_on_append_reply(struct raft *r, const struct raft_msg *m)
     struct progress *p = &r->peers[slot];
     p->contact_us = r->now_us;
     p->disk = m->append_reply.disk;
+    p->lost = false;
     if (!m->append_reply.ok) {
         on_refusal(r, p, m);
         return;
@@ -262,6 +263,7 @@ void leader_on_heartbeat_reply(struct raft *r, const struct raft_msg *m)
     struct progress *p = &r->peers[slot];
     p->contact_us = r->now_us;
     p->disk = m->heartbeat_reply.disk;
+    p->lost = false;
     p->stalls = m->heartbeat_reply.stalls;
     if (p->stalls & RAFT_LINK_RECEIVING)
         p->received_us = r->now_us;
@@ -281,6 +283,8 @@ void leader_on_lost(struct progress *p)
     if (p->state != PROGRESS_SNAPSHOT)
         progress_probe(p, p->state == PROGRESS_REPLICATE ? p->match + 1 : p->next);
     progress_restart_catching_up(p);
+    p->lost = true;
+    p->stopping_until_us = 0; /* what answers next is another run */
 }
 
 /* ---- Handing over ---- */

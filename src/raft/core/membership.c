@@ -16,13 +16,12 @@
  * configuration has no slot for that: there the old voter is removed first.
  *
  * No learner is promoted beyond the voter limit. If that is set (-o voters), those that wait are
- * standbys, as in dqlite: once one is ready, a voter that has long been silent becomes a standby,
- * and the ordinary promotion fills its place. These are two single changes, and each leaves a
- * majority that answers. The exchange above would erase the silent member, which may yet return.
+ * standbys: standby.c moves votes to them, and votes.h says who owns each.
  */
 #include <string.h>
 
 #include "raft/core/core.h"
+#include "raft/core/votes.h"
 
 int membership_slot(const struct raft *r, raft_id id)
 {
@@ -82,7 +81,7 @@ void membership_roll_back(struct raft *r, uint64_t truncate_from)
     r->out->changed = true;
 }
 
-static uint32_t count_voters(const struct raft_config *c)
+uint32_t membership_count_voters(const struct raft_config *c)
 {
     uint32_t voters = 0;
     for (uint32_t i = 0; i < c->count; i++)
@@ -92,7 +91,7 @@ static uint32_t count_voters(const struct raft_config *c)
 
 static bool has_vacancy(const struct raft_config *c)
 {
-    return count_voters(c) < (c->voter_limit ? c->voter_limit : RAFT_MAX_VOTERS);
+    return membership_count_voters(c) < (c->voter_limit ? c->voter_limit : RAFT_MAX_VOTERS);
 }
 
 static struct raft_member *find(struct raft_config *c, raft_id id)
@@ -122,13 +121,14 @@ static bool add_learner(struct raft_config *c, const struct raft_member *m)
         return false;
     c->members[c->count] = *m;
     c->members[c->count].voter = c->members[c->count].voter_out = false;
+    c->members[c->count].claim = false;
     c->members[c->count].replaces = 0;
     c->count++;
     return true;
 }
 
 /* What was to become of it becomes of its successor, which has nobody to wait for now. */
-static bool remove_member(struct raft_config *c, raft_id id)
+bool membership_remove(struct raft_config *c, raft_id id)
 {
     struct raft_member *m = find(c, id);
     struct raft_member *successor = m ? successor_of(c, id) : NULL;
@@ -137,6 +137,7 @@ static bool remove_member(struct raft_config *c, raft_id id)
     if (successor) {
         successor->promote = m->voter || m->promote;
         successor->replaces = m->replaces;
+        votes_inherit(c, m, successor);
     }
     erase(c, m);
     return true;
@@ -155,13 +156,14 @@ static bool replace_member(struct raft_config *c, const struct raft_member *m, r
         (named && named != old && named != waiting && named->id != old->replaces))
         return false;
     struct raft_member new = *m;
-    new.voter = new.voter_out = false;
+    new.voter = new.voter_out = new.claim = false;
     new.promote = !old->voter && old->promote;
     new.replaces = old->voter ? old->id : old->replaces;
     if (waiting)
         erase(c, waiting);
     old = find(c, replaces);
     if (!old->voter) {
+        votes_inherit(c, old, &new);
         erase(c, old);
     } else if (c->count == RAFT_MAX_MEMBERS) {
         erase(c, old);
@@ -181,7 +183,7 @@ static bool apply_change(struct raft_config *c, const struct raft_change *change
     case RAFT_CHANGE_ADD:
         return add_learner(c, m);
     case RAFT_CHANGE_REMOVE:
-        return remove_member(c, m->id);
+        return membership_remove(c, m->id);
     case RAFT_CHANGE_REPLACE:
         return replace_member(c, m, change->replaces);
     case RAFT_CHANGE_PROMOTE:
@@ -208,6 +210,11 @@ static bool apply_change(struct raft_config *c, const struct raft_change *change
         c->voter_limit = change->voter_limit;
         return c->level >= LEVEL_VOTER_LIMIT && c->voter_limit > 0 &&
                c->voter_limit <= RAFT_MAX_VOTERS;
+    case RAFT_CHANGE_REMOVE_AFTER:
+        c->remove_after_s = change->remove_after_s;
+        return c->level >= LEVEL_REMOVE_AFTER;
+    case RAFT_CHANGE_STOP:
+        break; /* see prepare_stop() */
     }
     return false;
 }
@@ -220,7 +227,7 @@ static bool is_joint(const struct raft_config *c)
     return false;
 }
 
-static bool answers(const struct raft *r, raft_id id)
+bool membership_answers(const struct raft *r, raft_id id)
 {
     if (peer_is_self(r, id))
         return true;
@@ -239,7 +246,7 @@ static bool keeps_quorum(const struct raft *r, const struct raft_config *after)
     uint32_t voters = 0, answering = 0;
     for (uint32_t i = 0; i < after->count; i++) {
         voters += after->members[i].voter;
-        answering += after->members[i].voter && answers(r, after->members[i].id);
+        answering += after->members[i].voter && membership_answers(r, after->members[i].id);
     }
     return answering > voters / 2;
 }
@@ -252,6 +259,8 @@ static bool may_change(const struct raft *r)
 
 static void append_config(struct raft *r)
 {
+    votes_tidy(&r->scratch);
+    assert(votes_are_valid(&r->scratch));
     leader_append_own(r, RAFT_ENTRY_CONFIG, &r->scratch);
     r->out->first_index = r->log.last_index;
     membership_adopt(r, &r->scratch, r->log.last_index);
@@ -288,14 +297,36 @@ static bool already_so(const struct raft *r, const struct raft_change *change)
         return change->level == r->config.level;
     if (change->kind == RAFT_CHANGE_VOTER_LIMIT)
         return change->voter_limit == r->config.voter_limit;
+    if (change->kind == RAFT_CHANGE_REMOVE_AFTER)
+        return change->remove_after_s == r->config.remove_after_s;
     return (change->kind == RAFT_CHANGE_ADD || change->kind == RAFT_CHANGE_REPLACE) && known &&
            strcmp(known->name, m->name) == 0 && strcmp(known->address, m->address) == 0;
+}
+
+/* Any change that is under way may need the member, or be about to give it a vote. */
+static enum raft_refusal prepare_stop(struct raft *r, raft_id id)
+{
+    int slot = membership_slot(r, id);
+    if (slot < 0 || r->config.level < LEVEL_LENT_VOTES || !r->config.voter_limit)
+        return RAFT_ACCEPTED;
+    standby_note_stop(r, slot);
+    if (!may_change(r) || is_joint(&r->config))
+        return RAFT_BUSY;
+    r->scratch = r->config;
+    enum standby_loan loan = standby_lend(r, &r->scratch, slot);
+    if (loan == LOAN_MADE)
+        append_config(r);
+    return loan == LOAN_NONE ? RAFT_ACCEPTED : RAFT_BUSY;
 }
 
 void membership_change(struct raft *r, const struct raft_change *change)
 {
     if (r->role != RAFT_LEADER) {
         r->out->refusal = RAFT_NOT_LEADER;
+        return;
+    }
+    if (change->kind == RAFT_CHANGE_STOP) {
+        r->out->refusal = prepare_stop(r, change->member.id);
         return;
     }
     if (already_so(r, change))
@@ -309,7 +340,8 @@ void membership_change(struct raft *r, const struct raft_change *change)
         r->out->refusal = RAFT_INVALID;
         return;
     }
-    if (count_voters(&r->scratch) < count_voters(&r->config) && !keeps_quorum(r, &r->scratch)) {
+    if (membership_count_voters(&r->scratch) < membership_count_voters(&r->config) &&
+        !keeps_quorum(r, &r->scratch)) {
         r->out->refusal = RAFT_UNSAFE;
         return;
     }
@@ -321,8 +353,9 @@ static bool leave_joint(struct raft_config *c)
     if (!is_joint(c))
         return false;
     for (uint32_t i = 0; i < c->count; i++) {
-        bool leaves = c->members[i].voter_out && !c->members[i].voter;
-        c->members[i].voter_out = false;
+        struct raft_member *m = &c->members[i];
+        bool leaves = m->voter_out && !m->voter && !m->promote; /* replaced, and not a standby */
+        m->voter_out = false;
         if (leaves)
             erase(c, &c->members[i--]);
     }
@@ -333,67 +366,25 @@ static bool leave_joint(struct raft_config *c)
  * It must have stored the configuration that asks for this: recent contact says nothing of a node
  * that died, or lost its log, just before the request.
  */
-static bool is_ready_to_vote(const struct raft *r, const struct progress *p)
+bool membership_is_ready(const struct raft *r, const struct progress *p)
 {
-    return p->caught_up && p->match >= r->config_index && answers(r, p->id);
+    return p->caught_up && p->match >= r->config_index && membership_answers(r, p->id);
 }
 
 static bool promote_one(struct raft *r, struct raft_config *c)
 {
     if (!has_vacancy(c))
         return false;
+    struct raft_member *best = NULL;
     for (uint32_t i = 0; i < c->count; i++) {
-        if (c->members[i].promote && !c->members[i].voter && is_ready_to_vote(r, &r->peers[i])) {
-            c->members[i].voter = true;
-            c->members[i].promote = false;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* A new leader counts from its election: it knows nothing of the time before. */
-static bool is_silent(const struct raft *r, const struct progress *p)
-{
-    uint64_t heard_us = p->contact_us ? p->contact_us : r->role_since_us;
-    return !peer_is_self(r, p->id) &&
-           election_silence_us(r, heard_us, r->now_us) >= r->options.swap_us;
-}
-
-/*
- * `caught_up` may be old, like the configuration: a member whose disk is stuck or full still
- * answers. One that keeps pace has just finished a round of catching up (leader.c).
- */
-static bool keeps_pace(const struct raft *r, const struct progress *p)
-{
-    return is_ready_to_vote(r, p) && r->now_us < p->catch_up_since_us + r->options.election_us;
-}
-
-/* Otherwise the change cannot be committed, and the silent voter's return would no longer help. */
-static bool quorum_keeps_pace(const struct raft *r, const struct raft_config *c)
-{
-    bool able[RAFT_MAX_MEMBERS];
-    for (uint32_t i = 0; i < c->count; i++)
-        able[i] = peer_is_self(r, c->members[i].id) ? !disk_state(r).stalled
-                                                    : keeps_pace(r, &r->peers[i]);
-    return quorum_reached(c, able);
-}
-
-static bool demote_silent(struct raft *r, struct raft_config *c)
-{
-    struct raft_member *silent = NULL;
-    bool has_standby = false;
-    for (uint32_t i = 0; c->voter_limit && i < c->count; i++) {
         struct raft_member *m = &c->members[i];
-        has_standby = has_standby || (m->promote && keeps_pace(r, &r->peers[i]));
-        if (m->voter && is_silent(r, &r->peers[i]))
-            silent = m;
+        if (m->promote && !m->voter && membership_is_ready(r, &r->peers[i]) &&
+            (!best || votes_rank(m, NULL) > votes_rank(best, NULL)))
+            best = m;
     }
-    if (!silent || !has_standby)
-        return false;
-    silent->voter = false;
-    silent->promote = true;
-    return quorum_keeps_pace(r, c);
+    if (best)
+        votes_add(c, best);
+    return best != NULL;
 }
 
 /* From here on the two are a joint configuration, or one step when no voter is touched. */
@@ -402,6 +393,8 @@ static void exchange(struct raft_config *c, raft_id id)
     struct raft_member *new = find(c, id);
     struct raft_member *old = find(c, new->replaces);
     new->replaces = 0;
+    if (old)
+        votes_inherit(c, old, new);
     if (!old || !old->voter) { /* demoted meanwhile */
         new->promote = old && old->promote;
         if (old)
@@ -418,7 +411,7 @@ static bool exchange_one(struct raft *r, struct raft_config *c)
 {
     for (uint32_t i = 0; i < c->count; i++) {
         raft_id id = c->members[i].id;
-        if (c->members[i].replaces == 0 || !is_ready_to_vote(r, &r->peers[i]))
+        if (c->members[i].replaces == 0 || !membership_is_ready(r, &r->peers[i]))
             continue;
         exchange(c, id);
         return true;
@@ -426,18 +419,34 @@ static bool exchange_one(struct raft *r, struct raft_config *c)
     return false;
 }
 
-/* What the leader does by itself: leave a joint configuration, promote, swap a silent voter. */
+/* Whether one of the rules below could apply: most steps need no copy of the configuration. */
+static bool is_unsettled(const struct raft_config *c)
+{
+    for (uint32_t i = 0; i < c->count; i++) {
+        const struct raft_member *m = &c->members[i];
+        if (m->voter_out || m->promote || m->replaces || (!m->voter && c->remove_after_s))
+            return true;
+    }
+    return false;
+}
+
+/* A rule of standby.c may change its copy and then decline, so each gets a new one. */
+static struct raft_config *copy_config(struct raft *r)
+{
+    r->scratch = r->config;
+    return &r->scratch;
+}
+
+/* What the leader does by itself, the most urgent first. */
 void membership_advance(struct raft *r)
 {
-    if (r->role != RAFT_LEADER || !may_change(r))
+    if (r->role != RAFT_LEADER)
         return;
-    bool wanted = is_joint(&r->config);
-    for (uint32_t i = 0; i < r->config.count; i++)
-        wanted = wanted || r->config.members[i].promote || r->config.members[i].replaces;
-    if (!wanted)
+    standby_watch(r);
+    if (!may_change(r) || !is_unsettled(&r->config))
         return;
-    r->scratch = r->config;
-    if (leave_joint(&r->scratch) || exchange_one(r, &r->scratch) || promote_one(r, &r->scratch) ||
-        demote_silent(r, &r->scratch))
+    struct raft_config *c = copy_config(r);
+    if (leave_joint(c) || exchange_one(r, c) || promote_one(r, c) || standby_swap(r, c) ||
+        standby_return(r, copy_config(r)) || standby_drop(r, copy_config(r)))
         append_config(r);
 }

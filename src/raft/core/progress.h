@@ -55,6 +55,9 @@ struct progress {
     uint64_t catch_up_since_us;
     uint32_t catch_up_rounds;
     bool caught_up;
+    bool lost;                  /* its process has died, and it has not answered since */
+    uint64_t stopping_until_us; /* it has given notice of a stop, which holds until then */
+    uint64_t absent_us;    /* when it last was no owner that is ready for its vote (standby.c) */
     uint8_t stalls;        /* as its last answer to a heartbeat said */
     uint64_t excused_us;   /* when it last advanced, or had a reason not to (stall.c) */
     uint64_t received_us;  /* when it last said that a large message is arriving */

@@ -6,6 +6,9 @@
  * others by its incarnation: another incarnation under a member's name is either a second node with
  * a name that is taken, or the same node whose data directory was lost. The address tells, or the
  * node itself, which may still know whom it follows. The lost one's place is taken in one step.
+ *
+ * A member that was dropped for its silence (core/standby.c) is told so, and asks again under a new
+ * incarnation, which names the old one (node/identity/returning.h).
  */
 #include <stdio.h>
 #include <string.h>
@@ -62,6 +65,33 @@ static enum raft_net_join_status refuse_removed(const struct raft_net_join *join
     return RAFT_JOIN_REFUSED;
 }
 
+static enum raft_net_join_status refuse_name(const struct raft_member *taker,
+                                             struct raft_net_join_reply *reply)
+{
+    snprintf(reply->why, sizeof(reply->why),
+             "the name %s is taken by the member at %s: choose another -id", taker->name,
+             taker->address);
+    return RAFT_JOIN_NAME_TAKEN;
+}
+
+/*
+ * It never takes a member's place: the name may have gone to another machine, which is only down.
+ * But a silent holder may be its own earlier attempt, so it waits for one that will be dropped.
+ */
+static enum raft_net_join_status readmit(struct raft_driver *d, const struct raft_config *config,
+                                         const struct raft_member *wanted,
+                                         struct raft_net_join_reply *reply)
+{
+    const struct raft_member *holder = raft_config_find_name(config, wanted->name);
+    if (!holder)
+        return change_members(d, RAFT_CHANGE_ADD, wanted, 0, reply);
+    if (holder->voter || !config->remove_after_s || answering(d, config, wanted->name))
+        return refuse_name(holder, reply);
+    snprintf(reply->why, sizeof(reply->why), "a member that is down still has the name %s",
+             wanted->name);
+    return RAFT_JOIN_RETRY;
+}
+
 /* A node whose incarnation is no member's. */
 static enum raft_net_join_status admit_new(struct raft_driver *d, const struct raft_config *config,
                                            const struct raft_net_join *join,
@@ -71,6 +101,11 @@ static enum raft_net_join_status admit_new(struct raft_driver *d, const struct r
     memcpy(wanted.name, join->name, sizeof(wanted.name));
     memcpy(wanted.address, join->address, sizeof(wanted.address));
     const struct raft_member *holder = raft_config_find(config, join->replaces);
+    const struct raft_dropped *dropped = raft_config_find_dropped(config, join->replaces);
+    if (!holder && dropped) {
+        wanted.promote = wanted.promote && dropped->promote; /* a demotion outlasts it */
+        return readmit(d, config, &wanted, reply);
+    }
     if (!holder)
         holder = raft_config_find_name(config, join->name);
     if (!holder && join->replaces)
@@ -80,12 +115,8 @@ static enum raft_net_join_status admit_new(struct raft_driver *d, const struct r
     /* Who asks from the holder's own address listens there, or is its successor: it is gone. */
     bool gone = strcmp(holder->address, join->address) == 0 || holder->id == join->replaces;
     const struct raft_member *taker = gone ? NULL : answering(d, config, join->name);
-    if (taker) {
-        snprintf(reply->why, sizeof(reply->why),
-                 "the name %s is taken by the member at %s: choose another -id", taker->name,
-                 taker->address);
-        return RAFT_JOIN_NAME_TAKEN;
-    }
+    if (taker)
+        return refuse_name(taker, reply);
     return change_members(d, RAFT_CHANGE_REPLACE, &wanted, holder->id, reply);
 }
 
@@ -132,9 +163,14 @@ static enum raft_net_join_status admit(struct raft_driver *d, const struct raft_
     uint64_t index = 0;
     const struct raft_config *config = raft_config(d->core, &index);
     const struct raft_member *known = raft_config_find(config, join->id);
-    bool was_member = (join->cluster && !join->replaces) || has_left(d, join->id);
+    bool dropped = raft_driver_is_dropped(d, join->id);
+    bool was_member = (join->cluster && !join->replaces) || has_left(d, join->id) || dropped;
     if (!known && was_member && index > raft_commit_index(d->core))
         return RAFT_JOIN_RETRY; /* its removal may not come to pass */
+    if (!known && dropped) {
+        snprintf(reply->why, sizeof(reply->why), "%s was removed for its silence", join->name);
+        return RAFT_JOIN_DROPPED;
+    }
     if (!known && was_member)
         return refuse_removed(join, reply);
     if (!known && !config->voter_limit && set_voter_limit(d, join->voter_limit))
@@ -223,12 +259,13 @@ void raft_driver_file_addresses(struct raft_driver *d)
     }
 }
 
-static enum raft_refusal change(struct raft_driver *d, const struct raft_net_change *c)
+enum raft_refusal raft_driver_change_here(struct raft_driver *d, const struct raft_net_change *c)
 {
     struct raft_event event = {.kind = RAFT_CHANGE,
                                .change = {.kind = c->kind,
                                           .member = {.id = c->member, .promote = c->promote},
-                                          .voter_limit = c->voter_limit}};
+                                          .voter_limit = c->voter_limit,
+                                          .remove_after_s = c->remove_after_s}};
     memcpy(event.change.member.address, c->address, sizeof(c->address));
     memcpy(event.change.member.name, c->name, sizeof(c->name));
     raft_driver_step(d, &event);
@@ -240,7 +277,7 @@ void raft_driver_on_change(void *ctx, raft_id from, const struct raft_net_change
     struct raft_driver *d = ctx;
     if (!d->core || d->closing)
         return;
-    raft_net_change_reply(d->net, from, c->seq, change(d, c));
+    raft_net_change_reply(d->net, from, c->seq, raft_driver_change_here(d, c));
 }
 
 bool raft_driver_change(struct raft_driver *d, const struct raft_net_change *c)
@@ -248,7 +285,7 @@ bool raft_driver_change(struct raft_driver *d, const struct raft_net_change *c)
     raft_id leader = raft_leader(d->core);
     if (leader != d->identity.id)
         return leader && raft_net_change(d->net, leader, c);
-    d->callbacks.change_done(d->callbacks.ctx, c->seq, change(d, c));
+    d->callbacks.change_done(d->callbacks.ctx, c->seq, raft_driver_change_here(d, c));
     return true;
 }
 
@@ -266,6 +303,12 @@ bool raft_driver_is_removed(void *ctx, raft_id from, uint64_t config_index)
     const struct raft_config *config = raft_config(d->core, &index);
     return index > config_index && index <= raft_commit_index(d->core) &&
            !raft_config_find(config, from);
+}
+
+bool raft_driver_is_dropped(void *ctx, raft_id from)
+{
+    struct raft_driver *d = ctx;
+    return raft_config_find_dropped(raft_config(d->core, NULL), from) != NULL;
 }
 
 /* ---- This node's own way into a cluster ---- */

@@ -296,7 +296,7 @@ void raft_driver_flush(struct raft_driver *d, bool awaited)
         return; /* the net has sent its last, and may be gone already */
     if (d->core) {
         raft_driver_watch_level(d);
-        raft_driver_watch_voter_limit(d);
+        raft_driver_watch_settings(d);
         if (awaited && raft_role(d->core) == RAFT_LEADER && d->last_write == d->pushed_write)
             raft_driver_feed(d);
     }

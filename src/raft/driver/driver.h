@@ -67,6 +67,9 @@ struct raft_driver_callbacks {
     /* A member says that this node was removed from the cluster. */
     void (*removed)(void *ctx, const char *by_name);
 
+    /* Likewise, but for its silence: it may join again. */
+    void (*dropped)(void *ctx);
+
     /* The log cannot be read any more: its disk has changed it. */
     void (*damaged)(void *ctx);
 
@@ -129,6 +132,13 @@ int raft_driver_init(struct raft_driver **out, uv_loop_t *loop,
  */
 struct raft_net *raft_driver_net(const struct raft_driver *driver);
 
+/* What this node's options set in the configuration (settings.c). */
+struct raft_driver_settings {
+    uint8_t voter_limit; /* 0: leave it */
+    bool sets_remove_after;
+    uint32_t remove_after_s;
+};
+
 /* Where the state machine stands when the core starts. */
 struct raft_driver_start {
     const char *log_dir;
@@ -138,8 +148,8 @@ struct raft_driver_start {
     struct buf *config;    /* its encoding, or NULL; the caller's reference */
     int config_status;     /* a negative errno: those two cannot be read */
     uint32_t level;        /* the feature level that the state machine has reached */
-    uint8_t voter_limit;   /* to be set in the configuration (voter_limit.c); 0: leave it */
-    bool lease;            /* when leading, answer reads under a lease (core/lease.c) */
+    struct raft_driver_settings settings;
+    bool lease; /* when leading, answer reads under a lease (core/lease.c) */
     const struct handover *predecessor; /* these two as in raft_log_options */
     struct handover *log_summary;
     void *ctx;
@@ -216,6 +226,12 @@ bool raft_driver_change(struct raft_driver *driver, const struct raft_net_change
 
 /* Hands leadership to this voter, or asks the leader to; call it again until that one leads. */
 void raft_driver_transfer(struct raft_driver *driver, raft_id to);
+
+/*
+ * Before a clean stop: lends this node's vote, if the others would have no quorum. False: call it
+ * again, for as long as the stop may take.
+ */
+bool raft_driver_prepare_stop(struct raft_driver *driver);
 
 /* Asks the healthiest voter to lead; false: this node does not lead, or no other voter is there. */
 bool raft_driver_hand_over(struct raft_driver *driver);
@@ -346,11 +362,12 @@ struct raft_driver_status {
     uint64_t commit_index;
     uint64_t last_index;
     uint64_t base_index;
-    bool config_committed; /* level and members below; until then they may change back */
-    uint32_t level;        /* the feature level (base/level.h) */
-    uint32_t voter_limit;  /* as in struct raft_config */
-    uint64_t bad_inputs;   /* as raft_net_bad_inputs() */
-    uint64_t refusals;     /* as raft_net_refusals() */
+    bool config_committed;   /* level and members below; until then they may change back */
+    uint32_t level;          /* the feature level (base/level.h) */
+    uint32_t voter_limit;    /* as in struct raft_config */
+    uint32_t remove_after_s; /* likewise */
+    uint64_t bad_inputs;     /* as raft_net_bad_inputs() */
+    uint64_t refusals;       /* as raft_net_refusals() */
     uint32_t member_count;
     struct raft_driver_member_status members[RAFT_MAX_MEMBERS];
 };

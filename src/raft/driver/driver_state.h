@@ -75,8 +75,12 @@ struct raft_driver {
     uint64_t committed_config_index;          /* whose removals the net has acted on */
     struct member_heard heard[RAFT_MAX_MEMBERS];
     struct former_members former; /* admission.c */
-    uint8_t wanted_voter_limit;   /* voter_limit.c; 0: none, or it has been set */
-    uint64_t voter_limit_asked_us;
+
+    struct raft_driver_settings wanted; /* settings.c: those that are not committed yet */
+    uint64_t settings_asked_us;
+
+    bool may_stop; /* stopping.c: the leader has accepted the notice */
+    uint64_t stop_asked_us;
 
     struct raft_entry_cache cache;
     struct raft_outbox outbox;
@@ -202,10 +206,14 @@ void raft_driver_note_broken(struct raft_driver *driver, raft_id peer);
 /* Notes what members understand; the leader raises the feature level once all do. Cheap after. */
 void raft_driver_watch_level(struct raft_driver *driver);
 
-/* ---- voter_limit.c ---- */
+/* ---- settings.c ---- */
 
-/* Asks for this node's -o voters until that is committed. Cheap after. */
-void raft_driver_watch_voter_limit(struct raft_driver *driver);
+/* Asks for this node's settings until they are committed. Cheap after. */
+void raft_driver_watch_settings(struct raft_driver *driver);
+
+/* ---- stopping.c ---- */
+
+#define RAFT_DRIVER_STOP_SEQ UINT64_MAX /* of its raft_net_change; no admin request gets so far */
 
 /* ---- startup.c, admission.c, and callbacks of log and net ---- */
 
@@ -221,9 +229,14 @@ void raft_driver_note_former(struct raft_driver *driver, const struct raft_confi
 /* The leader commits where it has reached members, itself too, if they have moved. */
 void raft_driver_file_addresses(struct raft_driver *driver);
 
-/* raft_net_callbacks.on_change, is_removed, on_join. */
+/* Steps the change on this node, which refuses it unless it leads. */
+enum raft_refusal raft_driver_change_here(struct raft_driver *driver,
+                                          const struct raft_net_change *change);
+
+/* raft_net_callbacks.on_change, is_removed, is_dropped, on_join. */
 void raft_driver_on_change(void *ctx, raft_id from, const struct raft_net_change *change);
 bool raft_driver_is_removed(void *ctx, raft_id from, uint64_t config_index);
+bool raft_driver_is_dropped(void *ctx, raft_id from);
 void raft_driver_on_join(void *ctx, const struct raft_net_join *join,
                          struct raft_net_join_reply *reply);
 

@@ -145,6 +145,7 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
         .config_committed = config_index <= raft_commit_index(d->core),
         .level = config->level,
         .voter_limit = config->voter_limit,
+        .remove_after_s = config->remove_after_s,
         .bad_inputs = raft_net_bad_inputs(d->net),
         .refusals = raft_net_refusals(d->net),
         .member_count = config->count,

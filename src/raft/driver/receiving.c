@@ -106,7 +106,9 @@ static void on_peer_lost(void *ctx, raft_id peer)
 static void on_change_reply(void *ctx, uint64_t seq, enum raft_refusal refusal)
 {
     struct raft_driver *d = ctx;
-    if (!d->closing)
+    if (seq == RAFT_DRIVER_STOP_SEQ)
+        d->may_stop = d->may_stop || refusal == RAFT_ACCEPTED;
+    else if (!d->closing)
         d->callbacks.change_done(d->callbacks.ctx, seq, refusal);
 }
 
@@ -211,6 +213,13 @@ static void on_removed(void *ctx, const char *by_name)
         d->callbacks.removed(d->callbacks.ctx, by_name);
 }
 
+static void on_dropped(void *ctx)
+{
+    struct raft_driver *d = ctx;
+    if (!d->closing)
+        d->callbacks.dropped(d->callbacks.ctx);
+}
+
 static bool on_invite(void *ctx, const struct raft_net_invitation *invitation,
                       struct raft_net_join *self, char why[RAFT_NET_WHY_BYTES])
 {
@@ -246,6 +255,8 @@ struct raft_net_callbacks raft_driver_net_callbacks(struct raft_driver *d)
                                        .on_known_boot_id = raft_driver_on_known_boot_id,
                                        .on_duplicate = on_duplicate,
                                        .on_removed = on_removed,
+                                       .is_dropped = raft_driver_is_dropped,
+                                       .on_dropped = on_dropped,
                                        .on_join = raft_driver_on_join,
                                        .on_invite = on_invite,
                                        .on_claim = on_claim,

@@ -293,7 +293,7 @@ int raft_driver_start(struct raft_driver *d, struct raft_driver_start *start,
     fill_configs(&event, &recovered, start, configs);
     d->handed_index = d->applied_index = start->applied_index;
     raft_entry_cache_init(&d->cache, recovered.last_index);
-    d->wanted_voter_limit = start->voter_limit;
+    d->wanted = start->settings;
     init_core(d, start->lease);
     raft_driver_step(d, &event);
     raft_driver_adopt_members(d);

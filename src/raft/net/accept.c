@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/report.h"
 #include "raft/net/net_state.h"
 
@@ -165,7 +166,9 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
                       h.expected_name, (unsigned long long)h.expected, net->identity.name,
                       (unsigned long long)net->identity.id);
     if (net->callbacks.is_removed(net->callbacks.ctx, h.from, h.config_index)) {
-        net_conn_send_small(c, WIRE_REMOVED, NULL, 0);
+        const uint8_t dropped = h.run.level >= LEVEL_REMOVE_AFTER && net->callbacks.is_dropped &&
+                                net->callbacks.is_dropped(net->callbacks.ctx, h.from);
+        net_conn_send_small(c, WIRE_REMOVED, &dropped, dropped ? sizeof(dropped) : 0);
         c->last = true;
         return true;
     }

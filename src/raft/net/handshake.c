@@ -253,7 +253,7 @@ bool wire_get_join_reply(struct raft_net_join_reply *reply, const uint8_t *body,
     bytes_get_string(&r, reply->leader_address, sizeof(reply->leader_address));
     bytes_get_string(&r, reply->why, sizeof(reply->why));
     get_newcomer(r, &reply->newcomer);
-    if (reply->status > RAFT_JOIN_PENDING)
+    if (reply->status > RAFT_JOIN_DROPPED)
         return false;
     return !r.bad && (reply->status != RAFT_JOIN_OK || reply->cluster != 0);
 }

@@ -95,6 +95,7 @@ enum raft_net_join_status {
     RAFT_JOIN_NAME_TAKEN, /* by a member that is in contact */
     RAFT_JOIN_REFUSED,    /* full, or a version too old; `why` says */
     RAFT_JOIN_PENDING,    /* the configuration that holds it is on its way: ask again */
+    RAFT_JOIN_DROPPED,    /* as raft_net_callbacks.on_dropped; from feature level 6 on */
 };
 
 struct raft_net_join_reply {
@@ -145,6 +146,7 @@ struct raft_net_change {
     char name[RAFT_NAME_BYTES];       /* of RAFT_CHANGE_ADD */
     bool promote;                     /* of RAFT_CHANGE_ADD */
     uint8_t voter_limit;              /* of RAFT_CHANGE_VOTER_LIMIT */
+    uint32_t remove_after_s;          /* of RAFT_CHANGE_REMOVE_AFTER */
 };
 
 /* A node asks another for a piece of a snapshot. */
@@ -261,6 +263,10 @@ struct raft_net_callbacks {
 
     /* A member said so of this node. */
     void (*on_removed)(void *ctx, const char *by_name);
+
+    /* The same two, of a removal for silence, after which it may join again. Both may be NULL. */
+    bool (*is_dropped)(void *ctx, raft_id from);
+    void (*on_dropped)(void *ctx);
 
     /* Both lanes to this peer are open and its hello was accepted. */
     void (*on_peer_up)(void *ctx, raft_id peer);

@@ -236,6 +236,9 @@ static bool on_frame(struct net_conn *c, const struct wire_header *header, const
         return on_welcome(c, body, header->body_bytes);
     if (header->type == WIRE_REMOVED && header->body_bytes == 0)
         c->net->callbacks.on_removed(c->net->callbacks.ctx, c->peer->name);
+    else if (header->type == WIRE_REMOVED && header->body_bytes == 1 && body[0] == 1 &&
+             c->net->callbacks.on_dropped)
+        c->net->callbacks.on_dropped(c->net->callbacks.ctx);
     else if (header->type == WIRE_REFUSED && c->protocol > RAFT_NET_PROTOCOL_OLDEST)
         greet_as_old(c);
     else if (!wire_get_denial(&denial, header, body))

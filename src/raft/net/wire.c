@@ -359,6 +359,8 @@ size_t wire_put_change(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct raft_n
     bytes_put_u8(&w, change->promote);
     if (change->kind == RAFT_CHANGE_VOTER_LIMIT)
         bytes_put_u8(&w, change->voter_limit);
+    if (change->kind == RAFT_CHANGE_REMOVE_AFTER)
+        bytes_put_u32(&w, change->remove_after_s);
     return finish(&w);
 }
 
@@ -373,7 +375,10 @@ bool wire_get_change(struct raft_net_change *change, const uint8_t *body, size_t
     change->promote = bytes_get_bool(&r);
     if (change->kind == RAFT_CHANGE_VOTER_LIMIT)
         change->voter_limit = bytes_get_u8(&r);
-    else if (change->kind < RAFT_CHANGE_ADD || change->kind > RAFT_CHANGE_ADDRESS)
+    else if (change->kind == RAFT_CHANGE_REMOVE_AFTER)
+        change->remove_after_s = bytes_get_u32(&r);
+    else if (change->kind != RAFT_CHANGE_STOP &&
+             (change->kind < RAFT_CHANGE_ADD || change->kind > RAFT_CHANGE_ADDRESS))
         return false;
     return is_whole(&r) &&
            (change->kind != RAFT_CHANGE_ADD || raft_net_is_member(change->name, change->address));

@@ -45,7 +45,7 @@ enum wire_type {
     WIRE_FORWARD_REPLY,
     WIRE_CHANGE,
     WIRE_CHANGE_REPLY,
-    WIRE_REMOVED, /* in answer to a HELLO: its sender is no member any more */
+    WIRE_REMOVED, /* in answer to a HELLO: its sender is no member any more; a byte 1: dropped */
     WIRE_INVITE,
     WIRE_SNAPSHOT_ASK,
     WIRE_SNAPSHOT_PIECE,

@@ -2,7 +2,7 @@
 """-o voters=N: further members are standbys, and take the votes of silent voters."""
 import pytest
 
-from cluster import run, write_until_done
+from cluster import RAFTFS, run, write_until_done
 from commands import CTL
 from same_options import swap_soon, voters, wait_health, wait_voters
 from web import Server
@@ -27,14 +27,66 @@ def test_a_standby_takes_the_vote_of_a_dead_voter(cluster):
     assert status["voter_limit"] == "3" and len(voters(status)) <= 3 and status["standbys"] != "-"
 
     c.kill()
-    assert wait_voters(a, [a, b, d])["standbys"] == c.name
+    status = wait_voters(a, [a, b, d])
+    assert status["standbys"] == c.name and status["lent_votes"] == f"{c.name}={d.name}"
+    promotion = ctl(a, "members", "promote", c.name)
+    assert promotion.returncode == 0
+    assert "is a standby" in promotion.stderr and "members demote" in promotion.stderr
     table = ctl(a, "status").stdout.splitlines()
     assert [line.split()[0] for line in table if "  standby  " in line] == [c.name]
     wait_health(a, f"the standby {c.name} is permanently lost, run: raftfsctl members remove {c.name}")
     assert ctl(a, "members", "remove", c.name).returncode == 0
-    a.wait("health", lambda s: s["health"] == "ok" and s["standbys"] == "-")
+    a.wait("health", lambda s: s["health"] == "ok" and s["standbys"] == "-" and "lent_votes" not in s)
     a.kill()
     write_until_done(d, "k", "w")
+
+
+def start_with_standbys(cluster, count):
+    nodes = [cluster.add() for _ in range(3 + count)]
+    for node in nodes:
+        node.start(nodes[0].address if node is not nodes[0] else None, ["-o", "voters=3"])
+        write_until_done(node, "k", node.name)
+        wait_voters(nodes[0], nodes[:min(3, nodes.index(node) + 1)])
+    return nodes
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+@pytest.mark.parametrize("order", ["follower last", "leader last", "together"])
+def test_a_voter_whose_stop_would_end_the_quorum_lends_its_vote(cluster, order):
+    nodes = start_with_standbys(cluster, 1)
+    leader = next(node for node in nodes if node.name == nodes[0].status()["leader"])
+    first, other = (node for node in nodes[:3] if node is not leader)
+    second, last = (other, leader) if order == "follower last" else (leader, other)
+    if order == "together":
+        first.process.terminate()
+        second.stop()
+        assert first.reap() == 0
+    else:
+        first.stop()
+        assert "lent_votes" not in last.status()
+        second.stop()
+        last.wait("the loan", lambda s: s.get("lent_votes") == f"{second.name}={nodes[3].name}")
+    write_until_done(last, "k", "two of four")
+
+    last.stop()
+    nodes[3].stop()
+    for node in nodes[:3]:
+        node.restart()
+    write_until_done(first, "k", "the owners alone")
+
+
+@pytest.mark.release
+def test_an_owner_takes_its_vote_back_and_a_restart_in_place_lends_none(cluster, monkeypatch):
+    monkeypatch.setenv("RAFTFS_SHRINK", "1")
+    monkeypatch.setattr("cluster.next_program", lambda: RAFTFS)
+    a, b, c, d = start_with_standbys(cluster, 1)
+    c.stop()
+    assert ctl(b, "restart").returncode == 0
+    wait_voters(a, [a, b, d])
+    assert a.status()["lent_votes"] == f"{c.name}={d.name}"
+    c.restart()
+    assert "lent_votes" not in wait_voters(a, [a, b, c])
 
 
 @pytest.mark.long

@@ -70,7 +70,11 @@ static void the_largest_fits(void **state)
     for (uint32_t i = 0; i < c.count; i++) {
         memset(c.members[i].name, 'n', RAFT_NAME_BYTES - 1);
         memset(c.members[i].address, 'a', RAFT_ADDRESS_BYTES - 1);
+        c.members[i].claim = true;
+        c.members[i].replaces = UINT64_MAX;
     }
+    c.level = 6;
+    c.dropped_count = RAFT_MAX_DROPPED;
     assert_true(raft_config_encode(&c, bytes, sizeof(bytes)) > 0);
 }
 
@@ -128,6 +132,57 @@ static void the_voter_limit_needs_level_5(void **state)
     }
 }
 
+static bool comes_back(const struct raft_config *c)
+{
+    static struct raft_config out;
+    uint8_t bytes[RAFT_MAX_CONFIG_BYTES];
+    memset(&out, 0, sizeof(out));
+    if (!raft_config_decode(&out, bytes, raft_config_encode(c, bytes, sizeof(bytes))))
+        return false;
+    assert_memory_equal(c, &out, sizeof(out));
+    return true;
+}
+
+static void claims_need_level_6_and_a_standby(void **state)
+{
+    (void)state;
+    static struct raft_config c;
+    c = make(5);
+    c.members[4].claim = true;
+    for (c.level = 5; c.level <= 6; c.level++)
+        for (raft_id to = 0; to <= 6; to++) {
+            c.members[4].lent_to = to;
+            assert_int_equal(comes_back(&c), c.level == 6 && to <= 3);
+        }
+    c.level = 6;
+    c.members[4].lent_to = 1;
+    c.members[3].claim = true;
+    assert_false(comes_back(&c)); /* a nonvoter */
+    c.members[3].promote = true;
+    assert_true(comes_back(&c));
+    c.members[3].lent_to = 1;
+    assert_false(comes_back(&c)); /* two owners of one vote */
+}
+
+static void removals_need_level_6(void **state)
+{
+    (void)state;
+    static struct raft_config c;
+    for (uint32_t variant = 1; variant < 8; variant++) {
+        c = make(3);
+        c.voter_limit = variant & 1 ? 3 : 0;
+        c.remove_after_s = variant & 2 ? 600 : 0;
+        for (; (variant & 4) && c.dropped_count < RAFT_MAX_DROPPED; c.dropped_count++) {
+            c.dropped[c.dropped_count].id = 100 + c.dropped_count;
+            c.dropped[c.dropped_count].promote = c.dropped_count % 2;
+        }
+        c.level = 5;
+        assert_int_equal(comes_back(&c), variant == 1);
+        c.level = 6;
+        assert_true(comes_back(&c));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -137,6 +192,8 @@ int main(void)
         cmocka_unit_test(every_truncation_is_refused),
         cmocka_unit_test(nonsense_is_refused),
         cmocka_unit_test(the_voter_limit_needs_level_5),
+        cmocka_unit_test(claims_need_level_6_and_a_standby),
+        cmocka_unit_test(removals_need_level_6),
     };
     return cmocka_run_group_tests_name("config", tests, NULL, NULL);
 }

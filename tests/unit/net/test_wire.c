@@ -286,6 +286,12 @@ static void changes_come_back(void **state)
     assert_true(wire_get_change(&back, out, wire_put_change(out, &change)));
     assert_string_equal(back.name, "node4");
     assert_true(back.promote);
+    change.kind = RAFT_CHANGE_REMOVE_AFTER;
+    change.remove_after_s = 600;
+    assert_true(wire_get_change(&back, out, wire_put_change(out, &change)));
+    assert_int_equal(back.remove_after_s, 600);
+    change.kind = RAFT_CHANGE_STOP;
+    assert_true(wire_get_change(&back, out, wire_put_change(out, &change)));
     change.kind = RAFT_CHANGE_ADDRESS + 1;
     assert_false(wire_get_change(&back, out, wire_put_change(out, &change)));
 

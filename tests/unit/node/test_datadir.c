@@ -205,7 +205,7 @@ static void starting_over_sets_all_aside_and_joins(void **state)
     make_file("store.db-wal");
     make_file("log"); /* as good as a directory */
     make_file("other");
-    assert_int_equal(datadir_start_over(&dir, after, aside), 0);
+    assert_int_equal(datadir_start_over(&dir, after, "corrupt", aside), 0);
     assert_non_null(strstr(aside, "/corrupt-1"));
     assert_true(exists("corrupt-1/store.db") && exists("corrupt-1/store.db-wal") &&
                 exists("corrupt-1/log") && exists("corrupt-1/identity"));
@@ -219,7 +219,7 @@ static void starting_over_sets_all_aside_and_joins(void **state)
     assert_true(dir.start > start);
     assert_string_equal(dir.peers, "h:1,h:2");
     make_file("store.db"); /* and again */
-    assert_int_equal(datadir_start_over(&dir, datadir_draw(), aside), 0);
+    assert_int_equal(datadir_start_over(&dir, datadir_draw(), "corrupt", aside), 0);
     assert_true(exists("corrupt-2/store.db") && exists("corrupt-1/store.db"));
     datadir_close(&dir);
 }

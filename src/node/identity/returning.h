@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * returning.h - a member that was removed for its silence (-o remove_after) joins again by itself.
+ *
+ * The cluster records whom it has *dropped* in this way (raft/core/standby.c), and says so when
+ * such a node dials or asks to join. The node ends its run, and asks to be admitted under a new
+ * incarnation, since one that has left never comes back. Only when a leader has committed that are
+ * log and store set aside. Until then the directory is unchanged, and the next start does the same.
+ *
+ * The directory never loses the name of its cluster for longer than that takes, and keeps its
+ * peers. So the node neither joins another cluster nor founds one.
+ */
+#ifndef RAFTFS_NODE_IDENTITY_RETURNING_H
+#define RAFTFS_NODE_IDENTITY_RETURNING_H
+
+#include "daemon/node_options.h"
+#include "node/identity/datadir.h"
+
+/* raft_driver_callbacks.dropped: ends this run of the node. The loop's thread. */
+void node_on_dropped(void *ctx);
+
+/*
+ * Waits for as long as it takes; no loop or thread of the node may be running. 0: `dir` can be
+ * started again. -EINTR: SIGTERM or SIGINT came. Another negative errno: `why` says what to do.
+ */
+int returning_rejoin(struct datadir *dir, const struct node_options *options,
+                     char why[NODE_WHY_BYTES]);
+
+#endif

@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: MIT
+"""-o remove_after: a silent member that does not vote is removed, and joins again if it returns."""
+import os
+
+import pytest
+
+from cluster import free_port, run, until_done, write_until_done
+from commands import CTL
+
+
+def wait_removed(node, name):
+    node.wait(f"the removal of {name}", lambda s: f"member.{name}" not in s and s["health"] == "ok")
+
+
+def start_pair(cluster):
+    voter, standby = cluster.add(), cluster.add()
+    voter.start(options=["-o", "voters=1,remove_after=5s"])
+    standby.start(voter.address)
+    write_until_done(standby, "k", "before")
+    assert standby.status()["remove_after"] == "5"
+    return voter, standby
+
+
+def kept(node):
+    return sorted(name for name in os.listdir(node.data) if name.startswith("removed-"))
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+@pytest.mark.parametrize("absence", ["killed", "moved", "paused", "demoted"])
+def test_a_dead_standby_is_removed_and_returns(cluster, absence):
+    voter, standby = start_pair(cluster)
+    if absence == "demoted":
+        run(CTL, "-m", voter.mount, "members", "demote", standby.name)
+    standby.pause() if absence == "paused" else standby.kill()
+    wait_removed(voter, standby.name)
+    voter.write("k", "after")
+    if absence == "moved":
+        standby.address = f"127.0.0.1:{free_port()}"
+    standby.resume() if absence == "paused" else standby.spawn()  # its peers are on file
+    standby.hear("were set aside")
+    standby.hear("the members are now")
+    voter.wait("the return", lambda s: f"member.{standby.name}" in s and s["health"] == "ok")
+    standby.wait("its mount", lambda s: s["health"] == "ok")
+    assert until_done(lambda: standby.read("k")) == "after"
+    assert voter.status()["standbys"] == ("-" if absence == "demoted" else standby.name)
+    assert kept(standby) == ["removed-1"]
+    assert {"log", "store.db", "identity"} <= set(os.listdir(f"{standby.data}/removed-1"))
+
+
+@pytest.mark.release
+def test_a_removed_member_never_takes_a_name_back(cluster):
+    voter, standby = start_pair(cluster)
+    standby.kill()
+    wait_removed(voter, standby.name)
+    other = cluster.add()
+    other.name = standby.name
+    other.start(voter.address)
+    write_until_done(other, "k", "the other")
+    standby.respawn()
+    standby.hear("is taken by the member")
+    assert standby.reap() == 1 and kept(standby) == []
+
+
+@pytest.mark.release
+def test_an_operators_removal_is_final_and_only_off_ends_the_setting(cluster):
+    voter, standby = start_pair(cluster)
+    run(CTL, "-m", voter.mount, "members", "remove", standby.name)
+    standby.hear("with an empty -data directory")
+    assert standby.reap() == 1 and kept(standby) == []
+    voter.stop()
+    voter.start()
+    write_until_done(voter, "k", "v")
+    assert voter.status()["remove_after"] == "5"
+    voter.stop()
+    voter.start(options=["-o", "remove_after=off"])
+    voter.wait("its end", lambda s: "remove_after" not in s)
