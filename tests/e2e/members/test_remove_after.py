@@ -6,6 +6,7 @@ import pytest
 
 from cluster import free_port, run, until_done, write_until_done
 from commands import CTL
+from same_options import join_list, swap_soon, voters
 
 
 def wait_removed(node, name):
@@ -75,3 +76,29 @@ def test_an_operators_removal_is_final_and_only_off_ends_the_setting(cluster):
     voter.stop()
     voter.start(options=["-o", "remove_after=off"])
     voter.wait("its end", lambda s: "remove_after" not in s)
+
+
+@pytest.mark.release
+def test_five_machines_are_replaced_twice_over_without_an_operator(cluster):
+    def start(node, join):
+        swap_soon(node)
+        node.start(join, ["-o", "voters=3,remove_after=5s"])
+        write_until_done(node, node.name, node.name)
+
+    def is_whole(status):
+        members = {key[7:] for key in status if key.startswith("member.")}
+        return status["health"] == "ok" and members == {n.name for n in nodes} and len(voters(status)) == 3
+
+    nodes = [cluster.add() for _ in range(5)]
+    for node in nodes:
+        start(node, nodes[0].address if node is not nodes[0] else None)
+    for turn in range(10):
+        nodes[-1].wait("five sound members", is_whole)
+        old = nodes.pop(0)
+        old.kill() if turn % 2 else old.stop()
+        new = cluster.add()
+        start(new, join_list(nodes))
+        nodes.append(new)
+    assert "lent_votes" not in nodes[-1].wait("five sound members", is_whole)
+    for node in cluster.nodes:
+        assert until_done(lambda node=node: nodes[-1].read(node.name)) == node.name

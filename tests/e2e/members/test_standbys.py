@@ -84,7 +84,8 @@ def test_an_owner_takes_its_vote_back_and_a_restart_in_place_lends_none(cluster,
     c.stop()
     assert ctl(b, "restart").returncode == 0
     wait_voters(a, [a, b, d])
-    assert a.status()["lent_votes"] == f"{c.name}={d.name}"
+    a.hear(f"{c.name} is away, and has lent its vote to {d.name}")
+    assert not any(f"{b.name} is away" in line for line in a.lines)
     c.restart()
     assert "lent_votes" not in wait_voters(a, [a, b, c])
 
