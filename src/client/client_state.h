@@ -11,6 +11,7 @@
 #include "base/map.h"
 #include "client/cache_dir.h"
 #include "client/client.h"
+#include "client/lookups.h"
 #include "client/replica.h"
 #include "daemon/changes.h"
 #include "daemon/outage.h"
@@ -55,7 +56,7 @@ enum uplink_state {
 struct uplink {
     enum uplink_state state;
     char address[RAFT_ADDRESS_BYTES]; /* of this attempt, or the last */
-    struct lookup *lookup;
+    struct lookups lookups;
     struct link *link;
     uint32_t silent_ms;
     uint32_t wait_ms; /* until the next attempt */

@@ -3,9 +3,10 @@
  * uplink.c - the client's connection to a member, and failover.
  *
  * A *round* tries every known address once, in random order: those of -connect, and those that the
- * members have told. An attempt fails if the member refuses, or sends nothing useful for a while;
- * one without a quorum passes no barrier, so it counts as silent. After a round that fails, the
- * client backs off, raises its timeout, and offers its next key.
+ * members have told. A host name is tried at each of its addresses (lookups.h). An attempt fails if
+ * the member refuses, or sends nothing useful for a while; one without a quorum passes no barrier,
+ * so it counts as silent. After a round that fails, the client backs off, raises its timeout, and
+ * offers its next key.
  *
  * A revocation that a member has stated is saved, and counts while the key file has that key. Only
  * a barrier that passes meanwhile clears it: a member that lags still accepts the key, and the old
@@ -55,10 +56,8 @@ static uint32_t connect_crc(const struct client *c)
 static void hang_up(struct client *c)
 {
     struct uplink *u = &c->uplink;
-    lookup_free(u->lookup);
     if (u->link)
         link_close(u->link);
-    u->lookup = NULL;
     u->link = NULL;
     u->state = UPLINK_DOWN;
     inflow_reset(c);
@@ -69,6 +68,7 @@ void uplink_redial(struct client *c)
 {
     struct uplink *u = &c->uplink;
     hang_up(c);
+    lookups_clear(&u->lookups);
     u->in_round = u->revoked = false;
     u->wait_ms = u->failed_rounds = 0;
     u->problem.kind = u->reported = PROBLEM_NONE;
@@ -311,6 +311,7 @@ void uplink_confirm(struct client *c)
     if (u->state != UPLINK_WELCOMED)
         return;
     u->state = UPLINK_CONFIRMED;
+    lookups_clear(&u->lookups);
     u->in_round = false;
     u->failed_rounds = 0;
     if (uplink_holds_revoked_key(c)) /* it is valid again, or the file has another that is */
@@ -366,23 +367,6 @@ static void dial(struct client *c, const struct sockaddr_storage *address,
     u->state = UPLINK_CONNECTING;
 }
 
-static void dial_if_ready(struct client *c)
-{
-    struct uplink *u = &c->uplink;
-    struct sockaddr_storage address;
-    struct feed_position position;
-    int status = socket_resolve(u->address, u->failed_rounds, &u->lookup, &address);
-    if (status < 0)
-        uplink_fail(c, PROBLEM_UNREACHABLE, "cannot resolve %s: %s", u->address,
-                    uv_strerror(status));
-    else if (status == 0 && inflow_position(c, &position))
-        dial(c, &address, &position);
-    else if (status == 0)
-        u->silent_ms = 0; /* this client is busy, not the member */
-}
-
-/* ---- Rounds ---- */
-
 static void add_address(struct uplink *u, const char *address, size_t bytes)
 {
     char entry[RAFT_ADDRESS_BYTES] = "";
@@ -393,6 +377,27 @@ static void add_address(struct uplink *u, const char *address, size_t bytes)
             return;
     array_append(&u->untried, entry, sizeof(entry));
 }
+
+static void dial_if_ready(struct client *c)
+{
+    struct uplink *u = &c->uplink;
+    struct sockaddr_storage address;
+    struct feed_position position;
+    int status = lookups_peek(&u->lookups, u->address, &address);
+    if (status < 0)
+        uplink_fail(c, PROBLEM_UNREACHABLE, "cannot resolve %s: %s", u->address,
+                    uv_strerror(status));
+    if (status != 0)
+        return;
+    u->silent_ms = 0; /* DNS was slow, or this client is busy, not the member */
+    if (!inflow_position(c, &position))
+        return;
+    if (lookups_advance(&u->lookups, u->address))
+        add_address(u, u->address, strlen(u->address));
+    dial(c, &address, &position);
+}
+
+/* ---- Rounds ---- */
 
 static void begin_round(struct client *c)
 {
@@ -489,7 +494,6 @@ void uplink_tick(struct client *c)
 {
     struct uplink *u = &c->uplink;
     assert((u->link != NULL) == (u->state >= UPLINK_CONNECTING));
-    assert(!u->lookup || u->state != UPLINK_DOWN);
     check_keys(c);
     if (u->state == UPLINK_DOWN)
         try_next(c);
@@ -505,5 +509,6 @@ void uplink_tick(struct client *c)
 void uplink_close(struct client *c)
 {
     hang_up(c);
+    lookups_clear(&c->uplink.lookups);
     array_free(&c->uplink.untried);
 }

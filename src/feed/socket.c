@@ -75,20 +75,3 @@ int socket_dial(const struct sockaddr_storage *address)
         return close_failed(fd);
     return fd;
 }
-
-int socket_resolve(const char *address, unsigned nth, struct lookup **lookup,
-                   struct sockaddr_storage *found)
-{
-    const struct addrinfo *all;
-    if (!*lookup)
-        return net_begin_lookup(address, NULL, found, lookup);
-    int status = lookup_result(*lookup, 0, &all);
-    unsigned count = 0;
-    for (const struct addrinfo *at = all; at; at = at->ai_next)
-        count++;
-    unsigned skipped = count ? nth % count : 0;
-    for (const struct addrinfo *at = all; at; at = at->ai_next)
-        if (skipped-- == 0)
-            memcpy(found, at->ai_addr, at->ai_addrlen);
-    return status;
-}
