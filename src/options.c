@@ -595,6 +595,7 @@ static int one_option(struct options *o, int option)
     case OPTION_ADDR:
         return set_address(o->node.address, "-addr", optarg);
     case OPTION_ADVERTISE:
+        o->node.advertise_given = true;
         return set_address(o->node.advertise, "-advertise", optarg);
     case OPTION_JOIN:
         o->node.join = join_list;
@@ -871,7 +872,6 @@ int options_parse(struct options *o, int argc, char **argv)
 void options_save(const struct options *o, struct handover *h)
 {
     handover_add_text(h, HANDOVER_TEXT_NAME, o->node.name);
-    handover_add_text(h, HANDOVER_TEXT_ADVERTISE, o->node.advertise);
     handover_add_text(h, HANDOVER_TEXT_DATA_DIR, o->node.data_dir);
     handover_add_text(h, HANDOVER_TEXT_MOUNTPOINT, o->node.mountpoint);
     handover_add_text(h, HANDOVER_TEXT_KEY_FILE, o->key_file);

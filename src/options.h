@@ -47,7 +47,7 @@ bool options_find_mount_form(const char *option, char form[OPTIONS_FORM_BYTES]);
 /*
  * As options_parse(), in a restart in place. Names and paths are taken from the handover, as
  * options_save() has put them there: the working directory is another, and the mount point must not
- * be touched.
+ * be touched. So is the advertised address, which the node itself saves, since it may have changed.
  */
 int options_parse_again(struct options *options, int argc, char **argv, const struct handover *h);
 void options_save(const struct options *options, struct handover *h);

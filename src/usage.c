@@ -17,7 +17,7 @@ const char options_usage[] =
     "  -addr HOST:PORT     listen address for peers (default 127.0.0.1:8001)\n"
     "  -advertise HOST:PORT\n"
     "                      address that peers connect to (default: -addr or, if that is a\n"
-    "                      wildcard such as 0.0.0.0:8001, this host's first address)\n"
+    "                      wildcard such as 0.0.0.0:8001, the one that leads to them)\n"
     "  -join HOST:PORT[,…] join the cluster through any of these members; without it, a node\n"
     "                      with an empty data directory bootstraps a new cluster\n"
     "  -bootstrap          give all nodes the same -join list: its first address creates the\n"

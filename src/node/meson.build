@@ -1,6 +1,6 @@
 sources = files(
   'applier.c', 'backend.c', 'dispatch.c', 'fallback.c', 'loop.c', 'node.c', 'node_state.c',
-  'opening.c', 'reconcile.c',
+  'opening.c', 'reconcile.c', 'advertising.c',
   'clients/clients.c', 'clients/connection.c', 'clients/copies.c', 'clients/credentials.c',
   'clients/relay.c', 'clients/server.c', 'clients/sessions.c', 'clients/survey.c',
   'clients/commands.c', 'clients/volumes.c',

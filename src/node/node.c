@@ -26,6 +26,7 @@
 #include "daemon/mount_slot.h"
 #include "daemon/signals.h"
 #include "daemon/stop_deadline.h"
+#include "node/advertising.h"
 #include "node/applier.h"
 #include "node/clients/clients.h"
 #include "node/dispatch.h"
@@ -318,8 +319,10 @@ static int run(struct life *life, struct readiness *readiness)
     if (status == 0) {
         init_requests(n);
         status = node_start_driver(n);
-        if (status == 0)
+        if (status == 0) {
+            advertising_start(n);
             status = run_threads(life, readiness);
+        }
         close_requests(n);
     }
     if (n->catchup->snapshots)
@@ -336,9 +339,8 @@ static int run(struct life *life, struct readiness *readiness)
 }
 
 /* One life of the node on its directory, whose state it hands back, and the fault that ended it. */
-static int live(struct datadir *dir, const struct node_options *options,
-                struct node_handovers *handovers, struct readiness *readiness,
-                enum node_fault *fault, char why[NODE_WHY_BYTES])
+static int live(struct datadir *dir, struct node_options *options, struct node_handovers *handovers,
+                struct readiness *readiness, enum node_fault *fault, char why[NODE_WHY_BYTES])
 {
     struct life *life = memory_zalloc(sizeof(*life));
     struct node *n = &life->node;
@@ -388,7 +390,7 @@ static int open_directory(struct datadir *dir, const struct node_options *o,
     return datadir_open(dir, o->data_dir, o->name, o->advertise, o->join != NULL, why);
 }
 
-int node_run(const struct node_options *options, struct node_handovers *handovers,
+int node_run(struct node_options *options, struct node_handovers *handovers,
              void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES])
 {
     signals_block();
@@ -401,6 +403,8 @@ int node_run(const struct node_options *options, struct node_handovers *handover
     int status = open_directory(&dir, options, &handovers->predecessor, why);
     if (status < 0)
         return status;
+    if (handovers->predecessor.records.bytes == 0)
+        advertising_resume(options, dir.identity.address);
     do {
         status = live(&dir, options, handovers, &readiness, &fault, why);
         over = starts_over(fault);

@@ -13,7 +13,7 @@
  * if the successor is to be executed, or a negative errno with a line in `why` (-EIDRM: it was
  * removed from its cluster). Call it once a process, with no other thread running.
  */
-int node_run(const struct node_options *options, struct node_handovers *handovers,
+int node_run(struct node_options *options, struct node_handovers *handovers,
              void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES]);
 
 #endif

@@ -43,7 +43,7 @@ enum node_phase {
 };
 
 struct node {
-    const struct node_options *options;
+    struct node_options *options; /* only `advertise` changes (advertising.h) */
     char *why;
     uint64_t started_us;
     struct datadir dir;

@@ -201,8 +201,16 @@ void clients_advertised(const struct node_options *o, char out[RAFT_ADDRESS_BYTE
     const char *port = strrchr(o->client_address, ':');
     int host_bytes = (int)(strrchr(o->advertise, ':') - o->advertise);
     raft_net_advertised(o->client_address, out);
-    if (strcmp(out, o->client_address) != 0 && host_bytes + strlen(port) < RAFT_ADDRESS_BYTES)
+    if (raft_net_is_wildcard(o->client_address) &&
+        !raft_net_advertised_near(o->client_address, o->advertise, out) &&
+        host_bytes + strlen(port) < RAFT_ADDRESS_BYTES)
         snprintf(out, RAFT_ADDRESS_BYTES, "%.*s%s", host_bytes, o->advertise, port);
+}
+
+void clients_address_changed(struct clients *c)
+{
+    clients_advertised(c->node->options, c->address);
+    raft_net_set_client_address(raft_driver_net(c->node->driver), c->address);
 }
 
 int clients_open(struct node *n)

@@ -30,6 +30,9 @@ struct node_options;
 /* Where clients reach a node with these options; empty if it serves none. */
 void clients_advertised(const struct node_options *options, char out[RAFT_ADDRESS_BYTES]);
 
+/* The node advertises another address to its peers, and so perhaps to clients. The loop. */
+void clients_address_changed(struct clients *clients);
+
 /* Listens, and sets node->clients; before the store is opened. 0, or a negative errno with why. */
 int clients_open(struct node *node);
 

@@ -138,6 +138,7 @@ void node_save(struct node *n)
         .covers_install = true,
         .heard_us = leaderless_us ? leaderless_us : n->requests->leases.iteration_us};
     handover_add(restart->successor, HANDOVER_NODE, record);
+    handover_add_text(restart->successor, HANDOVER_TEXT_ADVERTISE, n->options->advertise);
     handover_add_text(restart->successor, HANDOVER_TEXT_BOUND, restart->bound_address);
     array_append(&restart->successor->records, restart->log_summary.records.data,
                  restart->log_summary.records.bytes);

@@ -116,11 +116,19 @@ static bool bootstrapped_by_mistake(const struct health_facts *f, struct text *t
     return true;
 }
 
+static void add_confined(const struct health_facts *f, struct text *t)
+{
+    if (f->confined_to)
+        text_add(t, RAFT_NET_CONFINED "; ", f->confined_to, strrchr(f->confined_to, ':'));
+}
+
 static bool cannot_join(const struct health_facts *f, struct text *t)
 {
     if (!*f->cannot_join)
         return false;
-    text_add(t, "not a member yet: %s", f->cannot_join);
+    text_add(t, "not a member yet: ");
+    add_confined(f, t);
+    text_add(t, "%s", f->cannot_join);
     return true;
 }
 
@@ -151,7 +159,9 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
     }
     text_add(t, "no quorum for ");
     add_time(t, f->no_leader_ms);
-    text_add(t, ": nothing can be written. ");
+    text_add(t, ": ");
+    add_confined(f, t);
+    text_add(t, "nothing can be written. ");
     if (add_members(t, f->raft, has_lost_data))
         add_lost_data_remedy(f, t);
     else if (add_known_cause(f, t))

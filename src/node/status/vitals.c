@@ -80,6 +80,8 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .data_dir = n->dir.path,
             .claimed_at = n->identity->belonging.claimed_at,
             .cannot_join = why,
+            .confined_to =
+                raft_net_is_confined(raft_driver_net(n->driver)) ? n->options->address : NULL,
             .open_key_file = keyring_left_open(n->options->keyring),
             .ignored_join = n->identity->belonging.join_ignored && raft->member_count == 1
                                 ? n->options->join

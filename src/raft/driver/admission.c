@@ -241,6 +241,11 @@ static const char *moved_to(const struct raft_driver *d, const struct raft_membe
     return at && strcmp(at, m->address) != 0 ? at : NULL;
 }
 
+void raft_driver_set_address(struct raft_driver *d, const char *address)
+{
+    snprintf(d->identity.address, sizeof(d->identity.address), "%s", address);
+}
+
 void raft_driver_file_addresses(struct raft_driver *d)
 {
     const struct raft_config *config = raft_config(d->core, NULL);

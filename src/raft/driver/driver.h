@@ -240,6 +240,9 @@ bool raft_driver_hand_over(struct raft_driver *driver);
 void raft_driver_report_soon(struct raft_driver *driver);
 void raft_driver_report_now(struct raft_driver *driver);
 
+/* This node advertises another address. Whoever leads records that in the configuration. */
+void raft_driver_set_address(struct raft_driver *driver, const char *address);
+
 /* Nodes that ask to join are sent to this address from now on. */
 void raft_driver_admit_nobody(struct raft_driver *driver, const char *instead);
 

@@ -129,7 +129,7 @@ static void welcome(struct net_conn *c, struct net_peer *peer, enum wire_lane la
 /* Whether the address that a node gives for itself means that node here, too. */
 static bool is_usable(const struct net_conn *c, const char *address)
 {
-    return !net_is_wildcard(address) && (!net_is_loopback(address) || net_conn_is_local(c));
+    return !raft_net_is_wildcard(address) && (!net_is_loopback(address) || net_conn_is_local(c));
 }
 
 static bool spans_hosts(const struct raft_net *net)
@@ -187,6 +187,7 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
     peer->config_index = h.config_index;
     peer->has_handshake = true;
     peer->run = h.run;
+    peer->searched_for = 0;
     if (h.lane == WIRE_CONTROL) /* it may be another release now; a report follows on this lane */
         peer->details = (struct details){0};
     if (is_usable(c, h.address))
@@ -241,6 +242,7 @@ static bool on_join(struct net_conn *c, const uint8_t *body, size_t bytes)
         return duplicate == NET_DUPLICATE_PENDING || refuse_duplicate(c, known);
     if (!is_usable(c, join.address) || (net_is_loopback(join.address) && spans_hosts(net)))
         return refuse_address(c, &join);
+    net_choose_address(c);
     struct net_peer *peer = net_peer_find(net, join.id);
     if (peer)
         net_peer_name(peer, join.address);
@@ -268,6 +270,7 @@ static bool on_invite(struct net_conn *c, const uint8_t *body, size_t bytes)
     }
     if (invitation.member)
         return answer_refused(c, "a different node has this address");
+    net_choose_address(c);
     if (!net->callbacks.on_invite(net->callbacks.ctx, &invitation, &self, why))
         return refuse(c, "%s", why);
     uint8_t out[WIRE_MAX_GREETING_BYTES];

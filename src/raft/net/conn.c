@@ -303,8 +303,10 @@ int net_conn_start(struct net_conn *c)
     uv_tcp_nodelay(&c->tcp, 1);
     net_remote_text(&c->tcp, c->remote, sizeof(c->remote));
     resize_in(c, IN_BYTES);
-    if (c->role->dials)
+    if (c->role->dials) {
+        net_choose_address(c);
         begin_dialled(c);
+    }
     return uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read);
 }
 

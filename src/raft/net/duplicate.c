@@ -15,6 +15,9 @@
  * less than SILENCE_MS ago is probed again, since it may just be slow. If it were displaced for
  * that, each instance would be refused by some members, and both would exit. Protocol 5 has no boot
  * IDs, so its handshakes are always admitted.
+ *
+ * A probe may outlast the handshake that waits for it, as when DNS is slow. Its result therefore
+ * holds for the later handshakes of the same instance, until any instance is admitted.
  */
 #include <string.h>
 
@@ -129,10 +132,12 @@ enum net_duplicate net_find_duplicate(struct net_conn *c, raft_id id, const char
         return NET_NO_DUPLICATE;
     if (peer->searched)
         return judge(peer, run);
-    if (!net_question_busy(&peer->search.question))
+    if (!net_question_busy(&peer->search.question) && peer->searched_for != run->boot_id) {
+        peer->searched_for = run->boot_id;
         search(net, &peer->search, id, duplicate_next_address(&peer->route, NULL), on_found, peer);
+    }
     if (!net_question_busy(&peer->search.question))
-        return judge(peer, run); /* that address is unreachable */
+        return judge(peer, run);
     c->held_for = id;
     return NET_DUPLICATE_PENDING;
 }

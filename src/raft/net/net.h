@@ -290,6 +290,31 @@ bool raft_net_is_address(const char *text, size_t bytes);
  */
 void raft_net_advertised(const char *listen, char out[RAFT_ADDRESS_BYTES]);
 
+/*
+ * The same for a wildcard, at the host of `own`, or else at another address of that interface.
+ * False, and `out` is unchanged: that is no address of this host, or a loopback one. Any thread.
+ */
+bool raft_net_advertised_near(const char *listen, const char *own, char out[RAFT_ADDRESS_BYTES]);
+
+/* Whether the host of this HOST:PORT means every address of its host. Any thread. */
+bool raft_net_is_wildcard(const char *address);
+
+/*
+ * Lets a net that listens on a wildcard replace the address that it advertises with the one from
+ * which it reaches its peers (choice.c). `on_chosen` runs at each change, at most twice.
+ */
+void raft_net_choose_address(struct raft_net *net,
+                             void (*on_chosen)(void *ctx, const char *address), void *ctx);
+void raft_net_set_client_address(struct raft_net *net, const char *address);
+
+/* Whether it listens on a loopback address only, though it has dialled another. */
+bool raft_net_is_confined(const struct raft_net *net);
+
+/* Takes that address, and its ":PORT". */
+#define RAFT_NET_CONFINED                                                                    \
+    "this node listens on %s, a loopback address that other hosts cannot reach: give -addr " \
+    "another address of this host, or 0.0.0.0%s"
+
 /* Whether that resolves to an address of this host: 0, or an error with `why`. Waits; any thread.
  */
 int raft_net_check_listen(const char *listen, char why[RAFT_NET_WHY_BYTES]);

@@ -4,7 +4,8 @@
  * tls.c (encryption, with a key), peers.c (outbound connections), route.c (a peer's addresses),
  * accept.c (inbound connections), unauthenticated.c (refusals), duplicate.c and duplicate_rules.c
  * (which instance of a peer is admitted), question.c (one RPC to an address), join.c (the request
- * for admission), invite.c (probes), handshake.c (their encoding), local.c (this host's addresses).
+ * for admission), invite.c (probes), handshake.c (their encoding), local.c (this host's addresses),
+ * choice.c (which of them is advertised).
  */
 #ifndef RAFTFS_RAFT_NET_NET_STATE_H
 #define RAFTFS_RAFT_NET_NET_STATE_H
@@ -89,6 +90,7 @@ struct net_peer {
     struct net_search search;
     bool searched; /* just now: handshakes that waited for found_boot_id are read again */
     uint64_t found_boot_id;
+    uint64_t searched_for; /* the boot ID that started the last search; 0: one was admitted since */
 };
 
 struct net_join {
@@ -112,6 +114,18 @@ struct net_invite {
     struct raft_net_invitation invitation;
     struct net_question question;
     void (*on_reply)(void *ctx, const struct raft_net_introduction *introduction);
+    void *ctx;
+};
+
+enum net_choice_state {
+    NET_CHOICE_FINAL = 0,
+    NET_CHOICE_OPEN,
+    NET_CHOICE_LOCAL, /* made by a connection within this host */
+};
+
+struct net_choice {
+    enum net_choice_state state;
+    void (*on_chosen)(void *ctx, const char *address);
     void *ctx;
 };
 
@@ -145,6 +159,8 @@ struct raft_net {
     uint64_t report_ms;            /* when it was looked at last */
     struct net_join join;
     struct net_invite invite;
+    struct net_choice choice;
+    bool is_confined;
     struct net_search self;     /* another start of this node */
     struct net_lookup *lookups; /* of names, in progress */
     atomic_uint_fast64_t bad_inputs;
@@ -225,13 +241,24 @@ void net_peers_free(struct raft_net *net);
 
 /* ---- local.c ---- */
 
-/* The host of this HOST:PORT means every address of its host, or its host alone. */
-bool net_is_wildcard(const char *address);
+/* The host of this HOST:PORT means its own host alone. */
 bool net_is_loopback(const char *address);
+bool net_sockaddr_is_loopback(const struct sockaddr *address);
 bool net_is_bound_to_loopback(const uv_tcp_t *tcp);
 
 /* The other end of the connection is on this host. */
 bool net_conn_is_local(const struct net_conn *c);
+
+/* As raft_net_advertised_near(), for the source address towards the other end. */
+bool net_conn_source(const struct net_conn *c, const char *listen, char out[RAFT_ADDRESS_BYTES]);
+
+/* ---- choice.c ---- */
+
+/* Call before this node names its address to the other end. It may change that address. */
+void net_choose_address(struct net_conn *c);
+
+/* This node is about to connect to that address. */
+void net_note_dial(struct raft_net *net, const struct sockaddr *address);
 
 /* ---- accept.c ---- */
 

@@ -300,6 +300,7 @@ static void on_resolved(struct raft_net *net, uint64_t key, const struct sockadd
             net_peer_dial(peer);
         return;
     }
+    net_note_dial(net, address);
     dial_lane(peer, WIRE_CONTROL, address);
     if (peer->dialled[WIRE_CONTROL])
         dial_lane(peer, WIRE_BULK, address);

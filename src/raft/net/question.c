@@ -113,6 +113,7 @@ static void on_resolved(struct raft_net *net, uint64_t key, const struct sockadd
                                 status == UV_EACCES ? NET_OTHER_KEY : uv_strerror(status));
         return;
     }
+    net_note_dial(net, address);
     struct net_conn *c = net_conn_new(net, &asking);
     c->question = q;
     q->conn = c;
