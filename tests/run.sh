@@ -19,7 +19,7 @@ packages=(gcc libc6-dev meson ninja-build pkg-config python3 python3-pytest pyth
     libmicrohttpd-dev libjansson-dev iproute2 procps acl attr curl python3-consul openssl sqlite3 git
     rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs)
 long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy shellcheck
-    nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86 cpio kmod xz-utils
+    dnsmasq-base nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86 cpio kmod xz-utils
     libaio-dev) # for the releases before 0.3.0
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results

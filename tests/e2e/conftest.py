@@ -15,6 +15,7 @@ from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, C
 from links import Links
 from released import SHORT
 from schedule import make_scheduler, start_longest_first
+from untidy_site import Site
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
 GIVEN_RARE_SEED = os.environ.get(RARE)  # for all tests; if it is empty, none has a seed
@@ -159,6 +160,17 @@ def fleet(top, request):
     request.node.cluster = f = Fleet(top)
     yield f
     f.close()
+
+
+@pytest.fixture
+def site(top, request):
+    """Machines on an untidy network, none of them yet. Only the long run has its DNS server."""
+    request.node.cluster = s = Site(top)
+    try:
+        s.open()
+        yield s
+    finally:
+        s.close()
 
 
 @pytest.fixture
