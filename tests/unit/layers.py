@@ -20,8 +20,8 @@ LAYERS = {
     "fuse": ["mount", "connection mount_handover", "epoch_change suspension", "channel", "ops",
              "special inotify", "lock", "file cache", "request", "epoch guard",
              "caller request/timer mountpoint nodeid"],
-    "node": ["node", "dispatch", "opening advertising backend node_backend", "loop", "status restart", "fallback",
-             "repair", "clients snapshot identity", "applier reconcile requests history",
+    "node": ["node", "dispatch", "opening advertising backend node_backend", "loop", "status restart",
+             "fallback", "repair", "clients snapshot identity", "applier reconcile requests history",
              "node_state alarm identity/datadir"],
     "store": [". snapshot replica", "apply transaction capture locks orphans", "cache", "tables", "sqlite"],
 }
