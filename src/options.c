@@ -148,6 +148,19 @@ static int set_remove_after(struct options *o, const char *value)
     return OPTIONS_RUN;
 }
 
+static int set_bootstrap_expect(struct options *o, const char *value)
+{
+    char *end;
+    unsigned long count = strtoul(value, &end, 10);
+    if (value[0] < '1' || value[0] > '9' || *end || count > RAFT_MAX_MEMBERS)
+        return fail(OPTIONS_USAGE,
+                    "-bootstrap-expect %s: give the number of the first nodes, from 1 to %d", value,
+                    RAFT_MAX_MEMBERS);
+    o->node.bootstrap = true;
+    o->node.bootstrap_expect = (uint8_t)count;
+    return OPTIONS_RUN;
+}
+
 static int set_scrub(struct options *o, const char *value)
 {
     double seconds = 0;
@@ -274,6 +287,8 @@ static int mount_option(struct options *o, char *option)
         o->node.nonvoter = true;
         return OPTIONS_RUN;
     }
+    if (strncmp(option, "bootstrap_expect=", 17) == 0)
+        return set_bootstrap_expect(o, option + 17);
     if (strcmp(option, "bootstrap") == 0) {
         o->node.bootstrap = true;
         return OPTIONS_RUN;
@@ -422,9 +437,9 @@ static int check_bootstrap(const struct node_options *n)
         count++;
     if (n->bootstrap && (count == 0 || count > RAFT_MAX_MEMBERS))
         return fail(OPTIONS_USAGE,
-                    "-bootstrap needs -join with the addresses of the first nodes, at most %d: "
+                    "-bootstrap%s needs -join with the addresses of the first nodes, at most %d: "
                     "give every node the same list",
-                    RAFT_MAX_MEMBERS);
+                    n->bootstrap_expect ? "-expect" : "", RAFT_MAX_MEMBERS);
     return OPTIONS_RUN;
 }
 
@@ -536,6 +551,7 @@ enum {
     OPTION_ADVERTISE,
     OPTION_JOIN,
     OPTION_BOOTSTRAP,
+    OPTION_BOOTSTRAP_EXPECT,
     OPTION_CLIENT_ADDR,
     OPTION_CONNECT,
     OPTION_DATA,
@@ -558,6 +574,7 @@ static const struct option long_options[] = {
     {"advertise", required_argument, NULL, OPTION_ADVERTISE},
     {"join", required_argument, NULL, OPTION_JOIN},
     {"bootstrap", no_argument, NULL, OPTION_BOOTSTRAP},
+    {"bootstrap-expect", required_argument, NULL, OPTION_BOOTSTRAP_EXPECT},
     {"client-addr", required_argument, NULL, OPTION_CLIENT_ADDR},
     {"connect", required_argument, NULL, OPTION_CONNECT},
     {"data", required_argument, NULL, OPTION_DATA},
@@ -603,6 +620,8 @@ static int one_option(struct options *o, int option)
     case OPTION_BOOTSTRAP:
         o->node.bootstrap = true;
         return OPTIONS_RUN;
+    case OPTION_BOOTSTRAP_EXPECT:
+        return set_bootstrap_expect(o, optarg);
     case OPTION_CLIENT_ADDR:
         return set_address(o->node.client_address, "-client-addr", optarg);
     case OPTION_CONNECT:
@@ -803,6 +822,13 @@ static int set_host_name(struct options *o)
     return set_name(o, host);
 }
 
+/* -bootstrap-expect has made these ambiguous for getopt(3). */
+static bool abbreviates_bootstrap(const char *word)
+{
+    word += strspn(word, "-");
+    return *word && strncmp(word, "bootstrap", strlen(word)) == 0;
+}
+
 static int parse_words(struct options *o, int argc, char **argv)
 {
     *o = (struct options){.node = {.address = "127.0.0.1:8001",
@@ -818,6 +844,8 @@ static int parse_words(struct options *o, int argc, char **argv)
     opterr = 0;
     while (status == OPTIONS_RUN &&
            (option = getopt_long_only(argc, argv, ":fo:", long_options, NULL)) != -1) {
+        if (option == '?' && abbreviates_bootstrap(argv[optind - 1]))
+            option = OPTION_BOOTSTRAP;
         /* getopt takes -foreground for -f -o reground. */
         if (option == '?' || (option == 'o' && strcmp(argv[optind - 1], "-foreground") == 0))
             return refuse_option(argv[optind - 1], optind < argc ? argv[optind] : NULL);

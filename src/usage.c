@@ -22,6 +22,8 @@ const char options_usage[] =
     "                      with an empty data directory bootstraps a new cluster\n"
     "  -bootstrap          give all nodes the same -join list: its first address creates the\n"
     "                      cluster once all of them run with empty data directories\n"
+    "  -bootstrap-expect N the same for a name that stands for many nodes: one of them creates\n"
+    "                      the cluster once all its addresses, and at least N nodes, are empty\n"
     "  -data DIR           data directory (default: /var/lib/raftfs/NAME as root, else\n"
     "                      $XDG_STATE_HOME/raftfs/NAME, else ~/.local/state/raftfs/NAME)\n"
     "  -key FILE           peers must authenticate with one of these keys; traffic is\n"

@@ -46,7 +46,8 @@ struct node_options {
     uint32_t remove_after_s;                 /* as this; 0: off */
     bool nonvoter;
     enum consistency consistency;
-    bool bootstrap; /* node/identity/bootstrap.h */
+    bool bootstrap;           /* with either option of node/identity/bootstrap.h */
+    uint8_t bootstrap_expect; /* 0: not given */
     bool special_hidden;
     bool no_lease; /* the leader asks the others before each read */
     uint32_t timeout_ms;

@@ -110,8 +110,10 @@ void node_adopt_config(struct node *n, const struct buf *encoded)
         /* The first configuration that holds this node makes a joining directory a member's. */
         bool joins =
             n->dir.state == DATADIR_JOINING && raft_config_find(config, n->dir.identity.id);
-        if (joins)
+        if (joins) {
             n->dir.state = DATADIR_MEMBER;
+            bootstrap_end(n);
+        }
         if (joins && n->phase != NODE_CLOSING)
             raft_net_join_stop(raft_driver_net(n->driver));
         if (joins || changed)

@@ -1,21 +1,78 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/identity/bootstrap.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
-#include "base/clock.h"
 #include "base/crc32c.h"
+#include "base/file.h"
 #include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/identity/identity_state.h"
 #include "node/node_state.h"
 
-enum {
-    STEADY_US = 2 * RAFT_NET_REDIAL_MS * 1000,
-    CLAIM_US = 10 * 1000 * 1000, /* a claim is forgotten once its cluster has stopped dialling */
-};
+#define RECORD "bootstrap"
+
+enum { RECORD_BYTES = 64 + RAFT_ADDRESS_BYTES + RAFT_NAME_BYTES };
+
+/* ---- DIR/bootstrap ---- */
+
+/* A node's own ballot ends with its process. */
+static struct bootstrap_pledge lasting_pledge(const struct bootstrap_node *self)
+{
+    return self->pledge.founder == self->id ? (struct bootstrap_pledge){0} : self->pledge;
+}
+
+static bool save(struct node *n, const struct bootstrap_node *self)
+{
+    struct bootstrap *b = &n->identity->bootstrap;
+    struct bootstrap_pledge p = lasting_pledge(self);
+    char line[RECORD_BYTES];
+    int bytes = snprintf(line, sizeof(line), "%016" PRIx64 " %s %016" PRIx64 " %016" PRIx64 " %s\n",
+                         self->id, *b->claimant ? b->claimant : "-", p.ballot, p.founder,
+                         p.ballot ? p.name : "-");
+    int status = file_replace(n->dir.path, RECORD, line, (size_t)bytes);
+    if (status < 0 && report_is_due(&b->reported_us))
+        report_warn("%s/" RECORD " cannot be written: %s. Retrying", n->dir.path,
+                    strerror(-status));
+    return status == 0;
+}
+
+_Static_assert(RAFT_ADDRESS_BYTES == 128 && RAFT_NAME_BYTES == 64, "load() limits them");
+
+/* False: there is a record, and it cannot be read. */
+static bool load(struct node *n)
+{
+    struct bootstrap *b = &n->identity->bootstrap;
+    char path[NODE_PATH_BYTES], line[RECORD_BYTES] = "", claimant[RAFT_ADDRESS_BYTES];
+    struct bootstrap_pledge p = {0};
+    raft_id id;
+    node_path(n, RECORD, path);
+    ssize_t bytes = file_load(path, line, sizeof(line) - 1);
+    if (bytes < 0)
+        return bytes == -ENOENT;
+    if (sscanf(line, "%" SCNx64 " %127s %" SCNx64 " %" SCNx64 " %63s", &id, claimant, &p.ballot,
+               &p.founder, p.name) != 5)
+        return false;
+    if (id != b->self.id)
+        return true;
+    b->self.pledge = p;
+    b->claim_is_stored = strcmp(claimant, "-") != 0;
+    if (b->claim_is_stored)
+        snprintf(b->claimant, sizeof(b->claimant), "%s", claimant);
+    return true;
+}
+
+void bootstrap_end(struct node *n)
+{
+    char path[NODE_PATH_BYTES];
+    node_path(n, RECORD, path);
+    unlink(path); /* if it stays, it is never read again */
+}
 
 /* ---- This node's answer ---- */
 
@@ -26,119 +83,52 @@ static bool is_empty(struct node *n)
            raft_driver_is_new(n->driver);
 }
 
-static uint32_t list_hash(const struct node *n)
+static bool takes_part(struct node *n)
 {
-    uint32_t hash = crc32c(0, n->options->join, strlen(n->options->join));
-    return hash ? hash : 1;
+    return n->identity->bootstrap.self.id && is_empty(n);
 }
 
-static bool is_claimed(const struct bootstrap *b)
+uint32_t bootstrap_start(struct node *n)
 {
-    return b->claimed_us && clock_mono_us() < b->claimed_us + CLAIM_US;
-}
-
-uint32_t bootstrap_question(struct node *n)
-{
-    return is_empty(n) ? list_hash(n) : 0;
+    struct bootstrap *b = &n->identity->bootstrap;
+    const struct node_options *o = n->options;
+    if (!is_empty(n))
+        return 0;
+    uint32_t hash = crc32c(0, o->join, strlen(o->join));
+    b->self = (struct bootstrap_node){.id = n->dir.identity.id,
+                                      .list = hash ? hash : 1,
+                                      .bootstraps = o->bootstrap,
+                                      .expect = o->bootstrap_expect};
+    b->self.claimed = !load(n) || b->claim_is_stored;
+    return b->self.list;
 }
 
 void bootstrap_answer(void *ctx, struct raft_net_newcomer *self)
 {
     struct node *n = ctx;
-    if (!is_empty(n))
+    if (!takes_part(n))
         return;
-    *self = (struct raft_net_newcomer){
-        .member = {.id = n->dir.identity.id, .promote = !n->options->nonvoter},
-        .list = list_hash(n),
-        .first = n->identity->bootstrap.answers[0].reply.newcomer.member.id,
-        .level = LEVEL_HIGHEST,
-        .bootstraps = n->options->bootstrap,
-        .claimed = is_claimed(&n->identity->bootstrap)};
+    *self =
+        (struct raft_net_newcomer){.member.promote = !n->options->nonvoter, .level = LEVEL_HIGHEST};
     memcpy(self->member.name, n->dir.identity.name, sizeof(self->member.name));
     memcpy(self->member.address, n->options->advertise, sizeof(self->member.address));
+    bootstrap_describe(&n->identity->bootstrap.self, self);
 }
 
+/* One that comes while this node starts is repeated. */
 void bootstrap_note_claim(struct node *n, const char *address)
 {
-    snprintf(n->identity->bootstrap.claimed_at, sizeof(n->identity->bootstrap.claimed_at), "%s",
-             address);
-    n->identity->bootstrap.claimed_us = clock_mono_us();
-}
-
-/* ---- The answers of all ---- */
-
-/* Why answer k prevents a new cluster, to follow its address; NULL: it does not. */
-static const char *obstacle(const struct node *n, uint32_t k)
-{
-    const struct bootstrap_answer *answers = n->identity->bootstrap.answers;
-    const struct raft_net_newcomer *c = &answers[k].reply.newcomer;
-    const struct raft_net_newcomer *first = &answers[0].reply.newcomer;
-    uint64_t cluster = answers[k].reply.cluster;
-    if (answers[k].at_us == 0)
-        return "has not answered yet";
-    if (c->member.id == 0)
-        return "does not confirm an empty directory: it is starting, being repaired, or runs an "
-               "earlier release";
-    if (c->list != list_hash(n))
-        return "has another -join list: give every node the same addresses in the same order";
-    if (c->claimed || (cluster && cluster != first->member.id))
-        return "is known to an existing cluster: start that cluster's members or, if they are "
-               "lost, restart that node with an empty data directory";
-    if (!n->options->bootstrap)
-        return NULL;
-    if (!c->bootstraps)
-        return "runs without -bootstrap";
-    if (k == 0 && !c->member.promote)
-        return "is first in the list, and must not run with -nonvoter";
-    for (uint32_t i = 0; i < k; i++) {
-        const struct raft_member *other = &answers[i].reply.newcomer.member;
-        if (other->id != c->member.id && strcmp(other->name, c->member.name) == 0)
-            return "has the same name as another node: give each its own -id";
-    }
-    if (first->member.id && c->first != first->member.id)
-        return "has not reached the same node at the first address yet";
-    return NULL;
-}
-
-/* Describes the obstacles, and returns the number of addresses; 0 if there are obstacles. */
-static uint32_t check_answers(const struct node *n, struct text *t)
-{
-    uint32_t k = 0, found = 0;
-    for (const char *at = n->options->join; *at; k++) {
-        int bytes = (int)strcspn(at, ",");
-        if (k == RAFT_MAX_MEMBERS)
-            return 0; /* only without -bootstrap */
-        const struct raft_net_join_reply *reply = &n->identity->bootstrap.answers[k].reply;
-        const char *what = obstacle(n, k);
-        if (reply->unreachable)
-            text_add(t, "%s%s", found++ ? "; " : "", reply->why);
-        else if (what)
-            text_add(t, "%s%.*s %s", found++ ? "; " : "", bytes, at, what);
-        at += bytes + (at[bytes] == ',');
-    }
-    return found ? 0 : k;
-}
-
-static bool has_found_member(const struct bootstrap *b)
-{
-    for (uint32_t k = 0; k < RAFT_MAX_MEMBERS; k++)
-        if (b->answers[k].reply.cluster && b->answers[k].reply.newcomer.member.id == 0)
-            return true;
-    return false;
-}
-
-static bool is_steady(const struct bootstrap *b, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++)
-        for (uint32_t k = 0; k < count; k++)
-            if (b->answers[i].at_us < b->answers[k].since_us + STEADY_US)
-                return false;
-    return true;
+    struct bootstrap *b = &n->identity->bootstrap;
+    if (!takes_part(n) || b->claim_is_stored || !raft_net_is_address(address, strlen(address)))
+        return;
+    snprintf(b->claimant, sizeof(b->claimant), "%s", address);
+    b->self.claimed = true;
+    b->claim_is_stored = b->self.bootstraps && save(n, &b->self);
 }
 
 /* ---- The new cluster ---- */
 
-static void start_cluster(struct node *n, uint32_t count, struct text *why)
+static void start_cluster(struct node *n, const struct raft_net_round *round, struct text *why)
 {
     if (!node_adopt_cluster(n, n->dir.identity.id)) {
         text_add(why, "%s/identity cannot be written: check the disk", n->dir.path);
@@ -147,62 +137,49 @@ static void start_cluster(struct node *n, uint32_t count, struct text *why)
     struct raft_config *config = memory_zalloc(sizeof(*config));
     config->level = LEVEL_HIGHEST;
     config->voter_limit = n->options->voter_limit;
-    for (uint32_t k = 0; k < count; k++) {
-        const struct raft_net_newcomer *c = &n->identity->bootstrap.answers[k].reply.newcomer;
-        if (!raft_config_find(config, c->member.id))
-            config->members[config->count++] = c->member;
-        if (c->level >= LEVEL_VOTER_LIMIT && c->level < config->level)
-            config->level = c->level;
-    }
+    bootstrap_members(n->dir.identity.id, round, config);
     report_info("all addresses of -join are empty: bootstrapping a cluster of %u", config->count);
     raft_driver_bootstrap(n->driver, config);
     text_add(why, "electing the first leader");
     memory_free(config);
 }
 
-static void record(struct bootstrap *b, const struct raft_net_join_reply *reply)
+static void describe_claim(const struct node *n, struct text *why)
 {
-    if (reply->redirected || reply->asked >= RAFT_MAX_MEMBERS)
-        return;
-    struct bootstrap_answer *a = &b->answers[reply->asked];
-    a->at_us = clock_mono_us();
-    if (a->reply.newcomer.member.id != reply->newcomer.member.id)
-        a->since_us = a->at_us;
-    a->reply = *reply;
+    const struct bootstrap *b = &n->identity->bootstrap;
+    if (*b->claimant)
+        text_add(why,
+                 "the cluster of %s has a member with this node's name or address: add %s to -join "
+                 "to join it. To create a new cluster instead, remove that member there or stop "
+                 "that cluster, then empty %s and restart",
+                 b->claimant, b->claimant, n->dir.path);
+    else
+        text_add(why,
+                 "%s/" RECORD " cannot be read, so this node creates no cluster: check the disk, "
+                 "or empty that directory and restart",
+                 n->dir.path);
 }
 
-bool bootstrap_note_reply(struct node *n, const struct raft_net_join_reply *reply, struct text *why)
+bool bootstrap_note_round(struct node *n, const struct raft_net_round *round, struct text *why)
 {
     struct bootstrap *b = &n->identity->bootstrap;
-    if (!is_empty(n))
+    uint64_t random = takes_part(n) ? datadir_draw() : 0;
+    if (!random)
         return false;
-    record(b, reply);
-    if (has_found_member(b))
-        return false;
-    if (!n->options->bootstrap) {
-        if (check_answers(n, why) == 0)
-            return false;
+    b->self.cluster = n->dir.identity.cluster;
+    struct bootstrap_node next = b->self;
+    enum bootstrap_verdict verdict = bootstrap_decide(&next, round, random, why);
+    if (lasting_pledge(&next).ballot != lasting_pledge(&b->self).ballot && !save(n, &next)) {
         why->used = 0;
-        text_add(why, "every address of -join is a new node, so there is no cluster to join. To "
-                      "create one, start them all with -bootstrap, or the first without -join");
-        return true;
+        text_add(why, "%s/" RECORD " cannot be written: check the disk", n->dir.path);
+        return verdict != BOOTSTRAP_JOIN;
     }
-    if (is_claimed(b)) {
-        text_add(why,
-                 "the cluster of %s has a member with this node's name: add that address to "
-                 "-join to rejoin it",
-                 b->claimed_at);
-        return true;
+    b->self = next;
+    if (verdict == BOOTSTRAP_CREATE) {
+        start_cluster(n, round, why);
+    } else if (verdict == BOOTSTRAP_WAIT && next.claimed && next.bootstraps) {
+        why->used = 0;
+        describe_claim(n, why);
     }
-    text_add(why, "waiting to bootstrap the cluster: ");
-    uint32_t count = check_answers(n, why);
-    bool is_first = b->answers[0].reply.newcomer.member.id == n->dir.identity.id;
-    uint64_t cluster = n->dir.identity.cluster; /* may be newer than this node's own answer */
-    bool is_free = cluster == 0 || cluster == n->dir.identity.id;
-    if (count && is_first && is_free && is_steady(b, count))
-        start_cluster(n, count, why);
-    else if (count)
-        text_add(why, "all nodes are ready, and %.*s is about to create it",
-                 (int)strcspn(n->options->join, ","), n->options->join);
-    return true;
+    return verdict != BOOTSTRAP_JOIN;
 }

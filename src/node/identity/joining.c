@@ -49,10 +49,12 @@ static void report(struct joining *j, const char *why, bool heard)
         report_warn("cannot join yet: %s; retrying%s", why, how_to_join(heard));
 }
 
-static void check_dropped(void *ctx, const struct raft_net_join_reply *reply)
+static void on_watch_reply(void *ctx, const struct raft_net_join_reply *reply)
 {
     struct joining *j = ctx;
-    if (reply->status == RAFT_JOIN_DROPPED)
+    if (reply->status == RAFT_JOIN_OK)
+        j->leader_answered = true;
+    else if (reply->status == RAFT_JOIN_DROPPED)
         node_on_dropped(j->node);
 }
 
@@ -68,40 +70,105 @@ static bool may_have_moved(const struct raft_driver_status *status, const char *
     return any_down;
 }
 
-static void announce(struct joining *j)
+static bool is_listed(const char *join, const char *address)
 {
+    for (const char *at = join; at && *at; at += *at == ',') {
+        size_t bytes = strcspn(at, ",");
+        if (bytes == strlen(address) && memcmp(at, address, bytes) == 0)
+            return true;
+        at += bytes;
+    }
+    return false;
+}
+
+static void note_other_cluster(struct joining *j, const struct raft_net_round *round)
+{
+    const char *at = "";
+    for (uint32_t k = 0; k < round->count; k++) {
+        const struct raft_net_answer *a = &round->answers[k];
+        bool is_other = a->reply.cluster && a->reply.cluster != j->request.cluster;
+        if (is_other && is_listed(j->join, a->listed) && (!*at || strcmp(a->at, at) < 0))
+            at = a->at; /* the same one in whatever order DNS lists them */
+    }
+    if (*at && strcmp(at, j->other_cluster_at) != 0)
+        report_warn("two clusters: the node at %s, which -join names, belongs to another one. If "
+                    "they are meant to be one, keep one, and move the other's data directories "
+                    "aside; otherwise correct -join",
+                    at);
+    pthread_mutex_lock(&j->lock);
+    snprintf(j->other_cluster_at, sizeof(j->other_cluster_at), "%s", at);
+    pthread_mutex_unlock(&j->lock);
+}
+
+static void on_watched(void *ctx, const struct raft_net_round *round)
+{
+    struct joining *j = ctx;
     struct raft_driver_status *status = raft_driver_status(j->driver);
-    j->announcing = j->join && may_have_moved(status, j->join);
+    note_other_cluster(j, round);
+    if (status->member_count > 1 && (j->leader_answered || !may_have_moved(status, j->join)))
+        raft_net_join_stop(raft_driver_net(j->driver));
     memory_free(status);
-    if (j->announcing)
-        raft_net_join_start(raft_driver_net(j->driver), j->join, &j->request, check_dropped, j);
+}
+
+static void watch(struct joining *j)
+{
+    const struct raft_net_asker asker = {
+        .ctx = j, .on_reply = on_watch_reply, .on_round = on_watched, .watches = true};
+    if (!j->join || strcmp(j->join, j->request.address) == 0)
+        return;
+    j->request.cluster = j->node->dir.identity.cluster;
+    j->request.list = 0;
+    j->leader_answered = false;
+    raft_net_join_rounds(raft_driver_net(j->driver), j->join, &j->request, &asker);
+}
+
+/* `why` is NULL to keep the last reason. Returns whether this is the first answer. */
+static bool note_answer(struct joining *j, enum raft_net_join_status status, const char *why,
+                        bool heard)
+{
+    pthread_mutex_lock(&j->lock);
+    bool first = j->status < 0;
+    j->status = (int)status;
+    if (why) {
+        j->heard = heard;
+        snprintf(j->why, sizeof(j->why), "%s", why);
+    }
+    pthread_cond_signal(&j->answered);
+    pthread_mutex_unlock(&j->lock);
+    if (why && status == RAFT_JOIN_RETRY)
+        report(j, why, heard);
+    return first;
 }
 
 static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
 {
     struct joining *j = ctx;
-    char why[JOINING_REASON_BYTES] = "";
-    struct text t = {.out = why, .bytes = sizeof(why)};
-    bool no_cluster = bootstrap_note_reply(j->node, reply, &t) && reply->status == RAFT_JOIN_RETRY;
-    bool heard = no_cluster || reply->cluster != 0;
+    bool is_new = reply->newcomer.member.id != 0;
+    bool is_own = reply->cluster && (!j->request.cluster || reply->cluster == j->request.cluster);
+    if (is_own && !is_new)
+        j->no_cluster = false;
     if (reply->status == RAFT_JOIN_REDIRECT)
         return;
-    if (!no_cluster)
-        snprintf(why, sizeof(why), "%s", reply->why);
-    pthread_mutex_lock(&j->lock);
-    bool first = j->status < 0;
-    j->status = (int)reply->status;
-    j->heard = heard;
-    memcpy(j->why, why, sizeof(j->why));
-    pthread_cond_signal(&j->answered);
-    pthread_mutex_unlock(&j->lock);
-    check_dropped(j, reply);
+    bool says_little = reply->status == RAFT_JOIN_RETRY && (is_new || j->no_cluster);
+    bool first = note_answer(j, reply->status, says_little ? NULL : reply->why, is_own);
     if (is_refusal((int)reply->status) && !first)
         kill(getpid(), SIGTERM);
-    else if (reply->status == RAFT_JOIN_RETRY)
-        report(j, why, heard);
+    else if (reply->status == RAFT_JOIN_DROPPED)
+        node_on_dropped(j->node);
     else if (reply->status == RAFT_JOIN_OK && j->request.cluster)
-        announce(j);
+        watch(j);
+}
+
+static void on_round(void *ctx, const struct raft_net_round *round)
+{
+    struct joining *j = ctx;
+    char why[JOINING_REASON_BYTES] = "";
+    if (j->request.cluster)
+        note_other_cluster(j, round);
+    j->no_cluster =
+        bootstrap_note_round(j->node, round, &(struct text){.out = why, .bytes = sizeof(why)});
+    if (j->no_cluster)
+        note_answer(j, RAFT_JOIN_RETRY, why, true);
 }
 
 /* The addresses under which the cluster may be found: -join, the peers on file, the log's members.
@@ -138,12 +205,10 @@ static bool on_file(const struct raft_driver_status *status, const struct raft_n
 
 void joining_note_members(struct joining *j, const struct raft_driver_status *status)
 {
-    for (uint32_t i = 0; i < status->member_count; i++)
-        if (!status->members[i].up)
-            return;
-    if (j->announcing)
-        raft_net_join_stop(raft_driver_net(j->driver));
-    j->announcing = false;
+    const struct node *n = j->node;
+    if (n && n->phase == NODE_RUNNING && n->dir.state == DATADIR_MEMBER &&
+        status->member_count == 1 && !raft_net_is_asking(raft_driver_net(j->driver)))
+        watch(j);
 }
 
 bool joining_start(struct joining *j, struct node *n)
@@ -167,17 +232,21 @@ bool joining_start(struct joining *j, struct node *n)
     j->join = join;
     j->request = (struct raft_net_join){.id = self->id,
                                         .voter = !n->options->nonvoter,
-                                        .list = bootstrap_question(n),
+                                        .list = bootstrap_start(n),
                                         .voter_limit = n->options->voter_limit};
     if (dir->state == DATADIR_MEMBER)
         j->request.cluster = self->cluster;
     memcpy(j->request.name, self->name, sizeof(j->request.name));
     memcpy(j->request.address, self->address, sizeof(j->request.address));
     if (known)
-        announce(j);
+        watch(j);
     if (known || addresses[0] == '\0')
         return false;
-    raft_net_join_start(raft_driver_net(driver), addresses, &j->request, on_reply, j);
+    j->heard = j->no_cluster = n->options->bootstrap && j->request.list;
+    if (j->no_cluster)
+        snprintf(j->why, sizeof(j->why), "waiting to bootstrap the cluster: no answers yet");
+    const struct raft_net_asker asker = {.ctx = j, .on_reply = on_reply, .on_round = on_round};
+    raft_net_join_rounds(raft_driver_net(driver), addresses, &j->request, &asker);
     return true;
 }
 
@@ -188,6 +257,13 @@ void joining_why(struct joining *j, char out[JOINING_WHY_BYTES])
         snprintf(out, JOINING_WHY_BYTES, "%s; retrying%s", j->why, how_to_join(j->heard));
     else
         snprintf(out, JOINING_WHY_BYTES, "%s", j->why[0] ? j->why : "waiting to be admitted");
+    pthread_mutex_unlock(&j->lock);
+}
+
+void joining_other_cluster(struct joining *j, char out[RAFT_ADDRESS_BYTES])
+{
+    pthread_mutex_lock(&j->lock);
+    memcpy(out, j->other_cluster_at, RAFT_ADDRESS_BYTES);
     pthread_mutex_unlock(&j->lock);
 }
 

@@ -4,9 +4,13 @@
  *
  * The request is repeated until the node is a member under its address. A refusal ends the node.
  *
- * A member that is recorded under its address, at its start or later, goes on to *announce* itself
- * at a -join address that no member has, until all members are reachable. If all have moved, the
- * member there may know no new address, and no member its own. The replies do not matter.
+ * A member that is recorded under its address, at its start or later, goes on to *watch* the
+ * addresses of -join with the same request:
+ *
+ *  - for one round, to notice another cluster there;
+ *  - for as long as it is its cluster's only member, for the same reason; and
+ *  - until a leader answers, while a member is unreachable and may have moved. If all have, a
+ * member there may know no new address, and no member its own.
  *
  * Threads: the one that starts the node; the answers arrive on the loop's.
  */
@@ -23,13 +27,15 @@ struct node;
 enum { JOINING_REASON_BYTES = 768, JOINING_WHY_BYTES = JOINING_REASON_BYTES + 128 };
 
 struct joining {
-    pthread_mutex_t lock; /* guards the three below */
+    pthread_mutex_t lock; /* guards the four below */
     pthread_cond_t answered;
     int status;                     /* -1: no answer yet; else enum raft_net_join_status */
     bool heard;                     /* `why` needs no advice added */
     char why[JOINING_REASON_BYTES]; /* of the last answer, or of bootstrap.h */
+    char other_cluster_at[RAFT_ADDRESS_BYTES]; /* in the last round; empty: none was met */
     uint64_t reported_us;
-    bool announcing;
+    bool leader_answered; /* since it began to watch */
+    bool no_cluster;      /* by the last round, so `why` is bootstrap.h's */
     struct node *node;
     struct raft_driver *driver;
     const char *join; /* the option, which outlives this; NULL: not given */
@@ -45,11 +51,14 @@ void joining_close(struct joining *joining);
  */
 bool joining_start(struct joining *joining, struct node *node);
 
-/* Members may have become reachable. The loop. */
+/* The members may have changed. The loop. */
 void joining_note_members(struct joining *joining, const struct raft_driver_status *status);
 
 /* Why this node is not let in yet, and what to do. Any thread. */
 void joining_why(struct joining *joining, char out[JOINING_WHY_BYTES]);
+
+/* The address of -join at which another cluster runs; empty: at none. Any thread. */
+void joining_other_cluster(struct joining *joining, char out[RAFT_ADDRESS_BYTES]);
 
 /* Waits a few seconds for the first answer. */
 void joining_await_answer(struct joining *joining);

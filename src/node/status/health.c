@@ -491,7 +491,7 @@ static bool key_dropped(const struct health_facts *f, struct text *t)
     return f->key_dropped;
 }
 
-static bool former_member(const struct health_facts *f, struct text *t)
+static bool two_clusters(const struct health_facts *f, struct text *t)
 {
     if (f->former_member_at)
         text_add(t,
@@ -499,7 +499,14 @@ static bool former_member(const struct health_facts *f, struct text *t)
                  "writes there are not seen here. Stop it, then start it with an empty -data "
                  "directory and -join %s",
                  f->former_member_at, f->self->address);
-    return f->former_member_at;
+    else if (f->other_cluster_at)
+        text_add(t,
+                 "two clusters: this node is the only member of one, and the node at %s, which "
+                 "-join names, belongs to another. Writes to one are not seen in the other. Keep "
+                 "one cluster; on each node of the other, move the data directory aside and "
+                 "restart. If both are meant to exist, correct -join",
+                 f->other_cluster_at);
+    return f->former_member_at || f->other_cluster_at;
 }
 
 /* A node that has joined once keeps its -join, also when it is recovered or the others leave. */
@@ -553,7 +560,7 @@ static bool feature_off(const struct health_facts *f, struct text *t)
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
     directory_lost,    bootstrapped_by_mistake,
-    key_dropped,       former_member,
+    key_dropped,       two_clusters,
     ignored_join,      cannot_join,
     no_quorum,         own_replica,
     trees_differ,      has_evicted,

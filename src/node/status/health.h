@@ -36,6 +36,7 @@ struct health_facts {
     const char *open_key_file;    /* that admits nodes without a key; or NULL */
     const char *ignored_join;     /* -join of a node that is its cluster's only member; or NULL */
     const char *former_member_at; /* a running member from before --recover; or NULL */
+    const char *other_cluster_at; /* in the -join of a cluster's only member; or NULL */
     bool key_dropped;             /* the directory has run with -key, and now runs without */
     bool directory_lost;          /* it was deleted, moved or replaced */
     bool bad_page;                /* met outside a scrub */

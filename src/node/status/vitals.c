@@ -48,6 +48,8 @@ static const char *former_member_at(const struct node *n, uint64_t now_us)
 void vitals_describe(struct node *n, const struct raft_driver_status *raft, char out[HEALTH_BYTES])
 {
     char why[JOINING_WHY_BYTES] = "", degraded[DEGRADED_BYTES];
+    char other_cluster_at[RAFT_ADDRESS_BYTES];
+    joining_other_cluster(&n->identity->joining, other_cluster_at);
     char conf_file[MISCONFIG_BYTES], key_file[MISCONFIG_BYTES];
     uint64_t now_us = clock_mono_us();
     struct mount *mount = n->mount;
@@ -87,6 +89,8 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
                                 ? n->options->join
                                 : NULL,
             .former_member_at = former_member_at(n, now_us),
+            .other_cluster_at =
+                *other_cluster_at && raft->member_count == 1 ? other_cluster_at : NULL,
             .key_dropped = n->identity->directory.key_dropped,
             .directory_lost = n->identity->directory.lost,
             .repairing = store_repair_is_running(n),

@@ -90,13 +90,14 @@ bool net_is_outdated(const struct raft_net *net, const struct raft_net_run *run,
 
 /*
  * A peer of another cluster that means this node, by name or id: a joining node may adopt that
- * cluster (the callback sets it), a node that was to found one learns that it must not.
+ * cluster (the callback sets it), a node that was to found one learns that it must not. A node
+ * without a cluster hears every peer: it may have replaced a member under another name.
  */
 static enum raft_net_claim hear_claim(struct raft_net *net, const struct wire_hello *h)
 {
     bool named =
         h->expected == net->identity.id || strcmp(h->expected_name, net->identity.name) == 0;
-    if (h->cluster == net->identity.cluster || !named)
+    if (h->cluster == net->identity.cluster || (!named && net->identity.cluster != 0))
         return RAFT_CLAIM_IGNORED;
     enum raft_net_claim claim = net->callbacks.on_claim(net->callbacks.ctx, h->cluster, h->from,
                                                         h->name, h->address, h->expected);
@@ -217,7 +218,8 @@ static bool answer_join(struct net_conn *c, const struct raft_net_join_reply *re
 /* It looks for its own cluster where another one is now, or at a node that has none for now. */
 static bool answer_stray(struct net_conn *c)
 {
-    struct raft_net_join_reply reply = {.status = RAFT_JOIN_RETRY};
+    struct raft_net_join_reply reply = {.status = RAFT_JOIN_RETRY,
+                                        .cluster = c->net->identity.cluster};
     snprintf(reply.why, sizeof(reply.why), "%s at %s %s", c->net->identity.name,
              c->net->identity.address,
              c->net->identity.cluster ? "belongs to another cluster"
@@ -249,6 +251,8 @@ static bool on_join(struct net_conn *c, const uint8_t *body, size_t bytes)
     struct raft_net_join_reply reply = {.status = RAFT_JOIN_REFUSED};
     if (!net_is_outdated(net, &join.run, reply.why))
         net->callbacks.on_join(net->callbacks.ctx, &join, &reply);
+    if (reply.newcomer.member.id)
+        net_describe_host(c, &join, &reply.newcomer);
     return answer_join(c, &reply);
 }
 

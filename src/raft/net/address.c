@@ -108,6 +108,7 @@ void net_resolver_deliver(uv_async_t *resolved)
 {
     while (deliver_one(resolved->data))
         continue;
+    net_join_resolved(resolved->data);
 }
 
 void net_resolver_abandon(struct raft_net *net)

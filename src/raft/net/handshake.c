@@ -9,6 +9,8 @@
  *                  their own frame, DENIED
  *                  From 0.5.0 on, JOIN may end with the question of -bootstrap and -o voters, and
  *                  JOIN_REPLY with the answer. Earlier releases skip them
+ *                  From 0.6.0 on, both may go on: with the addresses of the name that was asked,
+ *                  and with which of them are the host's and the fields of -bootstrap-expect
  *     later ones   may append fields, which are skipped here
  *
  * A handshake starts in the newest protocol. A REFUSED in reply comes from a node that speaks only
@@ -151,8 +153,23 @@ size_t wire_put_join(uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t version,
     if (version > RAFT_NET_PROTOCOL_OLDEST && (join->list || join->voter_limit)) {
         bytes_put_u32(&w, join->list);
         bytes_put_u8(&w, join->voter_limit);
+        if (join->ip_count) {
+            bytes_put_u8(&w, join->ip_count);
+            bytes_put(&w, join->ips, join->ip_count * sizeof(join->ips[0]));
+        }
     }
     return finish(&w);
+}
+
+/* What is missing or malformed is no list. */
+static void get_ips(struct bytes_reader r, struct raft_net_join *join)
+{
+    uint8_t count = bytes_get_u8(&r);
+    const uint8_t *ips = bytes_take(&r, count * sizeof(join->ips[0]));
+    if (r.bad || count > RAFT_NET_MAX_IPS)
+        return;
+    join->ip_count = count;
+    memcpy(join->ips, ips, count * sizeof(join->ips[0]));
 }
 
 bool wire_get_join(struct raft_net_join *join, uint16_t *version, const uint8_t *body, size_t bytes)
@@ -172,6 +189,8 @@ bool wire_get_join(struct raft_net_join *join, uint16_t *version, const uint8_t 
     if (*version > RAFT_NET_PROTOCOL_OLDEST && bytes_left(&r) > sizeof(uint32_t)) {
         join->list = bytes_get_u32(&r);
         join->voter_limit = bytes_get_u8(&r);
+        if (join->list)
+            get_ips(r, join);
     }
     return ends(&r, *version) && join->id != 0 && join->id != join->replaces &&
            raft_net_is_member(join->name, join->address);
@@ -214,6 +233,13 @@ static void put_newcomer(struct bytes_writer *w, const struct raft_net_newcomer 
     bytes_put_u32(w, c->level);
     bytes_put_u8(w, c->bootstraps);
     bytes_put_u8(w, c->claimed);
+    if (!c->families)
+        return;
+    bytes_put_u8(w, c->families);
+    bytes_put_u16(w, c->own_ips);
+    bytes_put_u8(w, c->expect);
+    bytes_put_u64(w, c->ballot);
+    bytes_put_u8(w, c->ready);
 }
 
 /* What is missing or malformed is no answer. */
@@ -228,6 +254,14 @@ static void get_newcomer(struct bytes_reader r, struct raft_net_newcomer *c)
     c->level = bytes_get_u32(&r);
     c->bootstraps = bytes_get_bool(&r);
     c->claimed = bytes_get_bool(&r);
+    if (!r.bad && bytes_left(&r) > 0)
+        c->families = bytes_get_u8(&r);
+    if (c->families) {
+        c->own_ips = bytes_get_u16(&r);
+        c->expect = bytes_get_u8(&r);
+        c->ballot = bytes_get_u64(&r);
+        c->ready = bytes_get_bool(&r);
+    }
     if (r.bad || c->member.id == 0 || !raft_net_is_member(c->member.name, c->member.address))
         memset(c, 0, sizeof(*c));
 }

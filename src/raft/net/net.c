@@ -33,17 +33,24 @@ void net_count_bad_input(struct raft_net *net, const char *remote, const char *w
             remote, what);
 }
 
+void net_address_text(const struct sockaddr *address, char *out, size_t bytes)
+{
+    char host[NI_MAXHOST], port[NI_MAXSERV];
+    socklen_t length =
+        address->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
+    if (getnameinfo(address, length, host, sizeof(host), port, sizeof(port),
+                    NI_NUMERICHOST | NI_NUMERICSERV) == 0)
+        snprintf(out, bytes, strchr(host, ':') ? "[%s]:%s" : "%s:%s", host, port);
+}
+
 typedef int end_fn(const uv_tcp_t *tcp, struct sockaddr *address, int *length);
 
 static void end_text(const uv_tcp_t *tcp, end_fn *get_end, char *out, size_t bytes)
 {
     struct sockaddr_storage address;
     int length = sizeof(address);
-    char host[NI_MAXHOST], port[NI_MAXSERV];
-    if (get_end(tcp, (struct sockaddr *)&address, &length) == 0 &&
-        getnameinfo((struct sockaddr *)&address, (socklen_t)length, host, sizeof(host), port,
-                    sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV) == 0)
-        snprintf(out, bytes, strchr(host, ':') ? "[%s]:%s" : "%s:%s", host, port);
+    if (get_end(tcp, (struct sockaddr *)&address, &length) == 0)
+        net_address_text((struct sockaddr *)&address, out, bytes);
 }
 
 void net_remote_text(const uv_tcp_t *tcp, char *out, size_t bytes)

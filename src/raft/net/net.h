@@ -65,6 +65,11 @@ struct raft_net_run {
     char build[RAFT_NET_BUILD_BYTES];
 };
 
+/* Address families, as a set. */
+enum { RAFT_NET_IPV4 = 1, RAFT_NET_IPV6 = 2 };
+
+enum { RAFT_NET_MAX_IPS = 16 };
+
 /* A node that wants to become a member, as it introduces itself. */
 struct raft_net_join {
     raft_id id;
@@ -76,16 +81,25 @@ struct raft_net_join {
     struct raft_net_run run; /* filled in by its net */
     uint32_t list;           /* not 0: it also asks for a raft_net_newcomer; a hash of its -join */
     uint8_t voter_limit;     /* its -o voters, or 0 */
+    /* With `list`, filled in by its net: the addresses of the name it asks, if it has several. */
+    uint8_t ip_count;
+    struct in6_addr ips[RAFT_NET_MAX_IPS];
 };
 
-/* The answer of a node whose directory is empty (node/identity/bootstrap.h). */
+/* The answer of a node whose directory is empty (node/identity/bootstrap_rules.h). */
 struct raft_net_newcomer {
     struct raft_member member; /* as a learner; id 0: there is no such answer */
     uint32_t list;             /* a hash of its -join */
-    raft_id first;             /* the newcomer that it has reached at the first address, or 0 */
+    raft_id first;             /* the newcomer that it takes for the founder, or 0 */
     uint32_t level;            /* the highest feature level that it understands */
     bool bootstraps;           /* it runs with -bootstrap */
-    bool claimed;              /* a cluster has a member of its name */
+    bool claimed;              /* a cluster has a member of its name or address */
+    /* All 0 from 0.5.0. Its net fills in the first two. */
+    uint8_t families; /* on which it listens */
+    uint16_t own_ips; /* bit i: raft_net_join.ips[i] is an address of its host */
+    uint8_t expect;   /* its -bootstrap-expect, or 0 */
+    uint64_t ballot;  /* of `first`, to which it has pledged itself; or 0 */
+    bool ready;       /* so have all nodes that it finds */
 };
 
 enum raft_net_join_status {
@@ -108,7 +122,31 @@ struct raft_net_join_reply {
     bool unreachable; /* no answer came */
     bool wrong_key;   /* a node is there, but shares no key with this one */
     bool redirected;  /* the address was named by a redirect */
-    uint32_t asked;   /* otherwise its position in the list, from 0 */
+};
+
+/* What one address of a listed HOST:PORT has replied to a join request. */
+struct raft_net_answer {
+    uint32_t entry; /* the position of `listed` in the list, from 0 */
+    char listed[RAFT_ADDRESS_BYTES];
+    char at[RAFT_ADDRESS_BYTES]; /* numeric; empty, like the next two, if `listed` has no address */
+    struct in6_addr ip;          /* IPv4 is mapped */
+    uint8_t family;
+    struct raft_net_join_reply reply;
+};
+
+/* One pass through the list, in its order. Each entry has at least one answer. */
+struct raft_net_round {
+    const struct raft_net_answer *answers;
+    uint32_t count;
+    uint8_t families;            /* on which the asking node listens */
+    uint64_t began_us, ended_us; /* by clock_mono_us() */
+};
+
+struct raft_net_asker {
+    void *ctx;
+    void (*on_reply)(void *ctx, const struct raft_net_join_reply *reply);
+    void (*on_round)(void *ctx, const struct raft_net_round *round); /* may be NULL */
+    bool watches; /* it is a member, and no reply ends the asking */
 };
 
 /* A member asks whoever listens at an address to introduce itself: it is to be added as `name`. */
@@ -238,7 +276,7 @@ struct raft_net_callbacks {
     bool (*on_invite)(void *ctx, const struct raft_net_invitation *invitation,
                       struct raft_net_join *self, char why[RAFT_NET_WHY_BYTES]);
 
-    /* A hello that names this node by name or id in a cluster this node is not in. */
+    /* A hello of another cluster that names this node by name or id, or any while it has none. */
     enum raft_net_claim (*on_claim)(void *ctx, uint64_t cluster, raft_id from,
                                     const char *from_name, const char *from_address,
                                     raft_id expected_id);
@@ -419,14 +457,18 @@ bool raft_net_snapshot_piece(struct raft_net *net, raft_id to,
 
 /*
  * Asks to join through any of `addresses` (HOST:PORT[,HOST:PORT...]), following redirects, until an
- * answer other than RETRY or PENDING arrives; tries each address in turn, every RAFT_NET_REDIAL_MS.
- * on_reply runs for every answer; for an address that cannot be reached it gets status RETRY with
- * `why`.
+ * answer other than RETRY or PENDING arrives; tries each in turn, every RAFT_NET_REDIAL_MS, and
+ * at all addresses of its host. on_reply runs for every answer; if none of these addresses can be
+ * reached, it gets status RETRY with `why`.
  */
 void raft_net_join_start(struct raft_net *net, const char *addresses,
                          const struct raft_net_join *join,
                          void (*on_reply)(void *ctx, const struct raft_net_join_reply *reply),
                          void *ctx);
+/* The same, for a caller that also wants whole rounds. */
+void raft_net_join_rounds(struct raft_net *net, const char *addresses,
+                          const struct raft_net_join *join, const struct raft_net_asker *asker);
+bool raft_net_is_asking(const struct raft_net *net);
 void raft_net_join_stop(struct raft_net *net);
 
 /*

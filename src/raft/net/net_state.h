@@ -4,8 +4,8 @@
  * tls.c (encryption, with a key), peers.c (outbound connections), route.c (a peer's addresses),
  * accept.c (inbound connections), unauthenticated.c (refusals), duplicate.c and duplicate_rules.c
  * (which instance of a peer is admitted), question.c (one RPC to an address), join.c (the request
- * for admission), invite.c (probes), handshake.c (their encoding), local.c (this host's addresses),
- * choice.c (which of them is advertised).
+ * for admission), invite.c (probes), handshake.c (their encoding), local.c and interfaces.c (this
+ * host's addresses), choice.c (which of them is advertised).
  */
 #ifndef RAFTFS_RAFT_NET_NET_STATE_H
 #define RAFTFS_RAFT_NET_NET_STATE_H
@@ -43,6 +43,7 @@ struct net_question {
     unsigned nth;      /* of its addresses, from 0 */
     int failure;       /* of the one before; 0: this is the first */
     uint16_t protocol; /* that it is asked in */
+    bool newest_only;  /* set by the caller: it is not repeated in the oldest */
     unsigned nth_key;  /* with which it is asked, from 0 */
     bool wanted;       /* once its address is resolved */
     bool resolving;
@@ -95,15 +96,23 @@ struct net_peer {
 
 struct net_join {
     bool running;
+    bool watches;        /* as in struct raft_net_asker */
+    unsigned generation; /* changes with each stop */
     char *addresses;
-    const char *at;                    /* the one that is asked next */
-    char redirect[RAFT_ADDRESS_BYTES]; /* asked instead, if not empty */
+    const char *at;                    /* the entry that is asked next */
+    char listed[RAFT_ADDRESS_BYTES];   /* the current one */
+    uint32_t entry;                    /* and its position */
+    struct lookup *lookup;             /* of its host; NULL: none is in progress */
+    struct raft_net_answer *answers;   /* of this round; those from `next` on have no reply yet */
+    uint32_t first, next, count;       /* `first` is the current entry's */
+    uint64_t began_us;                 /* this round */
+    char redirect[RAFT_ADDRESS_BYTES]; /* asked next instead, if not empty */
     bool redirected;                   /* the current RPC goes there */
-    uint32_t asked;                    /* or to this position in `addresses` */
-    uint64_t asked_ms;
+    uint64_t due_ms;                   /* of the next RPC that waits for a tick */
     struct raft_net_join join;
     struct net_question question;
     void (*on_reply)(void *ctx, const struct raft_net_join_reply *reply);
+    void (*on_round)(void *ctx, const struct raft_net_round *round);
     void *ctx;
 };
 
@@ -187,6 +196,7 @@ void net_handle_closed(struct raft_net *net);
 void net_count_bad_input(struct raft_net *net, const char *remote, const char *what);
 /* Whether to report again something last reported at *last_ms; then updates it. */
 bool net_may_report(struct raft_net *net, uint64_t *last_ms);
+void net_address_text(const struct sockaddr *address, char *out, size_t bytes);
 void net_remote_text(const uv_tcp_t *tcp, char *out, size_t bytes);
 
 /* The message for a peer that accepted none of this node's keys. */
@@ -260,6 +270,17 @@ void net_choose_address(struct net_conn *c);
 /* This node is about to connect to that address. */
 void net_note_dial(struct raft_net *net, const struct sockaddr *address);
 
+/* ---- interfaces.c ---- */
+
+/* An IPv4 address is mapped. */
+struct in6_addr net_ip_of(const struct sockaddr *address);
+uint8_t net_family_of(const struct in6_addr *ip);
+uint8_t net_listened_families(const struct raft_net *net);
+
+/* Fills in `families` and `own_ips`, for the request that came on `c`. */
+void net_describe_host(const struct net_conn *c, const struct raft_net_join *join,
+                       struct raft_net_newcomer *self);
+
 /* ---- accept.c ---- */
 
 /* Whether a node lacks the level in force; `why` then says what to do. */
@@ -300,6 +321,9 @@ enum net_duplicate net_find_duplicate(struct net_conn *c, raft_id id, const char
 /* ---- join.c ---- */
 
 void net_join_tick(struct raft_net *net, uint64_t now_ms);
+
+/* Some lookup has ended. */
+void net_join_resolved(struct raft_net *net);
 
 /* ---- invite.c ---- */
 

@@ -38,7 +38,7 @@ static bool on_frame(struct net_conn *c, const struct wire_header *header, const
         return true;
     }
     detach(c);
-    if (header->type == WIRE_REFUSED && q->protocol > RAFT_NET_PROTOCOL_OLDEST) {
+    if (header->type == WIRE_REFUSED && q->protocol > RAFT_NET_PROTOCOL_OLDEST && !q->newest_only) {
         q->protocol = RAFT_NET_PROTOCOL_OLDEST;
         ask(net, q);
     } else if (denied && denial.reason == WIRE_BY_DUPLICATE) {

@@ -193,6 +193,15 @@ SCRIPTS = {
             await "quorum: yes 3/3"
             await "voter_limit: 3"
             """,
+        "One name for all nodes": NETWORK + """
+            raftfs --new-key >/etc/raftfs/key
+            echo multi on >/etc/host.conf
+            printf '10.0.0.%s raft.example.org\\n' 1 2 3 >/etc/hosts
+            eval "on_machine() $(declare -f raftfs | tail -n +2)"
+            raftfs() { for k in 1 2 3; do on_machine "$@" -id node$k -addr 10.0.0.$k:8001; done; }
+            BLOCK 0
+            await "quorum: yes 3/3"
+            """,
         "Without systemd": NETWORK + """
             raftfs --new-key >/etc/raftfs/key
             BLOCK 0

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
 """-bootstrap: all nodes have the same options, and exactly one cluster forms."""
+import shutil
+
 import pytest
 
 from cluster import RAFTFS, run, write_until_done
+from commands import CTL
 from restarts import restart
-from same_options import join_list, voters, wait_health, wait_voters
-
-NO_CLUSTER = "0" * 16
+from same_options import NO_CLUSTER, join_list, stays_new, voters, wait_health, wait_voters
 
 
 def add(cluster, count):
@@ -61,13 +62,6 @@ def test_a_node_that_differs_is_reported(cluster, fault):
     stays_new(nodes)
 
 
-def stays_new(nodes):
-    """For three times as long as the answers must be steady."""
-    until_ms = int(nodes[0].status()["uptime_ms"]) + 3000
-    nodes[0].wait("time to pass", lambda s: int(s["uptime_ms"]) > until_ms)
-    assert [node.status()["cluster"] for node in nodes] == [NO_CLUSTER] * len(nodes)
-
-
 @pytest.mark.long
 def test_no_second_cluster_while_one_listed_node_keeps_its_directory(cluster):
     a, b, c = nodes = add(cluster, 3)
@@ -95,6 +89,60 @@ def test_no_second_cluster_while_an_unlisted_member_knows_a_listed_node(cluster)
     bootstrap([a], a.address)
     wait_health(a, f"the cluster of {b.address} has a member with this node's name")
     stays_new([a])
+
+
+def test_a_claim_on_the_only_listed_address_is_stored(cluster):
+    a, b, c = add(cluster, 3)
+    bootstrap([a, b, c], a.address)
+    cluster.wait_whole()
+    a.kill()
+    a.name, a.data = "replacement", a.data + ".new"
+    bootstrap([a], a.address)
+    health = wait_health(a, "has a member with this node's name or address", f"empty {a.data}")["health"]
+    claimant = next(node for node in (b, c) if f"add {node.address} to -join" in health)
+    for node in (b, c):
+        node.pause()
+    a.kill()
+    a.restart()
+    assert wait_health(a, f"the cluster of {claimant.address}")["cluster"] == NO_CLUSTER
+    for node in (b, c):
+        node.resume()
+    a.stop()
+    bootstrap([a], join_list([a, claimant]))
+    a.wait("to join", lambda s: s["cluster"] == b.status()["cluster"] and s["quorum"].startswith("yes"))
+
+
+def test_a_backup_that_is_restored_on_every_machine_is_reported(cluster):
+    a, b = nodes = add(cluster, 2)
+    backup = f"{cluster.top}/backup.db"
+    a.start()
+    a.write("k", "saved")
+    run(CTL, "-m", a.mount, "backup", backup)
+    a.stop()
+    shutil.rmtree(a.data)
+    for node in nodes:
+        run(RAFTFS, "--restore", backup, "-id", node.name, "-addr", node.address, "-data", node.data)
+    bootstrap(nodes, join_list(nodes))
+    for node, other in (nodes, nodes[::-1]):
+        wait_health(node, "two clusters", other.address, "move the data directory aside")
+        write_until_done(node, "k", node.name)
+    b.stop()
+    a.wait("the other cluster to be gone", lambda s: "two clusters" not in s["health"])
+    b.data += ".new"
+    bootstrap([b], join_list(nodes))
+    cluster.wait_whole()
+    assert b.read("k") == a.name
+
+
+@pytest.mark.long
+def test_a_member_of_a_larger_cluster_logs_another_one(cluster):
+    cluster.start(2)
+    member, other = cluster.nodes[1], cluster.add()
+    other.start()
+    member.stop()
+    member.start(other.address)
+    member.hear(f"two clusters: the node at {other.address}")
+    member.wait("health", lambda s: s["health"] == "ok")
 
 
 @pytest.mark.long
@@ -131,6 +179,9 @@ def test_it_joins_a_cluster_that_was_started_without_it(cluster):
 
 @pytest.mark.parametrize("options, message", [
     (["-bootstrap"], "-bootstrap needs -join"),
+    (["-boot"], "-bootstrap needs -join"),
+    (["-bootstrap-expect", "3"], "-bootstrap-expect needs -join"),
+    *((["-bootstrap-expect", value], "from 1 to 64") for value in ("", "0", "65", "3x", "-1")),
     (["-bootstrap", "-join", ",".join(["127.0.0.1:1"] * 65)], "at most 64"),
     (["-o", "join=a:1,b:2,c:3,bootstrap"], "write join=a:1,join=b:2"),
     (["-o", "connect=a:1,[::1]:2"], "write connect=a:1,connect=[::1]:2"),

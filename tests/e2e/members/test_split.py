@@ -111,7 +111,8 @@ def test_join_after_a_start_without_it(cluster):
     second.start()
     second.stop()
     second.start(join=first.address)
-    assert "move the directory aside" in wait_health(second, f"-join {first.address} is ignored")
+    second.hear("-join is ignored")
+    assert "move the data directory aside" in wait_health(second, "two clusters")
     second.stop()
     os.rename(second.data, f"{second.data}.aside")
     for _ in range(2):

@@ -240,6 +240,39 @@ static void only_a_whole_newcomer_counts(void **state)
     assert_true(back.newcomer.claimed && !back.newcomer.bootstraps);
 }
 
+/* What 0.6.0 appends leaves the bytes of 0.5.0 as they are, and may be missing. */
+static void bootstrap_fields_are_appended(void **state)
+{
+    (void)state;
+    uint8_t old[WIRE_MAX_GREETING_BYTES], out[WIRE_MAX_GREETING_BYTES];
+    uint16_t version;
+    struct raft_net_join back, join = {.id = 7, .name = "n", .address = "h:1", .list = 3};
+    size_t released_bytes = wire_put_join(old, RAFT_NET_PROTOCOL, &join);
+    join.ip_count = RAFT_NET_MAX_IPS;
+    join.ips[RAFT_NET_MAX_IPS - 1] = in6addr_loopback;
+    size_t bytes = wire_put_join(out, RAFT_NET_PROTOCOL, &join);
+    assert_memory_equal(old, out, released_bytes);
+    for (size_t n = released_bytes; n <= bytes; n++) {
+        assert_true(wire_get_join(&back, &version, out, n));
+        assert_int_equal(back.ip_count, n == bytes ? RAFT_NET_MAX_IPS : 0);
+    }
+    assert_memory_equal(back.ips, join.ips, sizeof(join.ips));
+
+    struct raft_net_join_reply reply = {
+        .status = RAFT_JOIN_RETRY, .newcomer.member = {.id = 7, .name = "n", .address = "h:1"}};
+    struct raft_net_newcomer *c = &reply.newcomer;
+    released_bytes = wire_put_join_reply(old, &reply);
+    *c = (struct raft_net_newcomer){
+        .member = c->member, .families = 1, .own_ips = 2, .expect = 3, .ballot = 4, .ready = true};
+    bytes = wire_put_join_reply(out, &reply);
+    assert_memory_equal(old, out, released_bytes);
+    assert_true(wire_get_join_reply(&reply, out, released_bytes));
+    assert_true(c->member.id == 7 && c->families == 0 && c->ballot == 0);
+    assert_true(wire_get_join_reply(&reply, out, bytes));
+    assert_true(c->families == 1 && c->own_ips == 2 && c->expect == 3 && c->ballot == 4 &&
+                c->ready);
+}
+
 static void forwards_come_back(void **state)
 {
     (void)state;
@@ -494,6 +527,7 @@ int main(void)
         cmocka_unit_test(stalls_take_a_byte_only_if_there_are_any),
         cmocka_unit_test(greetings_come_back),
         cmocka_unit_test(only_a_whole_newcomer_counts),
+        cmocka_unit_test(bootstrap_fields_are_appended),
         cmocka_unit_test(forwards_come_back),
         cmocka_unit_test(changes_come_back),
         cmocka_unit_test(snapshot_asks_come_back),

@@ -4,6 +4,7 @@ node_tests = {
   'alarm': [],
   'applier': ['node/applier'],
   'barriers': ['node/requests/barriers', 'daemon/contact'],
+  'bootstrap_rules': ['node/identity/bootstrap_rules'],
   'compaction': ['node/snapshot/compaction'],
   'datadir': ['node/identity/datadir', 'daemon/directory_lock'],
   'fetching': ['node/snapshot/fetching'],

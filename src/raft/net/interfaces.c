@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * interfaces.c - tells a bootstrapping peer which addresses of a name cannot be another node's:
+ * those of this host, and those of a family on which this node does not listen.
+ */
+#include <ifaddrs.h>
+#include <string.h>
+
+#include "raft/net/net_state.h"
+
+enum { MAPPED_AT = 12, LOOPBACK_NET = 127 };
+
+struct in6_addr net_ip_of(const struct sockaddr *address)
+{
+    if (address->sa_family == AF_INET6)
+        return ((const struct sockaddr_in6 *)address)->sin6_addr;
+    struct in6_addr ip = {.s6_addr = {[MAPPED_AT - 2] = 0xff, [MAPPED_AT - 1] = 0xff}};
+    memcpy(ip.s6_addr + MAPPED_AT, &((const struct sockaddr_in *)address)->sin_addr, 4);
+    return ip;
+}
+
+uint8_t net_family_of(const struct in6_addr *ip)
+{
+    return IN6_IS_ADDR_V4MAPPED(ip) ? RAFT_NET_IPV4 : RAFT_NET_IPV6;
+}
+
+uint8_t net_listened_families(const struct raft_net *net)
+{
+    struct sockaddr_storage at;
+    int bytes = sizeof(at);
+    if (uv_tcp_getsockname(&net->listener, (struct sockaddr *)&at, &bytes) < 0)
+        return RAFT_NET_IPV4 | RAFT_NET_IPV6;
+    struct in6_addr ip = net_ip_of((struct sockaddr *)&at);
+    return IN6_IS_ADDR_UNSPECIFIED(&ip) ? RAFT_NET_IPV4 | RAFT_NET_IPV6 : net_family_of(&ip);
+}
+
+/* A loopback address means the host of the node that has resolved it. */
+static bool is_own(const struct net_conn *c, const struct ifaddrs *all, const struct in6_addr *ip)
+{
+    if (IN6_IS_ADDR_V4MAPPED(ip) ? ip->s6_addr[MAPPED_AT] == LOOPBACK_NET
+                                 : IN6_IS_ADDR_LOOPBACK(ip))
+        return net_conn_is_local(c);
+    for (; all; all = all->ifa_next) {
+        const struct sockaddr *a = all->ifa_addr;
+        if (!a || (a->sa_family != AF_INET && a->sa_family != AF_INET6))
+            continue;
+        struct in6_addr own = net_ip_of(a);
+        if (IN6_ARE_ADDR_EQUAL(&own, ip))
+            return true;
+    }
+    return false;
+}
+
+void net_describe_host(const struct net_conn *c, const struct raft_net_join *join,
+                       struct raft_net_newcomer *self)
+{
+    struct ifaddrs *all = NULL;
+    self->families = net_listened_families(c->net);
+    if (join->ip_count == 0 || getifaddrs(&all) < 0)
+        return;
+    for (unsigned i = 0; i < join->ip_count; i++)
+        if (is_own(c, all, &join->ips[i]))
+            self->own_ips |= (uint16_t)(1u << i);
+    freeifaddrs(all);
+}
