@@ -7,7 +7,7 @@ if cc.has_argument(traced)
   wire = files(net / 'handshake.c', net / 'names.c', net / 'wire.c')
   fuzzed = { # name: the decoder, rounds of the test, what the decoder needs besides
     'entries': [files(source / 'store/apply/acl.c', source / 'store/apply/command.c',
-      source / 'raft/core/config.c'), 1000000, [store_lib]],
+      source / 'raft/core/config.c', source / 'raft/core/votes.c'), 1000000, [store_lib]],
     'feed': [files(source / 'feed/protocol.c', source / 'feed/sessions.c', net / 'names.c'), 300000, []],
     'fleet': [files(source / 'fuse/special/fleet_text.c'), 200000, [store_lib]],
     'frames': [wire, 1000000, []],
