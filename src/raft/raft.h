@@ -102,6 +102,8 @@ uint32_t raft_config_level(const uint8_t *data, size_t bytes);
 const struct raft_member *raft_config_find(const struct raft_config *config, raft_id id);
 const struct raft_member *raft_config_find_name(const struct raft_config *config, const char *name);
 
+bool raft_config_is_joint(const struct raft_config *config);
+
 /* The record of this former member, or NULL. */
 const struct raft_dropped *raft_config_find_dropped(const struct raft_config *config, raft_id id);
 

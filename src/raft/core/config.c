@@ -171,6 +171,14 @@ const struct raft_member *raft_config_find_name(const struct raft_config *config
     return NULL;
 }
 
+bool raft_config_is_joint(const struct raft_config *config)
+{
+    for (uint32_t i = 0; i < config->count; i++)
+        if (config->members[i].voter_out)
+            return true;
+    return false;
+}
+
 const struct raft_dropped *raft_config_find_dropped(const struct raft_config *config, raft_id id)
 {
     for (uint32_t i = 0; i < config->dropped_count; i++)

@@ -219,14 +219,6 @@ static bool apply_change(struct raft_config *c, const struct raft_change *change
     return false;
 }
 
-static bool is_joint(const struct raft_config *c)
-{
-    for (uint32_t i = 0; i < c->count; i++)
-        if (c->members[i].voter_out)
-            return true;
-    return false;
-}
-
 bool membership_answers(const struct raft *r, raft_id id)
 {
     if (peer_is_self(r, id))
@@ -310,12 +302,13 @@ static enum raft_refusal prepare_stop(struct raft *r, raft_id id)
     if (slot < 0 || r->config.level < LEVEL_LENT_VOTES || !r->config.voter_limit)
         return RAFT_ACCEPTED;
     standby_note_stop(r, slot);
-    if (!may_change(r) || is_joint(&r->config))
+    if (!may_change(r) || raft_config_is_joint(&r->config))
         return RAFT_BUSY;
     r->scratch = r->config;
     enum standby_loan loan = standby_lend(r, &r->scratch, slot);
     if (loan == LOAN_MADE)
         append_config(r);
+    r->peers[slot].stop_refused = loan != LOAN_NONE;
     return loan == LOAN_NONE ? RAFT_ACCEPTED : RAFT_BUSY;
 }
 
@@ -331,7 +324,7 @@ void membership_change(struct raft *r, const struct raft_change *change)
     }
     if (already_so(r, change))
         return;
-    if (!may_change(r) || is_joint(&r->config)) {
+    if (!may_change(r) || raft_config_is_joint(&r->config)) {
         r->out->refusal = r->transfer_to ? RAFT_MOVING : RAFT_BUSY;
         return;
     }
@@ -350,7 +343,7 @@ void membership_change(struct raft *r, const struct raft_change *change)
 
 static bool leave_joint(struct raft_config *c)
 {
-    if (!is_joint(c))
+    if (!raft_config_is_joint(c))
         return false;
     for (uint32_t i = 0; i < c->count; i++) {
         struct raft_member *m = &c->members[i];

@@ -57,6 +57,7 @@ struct progress {
     bool caught_up;
     bool lost;                  /* its process has died, and it has not answered since */
     uint64_t stopping_until_us; /* it has given notice of a stop, which holds until then */
+    bool stop_refused;          /* and still waits for the leader's consent */
     uint64_t absent_us;    /* when it last was no owner that is ready for its vote (standby.c) */
     uint8_t stalls;        /* as its last answer to a heartbeat said */
     uint64_t excused_us;   /* when it last advanced, or had a reason not to (stall.c) */

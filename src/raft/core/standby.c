@@ -70,17 +70,29 @@ void standby_watch(struct raft *r)
             r->peers[i].absent_us = r->now_us;
 }
 
+/* It is about to stop, but not before the change that the leader makes now is committed. */
+static bool is_held_back(const struct raft *r, const struct progress *p)
+{
+    return is_stopping(r, p) && p->stop_refused;
+}
+
+static bool is_lender(const struct raft *r, const struct raft_config *c, uint32_t slot)
+{
+    return c->members[slot].voter_out && !c->members[slot].voter &&
+           is_held_back(r, &r->peers[slot]);
+}
+
 /*
  * Otherwise the change cannot be committed, and the silent voter's return would no longer help. Of
- * those that are stopping, only `lender` waits for the change.
+ * those that are stopping, only the lenders count.
  */
-static bool quorum_keeps_pace(const struct raft *r, const struct raft_config *c, raft_id lender)
+static bool quorum_keeps_pace(const struct raft *r, const struct raft_config *c)
 {
     bool able[RAFT_MAX_MEMBERS];
     for (uint32_t i = 0; i < c->count; i++) {
         const struct progress *p = &r->peers[i];
         able[i] = (peer_is_self(r, p->id) ? !disk_state(r).stalled : keeps_pace(r, p)) &&
-                  (p->id == lender || !is_stopping(r, p));
+                  (!is_stopping(r, p) || is_lender(r, c, i));
     }
     return quorum_reached(c, able);
 }
@@ -123,7 +135,7 @@ bool standby_swap(struct raft *r, struct raft_config *c)
         silent->voter = false;
         silent->promote = true;
     }
-    return quorum_keeps_pace(r, c, 0);
+    return quorum_keeps_pace(r, c);
 }
 
 /* Not at once: a machine that reboots in a loop would have the vote each time that it fails. */
@@ -135,7 +147,7 @@ bool standby_return(struct raft *r, struct raft_config *c)
         if (!owner->lent_to || r->now_us < p->absent_us + r->options.swap_us || !keeps_pace(r, p))
             continue;
         votes_move(c, &c->members[membership_slot(r, owner->lent_to)], owner);
-        return quorum_keeps_pace(r, c, 0);
+        return quorum_keeps_pace(r, c);
     }
     return false;
 }
@@ -146,10 +158,10 @@ void standby_note_stop(struct raft *r, int slot)
 {
     r->peers[slot].stopping_until_us =
         r->now_us + NOTICE_TIMEOUTS * (uint64_t)r->options.election_us;
+    r->peers[slot].stop_refused = true; /* until it is accepted */
 }
 
-/* Those that have given notice count as gone, or two that stop together would rely on each other.
- */
+/* Who has given notice counts as gone, or two that stop together would rely on each other. */
 static bool stays(const struct raft *r, const struct progress *p)
 {
     return membership_answers(r, p->id) && !p->lost && !is_stopping(r, p);
@@ -173,13 +185,13 @@ static bool may_borrow_soon(const struct raft *r, const struct progress *p)
     return may_stay(r, p) && is_sound(p);
 }
 
-/* Whether those that are `fit` are a quorum of `c`, together with the member `with`. */
-static bool is_quorum(const struct raft *r, const struct raft_config *c, raft_id with,
+/* Whether those that are `fit` are a quorum of `c`, together with the lenders in it. */
+static bool is_quorum(const struct raft *r, const struct raft_config *c,
                       bool (*fit)(const struct raft *r, const struct progress *p))
 {
     bool yes[RAFT_MAX_MEMBERS];
     for (uint32_t i = 0; i < c->count; i++)
-        yes[i] = r->peers[i].id == with || fit(r, &r->peers[i]);
+        yes[i] = fit(r, &r->peers[i]) || is_lender(r, c, i);
     return quorum_reached(c, yes);
 }
 
@@ -188,22 +200,32 @@ static bool is_quorum(const struct raft *r, const struct raft_config *c, raft_id
  * votes would move to the last ones, and the machines that were its voters could not start it.
  *
  * The lender waits for members that only lag: right after another change, the standby usually does.
+ *
+ * If its loan is not enough, other voters that wait to stop lend in the same change. Of five voters
+ * with two down, two that stop together are both needed for the outgoing majority.
  */
 enum standby_loan standby_lend(struct raft *r, struct raft_config *c, int slot)
 {
-    struct raft_member *lender = &c->members[slot];
-    if (!lender->voter || is_quorum(r, c, 0, stays))
+    if (!c->members[slot].voter || is_quorum(r, c, stays))
         return LOAN_NONE;
-    if (is_quorum(r, c, 0, may_stay))
+    if (is_quorum(r, c, may_stay))
         return LOAN_UNDECIDED;
-    struct raft_member *ready = choose(r, c, lender, can_borrow);
-    struct raft_member *standby = ready ? ready : choose(r, c, lender, may_borrow_soon);
-    if (!standby)
+    bool all_ready = true;
+    for (uint32_t k = 0; k < c->count && !is_quorum(r, c, may_stay); k++) {
+        uint32_t i = ((uint32_t)slot + k) % c->count;
+        struct raft_member *lender = &c->members[i];
+        if (!lender->voter || !is_held_back(r, &r->peers[i]))
+            continue;
+        struct raft_member *ready = choose(r, c, lender, can_borrow);
+        struct raft_member *standby = ready ? ready : choose(r, c, lender, may_borrow_soon);
+        if (!standby)
+            return LOAN_NONE;
+        votes_move(c, lender, standby);
+        all_ready = all_ready && ready;
+    }
+    if (!votes_owners_have_majority(c) || !is_quorum(r, c, may_stay))
         return LOAN_NONE;
-    votes_move(c, lender, standby);
-    if (!votes_owners_have_majority(c) || !is_quorum(r, c, lender->id, may_stay))
-        return LOAN_NONE;
-    return ready && quorum_keeps_pace(r, c, lender->id) ? LOAN_MADE : LOAN_UNDECIDED;
+    return all_ready && quorum_keeps_pace(r, c) ? LOAN_MADE : LOAN_UNDECIDED;
 }
 
 /* ---- Dropping ---- */
@@ -222,7 +244,7 @@ bool standby_drop(struct raft *r, struct raft_config *c)
     uint64_t after_us = c->remove_after_s * UINT64_C(1000000);
     for (uint32_t i = 0; after_us && i < c->count; i++) {
         const struct raft_member *m = &c->members[i];
-        if (m->voter || !is_silent(r, &r->peers[i], after_us) || !quorum_keeps_pace(r, c, 0))
+        if (m->voter || !is_silent(r, &r->peers[i], after_us) || !quorum_keeps_pace(r, c))
             continue;
         record_dropped(c, m);
         return membership_remove(c, m->id);

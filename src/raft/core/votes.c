@@ -34,8 +34,9 @@ void votes_move(struct raft_config *c, struct raft_member *from, struct raft_mem
 {
     int lender = find_claim(c, from->id);
     struct raft_member *owner = lender < 0 ? from : &c->members[lender];
-    for (uint32_t i = 0; i < c->count; i++)
-        c->members[i].voter_out = c->members[i].voter;
+    if (!raft_config_is_joint(c))
+        for (uint32_t i = 0; i < c->count; i++)
+            c->members[i].voter_out = c->members[i].voter;
     from->voter = false;
     from->promote = true;
     owner->claim = true;

@@ -15,7 +15,10 @@
 
 #include "raft/raft.h"
 
-/* Makes `c` joint: the standby `to` votes in place of `from`, which becomes a standby. */
+/*
+ * Makes `c` joint, or adds to its change: the standby `to` votes in place of `from`, which becomes
+ * a standby.
+ */
 void votes_move(struct raft_config *c, struct raft_member *from, struct raft_member *to);
 
 /* The standby `to` becomes one more voter. */
