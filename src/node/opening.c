@@ -134,7 +134,15 @@ static int make_directory(struct node *n)
     }
     status = founding ? raft_driver_found(path, &n->dir.identity, n->why)
                       : raft_driver_make_log(path, n->dir.identity.id, n->why);
-    return status < 0 ? status : open_store(n, true);
+    if (status == 0)
+        status = open_store(n, true);
+    if (status < 0)
+        return status;
+    status = datadir_note_made(&n->dir);
+    if (status < 0)
+        snprintf(n->why, NODE_WHY_BYTES, "%s cannot be written: %s", n->dir.path,
+                 strerror(-status));
+    return status;
 }
 
 /* ---- Any directory ---- */
@@ -147,8 +155,7 @@ int node_open_directory(struct node *n)
     node_path(n, "log", log);
     raft_log_make_room(log);
     snapshot_set_own_cluster(n->dir.identity.cluster);
-    bool unmade = n->dir.state == DATADIR_FOUNDING ||
-                  (n->dir.state == DATADIR_JOINING && n->dir.identity.cluster == 0);
+    bool unmade = datadir_is_unmade(&n->dir);
     int status = unmade ? make_directory(n) : open_store(n, false);
     if (!unmade && (status == -EUCLEAN || status == -ENOENT))
         n->fault = FAULT_CORRUPT;

@@ -420,6 +420,35 @@ int datadir_empty_again(const struct datadir *dir)
 
 /* ---- Starting over ---- */
 
+#define UNMADE "unmade"
+
+enum { UNMADE_BYTES = 32 };
+
+static size_t put_unmade(uint64_t incarnation, char text[UNMADE_BYTES])
+{
+    return (size_t)snprintf(text, UNMADE_BYTES, "%016" PRIx64 "\n", incarnation);
+}
+
+bool datadir_is_unmade(const struct datadir *dir)
+{
+    char path[PATH_BYTES], own[UNMADE_BYTES], found[UNMADE_BYTES] = "";
+    if (dir->state != DATADIR_JOINING)
+        return dir->state == DATADIR_FOUNDING;
+    path_in(dir, UNMADE, path);
+    put_unmade(dir->identity.id, own);
+    return dir->identity.cluster == 0 ||
+           (file_load(path, found, sizeof(found) - 1) > 0 && strcmp(found, own) == 0);
+}
+
+int datadir_note_made(const struct datadir *dir)
+{
+    char path[PATH_BYTES];
+    path_in(dir, UNMADE, path);
+    if (unlink(path) < 0)
+        return errno == ENOENT ? 0 : -errno;
+    return file_sync_dir(dir->path);
+}
+
 /* Makes DIR/LABEL-N of the first N that is free. */
 static int make_aside(const struct datadir *dir, const char *label, char aside[PATH_BYTES])
 {
@@ -453,10 +482,13 @@ static int keep_identity(const struct datadir *dir, const char *aside)
     return link(from, to) < 0 ? -errno : file_sync_dir(aside);
 }
 
-int datadir_start_over(struct datadir *dir, uint64_t incarnation, const char *label,
-                       char aside[PATH_BYTES])
+int datadir_start_over(struct datadir *dir, uint64_t incarnation, uint64_t cluster,
+                       const char *label, char aside[PATH_BYTES])
 {
-    int status = make_aside(dir, label, aside);
+    char text[UNMADE_BYTES];
+    int status = file_replace(dir->path, UNMADE, text, put_unmade(incarnation, text));
+    if (status == 0)
+        status = make_aside(dir, label, aside);
     if (status == 0)
         status = set_aside(dir, aside);
     if (status == 0)
@@ -466,7 +498,7 @@ int datadir_start_over(struct datadir *dir, uint64_t incarnation, const char *la
     if (status < 0)
         return status;
     dir->identity.id = incarnation;
-    dir->identity.cluster = 0;
+    dir->identity.cluster = cluster;
     dir->state = DATADIR_JOINING;
     dir->start = number_after(dir->start);
     return datadir_save(dir);

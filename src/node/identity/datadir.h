@@ -24,6 +24,9 @@
  * read. In a founding directory it is the member that has claimed this node for an existing cluster
  * (belonging.c): that directory can only join.
  *
+ * An incarnation that knows its cluster may have voted, so it never gets a second log. The
+ * exception is one that has just started over: DIR/unmade names it until its log and store exist.
+ *
  * DIR/lock is locked (flock) for as long as a daemon uses the directory. One thread at a time.
  */
 #ifndef RAFTFS_NODE_IDENTITY_DATADIR_H
@@ -107,10 +110,16 @@ uint64_t datadir_draw(void);
 
 /*
  * Sets log, store and a copy of the identity aside as DIR/LABEL-N, which it names in `aside`, and
- * makes the directory a joining one of the same node, with this incarnation. Cut short, it can be
- * done again. 0 or a negative errno.
+ * makes the directory a joining one of the same node, with this incarnation of this cluster. Cut
+ * short, it can be done again. 0 or a negative errno.
  */
-int datadir_start_over(struct datadir *dir, uint64_t incarnation, const char *label,
-                       char aside[DATADIR_PATH_BYTES]);
+int datadir_start_over(struct datadir *dir, uint64_t incarnation, uint64_t cluster,
+                       const char *label, char aside[DATADIR_PATH_BYTES]);
+
+/* Whether log and store are yet to be made: this incarnation has never used any. */
+bool datadir_is_unmade(const struct datadir *dir);
+
+/* They are made, and about to be used. 0 or a negative errno. */
+int datadir_note_made(const struct datadir *dir);
 
 #endif

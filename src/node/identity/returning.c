@@ -16,28 +16,6 @@ void node_on_dropped(void *ctx)
                     "joining again");
 }
 
-/* A joining directory that names its cluster must have a log and a store (opening.c). */
-static int bind_to_cluster(struct datadir *dir, uint64_t cluster, char why[NODE_WHY_BYTES])
-{
-    char log[DATADIR_PATH_BYTES];
-    struct store *store;
-    const struct store_options options = {
-        .dir = dir->path, .incarnation = dir->identity.id, .create = true};
-    snprintf(log, sizeof(log), "%s/log", dir->path);
-    int status = raft_driver_make_log(log, dir->identity.id, why);
-    if (status == 0)
-        status = store_open(&options, &store, why);
-    if (status < 0)
-        return status;
-    store_close(store);
-    dir->identity.cluster = cluster;
-    status = datadir_save(dir);
-    if (status < 0)
-        snprintf(why, NODE_WHY_BYTES, "%s/identity cannot be written: %s", dir->path,
-                 strerror(-status));
-    return status;
-}
-
 int returning_rejoin(struct datadir *dir, const struct node_options *o, char why[NODE_WHY_BYTES])
 {
     char aside[DATADIR_PATH_BYTES];
@@ -54,7 +32,7 @@ int returning_rejoin(struct datadir *dir, const struct node_options *o, char why
                  dir->path);
         return -EIDRM;
     }
-    status = datadir_start_over(dir, join.id, "removed", aside);
+    status = datadir_start_over(dir, join.id, reply.cluster, "removed", aside);
     if (status < 0) {
         snprintf(why, NODE_WHY_BYTES, "cannot set the log and store in %s aside: %s", dir->path,
                  strerror(-status));
@@ -63,5 +41,5 @@ int returning_rejoin(struct datadir *dir, const struct node_options *o, char why
     report_warn("log and store were set aside in %s; fetching the data from the other members. "
                 "Delete that directory when you no longer need it",
                 aside);
-    return bind_to_cluster(dir, reply.cluster, why);
+    return 0;
 }

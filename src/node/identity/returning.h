@@ -7,8 +7,8 @@
  * incarnation, since one that has left never comes back. Only when a leader has committed that are
  * log and store set aside. Until then the directory is unchanged, and the next start does the same.
  *
- * The directory never loses the name of its cluster for longer than that takes, and keeps its
- * peers. So the node neither joins another cluster nor founds one.
+ * The directory keeps its cluster and its peers throughout, so the node neither joins another
+ * cluster nor founds one.
  */
 #ifndef RAFTFS_NODE_IDENTITY_RETURNING_H
 #define RAFTFS_NODE_IDENTITY_RETURNING_H

@@ -212,10 +212,11 @@ static int refuse_with_last_resorts(const struct datadir *dir, char why[NODE_WHY
     return refuse(dir, why, reason, all);
 }
 
-static int resynchronize(struct datadir *dir, uint64_t incarnation, char why[NODE_WHY_BYTES])
+static int resynchronize(struct datadir *dir, uint64_t incarnation, uint64_t cluster,
+                         char why[NODE_WHY_BYTES])
 {
     char quarantine[DATADIR_PATH_BYTES];
-    int status = datadir_start_over(dir, incarnation, "corrupt", quarantine);
+    int status = datadir_start_over(dir, incarnation, cluster, "corrupt", quarantine);
     if (status < 0)
         snprintf(why, NODE_WHY_BYTES, "cannot quarantine the log and store in %s: %s", dir->path,
                  strerror(-status));
@@ -244,7 +245,7 @@ int damage_start_over(struct datadir *dir, const struct node_options *o, bool wa
     if (status < 0)
         return status;
     if (reply.status == RAFT_JOIN_OK)
-        return resynchronize(dir, join.id, why);
+        return resynchronize(dir, join.id, reply.cluster, why);
     snprintf(reason, sizeof(reason), "the other members did not readmit this node (%s)", reply.why);
     bool undecided = reply.status == RAFT_JOIN_RETRY || reply.status == RAFT_JOIN_PENDING;
     return undecided ? refuse_with_last_resorts(dir, why, reason, ASK_AGAIN)

@@ -205,7 +205,7 @@ static void starting_over_sets_all_aside_and_joins(void **state)
     make_file("store.db-wal");
     make_file("log"); /* as good as a directory */
     make_file("other");
-    assert_int_equal(datadir_start_over(&dir, after, "corrupt", aside), 0);
+    assert_int_equal(datadir_start_over(&dir, after, 7, "corrupt", aside), 0);
     assert_non_null(strstr(aside, "/corrupt-1"));
     assert_true(exists("corrupt-1/store.db") && exists("corrupt-1/store.db-wal") &&
                 exists("corrupt-1/log") && exists("corrupt-1/identity"));
@@ -219,8 +219,27 @@ static void starting_over_sets_all_aside_and_joins(void **state)
     assert_true(dir.start > start);
     assert_string_equal(dir.peers, "h:1,h:2");
     make_file("store.db"); /* and again */
-    assert_int_equal(datadir_start_over(&dir, datadir_draw(), "corrupt", aside), 0);
+    assert_int_equal(datadir_start_over(&dir, datadir_draw(), 7, "corrupt", aside), 0);
     assert_true(exists("corrupt-2/store.db") && exists("corrupt-1/store.db"));
+    datadir_close(&dir);
+}
+
+static void starting_over_keeps_the_cluster_and_gives_one_new_log(void **state)
+{
+    (void)state;
+    struct datadir dir;
+    char aside[DATADIR_PATH_BYTES];
+    assert_int_equal(open_as(&dir, "node1", true), 0);
+    assert_int_equal(datadir_start_over(&dir, datadir_draw(), 7, "removed", aside), 0);
+    datadir_close(&dir); /* a crash */
+    assert_int_equal(open_as(&dir, "node1", true), 0);
+    assert_int_equal(dir.identity.cluster, 7);
+    assert_true(datadir_is_unmade(&dir));
+    assert_int_equal(datadir_note_made(&dir), 0);
+    assert_false(datadir_is_unmade(&dir));
+    struct datadir used = dir; /* as after a crash before the next identity is saved */
+    assert_int_equal(datadir_start_over(&dir, datadir_draw(), 7, "corrupt", aside), 0);
+    assert_false(datadir_is_unmade(&used));
     datadir_close(&dir);
 }
 
@@ -286,6 +305,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(nonsense_is_refused, setup, teardown),
         cmocka_unit_test_setup_teardown(peers_are_kept, setup, teardown),
         cmocka_unit_test_setup_teardown(starting_over_sets_all_aside_and_joins, setup, teardown),
+        cmocka_unit_test_setup_teardown(starting_over_keeps_the_cluster_and_gives_one_new_log,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(each_start_has_a_number_above_all_earlier_ones, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_lost_identity_is_not_replaced, setup, teardown),
