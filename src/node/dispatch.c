@@ -11,7 +11,6 @@
 #include "node/clients/survey.h"
 #include "node/history/recorder.h"
 #include "node/identity/identity_state.h"
-#include "node/identity/returning.h"
 #include "node/node_state.h"
 #include "node/opening.h"
 #include "node/repair/integrity.h"

@@ -265,3 +265,10 @@ void node_on_removed(void *ctx, const char *by_name)
     members_removed(n->requests->members, n->options->name);
     kill(getpid(), SIGTERM);
 }
+
+void node_on_dropped(void *ctx)
+{
+    if (node_ends(ctx, FAULT_DROPPED))
+        report_warn("this node was removed from its cluster while it was away (-o remove_after): "
+                    "joining again");
+}

@@ -7,7 +7,7 @@
  *             --it bootstraps one (bootstrap.h)--> likewise
  *             --a configuration that holds it is applied--> member
  *     member --a member says that it is none any more--> removed, for ever
- *            --that was for its silence, and it is readmitted (returning.h)--> joining
+ *            --that was for its silence, and it is readmitted (repair/returning.h)--> joining
  *
  * The states stand in DIR/identity (datadir.h), and so do the other members' addresses.
  *
@@ -35,8 +35,9 @@ void node_adopt_config(struct node *node, const struct buf *encoded);
 /* Warns if -join has no effect. The main thread, between the starts of core and loop. */
 void node_check_join_option(struct node *node);
 
-/* raft_driver_callbacks.removed, invite and claim. */
+/* raft_driver_callbacks.removed, dropped, invite and claim. */
 void node_on_removed(void *ctx, const char *by_name);
+void node_on_dropped(void *ctx); /* ends this run; repair/returning.h follows */
 bool node_on_invite(void *ctx, const struct raft_net_invitation *invitation,
                     struct raft_net_join *self, char why[RAFT_NET_WHY_BYTES]);
 enum raft_net_claim node_on_claim(void *ctx, uint64_t cluster, raft_id from, const char *from_name,

@@ -11,8 +11,8 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/thread.h"
+#include "node/identity/belonging.h"
 #include "node/identity/bootstrap.h"
-#include "node/identity/returning.h"
 #include "node/node_state.h"
 
 enum { FIRST_ANSWER_S = 3 };

@@ -8,7 +8,7 @@
  * node itself, which may still know whom it follows. The lost one's place is taken in one step.
  *
  * A member that was dropped for its silence (core/standby.c) is told so, and asks again under a new
- * incarnation, which names the old one (node/identity/returning.h).
+ * incarnation, which names the old one (node/repair/returning.h).
  */
 #include <stdio.h>
 #include <string.h>

@@ -10,14 +10,11 @@
  * The directory keeps its cluster and its peers throughout, so the node neither joins another
  * cluster nor founds one.
  */
-#ifndef RAFTFS_NODE_IDENTITY_RETURNING_H
-#define RAFTFS_NODE_IDENTITY_RETURNING_H
+#ifndef RAFTFS_NODE_REPAIR_RETURNING_H
+#define RAFTFS_NODE_REPAIR_RETURNING_H
 
 #include "daemon/node_options.h"
 #include "node/identity/datadir.h"
-
-/* raft_driver_callbacks.dropped: ends this run of the node. The loop's thread. */
-void node_on_dropped(void *ctx);
 
 /*
  * Waits for as long as it takes; no loop or thread of the node may be running. 0: `dir` can be

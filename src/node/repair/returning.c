@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/identity/returning.h"
+#include "node/repair/returning.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -8,13 +8,6 @@
 #include "base/report.h"
 #include "node/node_state.h"
 #include "node/repair/damage.h"
-
-void node_on_dropped(void *ctx)
-{
-    if (node_ends(ctx, FAULT_DROPPED))
-        report_warn("this node was removed from its cluster while it was away (-o remove_after): "
-                    "joining again");
-}
 
 int returning_rejoin(struct datadir *dir, const struct node_options *o, char why[NODE_WHY_BYTES])
 {
