@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from cluster import free_port, run, until_done, write_until_done
+from cluster import PATIENCE_S, free_port, run, until_done, write_until_done
 from commands import CTL
 from same_options import join_list, swap_soon, voters
 
@@ -20,6 +20,14 @@ def start_pair(cluster):
     write_until_done(standby, "k", "before")
     assert standby.status()["remove_after"] == "5"
     return voter, standby
+
+
+def hear_serves_after(node, what):
+    def said():
+        return "serves" in "\n".join(node.lines).partition(what)[2]
+
+    with node.heard:
+        assert node.heard.wait_for(said, PATIENCE_S), node.lines
 
 
 def kept(node):
@@ -39,8 +47,7 @@ def test_a_dead_standby_is_removed_and_returns(cluster, absence):
     if absence == "moved":
         standby.address = f"127.0.0.1:{free_port()}"
     standby.resume() if absence == "paused" else standby.spawn()  # its peers are on file
-    standby.hear("were set aside")
-    standby.hear("the members are now")
+    hear_serves_after(standby, "were set aside")
     voter.wait("the return", lambda s: f"member.{standby.name}" in s and s["health"] == "ok")
     standby.wait("its mount", lambda s: s["health"] == "ok")
     assert until_done(lambda: standby.read("k")) == "after"
