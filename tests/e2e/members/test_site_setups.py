@@ -8,7 +8,7 @@ from cluster import until_done
 from key_files import new_key, set_keys
 from restarts import eventually
 from same_options import swap_soon, wait_health, wait_voters
-from untidy_site import PORT
+from untidy_site import ALL, PORT
 
 pytestmark = pytest.mark.release
 
@@ -126,3 +126,26 @@ def test_changing_the_cluster_key(site, start):
         for machine in machines:
             set_keys(machine, *keys)
         check(machines, start)
+
+
+@pytest.mark.parametrize("listen", ["0.0.0.0", "[::]"])
+def test_one_name_for_all_nodes(site, listen):
+    anywhere = ["-addr", f"{listen}:{PORT}"]
+    for _ in range(3):
+        site.machines(1)[0].start(ALL, [*anywhere, "-bootstrap-expect", "3"])
+    site.wait_whole()
+    site.nodes[0].write("key", "value")
+    site.machines(1)[0].start(ALL, anywhere)
+    site.wait_whole()
+
+    for machine in site.nodes:
+        machine.stop()
+    site.renumber()
+    for machine in site.nodes:
+        machine.restart()
+    site.wait_whole()
+    expected = {m.name: m.address if listen == "0.0.0.0" else f"[{m.ipv6}]:{PORT}" for m in site.nodes}
+    for machine in site.nodes:
+        machine.wait("the new addresses", lambda _: machine.members() == expected)
+        machine.wait_healthy()
+        assert machine.read("key") == "value"

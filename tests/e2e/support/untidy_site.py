@@ -126,7 +126,8 @@ class Site(Cluster):
         (self.etc / "zone").touch()
         self.delay_dns(0)
         self.hosts.append(Host())
-        self.hosts[0].run("sh", "-ec", "ip link add switch up type bridge; "
+        # Without an address of its own, a bridge takes a port's, and changes it as machines come and go.
+        self.hosts[0].run("sh", "-ec", "ip link add switch up address 02:00:00:00:00:fe type bridge; "
                                        f"ip address add {DNS}/24 dev switch")
         self.dns = subprocess.Popen(
             [*self.hosts[0].enter, "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv",
@@ -185,6 +186,17 @@ class Site(Cluster):
         client = SiteClient(self.new_machine(), self.top, key, connect)
         self.nodes.append(client)
         return client
+
+    def renumber(self) -> None:
+        """Each listed machine gets other addresses, as from DHCP. Only once."""
+        for m in self.listed:
+            number = 100 + int(m.ipv4.rpartition(".")[2])
+            m.ipv4, m.ipv6 = f"192.168.56.{number}", f"fd56::{number}"
+            m.address = f"{m.ipv4}:{PORT}"
+            m.host.run("sh", "-ec", "ip address flush dev eth1 scope global; "
+                                    f"ip address add {m.ipv4}/24 dev eth1; "
+                                    f"ip address add {m.ipv6}/64 dev eth1 nodad")
+        self.list_in_dns(self.listed)
 
     def scrap(self, machine: Machine) -> None:
         """Its node has exited. Its addresses fall silent, and leave DNS."""
