@@ -503,8 +503,8 @@ static bool two_clusters(const struct health_facts *f, struct text *t)
         text_add(t,
                  "two clusters: this node is the only member of one, and the node at %s, which "
                  "-join names, belongs to another. Writes to one are not seen in the other. Keep "
-                 "one cluster; on each node of the other, move the data directory aside and "
-                 "restart. If both are meant to exist, correct -join",
+                 "one cluster, and first stop all nodes of the others. On each of those, then move "
+                 "the data directory aside and start it. If both are meant to exist, correct -join",
                  f->other_cluster_at);
     return f->former_member_at || f->other_cluster_at;
 }

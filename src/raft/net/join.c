@@ -5,6 +5,9 @@
  * A *round* goes through the list. It resolves each name once and asks every address of it, since a
  * name may stand for many nodes, and the resolver puts the asking node's own address first. The
  * leader that an answer names is asked in between, and is no part of the round.
+ *
+ * Once a leader has begun to admit a new node, only that leader is asked for as long as it goes on.
+ * The list may also lead to another cluster, which would gain a member that never comes.
  */
 #include <stdio.h>
 #include <string.h>
@@ -27,6 +30,8 @@ static bool tell(struct net_join *j, const struct raft_net_join_reply *reply)
     if (reply->status == RAFT_JOIN_REDIRECT) {
         memcpy(j->redirect, reply->leader_address, sizeof(j->redirect));
         j->due_ms = 0;
+    } else if (reply->status == RAFT_JOIN_PENDING && !j->join.cluster) {
+        memcpy(j->redirect, j->question.address, sizeof(j->redirect));
     } else if (reply->status != RAFT_JOIN_RETRY && reply->status != RAFT_JOIN_PENDING) {
         j->running = j->watches;
     }

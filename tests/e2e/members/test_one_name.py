@@ -160,3 +160,14 @@ def test_bootstrap_beside_the_release_that_introduced_it(cluster, site, old):
     for node in nodes:
         node.start(f"{site.name},{nodes[1].address}", ["-bootstrap"])
     cluster.wait_whole()
+
+
+def test_only_one_of_the_clusters_that_a_name_leads_to_admits_a_node(site):
+    *founders, new = [site.add() for _ in range(3)]
+    site.publish(founders)
+    for node in founders:
+        node.start()
+        node.wait_quorum(1)
+    site.start([new])
+    new.wait_quorum(2)
+    assert [f"member.{new.name}" in node.status() for node in founders] == [True, False]
