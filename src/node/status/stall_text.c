@@ -138,7 +138,8 @@ bool stall_add_cut_link(const struct raft_driver_status *raft, struct text *t)
         return false;
     text_add(t,
              " cannot be reached from this node, but a majority can. If %s has a leader, only this "
-             "node's link to that leader is down: repair it, or run raftfsctl lead %s on %s",
+             "node's link to that leader is down: repair it, or run raftfsctl lead %s on %s. If it "
+             "has none, start the stopped members",
              bridge, bridge, bridge);
     return true;
 }

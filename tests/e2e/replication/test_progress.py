@@ -154,7 +154,7 @@ def test_a_follower_without_a_link_to_the_leader_names_the_remedy(cluster):
     leader, cut, third = start(cluster)
     run("ip", "-n", cut.netns, "route", "add", "blackhole", leader.address.partition(":")[0])
     wait_health(cut, f"{leader.address} cannot be reached from this node",
-                f"raftfsctl lead {third.name} on {third.name}")
+                f"raftfsctl lead {third.name} on {third.name}", "If it has none, start the stopped members")
     run(CTL, "-m", third.mount, "lead", third.name)
     write_until_done(cut, "key", "value")
 
