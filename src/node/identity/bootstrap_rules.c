@@ -51,9 +51,20 @@ static bool has_member(const struct raft_net_round *round)
     return false;
 }
 
+/* Whether the name of this answer also leads to another node. */
+static bool shares_name(const struct raft_net_round *round, const struct raft_net_answer *a)
+{
+    for (uint32_t k = 0; k < round->count; k++) {
+        const struct raft_net_answer *other = &round->answers[k];
+        if (other->entry == a->entry && !other->reply.unreachable && id_of(other) != id_of(a))
+            return true;
+    }
+    return false;
+}
+
 static const char *label(const struct review *r, const struct raft_net_answer *a)
 {
-    return r->self->expect ? a->at : a->listed;
+    return r->self->expect || shares_name(r->round, a) ? a->at : a->listed;
 }
 
 /* ---- Names: each has `count` addresses, and `node` is the first of them that has answered ---- */
@@ -228,7 +239,8 @@ static void check_pledges(struct review *r, const char *founder_name)
     if (p->ballot && !answer_of(r->round, p->founder)) {
         text_add(obstacle(r),
                  "this node has agreed to a cluster that %s creates, and -join no longer leads "
-                 "there. Start that node or, if it is lost, empty this node's data directory",
+                 "there. Start that node or, if it is lost or was wiped, restart this one with an "
+                 "empty data directory",
                  p->name);
         return;
     }
@@ -252,6 +264,7 @@ static void check_pledges(struct review *r, const char *founder_name)
 static enum bootstrap_verdict explain(const struct review *r)
 {
     const struct raft_net_answer *elsewhere = NULL;
+    const char *option = "-bootstrap";
     for (uint32_t k = 0; k < r->round->count; k += count_addresses(r->round, k))
         if (!first_answered(&r->round->answers[k], count_addresses(r->round, k)))
             return BOOTSTRAP_JOIN;
@@ -264,13 +277,17 @@ static enum bootstrap_verdict explain(const struct review *r)
             return BOOTSTRAP_JOIN;
         if (c->list != r->self->list || c->claimed || a->reply.cluster)
             elsewhere = a;
+        if (shares_name(r->round, a))
+            option = "-bootstrap-expect and their number";
     }
     if (elsewhere)
         text_add(r->why, "%s is itself waiting to join: add the address of a member to -join",
-                 elsewhere->listed);
+                 label(r, elsewhere));
     else
-        text_add(r->why, "every address of -join is a new node, so there is no cluster to join. To "
-                         "create one, start them all with -bootstrap, or the first without -join");
+        text_add(r->why,
+                 "every address of -join is a new node, so there is no cluster to join. To create "
+                 "one, start them all with %s, or the first without -join",
+                 option);
     return BOOTSTRAP_WAIT;
 }
 

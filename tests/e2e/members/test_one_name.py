@@ -162,6 +162,16 @@ def test_bootstrap_beside_the_release_that_introduced_it(cluster, site, old):
     cluster.wait_whole()
 
 
+def test_new_nodes_without_an_option_name_the_one_that_works(site):
+    nodes = [site.add(), site.add()]
+    site.publish(nodes)
+    site.start(nodes)
+    wait_health(nodes[0], "start them all with -bootstrap-expect")
+    nodes[1].stop()
+    site.start(nodes[1:], ["-bootstrap"])
+    wait_health(nodes[1], f"{nodes[0].address} runs without -bootstrap")
+
+
 def test_only_one_of_the_clusters_that_a_name_leads_to_admits_a_node(site):
     *founders, new = [site.add() for _ in range(3)]
     site.publish(founders)
