@@ -166,7 +166,7 @@ static void on_changed(void *ctx)
         resend(n);
         contact_leader(&n->requests->contact, status->leader != 0, clock_mono_us());
     }
-    joining_note_members(&n->identity->joining, status);
+    joining_note_members(&n->identity->joining, status->member_count);
     memory_free(status);
     tell_of_change(n);
 }

@@ -114,8 +114,10 @@ void node_adopt_config(struct node *n, const struct buf *encoded)
             n->dir.state = DATADIR_MEMBER;
             bootstrap_end(n);
         }
-        if (joins && n->phase != NODE_CLOSING)
+        if (joins && n->phase != NODE_CLOSING) {
             raft_net_join_stop(raft_driver_net(n->driver));
+            joining_note_members(&n->identity->joining, config->count);
+        }
         if (joins || changed)
             report_members(config);
         if (joins || changed)

@@ -203,11 +203,11 @@ static bool on_file(const struct raft_driver_status *status, const struct raft_n
     return false;
 }
 
-void joining_note_members(struct joining *j, const struct raft_driver_status *status)
+void joining_note_members(struct joining *j, uint32_t member_count)
 {
     const struct node *n = j->node;
-    if (n && n->phase == NODE_RUNNING && n->dir.state == DATADIR_MEMBER &&
-        status->member_count == 1 && !raft_net_is_asking(raft_driver_net(j->driver)))
+    if (n && n->phase == NODE_RUNNING && n->dir.state == DATADIR_MEMBER && member_count == 1 &&
+        !raft_net_is_asking(raft_driver_net(j->driver)))
         watch(j);
 }
 

@@ -52,7 +52,7 @@ void joining_close(struct joining *joining);
 bool joining_start(struct joining *joining, struct node *node);
 
 /* The members may have changed. The loop. */
-void joining_note_members(struct joining *joining, const struct raft_driver_status *status);
+void joining_note_members(struct joining *joining, uint32_t member_count);
 
 /* Why this node is not let in yet, and what to do. Any thread. */
 void joining_why(struct joining *joining, char out[JOINING_WHY_BYTES]);

@@ -181,3 +181,13 @@ def test_only_one_of_the_clusters_that_a_name_leads_to_admits_a_node(site):
     site.start([new])
     new.wait_quorum(2)
     assert [f"member.{new.name}" in node.status() for node in founders] == [True, False]
+
+
+def test_a_sole_founder_reports_a_cluster_that_its_name_leads_to_later(site):
+    founder, other = nodes = [site.add(), site.add()]
+    site.publish([founder])
+    site.start([founder], ["-bootstrap"])
+    other.start()
+    founder.hear("this node is a member now")
+    site.publish(nodes)
+    wait_health(founder, "two clusters", other.address)
