@@ -102,10 +102,11 @@ def test_no_list_without_a_quorum(cluster, consistency):
 
 @pytest.mark.long
 def test_an_older_daemon_gives_no_empty_list(cluster):
-    node = cluster.add()
+    older, node = cluster.add(), cluster.add()
+    older.program = released(SIXTH)  # it keeps the feature level at which there is a way back
     node.program = f"{cluster.top}/raftfs"
     install(node.program, RAFTFS)
-    node.start()
+    cluster.start_all()
     node.wait_level(5)
     assert listed(node) == []
     install(node.program, released(SIXTH))
