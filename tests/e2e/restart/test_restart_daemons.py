@@ -63,7 +63,7 @@ def test_the_new_binary_runs_in_the_same_process(cluster, top):
 
 def test_only_the_daemon_has_the_connection(lone):
     restart_twice(lone)
-    assert descriptors(lone.process.pid).count("/dev/fuse") == 1
+    assert descriptors(lone.process.pid).count("/dev/fuse") == 2  # the session's and the replier's
     pid = lone.process.pid
     eventually("the guard's start", lambda: [proc_text(f"/proc/{child}/cmdline").startswith("fuse-guard")
                                              for child in children(pid)] == [True])

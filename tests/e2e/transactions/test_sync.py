@@ -117,12 +117,14 @@ def test_bad_arguments_change_nothing(one, src, top):
     for source, dest, status, words in [
         (f"{top}/none", "app", 1, "No such file"), ("", "app", 1, "No such file"),
         (f"{src}/f", "app", 1, "Not a directory"), (f"{top}/pipe", "app", 1, "no file, directory"),
-        (f"{top}/special", "/", 1, "special file"), (src, ".raft/x", 1, "special files"),
+        (src, ".raft/x", 1, "special files"),
         (src, "app/../x", 1, "without .."), (src, "", 2, "DEST is empty"), (src, ".", 2, "not in the mount"),
         (src, f"{top}/pipe", 2, "not in the mount"), (one.path("app/sub"), "app", 2, "inside the other"),
         (one.path("app"), "app/sub/x", 2, "inside the other"),
     ]:
         fails([CTL, "-m", one.mount, "sync", "--delete", source, dest], status, words)
+    fails([CTL, "-m", one.mount, "sync", "--delete", f"{top}/special", "/"], 1, "special file", "--exclude",
+          lines=2)
     fails([CTL, "-m", one.mount, "get", "k", "--atomic"], 2, "only to sync")
     assert tree(one.mount) == before
 
