@@ -239,7 +239,9 @@ def test_the_size_is_right_after_the_clock_has_gone_back(cluster):
 def test_a_lock_call_does_not_wait_while_the_descriptors_of_another_process_are_searched(pair):
     other, node = pair
     count = 4 * int(PATIENCE_S)
-    stats = f"import os, sys\nprint(*(os.dup(0) for _ in range({count})))\ninput()\nos.stat(sys.argv[1])"
+    stats = ("import os, resource, sys\n"
+             f"resource.setrlimit(resource.RLIMIT_NOFILE, ({count + 64},) * 2)\n"
+             f"print(*(os.dup(0) for _ in range({count})))\ninput()\nos.stat(sys.argv[1])")
     with opened(node.path("f"), os.O_RDWR | os.O_APPEND) as fd, subprocess.Popen(
             [sys.executable, "-uc", stats, node.path("f")],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as slow:

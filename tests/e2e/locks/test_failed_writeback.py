@@ -62,18 +62,22 @@ def failures(node):
     return sum(int(line.split()[-1]) for line in lines if line.startswith("raftfs_fuse_failures_total{"))
 
 
-def write_back_in_vain(node, root):
+def write_back_in_vain(node, root, store=lambda: None):
     """syncfs(2) does not wait for FUSE."""
     before = failures(node)
+    store()
     ctypes.CDLL(None).syncfs(root)
     eventually("a failed writeback", lambda: failures(node) > before)
 
 
-def fail_writeback(node, ask, fault="refuse"):
-    """The kernel reports it once, and sends no FSYNC or FLUSH for that call."""
+def fail_writeback(node, ask, fault="refuse", store="0"):
+    """
+    The kernel reports it once, and sends no FSYNC or FLUSH for that call. It may write a page back
+    at any time, so only what `store` changes is sure to be dirty once the fault is armed.
+    """
     with opened(node.mount, os.O_RDONLY) as root:
         hook(node, fault)
-        write_back_in_vain(node, root)
+        write_back_in_vain(node, root, lambda: ask(store))
     assert ask("m.flush()") in (errno.ENOSPC, errno.ETIMEDOUT)
 
 
@@ -171,8 +175,8 @@ def test_later_changes_supersede_the_bytes(cluster):
         ask("import ctypes; libc = ctypes.CDLL(None); 0")
         for change, expected in changes:
             node.write("f", "old")
-            map_and_store(ask)
-            fail_writeback(node, ask)
+            ask("fd = os.open('f', os.O_RDWR); m = mmap.mmap(fd, 0); lockf(fd, LOCK_EX)")
+            fail_writeback(node, ask, store="m[:3] = b'new'; 0")
             change()
             assert (node.read("f"), mapped(ask)) == (expected, expected)
             assert ask("lockf(fd, LOCK_UN)") is None
@@ -516,6 +520,7 @@ def test_beyond_the_bound_the_largest_file_loses_its_bytes(small):
         map_and_store(greedy, "large")
         map_and_store(ask)
         with full():
+            ask("m[:3] = b'new'; 0")  # the kernel may have written it back while there was space
             greedy(f"m[:] = b'x' * {65 * MIB}; 0")
             ctypes.CDLL(None).syncfs(root)  # for what the kernel has not written back by itself
             node.hear("too many pages")
