@@ -85,7 +85,8 @@ def test_a_member_reads_its_replica_in_an_outage(cluster, top):
     check_reads(b, "app")
 
     a.restart()
-    b.wait("the quorum", lambda s: s["fallback"] == "no")
+    for node in b, a:  # the killed one may still be catching up, with a replica that lacks app/
+        node.wait("the end of the fallback", lambda s: s["fallback"] == "no")
     write_until_done(a, "app/key", "newer")
     assert until_done(lambda: b.read("app/key")) == "newer"
 
