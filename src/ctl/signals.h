@@ -3,8 +3,8 @@
  * signals.h - defers the signals that would kill a command with its work half done.
  *
  * They are blocked and stay pending, so none interrupts a transaction, whose outcome would then be
- * unknown. SIGINT, SIGQUIT and SIGTERM ask the command to stop. SIGHUP does not: nobody is left to
- * read how far it got. In the end the process dies of the signal, as its parent expects.
+ * unknown. SIGINT, SIGQUIT and SIGTERM ask the command to stop. SIGHUP does not: no terminal is
+ * left to show how far it got. In the end the process dies of the signal, as its parent expects.
  *
  * Only for a process with one thread.
  */

@@ -5,7 +5,7 @@
  * The kernel asks for a file's attributes before it checks a permission, but does not always take
  * the answer. It discards one if the inode was written to, read by AIO, invalidated or updated by
  * another answer while the request was on its way, and any during a truncation or an extending
- * copy. It then checks against what it had, and tells nobody. Only SETATTR's answer is always
+ * copy. It then checks against what it had, and does not say so. Only SETATTR's answer is always
  * taken. ACLs are never older: the kernel forgets them before it asks.
  *
  * So an inode is *in doubt* from when the kernel is given other permissions than before, until it

@@ -43,7 +43,7 @@ static void note_new_permissions(struct mount *m, const struct store_change *cha
         return;
     }
     notify_take_back_attributes(m, change->ino);
-    kernel_cache_set_access(cache, change->ino, &change->attr); /* the next change counts anew */
+    kernel_cache_set_access(cache, change->ino, &change->attr); /* the next is compared with it */
 }
 
 /* A directory that has moved may be beneath one that forbids access. */

@@ -18,7 +18,7 @@
 
 enum {
     USER_THREADS = 16,
-    MAX_THREADS = 256, /* each user's first is exempt, so that nobody can be shut out */
+    MAX_THREADS = 256, /* each user's first is exempt, so that no user can be shut out */
     FULL_BYTES = 16 * 1024 * 1024,
     IDLE_US = 10 * 1000 * 1000,
     CLOSE_US = 2 * 1000 * 1000,

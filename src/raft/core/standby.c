@@ -238,7 +238,7 @@ static void record_dropped(struct raft_config *c, const struct raft_member *m)
         (struct raft_dropped){.id = m->id, .promote = m->promote || m->replaces};
 }
 
-/* A leader that is cut off hears nobody: without the test for a quorum it would drop the living. */
+/* Without the test for a quorum, a leader that is cut off would drop members that are up. */
 bool standby_drop(struct raft *r, struct raft_config *c)
 {
     uint64_t after_us = c->remove_after_s * UINT64_C(1000000);

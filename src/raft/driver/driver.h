@@ -240,7 +240,7 @@ bool raft_driver_hand_over(struct raft_driver *driver);
 void raft_driver_report_soon(struct raft_driver *driver);
 void raft_driver_report_now(struct raft_driver *driver);
 
-/* This node advertises another address. Whoever leads records that in the configuration. */
+/* This node advertises another address. The leader records that in the configuration. */
 void raft_driver_set_address(struct raft_driver *driver, const char *address);
 
 /* Nodes that ask to join are sent to this address from now on. */

@@ -23,7 +23,7 @@ static void ask_next(struct raft_net *net);
 
 /* ---- Answers ---- */
 
-/* Hands the reply on. False: asking has ended, or has begun anew. */
+/* Hands the reply on. False: asking has ended, or has restarted. */
 static bool tell(struct net_join *j, const struct raft_net_join_reply *reply)
 {
     unsigned generation = j->generation;
@@ -42,7 +42,7 @@ static bool tell(struct net_join *j, const struct raft_net_join_reply *reply)
 static void end_round(struct raft_net *net)
 {
     struct net_join *j = &net->join;
-    struct raft_net_answer *answers = j->answers; /* the callback may begin anew */
+    struct raft_net_answer *answers = j->answers; /* the callback may restart the join */
     const struct raft_net_round round = {.answers = answers,
                                          .count = j->count,
                                          .families = net_listened_families(net),
