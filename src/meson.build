@@ -21,8 +21,9 @@ subdir('http')
 daemon_libraries = [client_lib, node_lib, daemon_lib, feed_lib, mount_lib, store_lib, raft_driver,
   raft_core, raft_log, raft_net, base]
 
-daemon_main = files('background.c', 'main.c', 'options.c', 'host/absolute.c', 'host/host.c',
-  'host/privileges.c', 'usage.c')
+options_sources = files('host/absolute.c', 'options.c', 'options/checks.c', 'options/message.c',
+  'options/paths.c', 'options/suggestion.c', 'options/table.c', 'options/values.c', 'usage.c')
+daemon_main = files('background.c', 'main.c', 'host/host.c', 'host/privileges.c') + options_sources
 daemon_dependencies = [uv, sqlite, fuse, isal, ssl, xxhash, threads]
 
 # The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries

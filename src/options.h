@@ -6,8 +6,11 @@
 #include <stdbool.h>
 
 #include "daemon/node_options.h"
+#include "host/absolute.h"
 
 enum { OPTIONS_RUN = 0, OPTIONS_FAILED = 1, OPTIONS_USAGE = 2, OPTIONS_DONE = 3 };
+
+enum { OPTIONS_LIST_BYTES = 2 * RAFT_MAX_MEMBERS * RAFT_ADDRESS_BYTES, OPTIONS_FUSE_BYTES = 4096 };
 
 struct options {
     struct node_options node;  /* paths are absolute; its strings live as long as this */
@@ -22,14 +25,19 @@ struct options {
     bool cut_log;             /* recover even if that takes cutting a corrupt tail of the log */
     const char *restore;      /* a snapshot file, or NULL; then there is no mount point */
     const char *check_backup; /* a snapshot file, or NULL; then nothing else counts */
+    struct {
+        char fuse_options[OPTIONS_FUSE_BYTES];
+        char join_list[OPTIONS_LIST_BYTES], connect_list[OPTIONS_LIST_BYTES];
+        char data_path[ABSOLUTE_BYTES], mount_path[ABSOLUTE_BYTES], key_path[ABSOLUTE_BYTES];
+    } text; /* what the strings above point to, so do not copy the struct */
 };
 
 extern const char options_usage[];
 
 /*
  * OPTIONS_RUN: go on. OPTIONS_DONE: --help or its like was answered. OPTIONS_USAGE,
- * OPTIONS_FAILED: one line on standard error has said why; the value is the exit status. Strings
- * are those of the last call. One thread.
+ * OPTIONS_FAILED: one line on standard error has said why; the value is the exit status. One
+ * thread.
  */
 int options_parse(struct options *options, int argc, char **argv);
 

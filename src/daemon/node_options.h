@@ -51,6 +51,8 @@ struct node_options {
     bool special_hidden;
     bool no_lease; /* the leader asks the others before each read */
     uint32_t timeout_ms;
+    uint32_t linger_ms;            /* how long the mount waits for the next daemon; 0: off */
+    bool stop_lingers;             /* -o stop=linger: a stop leaves the mount too */
     uint32_t lock_lease_ms;        /* how long a node may be silent and keep its locks */
     uint64_t snapshot_entries;     /* applied until the next snapshot; 0: none by itself */
     struct retention retention;    /* of snapshots */

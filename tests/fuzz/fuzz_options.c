@@ -36,6 +36,7 @@ static void check(const struct options *o)
     expect(raft_net_is_member(node->name, node->advertise));
     expect(node->timeout_ms >= 100 && node->timeout_ms <= 3600 * 1000);
     expect(node->lock_lease_ms >= 3000 && node->lock_lease_ms <= 3600 * 1000);
+    expect(!node->stop_lingers || node->linger_ms >= 1000);
     expect(o->no_mount ? !node->mountpoint : *node->mountpoint == '/');
     expect(!o->key_file || *o->key_file == '/');
 }

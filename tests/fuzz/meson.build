@@ -17,7 +17,7 @@ if cc.has_argument(traced)
       30000, []],
     'keys': [files(net / 'keys.c'), 500000, []],
     'log': [files(source / 'raft/log/format.c', source / 'raft/log/recovery.c'), 30000, []],
-    'options': [files(source / 'host/absolute.c', source / 'options.c', source / 'usage.c'), 200000, [raft_net, store_lib]],
+    'options': [options_sources, 200000, [raft_net, store_lib]],
     'member_spec': [files(net / 'names.c', source / 'node/requests/member_spec.c'), 1000000, []],
     'txn': [files(source / 'base/escape.c', source / 'fuse/special/txn_text.c',
       source / 'store/transaction/steps.c'), 100000, []],

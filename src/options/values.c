@@ -1,0 +1,399 @@
+/* SPDX-License-Identifier: MIT */
+#include "options/values.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/build.h"
+#include "base/duration.h"
+#include "base/size.h"
+#include "options/message.h"
+#include "raft/net/net.h"
+
+enum {
+    MOST_SECONDS = 3600,
+    LEAST_LOCK_LEASE_S = 3,   /* or an election could end it */
+    LEAST_REMOVE_AFTER_S = 5, /* a node that joins needs time to answer */
+    MOST_REMOVE_AFTER_S = 366 * 24 * 3600,
+    MOST_SCRUB_S = 366 * 24 * 3600,
+    MOST_LINGER_S = 7 * 24 * 3600,
+    LEAST_HISTORY_BYTES = 1 << 20,
+};
+
+/* ---- Keys ---- */
+
+/* Only made absolute: each time it is read, symlinks on the way may lead elsewhere. */
+int options_set_key_file(struct options *o, const char *path)
+{
+    char here[PATH_MAX] = "";
+    if (*path == '\0')
+        return options_fail(OPTIONS_USAGE, "-key '': give the key file");
+    if (*path != '/' && !getcwd(here, sizeof(here)))
+        return options_fail(OPTIONS_FAILED, "-key %s: %s", path, strerror(errno));
+    if (snprintf(o->text.key_path, sizeof(o->text.key_path), "%s%s%s", here, *here ? "/" : "",
+                 path) >= ABSOLUTE_BYTES)
+        return options_fail(OPTIONS_FAILED, "-key %s: %s", path, strerror(ENAMETOOLONG));
+    o->key_file = o->text.key_path;
+    return OPTIONS_RUN;
+}
+
+/* A shell makes files that everybody may read; a key file must not be one. */
+static void keep_from_others(int fd)
+{
+    struct stat st;
+    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_mode & S_IRWXO &&
+        fchmod(fd, st.st_mode & 07777 & ~S_IRWXO) < 0)
+        fprintf(stderr, "raftfs: chmod 600 the file before it is used\n");
+}
+
+int options_print_new_key(struct options *o, const char *value)
+{
+    char text[KEY_TEXT_BYTES];
+    (void)o;
+    (void)value;
+    keep_from_others(STDOUT_FILENO);
+    int status = key_new(text);
+    if (status < 0)
+        return options_fail(OPTIONS_FAILED, "cannot generate a key: %s", strerror(-status));
+    return options_print("%s\n", text);
+}
+
+/* ---- Settings ---- */
+
+static int set_seconds(uint32_t *out_ms, const char *option, const char *value, double least)
+{
+    double seconds;
+    if (!duration_parse_option(value, &seconds) || !(seconds >= least && seconds <= MOST_SECONDS))
+        return options_fail(OPTIONS_USAGE,
+                            "-o %s=%s: give seconds from %g to %d, or a duration such as 1m30s",
+                            option, value, least, MOST_SECONDS);
+    *out_ms = (uint32_t)(seconds * 1000);
+    return OPTIONS_RUN;
+}
+
+int options_set_snapshot(struct options *o, const char *value)
+{
+    char *end;
+    errno = 0;
+    unsigned long long entries = strtoull(value, &end, 10);
+    if (!isdigit((unsigned char)*value) || *end != '\0' || errno)
+        return options_fail(OPTIONS_USAGE,
+                            "-o snapshot=%s: give a number of changes, such as 10000", value);
+    o->node.snapshot_entries = entries;
+    return OPTIONS_RUN;
+}
+
+int options_set_voters(struct options *o, const char *value)
+{
+    if (value[0] < '1' || value[0] > '0' + RAFT_MAX_VOTERS || value[1] != '\0')
+        return options_fail(OPTIONS_USAGE,
+                            "-o voters=%s: give a number from 1 to %d, such as 3 or 5", value,
+                            RAFT_MAX_VOTERS);
+    o->node.voter_limit = (uint8_t)(value[0] - '0');
+    return OPTIONS_RUN;
+}
+
+int options_set_remove_after(struct options *o, const char *value)
+{
+    double seconds = 0;
+    if (strcmp(value, "off") != 0 &&
+        (!duration_parse_option(value, &seconds) ||
+         !(seconds >= LEAST_REMOVE_AFTER_S && seconds <= MOST_REMOVE_AFTER_S)))
+        return options_fail(
+            OPTIONS_USAGE,
+            "-o remove_after=%s: give a duration from %ds to a year, such as 1h or 3d; or off",
+            value, LEAST_REMOVE_AFTER_S);
+    o->node.sets_remove_after = true;
+    o->node.remove_after_s = (uint32_t)seconds;
+    return OPTIONS_RUN;
+}
+
+int options_set_bootstrap_expect(struct options *o, const char *value)
+{
+    char *end;
+    unsigned long count = strtoul(value, &end, 10);
+    if (value[0] < '1' || value[0] > '9' || *end || count > RAFT_MAX_MEMBERS)
+        return options_fail(
+            OPTIONS_USAGE, "-bootstrap-expect %s: give the number of the first nodes, from 1 to %d",
+            value, RAFT_MAX_MEMBERS);
+    o->node.bootstrap = true;
+    o->node.bootstrap_expect = (uint8_t)count;
+    return OPTIONS_RUN;
+}
+
+int options_set_scrub(struct options *o, const char *value)
+{
+    double seconds = 0;
+    if (strcmp(value, "off") != 0 && (!duration_parse_option(value, &seconds) ||
+                                      !(seconds == 0 || (seconds >= 1 && seconds <= MOST_SCRUB_S))))
+        return options_fail(
+            OPTIONS_USAGE,
+            "-o scrub=%s: give a duration from 1s to a year, such as 12h or 7d; or off", value);
+    o->node.scrub_interval_ms = (uint64_t)(seconds * 1000);
+    return OPTIONS_RUN;
+}
+
+int options_set_history(struct options *o, const char *value)
+{
+    bool off = strcasecmp(value, "off") == 0 || strcmp(value, "0") == 0;
+    o->node.history_bytes = off ? 0 : size_parse(value, (uint64_t)1 << 40);
+    if (!off && o->node.history_bytes < LEAST_HISTORY_BYTES)
+        return options_fail(
+            OPTIONS_USAGE, "-o history=%s: give a size from 1M to 1T, such as 256M; or off", value);
+    return OPTIONS_RUN;
+}
+
+int options_set_retention(struct options *o, const char *value)
+{
+    if (!retention_parse(&o->node.retention, value))
+        return options_fail(
+            OPTIONS_USAGE,
+            "-o keep=%s: give the number of hourly, daily and weekly snapshots to keep, "
+            "such as 24h+7d+4w; at most %d in total",
+            value, RETENTION_MAX_PERIODS);
+    return OPTIONS_RUN;
+}
+
+static int set_choice(bool *out, const char *option, const char *value, const char *no,
+                      const char *yes)
+{
+    *out = strcmp(value, yes) == 0;
+    if (!*out && strcmp(value, no) != 0)
+        return options_fail(OPTIONS_USAGE, "-o %s=%s: give %s or %s", option, value, no, yes);
+    return OPTIONS_RUN;
+}
+
+int options_set_consistency(struct options *o, const char *value)
+{
+    for (enum consistency c = CONSISTENCY_LINEARIZABLE; c <= CONSISTENCY_LOCAL; c++) {
+        o->node.consistency = c;
+        if (strcmp(value, consistency_name(c)) == 0)
+            return OPTIONS_RUN;
+    }
+    return options_fail(OPTIONS_USAGE, "-o consistency=%s: give linearizable, fallback or local",
+                        value);
+}
+
+int options_set_timeout(struct options *o, const char *value)
+{
+    return set_seconds(&o->node.timeout_ms, "timeout", value, 0.1);
+}
+
+int options_set_lock_lease(struct options *o, const char *value)
+{
+    return set_seconds(&o->node.lock_lease_ms, "lock_lease", value, LEAST_LOCK_LEASE_S);
+}
+
+int options_set_linger(struct options *o, const char *value)
+{
+    double seconds = 0;
+    if (strcmp(value, "off") != 0 &&
+        (!duration_parse_option(value, &seconds) ||
+         !(seconds == 0 || (seconds >= 1 && seconds <= MOST_LINGER_S))))
+        return options_fail(
+            OPTIONS_USAGE,
+            "-o linger=%s: give a duration from 1s to a week, such as 60s or 10m; or off", value);
+    o->node.linger_ms = (uint32_t)(seconds * 1000);
+    return OPTIONS_RUN;
+}
+
+int options_set_stop(struct options *o, const char *value)
+{
+    return set_choice(&o->node.stop_lingers, "stop", value, "unmount", "linger");
+}
+
+int options_set_lease(struct options *o, const char *value)
+{
+    return set_choice(&o->node.no_lease, "lease", value, "on", "off");
+}
+
+/* Of earlier releases. */
+int options_set_spin(struct options *o, const char *value)
+{
+    bool unused;
+    (void)o;
+    return set_choice(&unused, "spin", value, "on", "off");
+}
+
+int options_set_special(struct options *o, const char *value)
+{
+    return set_choice(&o->node.special_hidden, "special", value, "visible", "hidden");
+}
+
+int options_set_protect(struct options *o, const char *value)
+{
+    return set_choice(&o->protect, "protect", value, "off", "on");
+}
+
+int options_set_log(struct options *o, const char *value)
+{
+    return set_choice(&o->debug_log, "log", value, "info", "debug");
+}
+
+/* ---- Names and addresses ---- */
+
+int options_set_name(struct options *o, const char *name)
+{
+    if (!raft_net_is_name(name))
+        return options_fail(
+            OPTIONS_USAGE,
+            "-id '%s': a name has 1 to %d letters, digits, '.', '_' or '-', and does not "
+            "begin with '.'",
+            name, RAFT_NAME_BYTES - 1);
+    snprintf(o->node.name, sizeof(o->node.name), "%s", name);
+    return OPTIONS_RUN;
+}
+
+static int reject_url(const char *option, const char *value)
+{
+    return options_fail(OPTIONS_USAGE,
+                        "%s '%s': give HOST:PORT, not a URL; nodes do not speak HTTP", option,
+                        value);
+}
+
+static int set_address(char out[RAFT_ADDRESS_BYTES], const char *option, const char *address)
+{
+    if (strstr(address, "://"))
+        return reject_url(option, address);
+    if (!raft_net_is_address(address, strlen(address)))
+        return options_fail(OPTIONS_USAGE, "%s '%s': give HOST:PORT, such as 127.0.0.1:8001",
+                            option, address);
+    snprintf(out, RAFT_ADDRESS_BYTES, "%s", address);
+    return OPTIONS_RUN;
+}
+
+/* Adds to what was given before; blanks around an address do not matter. */
+static int add_addresses(char list[OPTIONS_LIST_BYTES], const char *option, const char *addresses)
+{
+    size_t used = strlen(list);
+    if (strstr(addresses, "://"))
+        return reject_url(option, addresses);
+    for (const char *at = addresses; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL) {
+        size_t skip = strspn(at, " \t"), bytes = strcspn(at + skip, ", \t");
+        size_t rest = strspn(at + skip + bytes, " \t");
+        char after = at[skip + bytes + rest];
+        if ((after != '\0' && after != ',') || !raft_net_is_address(at + skip, bytes))
+            return options_fail(
+                OPTIONS_USAGE,
+                "%s '%s': give HOST:PORT of a member, or several separated by commas", option,
+                addresses);
+        if (used + bytes + 2 > OPTIONS_LIST_BYTES)
+            return options_fail(OPTIONS_USAGE, "%s: too many addresses", option);
+        used += (size_t)sprintf(list + used, "%s%.*s", used ? "," : "", (int)bytes, at + skip);
+    }
+    return OPTIONS_RUN;
+}
+
+int options_set_addr(struct options *o, const char *value)
+{
+    return set_address(o->node.address, "-addr", value);
+}
+
+int options_set_advertise(struct options *o, const char *value)
+{
+    o->node.advertise_given = true;
+    return set_address(o->node.advertise, "-advertise", value);
+}
+
+int options_set_client_addr(struct options *o, const char *value)
+{
+    return set_address(o->node.client_address, "-client-addr", value);
+}
+
+int options_set_join(struct options *o, const char *value)
+{
+    o->node.join = o->text.join_list;
+    return add_addresses(o->text.join_list, "-join", value);
+}
+
+int options_set_connect(struct options *o, const char *value)
+{
+    o->node.connect = o->text.connect_list;
+    return add_addresses(o->text.connect_list, "-connect", value);
+}
+
+/* ---- Files ---- */
+
+int options_set_data(struct options *o, const char *value)
+{
+    o->node.data_dir = value;
+    return OPTIONS_RUN;
+}
+
+int options_set_restore(struct options *o, const char *value)
+{
+    o->restore = value;
+    return OPTIONS_RUN;
+}
+
+int options_set_check_backup(struct options *o, const char *value)
+{
+    if (o->check_backup) /* the status would be only that of the last */
+        return options_fail(OPTIONS_USAGE, "--check-backup takes one file");
+    o->check_backup = value;
+    return OPTIONS_RUN;
+}
+
+/* ---- Options without a value ---- */
+
+int options_set_bootstrap(struct options *o, const char *value)
+{
+    (void)value;
+    o->node.bootstrap = true;
+    return OPTIONS_RUN;
+}
+
+int options_set_nonvoter(struct options *o, const char *value)
+{
+    (void)value;
+    o->node.nonvoter = true;
+    return OPTIONS_RUN;
+}
+
+int options_set_nomount(struct options *o, const char *value)
+{
+    (void)value;
+    o->no_mount = true;
+    return OPTIONS_RUN;
+}
+
+int options_set_recover(struct options *o, const char *value)
+{
+    (void)value;
+    o->recover = true;
+    return OPTIONS_RUN;
+}
+
+int options_set_force(struct options *o, const char *value)
+{
+    (void)value;
+    o->force = true;
+    return OPTIONS_RUN;
+}
+
+int options_set_cut_log(struct options *o, const char *value)
+{
+    (void)value;
+    o->cut_log = true;
+    return OPTIONS_RUN;
+}
+
+int options_print_help(struct options *o, const char *value)
+{
+    (void)o;
+    (void)value;
+    return options_print("%s", options_usage);
+}
+
+int options_print_version(struct options *o, const char *value)
+{
+    (void)o;
+    (void)value;
+    return options_print("raftfs %s\n", build_text);
+}
