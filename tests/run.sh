@@ -164,7 +164,7 @@ tarball() {
     find build/tarball -maxdepth 1 -name '*.tar.gz' | sort -V | tail -n 1
 }
 
-# build_with_clang: the commands of docs/installing.md's "Building elsewhere". A warning is an error.
+# build_with_clang: the commands of docs/reference/building.md. A warning is an error.
 # clang's warnings do not depend on optimization.
 build_with_clang() {
     rm -rf build/clang

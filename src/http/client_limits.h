@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* client_limits.h - what raftfs-http grants a client. docs/http.md and raftfs-http(8) state each.
+/* client_limits.h - what raftfs-http grants a client. docs/reference/http.md states each.
  */
 #ifndef RAFTFS_HTTP_CLIENT_LIMITS_H
 #define RAFTFS_HTTP_CLIENT_LIMITS_H

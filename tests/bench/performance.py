@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: MIT
-"""performance.py TOP - writes TOP/docs/performance.md from the figures in TOP/docs/performance/*.jsonl.
+"""performance.py TOP - writes TOP/docs/reference/performance.md from the figures in TOP/docs/reference/performance/*.jsonl.
 
 It also writes the plots, and replaces the table of figures in TOP/README.md. Each figure appears once in the
 page; what was not measured is said to be missing. Sentences with measured numbers are made from the
@@ -47,7 +47,7 @@ HOW = """## How to repeat it
     tests/bench/publish.sh page            # only regenerate this page
     tests/bench/publish.sh -s /tmp/trial   # try the scripts with tiny sizes
 
-The parts are {parts}; `report` writes [docs/report/](report/report.md). They need root, /dev/fuse and the
+The parts are {parts}; `report` writes [docs/report/](../report/report.md). They need root, /dev/fuse and the
 Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox. etcd 3.5 is unpacked from Debian 13's
 packages into `build/etcd`, also on Debian 12. Each part
 runs in a temporary directory and cleans up; one that fails keeps its earlier figures. publish.sh shows the script behind each part. These take any
@@ -161,7 +161,7 @@ def links(f, folder):
 ![Latency of one writer or reader, raftfs and etcd](performance/peers.svg)
 
 In both systems a write takes one round trip on the leader and two on a follower. So does a read in etcd;
-raftfs reads under a [lease](design/leases.md#how-a-read-is-made-current), without a round trip. A follower that has
+raftfs reads under a [lease](../design/leases.md#how-a-read-is-made-current), without a round trip. A follower that has
 not read for a second has no lease, and its first request asks the leader. The next table shows single runs of
 commands on a follower, including the start of the program, and the counts per repeated run.
 
@@ -265,7 +265,7 @@ def fleet(f, folder):
     compared = table(["clients", *map(whole, sizes)], fan_out) if series(f, "fleet", "-etcd-fan-out-ms") else missing("fleet")
     estimate = "\n\n[performance/fleets.md](performance/fleets.md) estimates what larger fleets cost." \
         if os.path.exists(f"{folder}/fleets.md") else ""
-    return f"""Three members serve one volume to read-only [clients](fleets.md), without added delay. 30 clients are real
+    return f"""Three members serve one volume to read-only [clients](../fleets.md), without added delay. 30 clients are real
 mounts. The others are simulated by one Python process, whose time for reading a change is included. Each has a TLS connection of its own, and one in ten is stopped. CPU time is that of
 the threads that serve clients.
 
@@ -323,7 +323,7 @@ def values(f, _):
              digits(f.get(f"values-{n}-put", "disk_bytes_per_op"), n, 1)] for n in series(f, "values", "-get")]
     return f"""Times are in milliseconds. The last column counts all three nodes. Each writes a value to its log, to
 SQLite's write-ahead log and to the database, unless it is overwritten before that. With
-[history](history.md), it also keeps the value that was replaced.
+[history](../history.md), it also keeps the value that was replaced.
 
 {table(["bytes", "write, mean", "median", "p99", "read on a follower, mean", "bytes to disk per byte"], rows)}"""
 
@@ -441,9 +441,9 @@ def main(argv):
         sys.stderr.write(__doc__)
         return 2
     top = pathlib.Path(argv[1])
-    folder = str(top / "docs/performance")
+    folder = str(top / "docs/reference/performance")
     f = figures.Figures(folder)
-    (top / "docs/performance.md").write_text(page(f, folder) + "\n")
+    (top / "docs/reference/performance.md").write_text(page(f, folder) + "\n")
     (top / "README.md").write_text(readme(f, (top / "README.md").read_text()))
     return 0
 

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 # publish.sh [-t MINUTES] [-m MINUTES] [-s DIR] [PART...] - measures everything, and writes
-# docs/performance.md, docs/report and the table in README.md.
+# docs/reference/performance.md, docs/report and the table in README.md.
 #
 #   -t  stop after so many minutes (40); parts are ordered by importance
 #   -m  minutes of the load under which no election may happen (0.5)
 #   -s  only try the scripts: tiny sizes, and all output goes to DIR
 #
-# For a quiet machine. Each PART has its figures in docs/performance/PART.jsonl, which is replaced only
+# For a quiet machine. Each PART has its figures in docs/reference/performance/PART.jsonl, which is replaced only
 # when the part succeeds. One that fails or hangs takes no other with it, and can be repeated by its
 # name. Two parts measure nothing: `build` builds and checks for packages, and `page` generates the page
 # from the figures that are there. Every run does both.
@@ -88,7 +88,7 @@ prepare() (
 
 # publish PART SECONDS
 publish() {
-    local status=0 to=$out/docs/performance
+    local status=0 to=$out/docs/reference/performance
     [ "$1" != report ] || to=$out/docs/report
     stage=$(mktemp -d)
     sync # or this part would share the disk with the previous one's data
@@ -107,7 +107,7 @@ interrupted() {
     end_s=0
 }
 
-mkdir -p "$out"/docs/{performance,report}
+mkdir -p "$out"/docs/{reference/performance,report}
 if [ -n "$tiny" ]; then
     cp "$here/../../README.md" "$out"
     export RAFTFS_BENCH_MAX_KEYS=1000 RAFTFS_BENCH_FAILOVERS=2 RAFTFS_BENCH_WRITES=20

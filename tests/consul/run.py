@@ -3,7 +3,7 @@
 """run.py - Consul's own command and Traefik against raftfs-http, and a comparison with Consul.
 
 `tests/run.sh release consul` runs it. It needs root, RAFTFS (a build's daemon), and `consul` and
-`traefik` in PATH. The comparison knows the differences from Consul 1.7.3 that docs/consul.md lists,
+`traefik` in PATH. The comparison knows the differences from Consul 1.7.3 that docs/reference/consul.md lists,
 and fails at any other.
 """
 import argparse

@@ -31,7 +31,7 @@ LAYOUT = ["mkdir accounts", *(f"put {name} 1000" for name in ACCOUNTS), "put cou
           f"mkdir {PLACES[0]}", f"put {PLACES[0]}/content kept", "mkdir expiring", "mkdir own"]
 SIZES = [0, 10, 10, 900, 5000, 70000, 70000, 1200000, 3000000]
 
-# What docs/consistency.md allows without a quorum, and what the kernel says when a daemon is gone.
+# What docs/reference/consistency.md allows without a quorum, and what the kernel says when a daemon is gone.
 OUTAGE = {errno.EROFS, errno.ETIMEDOUT, errno.ENOTCONN, errno.ECONNABORTED}
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""The model test: seeded workloads on three real mounts, checked against docs/consistency.md.
+"""The model test: seeded workloads on three real mounts, checked against docs/reference/consistency.md.
 
 Phases:
   turns            processes take turns; each result is compared with a model and a local file system

@@ -44,7 +44,7 @@ three_nodes_start() {
     echo value >/mnt/node1/key
     grep -qx value /mnt/node3/key
     await_healthy
-    ls /usr/share/doc/raftfs/{README.md,docs/{setup.md,troubleshooting.md,performance/peers.svg}}
+    ls /usr/share/doc/raftfs/{README.md,docs/{setup.md,troubleshooting.md,reference/performance/peers.svg}}
 }
 
 # watch_as_nobody NODE: changes that are made through node2.
@@ -135,7 +135,7 @@ the_status_page_runs_as_its_own_user() {
     (umask 027 && echo 5432 >/mnt/node1/app/port && echo secret >/mnt/node1/private)
     cd /root
     echo 'first-token-0123456789 ro' >tokens
-    sed -n '/^## As a service/,/^## Limits/s/^    //p' /usr/share/doc/raftfs/docs/http.md |
+    sed -n '/^## As a service/,/^### /s/^    //p' /usr/share/doc/raftfs/docs/http.md |
         sed 's,/mnt/raft,/mnt/node1,' | bash -e
     [ "$(stat -c %U "/proc/$(systemctl show --property MainPID --value raftfs-http@node1)")" = raftfs-http ]
     [ "$(id -u raftfs-http)" = 60851 ]

@@ -203,9 +203,9 @@ volumes_need_no_plugin() {
     (umask 077 && raftfsctl client add web1 apps/web ro >/etc/raftfs/web1.key &&
         raftfsctl client add web2 apps/web rw >/etc/raftfs/web2.key)
 
-    [ "$(manual containers.md Volumes 1 | tail -n 1)" = config ]
+    [ "$(manual reference/nodes.md 'Named volumes' 1 | tail -n 1)" = config ]
     fails podman run --rm -v web:/etc/web localhost/raftfs touch /etc/web/config
-    [ "$(manual containers.md Volumes 2 | tail -n 1)" = config ]
+    [ "$(manual reference/nodes.md 'Named volumes' 2 | tail -n 1)" = config ]
 
     podman volume create -o type=raftfs -o device=web -o o=id=web2,key=/etc/raftfs/web2.key,connect=10.0.0.1:8100 rw
     podman run --rm --user 33 -v rw:/etc/web localhost/raftfs sh -c 'echo two >/etc/web/new'

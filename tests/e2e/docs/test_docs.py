@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Every command of README.md and docs/*.md is run, as it stands there.
+"""Every command of README.md and docs/ is run, as it stands there.
 
 SCRIPTS has a script for each section that has commands, with what a reader would have done before:
 BLOCK 0 is the section's first block, and so on. A section that is in no table fails the test.
@@ -296,19 +296,7 @@ SCRIPTS = {
         "Changing members": THREE + """
             raftfs -key /etc/raftfs/key -id node4 -addr 10.0.0.4:8001 -join 10.0.0.4:1 -nomount
             BLOCK 0
-            BLOCK 1
-            test "$(ls /mnt/raft/.raft/members | xargs)" = "node1 node2"
-            """,
-        "Replacing a node without systemd": THREE + """
-            kill -9 "${pid[3]}"
-            wait "${pid[3]}" || rm -r /var/lib/raftfs/node3
-            await "node3 at .* cannot be reached"
-            BLOCK 0
-            await "health: ok"
-            await "quorum: yes 3/3"
-            BLOCK 1
-            await "member.node4: 10.0.0.4:8001 voter"
-            await "quorum: yes 3/3"
+            test "$(ls /mnt/raft/.raft/members | xargs)" = "node1 node2 node3"
             """,
         "Leadership": THREE + """
             BLOCK 0
@@ -323,23 +311,6 @@ SCRIPTS = {
             BLOCK 3
             reload_others
             test "$(cat /etc/raftfs/key)" = "$new"
-            """ + ALL_WELL,
-        "Adding a cluster key later": "key=" + THREE_UNITS + RELOADS + """
-            mv /etc/raftfs/key /etc/raftfs/key.new
-            BLOCK 0
-            for k in 2 3; do
-                await "quorum: yes 3/3"
-                sed -i 's|^OPTIONS=|&-key /etc/raftfs/key |' /etc/raftfs/node$k.conf
-                systemctl restart raftfs@node$k
-            done
-            await "quorum: yes 3/3"
-            cat /etc/raftfs/key.new /etc/raftfs/key.old >/etc/raftfs/key
-            systemctl reload raftfs@node1
-            reload_others
-            mv /etc/raftfs/key.new /etc/raftfs/key
-            systemctl reload raftfs@node1
-            reload_others
-            await "access: nodes with a key"
             """ + ALL_WELL,
     },
     "docs/monitoring.md": {
@@ -451,7 +422,7 @@ SCRIPTS = {
             is_restored
             await "health: ok"
             """,
-        "Restoring under the unit": UNITS + """
+        "Restoring": UNITS + """
             echo value >/mnt/raft/key
             raftfsctl backup backup.db
             echo later >/mnt/raft/key
@@ -463,24 +434,6 @@ SCRIPTS = {
             await "quorum: yes 2/2"
             await "health: ok"
             grep value /mnt/raft/key
-            """,
-        "Restoring without systemd": ONE + """
-            echo value >/mnt/raft/key
-            raftfsctl backup backup.db
-            echo later >/mnt/raft/key
-            stop_node1
-            BLOCK 0
-            BLOCK 1
-            await "quorum: yes 2/2"
-            grep value /mnt/raft/key
-            """,
-        "Snapshots": ONE + """
-            echo value >/mnt/raft/key
-            raftfsctl backup backup.db
-            BLOCK 0
-            {
-            BLOCK 1
-            } | grep "key|value"
             """,
     },
     "docs/upgrading.md": {
@@ -501,36 +454,6 @@ SCRIPTS = {
             BLOCK 0
             } >reply
             grep '"access":"rw","prefix":"app"' reply
-            """,
-        "A password for the page": SERVER + r"""
-            mkdir -p /etc/nginx
-            mount -t tmpfs tmpfs /etc/nginx
-            mkdir /etc/nginx/conf.d /var/lib/nginx
-            cd /etc/nginx
-            openssl req -x509 -newkey ed25519 -nodes -subj /CN=localhost -keyout key.pem -out cert.pem
-            echo 'user www-data; pid /tmp/nginx.pid; error_log stderr; events {}' >nginx.conf
-            echo 'http { access_log off; include conf.d/*.conf; }' >>nginx.conf
-            openssl() { command openssl "$@" secret; }
-            systemctl() { /run/nginx -e stderr -c /etc/nginx/nginx.conf; }
-            BLOCK 0
-            answers() {
-                test "$(curl -k -o /dev/null -w '%{http_code}' "${@:3}" "https://127.0.0.1:8443$2")" = "$1"
-            }
-            for path in / /api/status /metrics /health /v1/status/peers; do
-                answers 401 $path
-                answers 401 $path -u admin:wrong
-                answers 200 $path -u admin:secret
-            done
-            for path in /api/keys/ /api/changes /api/token /v1/kv/app/port /v1/session/list; do
-                answers 403 $path
-                answers 200 $path -H "Authorization: Bearer $token"
-            done
-            """,
-    },
-    "docs/consistency.md": {
-        "Reading through an outage": UNITS + """
-            BLOCK 0
-            await "consistency: fallback"
             """,
     },
     "docs/locks.md": {
@@ -563,14 +486,6 @@ SCRIPTS = {
             grep true5432 reply
             grep '"Value": "NTQzMg=="' reply
             """,
-        "Listing and destroying sessions": SERVER + """
-            ask() { curl -f -H "X-Consul-Token: $token" -X "$1" "http://127.0.0.1:8500/v1/session/$2"; }
-            ask PUT create
-            ask PUT create
-            BLOCK 0
-            test "$(grep -c '"ID"' sessions)" = 2
-            test "$(ask GET list)" = "[]"
-            """,
     },
     "docs/troubleshooting.md": {
         "The cluster is slow": ONE + """
@@ -586,20 +501,6 @@ SCRIPTS = {
             BLOCK 0
             } | grep "[45] node1 /busy"
             raftfsctl log /mnt/raft/busy -n 5 | grep root
-            """,
-        "Saving and comparing a node's files": ONE + """
-            mount -t tmpfs tmpfs /var/tmp
-            mkdir /mnt/raft/app
-            echo value | tee /mnt/raft/app/key >/mnt/raft/same
-            ln -s nowhere /mnt/raft/link
-            BLOCK 0
-            echo later >/mnt/raft/app/key
-            {
-            BLOCK 1
-            } >said || test $? = 1
-            test "$(cat said)" = "Files /var/tmp/saved/app/key and /mnt/raft/app/key differ"
-            cp -a /var/tmp/saved/app/key /mnt/raft/app
-            BLOCK 1
             """,
         "Resynchronizing a node": THREE_UNITS + """
             BLOCK 0
@@ -699,35 +600,6 @@ SCRIPTS = {
             BLOCK 0
             raftfsctl log app/password | grep forget
             """,
-        "The files": IN_MOUNT + """
-            mkdir app && echo 1 >app/config && echo 2 >app/config
-            BLOCK 0
-            grep -x 1 app/config.old
-            """,
-    },
-    "docs/transactions.md": {
-        "Writing one": IN_MOUNT + """
-            await "feature_level: [2-9]"
-            mkdir app staging
-            touch app/config app/old staging/cert.pem
-            BLOCK 0
-            test "$(ls app | xargs)" = "cert.pem config"
-            grep -x port=5432 app/config
-            """,
-        "Results": IN_MOUNT + """
-            await "feature_level: [2-9]"
-            {
-            BLOCK 0
-            } | grep -x "absent app/frozen"
-            """,
-        "Listings": IN_MOUNT + """
-            await "feature_level: [2-9]"
-            mkdir app
-            printf 5432 >app/port
-            {
-            BLOCK 0
-            } | grep -x "value app/port [0-9]* 5432"
-            """,
     },
     "docs/recipes.md": {
         "Reading and writing keys": IN_MOUNT + """
@@ -783,7 +655,7 @@ SCRIPTS = {
             BLOCK 3
             grep "$(hostname)" owner
             """,
-        "Replacing a certificate": IN_MOUNT + """
+        "Changing several files at once": IN_MOUNT + """
             await "feature_level: [2-9]"
             HOME=$(mktemp -d)
             mkdir proxy
@@ -809,14 +681,127 @@ SCRIPTS = {
             BLOCK 0
             getfattr -n user.raftfs.lease "services/web/$(hostname)"
             """,
-        "Undoing a mistake": IN_MOUNT + """
-            mkdir etc
-            echo value >etc/app.conf
-            echo >.raft/snapshot
-            touch -d 2026-12-18T09:00:00Z /var/lib/raftfs/node1/snapshots/*.db
-            echo later >key
-            echo >.raft/snapshot
+    },
+    "docs/reference/members.md": {
+        "Changing members through files": THREE + """
             BLOCK 0
+            test "$(ls /mnt/raft/.raft/members | xargs)" = "node1 node2"
+            """,
+        "Adding a cluster key later": "key=" + THREE_UNITS + RELOADS + """
+            mv /etc/raftfs/key /etc/raftfs/key.new
+            BLOCK 0
+            for k in 2 3; do
+                await "quorum: yes 3/3"
+                sed -i 's|^OPTIONS=|&-key /etc/raftfs/key |' /etc/raftfs/node$k.conf
+                systemctl restart raftfs@node$k
+            done
+            await "quorum: yes 3/3"
+            cat /etc/raftfs/key.new /etc/raftfs/key.old >/etc/raftfs/key
+            systemctl reload raftfs@node1
+            reload_others
+            mv /etc/raftfs/key.new /etc/raftfs/key
+            systemctl reload raftfs@node1
+            reload_others
+            await "access: nodes with a key"
+            """ + ALL_WELL,
+    },
+    "docs/reference/snapshots.md": {
+        "Snapshots": ONE + """
+            echo value >/mnt/raft/key
+            raftfsctl backup backup.db
+            BLOCK 0
+            {
+            BLOCK 1
+            } | grep "key|value"
+            """,
+    },
+    "docs/reference/http.md": {
+        "A password for the page": SERVER + r"""
+            mkdir -p /etc/nginx
+            mount -t tmpfs tmpfs /etc/nginx
+            mkdir /etc/nginx/conf.d /var/lib/nginx
+            cd /etc/nginx
+            openssl req -x509 -newkey ed25519 -nodes -subj /CN=localhost -keyout key.pem -out cert.pem
+            echo 'user www-data; pid /tmp/nginx.pid; error_log stderr; events {}' >nginx.conf
+            echo 'http { access_log off; include conf.d/*.conf; }' >>nginx.conf
+            openssl() { command openssl "$@" secret; }
+            systemctl() { /run/nginx -e stderr -c /etc/nginx/nginx.conf; }
+            BLOCK 0
+            answers() {
+                test "$(curl -k -o /dev/null -w '%{http_code}' "${@:3}" "https://127.0.0.1:8443$2")" = "$1"
+            }
+            for path in / /api/status /metrics /health /v1/status/peers; do
+                answers 401 $path
+                answers 401 $path -u admin:wrong
+                answers 200 $path -u admin:secret
+            done
+            for path in /api/keys/ /api/changes /api/token /v1/kv/app/port /v1/session/list; do
+                answers 403 $path
+                answers 200 $path -H "Authorization: Bearer $token"
+            done
+            """,
+    },
+    "docs/reference/consistency.md": {
+        "Reading through an outage": UNITS + """
+            BLOCK 0
+            await "consistency: fallback"
+            """,
+    },
+    "docs/reference/consul.md": {
+        "Listing and destroying sessions": SERVER + """
+            ask() { curl -f -H "X-Consul-Token: $token" -X "$1" "http://127.0.0.1:8500/v1/session/$2"; }
+            ask PUT create
+            ask PUT create
+            BLOCK 0
+            test "$(grep -c '"ID"' sessions)" = 2
+            test "$(ask GET list)" = "[]"
+            """,
+    },
+    "docs/reference/repair.md": {
+        "Saving and comparing a node's files": ONE + """
+            mount -t tmpfs tmpfs /var/tmp
+            mkdir /mnt/raft/app
+            echo value | tee /mnt/raft/app/key >/mnt/raft/same
+            ln -s nowhere /mnt/raft/link
+            BLOCK 0
+            echo later >/mnt/raft/app/key
+            {
+            BLOCK 1
+            } >said || test $? = 1
+            test "$(cat said)" = "Files /var/tmp/saved/app/key and /mnt/raft/app/key differ"
+            cp -a /var/tmp/saved/app/key /mnt/raft/app
+            BLOCK 1
+            """,
+    },
+    "docs/reference/history.md": {
+        "The files": IN_MOUNT + """
+            mkdir app && echo 1 >app/config && echo 2 >app/config
+            BLOCK 0
+            grep -x 1 app/config.old
+            """,
+    },
+    "docs/reference/transactions.md": {
+        "Writing one": IN_MOUNT + """
+            await "feature_level: [2-9]"
+            mkdir app staging
+            touch app/config app/old staging/cert.pem
+            BLOCK 0
+            test "$(ls app | xargs)" = "cert.pem config"
+            grep -x port=5432 app/config
+            """,
+        "Results": IN_MOUNT + """
+            await "feature_level: [2-9]"
+            {
+            BLOCK 0
+            } | grep -x "absent app/frozen"
+            """,
+        "Listings": IN_MOUNT + """
+            await "feature_level: [2-9]"
+            mkdir app
+            printf 5432 >app/port
+            {
+            BLOCK 0
+            } | grep -x "value app/port [0-9]* 5432"
             """,
     },
 }
@@ -825,14 +810,15 @@ SCRIPTS = {
 ELSEWHERE = {
     "README.md": ["Test", "Install"],
     "docs/installing.md": ["Debian packages"],
-    "docs/performance.md": ["How to repeat it"],
+    "docs/reference/performance.md": ["How to repeat it"],
 }
 
 # No commands, or such as are only looked at.
 SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "One lock"],
-         "docs/installing.md": ["The tarball", "Building elsewhere"],  # tests/run.sh release runs them
-         "docs/containers.md": ["The image", "A cluster with compose", "Running a node in a container",
-                                "Volumes"],  # tests/tarball/containers.sh runs them
+         "docs/installing.md": ["The tarball"],  # tests/run.sh release runs this and the next
+         "docs/reference/building.md": ["Building from source"],
+         "docs/containers.md": ["The image", "A cluster with compose", "Running a node in a container"],
+         "docs/reference/nodes.md": ["Named volumes"],  # tests/tarball/containers.sh runs these two pages
          "docs/consul.md": ["Moving keys from Consul"],  # tests/consul/programs.py exports and imports
          "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
          "docs/setup.md": ["Starting at boot"]}  # tests/package/cases.sh uses that drop-in
@@ -852,7 +838,7 @@ def sections(page):
 
 
 def pages():
-    return ["README.md", *(page for folder in ("docs", "docs/design")
+    return ["README.md", *(page for folder in ("docs", "docs/reference", "docs/design")
                            for page in glob.glob(f"{folder}/*.md", root_dir=SOURCE))]
 
 
@@ -900,7 +886,7 @@ def test_what_is_run_elsewhere_is_there():
 def test_each_library_of_the_build_is_named_with_its_version():
     with open(f"{SOURCE}/meson.build") as f:
         needed = re.findall(r"= dependency\('(?!threads)(\w+)'(?:, version: '>=([\d.]+)')?", f.read())
-    with open(f"{SOURCE}/docs/installing.md") as f:
+    with open(f"{SOURCE}/docs/reference/building.md") as f:
         named = re.findall(r"^\| [^|]+ \| `(\w+)` \| ?([\d.]*) \|", f.read(), flags=re.M)
     assert needed and sorted(named) == sorted(needed)
 

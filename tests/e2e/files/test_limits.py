@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""test_limits.py - tables of fixed size, filled: nothing is dropped in silence (docs/limits.md)."""
+"""test_limits.py - tables of fixed size, filled: nothing is dropped in silence (docs/reference/limits.md)."""
 import errno
 import os
 import shutil

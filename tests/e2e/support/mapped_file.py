@@ -259,7 +259,7 @@ def bystander(seed, top):
             check_tags(aio().read(direct, 2 * MOST_BYTES, 0), "a read")
 
     def read_into_a_mapping():
-        """Its bytes may be lost (docs/posix.md)."""
+        """Its bytes may be lost (docs/reference/posix.md)."""
         with faults_lock(top, fcntl.LOCK_SH), beside_failing_writebacks():
             try:
                 assert LEAST_BYTES <= aio().read_into(direct, mapping, 0) <= MOST_BYTES
@@ -294,7 +294,7 @@ def may_open(root, flags):
 
 
 def owner(seed, top, mounts):
-    """Returns how many opens were allowed. A busy kernel may refuse more (docs/consistency.md)."""
+    """Returns how many opens were allowed. A busy kernel may refuse more (docs/reference/consistency.md)."""
     rng = random.Random(seed)
     roots = [os.open(mount, os.O_PATH) for mount in mounts]
     allowed = 0

@@ -141,7 +141,7 @@ FIGURES = {
 
 def write_figures(top, changed):
     """`changed` has the rounds of figures that differ from FIGURES."""
-    with open(f"{top}/docs/performance/figures.jsonl", "w") as f:
+    with open(f"{top}/docs/reference/performance/figures.jsonl", "w") as f:
         f.write('{"name":"machine","date":"2000-01-01","cores":2,"cpu":"abacus","linux":"6.1",'
                 '"memory_bytes":4e9,"disk":"/dev/sda (ext4)","commit":"abc","raftfs":"1.0",'
                 '"peers":"etcd 3"}\n')
@@ -170,12 +170,12 @@ def no_plots(top):
 def page(top, env):
     r = run_script("performance.py", top, env=env)
     assert r.returncode == 0, r.stderr
-    return pathlib.Path(top, "docs/performance.md").read_text()
+    return pathlib.Path(top, "docs/reference/performance.md").read_text()
 
 
 @pytest.mark.needs_no_mount
 def test_the_page_is_made_of_what_was_measured(top, no_plots):
-    os.makedirs(f"{top}/docs/performance")
+    os.makedirs(f"{top}/docs/reference/performance")
     readme = pathlib.Path(shutil.copy(f"{BENCH_SCRIPTS}/../../README.md", top))
     text = page(top, no_plots)
     for part in "links", "work", "keys", "values", "members", "writers", "snapshots":
