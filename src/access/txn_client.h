@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * txn_client.h - a program's side of .raft/txn: builds a transaction's text, runs it on a mount,
- * and parses the results. raftfsctl and raftfs-http share it; docs/reference/transactions.md has the grammar.
+ * and parses the results. raftfsctl and raftfs-http share it.
+ * docs/reference/transactions.md has the grammar.
  *
  *     struct txn_script script = {0};
  *     txn_line(&script, "if", key);

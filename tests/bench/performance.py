@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: MIT
-"""performance.py TOP - writes TOP/docs/reference/performance.md from the figures in TOP/docs/reference/performance/*.jsonl.
+"""performance.py TOP - writes TOP/docs/reference/performance.md from the figures in performance/ beside it.
 
 It also writes the plots, and replaces the table of figures in TOP/README.md. Each figure appears once in the
 page; what was not measured is said to be missing. Sentences with measured numbers are made from the

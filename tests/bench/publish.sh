@@ -7,10 +7,10 @@
 #   -m  minutes of the load under which no election may happen (0.5)
 #   -s  only try the scripts: tiny sizes, and all output goes to DIR
 #
-# For a quiet machine. Each PART has its figures in docs/reference/performance/PART.jsonl, which is replaced only
-# when the part succeeds. One that fails or hangs takes no other with it, and can be repeated by its
-# name. Two parts measure nothing: `build` builds and checks for packages, and `page` generates the page
-# from the figures that are there. Every run does both.
+# For a quiet machine. Each PART has its figures in docs/reference/performance/PART.jsonl,
+# which is replaced only when the part succeeds. One that fails or hangs takes no other with it, and can
+# be repeated by its name. Two parts measure nothing: `build` builds and checks for packages, and `page`
+# generates the page from the figures that are there. Every run does both.
 # shellcheck disable=SC1091,SC2154 # lib.sh sets the variables
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

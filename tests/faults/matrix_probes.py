@@ -9,7 +9,7 @@ Each probe has a thread on each mount, so one that is blocked holds up no other:
   lock    takes a lock of its own. Then it tries the shared lock, and appends two lines under it
   ttl     creates a file with a TTL, which must expire, but not early
 
-An attempt *fails* with one of the errors that docs/reference/consistency.md allows in an outage; the oracle decides
+An attempt *fails* with one of the errors that consistency.md allows in an outage; the oracle decides
 whether it had to pass. A wrong result or any other error is a *violation*, whatever the fault.
 
 A victim holds the shared lock from before the fault until after it. It may keep it while it is in contact,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * kv.c - /v1/kv/KEY of Consul's HTTP API. docs/reference/consul.md lists where it differs from Consul.
+ * kv.c - /v1/kv/KEY of Consul's HTTP API. docs/reference/consul.md lists the differences.
  *
  *     kv.c, txn.c, status.c   the endpoints
  *     blocking.c              a GET that waits; tracker.c knows when its keys have changed

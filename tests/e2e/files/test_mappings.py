@@ -131,7 +131,7 @@ def take_random_steps(seed, me, steps, cell_bytes, cells, turns):
     """Every second cell is this process's, and the first process's is also all that follows them.
 
     Returns its model of the file, which is valid in those bytes. Before Linux 6.6 a write through the
-    page cache runs alone, by a lock on the file `turns`: the kernel has a race there (docs/reference/posix.md).
+    page cache runs alone, by a lock on the file `turns`: the kernel has a race there (posix.md).
     """
     import ctypes
     import random

@@ -2,7 +2,7 @@
 """Bulk work on slow disks fails no other program: each kind of load beside each kind of housekeeping.
 
 Meanwhile a small writer, a reader and a job under `raftfsctl lock` run on the busy member and on
-another one. None of them may fail, and the WAL and the log stay within the bounds of docs/reference/limits.md.
+another one. None of them may fail, and the WAL and the log stay within the bounds of limits.md.
 """
 import collections
 import contextlib
