@@ -3,105 +3,8 @@
 
 #include <string.h>
 
-#include "base/level.h"
 #include "base/text.h"
-
-/* ---- Words ---- */
-
-/* A time as people say it: only its largest unit matters. */
-static void add_time(struct text *t, uint64_t ms)
-{
-    uint64_t s = ms / 1000;
-    if (s < 120)
-        text_add(t, "%ju s", (uintmax_t)s);
-    else if (s < 120 * 60)
-        text_add(t, "%ju min", (uintmax_t)s / 60);
-    else if (s < 48 * 3600)
-        text_add(t, "%ju h", (uintmax_t)s / 3600);
-    else
-        text_add(t, "%ju days", (uintmax_t)s / 86400);
-}
-
-typedef bool is_so_fn(const struct raft_driver_member_status *member);
-
-/* While a member is replaced, only the one that still counts. */
-static bool is_down(const struct raft_driver_member_status *m)
-{
-    return !m->up && m->member.replaces == 0;
-}
-
-static bool has_lost_data(const struct raft_driver_member_status *m)
-{
-    return is_down(m) && m->lost_data;
-}
-
-static bool is_full(const struct raft_driver_member_status *m)
-{
-    return m->up && m->disk.full;
-}
-
-static bool is_stalled(const struct raft_driver_member_status *m)
-{
-    return m->up && m->disk.stalled;
-}
-
-static bool needs_snapshot(const struct raft_driver_member_status *m)
-{
-    return m->up && m->needs_snapshot;
-}
-
-static bool is_corrupt(const struct raft_driver_member_status *m)
-{
-    return m->up && scrub_found_corruption(m->report.scrub_result);
-}
-
-/* A member that is connected but has no handshake yet is about to send one. */
-static bool is_outdated(const struct raft_driver_member_status *m)
-{
-    return m->up && m->level >= 0 && m->level < LEVEL_HIGHEST;
-}
-
-/*
- * Appends "node2 at ADDRESS, node3 at ADDRESS" for the members that match; false: there are none. A
- * long list ends with "and N more", to leave space for the remedy.
- */
-static bool add_members(struct text *t, const struct raft_driver_status *raft, is_so_fn *is_so)
-{
-    uint32_t named = 0, more = 0;
-    for (uint32_t i = 0; i < raft->member_count; i++) {
-        const struct raft_driver_member_status *m = &raft->members[i];
-        if (!is_so(m))
-            continue;
-        if (named && t->used > HEALTH_BYTES / 6)
-            more++;
-        else
-            text_add(t, "%s%s at %s", named++ ? ", " : "", m->member.name, m->member.address);
-    }
-    if (more)
-        text_add(t, " and %u more", more);
-    return named > 0;
-}
-
-/* A member that counts as down for a cause that starting it would not remove. False: none does. */
-static bool add_known_cause(const struct health_facts *f, struct text *t)
-{
-    for (uint32_t i = 0; f->details && i < f->raft->member_count; i++) {
-        const struct raft_driver_member_status *m = &f->raft->members[i];
-        const struct member_details *details = &f->details[i];
-        if (is_down(m) && details->lookup_error)
-            text_add(t,
-                     "the address %s of %s cannot be resolved: %s. Correct DNS or /etc/hosts, or "
-                     "that member's -advertise",
-                     m->member.address, m->member.name, details->lookup_error);
-        else if (is_down(m) && details->refusal)
-            text_add(t, "%s at %s answers, but the handshake fails: %s", m->member.name,
-                     m->member.address, details->refusal);
-        else
-            continue;
-        return true;
-    }
-    return false;
-}
+#include "node/status/health_members.h"
 
 /* ---- Faults: each adds its text and returns true if it is there ---- */
 
@@ -116,62 +19,13 @@ static bool bootstrapped_by_mistake(const struct health_facts *f, struct text *t
     return true;
 }
 
-static void add_confined(const struct health_facts *f, struct text *t)
-{
-    if (f->confined_to)
-        text_add(t, RAFT_NET_CONFINED "; ", f->confined_to, strrchr(f->confined_to, ':'));
-}
-
 static bool cannot_join(const struct health_facts *f, struct text *t)
 {
     if (!*f->cannot_join)
         return false;
     text_add(t, "not a member yet: ");
-    add_confined(f, t);
+    health_add_confined(f, t);
     text_add(t, "%s", f->cannot_join);
-    return true;
-}
-
-/* Only one of two voters is sure to have every acknowledged write. */
-static void add_lost_data_remedy(const struct health_facts *f, struct text *t)
-{
-    uint32_t voters = 0;
-    for (uint32_t i = 0; i < f->raft->member_count; i++)
-        voters += f->raft->members[i].member.voter || f->raft->members[i].member.voter_out;
-    text_add(t, " has lost data and can resynchronize only when a majority runs without it: ");
-    if (f->raft->voter && voters == 2)
-        text_add(t,
-                 "stop this node, run raftfs --recover -data %s, restart it, then start the other "
-                 "with an empty -data directory and -join %s",
-                 f->data_dir, f->self->address);
-    else
-        text_add(t, "start the stopped members. If they make no majority, read its log before you "
-                    "recover a node: it may have writes that this node lacks");
-}
-
-static bool no_quorum(const struct health_facts *f, struct text *t)
-{
-    if (f->raft->quorum)
-        return false;
-    if (f->raft->member_count == 0) {
-        text_add(t, "not a member yet: waiting for the cluster's configuration");
-        return true;
-    }
-    text_add(t, "no quorum for ");
-    add_time(t, f->no_leader_ms);
-    text_add(t, ": ");
-    add_confined(f, t);
-    text_add(t, "nothing can be written. ");
-    if (add_members(t, f->raft, has_lost_data))
-        add_lost_data_remedy(f, t);
-    else if (add_known_cause(f, t))
-        return true;
-    else if (!add_members(t, f->raft, is_down))
-        text_add(t, add_members(t, f->raft, is_stalled) ? " cannot write the log: check the disk"
-                                                        : "An election is in progress");
-    else if (!stall_add_cut_link(f->raft, t))
-        text_add(t,
-                 " cannot be reached: start the stopped members, check the network and firewall");
     return true;
 }
 
@@ -224,18 +78,6 @@ static bool bad_snapshot(const struct health_facts *f, struct text *t)
                  "persists, delete the file",
                  f->data_dir, f->bad_snapshot.name, strerror(-f->bad_snapshot.status));
     return f->bad_snapshot.status != 0;
-}
-
-static bool member_corrupt(const struct health_facts *f, struct text *t)
-{
-    uint32_t others = 0;
-    for (uint32_t i = 0; i < f->raft->member_count; i++)
-        others += is_corrupt(&f->raft->members[i]) && f->raft->members[i].member.id != f->self->id;
-    if (others == 0) /* this node's own report may be older than its repair */
-        return false;
-    add_members(t, f->raft, is_corrupt);
-    text_add(t, ": a scrub found corruption there; see health: on that node");
-    return true;
 }
 
 static bool trees_differ(const struct health_facts *f, struct text *t)
@@ -300,8 +142,12 @@ static bool applying_stalled(const struct health_facts *f, struct text *t)
     return stall_add_applying(&f->stalls, t);
 }
 
-/* After all rows that name a cause of it. */
-static bool work_stalled(const struct health_facts *f, struct text *t)
+static bool own_work_stalled(const struct health_facts *f, struct text *t)
+{
+    return stall_is_own(&f->stalls) && stall_add_other(&f->stalls, t);
+}
+
+static bool member_work_stalled(const struct health_facts *f, struct text *t)
 {
     return stall_add_other(&f->stalls, t);
 }
@@ -312,7 +158,7 @@ static bool requests_stuck(const struct health_facts *f, struct text *t)
         return false;
     text_add(t, "requests stuck: %u unanswered, the oldest (%s) for ", f->stuck.requests,
              f->stuck.operation);
-    add_time(t, f->stuck.request_ms);
+    health_add_time(t, f->stuck.request_ms);
     text_add(t, ". Check the disk of %s; if it responds, restart this node", f->data_dir);
     return true;
 }
@@ -322,39 +168,9 @@ static bool notifier_stuck(const struct health_facts *f, struct text *t)
     if (f->stuck.notifier_ms == 0)
         return false;
     text_add(t, "cache invalidation stuck: blocked in the kernel for ");
-    add_time(t, f->stuck.notifier_ms);
+    health_add_time(t, f->stuck.notifier_ms);
     text_add(t, ", so cached data may be stale. Look for processes in state D on this mount; if "
                 "it lasts, restart this node");
-    return true;
-}
-
-static bool member_down(const struct health_facts *f, struct text *t)
-{
-    const struct raft_driver_member_status *longest = NULL;
-    uint32_t down = 0;
-    for (uint32_t i = 0; i < f->raft->member_count; i++) {
-        const struct raft_driver_member_status *m = &f->raft->members[i];
-        down += is_down(m);
-        if (is_down(m) && (!longest || m->down_ms > longest->down_ms))
-            longest = m;
-    }
-    if (!longest)
-        return false;
-    add_members(t, f->raft, is_down);
-    text_add(t, " cannot be reached for ");
-    add_time(t, longest->down_ms);
-    text_add(t, ": ");
-    bool has_cause = add_known_cause(f, t);
-    /* A lost standby's name may not resolve, or its replacement may answer at its address. */
-    if (f->raft->voter_limit && longest->member.promote)
-        text_add(t, "%sif the standby %s is permanently lost, run: raftfsctl members remove %s",
-                 has_cause ? "; " : "", longest->member.name, longest->member.name);
-    else if (!has_cause)
-        text_add(t, "start %s: raftfsctl members remove %s",
-                 down == 1 ? "it or check the network to it. If it is permanently lost, run"
-                           : "them or check the network to them. Remove each that is permanently "
-                             "lost, as in",
-                 longest->member.name);
     return true;
 }
 
@@ -379,63 +195,6 @@ static bool falls_back(const struct health_facts *f, struct text *t)
     return f->falls_back || f->fallback_suspended;
 }
 
-static bool member_far_behind(const struct health_facts *f, struct text *t)
-{
-    if (!f->snapshot_failed || !add_members(t, f->raft, needs_snapshot))
-        return false;
-    text_add(
-        t,
-        ": far behind, and no snapshot can be taken for it: free up space for %s, or delete files",
-        f->data_dir);
-    return true;
-}
-
-static bool member_disk_full(const struct health_facts *f, struct text *t)
-{
-    if (!add_members(t, f->raft, is_full))
-        return false;
-    text_add(t, ": disk full, free up space there");
-    return true;
-}
-
-static bool member_disk_stalled(const struct health_facts *f, struct text *t)
-{
-    if (!add_members(t, f->raft, is_stalled))
-        return false;
-    text_add(t, ": disk stalled, check it there");
-    return true;
-}
-
-bool health_add_wrong_clock(struct text *t, const struct raft_driver_status *raft,
-                            const struct clock_skew *clocks)
-{
-    uint32_t worst = 0, off = 0;
-    for (uint32_t i = 0; i < raft->member_count; i++) {
-        off += member_clock_is_off(clocks->members[i]);
-        if (member_clock_error_ms(clocks->members[i]) >
-            member_clock_error_ms(clocks->members[worst]))
-            worst = i;
-    }
-    if (off == 0)
-        return false;
-    struct member_clock clock = clocks->members[worst];
-    text_add(t, "%s: %s at %s is ", clocks->has_majority ? "wrong clock" : "clocks differ",
-             raft->members[worst].member.name, raft->members[worst].member.address);
-    add_time(t, member_clock_error_ms(clock) + 500); /* rounded to a second */
-    text_add(t, " %s %s", clock.offset_ms < 0 ? "behind" : "ahead of",
-             clocks->has_majority ? "most members" : "this node");
-    if (off > 1)
-        text_add(t, " (raftfsctl status names %u more)", off - 1);
-    text_add(t, ". Files get the leader's time: synchronize the clock %s with NTP",
-             clocks->has_majority ? "there" : "of each member");
-    return true;
-}
-
-static bool wrong_clock(const struct health_facts *f, struct text *t)
-{
-    return f->clocks && health_add_wrong_clock(t, f->raft, f->clocks);
-}
-
 static bool overloaded(const struct health_facts *f, struct text *t)
 {
     if (f->overloading_client)
@@ -449,15 +208,6 @@ static bool overloaded(const struct health_facts *f, struct text *t)
                  "other writers: stop that user's program",
                  *f->overloading_user);
     return f->overloading_client || f->overloading_user;
-}
-
-/* An unreachable member also holds up the upgrade, but an earlier row reports it. */
-static bool upgrade_not_over(const struct health_facts *f, struct text *t)
-{
-    if (f->raft->level >= LEVEL_HIGHEST || !add_members(t, f->raft, is_outdated))
-        return false;
-    text_add(t, ": runs an older release of raftfs, upgrade it");
-    return true;
 }
 
 static bool left_open(const struct health_facts *f, struct text *t)
@@ -522,7 +272,7 @@ static bool ignored_join(const struct health_facts *f, struct text *t)
     return f->ignored_join;
 }
 
-static bool history_lost(const struct health_facts *f, struct text *t)
+static bool history_lacks_space(const struct health_facts *f, struct text *t)
 {
     const struct recorder_usage *h = &f->history;
     /* A small disk is no lasting fault. This is long enough for the alert RaftfsUnhealthy. */
@@ -536,13 +286,17 @@ static bool history_lost(const struct health_facts *f, struct text *t)
             f->data_dir, (uintmax_t)h->limit_bytes >> 20, (uintmax_t)h->wanted_bytes >> 20);
     else if (h->fault == RECORDER_DISK_FULL)
         text_add(t, "history paused: the disk of %s is nearly full. Free up space", f->data_dir);
-    else if (h->fault == RECORDER_FAILED)
-        text_add(t, "history paused: %s/history.db has failed. If this persists, check the disk",
-                 f->data_dir);
-    return h->fault != RECORDER_SOUND;
+    return h->fault == RECORDER_SHRUNK || h->fault == RECORDER_DISK_FULL;
 }
 
-/* After all rows that say what a failing disk has done to the node. */
+static bool history_failed(const struct health_facts *f, struct text *t)
+{
+    if (f->history.fault == RECORDER_FAILED)
+        text_add(t, "history paused: %s/history.db has failed. If this persists, check the disk",
+                 f->data_dir);
+    return f->history.fault == RECORDER_FAILED;
+}
+
 static bool other_file(const struct health_facts *f, struct text *t)
 {
     if (f->disk_trouble)
@@ -557,24 +311,60 @@ static bool feature_off(const struct health_facts *f, struct text *t)
     return f->degraded;
 }
 
-/* The most urgent first. */
+/*
+ * The most harmful first, so that a fault which may last for weeks hides no worse one. Within a
+ * group, a cause comes before its symptoms.
+ */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    directory_lost,    bootstrapped_by_mistake,
-    key_dropped,       two_clusters,
-    ignored_join,      cannot_join,
-    no_quorum,         own_replica,
-    trees_differ,      has_evicted,
-    own_disk,          own_store,
-    own_identity,      requests_stuck,
-    applying_stalled,  notifier_stuck,
-    far_behind,        member_down,
-    member_far_behind, member_corrupt,
-    scrub_failed,      bad_snapshot,
-    member_disk_full,  member_disk_stalled,
-    work_stalled,      falls_back,
-    wrong_clock,       overloaded,
-    upgrade_not_over,  left_open,
-    history_lost,      other_file,
+    /* Acknowledged writes may be lost, or are open to anyone. */
+    directory_lost,
+    bootstrapped_by_mistake,
+    key_dropped,
+    two_clusters,
+
+    /* Requests on this node fail, or may get wrong or stale data. */
+    cannot_join,
+    health_no_quorum,
+    own_replica,
+    trees_differ,
+    has_evicted,
+    own_disk,
+    own_store,
+    own_identity,
+    requests_stuck,
+    applying_stalled,
+    notifier_stuck,
+    far_behind,
+    health_majority_cannot_write,
+    own_work_stalled,
+    falls_back,
+
+    /* This node serves, but perhaps the wrong cluster. */
+    ignored_join,
+
+    /* Another member does not serve, and the next failure may stop the cluster. */
+    health_voter_down,
+    health_member_far_behind,
+    health_member_corrupt,
+    health_member_disk_full,
+    health_member_disk_stalled,
+    member_work_stalled,
+
+    /* This node's disk is failing, although no request has yet. */
+    scrub_failed,
+    bad_snapshot,
+    history_failed,
+    other_file,
+
+    /* Requests succeed, but with wrong times, slowly, or without protection. */
+    health_wrong_clock,
+    overloaded,
+    left_open,
+
+    /* A reserve or a feature is missing. */
+    health_nonvoter_down,
+    health_upgrade_not_over,
+    history_lacks_space,
     feature_off,
 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * health.h - the `health:` line of .status: `ok`, or the most urgent thing that a person should
+ * health.h - the `health:` line of .status: `ok`, or the most harmful thing that a person should
  * look at, in words that say what to do. Settings that are not in effect are always added, since
  * they may be its cause.
  *

@@ -40,6 +40,11 @@ static uint32_t add_members(const struct stall_facts *f, struct text *t, enum ra
     return count;
 }
 
+bool stall_is_own(const struct stall_facts *f)
+{
+    return own_stalls(f) || f->resigned;
+}
+
 bool stall_add_applying(const struct stall_facts *f, struct text *t)
 {
     if (f->apply_error == -ENOSPC || f->apply_error == -EDQUOT)

@@ -23,6 +23,9 @@ struct stall_facts {
 
 extern const char stall_resigned_text[];
 
+/* Whether this node itself has a stall, or has just stepped down for one. */
+bool stall_is_own(const struct stall_facts *facts);
+
 /* These add one fault and return true, or nothing. This node's applying, and all else. */
 bool stall_add_applying(const struct stall_facts *facts, struct text *text);
 bool stall_add_other(const struct stall_facts *facts, struct text *text);

@@ -8,7 +8,8 @@ node_tests = {
   'compaction': ['node/snapshot/compaction'],
   'datadir': ['node/identity/datadir', 'daemon/directory_lock'],
   'fetching': ['node/snapshot/fetching'],
-  'health': ['node/status/clock_skew', 'node/status/health', 'node/status/stall_text'],
+  'health': ['node/status/clock_skew', 'node/status/health', 'node/status/health_members',
+             'node/status/stall_text'],
   'lock_entries': ['node/requests/lock_entries'],
   'repair_states': ['node/repair/states'],
 }

@@ -20,11 +20,12 @@ static struct health_facts facts;
 static int setup(void **state)
 {
     (void)state;
-    raft = (struct raft_driver_status){.quorum = true, .member_count = 3, .level = LEVEL_HIGHEST};
+    raft = (struct raft_driver_status){
+        .voter = true, .quorum = true, .member_count = 3, .level = LEVEL_HIGHEST};
     for (uint32_t i = 0; i < raft.member_count; i++) {
         struct raft_driver_member_status *m = &raft.members[i];
         m->member.id = i + 1;
-        m->up = true;
+        m->up = m->member.voter = true;
         m->level = LEVEL_HIGHEST;
         snprintf(m->member.name, sizeof(m->member.name), "node%u", i + 1);
         snprintf(m->member.address, sizeof(m->member.address), "h:%u", i + 1);
@@ -55,10 +56,13 @@ static void the_most_urgent_fault_is_reported(void **state)
     expect("node2 at h:2: disk full");
     facts.snapshot_failed = true;
     expect("node3 at h:3: far behind, and no snapshot can be taken");
+    raft.members[1].disk.full = false;
     raft.members[2].up = false;
     raft.members[2].down_ms = 130 * 1000;
     expect("node3 at h:3 cannot be reached for 2 min: start it or check the network to it. If it "
            "is permanently lost, run: raftfsctl members remove node3");
+    raft.members[1].disk.full = true; /* which leaves no majority */
+    expect("node2 at h:2: disk full");
     facts.needs_snapshot = true;
     expect("far behind: this node is waiting");
     facts.stuck.notifier_ms = 31 * 1000;
@@ -84,7 +88,8 @@ static void a_node_that_waits_to_resynchronize_names_the_remedy(void **state)
 {
     (void)state;
     raft.quorum = false;
-    raft.voter = raft.members[0].member.voter = raft.members[1].member.voter = true;
+    raft.voter = true;
+    raft.members[2].member.voter = false;
     raft.members[1].lost_data = true;
     expect("election is in progress");
     raft.members[0].disk.stalled = true;
@@ -202,6 +207,59 @@ static void the_clock_that_differs_from_most_is_named(void **state)
         assert_string_equal(member_clock_state(facts.clocks->members[i]), "ok");
 }
 
+static struct member_details *with_details(void)
+{
+    static struct member_details details[RAFT_MAX_MEMBERS];
+    memset(details, 0, sizeof(details));
+    facts.details = details;
+    facts.stalls =
+        (struct stall_facts){.self = 1, .raft = &raft, .details = details, .data_dir = "/d"};
+    return details;
+}
+
+static void a_dead_standby_hides_nothing_worse(void **state)
+{
+    (void)state;
+    struct member_details *details = with_details();
+    raft.voter_limit = 3;
+    raft.members[raft.member_count++] = (struct raft_driver_member_status){
+        .member = {.id = 4, .name = "node4", .address = "h:4", .promote = true},
+        .down_ms = 86400 * 1000};
+    details[3].lookup_error = "unknown name";
+    expect("node4 at h:4 cannot be reached for 24 h");
+    expect_of_clocks(0, 600, "wrong clock: node3");
+    facts.disk_trouble = "disk failing";
+    expect("disk failing");
+    details[1].stalls = RAFT_STALL_READS;
+    expect("node2: reads stalled");
+    raft.members[1].disk.full = true;
+    expect("node2 at h:2: disk full");
+    raft.members[1].up = false;
+    expect("node2 at h:2 cannot be reached for 0 s: start it");
+    raft.quorum = raft.members[2].up = false;
+    expect("written. node2 at h:2, node3 at h:3 cannot be reached: start the stopped members");
+}
+
+static void another_members_disk_comes_first_only_as_a_cause(void **state)
+{
+    (void)state;
+    with_details()[0].stalls = RAFT_STALL_CHANGES;
+    raft.members[1].disk.stalled = true;
+    expect("changes stalled");
+    raft.members[2].disk.stalled = true;
+    expect("node2 at h:2, node3 at h:3: disk stalled");
+}
+
+static void an_ignored_join_hides_no_full_disk(void **state)
+{
+    (void)state;
+    raft.member_count = 1;
+    facts.ignored_join = "h:9";
+    expect("-join h:9 is ignored");
+    raft.members[0].disk.full = true;
+    expect("disk full");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -213,6 +271,9 @@ int main(void)
         cmocka_unit_test_setup(a_joining_node_reports_no_missing_members, setup),
         cmocka_unit_test_setup(a_member_that_is_replaced_is_reported_once, setup),
         cmocka_unit_test_setup(the_clock_that_differs_from_most_is_named, setup),
+        cmocka_unit_test_setup(a_dead_standby_hides_nothing_worse, setup),
+        cmocka_unit_test_setup(another_members_disk_comes_first_only_as_a_cause, setup),
+        cmocka_unit_test_setup(an_ignored_join_hides_no_full_disk, setup),
         cmocka_unit_test_setup(a_shrunk_history_is_no_lasting_problem, setup),
     };
     return cmocka_run_group_tests_name("health", tests, NULL, NULL);
