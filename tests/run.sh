@@ -17,7 +17,7 @@ cd "$(dirname "$0")/.."
 packages=(gcc libc6-dev meson ninja-build pkg-config python3 python3-pytest python3-pytest-xdist fuse3
     libfuse3-dev libuv1-dev libsqlite3-dev libisal-dev libssl-dev libxxhash-dev libcmocka-dev
     libmicrohttpd-dev libjansson-dev iproute2 procps acl attr curl python3-consul openssl sqlite3 git
-    rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs)
+    rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs groff-base)
 long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy shellcheck
     dnsmasq-base nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86 cpio kmod xz-utils
     libaio-dev) # for the releases before 0.3.0

@@ -7,6 +7,7 @@ that follows the name of a file in /etc is put into that file.
 """
 import os
 import re
+import subprocess
 
 import pytest
 
@@ -72,3 +73,38 @@ def test_every_command(page):
 def test_nothing_vanishes_in_the_c_locale(page):
     with open(f"{PAGES}/{page}") as f:
         assert [line for line in f if not line.isascii()] == []
+
+
+def rendered(path):
+    """The page as man(1) shows it, each paragraph on one line."""
+    r = subprocess.run(["groff", "-t", "-man", "-Tascii", "-P-cbou", "-ww", "-rLL=2000n", path],
+                       capture_output=True, text=True, check=True)
+    assert r.stderr == ""
+    return r.stdout
+
+
+def garbled(text):
+    """Sentences that a font macro has run together, and macros that are printed as text."""
+    return re.findall(r"\S*\.[A-Z][a-z]{2,}\S*|\b[A-Za-z]{22,}\b|\s\.(?:[BIR]{1,2}|[TIP]P)\s", text)
+
+
+@pytest.mark.needs_no_mount
+@pytest.mark.parametrize("page", sorted(os.listdir(PAGES)))
+def test_the_rendered_page_can_be_read(page):
+    assert garbled(rendered(f"{PAGES}/{page}")) == []
+
+
+@pytest.mark.needs_no_mount
+@pytest.mark.parametrize("line", [".BR next . Each one has", "It exits. .BR umount (8)"])
+def test_a_garbled_sentence_is_noticed(tmp_path, line):
+    (tmp_path / "page.1").write_text(f".TH page 1\n.SH NAME\n{line}\n")
+    assert garbled(rendered(tmp_path / "page.1"))
+
+
+@pytest.mark.needs_no_mount
+@pytest.mark.parametrize("page", sorted(os.listdir(PAGES)))
+def test_the_documents_that_it_names_exist(page):
+    named = re.findall(r"[\w/]+\.md\b", rendered(f"{PAGES}/{page}"))
+    assert named
+    for name in named:
+        assert os.path.exists(f"{SOURCE}/docs/{name.removeprefix('/usr/share/doc/raftfs/docs/')}"), name
