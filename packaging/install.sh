@@ -58,5 +58,6 @@ else
     for_each_file remove
     rm -rf /usr/local/lib/raftfs /usr/local/share/doc/raftfs # with what earlier versions had there
     echo "Removed from /usr/local. /etc/raftfs, /etc/raftfs-http and /var/lib/raftfs are kept."
+    echo "So are the user raftfs-http and the units of a nightly backup. Nodes that run were not stopped."
 fi
 [ ! -d /run/systemd/system ] || systemctl daemon-reload

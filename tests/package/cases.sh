@@ -395,9 +395,11 @@ nodes_wait_for_their_disks() {
 
 data_survives_a_purge() {
     umount /mnt/node4 /mnt/reader
-    systemctl stop raftfs@{writer,node1,node2,node3}
+    systemctl stop raftfs@{writer,node1,node2}
     has raftfs-http@node1 ActiveState active
-    apt-get purge -y -q raftfs raftfs-http
+    apt-get purge -y -q raftfs raftfs-http >/tmp/purge.log 2>&1
+    grep -q 'raftfs@node3.service is still active' /tmp/purge.log
+    systemctl stop raftfs@node3
     has raftfs-http@node1 MainPID 0
     [ ! -e /usr/bin/raftfs ]
     ls /var/lib/raftfs/node3/store.db /etc/raftfs/key /etc/raftfs/node1.conf

@@ -217,6 +217,7 @@ SCRIPTS = {
         "Uninstalling": THREE_UNITS + """
             for k in 2 3; do systemctl stop raftfs@node$k; done
             apt-get() { :; } # tests/package.sh purges the package
+            mount -t tmpfs tmpfs /usr/local/sbin
             BLOCK 0
             BLOCK 1
             test ! -e /mnt/raft
