@@ -69,6 +69,7 @@ static int run_node(struct options *options, struct node_handovers *handovers,
                     char why[NODE_WHY_BYTES])
 {
     int status = privileges_drop(privileges_of_daemon);
+    report_start_writer();
     save_settings(options, &handovers->successor);
     options->node.check_conf_file = unit_conf_check;
     if (status < 0)
@@ -170,6 +171,7 @@ static int run_successor(int argc, char **argv, struct node_handovers *handovers
     report_set_node(options.node.name);
     if (!options.foreground)
         report_to_syslog();
+    report_start_writer(); /* the predecessor has dropped the privileges */
     if (keyring_open(&options.node.keyring, options.key_file, why) < 0)
         return fail(why, OPTIONS_FAILED);
     if (options.node.mountpoint)

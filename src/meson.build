@@ -24,6 +24,7 @@ daemon_libraries = [client_lib, node_lib, daemon_lib, feed_lib, mount_lib, store
 options_sources = files('host/absolute.c', 'options.c', 'options/checks.c', 'options/message.c',
   'options/paths.c', 'options/suggestion.c', 'options/table.c', 'options/values.c', 'usage.c')
 daemon_main = files('background.c', 'main.c', 'host/host.c', 'host/privileges.c') + options_sources
+daemon_main += files('base/assertion.c')
 daemon_dependencies = [uv, sqlite, fuse, isal, ssl, xxhash, threads]
 
 # The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries

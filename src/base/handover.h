@@ -78,6 +78,7 @@ struct handover_process {
     uint64_t version;
     uint64_t restarts, failures; /* as in .status */
     uint64_t debug_log;
+    uint64_t dropped_lines; /* of the log, and not reported yet */
 };
 
 /* Options are parsed again, but what they meant at the first start stays. */

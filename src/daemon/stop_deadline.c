@@ -10,7 +10,7 @@
 #include "base/thread.h"
 
 /* With the default timeout that is less than the 90 s after which systemd kills. */
-enum { BASE_S = 60, TIMEOUTS = 4, MESSAGE_S = 5 };
+enum { BASE_S = 60, TIMEOUTS = 4 };
 
 static atomic_uint limit_s;
 static atomic_bool is_stopping;
@@ -19,14 +19,6 @@ static void sleep_for(unsigned seconds)
 {
     while (seconds > 0)
         seconds = sleep(seconds);
-}
-
-/* The log may be what hangs. */
-static void *exit_silently(void *arg)
-{
-    (void)arg;
-    sleep_for(MESSAGE_S);
-    _exit(1);
 }
 
 static bool is_signalled(void)
@@ -43,7 +35,6 @@ static void *watch(void *arg)
         sleep_for(1);
         waited_s = is_signalled() || is_stopping ? waited_s + 1 : 0;
     }
-    thread_start_detached("exit", exit_silently, NULL);
     report_fatal("the stop has not finished after %u s, so the daemon exits without it. No "
                  "acknowledged change is lost. Check the disk of the data directory",
                  limit_s);

@@ -120,14 +120,15 @@ void successor_note_failure(const char *why)
 /* ---- The handover ---- */
 
 /* A descriptor, or a negative errno. `h` is as before. */
-static int write_handover(struct handover *h, bool succeeds)
+static int write_handover(struct handover *h, bool succeeds, uint64_t dropped_lines)
 {
     size_t bytes = h->records.bytes;
     uint64_t version = h->version ? h->version : HANDOVER_VERSION_FIRST;
     const struct handover_process record = {.version = version,
                                             .restarts = history.restarts + succeeds,
                                             .failures = history.failures,
-                                            .debug_log = report_debugging()};
+                                            .debug_log = report_debugging(),
+                                            .dropped_lines = dropped_lines};
     handover_add(h, HANDOVER_PROCESS, record);
     handover_add_text(h, HANDOVER_TEXT_BINARY, binary);
     handover_add_text(h, HANDOVER_TEXT_RESTART_ERROR, succeeds ? "" : history.error);
@@ -191,6 +192,7 @@ bool successor_take_over(struct handover *h)
              handover_text(h, HANDOVER_TEXT_RESTART_ERROR));
     snprintf(binary, sizeof(binary), "%s", handover_text(h, HANDOVER_TEXT_BINARY));
     report_set_debug(record.debug_log);
+    report_add_dropped(record.dropped_lines);
     prctl(PR_SET_NAME, basename(binary)); /* "exe" after the fallback */
     return true;
 }
@@ -271,7 +273,7 @@ static int run_preflight(int input, int output, char answer[SUCCESSOR_TEXT_BYTES
 
 int successor_ask(struct handover *h, char answer[SUCCESSOR_TEXT_BYTES])
 {
-    int input = write_handover(h, true);
+    int input = write_handover(h, true, 0);
     int output = input < 0 ? -1 : memfd_create("raftfs-preflight", MFD_CLOEXEC);
     int status = input < 0 ? input : output < 0 ? -errno : 0;
     if (status < 0)
@@ -292,7 +294,7 @@ int successor_ask(struct handover *h, char answer[SUCCESSOR_TEXT_BYTES])
 static int execute(const char *path, struct handover *h, bool succeeds)
 {
     char number[16];
-    int fd = write_handover(h, succeeds);
+    int fd = write_handover(h, succeeds, report_flush());
     if (fd < 0)
         return fd;
     snprintf(number, sizeof(number), "%d", fd);

@@ -300,6 +300,7 @@ int main(int argc, char **argv)
     sigaddset(&signals, SIGHUP);
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
     signal(SIGPIPE, SIG_IGN);
+    report_start_writer();
     json_set_alloc_funcs(memory_alloc, memory_free);
     json_object_seed(0);
 
@@ -316,6 +317,7 @@ int main(int argc, char **argv)
     monitor_start(blocking_note_outage);
     if (!server_start(listener.fd, o.certificate != NULL)) {
         report_error("cannot start the server");
+        report_flush();
         _exit(EXIT_FAILURE);
     }
     bool ipv6 = strchr(listener.host, ':');
@@ -327,5 +329,6 @@ int main(int argc, char **argv)
     /* A call that is blocked on the mount can outlive even _exit(), and would keep the port. */
     shutdown(listener.fd, SHUT_RDWR);
     server_drain();
+    report_flush();
     _exit(0);
 }

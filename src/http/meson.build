@@ -20,7 +20,7 @@ raftfs_http = executable('raftfs-http', 'browse.c', 'certificate.c', 'changes.c'
   'key.c', 'listener.c', 'main.c', 'monitor.c', 'mount.c', 'probes.c', 'rates.c', 'reply.c', 'routes.c',
   'server.c', 'tokens.c', 'tree.c', consul, '../base/service.c', page_c, build_c,
   '../base/env_file.c', '../base/handover.c', '../base/misconfig.c', '../base/unit_conf.c',
-  '../base/spelling.c', 'token_text.c', 'txn_pool.c',
+  '../base/assertion.c', '../base/spelling.c', 'token_text.c', 'txn_pool.c',
   link_with: access, include_directories: inc,
   dependencies: [gnutls, jansson, microhttpd, threads, xxhash],
   install: true)

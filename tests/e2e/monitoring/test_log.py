@@ -1,14 +1,18 @@
 # SPDX-License-Identifier: MIT
 """The daemon's log: timestamps, levels, and the debug level."""
+import contextlib
 import datetime
+import fcntl
 import os
 import re
 import shutil
 import signal
+import termios
 
 import pytest
 
 from cluster import no_quorum, until_done
+from restarts import eventually
 
 LINE = re.compile(r"(\S+Z) raftfs node1: (info|warning|error): \S.*")
 DEBUG = ["-o", "log=debug"]
@@ -31,6 +35,29 @@ def test_each_line_has_utc_time_and_level(cluster):
         match = LINE.fullmatch(line)
         assert match, line
         assert abs(now - datetime.datetime.fromisoformat(match[1])) < datetime.timedelta(hours=1)
+
+
+def test_a_blocked_log_holds_up_nothing(cluster):
+    node = cluster.add()
+    node.start()
+    log = os.open(f"/proc/{node.process.pid}/fd/2", os.O_WRONLY | os.O_NONBLOCK)
+    with node.heard:  # the thread that reads the pipe waits for this lock, once it has a line
+        os.write(log, b"\n")
+        eventually("a read of that line", lambda: not any(fcntl.ioctl(log, termios.FIONREAD, bytes(4))))
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                os.write(log, b"\n")
+        os.close(log)
+        node.process.send_signal(signal.SIGHUP)  # an error, since it has no key file
+        eventually("the error", lambda: 'priority="error"} 1' in node.read(".raft/metrics"))
+        node.write("k", "v")
+        node.process.send_signal(signal.SIGUSR2)
+        node.wait("a restart in place", lambda s: s["restarts"] == "1")
+        assert node.read("k") == "v"
+        dropped = node.metric("messages_dropped_total")
+    node.hear("restarted in place")
+    node.hear(f"warning: dropped {dropped} log lines")
+    assert dropped >= 2
 
 
 def test_a_joining_node_lists_itself(cluster):

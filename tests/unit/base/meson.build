@@ -1,6 +1,7 @@
 foreach name : ['admission', 'bulk', 'disk_watch', 'duration', 'handover', 'inbox', 'list', 'map',
   'report', 'spare_blocks', 'thread']
   exe = executable('test-base-' + name, 'test_' + name + '.c',
+    name == 'report' ? files('../../../src/base/assertion.c') : [],
     include_directories: inc, link_with: base, dependencies: [cmocka, uv, threads])
   test('base-' + name, exe, suite: 'unit')
 endforeach

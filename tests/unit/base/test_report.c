@@ -1,12 +1,19 @@
 /* SPDX-License-Identifier: MIT */
+#include <assert.h>
+#include <fcntl.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
+#include <termios.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -87,6 +94,161 @@ static void a_fault_is_reported_once_a_minute(void **state)
     assert_false(report_is_due(&reported_us));
 }
 
+/* ---- A blocked log, in a child ---- */
+
+enum { LINES = 5000, PATIENCE_S = 60 };
+
+static void fill(int fd)
+{
+    fcntl(fd, F_SETFL, O_NONBLOCK);
+    while (write(fd, "\n", 1) == 1)
+        continue;
+    fcntl(fd, F_SETFL, 0);
+}
+
+static pid_t fork_with_log(int fd)
+{
+    pid_t child = fork();
+    if (child == 0) {
+        dup2(fd, STDERR_FILENO);
+        alarm(PATIENCE_S);
+    }
+    return child;
+}
+
+static int status_of(pid_t child)
+{
+    int status;
+    assert_int_equal(waitpid(child, &status, 0), child);
+    return status;
+}
+
+/* Each line arrives, in order, or is counted. ends[1] is blocked until the child has stopped. */
+static void expect_gap(const int ends[2], bool has_writer)
+{
+    int flags = fcntl(ends[1], F_GETFL), status, next = 0, number, missing = 0;
+    char line[256];
+    pid_t child = fork_with_log(ends[1]);
+    if (child == 0) {
+        if (has_writer)
+            report_start_writer();
+        for (int i = 0; i < LINES; i++)
+            report_info("line %d of many", i);
+        raise(SIGSTOP);
+        if (has_writer)
+            pause(); /* until it is killed */
+        report_info("a later line");
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, WUNTRACED), child);
+    assert_true(WIFSTOPPED(status));
+    assert_int_equal(fcntl(ends[1], F_GETFL), flags);
+    tcflow(ends[1], TCOON);
+    fcntl(ends[0], F_SETFL, O_NONBLOCK);
+    while (read(ends[0], line, sizeof(line)) > 0)
+        continue;
+    fcntl(ends[0], F_SETFL, 0);
+    close(ends[1]);
+    kill(child, SIGCONT);
+    FILE *log = fdopen(ends[0], "r");
+    while (!missing && fgets(line, sizeof(line), log)) {
+        if (sscanf(line, "%*s raftfs: info: line %d", &number) == 1)
+            assert_int_equal(number, next++);
+        sscanf(line, "%*s raftfs: warning: dropped %d log lines", &missing);
+    }
+    kill(child, SIGKILL);
+    status_of(child);
+    fclose(log);
+    assert_true(missing > 0 && (next > 0) == has_writer);
+    assert_int_equal(next + missing, LINES);
+}
+
+static void a_full_pipe_loses_lines_and_says_so(void **state)
+{
+    (void)state;
+    int ends[2];
+    for (int variant = 0; variant < 3; variant++) {
+        assert_int_equal(pipe(ends), 0);
+        fill(ends[1]);
+        fcntl(ends[1], F_SETFL, variant == 2 ? O_NONBLOCK : 0);
+        expect_gap(ends, variant > 0);
+    }
+}
+
+static void so_does_a_full_socket(void **state)
+{
+    (void)state;
+    int ends[2];
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
+    fill(ends[1]);
+    expect_gap(ends, true);
+}
+
+static void so_does_a_stopped_terminal(void **state)
+{
+    (void)state;
+    int ends[2] = {posix_openpt(O_RDWR | O_NOCTTY)};
+    assert_int_equal(unlockpt(ends[0]), 0);
+    ends[1] = open(ptsname(ends[0]), O_RDWR | O_NOCTTY);
+    assert_int_equal(tcflow(ends[1], TCOOFF), 0);
+    expect_gap(ends, true);
+}
+
+static void end_by_exit(void)
+{
+    report_set_debug(true);
+    report_debug("last words"); /* the caller does not wait for such a line */
+    exit(3);
+}
+
+static void end_by_fatal(void)
+{
+    report_fatal("last words");
+}
+
+static void end_by_assertion(void)
+{
+    setrlimit(RLIMIT_CORE, &(struct rlimit){0});
+    signal(SIGABRT, SIG_DFL);
+    assert(!"last words");
+}
+
+static void end_in_a_forked_child(void)
+{
+    int status = 0;
+    if (fork() == 0)
+        end_by_fatal();
+    wait(&status);
+    _exit(WEXITSTATUS(status));
+}
+
+static void last_words_arrive_but_do_not_prevent_the_end(void **state)
+{
+    (void)state;
+    void (*const endings[])(void) = {end_by_exit, end_by_fatal, end_by_assertion,
+                                     end_in_a_forked_child};
+    const int statuses[] = {W_EXITCODE(3, 0), W_EXITCODE(1, 0), SIGABRT, W_EXITCODE(1, 0)};
+    fflush(NULL);
+    for (int i = 0; i < 8; i++) {
+        int ends[2];
+        char text[512] = "";
+        bool blocked = i % 2;
+        assert_int_equal(pipe(ends), 0);
+        if (blocked)
+            fill(ends[1]);
+        pid_t child = fork_with_log(ends[1]);
+        if (child == 0) {
+            report_start_writer();
+            endings[i / 2]();
+        }
+        close(ends[1]);
+        assert_int_equal(status_of(child) & ~WCOREFLAG, statuses[i / 2]);
+        assert_true(read(ends[0], text, sizeof(text) - 1) > 0);
+        assert_true(blocked || strstr(text, "last words"));
+        close(ends[0]);
+    }
+}
+
 static void a_bucket_counts_up_to_its_limit(void **state)
 {
     (void)state;
@@ -107,6 +269,10 @@ int main(void)
         cmocka_unit_test(the_journal_is_told_priorities),
         cmocka_unit_test(debug_lines_appear_only_when_enabled),
         cmocka_unit_test(a_fault_is_reported_once_a_minute),
+        cmocka_unit_test(a_full_pipe_loses_lines_and_says_so),
+        cmocka_unit_test(so_does_a_full_socket),
+        cmocka_unit_test(so_does_a_stopped_terminal),
+        cmocka_unit_test(last_words_arrive_but_do_not_prevent_the_end),
         cmocka_unit_test(a_bucket_counts_up_to_its_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
