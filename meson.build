@@ -40,6 +40,10 @@ xxhash = dependency('libxxhash')
 microhttpd = dependency('libmicrohttpd', version: '>=0.9.71', required: false)
 gnutls = dependency('gnutls', version: '>=3.6.3', required: false) # libmicrohttpd's TLS
 jansson = dependency('jansson', version: '>=2.11', required: false)
+# These three are only for raftfs-csi.
+nghttp2 = dependency('libnghttp2', version: '>=1.43', required: false)
+protobuf_c = dependency('libprotobuf-c', version: '>=1.3', required: false)
+protoc_c = find_program('protoc-c', native: true, required: false)
 cmocka = dependency('cmocka', required: false)
 
 inc = include_directories('src')

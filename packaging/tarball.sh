@@ -34,8 +34,10 @@ stage() {
         die "meson cannot configure the build; to install what it needs: apt-get build-dep -y ."
     rm -rf "$out/stage"
     meson install -C "$out/meson" --quiet --destdir "$out/stage"
-    [ -x "$out/stage/usr/local/bin/raftfs-http" ] ||
-        die "raftfs-http was not built; run apt-get build-dep -y . and remove $out/meson"
+    for program in raftfs-http raftfs-csi; do
+        [ -x "$out/stage/usr/local/bin/$program" ] ||
+            die "$program was not built; run apt-get build-dep -y . and remove $out/meson"
+    done
 }
 
 # package_of FILE: dpkg knows a library under /lib or under /usr/lib, whichever its package uses.

@@ -17,6 +17,7 @@ build_c = vcs_tag(input: 'build.c.in', output: 'build.c', replace_string: '@COMM
 subdir('access')
 subdir('ctl')
 subdir('http')
+subdir('csi')
 
 daemon_libraries = [client_lib, node_lib, daemon_lib, feed_lib, mount_lib, store_lib, raft_driver,
   raft_core, raft_log, raft_net, base]

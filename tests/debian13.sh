@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 # debian13.sh - builds the store in a Debian 13 root and runs its unit tests there. It also
-# compiles raftfs-http, against libmicrohttpd 1.0.
+# compiles raftfs-http, against libmicrohttpd 1.0, and raftfs-csi.
 #
 # SQLite 3.45 and later read the content of large values past the page cache, in parts of pages.
 # Debian 12 has 3.40, Debian 13 has 3.46. The root is recreated each time, in memory, in a mount
@@ -12,6 +12,7 @@ cd "$(dirname "$0")/.."
 
 packages=gcc,libc6-dev,meson,pkgconf,libfuse3-dev,libuv1-dev,libsqlite3-dev
 packages+=,libisal-dev,libssl-dev,libxxhash-dev,libcmocka-dev,libmicrohttpd-dev,libjansson-dev
+packages+=,libnghttp2-dev,libprotobuf-c-dev,protobuf-c-compiler
 
 die() { echo "debian13.sh: $*" >&2; exit 1; }
 
@@ -43,5 +44,5 @@ mount -t proc proc "$root/proc"
 env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 \
     chroot "$root" /bin/bash -euo pipefail -c "cd /raftfs
     [ -f $build/build.ninja ] || meson setup $build -Dtests=enabled -Db_lundef=false -Doptimization=1 -Ddebug=false
-    ninja -C $build src/http/raftfs-http
+    ninja -C $build src/http/raftfs-http src/csi/raftfs-csi
     meson test -C $build --print-errorlogs --timeout-multiplier 4 'store-*'"

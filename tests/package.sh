@@ -74,10 +74,11 @@ run build "cd /raftfs; $script
     raftfs --version; raftfsctl --version" >"$out/build.log" 2>&1 ||
     die "README's commands do not install the package: $(tail -n 20 "$out/build.log")"
 cp "$top"/build/*.deb "$top"/build/*.changes "$out"
-for package in "$out"/raftfs{,-http}_*.deb; do dpkg-deb --extract "$package" "$top/files"; done
+for package in "$out"/raftfs{,-http,-csi}_*.deb; do dpkg-deb --extract "$package" "$top/files"; done
 install -D "$top/files/usr/bin/raftfs" "$out/src/raftfs"
 install -D "$top/files/usr/bin/raftfsctl" "$out/src/ctl/raftfsctl"
 install -D "$top/files/usr/bin/raftfs-http" "$out/src/http/raftfs-http"
+install -D "$top/files/usr/bin/raftfs-csi" "$out/src/csi/raftfs-csi"
 
 if $readme; then
     say "Trying it"
@@ -95,11 +96,14 @@ run build 'cd / && lintian --allow-root --fail-on error --info /*.changes'
 
 say "Installing"
 root use
-cp "$out"/raftfs{,-http}_*.deb "$top/use/opt/"
+cp "$out"/raftfs{,-http,-csi}_*.deb "$top/use/opt/"
 run use 'apt-get update -q
     apt-get install -y -q --no-install-recommends /opt/raftfs_*.deb python3 systemd-sysv dbus
     if dpkg -s libjansson4 || dpkg -s libmicrohttpd12 || dpkg -s libmicrohttpd12t64; then false; fi
-    apt-get install -y -q --no-install-recommends /opt/raftfs-http_*.deb acl curl' \
+    apt-get install -y -q --no-install-recommends /opt/raftfs-http_*.deb acl curl
+    apt-get install -y -q --no-install-recommends /opt/raftfs-csi_*.deb
+    raftfs-csi --version
+    apt-get purge -y -q raftfs-csi' \
     >"$out/install.log" 2>&1 || die "$(tail -n 5 "$out/install.log")"
 run use 'cp /lib/systemd/system/raftfs@.service /opt/raftfs@node1.service
     cp /lib/systemd/system/raftfs-http@.service /opt/raftfs-http@node1.service

@@ -17,7 +17,8 @@ cd "$(dirname "$0")/.."
 packages=(gcc libc6-dev meson ninja-build pkg-config python3 python3-pytest python3-pytest-xdist fuse3
     libfuse3-dev libuv1-dev libsqlite3-dev libisal-dev libssl-dev libxxhash-dev libcmocka-dev
     libmicrohttpd-dev libjansson-dev iproute2 procps acl attr curl python3-consul openssl sqlite3 git
-    rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs groff-base)
+    rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs groff-base
+    libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler python3-grpcio)
 long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy shellcheck
     dnsmasq-base nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86 cpio kmod xz-utils
     libaio-dev) # for the releases before 0.3.0
@@ -297,7 +298,7 @@ run_e2e() {
 # The short run has tried every document's examples. Here, those that a new user tries are enough.
 run_shipped() {
     phase packages as_root tests/package.sh --readme
-    phase glibc as_root packaging/check-glibc.sh $shipped ${shipped%/*}/{ctl/raftfsctl,http/raftfs-http}
+    phase glibc as_root packaging/check-glibc.sh $shipped ${shipped%/*}/{ctl/raftfsctl,http/raftfs-http,csi/raftfs-csi}
     phase e2e-shipped e2e $shipped $shipped tests/e2e/docs/test_{docs,manual}.py \
         -k 'test_manual or README.md or setup.md or upgrading.md or http.md'
 }

@@ -44,6 +44,12 @@ static inline int sys_open_tree(int dir, const char *path, unsigned flags)
     return (int)syscall(SYS_open_tree, dir, path, flags);
 }
 
+static inline int sys_move_mount(int from_dir, const char *from, int to_dir, const char *to,
+                                 unsigned flags)
+{
+    return (int)syscall(SYS_move_mount, from_dir, from, to_dir, to, flags);
+}
+
 static inline int sys_mount_setattr(int dir, const char *path, unsigned flags,
                                     struct mount_attr *attr, size_t bytes)
 {

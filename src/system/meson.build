@@ -28,6 +28,10 @@ foreach alias : ['mount.raftfs.8', 'mount.fuse.raftfs.8']
   install_symlink(alias, pointing_to: 'raftfs.8', install_dir: get_option('mandir') / 'man8')
 endforeach
 
+if is_variable('raftfs_csi')
+  install_man('../../docs/man/raftfs-csi.8')
+endif
+
 if is_variable('raftfs_http')
   configure_file(input: 'raftfs-http@.service.in', output: 'raftfs-http@.service',
     configuration: {'bindir': get_option('prefix') / get_option('bindir')},

@@ -191,3 +191,12 @@ def links(cluster):
     yield make
     for proxy in made:
         proxy.close()
+
+
+@pytest.fixture
+def csi(cluster):
+    """A raftfs-csi on a single node."""
+    from csi_driver import Driver  # only these tests need grpc
+    cluster.start(1)
+    with Driver(cluster.nodes[0]) as driver:
+        yield driver

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 """includes.py SOURCES - fails if a folder of src/ includes one that it must not depend on.
 
-docs/design/architecture.md describes the dependencies; layers.py checks those within four of its parts.
+docs/design/architecture.md describes the dependencies; layers.py checks those within five of its parts.
 """
 import pathlib
 import re
@@ -22,6 +22,7 @@ MAY_INCLUDE: dict[str, list[str]] = {
     "access": [],
     "ctl": ["access"],
     "http": ["access"],
+    "csi": ["access"],
 }
 
 

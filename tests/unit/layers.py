@@ -17,6 +17,8 @@ from collections.abc import Iterator
 # From the top. A name is a folder, or a file without its suffix; "." is all other loose files.
 LAYERS = {
     "ctl": ["raftfsctl help", "sync", "history", "deploy", "keys", "cluster", "fleet", "."],
+    "csi": ["main", "services identity controller node", "arguments busy claim target", "removal",
+            "server volume", "reply"],
     "fuse": ["mount", "connection mount_handover", "epoch_change suspension", "channel", "ops",
              "special inotify", "lock", "file cache", "request", "epoch guard",
              "caller request/timer mountpoint nodeid"],
@@ -43,7 +45,7 @@ def depth(part: str, path: pathlib.Path) -> int:
 
 def includes(sources: pathlib.Path) -> Iterator[Use]:
     """In ctl/ and store/, all loose headers have the types of the whole part, and are left out."""
-    name = ".+" if sources.name in ("fuse", "node") else ".+/.+"
+    name = ".+" if sources.name in ("csi", "fuse", "node") else ".+/.+"
     for path in sources.rglob("*.[ch]"):
         for header in re.findall(rf'^#include "{sources.name}/({name})"', path.read_text(), re.M):
             user, used = path.relative_to(sources), pathlib.Path(header)

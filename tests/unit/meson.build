@@ -13,7 +13,11 @@ endif
 # These run none of the build's code, so one build is enough.
 if not sanitized
   test('includes', find_program('includes.py'), suite: 'unit', args: meson.project_source_root() / 'src')
-  foreach part, target : {'ctl': raftfsctl, 'fuse': mount_lib, 'node': node_lib, 'store': store_lib}
+  layered = {'ctl': raftfsctl, 'fuse': mount_lib, 'node': node_lib, 'store': store_lib}
+  if is_variable('raftfs_csi')
+    layered += {'csi': raftfs_csi}
+  endif
+  foreach part, target : layered
     test(part + '-layers', find_program('layers.py'), suite: 'unit',
       args: [meson.project_source_root() / 'src' / part, target])
   endforeach

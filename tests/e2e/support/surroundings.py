@@ -23,7 +23,7 @@ SETTLED = "RAFTFS_SETTLED"
 KEPT = re.compile(r"RAFTFS(?!_QUICKSTART|_UNIT).*|BENCH|PYTEST_.*|[A-Z]+SAN_.*|TMPDIR"
                   r"|CC|CCACHE_.*|PKG_CONFIG_PATH|LD_LIBRARY_PATH|SUDO_UID")
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
-PROGRAMS = "ctl/raftfsctl", "http/raftfs-http"  # beside the daemon
+PROGRAMS = "ctl/raftfsctl", "http/raftfs-http", "csi/raftfs-csi"  # beside the daemon
 TMPDIR_BYTES = 32  # the path of a socket has 108
 KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
 

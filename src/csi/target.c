@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: MIT */
+#include "csi/target.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+
+#include "base/mount_calls.h"
+#include "base/mountinfo.h"
+#include "base/report.h"
+
+enum content {
+    CONTENT_NONE, /* the target is missing, or a directory without a mount */
+    CONTENT_VOLUME,
+    CONTENT_STALE,
+    CONTENT_OTHER,
+};
+
+static bool examine(const char *path, const struct volume *v, enum content *content,
+                    struct reply *reply)
+{
+    struct statx st;
+    *content = CONTENT_NONE;
+    int fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return errno == ENOENT || reply_errno(reply, errno, "open", path, NULL);
+    int flags = AT_EMPTY_PATH | AT_STATX_FORCE_SYNC;
+    int error = statx(fd, "", flags, STATX_BASIC_STATS, &st) < 0 ? errno : 0;
+    close(fd);
+    if (error == ENOTCONN || error == ESTALE || error == ENOENT || (!error && st.stx_nlink == 0))
+        *content = CONTENT_STALE;
+    else if (error)
+        return reply_errno(reply, error, "examine", path, NULL);
+    else if (makedev(st.stx_dev_major, st.stx_dev_minor) == v->device && st.stx_ino == v->ino)
+        *content = CONTENT_VOLUME;
+    else if (!S_ISDIR(st.stx_mode) || (st.stx_attributes & STATX_ATTR_MOUNT_ROOT))
+        *content = CONTENT_OTHER;
+    return true;
+}
+
+/* ---- Unpublishing ---- */
+
+/* How many parts of a raftfs are mounted upon each other at the path, or -errno. */
+static int count_binds(const char *path)
+{
+    char parent[PATH_MAX], real[PATH_MAX], dir[2 * PATH_MAX];
+    const char *name = strrchr(path, '/') + 1;
+    snprintf(parent, sizeof(parent), "%.*s", (int)(name - path), path);
+    if (!realpath(parent, real))
+        return errno == ENOENT ? 0 : -errno;
+    snprintf(dir, sizeof(dir), "%s/%s", real[1] ? real : "", name);
+    struct mountinfo mounts;
+    int count = mountinfo_open(&mounts);
+    while (mountinfo_next(&mounts))
+        count += *mounts.root && strcmp(mounts.dir, dir) == 0;
+    mountinfo_close(&mounts);
+    return count;
+}
+
+/* Lazily, since a call that waits for the daemon keeps the bind busy. Other mounts stay. */
+static bool detach(const char *path, struct reply *reply)
+{
+    int count = count_binds(path);
+    if (count < 0)
+        return reply_errno(reply, -count, "find the mounts at", path, NULL);
+    for (; count > 0; count--)
+        if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) < 0)
+            return reply_errno(reply, errno, "unmount", path, NULL);
+    return true;
+}
+
+bool target_unpublish(const char *path, struct reply *reply)
+{
+    if (!detach(path, reply))
+        return false;
+    if (rmdir(path) == 0)
+        report_info("unpublished %s", path);
+    else if (errno != ENOENT)
+        return reply_errno(reply, errno, "remove", path,
+                           errno == EBUSY ? "what is mounted there is not a raftfs volume" : NULL);
+    return true;
+}
+
+/* ---- Publishing ---- */
+
+static bool attach(const char *path, const struct volume *v, uint64_t attributes,
+                   struct reply *reply)
+{
+    /* Private, so that a mount in the volume does not spread between the tree and the pods. */
+    struct mount_attr attr = {.attr_set = attributes | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV,
+                              .attr_clr = attributes & MOUNT_ATTR_NOATIME ? MOUNT_ATTR__ATIME : 0,
+                              .propagation = MS_PRIVATE};
+    int tree = sys_open_tree(v->dir, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    bool attached = tree >= 0 &&
+                    sys_mount_setattr(tree, "", AT_EMPTY_PATH, &attr, sizeof(attr)) == 0 &&
+                    (mkdir(path, 0700) == 0 || errno == EEXIST) &&
+                    sys_move_mount(tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH) == 0;
+    if (attached)
+        report_info("published %s at %s", v->id, path);
+    else
+        reply_errno(reply, errno, "mount the volume at", path,
+                    errno == EPERM ? "the driver needs CAP_SYS_ADMIN; make its container privileged"
+                                   : NULL);
+    if (tree >= 0)
+        close(tree);
+    return attached;
+}
+
+bool target_publish(const char *path, const struct volume *v, uint64_t attributes,
+                    struct reply *reply)
+{
+    struct statvfs tree, bind;
+    enum content content;
+    if (fstatvfs(v->root, &tree) < 0)
+        return reply_errno(reply, errno, "publish", v->id, NULL);
+    if ((tree.f_flag & ST_RDONLY) && !(attributes & MOUNT_ATTR_RDONLY))
+        return reply_fail(reply, GRPC_FAILED_PRECONDITION,
+                          "cannot publish %.400s for writing: the driver's mount is read-only",
+                          v->id);
+    if (!examine(path, v, &content, reply))
+        return false;
+    if (content == CONTENT_STALE && !(detach(path, reply) && examine(path, v, &content, reply)))
+        return false;
+    if (content == CONTENT_NONE)
+        return attach(path, v, attributes, reply);
+    if (content != CONTENT_VOLUME)
+        return reply_fail(reply, GRPC_ALREADY_EXISTS, "%.400s is another mount, or no directory",
+                          path);
+    if (statvfs(path, &bind) < 0)
+        return reply_errno(reply, errno, "examine", path, NULL);
+    unsigned long wanted = (attributes & MOUNT_ATTR_RDONLY ? ST_RDONLY : 0) |
+                           (attributes & MOUNT_ATTR_NOEXEC ? ST_NOEXEC : tree.f_flag & ST_NOEXEC);
+    return (bind.f_flag & (ST_RDONLY | ST_NOEXEC)) == wanted ||
+           reply_fail(reply, GRPC_ALREADY_EXISTS,
+                      "%.400s is published at %.400s with other mount options", v->id, path);
+}
+
+bool target_statvfs(const char *path, const struct volume *v, struct statvfs *out,
+                    struct reply *reply)
+{
+    enum content content;
+    if (!examine(path, v, &content, reply))
+        return false;
+    if (content != CONTENT_VOLUME)
+        return reply_fail(reply, GRPC_NOT_FOUND, "%.400s is not published at %.400s%s", v->id, path,
+                          content == CONTENT_STALE ? ": that mount is dead; delete the pod" : "");
+    return fstatvfs(v->dir, out) == 0 || reply_errno(reply, errno, "examine", path, NULL);
+}

@@ -1,0 +1,127 @@
+# SPDX-License-Identifier: MIT
+"""test_csi_publish.py - raftfs-csi's bind mounts."""
+import errno
+import os
+import pathlib
+import subprocess
+
+import pytest
+
+from cluster import run
+from csi_driver import MANY_READERS, capability, ctl, mounts_below, refused, volumes
+
+pytestmark = pytest.mark.long
+
+
+def as_user(uid, groups, folder, script):
+    """The kubelet's directories are closed to that user, so it starts in the volume."""
+    return subprocess.run(["sh", "-ec", script], cwd=folder, user=uid, group=uid, extra_groups=groups,
+                          capture_output=True, text=True)
+
+
+def test_flags_and_repetition(csi):
+    volume, _ = csi.create("pvc")
+    for pod, wanted, options in (("plain", {"rw"}, {}), ("readonly", {"ro"}, {"readonly": True}),
+                                 ("mode", {"ro"}, {"mode": MANY_READERS}),
+                                 ("wins", {"ro"}, {"readonly": True, "flags": ["rw"]}),
+                                 ("flags", {"ro", "noexec", "noatime"}, {"flags": ["ro,noexec", "noatime"]})):
+        target = csi.publish(volume, pod, **options)
+        csi.publish(volume, pod, **options)
+        (flags,) = (flags for path, flags in mounts_below(csi.pods) if path == target)
+        assert flags - {"relatime"} == wanted | {"nosuid", "nodev"}
+    with pytest.raises(OSError) as error:
+        os.mkdir(f"{csi.pods}/readonly/new")
+    assert error.value.errno == errno.EROFS
+    os.mkdir(f"{csi.pods}/plain/new")
+
+    for pod, options in ("plain", {"readonly": True}), ("readonly", {}), ("plain", {"flags": ["noexec"]}):
+        with refused("ALREADY_EXISTS", "other mount options"):
+            csi.publish(volume, pod, **options)
+    with refused("ALREADY_EXISTS", "another mount"):
+        csi.publish(csi.create("other")[0], "plain")
+    for flag, quoted in ("suid", "'suid'"), ("ro,dev", "'dev'"), ("password=secret", "'password'"):
+        with refused("INVALID_ARGUMENT", quoted):
+            csi.publish(volume, flags=[flag])
+    assert len(mounts_below(csi.pods)) == 5
+
+
+def test_pods_of_any_user_with_fsgroup_and_subpath(csi):
+    volume, _ = csi.create("pvc")
+    target = csi.publish(volume)
+    assert as_user(1001, [], target, "echo one > file; ln -s /absent link; ln -s ../.. up").returncode == 0
+    assert "denied" in as_user(1001, [], csi.node.mount, f"cat {volume}/file").stderr
+
+    # What the kubelet does.
+    run("sh", "-ec", f"""cd {target}; chgrp -hR 2000 .; chmod -R g+rwX .; chmod g+s .; mkdir -m 2770 sub
+        mkdir ../subpath; mount --bind sub ../subpath""")
+    assert as_user(1002, [2000], target, "echo two >> file").returncode == 0
+    assert as_user(1002, [2000], f"{csi.pods}/subpath", "echo three > file").returncode == 0
+    assert os.stat(csi.node.path(f"{volume}/sub/file")).st_gid == 2000
+
+    assert csi.create("pvc")[0] == volume
+    csi.publish(volume, "second")
+    assert (os.stat(target).st_mode & 0o7777, os.stat(target).st_gid) == (0o2777, 2000)
+
+
+def test_a_static_volume_and_ids_that_name_none(csi, top):
+    node = csi.node
+    ctl(node, "volume", "create", "apps/web")
+    node.shell(f"echo shared > apps/web/file; mkdir apps/web/sub; ln -s apps alias; ln -s {top} apps/web/out;"
+               "ln -s web apps/link")
+    assert pathlib.Path(csi.publish("apps/web", "web"), "file").read_text() == "shared\n"
+    assert csi.usage("apps/web", "web")[1] == (99997, 100000, 3)
+
+    for code, ids in {
+        "NOT_FOUND": ["missing", "apps/missing/x", "apps", "apps/web/sub", "apps/web/file",
+                      "apps/link", "apps/we"],
+        "FAILED_PRECONDITION": ["alias/web", "apps/web/out/node1"],
+        "PERMISSION_DENIED": [".raft/local/apps/web"],
+        "INVALID_ARGUMENT": ["", ".", "..", "/apps/web", "apps/web/", "apps//web", "apps/./web",
+                             "apps/web/../web",
+                             "apps/web\0x", "apps/web\ncommit", "n" * 256, "n/" * 3000 + "n"],
+    }.items():
+        for volume in ids:
+            with refused(code):
+                csi.publish(volume)
+            if volume:
+                csi.unpublish(volume)
+    with refused("INVALID_ARGUMENT", "attribute 'subdir'"):
+        csi.call("Node/NodePublishVolume",
+                 {1: "apps/web", 4: f"{csi.pods}/pod", 5: capability(), 8: {1: "subdir"}})
+    assert sorted(os.listdir(csi.pods)) == ["socket", "web"] and list(volumes(node)) == ["apps/web"]
+    with refused("NOT_FOUND", "not published"):
+        csi.usage("apps/web", ".")
+
+
+def test_targets(csi):
+    volume, _ = csi.create("pvc")
+    run("sh", "-ec", f"""cd {csi.pods}; mkdir real full tmpfs whole; touch file full/file; ln -s real link
+        mount -t tmpfs tmpfs tmpfs; mount --bind {csi.node.mount} whole""")
+    for pod in "link", "file", "tmpfs", "whole":
+        with refused("ALREADY_EXISTS"):
+            csi.publish(volume, pod)
+    for pod in "link", "file", "tmpfs", "whole", "full":
+        with refused("FAILED_PRECONDITION", "cannot remove"):
+            csi.unpublish(volume, pod)
+    for pod in "link/", "link/.", "real/..":
+        with refused("INVALID_ARGUMENT"):
+            csi.publish(volume, pod)
+    assert len(mounts_below(csi.pods)) == 2 and os.path.exists(f"{csi.pods}/full/file")
+
+    # The kubelet's directory may be a link. An open file does not keep a pod from ending.
+    with open(f"{csi.publish(volume, 'link/pod')}/open", "w"):
+        csi.unpublish(volume, "link/pod")
+    csi.unpublish(volume, "gone/pod")
+    assert os.listdir(f"{csi.pods}/real") == [] and os.listdir(csi.node.path(volume)) == ["open"]
+
+
+def test_the_bind_of_a_deleted_volume_is_replaced(csi):
+    volume, _ = csi.create("pvc")
+    target = csi.publish(volume)
+    csi.delete(volume)
+    with refused("NOT_FOUND"):
+        csi.publish(volume)
+    csi.create("pvc")
+    csi.node.write(f"{volume}/file", "new")
+    csi.publish(volume)
+    assert os.listdir(target) == ["file"] and len(mounts_below(csi.pods)) == 1
