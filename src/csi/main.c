@@ -189,11 +189,13 @@ int main(int argc, char **argv)
     identity_set(o.name, o.node);
     volume_set_mount(o.mount);
     int stop = catch_stop(), listener = listen_at(o.listen, &ours);
+    report_start_writer();
     report_info("serves %s as %s at %s", o.mount, o.name, o.listen);
     server_run(listener, stop, services);
 
     /* That tells the kubelet that the driver is gone. A successor's socket stays. */
     if (lstat(o.listen, &found) == 0 && found.st_dev == ours.st_dev && found.st_ino == ours.st_ino)
         unlink(o.listen);
+    report_flush();
     _exit(0);
 }

@@ -10,6 +10,6 @@ messages_c = configure_file(input: 'csi.proto', output: 'csi.pb-c.c',
 
 raftfs_csi = executable('raftfs-csi', 'arguments.c', 'busy.c', 'claim.c', 'controller.c',
   'identity.c', 'main.c', 'node.c', 'removal.c', 'reply.c', 'server.c', 'target.c', 'volume.c',
-  messages_c, build_c, '../base/spelling.c',
+  messages_c, build_c, '../base/assertion.c', '../base/spelling.c',
   link_with: access, include_directories: inc, dependencies: [nghttp2, protobuf_c, threads],
   install: true)

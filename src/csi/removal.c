@@ -11,10 +11,11 @@
 
 #include "base/text.h"
 
-enum { BATCH_LINES = 256, BATCH_BYTES = 64 * 1024 };
+/* While the disks are full, a transaction must only remove, and have at most 64 KiB. */
+enum { BATCH_LINES = 256, BATCH_BYTES = 32 * 1024 };
 
-/* With a claim's two names, the path of an entry at this depth still fits. */
-enum { MOST_DEPTH = PATH_MAX / (NAME_MAX + 1) - 3 };
+/* Each level takes a descriptor, and the path of an entry must fit. */
+enum { MOST_DEPTH = 64, MOST_DIR_BYTES = PATH_MAX - NAME_MAX - 2 };
 
 struct removal {
     const struct volume *volume;
@@ -59,7 +60,7 @@ static bool walk(struct removal *r, int parent, const char *name, int depth);
 static bool remove_entry(struct removal *r, int parent, const struct dirent *entry, int depth)
 {
     bool is_dir = entry->d_type == DT_DIR;
-    if (is_dir && depth == MOST_DEPTH)
+    if (is_dir && (depth == MOST_DEPTH || r->path.used > MOST_DIR_BYTES))
         return move_to_top(r);
     if (is_dir && !walk(r, parent, entry->d_name, depth + 1))
         return false;

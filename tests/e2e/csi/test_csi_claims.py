@@ -170,12 +170,14 @@ def test_deletion_takes_any_tree_and_follows_no_link(csi, top):
     pathlib.Path(top, "outside/file").write_text("kept")
     node.shell(f"""cd {volume}; ln -s ../other up; ln -s {top}/outside out; ln -s loop loop; mkfifo fifo
         mkdir -m 0 closed; touch closed/file $'new\\nline' 'a b\\' $'\\xff'; ln closed/file hard""")
-    fd = os.open(node.path(volume), os.O_PATH)
-    for _ in range(40):  # beyond PATH_MAX
-        os.mkdir("d" * 255, dir_fd=fd)
-        fd, parent = os.open("d" * 255, os.O_PATH, dir_fd=fd), fd
-        os.close(parent)
-    os.close(fd)
+    node.write(".raft/txn", f"mkdirs {volume}{'/d' * 200}\ncommit\n")
+    for first in 244, 245:  # a path reaches the 4,095 bytes of a transaction, or exceeds them by one
+        fd = os.open(node.path(volume), os.O_PATH)
+        for name in "d" * first, *["d" * 255] * 35:
+            os.mkdir(name, dir_fd=fd)
+            fd, parent = os.open(name, os.O_PATH, dir_fd=fd), fd
+            os.close(parent)
+        os.close(fd)
     csi.delete(volume)
     assert leftovers(node) == ["kubernetes/.claims", "kubernetes/.claims/other", other, f"{other}/file"]
     assert pathlib.Path(top, "outside/file").read_text() == "kept"

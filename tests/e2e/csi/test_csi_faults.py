@@ -10,6 +10,7 @@ import pytest
 
 from cluster import run
 from csi_driver import MIB, Driver, capability, creation, ctl, mounts_below, refused, volumes
+from disks import small_disks
 from web import until
 
 pytestmark = pytest.mark.long
@@ -57,9 +58,10 @@ def test_binds_of_a_dead_mount(csi):
 
 
 def test_calls_that_wait_for_the_mount_delay_no_others(csi):
+    threads = f"/proc/{csi.process.pid}/task"
+    idle = len(os.listdir(threads))
     volume, _ = csi.create("pvc")
     csi.publish(volume)
-    threads = f"/proc/{csi.process.pid}/task"
     csi.node.pause()
     try:
         twins = [csi.begin("Controller/CreateVolume", creation("twin")) for _ in range(2)]
@@ -73,7 +75,7 @@ def test_calls_that_wait_for_the_mount_delay_no_others(csi):
 
         missing = [csi.begin("Node/NodePublishVolume", {1: "missing", 4: f"{csi.pods}/{i}", 5: capability()})
                    for i in range(128)]
-        until("a thread for each", lambda: len(os.listdir(threads)) == 1 + 1 + 128)
+        until("a thread for each", lambda: len(os.listdir(threads)) == idle + 1 + 128)
         with refused("UNAVAILABLE", "128 such calls are waiting"):
             csi.publish(volume, "further")
         assert csi.is_ready() and csi.call("Registration/GetInfo")[2] == [b"raftfs.csi"]
@@ -82,7 +84,7 @@ def test_calls_that_wait_for_the_mount_delay_no_others(csi):
     finally:
         csi.node.resume()
     assert {call.code().name for call in missing} == {"NOT_FOUND"}
-    until("the end of the calls", lambda: len(os.listdir(threads)) == 1)
+    until("the end of the calls", lambda: len(os.listdir(threads)) == idle)
     assert csi.create("twin") == ("kubernetes/twin", MIB)
 
 
@@ -115,6 +117,35 @@ def test_a_part_of_the_tree_or_a_read_only_mount_is_not_enough(csi):
         with refused("FAILED_PRECONDITION", "read-only"):
             view.publish(volume)
         view.publish(volume, readonly=True)
+
+
+def test_the_mount_of_a_client_is_not_enough(fleet):
+    fleet.start(1)
+    client = fleet.client(fleet.volume("web", "rw"))
+    with Driver(client) as csi:
+        for call in calls_about(csi, "web"):
+            with refused("FAILED_PRECONDITION", "the mount of a member"):
+                call()
+    assert os.listdir(client.mount) == []
+
+
+def test_a_claim_is_deleted_while_the_disk_is_full(cluster):
+    node = cluster.add()
+    with small_disks(cluster, [node]) as (disk,):
+        cluster.start_all()
+        with Driver(node) as csi:
+            volume, _ = csi.create("pvc")
+            folder = volume + f"/{'d' * 100}" * 20
+            puts = "".join(f"put {folder}/{i} x\n" for i in range(100))
+            node.write(".raft/txn", f"mkdirs {folder}\n{puts}commit\n")
+            disk.fill()
+            with pytest.raises(OSError, match="No space left"):
+                for _ in range(64):
+                    node.write("big", "x" * MIB)
+            with refused("RESOURCE_EXHAUSTED", "No space left"):
+                csi.create("more")
+            csi.delete(volume)
+            assert os.listdir(node.path("kubernetes")) == [".claims"]
 
 
 def interrupted(csi, fault, step, call):

@@ -121,6 +121,7 @@ def test_bad_requests(driver):
         probe(encode({1: "x" * 999}), compression=grpc.Compression.Gzip)
 
     assert b"raftfs.csi" in response(driver, request(message(b"")))
+    driver.hear("compressed")
     for data, text in ((request(b""), "not exactly one message"),
                        (request(b"\0\0\0"), "not exactly one message"),
                        (request(b"\0\xff\xff\xff\xff"), "not exactly one message"),

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from cluster import run
-from csi_driver import MANY_READERS, capability, ctl, mounts_below, refused, volumes
+from csi_driver import MANY_READERS, Driver, capability, ctl, mounts_below, refused, volumes
 
 pytestmark = pytest.mark.long
 
@@ -43,6 +43,19 @@ def test_flags_and_repetition(csi):
         with refused("INVALID_ARGUMENT", quoted):
             csi.publish(volume, flags=[flag])
     assert len(mounts_below(csi.pods)) == 5
+
+
+def test_a_bind_reaches_the_host_with_its_flags(csi):
+    """In a container, with Bidirectional propagation."""
+    volume, _ = csi.create("pvc")
+    contained = Driver(csi.node, "contained")
+    contained.wrapper = ["unshare", "--mount", "--propagation", "unchanged"]
+    run("mount", "--mkdir", "--make-shared", "-t", "tmpfs", "tmpfs", f"{contained.pods}/kubelet")
+    with contained:
+        target = contained.publish(volume, "kubelet/pod", readonly=True)
+        assert dict(mounts_below(contained.pods))[target] >= {"ro", "nosuid", "nodev"}
+        contained.unpublish(volume, "kubelet/pod")
+        assert os.listdir(f"{contained.pods}/kubelet") == []
 
 
 def test_pods_of_any_user_with_fsgroup_and_subpath(csi):
