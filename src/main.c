@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* main.c - command line -> configuration -> node. */
+#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -92,10 +93,9 @@ static bool has_run(const struct node_options *node)
     return node->connect ? cache_dir_has_run(node->data_dir) : datadir_has_run(node->data_dir);
 }
 
-/* A node that has run with such a key goes on: its cluster may be in use. */
 static bool lacks_connect(const struct node_options *node, char why[NODE_WHY_BYTES])
 {
-    if (node->connect || !keyring_is_of_client(node->keyring) || has_run(node))
+    if (node->connect || !keyring_is_of_client(node->keyring))
         return false;
     snprintf(why, NODE_WHY_BYTES,
              "%.800s is a client's key: add -connect HOST:PORT, with a member's -client-addr. A "
@@ -116,8 +116,10 @@ static bool check_list(const struct options *options, char why[NODE_WHY_BYTES])
 }
 
 /* Only libfuse knows its options, so ours are suggested for one that it has refused. */
-static int refuse_mount_options(const char *list, char why[NODE_WHY_BYTES])
+static int check_mount_options(const char *list, char why[NODE_WHY_BYTES])
 {
+    if (mount_check_options(list, why) == 0)
+        return 0;
     char *copy = memory_strdup(list), form[OPTIONS_FORM_BYTES], said[MOUNT_WHY_BYTES];
     for (char *rest = copy, *option; (option = strsep(&rest, ","));) {
         if (mount_check_options(option, said) < 0 && options_find_mount_form(option, form)) {
@@ -126,13 +128,13 @@ static int refuse_mount_options(const char *list, char why[NODE_WHY_BYTES])
         }
     }
     memory_free(copy);
-    return fail(why, OPTIONS_USAGE);
+    return -EINVAL;
 }
 
 static int run(struct options *options, enum unit_conf_verdict conf, char why[NODE_WHY_BYTES])
 {
-    if (mount_check_options(options->node.fuse_options, why) < 0)
-        return refuse_mount_options(options->node.fuse_options, why);
+    if (check_mount_options(options->node.fuse_options, why) < 0)
+        return fail(why, OPTIONS_USAGE);
     if (prepare_paths(options, why) < 0)
         return fail(why, OPTIONS_FAILED);
     if (!check_list(options, why))
@@ -142,7 +144,8 @@ static int run(struct options *options, enum unit_conf_verdict conf, char why[NO
                     OPTIONS_USAGE);
     if (keyring_open(&options->node.keyring, options->key_file, why) < 0)
         return fail(why, OPTIONS_FAILED);
-    if (lacks_connect(&options->node, why)) {
+    /* A node that has run with such a key goes on: its cluster may be in use. */
+    if (!has_run(&options->node) && lacks_connect(&options->node, why)) {
         keyring_close(options->node.keyring);
         return fail(why, OPTIONS_USAGE);
     }
@@ -159,21 +162,39 @@ static int run(struct options *options, enum unit_conf_verdict conf, char why[NO
     return run_node(options, &(struct node_handovers){0}, why);
 }
 
+/* Fills in `old` only in a reread. False: one line on standard error has said why. */
+static bool parse_again(struct options *options, struct options *old, int argc, char **argv,
+                        const struct handover *h)
+{
+    int old_argc;
+    char **old_argv = successor_old_arguments(h, &old_argc);
+    if (!old_argv)
+        return options_parse_again(options, argc, argv, h) == OPTIONS_RUN;
+    return options_parse_again(old, old_argc, old_argv, h) == OPTIONS_RUN &&
+           options_reread(options, old, argc, argv, h) == OPTIONS_RUN;
+}
+
 /* The process is set up already. Nothing here may touch the mount, which is not served yet. */
 static int run_successor(int argc, char **argv, struct node_handovers *handovers,
                          char why[NODE_WHY_BYTES])
 {
-    struct options options;
+    struct options options, old;
     unit_conf_resume(argv, &handovers->predecessor);
     const char *unprotected = handover_text(&handovers->predecessor, HANDOVER_TEXT_UNPROTECTED);
-    if (options_parse_again(&options, argc, argv, &handovers->predecessor) != OPTIONS_RUN)
+    if (!parse_again(&options, &old, argc, argv, &handovers->predecessor)) {
+        successor_go_back(&handovers->predecessor, "they are refused; see the log");
         return OPTIONS_FAILED;
+    }
+    if (options.is_reread && options.debug_log != old.debug_log) /* or SIGUSR1 has the last word */
+        report_set_debug(options.debug_log);
     report_set_node(options.node.name);
     if (!options.foreground)
         report_to_syslog();
     report_start_writer(); /* the predecessor has dropped the privileges */
-    if (keyring_open(&options.node.keyring, options.key_file, why) < 0)
+    if (keyring_open(&options.node.keyring, options.key_file, why) < 0) {
+        successor_go_back(&handovers->predecessor, why);
         return fail(why, OPTIONS_FAILED);
+    }
     if (options.node.mountpoint)
         host_check_sandbox();
     if (unprotected)
@@ -181,15 +202,27 @@ static int run_successor(int argc, char **argv, struct node_handovers *handovers
     return run_node(&options, handovers, why);
 }
 
+static int check_reread(const struct options *options, const struct options *old,
+                        char why[NODE_WHY_BYTES])
+{
+    bool has_new_key =
+        options->key_file && (!old->key_file || strcmp(options->key_file, old->key_file) != 0);
+    if (has_new_key && lacks_connect(&options->node, why))
+        return -EINVAL;
+    return node_preflight_ports(&options->node, &old->node, why);
+}
+
 static int check_preflight(int argc, char **argv, struct handover *h, char why[NODE_WHY_BYTES])
 {
-    struct options options;
-    if (successor_read_preflight(h, why) < 0 ||
-        options_parse_again(&options, argc, argv, h) != OPTIONS_RUN ||
-        mount_check_options(options.node.fuse_options, why) < 0 ||
+    struct options options, old;
+    if (successor_read_preflight(h, why) < 0 || !parse_again(&options, &old, argc, argv, h) ||
+        check_mount_options(options.node.fuse_options, why) < 0 ||
+        (options.is_reread && options_check_changes(&options, &old) != OPTIONS_RUN) ||
         keyring_open(&options.node.keyring, options.key_file, why) < 0)
         return -1;
-    int status = (options.node.connect ? client_preflight : node_preflight)(&options.node, h, why);
+    int status = options.is_reread ? check_reread(&options, &old, why) : 0;
+    if (status == 0)
+        status = (options.node.connect ? client_preflight : node_preflight)(&options.node, h, why);
     keyring_close(options.node.keyring);
     return status;
 }
@@ -235,7 +268,8 @@ int main(int argc, char **argv)
                                                                   : flusher_main(argv[1], argv[2]);
     memory_init();
     umask(S_IRWXG | S_IRWXO); /* what it stores is its own */
-    if (argc > 1 && strcmp(argv[1], SUCCESSOR_PREFLIGHT) == 0)
+    if (argc > 1 && (strcmp(argv[1], SUCCESSOR_PREFLIGHT) == 0 ||
+                     strcmp(argv[1], SUCCESSOR_PREFLIGHT_REREAD) == 0))
         return run_preflight(argc - 1, argv + 1, why);
     successor_init(argc, argv);
     struct node_handovers handovers = {0};

@@ -22,8 +22,9 @@ subdir('csi')
 daemon_libraries = [client_lib, node_lib, daemon_lib, feed_lib, mount_lib, store_lib, raft_driver,
   raft_core, raft_log, raft_net, base]
 
-options_sources = files('host/absolute.c', 'options.c', 'options/checks.c', 'options/message.c',
-  'options/paths.c', 'options/suggestion.c', 'options/table.c', 'options/values.c', 'usage.c')
+options_sources = files('host/absolute.c', 'options.c', 'options/changes.c', 'options/checks.c',
+  'options/message.c', 'options/paths.c', 'options/suggestion.c',
+  'options/table.c', 'options/values.c', 'usage.c')
 daemon_main = files('background.c', 'main.c', 'host/host.c', 'host/privileges.c') + options_sources
 daemon_main += files('base/assertion.c')
 daemon_dependencies = [uv, sqlite, fuse, isal, ssl, xxhash, threads]

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "options/changes.h"
 #include "options/checks.h"
 #include "options/message.h"
 #include "options/paths.h"
@@ -24,6 +25,9 @@ enum {
 
 static int set(struct options *o, const struct option_row *row, const char *value)
 {
+    if (o->is_reread && row->check_change == change_never)
+        return options_fail(OPTIONS_FAILED,
+                            "--%s runs no node: remove it from OPTIONS=", row->name);
     if (row->users == FOR_MEMBERS)
         o->member_option = row->name;
     return row->set(o, value);
@@ -128,7 +132,7 @@ static bool abbreviates_bootstrap(const char *word)
     return *word && strncmp(word, "bootstrap", strlen(word)) == 0;
 }
 
-static int parse_words(struct options *o, int argc, char **argv)
+static int parse_words(struct options *o, int argc, char **argv, bool is_reread)
 {
     *o = (struct options){.node = {.address = "127.0.0.1:8001",
                                    .fuse_options = o->text.fuse_options,
@@ -137,9 +141,10 @@ static int parse_words(struct options *o, int argc, char **argv)
                                    .lock_lease_ms = DEFAULT_LOCK_LEASE_S * 1000,
                                    .history_bytes = DEFAULT_HISTORY_BYTES,
                                    .scrub_interval_ms = DEFAULT_SCRUB_S * 1000ull,
-                                   .snapshot_entries = DEFAULT_SNAPSHOT_ENTRIES}};
+                                   .snapshot_entries = DEFAULT_SNAPSHOT_ENTRIES},
+                          .is_reread = is_reread};
     int option, status = OPTIONS_RUN;
-    opterr = 0;
+    opterr = optind = 0;
     while (status == OPTIONS_RUN &&
            (option = getopt_long_only(argc, argv, ":fo:", options_for_getopt(), NULL)) != -1) {
         if (option == '?' && abbreviates_bootstrap(argv[optind - 1]))
@@ -152,12 +157,32 @@ static int parse_words(struct options *o, int argc, char **argv)
         else
             status = one_option(o, option);
     }
+    o->given.mountpoint = optind < argc ? argv[optind] : NULL;
     return status;
+}
+
+/* The words that are no options. */
+static int check_arguments(const struct options *o, int argc, char **argv)
+{
+    for (int i = optind; i < argc && argc - optind > !o->no_mount; i++)
+        if (argv[i][0] == '#')
+            return options_fail(OPTIONS_USAGE,
+                                "'#' starts no comment here: in a conf file, put a comment "
+                                "on a line of its own");
+    if (o->no_mount && optind < argc)
+        return options_fail(OPTIONS_USAGE, "-nomount and a mount point: choose one");
+    if (!o->no_mount && optind != argc - 1)
+        return options_fail(OPTIONS_USAGE,
+                            argc == optind
+                                ? "missing mount point: raftfs [options] MOUNTPOINT"
+                                : "more than one mount point: look for a space in a path or "
+                                  "list, or a missing dash; for commands, use raftfsctl");
+    return OPTIONS_RUN;
 }
 
 int options_parse(struct options *o, int argc, char **argv)
 {
-    int status = parse_words(o, argc, argv);
+    int status = parse_words(o, argc, argv, false);
     if (status != OPTIONS_RUN)
         return status;
     if (o->check_backup && (o->recover || o->restore || optind < argc))
@@ -175,19 +200,8 @@ int options_parse(struct options *o, int argc, char **argv)
         return options_fail(OPTIONS_USAGE, "--cut-log applies only to --recover");
     if (o->recover || o->restore)
         return options_resolve_offline(o, optind < argc);
-    for (int i = optind; i < argc && argc - optind > !o->no_mount; i++)
-        if (argv[i][0] == '#')
-            return options_fail(OPTIONS_USAGE,
-                                "'#' starts no comment here: in a conf file, put a comment "
-                                "on a line of its own");
-    if (o->no_mount && optind < argc)
-        return options_fail(OPTIONS_USAGE, "-nomount and a mount point: choose one");
-    if (!o->no_mount && optind != argc - 1)
-        return options_fail(OPTIONS_USAGE,
-                            argc == optind
-                                ? "missing mount point: raftfs [options] MOUNTPOINT"
-                                : "more than one mount point: look for a space in a path or "
-                                  "list, or a missing dash; for commands, use raftfsctl");
+    if ((status = check_arguments(o, argc, argv)) != OPTIONS_RUN)
+        return status;
     if (o->node.name[0] == '\0' && (status = set_host_name(o)) != OPTIONS_RUN)
         return status;
     if ((status = options_resolve_data(o)) != OPTIONS_RUN || o->no_mount)
@@ -213,14 +227,36 @@ static const char *restore_text(const struct handover *h, enum handover_text_key
     return text ? out : NULL;
 }
 
-int options_parse_again(struct options *o, int argc, char **argv, const struct handover *h)
+static void restore_fixed(struct options *o, const struct handover *h)
 {
-    int status = parse_words(o, argc, argv);
     restore_text(h, HANDOVER_TEXT_NAME, o->node.name, sizeof(o->node.name));
-    restore_text(h, HANDOVER_TEXT_ADVERTISE, o->node.advertise, sizeof(o->node.advertise));
     o->node.data_dir = restore_text(h, HANDOVER_TEXT_DATA_DIR, o->text.data_path, ABSOLUTE_BYTES);
     o->node.mountpoint =
         restore_text(h, HANDOVER_TEXT_MOUNTPOINT, o->text.mount_path, ABSOLUTE_BYTES);
+}
+
+int options_parse_again(struct options *o, int argc, char **argv, const struct handover *h)
+{
+    int status = parse_words(o, argc, argv, false);
+    restore_fixed(o, h);
+    restore_text(h, HANDOVER_TEXT_ADVERTISE, o->node.advertise, sizeof(o->node.advertise));
     o->key_file = restore_text(h, HANDOVER_TEXT_KEY_FILE, o->text.key_path, ABSOLUTE_BYTES);
     return status;
+}
+
+int options_reread(struct options *o, const struct options *old, int argc, char **argv,
+                   const struct handover *h)
+{
+    struct handover_reread record;
+    int status = parse_words(o, argc, argv, true);
+    handover_get(h, HANDOVER_REREAD, record);
+    o->is_read_only_client = record.is_read_only_client;
+    if (status != OPTIONS_RUN || (status = options_check(o)) != OPTIONS_RUN ||
+        (status = check_arguments(o, argc, argv)) != OPTIONS_RUN)
+        return status;
+    restore_fixed(o, h);
+    o->node.moves = strcmp(o->node.address, old->node.address) != 0;
+    if (o->given.key && old->given.key && strcmp(o->given.key, old->given.key) == 0)
+        o->key_file = restore_text(h, HANDOVER_TEXT_KEY_FILE, o->text.key_path, ABSOLUTE_BYTES);
+    return OPTIONS_RUN;
 }

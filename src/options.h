@@ -25,6 +25,11 @@ struct options {
     bool cut_log;             /* recover even if that takes cutting a corrupt tail of the log */
     const char *restore;      /* a snapshot file, or NULL; then there is no mount point */
     const char *check_backup; /* a snapshot file, or NULL; then nothing else counts */
+    bool is_reread;           /* by options_reread() */
+    bool is_read_only_client; /* likewise; then consistency=local is the default */
+    struct {
+        const char *name, *data, *key, *mountpoint;
+    } given; /* as on the command line, or NULL */
     struct {
         char fuse_options[OPTIONS_FUSE_BYTES];
         char join_list[OPTIONS_LIST_BYTES], connect_list[OPTIONS_LIST_BYTES];
@@ -59,5 +64,15 @@ bool options_find_mount_form(const char *option, char form[OPTIONS_FORM_BYTES]);
  */
 int options_parse_again(struct options *options, int argc, char **argv, const struct handover *h);
 void options_save(const struct options *options, struct handover *h);
+
+/*
+ * The same in a reread (daemon/successor.h). `old` is the result of options_parse_again() for the
+ * old arguments. The advertised address is worked out as at an ordinary start.
+ */
+int options_reread(struct options *options, const struct options *old, int argc, char **argv,
+                   const struct handover *h);
+
+/* After that: refuses what cannot change under a mount. Returns as options_parse() does. */
+int options_check_changes(const struct options *options, const struct options *old);
 
 #endif

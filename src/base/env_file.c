@@ -90,3 +90,28 @@ bool env_file_next(struct env_reader *r, struct env_entry *entry)
     env_file_squeeze(name);
     return true;
 }
+
+/* Unlike in the file, quotes count anywhere, and a backslash escapes within single ones too. */
+static const char *take_word(const char *at, struct array *words)
+{
+    for (char quote = '\0'; *at && (quote || !is_one_of(*at, BLANKS LINE_ENDS)); at++) {
+        if (*at == '\\') {
+            if (at[1])
+                array_append(words, ++at, 1);
+        } else if (*at == quote) {
+            quote = '\0';
+        } else if (!quote && is_one_of(*at, "'\"")) {
+            quote = *at;
+        } else {
+            array_append(words, at, 1);
+        }
+    }
+    array_append(words, "", 1);
+    return at;
+}
+
+void env_file_split(const char *value, struct array *words)
+{
+    while (*(value += strspn(value, BLANKS LINE_ENDS)))
+        value = take_word(value, words);
+}

@@ -8,6 +8,8 @@
 
 #include <stdbool.h>
 
+#include "base/array.h"
+
 struct env_entry {
     unsigned line;     /* where it begins, from 1 */
     const char *name;  /* what precedes the first '=', valid or not; without one, the whole line */
@@ -27,5 +29,8 @@ bool env_file_next(struct env_reader *reader, struct env_entry *entry);
 
 /* In place: drops whitespace at both ends, and makes each other run of it one space. */
 void env_file_squeeze(char *text);
+
+/* Appends the words that systemd makes of $NAME on a command line, each with its NUL. */
+void env_file_split(const char *value, struct array *words);
 
 #endif

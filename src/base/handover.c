@@ -86,6 +86,16 @@ const char *handover_text(const struct handover *h, enum handover_text_key key)
     return NULL;
 }
 
+void handover_cut(struct handover *h, enum handover_type type)
+{
+    for (size_t at = 0; at < h->records.bytes;) {
+        const struct head head = head_at(h, at);
+        if (head.type == type)
+            h->records.bytes = at;
+        at += record_bytes(&head);
+    }
+}
+
 /* ---- The file ---- */
 
 int handover_write(const struct handover *h)

@@ -70,15 +70,22 @@ enum handover_type {
     HANDOVER_LOG_SEGMENT,
     HANDOVER_LOG_RUN,
     HANDOVER_LOG_CONFIG,
+    HANDOVER_REREAD,
 };
 
-/* ---- The process. The preflight gets these three types alone. ---- */
+/* ---- The process. The preflight gets these types alone. ---- */
 
 struct handover_process {
     uint64_t version;
     uint64_t restarts, failures; /* as in .status */
     uint64_t debug_log;
     uint64_t dropped_lines; /* of the log, and not reported yet */
+    uint64_t rereads;       /* as in .status */
+};
+
+/* Only with new options (daemon/successor.h). Data: the old arguments, each with its NUL. */
+struct handover_reread {
+    uint64_t is_read_only_client;
 };
 
 /* Options are parsed again, but what they meant at the first start stays. */
@@ -90,9 +97,10 @@ enum handover_text_key {
     HANDOVER_TEXT_MOUNTPOINT,
     HANDOVER_TEXT_KEY_FILE,
     HANDOVER_TEXT_RESTART_ERROR,
-    HANDOVER_TEXT_UNPROTECTED,   /* why -o protect=on has failed; it cannot be tried again */
-    HANDOVER_TEXT_BOUND,         /* the numeric address on which the node listened */
-    HANDOVER_TEXT_UNIT_SETTINGS, /* the conf file's at the first start (base/unit_conf.h) */
+    HANDOVER_TEXT_UNPROTECTED,     /* why -o protect=on has failed; it cannot be tried again */
+    HANDOVER_TEXT_BOUND,           /* the numeric address on which the node listened */
+    HANDOVER_TEXT_UNIT_SETTINGS,   /* the conf file's that are in effect (base/unit_conf.h) */
+    HANDOVER_TEXT_REREAD_SETTINGS, /* those that take their place */
 };
 
 /* Data: the text. */
@@ -367,6 +375,9 @@ bool handover_next(struct handover_cursor *cursor, enum handover_type type, void
 /* The first record of a type. */
 #define handover_get(h, type, record) \
     handover_next(&(struct handover_cursor){.handover = (h)}, type, &(record), sizeof(record))
+
+/* Drops the first record of this type, and all later records. */
+void handover_cut(struct handover *h, enum handover_type type);
 
 /* A new close-on-exec memfd with the records, or a negative errno. */
 int handover_write(const struct handover *h);

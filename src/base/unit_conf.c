@@ -28,7 +28,7 @@ static const char byte_order_mark[] = "\xef\xbb\xbf";
 static struct {
     const char *path;          /* NULL: nothing is checked */
     struct array command_line; /* " WORD WORD " */
-    char *started;             /* the settings at the start, a line each */
+    char *started;             /* the settings in effect, a line each */
 } conf;
 
 /* One reading of the file. */
@@ -297,9 +297,16 @@ static void check_edits(struct reading *r)
         conf.started = memory_strdup(now);
     if (strcmp(now, conf.started) != 0)
         find(r, NULL,
-             "edited since the start: the edit is ignored until systemctl restart, which ends the "
-             "mount; see options: in .status");
+             "edited since the start: the edit is ignored until raftfsctl restart --reread, or "
+             "systemctl restart, which ends the mount; see options: in .status");
     memory_free(now);
+}
+
+static void check_lines(struct reading *r)
+{
+    for (unsigned i = 0; i < r->count; i++)
+        check_entry(r, &r->entries[i]);
+    check_options(r);
 }
 
 static void publish(const struct reading *r)
@@ -339,9 +346,7 @@ static enum unit_conf_verdict check(bool was_read)
         find(&r, NULL, "cannot be read: %s; repair it before the next start", strerror(-status));
     } else if (conf.path) {
         check_edits(&r);
-        for (unsigned i = 0; i < r.count; i++)
-            check_entry(&r, &r.entries[i]);
-        check_options(&r);
+        check_lines(&r);
     }
     publish(&r);
     array_free(&r.text);
@@ -388,7 +393,9 @@ static char *settings_of_environment(void)
 
 void unit_conf_resume(char **argv, const struct handover *predecessor)
 {
-    const char *started = handover_text(predecessor, HANDOVER_TEXT_UNIT_SETTINGS);
+    const char *started = handover_text(predecessor, HANDOVER_TEXT_REREAD_SETTINGS);
+    if (!started)
+        started = handover_text(predecessor, HANDOVER_TEXT_UNIT_SETTINGS);
     init(argv);
     conf.started = started ? memory_strdup(started) : settings_of_environment();
     check(started != NULL);
@@ -402,4 +409,93 @@ void unit_conf_save(struct handover *successor)
 void unit_conf_check(void)
 {
     check(true);
+}
+
+/* ---- Rereading ---- */
+
+#define STOP_AND_START "stop and start the node instead (systemctl restart)"
+
+/* A restart in place keeps the environment, and the mount. */
+static void check_fixed_settings(struct reading *r)
+{
+    if (strcmp(value_of(r, MOUNTPOINT), strchr(conf.started, '\n') + 1) != 0)
+        find(r, r->last[MOUNTPOINT], "MOUNTPOINT= cannot change in place: " STOP_AND_START);
+    for (const struct env_entry *e = r->entries; e < r->entries + r->count; e++) {
+        if (!e->value || !is_for_the_process(e->name))
+            continue;
+        char *now = memory_strdup(getenv(e->name) ? getenv(e->name) : "");
+        env_file_squeeze(now);
+        if (strcmp(now, e->value) != 0)
+            find(r, e, "%.40s= cannot change in place: " STOP_AND_START, e->name);
+        memory_free(now);
+    }
+}
+
+/* Where these words last occur, behind the program's name; 0: nowhere. */
+static size_t find_words(const struct array *words, const struct array *wanted)
+{
+    if (wanted->bytes == 0)
+        return words->bytes;
+    for (size_t end = words->bytes; end > wanted->bytes; end--) {
+        const char *at = words->data + end - wanted->bytes;
+        if (at[-1] == '\0' && memcmp(at, wanted->data, wanted->bytes) == 0)
+            return end - wanted->bytes;
+    }
+    return 0;
+}
+
+/* The unit has `$OPTIONS $MOUNTPOINT`, but a drop-in may have put something between them. */
+static void replace_options(struct reading *r, const struct array *words, struct array *next)
+{
+    struct array old = {0};
+    char *mountpoint = memory_strdup(conf.started), *options = strsep(&mountpoint, "\n");
+    env_file_split(options, &old);
+    size_t old_bytes = old.bytes;
+    env_file_split(mountpoint, &old);
+    size_t start = find_words(words, &old);
+    old.bytes = old_bytes;
+    if (start == 0)
+        start = find_words(words, &old);
+    if (start == 0) {
+        find(r, NULL,
+             "the daemon's command line does not have the earlier OPTIONS=: " STOP_AND_START);
+    } else {
+        array_append(next, words->data, start);
+        env_file_split(value_of(r, OPTIONS), next);
+        array_append(next, words->data + start + old_bytes, words->bytes - start - old_bytes);
+    }
+    array_free(&old);
+    memory_free(options);
+}
+
+bool unit_conf_reread(const struct array *words, struct array *next, struct handover *h, char *why,
+                      size_t why_bytes)
+{
+    if (!conf.path || !conf.started) {
+        snprintf(why, why_bytes, "%s",
+                 unit_conf_is_used()
+                     ? "the daemon could not read its conf file when it started: " STOP_AND_START
+                     : "it has no conf file, as the unit raftfs@ has not started it: stop it, and "
+                       "start it with the new options");
+        return false;
+    }
+    struct reading r = {0};
+    int status = read_entries(&r);
+    if (status < 0) {
+        find(&r, NULL, "cannot be read: %s", strerror(-status));
+    } else {
+        check_lines(&r);
+        check_fixed_settings(&r);
+        replace_options(&r, words, next);
+    }
+    if (r.verdict == UNIT_CONF_GOOD) {
+        char *settings = join_settings(value_of(&r, OPTIONS), value_of(&r, MOUNTPOINT));
+        handover_add_text(h, HANDOVER_TEXT_REREAD_SETTINGS, settings);
+        memory_free(settings);
+    } else {
+        snprintf(why, why_bytes, "%s, %s", conf.path, r.findings.data);
+    }
+    array_free(&r.text);
+    array_free(&r.findings);
+    return r.verdict == UNIT_CONF_GOOD;
 }

@@ -31,11 +31,20 @@ bool unit_conf_is_used(void);
 /* At an ordinary start, before the arguments are parsed, which changes them. */
 enum unit_conf_verdict unit_conf_open(char **argv);
 
-/* Likewise after a restart in place, which keeps the options of the first start. */
+/* Likewise after a restart in place. */
 void unit_conf_resume(char **argv, const struct handover *predecessor);
 void unit_conf_save(struct handover *successor);
 
 /* Reads the file again. */
 void unit_conf_check(void);
+
+/*
+ * For a restart in place with the file's options. Appends to `next` the command line `words` with
+ * today's OPTIONS= in place of those in effect; in both, each word ends with a NUL. Adds the new
+ * settings to `h`, for unit_conf_resume(). False, with a line in `why`, if any of the file would
+ * have no effect.
+ */
+bool unit_conf_reread(const struct array *words, struct array *next, struct handover *h, char *why,
+                      size_t why_bytes);
 
 #endif

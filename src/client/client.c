@@ -176,13 +176,14 @@ static void close_loop(struct client *c)
 
 /* ---- Signals: the main thread ---- */
 
-static bool prepare_restart(struct client *c, const struct handover *settings)
+static bool prepare_restart(struct client *c, const struct handover *settings, bool rereads)
 {
     char answer[SUCCESSOR_TEXT_BYTES];
     struct handover h = {0};
+    const struct handover_reread reread = {.is_read_only_client = !c->writes};
     array_append(&h.records, settings->records.data, settings->records.bytes);
     mount_set_handover_version(c->mount, &h);
-    int status = successor_ask(&h, answer);
+    int status = successor_ask(&h, rereads ? &reread : NULL, answer);
     handover_free(&h);
     if (status == 0) {
         report_info("restarting in place: raftfs %s to %s", build_text, answer);
@@ -238,8 +239,11 @@ static enum ending serve(struct client *c, struct run *run, uint64_t inode)
             c->discards_store = true;
         if (event == SIGNALS_KEYS_RELOADED)
             report_info("keys reloaded");
+        if (event == SIGNALS_REREAD && prepare_restart(c, &run->handovers->successor, true))
+            return ENDING_RESTART;
         bool due = (event == SIGNALS_RESTART || clock_mono_us() >= retry_us) && needs_restart(c);
-        if ((due || event == SIGNALS_RESTART) && prepare_restart(c, &run->handovers->successor))
+        if ((due || event == SIGNALS_RESTART) &&
+            prepare_restart(c, &run->handovers->successor, false))
             return ENDING_RESTART;
         if (due)
             retry_us = clock_mono_us() + RESTART_RETRY_US;
@@ -404,6 +408,8 @@ int client_run(const struct node_options *options, struct node_handovers *handov
     signals_block();
     stop_deadline_init(options->timeout_ms);
     int status = signals_check_keys(options, why);
+    if (status < 0)
+        successor_go_back(&handovers->predecessor, why);
     while (status == 0 && (status = run_once(&run)) == ENDING_START_OVER)
         status = 0;
     if (handovers->predecessor.records.bytes) {

@@ -49,6 +49,7 @@ struct ctl {
     bool prefix;
     const char *ttl;         /* or NULL */
     bool deep;               /* --deep */
+    bool reread;             /* --reread */
     double timeout_s;        /* -t, or a negative number */
     const char *exec;        /* --exec, or NULL */
     const char *if_revision; /* or NULL */

@@ -63,8 +63,9 @@ static const char usage[] =
     "                      run COMMAND once at the start and again after changes\n"
     "  wait                wait until there is a quorum\n"
     "  lead NAME           transfer leadership to the node NAME\n"
-    "  restart             replace this node's daemon by the installed binary; programs keep\n"
-    "                      their open files and locks\n"
+    "  restart [--reread]  replace this node's daemon by the installed binary; programs keep\n"
+    "                      their open files and locks. --reread also applies the options that\n"
+    "                      are now in its conf file\n"
     "  snapshot            take a snapshot of this node now\n"
     "  backup FILE         take a snapshot and copy it to FILE (-: standard output)\n"
     "  verify [--deep]     compare the fingerprints of all replicas; with --deep, first have\n"
@@ -226,6 +227,7 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
         {"yes", no_argument, NULL, 'y'},
         {"prefix", no_argument, NULL, '^'},
         {"ttl", required_argument, NULL, '~'},
+        {"reread", no_argument, NULL, 'R'},
         /* Abbreviations that later options would make ambiguous. */
         {"e", required_argument, NULL, 'x'},
         {"ex", required_argument, NULL, 'x'},
@@ -283,6 +285,8 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
             ctl->symlinks = optarg;
         else if (option == 'D')
             ctl->deep = true;
+        else if (option == 'R')
+            ctl->reread = true;
         else if (option == 'y')
             ctl->yes = true;
         else if (option == '^')
@@ -357,6 +361,8 @@ static int run(struct ctl *ctl, const struct command *command)
         return ctl_fail(CTL_USAGE, "--exec applies only to watch");
     if (ctl->deep && command->run != ctl_verify)
         return ctl_fail(CTL_USAGE, "--deep applies only to verify");
+    if (ctl->reread && command->run != ctl_restart)
+        return ctl_fail(CTL_USAGE, "--reread applies only to restart");
     if (ctl->ttl && command->run != ctl_put)
         return ctl_fail(CTL_USAGE, "--ttl applies only to put");
     bool creates_volume = command->run == ctl_volume && words && !strcmp(ctl->args[0], "create");

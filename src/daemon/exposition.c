@@ -90,6 +90,7 @@ void status_add_process(struct text *t)
     text_add(t, "restart_error: %s\n", history.error[0] ? history.error : "-");
     text_add(t, "options: %s\n", successor_options());
     text_add(t, "conf_error: %s\n", misconfig_get(MISCONFIG_CONF_FILE, error) ? error : "-");
+    text_add(t, "rereads: %" PRIu64 "\n", history.rereads);
 }
 
 /* By the bits of enum raft_stall. */

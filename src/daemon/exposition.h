@@ -49,7 +49,7 @@ void metric_add_fallback(struct metrics_page *p, bool active, const struct op_st
 void metric_add_stalls(struct metrics_page *p, uint8_t stalls);
 void status_add_stalls(struct text *t, uint8_t stalls);
 
-/* The lines of .status from `pid` to `conf_error`. */
+/* The lines of .status from `pid` to `rereads`. */
 void status_add_process(struct text *t);
 
 #endif

@@ -34,6 +34,7 @@ struct node_options {
     char address[RAFT_ADDRESS_BYTES];        /* where it listens */
     char advertise[RAFT_ADDRESS_BYTES];      /* where others reach it */
     bool advertise_given;                    /* by -advertise */
+    bool moves;                              /* a reread has changed `address` */
     struct keyring *keyring;                 /* read again on SIGHUP */
     const char *join;                        /* HOST:PORT[,HOST:PORT...], or NULL */
     char client_address[RAFT_ADDRESS_BYTES]; /* where it listens for clients, or empty */

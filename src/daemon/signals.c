@@ -68,6 +68,7 @@ static sigset_t all_signals(void)
     sigaddset(&signals, SIGHUP);
     sigaddset(&signals, SIGUSR1);
     sigaddset(&signals, SIGUSR2);
+    sigaddset(&signals, SIGRTMIN);
     return signals;
 }
 
@@ -83,7 +84,10 @@ enum signals_event signals_next(const struct node_options *options)
     sigset_t signals = all_signals();
     service_resend();
     spare_blocks_age();
-    switch (sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1})) {
+    int number = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
+    if (number == SIGRTMIN) /* not a constant */
+        return SIGNALS_REREAD;
+    switch (number) {
     case SIGTERM:
     case SIGINT:
         return SIGNALS_STOP;

@@ -5,6 +5,7 @@
  *
  *     SIGTERM, SIGINT  stop          SIGUSR1  toggle debug logging
  *     SIGHUP           reload keys   SIGUSR2  restart in place (successor.h)
+ *                                    SIGRTMIN the same, with the options of the conf file
  *
  * Thread: the main one, except signals_request_stop().
  */
@@ -18,6 +19,7 @@ enum signals_event {
     SIGNALS_NONE = 0, /* a second has passed, or a signal was handled */
     SIGNALS_STOP,
     SIGNALS_RESTART,
+    SIGNALS_REREAD,
     SIGNALS_KEYS_RELOADED,
 };
 

@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/text.h"
+#include "base/unit_conf.h"
 
 #define HANDOVER_VARIABLE "RAFTFS_HANDOVER"
 
@@ -26,9 +27,14 @@ enum { PREFLIGHT_LIMIT_S = 10, POLL_US = 1000 };
 
 static char binary[2 * PATH_MAX];
 
-/* argv with the preflight's option inserted: name, option, the rest. */
-static char **arguments;
+static struct array arguments; /* argv, each word with its NUL */
 static char options[1024];
+
+/* Both are empty unless the next restart is a reread. */
+static struct {
+    struct array arguments;
+    struct handover records;
+} next;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of changes of the history */
 static struct restart_history history;
@@ -77,6 +83,19 @@ const char *successor_options(void)
     return options;
 }
 
+/* An argv that points into `words`, with `option` behind the name unless that is NULL. */
+static char **list_words(const struct array *words, char *option)
+{
+    struct array list = {0};
+    for (char *at = words->data; at < words->data + words->bytes; at += strlen(at) + 1) {
+        array_append(&list, &at, sizeof(at));
+        if (option && at == words->data)
+            array_append(&list, &option, sizeof(option));
+    }
+    array_append(&list, &(char *){NULL}, sizeof(char *));
+    return (void *)list.data;
+}
+
 /* Symlinks stay unresolved: an upgrade may point one elsewhere. */
 void successor_init(int argc, char **argv)
 {
@@ -84,12 +103,9 @@ void successor_init(int argc, char **argv)
     const char *path = (const char *)getauxval(AT_EXECFN); /* NOLINT(performance-no-int-to-ptr) */
     bool relative = path[0] != '/' && getcwd(here, sizeof(here));
     snprintf(binary, sizeof(binary), "%s%s%s", here, relative ? "/" : "", path);
-    arguments = memory_zalloc(((size_t)argc + 2) * sizeof(*arguments));
-    arguments[0] = memory_strdup(argv[0]);
-    arguments[1] = memory_strdup(SUCCESSOR_PREFLIGHT);
-    for (int i = 1; i < argc; i++)
-        arguments[i + 1] = memory_strdup(argv[i]);
-    describe_options(arguments + 2);
+    for (int i = 0; i < argc; i++)
+        array_append(&arguments, argv[i], strlen(argv[i]) + 1);
+    describe_options(argv + 1);
 }
 
 /* The daemon forks to the background after successor_init(). */
@@ -117,6 +133,49 @@ void successor_note_failure(const char *why)
     pthread_mutex_unlock(&lock);
 }
 
+/* ---- A reread ---- */
+
+static bool rereads(void)
+{
+    return next.arguments.bytes > 0;
+}
+
+static void forget_reread(void)
+{
+    array_free(&next.arguments);
+    handover_free(&next.records);
+}
+
+static bool prepare_reread(const struct handover_reread *record, char why[SUCCESSOR_TEXT_BYTES])
+{
+    handover_add(&next.records, HANDOVER_REREAD, *record);
+    handover_add_data(&next.records, arguments.data, arguments.bytes);
+    return unit_conf_reread(&arguments, &next.arguments, &next.records, why, SUCCESSOR_TEXT_BYTES);
+}
+
+static bool copy_old_arguments(const struct handover *h, struct array *words)
+{
+    struct handover_reread record;
+    struct handover_cursor cursor = {.handover = h};
+    if (!handover_next(&cursor, HANDOVER_REREAD, &record, sizeof(record)))
+        return false;
+    words->bytes = 0;
+    array_append(words, cursor.data, cursor.data_bytes);
+    return true;
+}
+
+char **successor_old_arguments(const struct handover *h, int *argc)
+{
+    static struct array words;
+    static char **argv;
+    if (!copy_old_arguments(h, &words))
+        return NULL;
+    argv = list_words(&words, NULL);
+    for (*argc = 0; argv[*argc]; ++*argc)
+        continue;
+    return argv;
+}
+
 /* ---- The handover ---- */
 
 /* A descriptor, or a negative errno. `h` is as before. */
@@ -128,8 +187,10 @@ static int write_handover(struct handover *h, bool succeeds, uint64_t dropped_li
                                             .restarts = history.restarts + succeeds,
                                             .failures = history.failures,
                                             .debug_log = report_debugging(),
-                                            .dropped_lines = dropped_lines};
+                                            .dropped_lines = dropped_lines,
+                                            .rereads = history.rereads};
     handover_add(h, HANDOVER_PROCESS, record);
+    array_append(&h->records, next.records.records.data, next.records.records.bytes);
     handover_add_text(h, HANDOVER_TEXT_BINARY, binary);
     handover_add_text(h, HANDOVER_TEXT_RESTART_ERROR, succeeds ? "" : history.error);
     int fd = handover_write(h);
@@ -176,6 +237,7 @@ bool successor_take_over(struct handover *h)
 {
     char why[SUCCESSOR_TEXT_BYTES];
     struct handover_process record;
+    struct handover_reread reread;
     const char *number = getenv(HANDOVER_VARIABLE);
     if (!number)
         return false;
@@ -188,6 +250,7 @@ bool successor_take_over(struct handover *h)
     handover_get(h, HANDOVER_PROCESS, record);
     history.restarts = record.restarts;
     history.failures = record.failures;
+    history.rereads = record.rereads + handover_get(h, HANDOVER_REREAD, reread);
     snprintf(history.error, sizeof(history.error), "%s",
              handover_text(h, HANDOVER_TEXT_RESTART_ERROR));
     snprintf(binary, sizeof(binary), "%s", handover_text(h, HANDOVER_TEXT_BINARY));
@@ -207,7 +270,10 @@ static int spawn_preflight(pid_t *child, int input, int output)
     posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
     posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
     posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    int status = posix_spawn(child, binary, &actions, NULL, arguments, environ);
+    char **argv = rereads() ? list_words(&next.arguments, (char[]){SUCCESSOR_PREFLIGHT_REREAD})
+                            : list_words(&arguments, (char[]){SUCCESSOR_PREFLIGHT});
+    int status = posix_spawn(child, binary, &actions, NULL, argv, environ);
+    memory_free(argv);
     posix_spawn_file_actions_destroy(&actions);
     return -status;
 }
@@ -237,6 +303,10 @@ static int judge(int wait_status, const char *output, char answer[SUCCESSOR_TEXT
     if (WIFSIGNALED(wait_status))
         snprintf(answer, SUCCESSOR_TEXT_BYTES, "%.200s was killed by signal %d (%s)", binary,
                  WTERMSIG(wait_status), strsignal(WTERMSIG(wait_status)));
+    else if (strstr(output, "unknown option " SUCCESSOR_PREFLIGHT_REREAD))
+        snprintf(answer, SUCCESSOR_TEXT_BYTES,
+                 "%.200s is too old to take new options in place: stop and start the node instead",
+                 binary);
     else if (strstr(output, "unknown option " SUCCESSOR_PREFLIGHT))
         snprintf(answer, SUCCESSOR_TEXT_BYTES,
                  "%.200s is too old to take over a running node: stop and start the node instead",
@@ -271,8 +341,12 @@ static int run_preflight(int input, int output, char answer[SUCCESSOR_TEXT_BYTES
     return judge(wait_status, line, answer);
 }
 
-int successor_ask(struct handover *h, char answer[SUCCESSOR_TEXT_BYTES])
+int successor_ask(struct handover *h, const struct handover_reread *reread,
+                  char answer[SUCCESSOR_TEXT_BYTES])
 {
+    forget_reread();
+    if (reread && !prepare_reread(reread, answer))
+        return -EINVAL;
     int input = write_handover(h, true, 0);
     int output = input < 0 ? -1 : memfd_create("raftfs-preflight", MFD_CLOEXEC);
     int status = input < 0 ? input : output < 0 ? -errno : 0;
@@ -298,22 +372,46 @@ static int execute(const char *path, struct handover *h, bool succeeds)
     if (fd < 0)
         return fd;
     snprintf(number, sizeof(number), "%d", fd);
+    char **argv = list_words(rereads() ? &next.arguments : &arguments, NULL);
     if (fcntl(fd, F_SETFD, 0) == 0 && setenv(HANDOVER_VARIABLE, number, 1) == 0)
-        execv(path, arguments + 1);
+        execv(path, argv);
     int status = -errno;
+    memory_free(argv);
     close(fd);
     return status;
+}
+
+static _Noreturn void execute_itself(struct handover *h, const char *why)
+{
+    forget_reread();
+    successor_note_failure(why);
+    int status = execute("/proc/self/exe", h, false);
+    report_fatal("the running binary cannot be executed either: %s; start the node again",
+                 strerror(-status));
 }
 
 void successor_exec(struct handover *h)
 {
     char why[SUCCESSOR_TEXT_BYTES];
-    arguments[1] = arguments[0];
     set_descriptor_flags(h, 0);
     int status = execute(binary, h, true);
     snprintf(why, sizeof(why), "%.300s cannot be run: %s", binary, strerror(-status));
-    successor_note_failure(why);
-    status = execute("/proc/self/exe", h, false);
-    report_fatal("the running binary cannot be executed either: %s; start the node again",
-                 strerror(-status));
+    execute_itself(h, why);
+}
+
+void successor_go_back(struct handover *h, const char *why)
+{
+    char text[SUCCESSOR_TEXT_BYTES];
+    struct handover_process record;
+    if (!copy_old_arguments(h, &arguments))
+        return;
+    handover_get(h, HANDOVER_PROCESS, record);
+    h->version = record.version;
+    history.rereads = record.rereads;
+    report_set_debug(record.debug_log);
+    handover_cut(h, HANDOVER_PROCESS); /* to what write_handover() was given */
+    set_descriptor_flags(h, 0);
+    snprintf(text, sizeof(text), "it has returned to its old options, as the new ones fail: %.400s",
+             why);
+    execute_itself(h, text);
 }

@@ -15,6 +15,12 @@
  * daemon executes its own image instead. If the successor dies, those descriptors close, so callers
  * get ENOTCONN as after any crash.
  *
+ * A *reread* is a restart with the options that are now in the conf file (base/unit_conf.h). The
+ * file is read once, before the preflight. That runs as `BINARY --preflight-reread NEW_ARGUMENTS`,
+ * and finds the old arguments in the handover, to compare them (options/changes.h). All else in the
+ * handover describes the old options. So a successor that cannot start *goes back*: it executes
+ * itself with the old arguments, and with the handover that it got.
+ *
  * The state belongs to the process. Thread: the main one, except successor_history().
  */
 #ifndef RAFTFS_DAEMON_SUCCESSOR_H
@@ -22,7 +28,8 @@
 
 #include "base/handover.h"
 
-#define SUCCESSOR_PREFLIGHT "--preflight"
+#define SUCCESSOR_PREFLIGHT        "--preflight"
+#define SUCCESSOR_PREFLIGHT_REREAD "--preflight-reread" /* releases before 0.6.0 refuse it */
 
 enum { SUCCESSOR_TEXT_BYTES = 512 };
 
@@ -35,12 +42,24 @@ bool successor_take_over(struct handover *h);
 /* The preflight reads its handover. 0, or a negative errno with a line in `why`. */
 int successor_read_preflight(struct handover *h, char why[SUCCESSOR_TEXT_BYTES]);
 
-/* Runs the preflight on `h`. 0 with the new version in `answer`, or a negative errno with why not.
+/*
+ * Runs the preflight on `h`. 0 with the new version in `answer`, or a negative errno with why not.
+ * `reread` is NULL if the options stay. successor_exec() uses the options that were asked for last.
  */
-int successor_ask(struct handover *h, char answer[SUCCESSOR_TEXT_BYTES]);
+int successor_ask(struct handover *h, const struct handover_reread *reread,
+                  char answer[SUCCESSOR_TEXT_BYTES]);
 
 /* With no other thread at work. */
 void successor_exec(struct handover *h) __attribute__((noreturn));
+
+/* In a reread, the old arguments, ended by NULL; otherwise NULL. Never freed. */
+char **successor_old_arguments(const struct handover *h, int *argc);
+
+/*
+ * A successor cannot start. Returns only if this is no reread. Call it before anything is applied
+ * or closed: to the store it is a crash.
+ */
+void successor_go_back(struct handover *predecessor, const char *why);
 
 /* Logs and counts a restart that did not happen. */
 void successor_note_failure(const char *why);
@@ -52,6 +71,7 @@ const char *successor_options(void);
 struct restart_history {
     uint64_t pid, pid_start_ticks; /* which together identify the process, also after pid reuse */
     uint64_t restarts, failures;
+    uint64_t rereads;                 /* the restarts that have taken the conf file's options */
     char error[SUCCESSOR_TEXT_BYTES]; /* of the last attempt, or empty */
 };
 struct restart_history successor_history(void);

@@ -16,7 +16,7 @@
 
 struct node;
 
-/* At a start that is no restart in place. `recorded` is the address in the directory. */
+/* At an ordinary start, or in a reread. `recorded` is the address in the directory. */
 void advertising_resume(struct node_options *options, const char *recorded);
 
 /* Once the driver has started. */

@@ -26,6 +26,7 @@
 #include "daemon/mount_slot.h"
 #include "daemon/signals.h"
 #include "daemon/stop_deadline.h"
+#include "daemon/successor.h"
 #include "node/advertising.h"
 #include "node/applier.h"
 #include "node/clients/clients.h"
@@ -82,6 +83,8 @@ static int listen_on(struct node *n, struct raft_net_identity identity,
     const char *bound = n->restart->predecessor
                             ? handover_text(n->restart->predecessor, HANDOVER_TEXT_BOUND)
                             : NULL;
+    if (bound && n->options->moves)
+        bound = identity.listen; /* if that fails, it goes back to the old options */
     if (bound)
         snprintf(before.listen, sizeof(before.listen), "%s", bound);
     if (bound || listened_load(n->dir.path, identity.listen, before.listen))
@@ -193,8 +196,8 @@ static void serve(struct node *n, struct readiness *readiness)
         event = signals_next(n->options);
         if (event == SIGNALS_KEYS_RELOADED)
             note_reloaded_keys(n);
-        else if (event == SIGNALS_RESTART)
-            n->restart->is_due = node_prepare_restart(n);
+        else if (event == SIGNALS_RESTART || event == SIGNALS_REREAD)
+            n->restart->is_due = node_prepare_restart(n, event == SIGNALS_REREAD);
         else if (event == SIGNALS_NONE)
             node_check_directory(n);
     }
@@ -306,7 +309,7 @@ static int run(struct life *life, struct readiness *readiness)
 {
     struct node *n = &life->node;
     int status = init_driver(n);
-    if (status == 0)
+    if (status == 0 && !n->restart->predecessor)
         status = node_find_duplicate(n);
     if (status == 0 && n->options->client_address[0])
         status = clients_open(n);
@@ -316,6 +319,8 @@ static int run(struct life *life, struct readiness *readiness)
         status = verdict_load(&n->integrity->verdict, n);
     if (status == 0)
         status = node_open_snapshots(n, n->restart->predecessor);
+    if (status < 0 && n->restart->predecessor)
+        successor_go_back(n->restart->predecessor, n->why);
     if (status == 0) {
         init_requests(n);
         status = node_start_driver(n);
@@ -397,13 +402,15 @@ int node_run(struct node_options *options, struct node_handovers *handovers,
     stop_deadline_init(options->timeout_ms);
     struct datadir dir;
     struct readiness readiness = {.on_serving = on_serving, .ctx = ctx};
+    struct handover_reread reread;
     bool over;
     enum node_fault fault;
     why[0] = '\0';
     int status = open_directory(&dir, options, &handovers->predecessor, why);
     if (status < 0)
         return status;
-    if (handovers->predecessor.records.bytes == 0)
+    if (handovers->predecessor.records.bytes == 0 ||
+        handover_get(&handovers->predecessor, HANDOVER_REREAD, reread))
         advertising_resume(options, dir.identity.address);
     do {
         status = live(&dir, options, handovers, &readiness, &fault, why);

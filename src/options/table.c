@@ -3,46 +3,47 @@
 
 #include <string.h>
 
+#include "options/changes.h"
 #include "options/values.h"
 
 static const struct option_row rows[] = {
-    {"id", FORM_BOTH, true, FOR_ALL, options_set_name},
-    {"addr", FORM_BOTH, true, FOR_MEMBERS, options_set_addr},
-    {"advertise", FORM_BOTH, true, FOR_MEMBERS, options_set_advertise},
-    {"join", FORM_BOTH, true, FOR_MEMBERS, options_set_join},
-    {"bootstrap", FORM_BOTH, false, FOR_MEMBERS, options_set_bootstrap},
-    {"bootstrap-expect", FORM_BOTH, true, FOR_MEMBERS, options_set_bootstrap_expect},
-    {"bootstrap_expect", FORM_O, true, FOR_MEMBERS, options_set_bootstrap_expect},
-    {"client-addr", FORM_BOTH, true, FOR_MEMBERS, options_set_client_addr},
-    {"connect", FORM_BOTH, true, FOR_ALL, options_set_connect},
-    {"data", FORM_BOTH, true, FOR_ALL, options_set_data},
-    {"key", FORM_BOTH, true, FOR_ALL, options_set_key_file},
-    {"new-key", FORM_DASH, false, FOR_ALL, options_print_new_key},
-    {"nonvoter", FORM_BOTH, false, FOR_MEMBERS, options_set_nonvoter},
-    {"nomount", FORM_DASH, false, FOR_MEMBERS, options_set_nomount},
-    {"recover", FORM_DASH, false, FOR_MEMBERS, options_set_recover},
-    {"force", FORM_DASH, false, FOR_ALL, options_set_force},
-    {"cut-log", FORM_DASH, false, FOR_ALL, options_set_cut_log},
-    {"restore", FORM_DASH, true, FOR_MEMBERS, options_set_restore},
-    {"check-backup", FORM_DASH, true, FOR_ALL, options_set_check_backup},
-    {"help", FORM_DASH, false, FOR_ALL, options_print_help},
-    {"version", FORM_DASH, false, FOR_ALL, options_print_version},
-    {"timeout", FORM_O, true, FOR_ALL, options_set_timeout},
-    {"lock_lease", FORM_O, true, FOR_MEMBERS, options_set_lock_lease},
-    {"consistency", FORM_O, true, FOR_ALL, options_set_consistency},
-    {"lease", FORM_O, true, FOR_MEMBERS, options_set_lease},
-    {"voters", FORM_O, true, FOR_MEMBERS, options_set_voters},
-    {"remove_after", FORM_O, true, FOR_MEMBERS, options_set_remove_after},
-    {"snapshot", FORM_O, true, FOR_MEMBERS, options_set_snapshot},
-    {"keep", FORM_O, true, FOR_MEMBERS, options_set_retention},
-    {"history", FORM_O, true, FOR_MEMBERS, options_set_history},
-    {"scrub", FORM_O, true, FOR_MEMBERS, options_set_scrub},
-    {"linger", FORM_O, true, FOR_ALL, options_set_linger},
-    {"stop", FORM_O, true, FOR_ALL, options_set_stop},
-    {"log", FORM_O, true, FOR_ALL, options_set_log},
-    {"protect", FORM_O, true, FOR_ALL, options_set_protect},
-    {"special", FORM_O, true, FOR_ALL, options_set_special},
-    {"spin", FORM_O, true, FOR_ALL, options_set_spin},
+    {"id", FORM_BOTH, true, FOR_ALL, options_set_id, change_id},
+    {"addr", FORM_BOTH, true, FOR_MEMBERS, options_set_addr, change_freely},
+    {"advertise", FORM_BOTH, true, FOR_MEMBERS, options_set_advertise, change_freely},
+    {"join", FORM_BOTH, true, FOR_MEMBERS, options_set_join, change_join},
+    {"bootstrap", FORM_BOTH, false, FOR_MEMBERS, options_set_bootstrap, change_freely},
+    {"bootstrap-expect", FORM_BOTH, true, FOR_MEMBERS, options_set_bootstrap_expect, change_freely},
+    {"bootstrap_expect", FORM_O, true, FOR_MEMBERS, options_set_bootstrap_expect, change_freely},
+    {"client-addr", FORM_BOTH, true, FOR_MEMBERS, options_set_client_addr, change_freely},
+    {"connect", FORM_BOTH, true, FOR_ALL, options_set_connect, change_connect},
+    {"data", FORM_BOTH, true, FOR_ALL, options_set_data, change_data},
+    {"key", FORM_BOTH, true, FOR_ALL, options_set_key_file, change_key},
+    {"new-key", FORM_DASH, false, FOR_ALL, options_print_new_key, change_never},
+    {"nonvoter", FORM_BOTH, false, FOR_MEMBERS, options_set_nonvoter, change_freely},
+    {"nomount", FORM_DASH, false, FOR_MEMBERS, options_set_nomount, change_nomount},
+    {"recover", FORM_DASH, false, FOR_MEMBERS, options_set_recover, change_never},
+    {"force", FORM_DASH, false, FOR_ALL, options_set_force, change_never},
+    {"cut-log", FORM_DASH, false, FOR_ALL, options_set_cut_log, change_never},
+    {"restore", FORM_DASH, true, FOR_MEMBERS, options_set_restore, change_never},
+    {"check-backup", FORM_DASH, true, FOR_ALL, options_set_check_backup, change_never},
+    {"help", FORM_DASH, false, FOR_ALL, options_print_help, change_never},
+    {"version", FORM_DASH, false, FOR_ALL, options_print_version, change_never},
+    {"timeout", FORM_O, true, FOR_ALL, options_set_timeout, change_freely},
+    {"lock_lease", FORM_O, true, FOR_MEMBERS, options_set_lock_lease, change_freely},
+    {"consistency", FORM_O, true, FOR_ALL, options_set_consistency, change_consistency},
+    {"lease", FORM_O, true, FOR_MEMBERS, options_set_lease, change_freely},
+    {"voters", FORM_O, true, FOR_MEMBERS, options_set_voters, change_freely},
+    {"remove_after", FORM_O, true, FOR_MEMBERS, options_set_remove_after, change_freely},
+    {"snapshot", FORM_O, true, FOR_MEMBERS, options_set_snapshot, change_freely},
+    {"keep", FORM_O, true, FOR_MEMBERS, options_set_retention, change_freely},
+    {"history", FORM_O, true, FOR_MEMBERS, options_set_history, change_freely},
+    {"scrub", FORM_O, true, FOR_MEMBERS, options_set_scrub, change_freely},
+    {"linger", FORM_O, true, FOR_ALL, options_set_linger, change_linger},
+    {"stop", FORM_O, true, FOR_ALL, options_set_stop, change_freely},
+    {"log", FORM_O, true, FOR_ALL, options_set_log, change_freely},
+    {"protect", FORM_O, true, FOR_ALL, options_set_protect, change_protect},
+    {"special", FORM_O, true, FOR_ALL, options_set_special, change_freely},
+    {"spin", FORM_O, true, FOR_ALL, options_set_spin, change_freely},
 };
 
 enum { ROWS = sizeof(rows) / sizeof(rows[0]), FIRST_VAL = 256 /* above the short options */ };
@@ -54,6 +55,14 @@ const struct option_row *options_find_row(const char *text, enum option_form for
         if (row->form & form && strlen(row->name) == bytes && strncmp(row->name, text, bytes) == 0)
             return row;
     return NULL;
+}
+
+int options_check_changes(const struct options *o, const struct options *old)
+{
+    int status = OPTIONS_RUN;
+    for (const struct option_row *row = rows; row < rows + ROWS && status == OPTIONS_RUN; row++)
+        status = row->check_change(o, old);
+    return status == OPTIONS_RUN ? change_others(o, old) : status;
 }
 
 const struct option *options_for_getopt(void)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * table.h - every option but -f and those of FUSE, a row each. To add one, give it a row, a parser
- * in values.c, and lines in usage.c and raftfs(8).
+ * in values.c, and lines in usage.c and raftfs(8). The row must say whether the option can change
+ * under a mount: the compiler warns of a missing column.
  */
 #ifndef RAFTFS_OPTIONS_TABLE_H
 #define RAFTFS_OPTIONS_TABLE_H
@@ -24,6 +25,7 @@ struct option_row {
     bool has_value;
     enum option_users users;
     int (*set)(struct options *o, const char *value);
+    int (*check_change)(const struct options *o, const struct options *old); /* changes.h */
 };
 
 /* The row of NAME or NAME=VALUE, if it can be written in that form; or NULL. */

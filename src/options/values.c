@@ -39,6 +39,7 @@ int options_set_key_file(struct options *o, const char *path)
     if (snprintf(o->text.key_path, sizeof(o->text.key_path), "%s%s%s", here, *here ? "/" : "",
                  path) >= ABSOLUTE_BYTES)
         return options_fail(OPTIONS_FAILED, "-key %s: %s", path, strerror(ENAMETOOLONG));
+    o->given.key = path;
     o->key_file = o->text.key_path;
     return OPTIONS_RUN;
 }
@@ -290,6 +291,12 @@ static int add_addresses(char list[OPTIONS_LIST_BYTES], const char *option, cons
     return OPTIONS_RUN;
 }
 
+int options_set_id(struct options *o, const char *value)
+{
+    o->given.name = value;
+    return options_set_name(o, value);
+}
+
 int options_set_addr(struct options *o, const char *value)
 {
     return set_address(o->node.address, "-addr", value);
@@ -322,7 +329,7 @@ int options_set_connect(struct options *o, const char *value)
 
 int options_set_data(struct options *o, const char *value)
 {
-    o->node.data_dir = value;
+    o->node.data_dir = o->given.data = value;
     return OPTIONS_RUN;
 }
 

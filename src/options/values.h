@@ -28,6 +28,7 @@ int options_set_special(struct options *o, const char *value);
 int options_set_protect(struct options *o, const char *value);
 int options_set_log(struct options *o, const char *value);
 int options_set_name(struct options *o, const char *name);
+int options_set_id(struct options *o, const char *value);
 int options_set_addr(struct options *o, const char *value);
 int options_set_advertise(struct options *o, const char *value);
 int options_set_client_addr(struct options *o, const char *value);

@@ -19,6 +19,7 @@ MAY_INCLUDE: dict[str, list[str]] = {
     "daemon": ["fuse", "raft", "store"],
     "node": ["daemon", "feed", "fuse", "raft", "store"],
     "client": ["daemon", "feed", "fuse", "raft", "store"],
+    "options": ["host", "raft"],
     "access": [],
     "ctl": ["access"],
     "http": ["access"],

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * restart.c - `raftfsctl restart`: sends SIGUSR2 to the daemon, and waits for the outcome.
+ * restart.c - `raftfsctl restart`: sends SIGUSR2 to the daemon, and waits for the outcome. With
+ * --reread it sends SIGRTMIN, and `rereads` takes the place of `restarts` below.
  *
  * That signal kills a process that does not expect it. So it is sent only if .status has the line
  * `restarts`, and through a pidfd whose process has the start time that .status gives: in another
@@ -42,6 +43,12 @@ static int read_status(const struct ctl *ctl, struct facts *facts)
 static bool differs(const struct facts *a, const struct facts *b, const char *key)
 {
     return strcmp(facts_get(a, key), facts_get(b, key)) != 0;
+}
+
+/* The line of .status that counts this kind of restart. */
+static const char *counter(const struct ctl *ctl)
+{
+    return ctl->reread ? "rereads" : "restarts";
 }
 
 /* ---- The daemon's process ---- */
@@ -98,7 +105,7 @@ static int not_permitted(const char *name)
 }
 
 /* Sets *pidfd if the signal was sent. */
-static int signal_daemon(const struct facts *facts, int *pidfd)
+static int signal_daemon(const struct ctl *ctl, const struct facts *facts, int *pidfd)
 {
     const char *name = facts_get(facts, "id");
     pid_t pid = (pid_t)strtol(facts_get(facts, "pid"), NULL, 10);
@@ -106,15 +113,14 @@ static int signal_daemon(const struct facts *facts, int *pidfd)
     if (fd < 0 && (errno == ESRCH || errno == EINVAL || errno == ENOENT)) /* or a thread's id */
         return not_found(name, pid);
     if (fd < 0)
-        return ctl_fail(CTL_FAILED,
-                        "restart %s: pidfd_open: %s; send SIGUSR2 to its daemon instead", name,
-                        strerror(errno));
+        return ctl_fail(CTL_FAILED, "restart %s: pidfd_open: %s; send %s to its daemon instead",
+                        name, strerror(errno), ctl->reread ? "SIGRTMIN" : "SIGUSR2");
     unsigned long long ticks = start_ticks(fd);
     if (ticks == 0 && !signal_process(fd, 0) && errno == EPERM) /* /proc has hidepid */
         return not_permitted(name);
     if (ticks == 0 || ticks != strtoull(facts_get(facts, "pid_start_ticks"), NULL, 10))
         return not_found(name, pid);
-    if (!signal_process(fd, SIGUSR2))
+    if (!signal_process(fd, ctl->reread ? SIGRTMIN : SIGUSR2))
         return errno == EPERM ? not_permitted(name) : not_found(name, pid);
     *pidfd = fd;
     return CTL_DONE;
@@ -131,7 +137,7 @@ static _Noreturn void observe(const struct ctl *ctl, pid_t parent, const struct 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     int error = getppid() == parent ? 0 : ESRCH;
     while (!error && (error = read_status(ctl, after)) == 0 &&
-           !differs(before, after, "restarts") && !differs(before, after, "restart_failures"))
+           !differs(before, after, counter(ctl)) && !differs(before, after, "restart_failures"))
         poll(NULL, 0, POLL_MS);
     _exit(error);
 }
@@ -201,9 +207,9 @@ static int report(const struct ctl *ctl, int error, const struct facts *before,
     if (error)
         return ctl_fail(CTL_FAILED, "restart %s: the outcome is unknown: %s/.status: %s", name,
                         ctl->mount, strerror(error));
-    if (!differs(before, after, "restarts"))
-        return ctl_fail(CTL_FAILED, "%s was not restarted, and keeps serving: %s", name,
-                        facts_get(after, "restart_error"));
+    if (!differs(before, after, counter(ctl)) || !*facts_get(after, counter(ctl)))
+        return ctl_fail(CTL_FAILED, "%s was not restarted%s, and keeps serving: %s", name,
+                        ctl->reread ? " with new options" : "", facts_get(after, "restart_error"));
     print_success(ctl, before, after);
     return CTL_DONE;
 }
@@ -223,11 +229,17 @@ int ctl_restart(const struct ctl *ctl)
                         "restart %s: its daemon is too old to restart in place, so no signal was "
                         "sent. Stop it and start the new version",
                         name);
+    if (!*facts_get(before, counter(ctl)))
+        return ctl_fail(
+            CTL_FAILED,
+            "restart %s: its daemon (raftfs %s) is too old for --reread, so no signal was "
+            "sent. Upgrade it first with raftfsctl restart",
+            name, facts_get(before, "version"));
     struct facts *after =
         mmap(NULL, sizeof(*after), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (after == MAP_FAILED)
         return ctl_fail(CTL_FAILED, "restart %s: %s", name, strerror(errno));
-    status = signal_daemon(before, &daemon);
+    status = signal_daemon(ctl, before, &daemon);
     if (status != CTL_DONE)
         return status;
     ctl_progress("restarting %s …", name);

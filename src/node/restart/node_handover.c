@@ -6,11 +6,14 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 #include "base/build.h"
 #include "base/level.h"
 #include "base/report.h"
 #include "daemon/successor.h"
+#include "feed/socket.h"
 #include "node/identity/identity_state.h"
 #include "node/requests/requests.h"
 #include "node/snapshot/catchup.h"
@@ -82,14 +85,47 @@ int node_preflight(const struct node_options *options, const struct handover *h,
     return status;
 }
 
-static int ask_successor(struct node *n, char answer[SUCCESSOR_TEXT_BYTES])
+static long port_of(const char *address)
+{
+    return *address ? strtol(strrchr(address, ':') + 1, NULL, 10) : 0;
+}
+
+/* A port of the running daemon is busy now, so only the successor can try it. */
+static int check_port(const char *option, const char *address, const struct node_options *old,
+                      char why[NODE_WHY_BYTES])
+{
+    long port = port_of(address);
+    bool is_own = port == port_of(old->address) || port == port_of(old->client_address);
+    int fd = socket_listen(address);
+    if (fd >= 0)
+        close(fd);
+    if (fd >= 0 || (fd == -EADDRINUSE && is_own))
+        return 0;
+    snprintf(why, NODE_WHY_BYTES, "%s %s: %s; give a free port at an address of this host", option,
+             address, uv_strerror(fd));
+    return fd;
+}
+
+int node_preflight_ports(const struct node_options *options, const struct node_options *old,
+                         char why[NODE_WHY_BYTES])
+{
+    int status = 0;
+    if (strcmp(options->address, old->address) != 0)
+        status = check_port("-addr", options->address, old, why);
+    if (status == 0 && options->client_address[0] &&
+        strcmp(options->client_address, old->client_address) != 0)
+        status = check_port("-client-addr", options->client_address, old, why);
+    return status;
+}
+
+static int ask_successor(struct node *n, bool rereads, char answer[SUCCESSOR_TEXT_BYTES])
 {
     struct handover h = {0};
     const struct handover_formats formats = formats_at(store_level(n->store));
     array_append(&h.records, n->restart->successor->records.data,
                  n->restart->successor->records.bytes);
     handover_add(&h, HANDOVER_FORMATS, formats);
-    int status = successor_ask(&h, answer);
+    int status = successor_ask(&h, rereads ? &(struct handover_reread){0} : NULL, answer);
     handover_free(&h);
     return status;
 }
@@ -108,10 +144,10 @@ static void announce_failure(struct inbox_item *item)
 
 _Static_assert((int)MOUNT_WHY_BYTES <= (int)SUCCESSOR_TEXT_BYTES, "one buffer takes either reason");
 
-bool node_prepare_restart(struct node *n)
+bool node_prepare_restart(struct node *n, bool rereads)
 {
     char answer[SUCCESSOR_TEXT_BYTES];
-    if (ask_successor(n, answer) == 0) {
+    if (ask_successor(n, rereads, answer) == 0) {
         report_info("restarting in place: raftfs %s to %s", build_text, answer);
         if (!n->mount || mount_suspend(n->mount, answer) == 0)
             return true;

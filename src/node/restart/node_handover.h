@@ -21,8 +21,12 @@ struct restart {
 int node_preflight(const struct node_options *options, const struct handover *h,
                    char why[NODE_WHY_BYTES]);
 
-/* SIGUSR2. True: the successor accepts, and the mount is at rest. False: the node serves on. */
-bool node_prepare_restart(struct node *n);
+/* Likewise: whether it could listen on the addresses that a reread changes. */
+int node_preflight_ports(const struct node_options *options, const struct node_options *old,
+                         char why[NODE_WHY_BYTES]);
+
+/* True: the successor accepts, and the mount is at rest. False: the node serves on. */
+bool node_prepare_restart(struct node *n, bool rereads);
 
 /* Fills in the successor's handover, once nothing is applied or pending any more. */
 void node_save(struct node *n);

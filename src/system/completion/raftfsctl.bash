@@ -79,7 +79,7 @@ _raftfsctl() {
     *:diff) mapfile -t COMPREPLY < <(compgen -f -W '--to --last -m' -- "$word") && return ;;
     *:undo) mapfile -t COMPREPLY < <(compgen -f -W '--to --last --dry-run --delete --skip-missing --exclude -m -o' -- "$word") && return ;;
     *:forget) mapfile -t COMPREPLY < <(compgen -f -W '--dry-run --yes' -- "$word") && return ;;
-    *:restart) words='-m -t' ;;
+    *:restart) words='--reread -m -t' ;;
     *:verify) words='--deep -m -t' ;;
     *:get | *:put | *:rm)
         if [[ $command:$word == put:-* ]]; then

@@ -694,7 +694,7 @@ SCRIPTS = {
             for k in 2 3; do
                 await "quorum: yes 3/3"
                 sed -i 's|^OPTIONS=|&-key /etc/raftfs/key |' /etc/raftfs/node$k.conf
-                systemctl restart raftfs@node$k
+                raftfsctl -m /var/lib/raftfs/node$k restart --reread
             done
             await "quorum: yes 3/3"
             cat /etc/raftfs/key.new /etc/raftfs/key.old >/etc/raftfs/key

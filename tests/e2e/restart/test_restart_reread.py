@@ -1,0 +1,307 @@
+# SPDX-License-Identifier: MIT
+"""raftfsctl restart --reread: new options under a mount, or the old ones and the reason."""
+import contextlib
+import os
+import shlex
+import socket
+import subprocess
+
+import pytest
+
+from cluster import PATIENCE_S, free_port, no_quorum, until_done
+from commands import CTL, fails
+from key_files import new_key, put_keys
+from locking import holder, is_free, opened
+from released import SIXTH, released
+from restarts import install, restart, try_restart
+
+CALM = f"-o timeout={PATIENCE_S} -o lock_lease=60"
+
+
+class Unit:
+    """Runs a node as the unit does: what follows -f on its command line comes from a conf file."""
+
+    def __init__(self, node, more=CALM, join=None):
+        self.node, self.path = node, f"{node.data}.conf"
+        self.options = shlex.join(node.argv(join)[2:-1])
+        self.edit(more)
+        node.environment["RAFTFS_UNIT_CONF"] = self.path
+        node.start(join, shlex.split(more))
+
+    def write(self, text):
+        with open(f"{self.path}.new", "w") as f:
+            f.write(text)
+        os.rename(f"{self.path}.new", self.path)
+
+    def edit(self, more, lines=""):
+        self.write(f"OPTIONS={self.options} {more}\nMOUNTPOINT={self.node.mount}\n{lines}")
+
+    def replace(self, old, new):
+        assert old in self.options
+        self.options = self.options.replace(old, new)
+
+    def reread(self, more=CALM):
+        self.edit(more)
+        r = try_restart(self.node.mount, "--reread")
+        assert r.returncode == 0 and r.stdout.startswith("restarted ") and not r.stderr, r
+        status = self.node.status()
+        assert shlex.split(status["options"]) == shlex.split(f"-f {self.options} {more} {self.node.mount}")
+        return status
+
+    def fails(self, words, restarts=0):
+        before = self.node.status()
+        r = try_restart(self.node.mount, "--reread")
+        assert r.returncode == 1 and words in r.stderr and not r.stdout, r
+        after = self.node.status()
+        assert (after["options"], after["rereads"]) == (before["options"], before["rereads"])
+        assert int(after["restarts"]) == int(before["restarts"]) + restarts
+        return r.stderr
+
+
+@contextlib.contextmanager
+def undisturbed(node, other=None):
+    """A lock, an open file and a removed one last through the block."""
+    until_done(lambda: node.write("lock", ""))
+    with holder(node.path("lock")), opened(node.path("log")) as log, opened(node.path("removed")) as removed:
+        os.write(log, b"before ")
+        os.unlink(node.path("removed"))
+        os.pwrite(removed, b"new" * 100_000, 0)
+        yield
+        os.write(log, b"after")
+        assert os.pread(removed, 400_000, 0) == b"new" * 100_000
+        with opened((other or node).path("lock")) as fd:
+            assert not is_free(fd)
+    assert (other or node).read("log") == "before after"
+
+
+def test_options_change_and_stay(cluster):
+    node = cluster.add()
+    unit = Unit(node)
+    with undisturbed(node):
+        unit.edit(f"{CALM} -o history=off")
+        assert "raftfsctl restart --reread" in try_restart(node.mount).stderr
+        assert node.status()["history"] == "on"
+        status = unit.reread("-o history=off,consistency=fallback,lock_lease=90,special=visible,timeout=31 "
+                             "-o keep=2h,scrub=off,snapshot=0,lease=off,log=debug,x-note='a b'")
+        assert not os.path.exists(f"{node.data}/history.db")
+        for _ in "reread", "plain restart":
+            keys = "history", "consistency", "lock_lease_ms", "conf_error", "rereads"
+            assert [status[key] for key in keys] == ["off", "fallback", "90000", "-", "1"]
+            assert ".status" in os.listdir(node.mount)
+            restart(node)
+            status = node.status()
+        status = unit.reread()
+        assert (status["history"], status["consistency"], status["conf_error"]) == ("on", "linearizable", "-")
+        assert ".status" not in os.listdir(node.mount)
+        node.write("recorded", "value")
+        node.wait("health", lambda s: s["health"] == "ok")
+    assert "recorded" in subprocess.check_output([CTL, "log", node.path("recorded")], text=True)
+
+
+def test_refusals_name_the_cause(cluster, top):
+    node = cluster.add()
+    unit = Unit(node, f"{CALM} -o fsname=one")
+    key, secret = put_keys(node, new_key())[1], new_key()
+    os.mkdir(f"{top}/elsewhere")
+    with undisturbed(node), socket.create_server(("127.0.0.1", 0)) as busy:
+        port = busy.getsockname()[1]
+        for more, words in [
+                ("", "-o fsname cannot change"),
+                ("-o fsname=two", "-o fsname cannot change"),
+                ("-o fsname=one,ro", "-o ro cannot change"),
+                ("-o fsname=one,protect=on", "-o protect cannot change"),
+                ("-o fsname=one,consistency=local", "-o consistency cannot change"),
+                ("-o histroy=off", "did you mean -o history=off?"),
+                ("-o timeout=soon", "timeout=soon: give seconds"),
+                ("-o stop=linger", "needs -o linger"),
+                ("-o timeout=5,timeout=6", "line 1: the option timeout is given again"),
+                ("-o fsname=one -join a:1;b:1", "write -join a:1,b:1"),
+                ("-nomount", "-nomount and a mount point"),
+                ("# a comment", "starts no comment"),
+                ("--version", "--version runs no node"),
+                ("--new-key", "--new-key runs no node"),
+                ("--recover", "--recover runs no node"),
+                ("-client-addr 127.0.0.1:1", "-client-addr needs -key"),
+                (f"-o fsname=one -key {top}/missing", f"{top}/missing"),
+                (f"-o fsname=one -key {key} -client-addr 127.0.0.1:{port}",
+                 f"-client-addr 127.0.0.1:{port}: address")]:
+            unit.edit(more)
+            unit.fails(words)
+        for old, new, words in [("-id node1", "-id other", "-id cannot change"),
+                                (node.data, f"{top}/elsewhere", "-data cannot change"),
+                                (node.address, f"127.0.0.1:{port}", f"-addr 127.0.0.1:{port}: address"),
+                                (f"-addr {node.address}", f"-key {key} -connect a:1", "-connect cannot")]:
+            unit.write(f"OPTIONS={unit.options.replace(old, new)} -o fsname=one\nMOUNTPOINT={node.mount}\n")
+            unit.fails(words)
+        for lines, words in [("TZ=Asia/Tokyo", "line 3: TZ= cannot change"),
+                             (f"KEY={secret}", "line 3: KEY= has no")]:
+            unit.edit("-o fsname=one", lines)
+            assert secret not in unit.fails(words)
+        unit.write(f"OPTIONS={unit.options} -o fsname=one\nMOUNTPOINT={top}/elsewhere\n")
+        unit.fails("line 2: MOUNTPOINT= cannot change")
+        os.unlink(unit.path)
+        unit.fails(f"{unit.path}, cannot be read: No such file")
+        unit.edit(f"{CALM} -o fsname=one")
+        restart(node)  # with none of the refused options
+        assert node.status()["options"] == shlex.join(node.start_argv[1:])
+
+
+def test_it_needs_a_conf_file_that_made_the_command_line(cluster):
+    node = cluster.add()
+    node.start()
+    fails([CTL, "-m", node.mount, "restart", "--reread"], 1, "it has no conf file")
+    fails([CTL, "-m", node.mount, "status", "--reread"], 2, "applies only to restart")
+    node.stop()
+    unit = Unit(node)
+    node.stop()
+    node.start()
+    unit.fails("does not have the earlier OPTIONS=")
+
+
+def test_a_successor_that_cannot_start_goes_back(cluster, top):
+    node = cluster.add()
+    real, node.program = os.path.abspath(node.program), f"{top}/raftfs"
+    install(node.program, real)
+    unit = Unit(node)
+    key, port = put_keys(node, "none", new_key())[1], node.address.split(":")[1]
+    with undisturbed(node):
+        # Only the successor can try a port that the daemon has now.
+        unit.edit(f"{CALM} -key {key} -client-addr 0.0.0.0:{port} -o history=off")
+        assert "returned to its old options" in unit.fails("cannot listen for clients", restarts=1)
+        with socket.create_server(("127.0.0.2", int(port))):
+            unit.write(f"OPTIONS={unit.options.replace('127.0.0.1', '127.0.0.2')}\nMOUNTPOINT={node.mount}\n")
+            unit.fails(f"cannot listen on 127.0.0.2:{port}", restarts=1)
+        unit.edit(f"{CALM} -key {key}")
+        install(node.program, script=f'[ "$1" = --preflight-reread ] || rm {key}\nexec {real} "$@"')
+        unit.fails(key, restarts=1)
+        install(node.program, real)
+        status = node.status()
+        assert (status["history"], status["address"]) == ("on", node.address)
+        assert "edit is ignored" in status["conf_error"]
+        assert unit.reread(f"{CALM} -o history=off")["restart_error"] == "-"
+
+
+def test_a_relative_key_is_found_as_at_the_start(cluster, top, monkeypatch):
+    monkeypatch.chdir(top)
+    node = cluster.add()
+    unit = Unit(node)
+    name = os.path.relpath(put_keys(node, new_key())[1])
+    access = unit.reread(f"{CALM} -key {name}")["access"]
+    assert "key" in access
+    restart(node)
+    assert node.status()["access"] == access
+    unit.reread()
+    node.wait("the warning", lambda s: "running without its key" in s["health"])
+
+
+@pytest.mark.long
+def test_members_move_and_change_the_cluster_s_settings(cluster):
+    first = cluster.add()
+    units = [Unit(first), *(Unit(cluster.add(), join=first.address) for _ in range(2))]
+    cluster.wait_whole()
+    first.wait_level()
+    with undisturbed(first, cluster.nodes[1]):
+        for unit in units:
+            address = f"127.0.0.1:{free_port()}"
+            unit.replace(f"-addr {unit.node.address}", f"-addr {address}")
+            assert unit.reread(f"{CALM} -o voters=3,remove_after=1h")["address"] == address
+            for node in cluster.nodes:
+                node.wait("the new address", lambda s: s[f"member.{unit.node.name}"].startswith(address)
+                          and s["quorum"] == "yes 3/3")
+        first.wait("the limit", lambda s: s.get("voter_limit") == "3")
+        first.hear("(-o remove_after)")
+    cluster.wait_equal()
+
+
+def test_a_wrong_join_is_corrected(cluster):
+    first, second = cluster.add(), cluster.add()
+    first.start()
+    wrong = f"127.0.0.1:{free_port()}"
+    unit = Unit(second, join=wrong)
+    unit.replace(wrong, first.address)
+    unit.reread()
+    cluster.wait_whole()
+
+
+def test_a_node_without_a_mount(cluster):
+    node = cluster.add()
+    conf = f"{node.data}.conf"
+    node.environment["RAFTFS_UNIT_CONF"] = conf
+    with open(conf, "w"):
+        node.start_argv = [*node.argv()[:-1], "-nomount"]
+    node.restart()
+    with open(conf, "w") as f:
+        f.write("OPTIONS=-o history=off\n")
+    r = try_restart(node.data, "--reread")
+    with open(f"{node.data}/.status") as f:
+        assert r.returncode == 0 and "\nhistory: off\n" in f.read(), r
+
+
+@pytest.mark.long
+def test_clients(fleet):
+    member = fleet.add()
+    member.own_options = member.own_options[:2]
+    serving = Unit(member)
+    member.wait_level()
+    serving.reread(f"{CALM} -client-addr {member.client_address}")
+    client = fleet.new_client(fleet.volume("app", "rw"))
+    unit = Unit(client, f"-o timeout={PATIENCE_S}")
+    client.wait_healthy()
+    with undisturbed(client):
+        address = f"127.0.0.1:{free_port()}"
+        serving.reread(f"{CALM} -client-addr {address}")
+        unit.replace(member.client_address, address)
+        assert unit.reread(f"-o timeout={PATIENCE_S},consistency=fallback")["consistency"] == "fallback"
+        client.wait_healthy()
+        unit.edit("-o history=1G")
+        unit.fails("history is for members")
+
+    reader = fleet.new_client(fleet.credential("reader", "app"))
+    reader.address = address
+    reading = Unit(reader, "")
+    reader.wait_healthy()
+    reading.edit("-o consistency=fallback")
+    reading.fails("local, the default of a read-only client")
+    reading.edit("-o linger=60s")
+    reading.fails("linger cannot begin")
+    assert reading.reread("-o consistency=local")["consistency"] == "local"
+
+    unit.reread("-o consistency=fallback,timeout=0.5")
+    member.stop()
+    client.wait("the fallback", lambda s: s["fallback"] == "yes")
+    assert client.read("log") == "before after"
+    unit.reread("-o timeout=0.5")
+    with no_quorum():
+        client.read("log")
+
+
+def test_local_reads_stay_local(cluster):
+    unit = Unit(cluster.add(), "-o consistency=local")
+    unit.edit("")
+    unit.fails("-o consistency cannot change")
+    unit.edit("-o consistency=local,linger=60s")
+    unit.fails("linger cannot begin")
+    assert unit.reread("-o consistency=local,history=off")["consistency"] == "local"
+
+
+@pytest.mark.long
+def test_with_the_release_before_it(cluster, top):
+    """The other member keeps the feature level at that of the release."""
+    old, node = cluster.add(), cluster.add()
+    real, node.program = os.path.abspath(node.program), f"{top}/raftfs"
+    old.program = released(SIXTH)
+    install(node.program, released(SIXTH))
+    old.start()
+    unit = Unit(node, join=old.address)
+    cluster.wait_whole()
+    with undisturbed(node):
+        install(node.program, real)
+        fails([CTL, "-m", node.mount, "restart", "--reread"], 1, "too old for --reread")
+        restart(node)
+        unit.reread(f"{CALM} -o history=off")
+        install(node.program, released(SIXTH))
+        unit.fails("too old to take new options")
+        restart(node)
+        status = node.status()
+        assert status["version"].startswith("0.5.0")
+        assert (status["history"], status["conf_error"]) == ("off", "-")
