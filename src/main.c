@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /* main.c - command line -> configuration -> node. */
 #include <errno.h>
+#include <linux/magic.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 
 #include "background.h"
 #include "base/build.h"
@@ -202,11 +204,30 @@ static int run_successor(int argc, char **argv, struct node_handovers *handovers
     return run_node(&options, handovers, why);
 }
 
+/* statfs(2) comes first, since a look at the mount point may wait for a quorum. */
+static bool is_in_mount(const char *path, const char *mountpoint)
+{
+    struct statfs fs;
+    struct stat file, mount;
+    size_t n = strlen(mountpoint);
+    if (strncmp(path, mountpoint, n) == 0 && path[n] == '/')
+        return true;
+    return statfs(path, &fs) == 0 && fs.f_type == FUSE_SUPER_MAGIC && stat(path, &file) == 0 &&
+           stat(mountpoint, &mount) == 0 && file.st_dev == mount.st_dev;
+}
+
 static int check_reread(const struct options *options, const struct options *old,
                         char why[NODE_WHY_BYTES])
 {
     bool has_new_key =
         options->key_file && (!old->key_file || strcmp(options->key_file, old->key_file) != 0);
+    /* The successor would wait for itself. */
+    if (has_new_key && options->node.mountpoint &&
+        is_in_mount(options->key_file, options->node.mountpoint)) {
+        snprintf(why, NODE_WHY_BYTES, "-key %.800s is inside the mount: choose a file outside",
+                 options->key_file);
+        return -EINVAL;
+    }
     if (has_new_key && lacks_connect(&options->node, why))
         return -EINVAL;
     return node_preflight_ports(&options->node, &old->node, why);

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import shlex
+import shutil
 import socket
 import subprocess
 
@@ -105,6 +106,9 @@ def test_refusals_name_the_cause(cluster, top):
     os.mkdir(f"{top}/elsewhere")
     with undisturbed(node), socket.create_server(("127.0.0.1", 0)) as busy:
         port = busy.getsockname()[1]
+        shutil.copy(key, node.path("key"))
+        os.symlink(node.path("key"), f"{top}/link")
+        os.symlink(key, node.path("link"))
         for more, words in [
                 ("", "-o fsname cannot change"),
                 ("-o fsname=two", "-o fsname cannot change"),
@@ -123,6 +127,8 @@ def test_refusals_name_the_cause(cluster, top):
                 ("--recover", "--recover runs no node"),
                 ("-client-addr 127.0.0.1:1", "-client-addr needs -key"),
                 (f"-o fsname=one -key {top}/missing", f"{top}/missing"),
+                (f"-o fsname=one -key {top}/link", "is inside the mount"),
+                (f"-o fsname=one -key {node.path('link')}", "is inside the mount"),
                 (f"-o fsname=one -key {key} -client-addr 127.0.0.1:{port}",
                  f"-client-addr 127.0.0.1:{port}: address")]:
             unit.edit(more)
