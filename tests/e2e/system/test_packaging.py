@@ -51,10 +51,13 @@ def test_the_maintainer_scripts_reload_systemd_and_restart_no_node():
         test "$(calls raftfs.postinst configure 0.4.0)" = "$reload"
         test "$(calls raftfs-http.postinst configure '')" = "$reload"
         test "$(calls raftfs-http.postinst configure 0.4.0)" = "$reload;try-restart raftfs-http@*.service"
-        test "$(calls raftfs.postrm remove)" = "$reload"
+        listing="list-units --state=active --plain --no-legend raftfs@* raftfs-backup.timer"
+        test "$(calls raftfs.postrm remove)" = "$reload;$listing"
         test "$(calls raftfs-http.prerm remove)" = "stop raftfs-http@*.service"
         test -z "$(calls raftfs-http.prerm upgrade)"
         test "$(calls raftfs-http.postrm remove)" = "$reload"
+        echo '[ "$1" != list-units ] || echo raftfs@node1.service loaded active running' >>/run/bin/systemctl
+        calls raftfs.postrm remove 2>&1 | grep 'still active.* systemctl stop raftfs@node1.service$'
     """, copied=[f"{SOURCE}/debian"])
 
 
