@@ -18,6 +18,7 @@
 enum {
     DEFAULT_LIMIT_BYTES = 64 * 1024 * 1024,
     QUEUE_BYTES = 32 * 1024 * 1024, /* of values that the node has yet to write down */
+    SURE_BYTES = 5 * 1024 * 1024,   /* of values that it reads at once, however slow its disk is */
     RECORD_BYTES = 128,             /* about what a change takes, besides its path and values */
     INLINE_BYTES = 1024,            /* a value up to this size is also saved when it is written */
     MOST_XATTRS = 64,
@@ -91,21 +92,32 @@ static const char *describe_loss(const struct deploy_change *c, uint64_t limit, 
     return text;
 }
 
-/* NULL if the history has space for the changes that it can keep at all. */
+/* NULL if the history has space and time for the changes that it can keep at all. */
 static const char *describe_excess(const struct deploy *plan, size_t count, uint64_t limit)
 {
-    static char text[128];
-    uint64_t bytes = 0;
+    static char text[192];
+    uint64_t bytes = 0, read_bytes = 0;
     for (size_t i = 0; i < count; i++) {
         const struct deploy_change *c = &plan->changes[i];
         bytes += RECORD_BYTES + strlen(c->key) + (c->bytes <= INLINE_BYTES ? c->bytes : 0);
-        if (!find_reason(c, limit))
-            bytes += (S_ISDIR(c->old_mode) ? 0 : c->old_bytes) + c->old_xattr_bytes;
+        if (find_reason(c, limit))
+            continue;
+        uint64_t old_bytes = S_ISDIR(c->old_mode) ? 0 : c->old_bytes;
+        bytes += old_bytes + c->old_xattr_bytes;
+        read_bytes += old_bytes > INLINE_BYTES ? old_bytes : 0;
     }
-    snprintf(text, sizeof(text),
-             "needs about %" PRIu64 " bytes of history, more than the history is sure to keep",
-             bytes);
-    return bytes > min_of(QUEUE_BYTES, limit / 8 * 3) ? text : NULL;
+    if (bytes > min_of(QUEUE_BYTES, limit / 8 * 3))
+        snprintf(text, sizeof(text),
+                 "needs about %" PRIu64 " bytes of history, more than the history is sure to keep",
+                 bytes);
+    else if (read_bytes > SURE_BYTES)
+        snprintf(text, sizeof(text),
+                 "replaces or deletes %" PRIu64 " bytes; on a slow disk the history is sure to keep "
+                 "only %d MiB, so a later undo may be incomplete",
+                 read_bytes, SURE_BYTES >> 20);
+    else
+        return NULL;
+    return text;
 }
 
 struct unkept unkept_find(const struct ctl *ctl, const struct deploy *plan, size_t count)

@@ -22,7 +22,8 @@ enum {
     MOST_XATTR_BYTES = 128 * 1024,
     MOST_BYTES = 48 * 1024 * 1024, /* of a batch's records */
     KEPT_BYTES = 256 * 1024,       /* of the buffer, between batches */
-    MOST_READ_US = 1500 * 1000,    /* for a batch's values: all other changes wait meanwhile */
+    SURE_BYTES = 5 * 1024 * 1024,  /* of a batch's values; ctl/deploy/unkept.c warns of more */
+    MOST_READ_US = 1500 * 1000,    /* after which a batch reads no more than those */
     QUIET_S = 60,
     /* What paths may cost, in slots that are read. Beyond that a change is a gap. */
     QUERY_COST = 32,
@@ -61,7 +62,8 @@ struct capture {
     bool blind;          /* this batch reads and records nothing */
     uint64_t gap_index;  /* the last entry that is recorded as a gap */
     uint32_t generation; /* of the valid slots */
-    uint64_t read_us;    /* spent on values, in this batch */
+    uint64_t read_bytes; /* of values, in this batch */
+    uint64_t read_us;    /* spent on them */
     int64_t credit;      /* of the entry, for paths */
 
     /* From capture_prepare(). */
@@ -259,6 +261,15 @@ static void read_version(struct txn *t, const struct inode *inode, struct versio
     v->head.xattr_bytes = (uint32_t)v->xattrs.bytes;
 }
 
+/*
+ * All other changes wait while a batch reads values. Skipping the first ones would save nothing,
+ * since deleting them reads the same pages (DELETED_BYTES in tables/content.c).
+ */
+static bool has_time_for(const struct capture *cap, uint64_t bytes)
+{
+    return cap->read_bytes + bytes <= SURE_BYTES || cap->read_us < stretched(MOST_READ_US);
+}
+
 /* `destroyed`: the tree will not have its content any more. */
 static void read_before(struct capture *cap, struct txn *t, const struct inode *inode,
                         bool destroyed)
@@ -268,7 +279,7 @@ static void read_before(struct capture *cap, struct txn *t, const struct inode *
     cap->prepared_index = 0;
     cap->has_value =
         destroyed && !record_has_data(&cap->before.head) && bytes <= STORE_VALUE_BYTES &&
-        !t->defer_deletes && cap->read_us < stretched(MOST_READ_US) &&
+        !t->defer_deletes && has_time_for(cap, bytes) &&
         cap->records.bytes + bytes <= cap->options->capture_capacity(cap->options->ctx);
     cap->value.bytes = 0;
     if (!cap->has_value)
@@ -276,6 +287,7 @@ static void read_before(struct capture *cap, struct txn *t, const struct inode *
     uint64_t since_us = clock_mono_us();
     content_read(t->sql, inode, 0, bytes, array_extend(&cap->value, bytes));
     cap->read_us += clock_mono_us() - since_us;
+    cap->read_bytes += bytes;
 }
 
 /* ---- Records ---- */
@@ -566,7 +578,7 @@ void capture_deliver(struct capture *cap, uint64_t first, uint64_t last)
     cap->options->captured(cap->options->ctx, first, last, cap->records.data, cap->records.bytes);
     cap->records.bytes = 0;
     cap->failed = cap->blind = false;
-    cap->read_us = 0;
+    cap->read_bytes = cap->read_us = 0;
     if (cap->records.capacity > KEPT_BYTES)
         array_free(&cap->records);
     if (cap->value.capacity > KEPT_BYTES)

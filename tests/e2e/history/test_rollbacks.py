@@ -308,6 +308,15 @@ def test_sync_knows_this_nodes_history(cluster, top, history, script, words):
         assert words in said and said.count("\n") == 1, said
 
 
+@pytest.mark.parametrize("count, warns", [(6, True), (5, False)])
+def test_sync_warns_of_what_a_slow_disk_may_not_keep(cluster, top, count, warns):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    shell(node, f"mkdir app {top}/src; touch {top}/src/index; cd app; truncate -s 1M $(seq {count})")
+    said = ctl(node, "sync", f"{top}/src", "app", "--delete", "--dry-run").stderr
+    assert "undo may be incomplete" in said if warns else said == ""
+
+
 def test_sync_prints_no_undo_that_the_history_would_refuse(cluster, top):
     """The limits alone cannot tell: sync warns of both runs."""
     cluster.start(1, options=["-o", "history=1M"])

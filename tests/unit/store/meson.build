@@ -57,6 +57,11 @@ foreach group : groups
   endforeach
 endforeach
 
+exe = executable('test-store-capture', 'test_capture.c', link_args: '-Wl,--wrap=clock_gettime',
+  include_directories: inc, link_whole: store_harness, link_with: [store_lib, base],
+  dependencies: [cmocka, isal, sqlite, xxhash, threads])
+test('store-capture', exe, suite: 'unit', timeout: 120)
+
 exe = executable('test-store-crash', 'test_crash.c', 'disk.c',
   include_directories: inc, link_whole: store_harness, link_with: [store_lib, base],
   dependencies: [cmocka, isal, sqlite, xxhash, threads, cc.find_library('dl', required: false)])
