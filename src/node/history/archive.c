@@ -22,10 +22,13 @@ enum {
     PAGE_BYTES = VFS_PAGE_BYTES,
     ROW_BYTES = 96,
     MOST_GAPS = 1000,
+    SMALL_WRITE_BYTES = 256 * 1024,
     WAL_PAGES = 1000
 };
 
 #define COPY_SUFFIX ".new"
+#define SMALL_CACHE "PRAGMA cache_size=-1024"
+#define LARGE_CACHE "PRAGMA cache_size=-8192"
 
 static const char schema[] =
     "CREATE TABLE IF NOT EXISTS meta(format, incarnation, through, next_seq, has_residue);"
@@ -171,14 +174,28 @@ static int checkpoint_if_due(void *ctx, sqlite3 *db, const char *name, int pages
     return SQLITE_OK;
 }
 
+/*
+ * A transaction that outgrows the cache writes pages early, and at its commit SQLite then reads
+ * and rewrites all of its frames.
+ */
+void archive_fit_cache(struct archive *a, size_t bytes)
+{
+    bool is_large = bytes > SMALL_WRITE_BYTES;
+    if (is_large == a->has_large_cache)
+        return;
+    a->has_large_cache = is_large;
+    execute(a, is_large ? LARGE_CACHE : SMALL_CACHE);
+    if (!is_large && a->error == 0) /* the pages that stayed would keep the heap from shrinking */
+        sqlite3_db_release_memory(a->db);
+}
+
 static void connect(struct archive *a)
 {
     char settings[512];
     snprintf(settings, sizeof(settings),
              "PRAGMA locking_mode=EXCLUSIVE; PRAGMA page_size=%d; PRAGMA synchronous=OFF;"
              "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA secure_delete=OFF;"
-             "PRAGMA temp_store=MEMORY; PRAGMA cache_size=-1024;"
-             "PRAGMA journal_size_limit=%d",
+             "PRAGMA temp_store=MEMORY; PRAGMA journal_size_limit=%d",
              PAGE_BYTES, wal_pages(a) * PAGE_BYTES);
     create_private(a->path);
     a->error =
@@ -189,6 +206,7 @@ static void connect(struct archive *a)
     sqlite3_wal_hook(a->db, checkpoint_if_due, a);
     sqlite3_file_control(a->db, "main", SQLITE_FCNTL_RESERVE_BYTES, &(int){VFS_RESERVED_BYTES});
     execute(a, settings);
+    execute(a, a->has_large_cache ? LARGE_CACHE : SMALL_CACHE);
     execute(a, "BEGIN");
     execute(a, schema);
     execute(a, "COMMIT");

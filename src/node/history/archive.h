@@ -37,7 +37,7 @@ enum item_flags {
     ITEM_SUBTREE = 4,   /* has a record with RECORD_SUBTREE */
     ITEM_RENAMED = 8,   /* transient, and it was renamed instead of deleted */
     ITEM_DELETED = 16,  /* has the content of a deleted file (bulk.h) */
-    ITEM_DELETION = 32, /* a run that ends with a deletion, and lacks that content */
+    ITEM_DELETION = 32, /* a run that ends with a deletion, and has too little content to evict */
 };
 
 struct archive {
@@ -55,6 +55,7 @@ struct archive {
     uint64_t next_seq;
     uint64_t value_bytes; /* in value_files.h */
     bool has_evicted;     /* since the owner has cleared this */
+    bool has_large_cache; /* by archive_fit_cache() */
     bool has_residue;     /* free pages hold what is to be forgotten, or exceed the limit */
     struct {
         const char *text;
@@ -69,6 +70,9 @@ void archive_close(struct archive *a);
 /* Of an archive that is not open. */
 void archive_delete(const char *path);
 uint64_t archive_stored_bytes(const char *path);
+
+/* Before so many bytes of records are written: the cache is 8 MiB for many, else 1 MiB. */
+void archive_fit_cache(struct archive *a, size_t bytes);
 
 void archive_begin(struct archive *a);
 void archive_commit(struct archive *a); /* and rewrites the file if it has residue */

@@ -8,7 +8,7 @@ static const uint64_t pause_ns = UINT64_C(10000000000);
 /* The content of one deleted file: a value, or what its record holds. */
 struct content {
     uint64_t id;
-    uint64_t bytes;
+    uint64_t bytes; /* that evicting it frees */
     bool is_value;
     char *path;
 };
@@ -28,14 +28,29 @@ static void free_contents(struct array *contents)
     array_free(contents);
 }
 
-/* Collects the content of the burst that has over `least` bytes. Returns its whole size, or 0. */
+static uint64_t data_bytes_of_run(sqlite3_stmt *s, int column)
+{
+    struct record r;
+    uint64_t bytes = 0;
+    const void *run = sqlite3_column_blob(s, column);
+    struct bytes_reader in = bytes_reader(run ? run : "", (size_t)sqlite3_column_bytes(s, column));
+    while (record_next(&in, &r))
+        bytes += (uint64_t)r.head.before.data_bytes + r.head.after.data_bytes;
+    return bytes;
+}
+
+/*
+ * Collects the content of the burst that has over `least` bytes. Returns its whole size, or 0.
+ * The index lacks the times, and going through it would read a page of the table for each item.
+ */
 static uint64_t find_burst(struct archive *a, uint64_t least, struct array *contents)
 {
     uint64_t bytes = 0, last_ns = 0;
-    sqlite3_stmt *s = archive_query(a,
-                                    "SELECT id, bytes, kind, last_ns, path FROM item"
-                                    " INDEXED BY by_path WHERE kind & 48 ORDER BY id",
-                                    "");
+    sqlite3_stmt *s =
+        archive_query(a,
+                      "SELECT id, bytes, kind, last_ns, path, iif(kind=16, records, NULL)"
+                      " FROM item NOT INDEXED WHERE kind & 48 ORDER BY id",
+                      "");
     while (archive_step(a, s)) {
         if (archive_number(s, 3) > last_ns + pause_ns) {
             if (bytes > least)
@@ -49,8 +64,10 @@ static uint64_t find_burst(struct archive *a, uint64_t least, struct array *cont
             continue;
         const void *path = sqlite3_column_blob(s, 4);
         size_t path_bytes = (size_t)sqlite3_column_bytes(s, 4);
-        struct content content = {archive_number(s, 0), archive_number(s, 1),
-                                  archive_number(s, 2) & ITEM_VALUE, memory_zalloc(path_bytes + 1)};
+        bool is_value = archive_number(s, 2) & ITEM_VALUE;
+        struct content content = {archive_number(s, 0),
+                                  is_value ? archive_number(s, 1) : data_bytes_of_run(s, 5),
+                                  is_value, memory_zalloc(path_bytes + 1)};
         if (path)
             memcpy(content.path, path, path_bytes);
         array_append(contents, &content, sizeof(content));
@@ -142,18 +159,16 @@ static uint64_t fit(struct archive *a, struct subtree tree, uint64_t share)
     return kept;
 }
 
-uint64_t bulk_trim(struct archive *a, uint64_t wanted)
+uint64_t bulk_trim(struct archive *a, uint64_t all, uint64_t wanted)
 {
     struct array contents = {0};
-    uint64_t all =
-        archive_run(a, archive_query(a, "SELECT sum(bytes) FROM item INDEXED BY by_path", ""));
     uint64_t bytes = find_burst(a, all / 2, &contents), freed = 0;
     if (bytes && contents.data) {
         struct subtree root = {.first = (const void *)contents.data,
                                .count = contents.bytes / sizeof(struct content)};
         for (size_t i = 0; i < root.count; i++)
             root.bytes += root.first[i].bytes;
-        uint64_t beyond_others = bytes - (all - bytes);
+        uint64_t beyond_others = 2 * bytes - all;
         wanted = wanted < beyond_others ? wanted : beyond_others;
         qsort(contents.data, root.count, sizeof(struct content), compare_contents);
         freed = root.bytes - fit(a, root, root.bytes > wanted ? root.bytes - wanted : 0);

@@ -16,7 +16,9 @@
 
 #include "node/history/archive.h"
 
-/* Returns about how many bytes it has freed. */
-uint64_t bulk_trim(struct archive *a, uint64_t wanted);
+enum { BULK_LEAST_BYTES = 64 }; /* evicting less would leave most of the item, so it stays */
+
+/* `all` is the size of all items. Returns about how many bytes it has freed. */
+uint64_t bulk_trim(struct archive *a, uint64_t all, uint64_t wanted);
 
 #endif

@@ -7,6 +7,7 @@
 #include "base/editor_files.h"
 #include "node/history/bulk.h"
 #include "node/history/renames.h"
+#include "node/history/survey.h"
 #include "node/history/traces.h"
 
 /* A path keeps this many changes however busy it is, if they fit its share. */
@@ -164,23 +165,31 @@ static uint64_t trim_path(struct archive *a, const char *path, uint64_t wanted)
     return freed;
 }
 
-static uint64_t trim_busy(struct archive *a, uint64_t wanted)
+static uint64_t trim_busy(struct archive *a, const struct survey *survey, uint64_t wanted)
 {
     uint64_t freed = 0;
-    struct array paths = {0};
-    sqlite3_stmt *s = archive_query(a,
-                                    "SELECT path, sum(bytes) FROM item WHERE NOT kind & 6"
-                                    " GROUP BY path HAVING sum(bytes)>? AND count(*)>2"
-                                    " ORDER BY 2 DESC",
-                                    "n", a->limit_bytes / SMALL_SHARE);
-    while (archive_step(a, s)) {
-        const void *path = sqlite3_column_blob(s, 0);
-        array_append(&paths, path, (size_t)sqlite3_column_bytes(s, 0));
-        array_append(&paths, "", 1);
-    }
-    for (size_t at = 0; at < paths.bytes && freed < wanted; at += strlen(paths.data + at) + 1)
-        freed += trim_path(a, paths.data + at, wanted - freed);
-    array_free(&paths);
+    const struct busy_path *busy = (const void *)survey->busy.data;
+    for (size_t i = 0; i < survey->busy.bytes / sizeof(*busy) && freed < wanted; i++)
+        freed += trim_path(a, busy[i].path, wanted - freed);
+    return freed;
+}
+
+/* All steps but the last. */
+static uint64_t run_pass(struct archive *a, uint64_t wanted)
+{
+    struct survey survey = survey_take(a, a->limit_bytes / SMALL_SHARE);
+    uint64_t freed = 0, share = a->limit_bytes / TRANSIENT_SHARE;
+    if (survey.renamed_bytes > share)
+        freed += drop_transient(a, ITEM_RENAMED, wanted);
+    if (freed < wanted && survey.brief_bytes > share)
+        freed += drop_transient(a, 0, wanted - freed);
+    if (freed < wanted)
+        freed += trim_busy(a, &survey, wanted - freed);
+    uint64_t all = survey.bytes - min_of(freed, survey.bytes);
+    if (freed < wanted && survey.deleted_bytes &&
+        survey.deleted_bytes + survey.deletion_bytes > all / 2)
+        freed += bulk_trim(a, all, wanted - freed);
+    survey_free(&survey);
     return freed;
 }
 
@@ -210,7 +219,9 @@ static uint64_t excess(struct archive *a, uint64_t allowed)
     return used > allowed ? used - allowed : 0;
 }
 
-/* The rest of the limit is for the write-ahead log. It evicts a step ahead: that reads all items.
+/*
+ * The rest of the limit is for the write-ahead log. A pass reads the whole index. So it evicts a
+ * step ahead, and a pass that frees little is the last.
  */
 void eviction_run(struct archive *a)
 {
@@ -218,18 +229,9 @@ void eviction_run(struct archive *a)
     if (!excess(a, most))
         return;
     a->has_evicted = true;
-    for (int pass = 0; pass < PASSES && !archive_is_overdue(a); pass++) {
-        uint64_t wanted = excess(a, goal);
-        uint64_t freed = wanted ? drop_transient(a, ITEM_RENAMED, wanted) : 0;
-        if (freed < wanted)
-            freed += drop_transient(a, 0, wanted - freed);
-        if (freed < wanted)
-            freed += trim_busy(a, wanted - freed);
-        if (freed < wanted)
-            freed += bulk_trim(a, wanted - freed);
-        if (freed == 0 || !excess(a, goal + step / 4))
+    for (int pass = 0; pass < PASSES && !archive_is_overdue(a); pass++)
+        if (run_pass(a, excess(a, goal)) < step / 16 || !excess(a, goal + step / 4))
             break;
-    }
     while (!archive_is_overdue(a) && excess(a, most - step / 4) &&
            drop_oldest(a, excess(a, goal) / 2 + 1))
         ;

@@ -18,7 +18,8 @@
 enum {
     FLUSH_US = 200 * 1000,
     RETRY_US = 10 * 1000 * 1000, /* after a failure of the archive */
-    URGENT_BYTES = SPACE_MIB,    /* a queue of this length is written at once */
+    URGENT_BYTES = SPACE_MIB,    /* a queue of this length waits for no gentle checkpoint */
+    BATCH_BYTES = 3584 * 1024,   /* and of this length is written at once, as one slice (runs.c) */
     VALUE_QUEUE_BYTES = 32 * SPACE_MIB,
     QUEUE_BYTES = 48 * SPACE_MIB,
     NAMED_NODES = 1021, /* a prime, since the IDs of credentials share their low bits */
@@ -62,7 +63,7 @@ struct recorder {
 /* Checkpoints are gentle only until something waits. That lasts until the next flush begins. */
 static bool is_urgent(const struct recorder *r)
 {
-    return r->flush_us == 1 || r->queries > 0 || r->closing;
+    return r->flush_us == 1 || r->queue.bytes >= URGENT_BYTES || r->queries > 0 || r->closing;
 }
 
 static void flush_by(struct recorder *r, uint64_t when_us)
@@ -114,7 +115,9 @@ void recorder_add(struct recorder *r, uint64_t first, uint64_t last, const void 
     array_append(&r->queue, records, bytes);
     r->queued_bytes += bytes;
     r->last = last;
-    if (forgets || r->queue.bytes >= URGENT_BYTES)
+    if (is_urgent(r))
+        r->archive.pace.hurry = true;
+    if (forgets || r->queue.bytes >= BATCH_BYTES)
         flush_by(r, 1);
     else if (!r->flush_us)
         flush_by(r, clock_mono_us() + FLUSH_US);
@@ -221,6 +224,18 @@ static void follow_disk(struct recorder *r)
     archive_open(&r->archive);
 }
 
+/* An idle node keeps no large cache: one more flush finds the queue empty. */
+static void fit_cache(struct recorder *r, size_t bytes)
+{
+    archive_fit_cache(&r->archive, bytes);
+    if (!r->archive.has_large_cache)
+        return;
+    pthread_mutex_lock(&r->lock);
+    if (!r->flush_us)
+        flush_by(r, clock_mono_us() + FLUSH_US);
+    pthread_mutex_unlock(&r->lock);
+}
+
 /* The store has applied `index`, perhaps by installing a snapshot. */
 static bool flush(struct recorder *r, uint64_t index)
 {
@@ -230,11 +245,13 @@ static bool flush(struct recorder *r, uint64_t index)
     skip_to(r, index);
     struct array records = r->queue;
     uint64_t first = r->first, last = r->last;
+    r->archive.pace.hurry = is_urgent(r);
     r->queue = (struct array){0};
     r->first = last + 1;
-    r->archive.pace.hurry = is_urgent(r);
     r->flush_us = 0;
     pthread_mutex_unlock(&r->lock);
+    if (check_archive(r))
+        fit_cache(r, records.bytes);
     if (check_archive(r) && (records.bytes || last > r->archive.through))
         runs_write(&r->archive, &records, first, last);
     r->queued_bytes -= records.bytes;

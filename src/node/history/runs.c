@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/history/runs.h"
 
+#include <stdlib.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/consul_files.h"
 #include "base/map.h"
+#include "node/history/bulk.h"
 #include "node/history/eviction.h"
 #include "node/history/renames.h"
 #include "node/history/traces.h"
 
-enum { RUN_BYTES = 32 * 1024, SLICE_BYTES = 1024 * 1024, MERGE_S = 60 };
+enum { RUN_BYTES = 32 * 1024, SLICE_BYTES = 4 * 1024 * 1024, MERGE_S = 60 };
 
 static const int64_t second_ns = 1000000000;
 
@@ -19,7 +21,8 @@ struct run {
     struct map_link link; /* by the hash of the path */
     const char *path;
     struct array records;
-    size_t last; /* the offset of the last one */
+    size_t last;  /* the offset of the last one */
+    uint64_t seq; /* of the path's last record or value */
     struct array values;
 };
 
@@ -94,7 +97,9 @@ static unsigned flags_of(const struct array *records)
     if (is_brief(&first.head, &r.head) && traces_suffice(records))
         return ITEM_TRANSIENT | (r.head.kind == RECORD_MOVED_FROM ? ITEM_RENAMED : 0);
     bool deletes = r.head.kind == RECORD_DELETE || r.head.kind == RECORD_EXPIRE;
-    return !deletes ? 0 : r.head.before.data_bytes ? ITEM_DELETED : ITEM_DELETION;
+    if (!deletes)
+        return 0;
+    return r.head.before.data_bytes >= BULK_LEAST_BYTES ? ITEM_DELETED : ITEM_DELETION;
 }
 
 static void put_run(struct writer *w, struct run *run)
@@ -112,16 +117,31 @@ static void put_run(struct writer *w, struct run *run)
     run->records.bytes = run->values.bytes = 0;
 }
 
+static int compare_runs(const void *left, const void *right)
+{
+    const struct run *a = *(struct run *const *)left, *b = *(struct run *const *)right;
+    return (a->seq > b->seq) - (a->seq < b->seq);
+}
+
+/* By id: SQLite then fills one page after another, and writes each once. */
 static void put_all(struct writer *w)
 {
+    size_t count = 0;
+    if (w->runs.count == 0)
+        return;
+    struct run **runs = memory_alloc(w->runs.count * sizeof(struct run *));
     map_for_each (link, &w->runs) {
-        struct run *run = map_entry(link, struct run, link);
-        put_run(w, run);
+        runs[count++] = map_entry(link, struct run, link);
         map_remove(&w->runs, link);
-        array_free(&run->records);
-        array_free(&run->values);
-        memory_free(run);
     }
+    qsort(runs, count, sizeof(struct run *), compare_runs);
+    for (size_t i = 0; i < count; i++) {
+        put_run(w, runs[i]);
+        array_free(&runs[i]->records);
+        array_free(&runs[i]->values);
+        memory_free(runs[i]);
+    }
+    memory_free(runs);
 }
 
 static struct run *find_run(struct writer *w, const char *path)
@@ -133,14 +153,15 @@ static struct run *find_run(struct writer *w, const char *path)
     return NULL;
 }
 
-static struct run *run_of(struct writer *w, const char *path)
+static struct run *run_of(struct writer *w, const struct record *r)
 {
-    struct run *run = find_run(w, path);
-    if (run)
-        return run;
-    run = memory_zalloc(sizeof(*run));
-    run->path = path;
-    map_insert(&w->runs, XXH3_64bits(path, strlen(path)), &run->link);
+    struct run *run = find_run(w, r->path);
+    if (!run) {
+        run = memory_zalloc(sizeof(*run));
+        run->path = r->path;
+        map_insert(&w->runs, XXH3_64bits(r->path, strlen(r->path)), &run->link);
+    }
+    run->seq = r->head.seq;
     return run;
 }
 
@@ -166,7 +187,7 @@ static void reopen(struct writer *w, struct run *run, const struct record_head *
 
 static void add_change(struct writer *w, const struct record *r)
 {
-    struct run *run = run_of(w, r->path);
+    struct run *run = run_of(w, r);
     if (run->records.bytes == 0)
         reopen(w, run, &r->head);
     struct record last = run->records.bytes ? record_at(&run->records, run->last) : *r;
@@ -218,7 +239,7 @@ static void add(struct writer *w, struct record *r, struct bytes_reader encoded,
     if (r->head.kind == RECORD_VALUE) {
         memcpy((void *)encoded.at, &r->head, sizeof(r->head));
         if (bytes_left(&encoded) <= a->limit_bytes / 4)
-            array_append(&run_of(w, r->path)->values, &encoded, sizeof(encoded));
+            array_append(&run_of(w, r)->values, &encoded, sizeof(encoded));
         return;
     }
     if (r->head.kind == RECORD_FORGET) {

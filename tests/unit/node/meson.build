@@ -44,8 +44,8 @@ exe = executable('test-node-expiring', 'test_expiring.c',
 test('node-expiring', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 120)
 
 sources = []
-foreach unit : ['archive', 'bulk', 'eviction', 'past', 'path_tree', 'recorder', 'renames', 'runs', 'timeline',
-  'traces', 'value_files']
+foreach unit : ['archive', 'bulk', 'eviction', 'past', 'path_tree', 'recorder', 'renames', 'runs', 'survey',
+  'timeline', 'traces', 'value_files']
   sources += files('../../../src/node/history' / unit + '.c')
 endforeach
 exe = executable('test-node-gentle', 'test_gentle.c', sources, link_args: '-Wl,--wrap=nanosleep',

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* test_history_cost.c - the history's work grows no faster than the names, and a stop cuts it
  * short. */
+#include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -158,6 +159,141 @@ static void an_overdue_stop_still_forgets(void **state)
     assert_int_equal(count_items("/secrets/key"), 0);
 }
 
+/* ---- Ten times the changes on a full history, which has 1/16 of the default size ---- */
+
+enum { FULL_BYTES = 4 * LIMIT_BYTES, FEW = 1250, FLUSH_BYTES = 64 * 1024, INO = 1000 };
+enum { COUNTED_STEPS = 100, MOST_STEPS = 600, MOST_PAGES = 2 }; /* the limits are per change */
+
+struct cost {
+    uint64_t steps; /* of SQLite's virtual machine */
+    uint64_t pages; /* that were read from the disk */
+};
+
+static uint64_t steps;
+
+static int count_steps(void *ctx)
+{
+    (void)ctx;
+    steps += COUNTED_STEPS;
+    return 0;
+}
+
+static struct record_version file_of(uint32_t bytes)
+{
+    return (struct record_version){.ino = INO,
+                                   .revision = last_index * STORE_ORDINALS,
+                                   .size_bytes = bytes,
+                                   .data_bytes = bytes,
+                                   .mode = S_IFREG};
+}
+
+/* As an entry of its own. */
+static void change(const char *path, const char *other, struct record_head head)
+{
+    static const char data[1024];
+    if (records.bytes >= FLUSH_BYTES)
+        write_records();
+    head.first = head.index = ++last_index;
+    head.first_ns = head.time_ns = (int64_t)last_index;
+    head.count = 1;
+    record_append(&records, &(struct record){head, path, other, {.data = data}, {.data = data}});
+}
+
+/* Their order is not that of the index. */
+static const char *name_of(const char *dir, unsigned i)
+{
+    static char path[64];
+    snprintf(path, sizeof(path), "%s/%u/%u", dir, i / 100, i * 2654435761u);
+    return path;
+}
+
+static void fill(void)
+{
+    archive_close(&archive);
+    archive_delete(archive.path);
+    archive.limit_bytes = FULL_BYTES;
+    archive.has_evicted = false;
+    archive_open(&archive);
+    assert_int_equal(sqlite3_exec(archive.db, "PRAGMA cache_size=-128", NULL, NULL, NULL), 0);
+    last_index = 0;
+    for (unsigned i = 0; !archive.has_evicted; i++)
+        change(name_of("/old", i), "",
+               (struct record_head){.kind = RECORD_CREATE, .after = file_of(10)});
+    write_records();
+}
+
+static struct cost cost_of(void (*work)(unsigned i), unsigned count)
+{
+    int pages, unused;
+    fill();
+    steps = 0;
+    sqlite3_progress_handler(archive.db, COUNTED_STEPS, count_steps, NULL);
+    sqlite3_db_status(archive.db, SQLITE_DBSTATUS_CACHE_MISS, &pages, &unused, true);
+    for (unsigned i = 0; i < count; i++)
+        work(i);
+    write_records();
+    sqlite3_db_status(archive.db, SQLITE_DBSTATUS_CACHE_MISS, &pages, &unused, true);
+    print_message("%u changes: %" PRIu64 " steps, %d pages\n", count, steps, pages);
+    assert_in_range(steps, count, MOST_STEPS * count);
+    assert_in_range(pages, 1, MOST_PAGES * count);
+    return (struct cost){steps, (uint64_t)pages};
+}
+
+static void delete_tiny_file(unsigned i)
+{
+    change(name_of("/tree", i), "",
+           (struct record_head){.kind = RECORD_DELETE, .before = file_of(10)});
+}
+
+static void expire_file(unsigned i)
+{
+    change(name_of("/tree", i), "",
+           (struct record_head){.kind = RECORD_EXPIRE, .before = file_of(200)});
+}
+
+static void rewrite_one_file(unsigned i)
+{
+    (void)i;
+    change("/one", "",
+           (struct record_head){.kind = RECORD_WRITE, .before = file_of(99), .after = file_of(99)});
+}
+
+/* The one that has filled the history, there and back. */
+static void rename_large_directory(unsigned i)
+{
+    const char *const ends[] = {"/old", "/new"};
+    const struct record_version dir = {.ino = 2, .mode = S_IFDIR};
+    bool is_second = i % 2;
+    unsigned here = (i / 2 + is_second) % 2;
+    change(ends[here], ends[!here],
+           is_second ? (struct record_head){.kind = RECORD_MOVED_TO,
+                                            .flags = RECORD_SUBTREE | RECORD_SECOND,
+                                            .after = dir}
+                     : (struct record_head){
+                           .kind = RECORD_MOVED_FROM, .flags = RECORD_SUBTREE, .before = dir});
+}
+
+static void deleting_a_tree_is_linear(void **state)
+{
+    (void)state;
+    struct cost few = cost_of(delete_tiny_file, FEW), many = cost_of(delete_tiny_file, 10 * FEW);
+    assert_in_range(many.steps, few.steps, 16 * few.steps); /* eviction comes in steps */
+    assert_in_range(many.pages, few.pages, 16 * few.pages);
+    sqlite3_stmt *s = archive_query(
+        &archive, "SELECT min(length(records) - length(path)) FROM item WHERE kind & 48", "");
+    assert_int_equal(archive_run(&archive, s), sizeof(struct record_head) + 2 + 10); /* content */
+}
+
+static void other_bulk_changes_cost_a_bounded_amount_each(void **state)
+{
+    void (*const works[])(unsigned) = {expire_file, rewrite_one_file, rename_large_directory};
+    (void)state;
+    for (size_t i = 0; i < sizeof(works) / sizeof(*works); i++) {
+        cost_of(works[i], FEW);
+        cost_of(works[i], 10 * FEW);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -167,6 +303,8 @@ int main(void)
         TEST(an_overdue_stop_leaves_a_gap_for_the_rest),
         TEST(a_stop_also_ends_with_its_processor_time),
         TEST(an_overdue_stop_still_forgets),
+        TEST(deleting_a_tree_is_linear),
+        TEST(other_bulk_changes_cost_a_bounded_amount_each),
     };
     vfs_register();
     return cmocka_run_group_tests(tests, NULL, NULL);
