@@ -112,7 +112,8 @@ static const char *describe_excess(const struct deploy *plan, size_t count, uint
                  bytes);
     else if (read_bytes > SURE_BYTES)
         snprintf(text, sizeof(text),
-                 "replaces or deletes %" PRIu64 " bytes; on a slow disk the history is sure to keep "
+                 "replaces or deletes %" PRIu64
+                 " bytes; on a slow disk the history is sure to keep "
                  "only %d MiB, so a later undo may be incomplete",
                  read_bytes, SURE_BYTES >> 20);
     else

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/editor_files.h"
+#include "node/history/aliases.h"
 #include "node/history/bulk.h"
 #include "node/history/renames.h"
 #include "node/history/survey.h"
@@ -267,111 +268,7 @@ static bool erase(const struct array *inos, struct record_version *version)
     return true;
 }
 
-/* A place that a directory's rename has connected with the forgotten path. */
-struct alias {
-    char *path;
-    uint64_t since; /* an index: earlier records there are of other files */
-    uint64_t until; /* and so is content that was written later */
-    bool is_below;  /* the renamed directory */
-    bool is_vacant; /* another rename has taken its files on */
-};
-
-static struct alias *alias_at(const struct array *aliases, size_t i)
-{
-    return (struct alias *)aliases->data + i;
-}
-
-/* Takes `alias.path`. Renames that repeat, as deployments do, widen one alias. */
-static void add_alias(struct array *aliases, struct alias alias)
-{
-    for (size_t i = 0; i < aliases->bytes / sizeof(alias); i++) {
-        struct alias *same = alias_at(aliases, i);
-        if (strcmp(same->path, alias.path) == 0) {
-            same->since = min_of(same->since, alias.since);
-            same->until = same->until > alias.until ? same->until : alias.until;
-            same->is_below |= alias.is_below;
-            same->is_vacant = false;
-            memory_free(alias.path);
-            return;
-        }
-    }
-    array_append(aliases, &alias, sizeof(alias));
-}
-
-/* The new path of the part of `old` that a rename of `from` to `to` moves; or no path. */
-static struct alias carry(const char *old, const char *from, const char *to)
-{
-    struct alias alias = {0};
-    const char *rest = archive_is_within(old, from) ? old + strlen(from) : "";
-    size_t bytes = strlen(to) + strlen(rest) + 1;
-    if (bytes > PATH_MAX || !(archive_is_within(old, from) || archive_is_within(from, old)))
-        return alias;
-    alias.path = memory_alloc(bytes);
-    alias.is_below = rest[0];
-    snprintf(alias.path, bytes, "%s%s", to, rest);
-    return alias;
-}
-
-/*
- * Follows a rename, or with `backward` undoes it. The first alias is the forgotten path, which
- * never becomes vacant.
- */
-static void follow_rename(struct array *aliases, const struct record *r, bool backward)
-{
-    bool is_reversed = (r->head.kind == RECORD_MOVED_TO) != backward;
-    const char *ends[] = {is_reversed ? r->other : r->path, is_reversed ? r->path : r->other};
-    struct array moved = {0};
-    for (int k = 0; k < (r->head.kind == RECORD_EXCHANGE ? 2 : 1); k++)
-        for (size_t i = 0; i < aliases->bytes / sizeof(struct alias); i++) {
-            struct alias *old = alias_at(aliases, i);
-            struct alias alias =
-                old->is_vacant ? (struct alias){0} : carry(old->path, ends[k], ends[!k]);
-            if (!alias.path)
-                continue;
-            old->is_vacant = i > 0 && archive_is_within(old->path, ends[k]);
-            alias.since = backward ? 0 : r->head.index;
-            alias.until = r->head.index;
-            array_append(&moved, &alias, sizeof(alias));
-        }
-    for (size_t i = 0; i < moved.bytes / sizeof(struct alias); i++)
-        if (archive_is_within(alias_at(&moved, i)->path, alias_at(aliases, 0)->path))
-            memory_free(alias_at(&moved, i)->path);
-        else
-            add_alias(aliases, *alias_at(&moved, i));
-    array_free(&moved);
-}
-
-static uint64_t first_seq_of_rename(const struct record *r)
-{
-    return r->head.seq - (r->head.flags & RECORD_SECOND ? 1 : 0);
-}
-
-static int compare_records(const void *a, const void *b)
-{
-    uint64_t x = ((const struct record *)a)->head.seq, y = ((const struct record *)b)->head.seq;
-    return (x > y) - (x < y);
-}
-
-/* The records of directories' renames, oldest first. They point into `copies`. */
-static void list_renames(struct archive *a, struct array *copies, struct array *renames)
-{
-    struct array records = {0};
-    struct record r;
-    sqlite3_stmt *s = archive_list(a, "", SCOPE_ALL_SUBTREES);
-    while (archive_step(a, s) && archive_get(a, archive_number(s, 0), &records))
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);)
-            if ((r.head.flags & RECORD_SUBTREE) && r.head.kind < RECORD_FORGET)
-                record_append(copies, &r);
-    sqlite3_reset(s);
-    array_free(&records);
-    for (struct bytes_reader in = bytes_reader(copies->data, copies->bytes); record_next(&in, &r);)
-        array_append(renames, &r, sizeof(r));
-    if (renames->bytes)
-        qsort(renames->data, renames->bytes / sizeof(r), sizeof(r), compare_records);
-}
-
-static void add_inos_of_alias(struct archive *a, const struct alias *alias, struct array *inos)
+static void add_inos_of_alias(struct archive *a, const struct alias *alias, void *inos)
 {
     struct array records = {0};
     struct record r;
@@ -396,33 +293,6 @@ static void add_inos_of_alias(struct archive *a, const struct alias *alias, stru
     array_free(&records);
 }
 
-static void add_renamed_inos(struct archive *a, const char *forgotten, struct array *inos)
-{
-    struct array copies = {0}, renames = {0};
-    list_renames(a, &copies, &renames);
-    const struct record *each = (const void *)renames.data;
-    size_t count = renames.bytes / sizeof(*each);
-    for (int backward = 0; backward <= 1; backward++) {
-        struct array aliases = {0};
-        add_alias(&aliases, (struct alias){.path = memory_strdup(forgotten)});
-        uint64_t followed = 0; /* either record of a rename may be missing */
-        for (size_t i = 0; i < count; i++) {
-            const struct record *r = &each[backward ? count - 1 - i : i];
-            if (first_seq_of_rename(r) != followed)
-                follow_rename(&aliases, r, backward);
-            followed = first_seq_of_rename(r);
-        }
-        for (size_t i = 0; i < aliases.bytes / sizeof(struct alias); i++) {
-            if (i > 0)
-                add_inos_of_alias(a, alias_at(&aliases, i), inos);
-            memory_free(alias_at(&aliases, i)->path);
-        }
-        array_free(&aliases);
-    }
-    array_free(&copies);
-    array_free(&renames);
-}
-
 /* The sorted inodes that the path, those below it and its editors' files have stood for. */
 static void find_inos(struct archive *a, const char *forgotten, struct array *inos)
 {
@@ -442,7 +312,7 @@ static void find_inos(struct archive *a, const char *forgotten, struct array *in
         }
     }
     if (forgotten[0])
-        add_renamed_inos(a, forgotten, inos);
+        aliases_visit(a, forgotten, add_inos_of_alias, inos);
     if (inos->bytes)
         qsort(inos->data, inos->bytes / sizeof(uint64_t), sizeof(uint64_t), compare_numbers);
     array_free(&records);

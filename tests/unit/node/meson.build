@@ -44,8 +44,8 @@ exe = executable('test-node-expiring', 'test_expiring.c',
 test('node-expiring', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 120)
 
 sources = []
-foreach unit : ['archive', 'bulk', 'eviction', 'past', 'path_tree', 'recorder', 'renames', 'runs', 'survey',
-  'timeline', 'traces', 'value_files']
+foreach unit : ['aliases', 'archive', 'bulk', 'eviction', 'past', 'path_tree', 'recorder', 'renames', 'runs',
+  'survey', 'timeline', 'traces', 'value_files']
   sources += files('../../../src/node/history' / unit + '.c')
 endforeach
 exe = executable('test-node-gentle', 'test_gentle.c', sources, link_args: '-Wl,--wrap=nanosleep',
@@ -53,7 +53,7 @@ exe = executable('test-node-gentle', 'test_gentle.c', sources, link_args: '-Wl,-
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-gentle', exe, suite: 'unit', timeout: 120)
 
-exe = executable('test-node-history-cost', 'test_history_cost.c', sources,
+exe = executable('test-node-history-cost', 'test_history_cost.c', sources, link_args: '-Wl,--wrap=strncmp',
   include_directories: inc, link_with: [store_lib, base],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-history-cost', exe, suite: 'unit', timeout: 120)

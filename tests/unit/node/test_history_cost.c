@@ -294,6 +294,57 @@ static void other_bulk_changes_cost_a_bounded_amount_each(void **state)
     }
 }
 
+/* ---- Forgetting, whose work is also outside SQLite ---- */
+
+static uint64_t comparisons;
+
+int __real_strncmp(const char *a, const char *b, size_t bytes);
+int __wrap_strncmp(const char *a, const char *b, size_t bytes);
+
+int __wrap_strncmp(const char *a, const char *b, size_t bytes)
+{
+    comparisons++;
+    return __real_strncmp(a, b, bytes);
+}
+
+/* Each has brought the secret along from a directory of its own. */
+static uint64_t forget_after_deployments(unsigned first, unsigned end)
+{
+    const struct record_version dir = {.ino = 2, .mode = S_IFDIR};
+    char release[32], secret[64];
+    for (unsigned i = first; i < end; i++) {
+        struct record_head head = {.kind = RECORD_CREATE, .after = file_of(10)};
+        head.after.ino += i;
+        snprintf(release, sizeof(release), "/releases/%u", i);
+        snprintf(secret, sizeof(secret), "%s/secret", release);
+        change(secret, "", head);
+        head = (struct record_head){
+            .kind = RECORD_EXCHANGE, .flags = RECORD_SUBTREE, .before = dir, .after = dir};
+        change(release, "/live", head);
+        head.flags |= RECORD_SECOND;
+        change("/live", release, head);
+    }
+    write_records();
+    comparisons = 0;
+    change("/live/secret", "",
+           (struct record_head){.kind = RECORD_FORGET, .flags = RECORD_SUBTREE});
+    write_records();
+    sqlite3_stmt *s = archive_query(&archive,
+                                    "SELECT max(length(records) - length(path)) FROM item"
+                                    " WHERE NOT kind & 4",
+                                    "");
+    assert_int_equal(archive_run(&archive, s), sizeof(struct record_head) + 2); /* no content */
+    return comparisons;
+}
+
+static void forgetting_is_linear_in_the_renames_of_directories(void **state)
+{
+    (void)state;
+    archive.limit_bytes = FULL_BYTES;
+    uint64_t few = forget_after_deployments(0, 100);
+    assert_in_range(forget_after_deployments(100, 1000), few, 12 * few);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -305,6 +356,7 @@ int main(void)
         TEST(an_overdue_stop_still_forgets),
         TEST(deleting_a_tree_is_linear),
         TEST(other_bulk_changes_cost_a_bounded_amount_each),
+        TEST(forgetting_is_linear_in_the_renames_of_directories),
     };
     vfs_register();
     return cmocka_run_group_tests(tests, NULL, NULL);
