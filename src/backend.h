@@ -115,6 +115,13 @@ struct backend_order {
     void (*done)(struct backend_order *order, int status);
 };
 
+/* Whose inode numbers the store has. A lingering mount goes on only with the same ones. */
+struct backend_numbering {
+    uint64_t cluster; /* 0: none yet, or they are changing */
+    uint64_t volume;  /* a client's */
+    uint64_t boot;    /* a member's last one on file, which only a rollback lowers */
+};
+
 struct backend {
     void *ctx;
     struct store *store;
@@ -148,6 +155,9 @@ struct backend {
      * is (session << 32) + a counter of this node.
      */
     uint64_t (*session)(void *ctx);
+
+    /* Needed with -o linger only. Also before the loop runs. */
+    struct backend_numbering (*numbering)(void *ctx);
 
     /* Whether COMMAND_MORE_ENDS and COMMAND_FOLLOWS may be sent. NULL: the store's level tells. */
     bool (*offers_many_ends)(void *ctx);

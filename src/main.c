@@ -22,7 +22,9 @@
 #include "daemon/successor.h"
 #include "fuse/cache/flusher.h"
 #include "fuse/inotify/replayer.h"
+#include "fuse/keeper/keeper.h"
 #include "fuse/mount.h"
+#include "host/absolute.h"
 #include "host/host.h"
 #include "host/privileges.h"
 #include "node/identity/datadir.h"
@@ -50,11 +52,12 @@ static int fail(const char *why, int status)
 static int prepare_paths(const struct options *options, char why[NODE_WHY_BYTES])
 {
     const char *mountpoint = options->node.mountpoint;
-    int status = mountpoint ? mount_prepare(mountpoint, why) : 0;
+    const int is_kept = mount_is_kept(options->node.data_dir, mountpoint, why);
+    int status = mountpoint && is_kept == 0 ? mount_prepare(mountpoint, why) : is_kept;
     if (status < 0)
         return status;
     if (mountpoint && options->protect)
-        host_protect_mountpoint(mountpoint);
+        host_protect_mountpoint(mountpoint, is_kept);
     return host_check_data_disk(options->node.data_dir, why, NODE_WHY_BYTES);
 }
 
@@ -274,6 +277,20 @@ static int run_offline(struct options *options, char why[NODE_WHY_BYTES])
     return status < 0 ? fail(why, OPTIONS_FAILED) : 0;
 }
 
+static int run_keeper(int argc, char **argv, char why[NODE_WHY_BYTES])
+{
+    char dir[ABSOLUTE_BYTES];
+    if (argc != 3 || !argv[2][0])
+        return fail("usage: raftfs --keeper DIR, with the daemon's data directory", OPTIONS_USAGE);
+    int status = absolute_path(argv[2], dir);
+    if (status == 0)
+        status = privileges_drop(privileges_of_replayer(false));
+    if (status == 0)
+        return keeper_main_standalone(dir);
+    snprintf(why, NODE_WHY_BYTES, "--keeper %.800s: %s", argv[2], strerror(-status));
+    return fail(why, OPTIONS_FAILED);
+}
+
 int main(int argc, char **argv)
 {
     struct options options;
@@ -289,6 +306,12 @@ int main(int argc, char **argv)
                                                                   : flusher_main(argv[1], argv[2]);
     memory_init();
     umask(S_IRWXG | S_IRWXO); /* what it stores is its own */
+    if (argc == 3 && strcmp(argv[0], KEEPER_NAME) == 0)
+        return privileges_drop(privileges_of_replayer(false)) < 0
+                   ? 1
+                   : keeper_main_own(argv[1], argv[2]);
+    if (argc > 1 && strcmp(argv[1], "--keeper") == 0)
+        return run_keeper(argc, argv, why);
     if (argc > 1 && (strcmp(argv[1], SUCCESSOR_PREFLIGHT) == 0 ||
                      strcmp(argv[1], SUCCESSOR_PREFLIGHT_REREAD) == 0))
         return run_preflight(argc - 1, argv + 1, why);

@@ -33,8 +33,9 @@
 
 enum {
     HANDOVER_VERSION_FIRST = 1,
-    HANDOVER_VERSION_EPOCHS = 2, /* the kernel's node IDs have a base (fuse/epoch.h) */
-    HANDOVER_VERSION = 2,        /* the highest that is understood */
+    HANDOVER_VERSION_EPOCHS = 2,    /* the kernel's node IDs have a base (fuse/epoch.h) */
+    HANDOVER_VERSION_INHERITED = 3, /* it may name stale handles (fuse/keeper/inherited.h) */
+    HANDOVER_VERSION = 3,           /* the highest that is understood */
 };
 
 enum handover_type {
@@ -184,6 +185,7 @@ struct handover_mount {
     uint64_t changes_lost_after; /* fuse/inotify/relay.h */
     uint64_t epoch_base, epoch_highest;
     uint64_t caches_names;
+    uint64_t last_inherited_handle, inherited_index; /* fuse/keeper/inherited.h */
 };
 
 /* A directory with the kernel ID of an earlier epoch (fuse/epoch.h). */

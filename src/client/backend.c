@@ -274,6 +274,13 @@ static bool writer(void *ctx, uint64_t number, char *name, size_t name_bytes)
     return false;
 }
 
+static struct backend_numbering numbering(void *ctx)
+{
+    const struct client *c = ctx;
+    return (struct backend_numbering){.cluster = c->inflow.renumberings ? 0 : c->inflow.cluster,
+                                      .volume = c->notes.volume};
+}
+
 struct backend client_backend(struct client *c)
 {
     return (struct backend){.ctx = c,
@@ -291,6 +298,7 @@ struct backend client_backend(struct client *c)
                             .cancel_change = cancel_change,
                             .cancel_order = cancel_order,
                             .session = session,
+                            .numbering = numbering,
                             .bulk_contention = bulk_contention,
                             .offers_many_ends = offers_many_ends,
                             .find_lock = session_find_lock,

@@ -262,16 +262,20 @@ static enum ending await_members(const struct client *c)
 }
 
 /* The mount is restored before the loop runs, and with it before anything is applied. */
-static void resume_mount(struct client *c, const struct mount_options *options, struct handover *h)
+static void resume_mount(struct client *c, const struct mount_options *options)
 {
-    c->mount = mount_restore(options, h);
-    handover_free(h);
     c->may_mount = true;
     if (!client_has_replica(c))
         mount_tree_replaced(c->mount);
     thread_start(&c->loop_thread, "loop", run_loop, c);
     mount_resume(c->mount, options);
-    report_info("restarted in place");
+}
+
+static bool take_over_mount(struct client *c, const struct mount_options *options)
+{
+    struct mount *mount = mount_take_over(options);
+    c->mount = mount;
+    return mount != NULL;
 }
 
 /* Until a member has answered the credential may be rw, and a user could not clear the flag. */
@@ -291,15 +295,22 @@ static int run_mount(struct client *c, struct run *run)
                                           .fuse_options = fuse_options,
                                           .cache_names = c->local_reads,
                                           .special_hidden = c->options->special_hidden,
+                                          .data_dir = c->options->data_dir,
+                                          .linger_ms = c->options->linger_ms,
                                           .loop = &c->loop,
                                           .inbox = &c->inbox,
                                           .backend = &c->backend,
                                           .on_unmounted = signals_request_stop};
     uint64_t inode = store_inode(c);
     int status = 0;
+    format_fuse_options(c, fuse_options);
     if (run->handovers->predecessor.records.bytes) {
-        format_fuse_options(c, fuse_options);
-        resume_mount(c, &options, &run->handovers->predecessor);
+        c->mount = mount_restore(&options, &run->handovers->predecessor);
+        handover_free(&run->handovers->predecessor);
+        resume_mount(c, &options);
+        report_info("restarted in place");
+    } else if (take_over_mount(c, &options)) {
+        resume_mount(c, &options);
     } else {
         thread_start(&c->loop_thread, "loop", run_loop, c);
         status = (int)await_members(c);
@@ -318,7 +329,7 @@ static int run_mount(struct client *c, struct run *run)
             report_info("stopping");
         }
         if (status != ENDING_RESTART)
-            mount_close(c->mount);
+            (c->options->stop_lingers ? mount_leave : mount_close)(c->mount);
     }
     stop_loop(c);
     return status;
@@ -413,7 +424,7 @@ int client_run(const struct node_options *options, struct node_handovers *handov
     while (status == 0 && (status = run_once(&run)) == ENDING_START_OVER)
         status = 0;
     if (handovers->predecessor.records.bytes) {
-        mount_abandon(options->mountpoint, &handovers->predecessor);
+        mount_abandon(options->data_dir, options->mountpoint, &handovers->predecessor);
         handover_free(&handovers->predecessor);
     }
     return status == ENDING_RESTART ? NODE_RESTARTS : status < 0 ? status : 0;

@@ -418,6 +418,8 @@ static void on_done(void *ctx, struct job *job)
         session_accept_changes(c);
     if (job->installed)
         on_installed(c);
+    if (job->kind == JOB_INSTALL && c->mount)
+        mount_numbering_changed(c->mount);
     tell_events(c, job->result.events);
     if (job->status < 0)
         on_failed(c, job);

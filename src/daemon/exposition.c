@@ -6,6 +6,7 @@
 #include "base/misconfig.h"
 #include "base/report.h"
 #include "daemon/successor.h"
+#include "fuse/mount.h"
 #include "fuse/request/op_stats.h"
 #include "raft/raft.h"
 
@@ -85,6 +86,7 @@ void status_add_process(struct text *t)
     char error[MISCONFIG_BYTES];
     text_add(t, "pid: %" PRIu64 "\n", history.pid);
     text_add(t, "pid_start_ticks: %" PRIu64 "\n", history.pid_start_ticks);
+    text_add(t, "keeper: %s\n", mount_keeper_kind());
     text_add(t, "restarts: %" PRIu64 "\n", history.restarts);
     text_add(t, "restart_failures: %" PRIu64 "\n", history.failures);
     text_add(t, "restart_error: %s\n", history.error[0] ? history.error : "-");

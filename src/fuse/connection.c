@@ -102,6 +102,7 @@ static void note_init(struct mount *m, const struct fuse_in_header *in)
 {
     const struct fuse_init_in *init = (const void *)(in + 1);
     array_append(&m->init_request, in, in->len);
+    recording_note_init(m, in);
     m->maps_direct = in->len >= sizeof(*in) + sizeof(*init) && (init->flags & FUSE_INIT_EXT) &&
                      (init->flags2 & DIRECT_IO_ALLOW_MMAP);
 }
@@ -110,7 +111,7 @@ static void note_init(struct mount *m, const struct fuse_in_header *in)
 
 static void serve_held_reads(struct timer *timer);
 
-static void hold_read(struct mount *m, const struct fuse_in_header *in)
+void connection_hold(struct mount *m, const struct fuse_in_header *in)
 {
     const struct handover_request record = {0};
     handover_add(&m->held_reads, HANDOVER_REQUEST, record);
@@ -123,12 +124,12 @@ static void hold_read(struct mount *m, const struct fuse_in_header *in)
 /* False: it was answered or held, and must not be served. */
 static bool admit(struct mount *m, struct fuse_in_header *in)
 {
-    if (replier_is_full(m, in)) {
-        hold_read(m, in);
+    if (replier_is_full(m, in) || inherited_holds(m, in)) {
+        connection_hold(m, in);
         return false;
     }
     replier_note(m, in);
-    return epoch_change_admit(m, in) && !suspension_hold_back(m, in);
+    return inherited_admit(m, in) && epoch_change_admit(m, in) && !suspension_hold_back(m, in);
 }
 
 static void serve_held_reads(struct timer *timer)
@@ -160,7 +161,7 @@ static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
     struct mount *m = userdata;
     struct fuse_in_header *in = out;
     for (;;) {
-        ssize_t got = read(fd, out, bytes);
+        ssize_t got = recording_read(m, fd, out, bytes);
         if (got < (ssize_t)sizeof(*in))
             return got;
         if (in->opcode == FUSE_TMPFILE)

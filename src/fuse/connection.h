@@ -19,6 +19,10 @@ int connection_mount(struct mount *m, const char *user_options, char why[MOUNT_W
  */
 int connection_resume(struct mount *m, const char *user_options, int fd, const void *init);
 
+/* Admits a copy of this request shortly, as if it were read then. The loop, or before it runs. */
+struct fuse_in_header;
+void connection_hold(struct mount *m, const struct fuse_in_header *in);
+
 /* Files that are still open give ENOTCONN from now on. */
 void connection_close(struct mount *m);
 

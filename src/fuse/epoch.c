@@ -150,6 +150,11 @@ void epoch_advance(struct epoch *e, const struct map *carried)
 void epoch_save(const struct epoch *e, struct handover *h)
 {
     assert(e->state < EPOCH_DRAINING);
+    epoch_save_carried(e, h);
+}
+
+void epoch_save_carried(const struct epoch *e, struct handover *h)
+{
     map_for_each (link, &e->carried) {
         const struct handover_carried record = {
             .nodeid = link->key, .id = map_entry(link, struct carried, by_nodeid)->by_id.key};

@@ -81,6 +81,7 @@ void epoch_advance(struct epoch *e, const struct map *carried);
 
 /* The base and the highest ID are in struct handover_mount. */
 void epoch_save(const struct epoch *e, struct handover *h);
+void epoch_save_carried(const struct epoch *e, struct handover *h); /* in any state */
 void epoch_restore(struct epoch *e, const struct handover *h);
 
 #endif

@@ -22,8 +22,7 @@ enum { POLL_US = 2000 };
 
 /* ---- Admitting requests: the loop ---- */
 
-/* Whether a request must not run while the epoch changes. Those that lead to .status may. */
-static bool concerns_tree(const struct fuse_in_header *in)
+bool epoch_change_concerns_tree(const struct fuse_in_header *in)
 {
     if (nodeid_is_own(in->nodeid))
         return special_is_txn(in->nodeid);
@@ -49,13 +48,6 @@ static void hold(struct epoch *e, const struct fuse_in_header *in)
     handover_add_data(&e->held, in, in->len);
 }
 
-/* Without libfuse, which never sees the request. */
-static void answer(struct mount *m, const struct fuse_in_header *in, int status)
-{
-    struct fuse_out_header out = {.len = sizeof(out), .error = status, .unique = in->unique};
-    (void)replier_write(m, &(struct iovec){.iov_base = &out, .iov_len = sizeof(out)}, 1);
-}
-
 /* The handlers of these need no nodeid, and free what is left of a stale file. */
 static bool cleans_up(const struct mount *m, const struct fuse_in_header *in)
 {
@@ -78,16 +70,16 @@ static bool may_block_draining(const struct mount *m, const struct fuse_in_heade
 bool epoch_change_admit(struct mount *m, struct fuse_in_header *in)
 {
     struct epoch *e = &m->epoch;
-    if (e->state >= EPOCH_DRAINING && concerns_tree(in)) {
+    if (e->state >= EPOCH_DRAINING && epoch_change_concerns_tree(in)) {
         if (may_block_draining(m, in))
-            answer(m, in, -ESTALE);
+            replier_answer(m, in, -ESTALE);
         else
             hold(e, in);
         return false;
     }
     if (epoch_translate(e, in) || cleans_up(m, in))
         return true;
-    answer(m, in, in->opcode == FUSE_FLUSH || in->opcode == FUSE_RELEASE ? 0 : -ESTALE);
+    replier_answer(m, in, in->opcode == FUSE_FLUSH || in->opcode == FUSE_RELEASE ? 0 : -ESTALE);
     return false;
 }
 
@@ -144,7 +136,7 @@ static void end_wait(struct request *r)
 static struct request *find_request(struct mount *m, bool waiting)
 {
     list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog)
-        if (concerns_tree(r->raw) && (!waiting || waits(r)))
+        if (epoch_change_concerns_tree(r->raw) && (!waiting || waits(r)))
             return r;
     return NULL;
 }
@@ -204,6 +196,7 @@ static void on_poll(struct timer *timer)
     if (e->state == EPOCH_ASKED && m->channel.open && !m->suspension.holds_back) {
         e->state = EPOCH_DRAINING;
         m->running++;
+        recording_note_progress(m); /* the numbering is void until the tree is replaced */
     }
     if (e->state == EPOCH_DRAINING && drain(m))
         e->state = EPOCH_DRAINED;
@@ -301,6 +294,7 @@ static void on_replaced(struct inbox_item *item)
     struct array stale = {0};
     notify_forget_all_but(m, carried, &stale);
     epoch_advance(&m->epoch, carried);
+    recording_note_epoch(m);
     relay_note_stale(&m->relay, &stale);
     array_free(&stale);
     serve_held(m);

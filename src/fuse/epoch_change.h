@@ -22,6 +22,9 @@
 struct fuse_in_header;
 struct mount;
 
+/* Whether a request must not run while the epoch changes. Those that lead to .status may. */
+bool epoch_change_concerns_tree(const struct fuse_in_header *in);
+
 /* Replaces the request's kernel IDs with nodeids. False: it was answered or held instead. */
 bool epoch_change_admit(struct mount *m, struct fuse_in_header *in);
 

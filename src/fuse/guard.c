@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <semaphore.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -14,16 +13,13 @@
 #include "base/degraded.h"
 #include "base/memory.h"
 #include "base/mount_calls.h"
-#include "base/thread.h"
+#include "fuse/lifeline.h"
 #include "fuse/mountpoint.h"
 
 struct guard {
     pid_t shell;
     int pipe; /* the write end */
-    pthread_t thread;
-    int status; /* whether the thread has a table of its own */
-    sem_t started;
-    sem_t stopped;
+    struct lifeline lifeline;
 };
 
 /* ---- The abort file ---- */
@@ -96,56 +92,27 @@ static void await_shell(struct guard *g)
         continue;
 }
 
-/* ---- The thread ---- */
-
-static void wait_for(sem_t *event)
-{
-    while (sem_wait(event) != 0)
-        continue; /* a signal */
-}
-
-static void *hold_pipe(void *arg)
-{
-    struct guard *g = arg;
-    unsigned kept = (unsigned)g->pipe;
-    g->status = close_range(kept + 1, ~0u, CLOSE_RANGE_UNSHARE) < 0 ? -errno : 0;
-    if (g->status == 0)
-        close_range(0, kept - 1, 0); /* a daemon in the background closes its output, too */
-    sem_post(&g->started);
-    wait_for(&g->stopped);
-    return NULL;
-}
-
-static int start_thread(struct guard *g)
-{
-    sem_init(&g->started, 0, 0);
-    sem_init(&g->stopped, 0, 0);
-    thread_start(&g->thread, "guard", hold_pipe, g);
-    wait_for(&g->started);
-    return g->status;
-}
-
 /* ---- The whole ---- */
+
+static void end(struct guard *g, bool aborts)
+{
+    if (!g)
+        return;
+    if (!aborts)
+        kill(g->shell, SIGKILL); /* it runs no further, so it does not see the pipe close */
+    lifeline_release(&g->lifeline);
+    await_shell(g);
+    memory_free(g);
+}
 
 void guard_stop(struct guard *g)
 {
-    if (g && g->shell)
-        kill(g->shell, SIGKILL); /* it runs no further, so it does not see the pipe close */
-    guard_abort(g);
+    end(g, false);
 }
 
 void guard_abort(struct guard *g)
 {
-    if (!g)
-        return;
-    if (g->shell) {
-        sem_post(&g->stopped);
-        pthread_join(g->thread, NULL);
-        await_shell(g);
-        sem_destroy(&g->started);
-        sem_destroy(&g->stopped);
-    }
-    memory_free(g);
+    end(g, true);
 }
 
 struct guard *guard_start(const char *mountpoint)
@@ -154,10 +121,14 @@ struct guard *guard_start(const char *mountpoint)
     g->pipe = -1;
     int status = start_shell(g, mountpoint);
     if (status == 0)
-        status = start_thread(g);
+        status = lifeline_hold(&g->lifeline, "guard", g->pipe);
     int shared_end = g->pipe;
+    if (status < 0 && g->shell) { /* before the pipe closes, which would abort the connection */
+        kill(g->shell, SIGKILL);
+        await_shell(g);
+    }
     if (status < 0) {
-        guard_stop(g); /* before the pipe closes, which would abort the connection */
+        memory_free(g);
         g = NULL;
         degraded_set(
             FEATURE_CONNECTION_GUARD,

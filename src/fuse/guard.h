@@ -8,10 +8,10 @@
  * ever ends. Nothing within the dying process can break this cycle.
  *
  * The guard is a shell that holds the connection's `abort` file of fusectl, and writes to it when a
- * pipe closes. The pipe's other end belongs to a thread with a descriptor table of its own, because
- * the blocked notifier keeps the shared table open.
+ * pipe closes, whose other end is a lifeline (lifeline.h). It does not run while a keeper holds the
+ * mount (keeper/tether.h).
  *
- * Thread: the one that opens and closes the mount.
+ * One thread at a time, never the loop's.
  */
 #ifndef RAFTFS_FUSE_GUARD_H
 #define RAFTFS_FUSE_GUARD_H

@@ -1,6 +1,6 @@
 sources = files(
   'channel.c', 'connection.c', 'epoch.c', 'epoch_change.c', 'guard.c', 'mount.c', 'mount_handover.c',
-  'suspension.c', 'mountpoint.c',
+  'lifeline.c', 'suspension.c', 'mountpoint.c',
   'cache/coherence.c', 'cache/flusher.c',
   'cache/changes.c', 'cache/mappings.c', 'cache/names.c', 'cache/sizes.c',
   'cache/kernel_cache.c', 'cache/notify.c', 'cache/prune.c', 'cache/revocation.c',
@@ -17,6 +17,8 @@ sources = files(
   'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/coalesced.c',
   'inotify/evict.c', 'inotify/removals.c',
   'inotify/relay.c', 'inotify/replay.c', 'inotify/replayer.c', 'inotify/watches.c',
+  'keeper/inherited.c', 'keeper/keeper.c', 'keeper/ledger.c', 'keeper/protocol.c',
+  'keeper/recording.c', 'keeper/takeover.c', 'keeper/tether.c',
   'lock/delivery.c', 'lock/fence.c', 'lock/findings.c',
   'lock/held_locks_handover.c', 'lock/held_locks_lease.c', 'lock/lock_owner.c', 'lock/node_locks.c',
   'lock/held_locks.c', 'lock/holders.c', 'lock/interrupted_waits.c',

@@ -8,6 +8,9 @@
  *     1. the mount is detached: no path leads to it any more
  *     2. no request is read any more; pending creations are committed; running ones are answered
  *     3. the session's descriptor is closed: files still open give ENOTCONN from now on
+ *
+ * A daemon that *leaves* its mount to a keeper (keeper/keeper.h) skips the first step. The third
+ * then ends nothing, and the requests that were not read wait for the next daemon.
  */
 #include "fuse/mount.h"
 
@@ -18,6 +21,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/degraded.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "fuse/cache/changes.h"
@@ -29,6 +33,9 @@
 #include "fuse/file/stream.h"
 #include "fuse/guard.h"
 #include "fuse/inotify/answers.h"
+#include "fuse/keeper/ledger.h"
+#include "fuse/keeper/takeover.h"
+#include "fuse/keeper/tether.h"
 #include "fuse/mount_handover.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
@@ -39,6 +46,8 @@ enum { INIT_WAIT_S = 10, CHECKED_US = 10 * 1000 * 1000 };
 
 void mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t count)
 {
+    if (count)
+        m->recording.changed_index = items[count - 1].index;
     inode_note_changes(m, items, count);
     sizes_note_changes(m, items, count);
     revocation_note_changes(m, items, count);
@@ -60,6 +69,11 @@ void mount_snapshot_installed(struct mount *m)
 {
     notify_everything(m);
     relay_note_snapshot(&m->relay, m->backend->is_client);
+}
+
+void mount_numbering_changed(struct mount *m)
+{
+    recording_note_progress(m);
 }
 
 /* ---- Opening and closing ---- */
@@ -94,6 +108,55 @@ static void start_relay(struct mount *m, const char *fuse_options)
 {
     relay_start(m, connection_has_option(fuse_options, "ro"),
                 m->owner_uid != 0 && !connection_has_option(fuse_options, "allow_other"));
+}
+
+/* From here on, the ledger follows the mount's state. */
+static void open_ledger(struct mount *m)
+{
+    m->ledger = m->notifier.cache.ledger = ledger_create();
+    if (!m->ledger) {
+        degraded_set(FEATURE_LEDGER,
+                     "cannot create the ledger in memory: %s. The mount would not outlive a "
+                     "crash. Raise this daemon's limits on file size and address space",
+                     strerror(errno));
+        return;
+    }
+    degraded_clear(FEATURE_LEDGER);
+    m->pins.changed = handle_record_view;
+    m->recording.changed_index = store_applied_index(m->store);
+}
+
+/* The next daemon needs it as it is now, with the files that are still open. */
+static void close_ledger(struct mount *m)
+{
+    map_close(&m->recording.requests);
+    ledger_close(m->ledger);
+    m->ledger = m->notifier.cache.ledger = NULL;
+}
+
+/* Before the first request is served, so that no keeper is left with an outdated ledger. */
+static void start_tether(struct mount *m, const struct mount_options *options)
+{
+    if (m->ledger) {
+        m->tether = tether_start(&(struct tether_options){.dir = options->data_dir,
+                                                          .mountpoint = m->mountpoint,
+                                                          .device = m->device,
+                                                          .linger_ms = options->linger_ms,
+                                                          .fuse_fd = fuse_session_fd(m->session),
+                                                          .ledger_fd = m->ledger->fd});
+    }
+    if (m->ledger && !m->tether)
+        degraded_set(FEATURE_KEEPER,
+                     "cannot prepare for a keeper: %s. The mount would not outlive a crash. Run "
+                     "raftfsctl restart to try again",
+                     strerror(errno));
+    if (!m->tether && options->data_dir)
+        tether_dismiss(options->data_dir);
+}
+
+static void start_guard(struct mount *m)
+{
+    m->guard = m->tether ? NULL : guard_start(m->mountpoint);
 }
 
 static struct mount *new_mount(const struct mount_options *options)
@@ -143,7 +206,10 @@ static struct mount *new_mount(const struct mount_options *options)
     endings_init(&m->endings);
     map_init(&m->aliases);
     map_init(&m->creations);
+    map_init(&m->recording.requests);
     m->state_counter = 1;
+    if (options->linger_ms)
+        open_ledger(m);
     return m;
 }
 
@@ -162,6 +228,7 @@ static void close_handles(struct mount *m)
 
 void mount_free(struct mount *m)
 {
+    close_ledger(m);
     fence_close(&m->fence);
     held_locks_free(m);
     ending_drop_failed(m);
@@ -221,16 +288,24 @@ static void find_device(struct mount *m)
 
 int mount_open(const struct mount_options *options, struct mount **out, char why[MOUNT_WHY_BYTES])
 {
+    unsigned major, minor;
+    const bool was_kept = mountpoint_device(options->mountpoint, &major, &minor) == 0;
+    int status = was_kept ? mount_prepare(options->mountpoint, why) : 0;
+    if (status < 0)
+        return status;
     struct mount *m = new_mount(options);
-    int status = connection_mount(m, options->fuse_options, why);
+    status = connection_mount(m, options->fuse_options, why);
     if (status < 0) {
         mount_free(m);
         return status;
     }
     find_device(m);
+    recording_begin(m, options->fuse_options);
     if (!begin(m))
         status = -EPROTO;
-    m->guard = guard_start(m->mountpoint);
+    else
+        start_tether(m, options);
+    start_guard(m);
     notify_start(m);
     *out = m;
     if (status == 0) {
@@ -313,20 +388,43 @@ static void await_step(struct mount *m, void (*step)(struct inbox_item *item))
         continue; /* a signal */
 }
 
-/* Each request that runs ends within the backend's timeout. */
-void mount_close(struct mount *m)
+/* Each request that runs ends within the backend's timeout. False: a reply is blocked. */
+static bool end_requests(struct mount *m)
 {
-    detach(m);
     await_step(m, give_notice); /* an unlock needs the notifier (cache/mappings.h) */
     notify_stop(m);
     relay_stop(m);
     await_step(m, stop_serving);
-    const bool has_replied = replier_close(m);
+    return replier_close(m);
+}
+
+/* A keeper that is frozen has not closed its descriptor, so the guard aborts the connection. */
+void mount_close(struct mount *m)
+{
+    const bool was_kept = m->tether;
+    tether_stop(m->tether, TETHER_DISMISS);
+    m->tether = NULL;
+    if (was_kept && !m->gone)
+        start_guard(m);
+    detach(m);
+    const bool has_replied = end_requests(m);
     connection_close(m);
-    if (has_replied)
+    if (has_replied && !was_kept)
         guard_stop(m->guard);
     else
         guard_abort(m->guard);
+}
+
+void mount_leave(struct mount *m)
+{
+    if (!tether_holds(m->tether) || m->gone) {
+        mount_close(m);
+        return;
+    }
+    m->recording.leaves_mount = true;
+    tether_stop(m->tether, end_requests(m) ? TETHER_LEAVE : TETHER_LEAVE_STUCK);
+    connection_close(m);
+    report_info("left %s to its keeper", m->mountpoint);
 }
 
 /* ---- A restart in place ---- */
@@ -340,6 +438,7 @@ int mount_suspend(struct mount *m, char why[MOUNT_WHY_BYTES])
     }
     relay_suspend(m);
     if (suspension_wait(m)) {
+        tether_stop(m->tether, TETHER_LEAVE);
         guard_stop(m->guard);
         return 0;
     }
@@ -355,11 +454,10 @@ int mount_suspend(struct mount *m, char why[MOUNT_WHY_BYTES])
     return -EBUSY;
 }
 
-struct mount *mount_restore(const struct mount_options *options, const struct handover *h)
+static void restore(struct mount *m, const struct mount_options *options, const struct handover *h)
 {
     struct handover_mount record;
     struct handover_cursor cursor = {.handover = h};
-    struct mount *m = new_mount(options);
     handover_next(&cursor, HANDOVER_MOUNT, &record, sizeof(record));
     int status = connection_resume(m, options->fuse_options, (int)record.fuse_fd, cursor.data);
     if (status < 0)
@@ -369,21 +467,60 @@ struct mount *mount_restore(const struct mount_options *options, const struct ha
     timers_init(&m->timers, m->loop, channel_read, m);
     channel_open(m);
     mount_handover_restore(m, h);
+}
+
+static void record_restored(struct mount *m, const struct mount_options *options)
+{
+    recording_begin(m, options->fuse_options);
+    list_for_each_entry (struct handle, h, &m->handles, of_mount)
+        handle_record(h);
+    recording_note_progress(m);
+    start_tether(m, options);
+}
+
+struct mount *mount_restore(const struct mount_options *options, const struct handover *h)
+{
+    struct mount *m = new_mount(options);
+    restore(m, options, h);
+    recording_add_handed_over(m, h);
+    record_restored(m, options);
+    suspension_restore(m, h);
+    return m;
+}
+
+/* The keeper's time runs until this daemon has all that may take long. */
+struct mount *mount_take_over(const struct mount_options *options)
+{
+    struct takeover takeover;
+    if (!takeover_is_due(options))
+        return NULL;
+    struct mount *m = new_mount(options);
+    if (!takeover_begin(&takeover, options)) {
+        mount_free(m);
+        return NULL;
+    }
+    restore(m, options, &takeover.handover);
+    takeover_restore(&takeover, m);
+    record_restored(m, options);
+    mount_tree_replaced(m);
+    takeover_end(&takeover, m);
     return m;
 }
 
 void mount_resume(struct mount *m, const struct mount_options *options)
 {
-    m->guard = guard_start(m->mountpoint);
+    start_guard(m);
     notify_start(m);
     start_relay(m, options->fuse_options);
 }
 
-void mount_abandon(const char *mountpoint, const struct handover *h)
+void mount_abandon(const char *dir, const char *mountpoint, const struct handover *h)
 {
+    char why[MOUNT_WHY_BYTES];
     struct handover_mount record;
     if (!handover_get(h, HANDOVER_MOUNT, record))
         return;
     close((int)record.fuse_fd);
-    (void)mountpoint_detach(mountpoint); /* or the next start does it */
+    if (mount_is_kept(dir, mountpoint, why) <= 0)
+        (void)mountpoint_detach(mountpoint); /* or the next start does it */
 }

@@ -26,6 +26,8 @@ struct mount_options {
     const char *fuse_options; /* comma-separated, handed to libfuse; "" for none */
     bool cache_names;         /* the kernel may keep names and attributes (consistency=local) */
     bool special_hidden;      /* readdir does not list .status and .leader */
+    const char *data_dir;     /* where a keeper may listen; NULL: nowhere */
+    uint32_t linger_ms;       /* 0: the mount ends with this daemon */
     const struct backend *backend;
     uv_loop_t *loop; /* which runs already */
     struct inbox *inbox;
@@ -132,6 +134,30 @@ void mount_rewrite_ended(struct mount *mount, const struct store_rewrite_end *en
  */
 void mount_close(struct mount *mount);
 
+/* ---- A mount that outlives its daemon (keeper/keeper.h) ---- */
+
+/*
+ * Whether the keeper of `dir` holds a mount at the mount point, which may be NULL. Then nothing may
+ * touch that, and mount_prepare() is left to mount_open(). Or a negative errno with a line in
+ * `why`.
+ */
+int mount_is_kept(const char *dir, const char *mountpoint, char why[MOUNT_WHY_BYTES]);
+
+/*
+ * Like mount_restore(), but of the keeper's mount, with the directory locked. NULL: there is none,
+ * or it was given up, as it is if options->mountpoint is NULL.
+ */
+struct mount *mount_take_over(const struct mount_options *options);
+
+/* As mount_close(), but the mount lingers if a keeper holds it. */
+void mount_leave(struct mount *mount);
+
+/* backend->numbering() may have another result. The loop. */
+void mount_numbering_changed(struct mount *mount);
+
+/* Which keeper holds this process's mount, for .status. Any thread. */
+const char *mount_keeper_kind(void);
+
 /* ---- A restart in place (base/handover.h) ---- */
 
 /*
@@ -153,8 +179,8 @@ void mount_save(struct mount *mount, struct handover *h);
 struct mount *mount_restore(const struct mount_options *options, const struct handover *h);
 void mount_resume(struct mount *mount, const struct mount_options *options);
 
-/* No daemon will serve the mount of this handover: detaches it, and fails its requests. */
-void mount_abandon(const char *mountpoint, const struct handover *h);
+/* This daemon will not serve the mount of this handover. It ends, or lingers, as in a crash. */
+void mount_abandon(const char *dir, const char *mountpoint, const struct handover *h);
 
 /* Once the loop has ended and no other thread knows it. The store must still be there. */
 void mount_free(struct mount *mount);

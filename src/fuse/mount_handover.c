@@ -35,6 +35,8 @@ void mount_set_handover_version(struct mount *m, struct handover *h)
     if (m->epoch.base > 0)
         h->version = HANDOVER_VERSION_EPOCHS;
     pthread_mutex_unlock(&m->epoch.lock);
+    if (m->inherited.last_handle)
+        h->version = HANDOVER_VERSION_INHERITED;
 }
 
 void mount_save(struct mount *m, struct handover *h)
@@ -62,6 +64,8 @@ void mount_save(struct mount *m, struct handover *h)
                                           .caches_names = m->notifier.caches_names,
                                           .epoch_base = m->epoch.base,
                                           .epoch_highest = m->epoch.highest,
+                                          .last_inherited_handle = m->inherited.last_handle,
+                                          .inherited_index = m->inherited.index,
                                           .changes_lost_after = changes_lost_after};
     handover_add(h, HANDOVER_MOUNT, record);
     handover_add_data(h, m->init_request.data, m->init_request.bytes);
@@ -85,6 +89,8 @@ static void restore_counters(struct mount *m, const struct handover_mount *recor
     m->claim_counter = record->claim_counter;
     m->state_counter = record->state_counter + 1; /* .status has changed */
     m->txn_nodeid = record->txn_nodeid;
+    m->inherited.last_handle = record->last_inherited_handle;
+    m->inherited.index = record->inherited_index;
     m->epoch.base = record->epoch_base;
     m->epoch.highest = record->epoch_highest;
     m->locks.lease = record->lock_lease;
@@ -123,5 +129,4 @@ void mount_handover_restore(struct mount *m, const struct handover *h)
     kept_restore(m, h);
     if (record.needs_survey)
         fence_survey(m);
-    suspension_restore(m, h);
 }

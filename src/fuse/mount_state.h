@@ -28,6 +28,8 @@
 #include "fuse/file/pins.h"
 #include "fuse/file/submit.h"
 #include "fuse/inotify/relay.h"
+#include "fuse/keeper/inherited.h"
+#include "fuse/keeper/recording.h"
 #include "fuse/lock/fence.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/retained.h"
@@ -46,6 +48,7 @@
 #include "fuse/suspension.h"
 
 struct handle;
+struct ledger;
 struct request;
 struct writeback;
 
@@ -74,6 +77,9 @@ struct mount {
     struct replier replier;
     struct epoch epoch;
     struct suspension suspension;
+    struct ledger *ledger; /* NULL without -o linger (keeper/ledger.h) */
+    struct recording recording;
+    struct inherited inherited;
     struct timers timers;
     struct pins pins;
     char *spare_out; /* of the last large read (request_alloc_content()); NULL: none */
@@ -142,10 +148,11 @@ struct mount {
 
     struct fuse_session *session; /* from here on: mount.c's and connection.c's */
     struct array init_request;    /* the kernel's, for a successor */
-    struct handover held_reads;   /* while their users' queues are full (request/replier.h) */
+    struct handover held_reads;   /* of request/replier.h and keeper/inherited.h */
     struct timer held_reads_poll; /* runs while there are any */
     char *mountpoint;
     struct guard *guard;
+    struct tether *tether;               /* instead of that */
     unsigned max_read;                   /* 0: as much as the kernel likes */
     bool has_set_ids;                    /* -o suid: execve(2) applies set-ID bits */
     bool mutes_replies;                  /* while INIT is replayed */

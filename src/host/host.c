@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "base/degraded.h"
+#include "base/mount_calls.h"
 #include "base/report.h"
 #include "host/absolute.h"
 #include "host/privileges.h"
@@ -90,9 +91,26 @@ static int make_immutable(DIR *dir)
     return ioctl(dirfd(dir), FS_IOC_SETFLAGS, &flags) < 0 ? -errno : 1;
 }
 
-void host_protect_mountpoint(const char *mountpoint)
+/* A clone of the parent's mount has nothing mounted on it. */
+static DIR *open_covered(const char *mountpoint)
 {
-    DIR *dir = opendir(mountpoint);
+    char parent[ABSOLUTE_BYTES], path[ABSOLUTE_BYTES];
+    const char *name = strrchr(mountpoint, '/') + 1;
+    snprintf(parent, sizeof(parent), "%.*s", (int)(name - mountpoint), mountpoint);
+    int clone = sys_open_tree(AT_FDCWD, parent, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    if (clone < 0)
+        return NULL;
+    snprintf(path, sizeof(path), "/proc/self/fd/%d/%s", clone, name);
+    DIR *dir = opendir(path);
+    const int error = errno;
+    close(clone);
+    errno = error;
+    return dir;
+}
+
+void host_protect_mountpoint(const char *mountpoint, bool is_covered)
+{
+    DIR *dir = is_covered ? open_covered(mountpoint) : opendir(mountpoint);
     int status = dir ? make_immutable(dir) : -errno;
     if (dir)
         closedir(dir);

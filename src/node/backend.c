@@ -200,6 +200,12 @@ static int backend_read_history(void *ctx, const struct history_query *query, st
     return recorder_read(n->recorder, query, text);
 }
 
+static struct backend_numbering backend_numbering(void *ctx)
+{
+    const struct node *n = ctx;
+    return (struct backend_numbering){.cluster = n->dir.identity.cluster, .boot = n->dir.boot};
+}
+
 struct backend node_backend(struct node *n)
 {
     return (struct backend){.ctx = n,
@@ -214,6 +220,7 @@ struct backend node_backend(struct node *n)
                             .cancel_change = backend_cancel_change,
                             .cancel_order = backend_cancel_order,
                             .session = backend_session,
+                            .numbering = backend_numbering,
                             .bulk_contention = backend_bulk_contention,
                             .status_text = texts_status,
                             .leader_text = backend_leader_text,

@@ -159,6 +159,8 @@ static struct mount_options mount_options_of(struct node *n, const struct backen
                                   .fuse_options = n->options->fuse_options,
                                   .cache_names = n->options->consistency == CONSISTENCY_LOCAL,
                                   .special_hidden = n->options->special_hidden,
+                                  .data_dir = n->options->data_dir,
+                                  .linger_ms = n->options->linger_ms,
                                   .loop = &n->loop,
                                   .inbox = &n->inbox,
                                   .backend = backend,
@@ -213,7 +215,12 @@ static void serve(struct node *n, struct readiness *readiness)
 static int start_serving(struct node *n, const struct mount_options *mount, bool asks_to_join)
 {
     bool joins = n->dir.state == DATADIR_JOINING;
+    n->mount = mount_take_over(mount);
     node_start_loop(n);
+    if (n->mount) {
+        mount_resume(n->mount, mount);
+        return 0;
+    }
     if (asks_to_join && joins)
         joining_await_answer(&n->identity->joining);
     int status = joining_check_refusal(&n->identity->joining, n->why);
@@ -232,6 +239,13 @@ static void resume_serving(struct node *n, const struct mount_options *mount)
     if (mount->mountpoint)
         mount_resume(n->mount, mount);
     report_info("restarted in place");
+}
+
+/* A fault ends this run as a crash would, and the next may follow. */
+static bool leaves_mount(const struct node *n)
+{
+    const enum node_fault fault = (enum node_fault)n->fault;
+    return n->options->stop_lingers || fault != FAULT_NONE;
 }
 
 /* From the loop's thread on up: everything that may run only while it does. */
@@ -257,7 +271,7 @@ static int run_threads(struct life *life, struct readiness *readiness)
         serve(n, readiness);
         snapshots_stop(n->catchup->snapshots); /* no request may wait for one any more */
         if (n->mount && !n->restart->is_due)
-            mount_close(n->mount);
+            (leaves_mount(n) ? mount_leave : mount_close)(n->mount);
     }
     if (n->clients)
         clients_stop(n->clients);

@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #include "base/memory.h"
+#include "fuse/keeper/ledger.h"
 #include "fuse/nodeid.h"
 
 struct known_name {
@@ -13,6 +14,7 @@ struct known_name {
     struct known_inode *inode;
     struct list_link of_inode;
     uint64_t dir;
+    struct ledger_name *entry;
     bool is_rebound; /* it has taken the place of another inode's */
     char text[];
 };
@@ -23,6 +25,7 @@ struct known_inode {
     uint64_t lookups : 63; /* to be forgotten */
     bool is_dir : 1;
     struct list names;
+    struct ledger_inode *entry;
     struct kernel_access access;
     struct kernel_permissions permissions;
 };
@@ -39,6 +42,34 @@ uint32_t kernel_cache_type(const struct kernel_cache *cache, uint64_t nodeid)
     if (inode->access.mode & S_IFMT)
         return inode->access.mode & S_IFMT;
     return inode->is_dir ? S_IFDIR : S_IFREG;
+}
+
+/* ---- The ledger ---- */
+
+static void record_inode(struct kernel_cache *cache, struct known_inode *inode)
+{
+    if (cache->ledger && !inode->entry)
+        inode->entry = ledger_add(cache->ledger, LEDGER_INODES);
+    if (!cache->ledger || !inode->entry)
+        return;
+    inode->entry->lookups = inode->lookups;
+    inode->entry->is_dir = inode->is_dir;
+    ledger_publish(&inode->entry->nodeid, inode->link.key);
+}
+
+static enum ledger_table table_of(const struct known_name *name)
+{
+    return strlen(name->text) < LEDGER_SHORT_NAME_BYTES ? LEDGER_SHORT_NAMES : LEDGER_LONG_NAMES;
+}
+
+static void record_name(struct kernel_cache *cache, struct known_name *name)
+{
+    name->entry = cache->ledger ? ledger_add(cache->ledger, table_of(name)) : NULL;
+    if (!name->entry)
+        return;
+    name->entry->dir = name->dir;
+    memcpy(name->entry->text, name->text, strlen(name->text) + 1);
+    ledger_publish(&name->entry->nodeid, name->inode->link.key);
 }
 
 /* ---- Names ---- */
@@ -71,6 +102,8 @@ static struct known_inode *remove_name(struct kernel_cache *cache, struct known_
     struct known_inode *inode = name->inode;
     map_remove(&cache->names, &name->link);
     list_remove(&name->of_inode);
+    if (name->entry)
+        ledger_remove(cache->ledger, table_of(name), name->entry);
     memory_free(name);
     return inode;
 }
@@ -98,6 +131,7 @@ static void bind_name(struct kernel_cache *cache, struct known_inode *inode,
     memcpy(known->text, name.text, bytes);
     map_insert(&cache->names, hash_name(name), &known->link);
     list_push_front(&inode->names, &known->of_inode);
+    record_name(cache, known);
 }
 
 bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name name,
@@ -156,6 +190,7 @@ void kernel_cache_add(struct kernel_cache *cache, uint64_t nodeid, bool is_dir,
     }
     list_push_back(&cache->by_use, &inode->by_use);
     inode->lookups++;
+    record_inode(cache, inode);
     if (name.text)
         bind_name(cache, inode, name);
 }
@@ -167,11 +202,13 @@ void kernel_cache_forget(struct kernel_cache *cache, uint64_t nodeid, uint64_t l
         return;
     if (inode->lookups > lookups) {
         inode->lookups -= lookups;
+        record_inode(cache, inode);
         return;
     }
     map_remove(&cache->inodes, &inode->link);
     list_remove(&inode->by_use);
     remove_names(cache, inode);
+    ledger_remove(cache->ledger, LEDGER_INODES, inode->entry);
     memory_free(inode);
 }
 
@@ -370,6 +407,7 @@ void kernel_cache_restore(struct kernel_cache *cache, const struct handover *h)
             kernel_cache_add(cache, record.nodeid, record.is_dir, (struct kernel_name){0});
             struct known_inode *inode = find(cache, record.nodeid);
             inode->lookups = record.lookups;
+            record_inode(cache, inode);
             access = &inode->access;
         }
         *access = (struct kernel_access){.mode = (uint32_t)record.mode,

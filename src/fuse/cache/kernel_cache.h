@@ -48,6 +48,7 @@ struct kernel_cache {
     struct map names;          /* by a hash of directory and name */
     struct kernel_access root; /* which is never looked up or forgotten */
     struct kernel_permissions root_permissions;
+    struct ledger *ledger; /* which has the inodes and names too (keeper/ledger.h); or NULL */
 };
 
 struct kernel_name {

@@ -56,6 +56,7 @@ static inline enum deferred_state state_of(const struct deferred *d)
 static inline void step(struct deferred *d, enum deferred_event event)
 {
     deferred_step(&d->handle->deferred_state, event);
+    handle_record(d->handle);
 }
 
 static inline enum deferred_event event_of(int status)

@@ -17,8 +17,10 @@ enum { REMOVAL_US = 1000 * 1000 };
 static bool note(struct mount *m, uint64_t dir, const char *name, uint64_t nodeid,
                  const struct store_attr *attr, bool unless_doomed)
 {
-    if (nodeid_is_in_snapshot(nodeid))
+    if (nodeid_is_in_snapshot(nodeid)) {
+        recording_note_snapshot(m, nodeid_snapshot(nodeid), 1);
         return true;
+    }
     if (!notify_told(m, dir, name, nodeid, S_ISDIR(attr->mode), unless_doomed))
         return false;
     recheck_note_entry(m, nodeid, attr);
@@ -81,6 +83,7 @@ void entry_forget(struct mount *m, uint64_t nodeid, uint64_t lookups)
 {
     if (nodeid_is_in_snapshot(nodeid)) {
         history_add_lookups(m->history, nodeid_snapshot(nodeid), -(int64_t)lookups);
+        recording_note_snapshot(m, nodeid_snapshot(nodeid), 0);
         return;
     }
     inode_remove_alias(m, nodeid); /* an alias was told once, by CREATE */

@@ -42,6 +42,7 @@
 #include "fuse/nodeid.h"
 
 struct deferred;
+struct ledger_handle;
 struct special_file;
 struct txn_file;
 
@@ -75,6 +76,7 @@ struct handle {
     struct list_link of_lost;   /* in mount->fence.lost */
     bool fenced;                /* its deferred change and its pages are refused (likewise) */
     bool has_unlocked_retained; /* lock/retained.h */
+    bool is_locked;             /* or lost, as the lock record and the ledger say */
     uint32_t record_slot;       /* 0, or its entry in the lock record (lock/lock_record.h) */
     enum deferred_state deferred_state;
     struct deferred *deferred;    /* its pending change, or NULL (deferred.h) */
@@ -82,6 +84,10 @@ struct handle {
     struct event_reader *events;  /* of such a one: event_file.h; or NULL */
     struct txn_file *txn;         /* likewise: txn_file.h */
     struct admission admission;   /* revocation.h */
+
+    struct ledger_handle *entry; /* or NULL; keeper/ledger.h has these two, too: */
+    uint64_t opened_by;
+    uint64_t poller;
 };
 
 struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t opener);
@@ -106,6 +112,11 @@ void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread);
 
 /* Whether the kernel may have pages of `nodeid` that a mapping can dirty. `inode` may be NULL. */
 bool handle_may_map_writably(const struct inode *inode, uint64_t nodeid);
+
+/* Something has changed that the ledger has of it (keeper/ledger.h). Before any reply shows that.
+ */
+void handle_record(struct handle *handle);
+void handle_record_view(struct view *view);
 
 /* Handles, with their inodes and views; the modules that own their other parts save those. */
 void handle_save_all(struct mount *m, struct handover *h);

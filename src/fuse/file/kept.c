@@ -5,7 +5,7 @@
 
 #include "base/memory.h"
 #include "fuse/cache/names.h"
-#include "fuse/file/inode.h"
+#include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
 
@@ -125,6 +125,10 @@ static void on_kept(struct inbox_item *item)
     }
     k->invalidation.expired = invalidate;
     map_insert(&m->kept, ino, &k->link);
+    const struct inode *inode = inode_find(m, ino);
+    if (inode)
+        list_for_each_entry (struct handle, h, &inode->handles, of_inode)
+            handle_record(h);
     kept_named(m, ino);
     kept_unused(m, ino); /* it may be by now */
 }

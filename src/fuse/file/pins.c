@@ -20,6 +20,7 @@ void pins_init(struct pins *pins)
     map_init(&pins->map);
     pins->bytes = 0;
     list_init(&pins->views);
+    pins->changed = NULL;
 }
 
 void pins_close(struct pins *pins)
@@ -64,12 +65,20 @@ static struct pin *share(struct pins *pins, const struct store_attr *attr, const
     return pin;
 }
 
+static void announce(struct pins *pins, struct view *view)
+{
+    if (pins->changed)
+        pins->changed(view);
+}
+
 void pins_drop(struct pins *pins, struct view *view)
 {
-    if (view->active)
-        list_remove(&view->link);
+    if (!view->active)
+        return;
+    list_remove(&view->link);
     unref(pins, view->pin);
     *view = (struct view){0};
+    announce(pins, view);
 }
 
 void pins_drop_all_of(struct pins *pins, struct process process)
@@ -81,10 +90,11 @@ void pins_drop_all_of(struct pins *pins, struct process process)
     }
 }
 
-static void note_read(struct view *view, uint64_t offset, size_t bytes)
+static void note_read(struct pins *pins, struct view *view, uint64_t offset, size_t bytes)
 {
     view->read_start = offset;
     view->read_end = view->size_bytes - offset < bytes ? view->size_bytes : offset + bytes;
+    announce(pins, view);
 }
 
 bool pins_look_at(struct pins *pins, struct view *view, struct process reader,
@@ -97,7 +107,7 @@ bool pins_look_at(struct pins *pins, struct view *view, struct process reader,
                           .size_bytes = attr->size_bytes,
                           .pin = share(pins, attr, data)};
     process_identify(&view->reader); /* its thread may exit before the view ends */
-    note_read(view, 0, bytes);
+    note_read(pins, view, 0, bytes);
     list_push_front(&pins->views, &view->link);
     return view->pin != NULL;
 }
@@ -114,7 +124,7 @@ bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t byt
         *got = 0;
         return true;
     }
-    note_read(view, offset, bytes);
+    note_read(pins, view, offset, bytes);
     if (!view->pin)
         return false;
     *got = view->read_end - offset;

@@ -53,6 +53,7 @@ struct pins {
     struct map map; /* by inode number */
     size_t bytes;
     struct list views;
+    void (*changed)(struct view *view); /* or NULL */
 };
 
 void pins_init(struct pins *pins);

@@ -11,6 +11,7 @@
 #include "base/thread.h"
 #include "fuse/inotify/replay.h"
 #include "fuse/inotify/replayer.h"
+#include "fuse/keeper/ledger.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
 #include "store/handover_attr.h"
@@ -404,11 +405,14 @@ static uint64_t idle_us(struct relay *relay)
 }
 
 /* Takes over the queue; false if the thread is to exit. */
-static bool wait_for_work(struct relay *relay, struct backlog *changes, uint64_t *lost_after)
+static bool wait_for_work(struct mount *m, struct backlog *changes, uint64_t *lost_after)
 {
+    struct relay *relay = &m->relay;
     uint64_t us;
     pthread_mutex_lock(&relay->lock);
     while (!relay->closing && !relay->suspended && (us = idle_us(relay)) > 0) {
+        if (us == FOREVER && m->ledger)
+            m->ledger->head->replayed_index = relay->index;
         relay->sleeps = us == FOREVER || (us > SORTING_US && has_watches(relay));
         thread_wait_until(&relay->added, &relay->lock, us == FOREVER ? us : clock_mono_us() + us);
     }
@@ -432,7 +436,7 @@ static void *relay_thread(void *arg)
     uint64_t lost_after;
     if (has_due(relay))
         scan(m, &relay->scanning); /* a successor knows no watches yet */
-    while (wait_for_work(relay, &changes, &lost_after)) {
+    while (wait_for_work(m, &changes, &lost_after)) {
         sort(m, &changes, lost_after);
         if (has_due(relay) && replay_wait_us(relay) == 0 && has_paths(m))
             replay_oldest(m);

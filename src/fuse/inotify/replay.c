@@ -17,6 +17,7 @@
 #include "fuse/inotify/answers.h"
 #include "fuse/inotify/evict.h"
 #include "fuse/inotify/replayer.h"
+#include "fuse/keeper/ledger.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
 
@@ -38,6 +39,8 @@ static int spawn_replayer(struct mount *m, int socket, pid_t *child)
     posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
     int status = posix_spawn(child, "/proc/self/exe", &actions, NULL, argv, environment);
     posix_spawn_file_actions_destroy(&actions);
+    if (status == 0 && m->ledger)
+        m->ledger->head->replayer = (uint64_t)*child;
     return -status;
 }
 

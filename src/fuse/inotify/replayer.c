@@ -4,7 +4,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
+#include <signal.h>
 #include <stdio.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
@@ -158,6 +160,7 @@ int replayer_main(const char *mountpoint, bool read_only)
 {
     static struct replay_task task;
     umask(0);
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
     while (read(STDIN_FILENO, &task, sizeof(task)) == (ssize_t)sizeof(task)) {
         int32_t status = replay(mountpoint, read_only, &task);
         if (write(STDIN_FILENO, &status, sizeof(status)) < 0)

@@ -7,7 +7,8 @@
  * and changes nothing.
  *
  * The child has no descriptor of the session, or the mount of a killed daemon would wait for it; it
- * exits when its socket closes. It keeps nothing open in the mount between calls, which would block
+ * exits when its socket closes, and is killed with the daemon, since the next one would take its
+ * calls for real changes. It keeps nothing open in the mount between calls, which would block
  * umount. It never leaves the mount: a filesystem mounted inside it would really be changed.
  *
  * On a read-only mount each call goes through a writable clone of the mount, which is attached

@@ -53,6 +53,8 @@ void fence_record(struct handle *handle)
     struct lock_record *record = handle->mount->fence.record;
     bool belongs =
         handle->lost || (held_locks_any_through(handle) && !nodeid_is_own(handle->nodeid));
+    handle->is_locked = belongs;
+    handle_record(handle);
     if (!record || belongs == (handle->record_slot != 0))
         return;
     if (belongs) {
@@ -310,8 +312,10 @@ static void on_surveyed(struct inquiry *inquiry, bool known)
     if (verdict != LOST_NO)
         list_for_each_entry (struct handle, h, &m->handles, of_mount)
             if (h->opener == e->check.origin.caller && is_surveyed(h) &&
-                (verdict == LOST_YES || h->inode->paged))
+                (verdict == LOST_YES || h->inode->paged)) {
                 h->fenced = true;
+                handle_record(h);
+            }
     if (--m->fence.surveys == 0)
         waiters_resume(&m->fence.waiting, 0);
     mount_ran(m);

@@ -57,8 +57,10 @@ static void remove_bytes(struct retained_file *f, uint64_t start, uint64_t end)
     all->removals++;
     if (overlay_count(&f->bytes) > 0)
         return;
-    list_for_each_entry (struct handle, h, &f->inode->handles, of_inode)
+    list_for_each_entry (struct handle, h, &f->inode->handles, of_inode) {
         h->has_unlocked_retained = false;
+        handle_record(h);
+    }
     make_due(f);
 }
 
@@ -463,6 +465,7 @@ void retained_note_unlock(struct handle *handle)
 {
     if (find(handle->inode))
         handle->has_unlocked_retained = true;
+    handle_record(handle);
 }
 
 int retained_error(const struct mount *m)

@@ -22,6 +22,7 @@
 #include "fuse/file/pins.h"
 #include "fuse/file/propose.h"
 #include "fuse/file/readers.h"
+#include "fuse/keeper/ledger.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
@@ -255,6 +256,8 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
         read_special(req, bytes, offset, handle);
         return;
     }
+    if (handle->entry)
+        recording_note_read(handle->mount, &handle->entry->view);
     struct request *r = new_request(req, nodeid, fi, offset, bytes);
     r->fi = *fi;
     if (direct)

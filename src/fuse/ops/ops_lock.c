@@ -263,6 +263,7 @@ static void readmit(struct request *r)
         return;
     }
     r->handle->fenced = false;
+    handle_record(r->handle);
     begin(r);
 }
 

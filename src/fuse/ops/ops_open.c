@@ -12,6 +12,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <poll.h>
 #include <string.h>
 
@@ -117,6 +118,8 @@ static struct handle *hand_over(struct request *r, const struct store_attr *attr
         handle_note_change(r->mount, handle_ino(handle), (struct process){.thread = r->caller},
                            true);
     handle->opened = true;
+    handle->opened_by = r->raw->unique;
+    handle_record(handle);
     return handle;
 }
 
@@ -693,6 +696,8 @@ void op_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
     (void)nodeid;
     struct handle *handle = handle_of(req, fi);
     if (handle->special) {
+        handle->poller = ((const struct fuse_poll_in *)(handle->mount->channel.request + 1))->kh;
+        handle_record(handle);
         fuse_reply_poll(req, special_poll(handle, ph));
         return;
     }

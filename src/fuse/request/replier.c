@@ -14,6 +14,7 @@
 #include "base/report.h"
 #include "base/thread.h"
 #include "fuse/guard.h"
+#include "fuse/keeper/ledger.h"
 #include "fuse/mount_state.h"
 
 enum {
@@ -34,6 +35,7 @@ struct reply {
     struct list_link link; /* in its user's `queued` or `writing` */
     uint32_t caller;
     uint64_t started_us;
+    struct ledger_request *entry; /* to be removed once it is written; or NULL */
     size_t bytes;
     char message[];
 };
@@ -57,6 +59,7 @@ struct reply_pool {
     unsigned threads;
     atomic_uint unwritten; /* read without the lock */
     int fd;                /* a duplicate of the session's */
+    struct ledger *ledger; /* the mount's, until the pool is abandoned */
     enum { POOL_OPEN, POOL_CLOSING, POOL_ABANDONED } state;
 };
 
@@ -172,6 +175,7 @@ static void write_reply(struct reply_user *user, struct reply *reply)
     pthread_mutex_unlock(&pool->lock);
     (void)write_or_report(pool->fd, &message, 1);
     pthread_mutex_lock(&pool->lock);
+    ledger_remove(pool->ledger, LEDGER_REQUESTS, reply->entry);
     user->idle++;
     user->bytes -= reply->bytes;
     pool->unwritten--;
@@ -264,11 +268,12 @@ static bool may_block(const struct mount *m)
     return m->read_write_handles || !is_only_connection(m->replier.fusectl);
 }
 
-static struct reply *copy_reply(const struct iovec *iov, int count, uint32_t caller)
+static struct reply *copy_reply(const struct iovec *iov, int count, uint32_t caller,
+                                struct ledger_request *entry)
 {
     const struct fuse_out_header *out = iov[0].iov_base;
     struct reply *reply = memory_alloc(sizeof(*reply) + out->len);
-    *reply = (struct reply){.caller = caller};
+    *reply = (struct reply){.caller = caller, .entry = entry};
     for (int i = 0; i < count; i++) {
         memcpy(reply->message + reply->bytes, iov[i].iov_base, iov[i].iov_len);
         reply->bytes += iov[i].iov_len;
@@ -289,7 +294,7 @@ static void enqueue(struct mount *m, uint32_t uid, struct reply *reply)
     pthread_mutex_unlock(&pool->lock);
 }
 
-static bool take(struct mount *m, const struct iovec *iov, int count)
+static bool take(struct mount *m, const struct iovec *iov, int count, struct ledger_request *entry)
 {
     const struct fuse_out_header *out = iov[0].iov_base;
     struct map_link *link = out->unique ? map_find(&m->replier.reads, out->unique) : NULL;
@@ -298,7 +303,7 @@ static bool take(struct mount *m, const struct iovec *iov, int count)
     struct direct_read *read = map_entry(link, struct direct_read, link);
     const bool takes = may_block(m);
     if (takes)
-        enqueue(m, read->uid, copy_reply(iov, count, read->caller));
+        enqueue(m, read->uid, copy_reply(iov, count, read->caller, entry));
     map_remove(&m->replier.reads, link);
     memory_free(read);
     return takes;
@@ -306,9 +311,23 @@ static bool take(struct mount *m, const struct iovec *iov, int count)
 
 ssize_t replier_write(struct mount *m, const struct iovec *iov, int count)
 {
-    if (take(m, iov, count))
-        return ((const struct fuse_out_header *)iov[0].iov_base)->len;
-    return write_or_report(fuse_session_fd(m->session), iov, count);
+    struct fuse_out_header *out = iov[0].iov_base;
+    bool is_withheld;
+    struct ledger_request *entry = recording_end_request(m, out, &is_withheld);
+    if (is_withheld || take(m, iov, count, entry))
+        return out->len;
+    const ssize_t written = write_or_report(fuse_session_fd(m->session), iov, count);
+    if (entry)
+        ledger_remove(m->ledger, LEDGER_REQUESTS, entry);
+    if (written < 0)
+        errno = ENOENT;
+    return written;
+}
+
+void replier_answer(struct mount *m, const struct fuse_in_header *in, int status)
+{
+    struct fuse_out_header out = {.len = sizeof(out), .error = status, .unique = in->unique};
+    (void)replier_write(m, &(struct iovec){.iov_base = &out, .iov_len = sizeof(out)}, 1);
 }
 
 bool replier_is_idle(struct mount *m)
@@ -338,6 +357,7 @@ void replier_open(struct mount *m)
     pthread_mutex_init(&pool->lock, NULL);
     pthread_cond_init(&pool->thread_ended, NULL);
     map_init(&pool->users);
+    pool->ledger = m->ledger;
     pool->fd = fcntl(fuse_session_fd(m->session), F_DUPFD_CLOEXEC, 0);
     if (pool->fd < 0)
         report_fatal("cannot duplicate the descriptor of %s: %s; raise the limit of open files",
@@ -363,6 +383,7 @@ static bool close_pool(struct reply_pool *pool)
         continue;
     const bool has_ended = pool->threads == 0;
     pool->state = POOL_ABANDONED;
+    pool->ledger = NULL;
     pthread_mutex_unlock(&pool->lock);
     if (has_ended)
         free_pool(pool);

@@ -53,6 +53,9 @@ bool replier_is_full(struct mount *m, const struct fuse_in_header *in);
  */
 ssize_t replier_write(struct mount *m, const struct iovec *iov, int count);
 
+/* Replies with 0 or a negative errno to a request that libfuse never sees. */
+void replier_answer(struct mount *m, const struct fuse_in_header *in, int status);
+
 /* Whether all replies are written. */
 bool replier_is_idle(struct mount *m);
 

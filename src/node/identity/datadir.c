@@ -341,13 +341,13 @@ bool datadir_owner(const char *path, char name[RAFT_NAME_BYTES])
     return owned;
 }
 
-/* But for our own lock, and what mkfs leaves. */
+/* But for our own lock, a keeper's socket, and what mkfs leaves. */
 static int check_nothing_in(const struct datadir *dir, char why[DATADIR_WHY_BYTES])
 {
     DIR *d = opendir(dir->path);
     int status = d ? 0 : -errno;
     for (struct dirent *e; status == 0 && (e = readdir(d));) {
-        static const char *const ours[] = {".", "..", "lock", "lost+found"};
+        static const char *const ours[] = {".", "..", "lock", "keeper", "lost+found"};
         bool other = true;
         for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++)
             other = other && strcmp(e->d_name, ours[i]) != 0;

@@ -210,12 +210,12 @@ void node_abandon_handovers(struct node *n, size_t own_bytes)
     struct restart *restart = n->restart;
     sigset_t sigterm;
     if (restart->predecessor) {
-        mount_abandon(n->options->mountpoint, restart->predecessor);
+        mount_abandon(n->options->data_dir, n->options->mountpoint, restart->predecessor);
         handover_free(restart->predecessor);
     }
     if (!restart->is_due)
         return;
-    mount_abandon(n->options->mountpoint, restart->successor);
+    mount_abandon(n->options->data_dir, n->options->mountpoint, restart->successor);
     restart->successor->records.bytes = own_bytes;
     sigemptyset(&sigterm);
     sigaddset(&sigterm, SIGTERM); /* node_ends() has sent it, and it would stop the next run */

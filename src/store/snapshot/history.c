@@ -268,6 +268,44 @@ void history_restore(struct history *history, const struct handover *h)
     }
 }
 
+/* ---- A lingering mount ---- */
+
+struct history_number history_describe(struct history *h, unsigned tree)
+{
+    pthread_mutex_lock(&h->lock);
+    const struct tree *t = &h->trees[tree];
+    const struct history_number number = {t->lookups, t->snapshot.id, t->snapshot.made_ns};
+    pthread_mutex_unlock(&h->lock);
+    return number;
+}
+
+void history_claim(struct history *h, unsigned tree, struct history_number number)
+{
+    pthread_mutex_lock(&h->lock);
+    struct tree claimed = {.gone = true, .invalidated = true};
+    for (struct tree *t = h->trees; t < h->trees + HISTORY_TREES; t++) {
+        if (is_there(t) && t->lookups == 0 && t->snapshot.id == number.id &&
+            t->snapshot.made_ns == number.made_ns) {
+            claimed = *t;
+            *t = (struct tree){0};
+        }
+    }
+    const struct tree displaced = h->trees[tree];
+    claimed.lookups = number.lookups;
+    h->trees[tree] = claimed;
+    if (is_there(&displaced))
+        add(h, &displaced.snapshot);
+    pthread_mutex_unlock(&h->lock);
+}
+
+bool history_has(struct history *h, unsigned tree)
+{
+    pthread_mutex_lock(&h->lock);
+    const bool has = is_there(&h->trees[tree]);
+    pthread_mutex_unlock(&h->lock);
+    return has;
+}
+
 /* ---- The mount ---- */
 
 void history_hold(struct history *h, unsigned tree)

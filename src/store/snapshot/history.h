@@ -31,6 +31,21 @@ void history_close(struct history *history); /* after the last query */
 void history_save(struct history *history, struct handover *h);
 void history_restore(struct history *history, const struct handover *h);
 
+/* What a number stands for, and how often the kernel was given inodes with it. */
+struct history_number {
+    int64_t lookups;
+    uint64_t id;
+    int64_t made_ns;
+};
+struct history_number history_describe(struct history *history, unsigned tree);
+
+/*
+ * The kernel has this number from a daemon that died. Gives it to the same snapshot again, or to
+ * none. After history_set(), and before any number is used.
+ */
+void history_claim(struct history *history, unsigned tree, struct history_number number);
+bool history_has(struct history *history, unsigned tree);
+
 /* Sets the list of snapshots, newest first. Waits for the disk. */
 void history_set(struct history *history, const struct snapshot *all, int count);
 

@@ -16,7 +16,7 @@ STATUS_KEYS = ["id", "address", "cluster", "version", "state", "term", "leader",
                "elections", "commit_index", "applied_index", "last_index", "snapshot_index", "keys",
                "bytes", "fingerprint", "uptime_ms", "health", "feature_level",
                "access", "lock_lease_ms", "scrub_result", "scrub_time", "scrub_progress",
-               "stored_bytes", "pid", "pid_start_ticks", "restarts", "restart_failures",
+               "stored_bytes", "pid", "pid_start_ticks", "keeper", "restarts", "restart_failures",
                "restart_error", "options", "conf_error", "rereads", "history", "consistency", "fallback", "stalled"]
 
 

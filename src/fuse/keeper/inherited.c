@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/keeper/inherited.h"
+
+#include <linux/fuse.h>
+
+#include "base/clock.h"
+#include "fuse/caller/caller.h"
+#include "fuse/epoch_change.h"
+#include "fuse/file/handle.h"
+#include "fuse/special/special.h"
+
+static bool is_behind(struct mount *m)
+{
+    if (m->inherited.index && store_applied_index(m->store) >= m->inherited.index)
+        m->inherited.index = 0;
+    return m->inherited.index != 0;
+}
+
+/* A stop waits for the notifier, and that may wait for a lock of this request. */
+bool inherited_holds(struct mount *m, const struct fuse_in_header *in)
+{
+    return is_behind(m) && epoch_change_concerns_tree(in) && !m->notifier.closing &&
+           clock_mono_us() < m->inherited.wait_until_us;
+}
+
+uint64_t inherited_handle_of(const struct fuse_in_header *in)
+{
+    const void *body = in + 1;
+    switch (in->opcode) {
+    case FUSE_GETATTR:
+        return ((const struct fuse_getattr_in *)body)->fh;
+    case FUSE_SETATTR:
+        return ((const struct fuse_setattr_in *)body)->fh;
+    case FUSE_IOCTL: /* others may be on a directory, which has no handle */
+        return special_is_txn(in->nodeid) ? ((const struct fuse_ioctl_in *)body)->fh : 0;
+    case FUSE_READ:
+    case FUSE_WRITE:
+    case FUSE_COPY_FILE_RANGE:
+    case FUSE_FALLOCATE:
+    case FUSE_LSEEK:
+    case FUSE_POLL:
+    case FUSE_FLUSH:
+    case FUSE_FSYNC:
+    case FUSE_RELEASE:
+    case FUSE_GETLK:
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+        return *(const uint64_t *)body;
+    default:
+        return 0;
+    }
+}
+
+static bool is_inherited(const struct mount *m, uint64_t handle)
+{
+    return handle && handle <= m->inherited.last_handle;
+}
+
+static bool is_stale(const struct mount *m, uint64_t handle)
+{
+    if (!is_inherited(m, handle))
+        return false;
+    const struct handle *found = handle_find(m, handle);
+    return !found || found->inode->link.key == NODEID_REVOKED;
+}
+
+static bool reads_content(const struct fuse_in_header *in)
+{
+    return in->opcode == FUSE_READ || in->opcode == FUSE_COPY_FILE_RANGE ||
+           in->opcode == FUSE_LSEEK || in->opcode == FUSE_GETATTR;
+}
+
+/* Its process ID may be another's by now. */
+static bool is_of_dead_replayer(const struct mount *m, const struct fuse_in_header *in)
+{
+    return in->pid && (pid_t)in->pid == m->inherited.replayer && in->opcode != FUSE_FLUSH &&
+           in->opcode != FUSE_RELEASE && caller_is_dying(m->inherited.replayer);
+}
+
+static bool refuse(struct mount *m, const struct fuse_in_header *in, int status)
+{
+    replier_answer(m, in, status);
+    return false;
+}
+
+bool inherited_admit(struct mount *m, const struct fuse_in_header *in)
+{
+    if (is_of_dead_replayer(m, in))
+        return refuse(m, in, -EINTR);
+    const uint64_t handle = m->inherited.last_handle ? inherited_handle_of(in) : 0;
+    if (!handle)
+        return true;
+    if (in->opcode == FUSE_RELEASE)
+        return handle_find(m, handle) || refuse(m, in, 0);
+    if (is_stale(m, handle))
+        return refuse(m, in, in->opcode == FUSE_FLUSH && nodeid_is_own(in->nodeid) ? 0 : -ESTALE);
+    if (in->opcode == FUSE_COPY_FILE_RANGE &&
+        is_stale(m, ((const struct fuse_copy_file_range_in *)(in + 1))->fh_out))
+        return refuse(m, in, -ESTALE);
+    if (is_inherited(m, handle) && reads_content(in) && is_behind(m))
+        return refuse(m, in, -ESTALE);
+    return true;
+}

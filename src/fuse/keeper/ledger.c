@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/keeper/ledger.h"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#include "base/degraded.h"
+#include "fuse/nodeid.h"
+
+enum { HEAD_BYTES = 64 * 1024, OPCODE_STATX = 52 };
+
+static const struct {
+    size_t entry_bytes, entries;
+    const char *what;
+} shapes[LEDGER_TABLES] = {
+    [LEDGER_REQUESTS] = {704, 1 << 17, "unanswered requests"},
+    [LEDGER_HANDLES] = {128, 1 << 20, "open files"},
+    [LEDGER_CARRIED] = {16, 1 << 20, "cached directories"},
+    [LEDGER_INODES] = {32, 1 << 23, "cached inodes"},
+    [LEDGER_SHORT_NAMES] = {16 + LEDGER_SHORT_NAME_BYTES, 1 << 23, "cached names"},
+    [LEDGER_LONG_NAMES] = {16 + NAME_MAX + 1, 1 << 21, "long cached names"},
+};
+
+_Static_assert(sizeof(struct ledger_head) <= HEAD_BYTES && sizeof(struct ledger_request) <= 704 &&
+                   sizeof(struct ledger_handle) <= 128 && sizeof(struct ledger_inode) <= 32,
+               "each fits its place");
+
+/* ---- The file ---- */
+
+static size_t offset_of(enum ledger_table end)
+{
+    size_t offset = HEAD_BYTES;
+    for (enum ledger_table table = 0; table < end; table++)
+        offset += shapes[table].entry_bytes * shapes[table].entries;
+    return offset;
+}
+
+static struct ledger *fail(int fd, int error)
+{
+    if (fd >= 0)
+        close(fd);
+    errno = error;
+    return NULL;
+}
+
+static struct ledger *map(int fd)
+{
+    const size_t bytes = offset_of(LEDGER_TABLES);
+    void *start =
+        fd < 0 ? MAP_FAILED : mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (start == MAP_FAILED)
+        return fail(fd, errno);
+    madvise(start, bytes, MADV_DONTDUMP); /* a core dump would fill its holes */
+    struct ledger *l = memory_zalloc(sizeof(*l));
+    l->head = start;
+    l->fd = fd;
+    for (enum ledger_table table = 0; table < LEDGER_TABLES; table++)
+        l->tables[table] = (char *)start + offset_of(table);
+    pthread_mutex_init(&l->lock, NULL);
+    return l;
+}
+
+struct ledger *ledger_create(void)
+{
+    struct rlimit limit; /* beyond it, ftruncate(2) would raise SIGXFSZ */
+    if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur < offset_of(LEDGER_TABLES))
+        return fail(-1, EFBIG);
+    int fd = memfd_create("raftfs-ledger", MFD_CLOEXEC);
+    if (fd < 0 || ftruncate(fd, (off_t)offset_of(LEDGER_TABLES)) < 0)
+        return fail(fd, errno);
+    struct ledger *l = map(fd);
+    if (l)
+        l->head->version = LEDGER_VERSION;
+    return l;
+}
+
+struct ledger *ledger_open(int fd)
+{
+    struct stat st;
+    uint64_t version;
+    if (pread(fd, &version, sizeof(version), 0) != sizeof(version) || version != LEDGER_VERSION ||
+        fstat(fd, &st) < 0 || (size_t)st.st_size != offset_of(LEDGER_TABLES))
+        return fail(-1, EPROTO);
+    return map(fcntl(fd, F_DUPFD_CLOEXEC, 0));
+}
+
+void ledger_close(struct ledger *l)
+{
+    if (!l)
+        return;
+    munmap(l->head, offset_of(LEDGER_TABLES));
+    close(l->fd);
+    for (enum ledger_table table = 0; table < LEDGER_TABLES; table++)
+        array_free(&l->free_entries[table]);
+    pthread_mutex_destroy(&l->lock);
+    memory_free(l);
+}
+
+/* ---- Entries ---- */
+
+void *ledger_add(struct ledger *l, enum ledger_table table)
+{
+    struct array *free_entries = &l->free_entries[table];
+    void *entry = NULL;
+    pthread_mutex_lock(&l->lock);
+    if (free_entries->bytes) {
+        free_entries->bytes -= sizeof(entry);
+        memcpy(&entry, free_entries->data + free_entries->bytes, sizeof(entry));
+    } else if (l->head->used[table] < shapes[table].entries) {
+        entry = l->tables[table] + l->head->used[table]++ * shapes[table].entry_bytes;
+    }
+    const bool overflows = !entry && !l->head->has_overflowed;
+    if (overflows)
+        l->head->has_overflowed = true;
+    pthread_mutex_unlock(&l->lock);
+    if (overflows)
+        degraded_set(FEATURE_LEDGER,
+                     "the mount has had over %zu %s, so it would not outlive a crash. Run "
+                     "raftfsctl restart once there are fewer",
+                     shapes[table].entries, shapes[table].what);
+    return entry;
+}
+
+void ledger_remove(struct ledger *l, enum ledger_table table, void *entry)
+{
+    if (!l || !entry)
+        return;
+    ledger_publish(entry, 0);
+    pthread_mutex_lock(&l->lock);
+    array_append(&l->free_entries[table], &entry, sizeof(entry));
+    pthread_mutex_unlock(&l->lock);
+}
+
+void *ledger_next(const struct ledger *l, enum ledger_table table, const void *after)
+{
+    const size_t entry_bytes = shapes[table].entry_bytes;
+    size_t i = after ? (size_t)((const char *)after - l->tables[table]) / entry_bytes + 1 : 0;
+    for (; i < l->head->used[table] && i < shapes[table].entries; i++) {
+        void *entry = l->tables[table] + i * entry_bytes;
+        if (*(const uint64_t *)entry)
+            return entry;
+    }
+    return NULL;
+}
+
+void ledger_set_view(struct ledger_view *to, struct ledger_view view)
+{
+    const uint64_t version = view.version;
+    if (to->version != version) {
+        ledger_publish(&to->version, 0);
+        view.version = 0;
+    }
+    *to = view;
+    ledger_publish(&to->version, version);
+}
+
+/* ---- Requests ---- */
+
+ssize_t ledger_read(struct ledger *l, int fuse_fd, void *out, size_t bytes,
+                    struct ledger_request **entry)
+{
+    *entry = NULL;
+    if (!l->next_request && !(l->next_request = ledger_add(l, LEDGER_REQUESTS)))
+        return read(fuse_fd, out, bytes);
+    struct ledger_request *r = l->next_request;
+    const struct iovec parts[] = {{r->raw, sizeof(r->raw)},
+                                  {(char *)out + sizeof(r->raw), bytes - sizeof(r->raw)}};
+    r->in.unique = r->view.version = 0;
+    ledger_publish(&r->attempt, LEDGER_FIRST_TRY);
+    ssize_t got = readv(fuse_fd, parts, 2);
+    if (got <= 0)
+        return got;
+    memcpy(out, r->raw, (size_t)got < sizeof(r->raw) ? (size_t)got : sizeof(r->raw));
+    if (ledger_needs_reply(r)) {
+        *entry = r;
+        l->next_request = NULL;
+    }
+    return got;
+}
+
+bool ledger_needs_reply(const struct ledger_request *r)
+{
+    const uint32_t opcode = r->in.opcode;
+    return r->in.unique && opcode != FUSE_FORGET && opcode != FUSE_BATCH_FORGET &&
+           opcode != FUSE_INTERRUPT;
+}
+
+bool ledger_is_repeatable(const struct ledger_request *r)
+{
+    const struct fuse_open_in *open = (const void *)(&r->in + 1);
+    if (r->in.len > sizeof(r->raw))
+        return false;
+    switch (r->in.opcode) {
+    case FUSE_OPEN: /* with O_WRONLY, the truncation is deferred */
+        return !(open->flags & O_TRUNC) || (open->flags & O_ACCMODE) == O_WRONLY;
+    case FUSE_IOCTL: /* only .raft/txn knows one */
+        return !nodeid_is_special(r->in.nodeid);
+    case FUSE_LOOKUP:
+    case FUSE_GETATTR:
+    case OPCODE_STATX:
+    case FUSE_READLINK:
+    case FUSE_STATFS:
+    case FUSE_GETXATTR:
+    case FUSE_LISTXATTR:
+    case FUSE_OPENDIR:
+    case FUSE_READDIR:
+    case FUSE_READDIRPLUS:
+    case FUSE_FSYNCDIR:
+    case FUSE_RELEASEDIR:
+    case FUSE_READ:
+    case FUSE_LSEEK:
+    case FUSE_POLL:
+    case FUSE_FLUSH:
+    case FUSE_FSYNC:
+    case FUSE_RELEASE:
+    case FUSE_GETLK:
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+        return true;
+    default:
+        return false;
+    }
+}

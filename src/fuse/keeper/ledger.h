@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * ledger.h - what the next daemon must know about a mount whose daemon has died.
+ *
+ * The *ledger* is a sparse memfd that the daemon maps and keeps current with plain stores. The
+ * keeper (keeper.h) holds it beside /dev/fuse, so both end together. It is written before the
+ * kernel is told and cleared afterwards, so it never has less than the kernel knows.
+ *
+ * The structs below are a released format, in the machine's byte order. The head is followed by the
+ * tables, in the order of their enum (ledger.c has their sizes). An entry counts while its first
+ * word, the *key*, is not 0. The key is stored last, so a kill leaves no half entry. A new field
+ * may use the padding of the head or an entry, where it reads as 0. Any other change needs a new
+ * LEDGER_VERSION, and the mount of a ledger with another version is not taken over.
+ *
+ * Threads: any, for ledger_add() and ledger_remove(). Each entry has one writer.
+ */
+#ifndef RAFTFS_FUSE_KEEPER_LEDGER_H
+#define RAFTFS_FUSE_KEEPER_LEDGER_H
+
+#include <errno.h>
+#include <limits.h>
+#include <linux/fuse.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/array.h"
+#include "base/map.h"
+
+enum {
+    LEDGER_VERSION = 1,
+    LEDGER_RAW_BYTES = 568, /* holds a RENAME */
+    LEDGER_SHORT_NAME_BYTES = 48,
+    LEDGER_SNAPSHOTS = 256,
+};
+
+enum ledger_table {
+    LEDGER_REQUESTS,
+    LEDGER_HANDLES,
+    LEDGER_CARRIED,
+    LEDGER_INODES,
+    LEDGER_SHORT_NAMES,
+    LEDGER_LONG_NAMES,
+    LEDGER_TABLES
+};
+
+/* A number of store/snapshot/history.h. */
+struct ledger_snapshot {
+    uint64_t lookups, id;
+    int64_t made_ns;
+};
+
+struct ledger_head {
+    uint64_t version;
+    uint64_t used[LEDGER_TABLES]; /* no later entry has ever counted */
+    uint64_t has_overflowed;
+    uint64_t has_failed_writes; /* file/failed_write.h */
+
+    uint64_t cluster, volume, boot; /* struct backend_numbering */
+    uint64_t changed_index;         /* no reply has shown a later change */
+    uint64_t replayed_index;        /* inotify has had all changes up to here */
+    uint64_t replayer;              /* its process ID */
+    uint64_t handle_counter, txn_nodeid, epoch_base, epoch_highest;
+
+    uint64_t pid_namespace, options_hash, caches_names;
+    int64_t mounted_ns;
+    uint64_t init[32]; /* the kernel's INIT request */
+    char mountpoint[PATH_MAX];
+    struct ledger_snapshot snapshots[LEDGER_SNAPSHOTS];
+};
+
+/* file/pins.h, without the value. Version 0: there is none. */
+struct ledger_view {
+    uint64_t version, size_bytes, read_start, read_end, files, thread;
+};
+
+enum { LEDGER_FIRST_TRY = 1, LEDGER_REPEATED };
+
+/* It was read from the kernel, and may be unanswered. */
+struct ledger_request {
+    uint64_t attempt;
+    struct map_link link;    /* the writer's own */
+    struct ledger_view view; /* of a READ's handle, before that READ */
+    union {
+        struct fuse_in_header in; /* with kernel IDs (epoch.h) */
+        char raw[LEDGER_RAW_BYTES];
+    };
+};
+
+enum {
+    LEDGER_LOCKED = 1 << 0, /* it has a lock, or has lost one */
+    LEDGER_FENCED = 1 << 1,
+    LEDGER_DEFERRED = 1 << 2,
+    LEDGER_REMOVED = 1 << 3, /* its file is an orphan */
+};
+
+struct ledger_handle {
+    uint64_t id, nodeid, ino;
+    uint64_t opened_by; /* that request's `unique` */
+    uint64_t poller;    /* the kernel's number of a special file that is polled */
+    uint32_t state, flags, opener, opening_process;
+    struct ledger_view view;
+};
+
+struct ledger_carried {
+    uint64_t nodeid, id;
+};
+
+/* cache/kernel_cache.h */
+struct ledger_inode {
+    uint64_t nodeid, lookups, is_dir;
+};
+
+struct ledger_name {
+    uint64_t nodeid, dir;
+    char text[];
+};
+
+/* One process's mapping. */
+struct ledger {
+    struct ledger_head *head;
+    char *tables[LEDGER_TABLES];
+    int fd;
+    pthread_mutex_t lock;                     /* of `used`, and of */
+    struct array free_entries[LEDGER_TABLES]; /* pointers */
+    struct ledger_request *next_request;      /* or NULL */
+};
+
+/* NULL, with errno, if the system refuses. */
+struct ledger *ledger_create(void);
+
+/* Duplicates `fd`. NULL, with errno: EPROTO for another version. */
+struct ledger *ledger_open(int fd);
+
+/* Leaves the content as it is. NULL is allowed. */
+void ledger_close(struct ledger *ledger);
+
+/* An entry to be filled and published. NULL: the table is full, and the ledger is of no use. */
+void *ledger_add(struct ledger *ledger, enum ledger_table table);
+
+/* Stores a key after all that precedes this call. A kill needs no more than the compiler's order.
+ */
+static inline void ledger_publish(uint64_t *key, uint64_t value)
+{
+    atomic_signal_fence(memory_order_seq_cst);
+    *key = value;
+    atomic_signal_fence(memory_order_seq_cst);
+}
+
+void ledger_set_view(struct ledger_view *to, struct ledger_view view);
+
+/* Either pointer may be NULL. */
+void ledger_remove(struct ledger *ledger, enum ledger_table table, void *entry);
+
+/* The next entry that counts, or the first after NULL. */
+void *ledger_next(const struct ledger *ledger, enum ledger_table table, const void *after);
+
+/* NOLINTBEGIN(bugprone-macro-parentheses): a type and a name cannot have any */
+#define ledger_for_each(type, entry, ledger, table) \
+    for (type *entry = NULL; (entry = ledger_next(ledger, table, entry));)
+/* NOLINTEND(bugprone-macro-parentheses) */
+
+/* ---- Requests: one thread ---- */
+
+/*
+ * As read(2) of /dev/fuse. The kernel itself writes the start of the request into an entry, so no
+ * kill can lose one. *entry is NULL if there is no request that needs a reply.
+ */
+ssize_t ledger_read(struct ledger *ledger, int fuse_fd, void *out, size_t bytes,
+                    struct ledger_request **entry);
+
+/* False for an entry that the kernel has not filled, too. */
+bool ledger_needs_reply(const struct ledger_request *request);
+
+/* Whether the entry has all of it, and serving it changes nothing that outlasts a daemon. */
+bool ledger_is_repeatable(const struct ledger_request *request);
+
+/* For one that will not be served. With any other error a LOOKUP would detach what is mounted. */
+static inline int ledger_failure(const struct ledger_request *request)
+{
+    return request->in.opcode == FUSE_LOOKUP ? -EINTR : -ETIMEDOUT;
+}
+
+#endif

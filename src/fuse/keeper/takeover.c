@@ -1,0 +1,376 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/keeper/takeover.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/report.h"
+#include "fuse/connection.h"
+#include "fuse/file/handle.h"
+#include "fuse/keeper/ledger.h"
+#include "fuse/keeper/protocol.h"
+#include "fuse/keeper/tether.h"
+#include "fuse/mountpoint.h"
+
+enum { EXIT_MS = 2000, INTERRUPT_BIT = 1 };
+
+/* ---- Finding the mount ---- */
+
+static bool is_mounted_at(const char *mountpoint, uint64_t device)
+{
+    unsigned major, minor;
+    return mountpoint && mountpoint_device(mountpoint, &major, &minor) == 0 &&
+           makedev(major, minor) == device;
+}
+
+int mount_is_kept(const char *dir, const char *mountpoint, char why[MOUNT_WHY_BYTES])
+{
+    struct keeper_parcel kept;
+    int status = keeper_ask(dir, KEEPER_SHOW, &kept);
+    const bool is_kept =
+        kept.fds[KEEPER_FUSE] >= 0 && is_mounted_at(mountpoint, kept.message.device);
+    keeper_close_fds(&kept, KEEPER_LISTENER);
+    if (status != -ETIMEDOUT && status != -EAGAIN)
+        return is_kept;
+    snprintf(why, MOUNT_WHY_BYTES,
+             "the keeper of %.300s does not answer: resume or kill that process, and start again",
+             dir);
+    return -ETIMEDOUT;
+}
+
+/* A daemon's link may close a moment after DIR/lock. */
+static bool fetch(const char *dir, struct keeper_parcel *kept)
+{
+    if (keeper_ask(dir, KEEPER_SHOW, kept) == 0 && kept->fds[KEEPER_FUSE] >= 0 &&
+        keeper_is_closed(kept->fds[KEEPER_LINK], EXIT_MS))
+        return true;
+    keeper_close_fds(kept, KEEPER_LISTENER);
+    return false;
+}
+
+/* Why the mount must be given up, or NULL. */
+static const char *find_obstacle(const struct mount_options *options, const struct ledger *ledger,
+                                 uint64_t device)
+{
+    const struct backend_numbering now = options->backend->numbering(options->backend->ctx);
+    const struct ledger_head *head = ledger ? ledger->head : NULL;
+    if (!head)
+        return "this raftfs cannot read its ledger";
+    if (head->has_overflowed)
+        return "its ledger has overflowed";
+    if (!is_mounted_at(options->mountpoint, device))
+        return "it is not at this daemon's mount point";
+    if (head->options_hash != recording_options_hash(options->fuse_options))
+        return "it has other FUSE options, or other access";
+    if (head->pid_namespace != recording_pid_namespace()) /* by which FUSE names all callers */
+        return "it was made in another PID namespace";
+    if (head->epoch_highest == 0) /* the kernel knows no file yet */
+        return NULL;
+    if (head->cluster == 0 || head->cluster != now.cluster || head->volume != now.volume)
+        return "the data directory has another cluster or volume now";
+    return head->boot > now.boot ? "the data directory was rolled back" : NULL;
+}
+
+bool takeover_is_due(const struct mount_options *options)
+{
+    struct keeper_parcel kept;
+    if (!fetch(options->data_dir, &kept))
+        return false;
+    struct ledger *ledger = ledger_open(kept.fds[KEEPER_LEDGER]);
+    keeper_close_fds(&kept, KEEPER_LISTENER);
+    const char *obstacle = find_obstacle(options, ledger, kept.message.device);
+    const char *mountpoint = ledger ? ledger->head->mountpoint : options->mountpoint;
+    if (obstacle) {
+        report_warn("giving up the lingering mount: %s. Restart the programs that have used it",
+                    obstacle);
+        tether_dismiss(options->data_dir);
+    }
+    if (obstacle && is_mounted_at(mountpoint, kept.message.device))
+        (void)mountpoint_detach(mountpoint); /* or the next mount there does it */
+    ledger_close(ledger);
+    return !obstacle;
+}
+
+/* ---- Requests ---- */
+
+/* This also makes the kernel send an interrupt again, if the dead daemon has taken one. */
+static bool is_unanswered(int fuse_fd, uint64_t unique)
+{
+    const struct fuse_out_header out = {
+        .len = sizeof(out), .error = -EAGAIN, .unique = unique | INTERRUPT_BIT};
+    return write(fuse_fd, &out, sizeof(out)) > 0 || errno != ENOENT;
+}
+
+static int compare_requests(const void *a, const void *b)
+{
+    const struct ledger_request *x = a, *y = b;
+    return (x->in.unique > y->in.unique) - (x->in.unique < y->in.unique);
+}
+
+static void list_requests(struct takeover *t, int fuse_fd)
+{
+    struct array copies = {0};
+    ledger_for_each (const struct ledger_request, r, t->ledger, LEDGER_REQUESTS)
+        if (ledger_needs_reply(r) && is_unanswered(fuse_fd, r->in.unique))
+            array_append(&copies, r, sizeof(*r));
+    t->requests = (void *)copies.data;
+    t->request_count = copies.bytes / sizeof(*t->requests);
+    if (t->requests)
+        qsort(t->requests, t->request_count, sizeof(*t->requests), compare_requests);
+}
+
+/* ---- The handover ---- */
+
+/* Keys without a value. */
+static void set_add(struct map *set, uint64_t key)
+{
+    map_insert(set, key, memory_alloc(sizeof(struct map_link)));
+}
+
+static void set_close(struct map *set)
+{
+    map_for_each (link, set) {
+        map_remove(set, link);
+        memory_free(link);
+    }
+    map_close(set);
+}
+
+/* A lost handle stays, so that its holder is fenced, but without a file (file/handle.h). */
+static void add_handle(struct handover *h, const struct ledger_handle *was, bool is_stale)
+{
+    const struct handover_handle record = {.handle = was->id,
+                                           .nodeid = was->nodeid,
+                                           .ino = is_stale ? NODEID_REVOKED : was->ino,
+                                           .flags = was->flags,
+                                           .opener = was->opener,
+                                           .opening_process = was->opening_process,
+                                           .flushed = true,
+                                           .lost = (was->state & LEDGER_LOCKED) != 0,
+                                           .fenced = (was->state & LEDGER_FENCED) != 0};
+    if (record.lost || !is_stale)
+        handover_add(h, HANDOVER_HANDLE, record);
+}
+
+static void wake_poller(int fuse_fd, uint64_t poller)
+{
+    const struct {
+        struct fuse_out_header header;
+        struct fuse_notify_poll_wakeup_out body;
+    } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_POLL}, {poller}};
+    if (write(fuse_fd, &out, sizeof(out)) < 0)
+        report_debug("cannot wake a poller: %s", strerror(errno));
+}
+
+/* No RELEASE will come for one whose open was never answered, or has come already. */
+static void add_handles(struct takeover *t, int fuse_fd, struct history *history)
+{
+    struct map unanswered, released;
+    map_init(&unanswered);
+    map_init(&released);
+    for (size_t i = 0; i < t->request_count; i++) {
+        const struct ledger_request *r = &t->requests[i];
+        set_add(&unanswered, r->in.unique);
+        if (r->in.opcode == FUSE_RELEASE)
+            set_add(&released, inherited_handle_of(&r->in));
+    }
+    ledger_for_each (const struct ledger_handle, was, t->ledger, LEDGER_HANDLES) {
+        const bool has_lost_snapshot =
+            nodeid_is_in_snapshot(was->ino) && !history_has(history, nodeid_snapshot(was->ino));
+        if (was->poller)
+            wake_poller(fuse_fd, was->poller);
+        if (!nodeid_is_special(was->nodeid) && !map_find(&unanswered, was->opened_by) &&
+            !map_find(&released, was->id))
+            add_handle(&t->handover, was,
+                       has_lost_snapshot || (was->state & (LEDGER_DEFERRED | LEDGER_REMOVED)));
+    }
+    set_close(&unanswered);
+    set_close(&released);
+}
+
+static void add_names(struct takeover *t, enum ledger_table table)
+{
+    ledger_for_each (const struct ledger_name, name, t->ledger, table) {
+        const struct handover_kernel_name record = {.nodeid = name->nodeid, .dir = name->dir};
+        handover_add(&t->handover, HANDOVER_KERNEL_NAME, record);
+        handover_add_data(&t->handover, name->text, strlen(name->text));
+    }
+}
+
+/* Without a mode, an inode's permissions are in doubt (cache/recheck.h). */
+static void add_kernel_cache(struct takeover *t)
+{
+    const struct handover_kernel_inode root = {.nodeid = STORE_ROOT_INO};
+    handover_add(&t->handover, HANDOVER_KERNEL_INODE, root);
+    ledger_for_each (const struct ledger_inode, inode, t->ledger, LEDGER_INODES) {
+        const struct handover_kernel_inode record = {
+            .nodeid = inode->nodeid, .lookups = inode->lookups, .is_dir = inode->is_dir};
+        handover_add(&t->handover, HANDOVER_KERNEL_INODE, record);
+    }
+    add_names(t, LEDGER_SHORT_NAMES);
+    add_names(t, LEDGER_LONG_NAMES);
+    ledger_for_each (const struct ledger_carried, carried, t->ledger, LEDGER_CARRIED) {
+        const struct handover_carried record = {.nodeid = carried->nodeid, .id = carried->id};
+        handover_add(&t->handover, HANDOVER_CARRIED, record);
+    }
+}
+
+/* A client reports a rewrite later than its version says, so there any file may have been missed.
+ */
+static void add_mount(struct takeover *t, int fuse_fd, bool is_client)
+{
+    const struct ledger_head *head = t->ledger->head;
+    const struct handover_mount record = {
+        .fuse_fd = (uint64_t)fuse_fd,
+        .mounted_ns = head->mounted_ns,
+        .handle_counter = head->handle_counter,
+        .txn_nodeid = head->txn_nodeid,
+        .needs_survey = true,
+        .changes_lost_after = is_client ? 0 : head->replayed_index,
+        .epoch_base = head->epoch_base,
+        .epoch_highest = head->epoch_highest,
+        .caches_names = head->caches_names,
+        .last_inherited_handle = head->handle_counter,
+        .inherited_index = head->epoch_highest ? head->changed_index : 0};
+    handover_add(&t->handover, HANDOVER_MOUNT, record);
+    handover_add_data(&t->handover, head->init, sizeof(head->init));
+}
+
+bool takeover_begin(struct takeover *t, const struct mount_options *options)
+{
+    struct keeper_parcel kept;
+    if (!fetch(options->data_dir, &kept))
+        return false;
+    *t = (struct takeover){.ledger = ledger_open(kept.fds[KEEPER_LEDGER])};
+    if (!t->ledger)
+        report_fatal("cannot map the ledger of %s: %s; start the node again", options->mountpoint,
+                     strerror(errno));
+    const int fuse_fd = kept.fds[KEEPER_FUSE];
+    keeper_close_fds(&kept, KEEPER_LEDGER);
+    for (unsigned tree = 0; tree < LEDGER_SNAPSHOTS; tree++) {
+        const struct ledger_snapshot *known = &t->ledger->head->snapshots[tree];
+        if (known->lookups)
+            history_claim(
+                options->backend->history, tree,
+                (struct history_number){(int64_t)known->lookups, known->id, known->made_ns});
+    }
+    list_requests(t, fuse_fd);
+    add_mount(t, fuse_fd, options->backend->is_client);
+    add_kernel_cache(t);
+    add_handles(t, fuse_fd, options->backend->history);
+    return true;
+}
+
+/* ---- What a handover cannot say ---- */
+
+static void restore_view(struct handle *handle, const struct ledger_view *view)
+{
+    if (!handle || !view->version)
+        return;
+    const struct handover_view record = {.ino = handle_ino(handle),
+                                         .thread = view->thread,
+                                         .files = view->files,
+                                         .version = view->version,
+                                         .size_bytes = view->size_bytes,
+                                         .read_start = view->read_start,
+                                         .read_end = view->read_end};
+    pins_restore_view(&handle->mount->pins, &handle->view, &record, NULL, 0);
+}
+
+/* The kernel may have pages of any file that can be read, and may have missed any change. */
+static void restore_inode(struct handle *handle, bool has_failed_writes)
+{
+    struct mount *m = handle->mount;
+    const uint64_t ino = handle->inode->link.key;
+    if (ino == NODEID_REVOKED)
+        return;
+    if (handle_reads(handle))
+        inode_note_paged(handle->inode);
+    if (has_failed_writes)
+        handle->inode->write_error = -ETIMEDOUT;
+    handle->inode->remote_version = 1;
+    if (!nodeid_is_local(handle->nodeid) && inode_resolve(m, handle->nodeid) != ino)
+        inode_add_alias(m, handle->nodeid, ino);
+}
+
+/* The cache's record has followed a removal or a rename whose reply the kernel may never get. */
+static void invalidate_names(struct mount *m, struct ledger_request request)
+{
+    const struct fuse_in_header *in = &request.in;
+    const size_t skipped = in->opcode == FUSE_RENAME    ? sizeof(struct fuse_rename_in)
+                           : in->opcode == FUSE_RENAME2 ? sizeof(struct fuse_rename2_in)
+                                                        : 0;
+    if ((!skipped && in->opcode != FUSE_UNLINK && in->opcode != FUSE_RMDIR) ||
+        in->len > sizeof(request.raw) || !epoch_translate(&m->epoch, &request.in))
+        return;
+    const char *name = request.raw + sizeof(*in) + skipped;
+    notify_enqueue(&m->notifier, notify_of_name(in->nodeid, name));
+    if (skipped)
+        notify_enqueue(&m->notifier,
+                       notify_of_name(((const struct fuse_rename_in *)(in + 1))->newdir,
+                                      name + strlen(name) + 1));
+}
+
+void takeover_restore(struct takeover *t, struct mount *m)
+{
+    const struct ledger_head *head = t->ledger->head;
+    m->inherited.replayer = (pid_t)head->replayer;
+    m->inherited.wait_until_us = clock_mono_us() + 2000ull * m->backend->timeout_ms;
+    map_for_each (link, &m->inodes)
+        if (nodeid_is_in_snapshot(link->key)) /* a handover brings its own count */
+            history_hold(m->history, nodeid_snapshot(link->key));
+    list_for_each_entry (struct handle, handle, &m->handles, of_mount)
+        restore_inode(handle, head->has_failed_writes);
+    ledger_for_each (const struct ledger_handle, was, t->ledger, LEDGER_HANDLES)
+        restore_view(handle_find(m, was->id), &was->view);
+    ledger_for_each (const struct ledger_request, r, t->ledger, LEDGER_REQUESTS) {
+        struct handle *handle = ledger_needs_reply(r) && r->in.opcode == FUSE_WRITE
+                                    ? handle_find(m, inherited_handle_of(&r->in))
+                                    : NULL;
+        if (handle) /* also one that was answered, perhaps with an error */
+            restore_inode(handle, true);
+    }
+    for (size_t i = 0; i < t->request_count; i++) {
+        const struct ledger_request *r = &t->requests[i];
+        restore_view(handle_find(m, inherited_handle_of(&r->in)), &r->view);
+        if (head->caches_names)
+            invalidate_names(m, *r);
+        recording_add_repeated(m, &r->in);
+    }
+}
+
+/* ---- The end ---- */
+
+/* Each may have been committing its handle's deferred change. */
+static bool has_unknown_outcome(struct mount *m, const struct fuse_in_header *in)
+{
+    return (in->opcode == FUSE_FLUSH || in->opcode == FUSE_FSYNC) && !nodeid_is_own(in->nodeid) &&
+           !handle_find(m, inherited_handle_of(in));
+}
+
+/* A request that was repeated before may be what has killed two daemons. */
+void takeover_end(struct takeover *t, struct mount *m)
+{
+    size_t repeated = 0, failed = 0;
+    for (size_t i = 0; i < t->request_count; i++) {
+        const struct ledger_request *r = &t->requests[i];
+        if (r->attempt == LEDGER_FIRST_TRY && ledger_is_repeatable(r) &&
+            !has_unknown_outcome(m, &r->in)) {
+            connection_hold(m, &r->in);
+            repeated++;
+            continue;
+        }
+        replier_note(m, &r->in);
+        replier_answer(m, &r->in, ledger_failure(r));
+        failed++;
+    }
+    report_info("took over the lingering mount %s: %zu open files go on; of the requests in "
+                "flight, %zu are repeated and %zu have failed",
+                m->mountpoint, m->handle_ids.count, repeated, failed);
+    memory_free(t->requests);
+    handover_free(&t->handover);
+    ledger_close(t->ledger);
+}

@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/keeper/tether.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <spawn.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/degraded.h"
+#include "base/memory.h"
+#include "base/report.h"
+#include "base/thread.h"
+#include "fuse/guard.h"
+#include "fuse/keeper/keeper.h"
+#include "fuse/keeper/protocol.h"
+#include "fuse/lifeline.h"
+#include "fuse/mount.h"
+
+enum { CONFIRM_MS = 5000, RETRY_MS = 1000, NO_TETHER = 0, NO_KEEPER = 1 };
+
+struct tether {
+    struct tether_options options;
+    struct lifeline lifeline;
+    int lifeline_fd; /* the keeper's end */
+    int stop_fd;
+    pthread_t thread;
+
+    /* The thread's, while it runs. */
+    int link; /* -1: the mount is to be offered */
+    bool is_guarded;
+    struct guard *guard;
+};
+
+/* One of the last two enumerators, or the byte with which the keeper has confirmed. */
+static atomic_int holder;
+
+const char *mount_keeper_kind(void)
+{
+    const int now = holder;
+    return now == NO_TETHER              ? "-"
+           : now == NO_KEEPER            ? "none"
+           : now == KEEPER_IS_STANDALONE ? "standalone"
+                                         : "own";
+}
+
+/* ---- Offering ---- */
+
+/* The journal's variable gives its lines their priority. */
+static int spawn_keeper(const char *dir, int listener, uint64_t socket_ino)
+{
+    char name[] = KEEPER_NAME, number[24], journal[64];
+    char *argv[] = {name, memory_strdup(dir), number, NULL};
+    const char *stream = getenv("JOURNAL_STREAM");
+    char *environment[] = {stream ? journal : NULL, NULL};
+    snprintf(number, sizeof(number), "%" PRIu64, socket_ino);
+    snprintf(journal, sizeof(journal), "JOURNAL_STREAM=%s", stream ? stream : "");
+    pid_t child;
+    posix_spawn_file_actions_t actions;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, listener, STDIN_FILENO);
+    posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
+    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+    int status = -posix_spawn(&child, "/proc/self/exe", &actions, NULL, argv, environment);
+    posix_spawn_file_actions_destroy(&actions);
+    memory_free(argv[1]);
+    while (status == 0 && waitpid(child, NULL, 0) < 0 && errno == EINTR)
+        continue; /* it forks, and exits at once */
+    return status;
+}
+
+/* An own keeper exits unless a call is waiting for it, so this connects first. */
+static int start_keeper(const char *dir)
+{
+    uint64_t socket_ino;
+    int listener = keeper_listen(dir, &socket_ino);
+    if (listener < 0)
+        return listener;
+    int socket = keeper_connect(dir);
+    int status = socket < 0 ? socket : spawn_keeper(dir, listener, socket_ino);
+    close(listener);
+    if (socket >= 0 && status < 0)
+        close(socket);
+    return status < 0 ? status : socket;
+}
+
+static int send_mount(struct tether *t, int socket)
+{
+    struct keeper_parcel parcel = keeper_parcel(KEEPER_KEEP);
+    int link[2];
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, link) < 0)
+        return -errno;
+    parcel.message.device = t->options.device;
+    parcel.message.linger_ms = t->options.linger_ms;
+    parcel.fds[KEEPER_FUSE] = t->options.fuse_fd;
+    parcel.fds[KEEPER_LEDGER] = t->options.ledger_fd;
+    parcel.fds[KEEPER_LIFELINE] = t->lifeline_fd;
+    parcel.fds[KEEPER_LINK] = link[1];
+    t->link = link[0];
+    int status = keeper_send(socket, &parcel); /* after a failure, the link is found closed */
+    close(link[1]);
+    return status;
+}
+
+static int offer(struct tether *t)
+{
+    int socket = keeper_connect(t->options.dir);
+    if (socket == -ECONNREFUSED)
+        socket = start_keeper(t->options.dir);
+    if (socket < 0)
+        return socket;
+    int status = send_mount(t, socket);
+    close(socket);
+    return status;
+}
+
+/* ---- Watching ---- */
+
+static void set_holder(struct tether *t, int now)
+{
+    if (now != NO_KEEPER) {
+        guard_stop(t->guard);
+        t->guard = NULL;
+        degraded_clear(FEATURE_KEEPER);
+    } else if (!t->is_guarded) {
+        t->guard = guard_start(t->options.mountpoint);
+    }
+    t->is_guarded = now == NO_KEEPER;
+    holder = now;
+}
+
+static void fail(struct tether *t, int status)
+{
+    set_holder(t, NO_KEEPER);
+    degraded_set(
+        FEATURE_KEEPER,
+        "no keeper holds the mount, so it would not outlive a crash: %s/" KEEPER_SOCKET_NAME
+        ": %s. Check that directory, and that its keeper runs as this user",
+        t->options.dir, strerror(-status));
+}
+
+static bool is_unmounted(const struct tether *t)
+{
+    return keeper_is_closed(t->options.fuse_fd, 0);
+}
+
+/* An offer is confirmed, or the link changes. False: the thread is to exit. */
+static bool step(struct tether *t, bool retries)
+{
+    const bool offers = t->link < 0;
+    int status = offers ? offer(t) : 0;
+    struct pollfd events[] = {{.fd = t->stop_fd, .events = POLLIN},
+                              {.fd = t->link, .events = POLLIN}};
+    int ready = t->link < 0 ? 0 : poll(events, 2, offers ? CONFIRM_MS : -1);
+    char kind;
+    if (events[0].revents)
+        return false;
+    if (ready > 0 && read(t->link, &kind, 1) == 1) {
+        set_holder(t, kind);
+        return true;
+    }
+    if (ready > 0) {
+        close(t->link);
+        t->link = -1;
+    }
+    if (is_unmounted(t))
+        return false;
+    if (!offers) {
+        set_holder(t, NO_KEEPER);
+        report_info("the keeper has gone: looking for another");
+        return true;
+    }
+    fail(t, status < 0 ? status : ready > 0 ? -ECONNRESET : -ETIMEDOUT);
+    return !retries || poll(events, 1, RETRY_MS) <= 0;
+}
+
+static void *watch(void *tether)
+{
+    while (step(tether, true))
+        continue;
+    return NULL;
+}
+
+/* ---- The whole ---- */
+
+static void free_tether(struct tether *t)
+{
+    const int error = errno;
+    if (t->lifeline_fd >= 0)
+        close(t->lifeline_fd);
+    if (t->stop_fd >= 0)
+        close(t->stop_fd);
+    memory_free(t);
+    errno = error;
+}
+
+struct tether *tether_start(const struct tether_options *options)
+{
+    int ends[2] = {-1, -1};
+    struct tether *t = memory_alloc(sizeof(*t));
+    *t = (struct tether){.options = *options, .link = -1, .stop_fd = eventfd(0, EFD_CLOEXEC)};
+    int status = t->stop_fd < 0 || pipe2(ends, O_CLOEXEC) < 0 ? -errno : 0;
+    t->lifeline_fd = ends[0];
+    if (status == 0) {
+        status = lifeline_hold(&t->lifeline, "lifeline", ends[1]);
+        close(ends[1]);
+    }
+    if (status < 0) {
+        errno = -status;
+        free_tether(t);
+        return NULL;
+    }
+    holder = NO_KEEPER;
+    step(t, false);
+    thread_start(&t->thread, "tether", watch, t);
+    return t;
+}
+
+bool tether_holds(const struct tether *t)
+{
+    return t && holder != NO_KEEPER;
+}
+
+void tether_stop(struct tether *t, enum tether_end end)
+{
+    if (!t)
+        return;
+    eventfd_write(t->stop_fd, 1);
+    pthread_join(t->thread, NULL);
+    guard_stop(t->guard);
+    degraded_clear(FEATURE_KEEPER);
+    holder = NO_TETHER;
+    if (end == TETHER_DISMISS)
+        tether_dismiss(t->options.dir);
+    if (t->link >= 0 && end != TETHER_LEAVE_STUCK)
+        close(t->link);
+    lifeline_release(&t->lifeline);
+    free_tether(t);
+}
+
+void tether_dismiss(const char *dir)
+{
+    struct keeper_parcel reply;
+    (void)keeper_ask(dir, KEEPER_DROP, &reply); /* one that is late still finds the message */
+    keeper_close_fds(&reply, KEEPER_LISTENER);
+}

@@ -1,0 +1,344 @@
+# SPDX-License-Identifier: MIT
+"""-o linger: the keeper, and the ways in which a lingering mount ends."""
+import os
+import shutil
+import signal
+import socket
+import sys
+
+import pytest
+
+from clients import restore
+from cluster import PATIENCE_S, run
+from commands import CTL
+from inotify import is_guard
+from lingering import LINGER, crash, own_keepers, standalone_keeper, take_over, wait_keeper
+from locking import opened, wait_free
+from machine import run_on_machine
+from restarts import children, eventually, restart
+
+ENDED = "ENOTCONN", "ECONNABORTED"
+OPEN_LOG = "log = open('log', O_WRONLY | O_CREAT | O_APPEND); write(log, b'a')"
+
+# As in a pod of its own, which has no capability.
+POD = ["unshare", "--pid", "--net", "--mount", "--mount-proc", "--fork", "--kill-child", "sh", "-c",
+       'umount --all --lazy --no-canonicalize --types fuse.raftfs; '
+       'exec setpriv --bounding-set -all --inh-caps -all --pdeathsig keep "$@"', "pod"]
+
+
+def guards(node):
+    return [pid for pid in children(node.process.pid) if is_guard(pid)]
+
+
+def wait_no_keeper(node):
+    eventually("the keeper's exit", lambda: not own_keepers(node))
+
+
+def mounts_afresh(node, p, why=None):
+    p.block("write(log, b'b')")
+    node.restart()
+    if why:
+        node.hear(f"giving up the lingering mount: {why}")
+    assert p.result() in ENDED and not any("took over" in line for line in node.lines)
+
+
+# ---- The end of a mount -----------------------------------------------------------------------------
+
+def test_the_mount_is_given_up_if_no_daemon_comes(cluster, program):
+    cluster.start(1, ["-o", "linger=1"])
+    node = cluster.nodes[0]
+    p = program(node.mount, OPEN_LOG)
+    node.kill()
+    assert p("write(log, b'b')") in ENDED
+    wait_no_keeper(node)
+    assert not os.path.exists(f"{node.data}/keeper")
+    node.restart()
+    assert node.read("log") == "a"
+
+
+def test_umount_f_ends_a_lingering_mount(lone, program):
+    p = program(lone.mount, OPEN_LOG)
+    lone.kill()
+    p.block("write(log, b'b')")
+    run("umount", "-f", lone.mount, check=False)  # it stays busy
+    assert p.result() in ENDED
+    wait_no_keeper(lone)
+    lone.restart()
+    assert lone.read("log") == "a"
+
+
+@pytest.mark.on_clients
+def test_a_stop_ends_the_mount_and_the_keeper(cluster, lone, program):
+    p = program(lone.mount, OPEN_LOG)
+    crash(lone)
+    assert lone.status()["keeper"] == "own" and not guards(lone)
+    lone.stop()
+    assert p("write(log, b'b')") in ENDED and os.listdir(lone.mount) == []
+    wait_no_keeper(lone)
+
+
+@pytest.mark.parametrize("change, why", [("-o ro", "it has other FUSE options"),
+                                         ("-nomount", "it is not at this daemon's mount point")])
+def test_other_options_mount_afresh(lone, program, change, why):
+    p = program(lone.mount, OPEN_LOG)
+    lone.kill()
+    lone.start_argv = lone.argv(options=change.split())[:-1 if change == "-nomount" else None]
+    mounts_afresh(lone, p, why)
+    assert os.listdir(lone.mount) == ([] if change == "-nomount" else ["log"])
+
+
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("how", ["restored", "restored_in_place", "rolled_back"])
+def test_other_data_mounts_afresh(lone, program, top, how):
+    """Its inode numbers may mean other files."""
+    lone.write("key", "saved")
+    run(CTL, "-m", lone.mount, "backup", f"{top}/backup.db")
+    lone.stop()
+    run("cp", "-a", lone.data, f"{top}/image")
+    lone.restart()
+    p = program(lone.mount, OPEN_LOG)
+    lone.kill()
+    for name in os.listdir(lone.data):
+        if name != "keeper" or how == "restored":
+            run("rm", "-r", f"{lone.data}/{name}")
+    if how == "rolled_back":
+        run("cp", "-aT", f"{top}/image", lone.data)
+    else:
+        run(lone.program, "--restore", f"{top}/backup.db", "-data", lone.data, "-id", lone.name,
+            "-addr", lone.address)
+    if how == "restored":  # the keeper has lost its socket
+        lone.restart()
+        assert p("write(log, b'b')") in ENDED
+    else:
+        why = "was rolled back" if how == "rolled_back" else "has another cluster"
+        mounts_afresh(lone, p, f"the data directory {why}")
+    assert os.listdir(lone.mount) == ["key"]
+
+
+def test_a_clients_old_descriptors_reach_no_file_of_a_restored_cluster(fleet, program):
+    fleet.start(1)
+    member = fleet.nodes[0]
+    client = fleet.client(fleet.volume("v", "rw"), options=["-o", f"{LINGER},timeout={PATIENCE_S}"])
+    os.mkdir(client.path("dir"))
+    fleet.ctl("backup", f"{fleet.top}/backup.db")
+    old = program(client.path("dir"), OPEN_LOG)
+    client.kill()
+    restore(fleet, member)
+    member.write("v/dir/other", "other")
+    take_over(client)
+    client.wait_value("dir/other", "other", cluster_changes=True)
+    new = program(client.path("dir"), OPEN_LOG)
+    for _ in range(2):  # the second epoch, and the directory that was carried into it
+        assert old("write(log, b'b')") == "ESTALE" and old("cat('other')") == b"other"
+        assert new("write(log, b'c')") == 1
+        crash(client)
+    assert member.read("v/dir/log") == "acc"
+
+
+# ---- Stopping and restarting ------------------------------------------------------------------------
+
+@pytest.mark.on_clients
+def test_stop_linger_commits_and_leaves_the_mount(cluster, start_pair, program):
+    node, other = start_pair(f"stop=linger,timeout={PATIENCE_S}")
+    other.write("lock", "")
+    p = program(node.mount, OPEN_LOG)
+    owner, waiter = (program(node.mount, "fd = open('lock', O_RDWR)") for _ in range(2))
+    owner.do("fcntl.flock(fd, fcntl.LOCK_EX)")
+    waiter.put_in_flight(node, "fcntl.flock(fd, fcntl.LOCK_EX)")
+    p.do("new = open('new', O_WRONLY | O_CREAT)")
+    for i in range(3):  # each daemon has its own session, so no write passes for a duplicate
+        node.stop()
+        p.block(f"write(log, b'{i}')")
+        take_over(node)
+        assert p.result() == 1
+        if i == 0:
+            assert waiter.result() is None and owner("write(fd, b'late')") == "EIO"
+    assert p("write(new, b'value')") == 5
+    assert (other.read("log"), other.read("new")) == ("a012", "value")
+    with opened(other.path("lock")) as fd:
+        wait_free(fd)
+    run("umount", "--lazy", "--force", node.mount)
+    assert node.reap() == 0
+    wait_no_keeper(node)
+
+
+@pytest.mark.on_clients
+def test_a_restart_in_place_fills_a_new_ledger(cluster, lone, program):
+    p = program(lone.mount, OPEN_LOG)
+    owner, waiter = (program(lone.mount, "fd = open('lock', O_RDWR | O_CREAT)") for _ in range(2))
+    owner.do("fcntl.flock(fd, fcntl.LOCK_EX)")
+    waiter.put_in_flight(lone, "fcntl.flock(fd, fcntl.LOCK_EX)")
+    keepers = own_keepers(lone)
+    restart(lone)
+    assert owner("write(fd, b'held')") == 4 and own_keepers(lone) == keepers
+    crash(lone)
+    assert (p("write(log, b'b')"), owner("write(fd, b'late')"), waiter.result()) == (1, "EIO", None)
+
+
+def test_a_daemon_without_linger_takes_over_and_dismisses_the_keeper(lone, program):
+    p = program(lone.mount, OPEN_LOG)
+    lone.kill()
+    lone.start_argv = lone.argv()
+    take_over(lone)
+    wait_no_keeper(lone)
+    assert p("write(log, b'b')") == 1 and lone.status()["keeper"] == "-" and guards(lone)
+    lone.kill()
+    assert p("write(log, b'c')") in ENDED
+
+
+def test_a_start_that_fails_leaves_the_mount_lingering(lone, program):
+    p = program(lone.mount, OPEN_LOG)
+    r = run(*lone.start_argv, check=False)
+    assert r.returncode == 1 and "is in use by another raftfs" in r.stderr
+    lone.kill()
+    assert run(*lone.argv(options=["-key", "/missing"]), check=False).returncode == 1
+    take_over(lone)
+    assert p("write(log, b'b')") == 1
+
+
+# ---- Keepers ----------------------------------------------------------------------------------------
+
+def test_a_standalone_keeper_may_come_first_and_the_path_may_be_long(cluster, program):
+    node = cluster.add()
+    os.mkdir(f"{node.data}{'d' * 200}")
+    node.data += f"{'d' * 200}/data"
+    with standalone_keeper(node, POD):
+        node.start(options=["-o", LINGER])
+        assert node.status()["keeper"] == "standalone" and not own_keepers(node)
+        p = program(node.mount, OPEN_LOG)
+        crash(node)
+        assert p("write(log, b'b')") == 1
+        node.stop()
+        assert p("write(log, b'c')") in ENDED
+        node.restart()
+        assert node.status()["keeper"] == "standalone"
+
+
+def test_keepers_replace_each_other(lone, program):
+    p = program(lone.mount, OPEN_LOG)
+    (own,) = own_keepers(lone)
+    os.kill(own, signal.SIGKILL)
+    eventually("another keeper", lambda: own_keepers(lone) not in ([], [own]))
+    wait_keeper(lone, "own")
+    with standalone_keeper(lone) as first:
+        wait_keeper(lone, "standalone")
+        wait_no_keeper(lone)
+        lone.kill()
+        with standalone_keeper(lone) as second:  # while the mount lingers
+            assert first.wait(PATIENCE_S) == 0
+            take_over(lone)
+            assert p("write(log, b'b')") == 1 and lone.status()["keeper"] == "standalone"
+            second.terminate()
+            assert second.wait(PATIENCE_S) == 0
+    wait_keeper(lone, "own")
+    crash(lone)
+    assert p("write(log, b'c')") == 1
+    lone.kill()
+    os.kill(own_keepers(lone)[0], signal.SIGTERM)
+    assert p("write(log, b'd')") in ENDED
+
+
+def test_without_a_keeper_the_guard_runs_and_health_says_so(cluster):
+    node = cluster.add()
+    os.makedirs(f"{node.data}/keeper")
+    node.start(options=["-o", f"{LINGER},stop=linger"])
+    status = node.wait("the warning", lambda s: "linger is off: no keeper holds the mount" in s["health"])
+    assert status["keeper"] == "none" and guards(node)
+    node.stop()
+    assert os.listdir(node.mount) == []
+    node.restart()
+    os.rmdir(f"{node.data}/keeper")
+    node.wait("a keeper", lambda s: (s["keeper"], s["health"]) == ("own", "ok"))
+    assert not guards(node)
+    run("umount", node.mount)
+    assert node.reap() == 0
+
+
+def test_the_keeper_answers_only_its_own_user_and_survives_bad_messages(lone, top, program):
+    p = program(lone.mount, OPEN_LOG)
+    lone.kill()
+    for path in top, lone.data, f"{lone.data}/keeper":
+        os.chmod(path, 0o777)
+    show = ("import contextlib, os, socket, sys\nos.setuid(int(sys.argv[2]))\nfds = []\n"
+            "s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET); s.connect(sys.argv[1])\n"
+            "with contextlib.suppress(ConnectionError):\n"
+            "    s.send((2).to_bytes(8, sys.byteorder)); fds = socket.recv_fds(s, 99, 9)[1]\n"
+            "print(len(fds))")
+    assert [run(sys.executable, "-c", show, f"{lone.data}/keeper", uid).stdout for uid in ("65534", "0")] == [
+        "0\n", "4\n"]
+    for message in b"", b"\0" * 8, b"\xff" * 999:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s:
+            s.connect(f"{lone.data}/keeper")
+            s.send(message)
+            assert socket.recv_fds(s, 99, 9)[:2] == (b"", [])
+    take_over(lone)
+    assert p("write(log, b'b')") == 1
+
+
+def test_a_ledger_of_another_version_is_not_used(lone, program):
+    p = program(lone.mount, OPEN_LOG)
+    lone.kill()
+    fds = f"/proc/{own_keepers(lone)[0]}/fd"
+    (ledger,) = (fd for fd in os.listdir(fds) if "raftfs-ledger" in os.readlink(f"{fds}/{fd}"))
+    with open(f"{fds}/{ledger}", "r+b") as f:
+        f.write(b"\xff")
+    mounts_afresh(lone, p, "this raftfs cannot read its ledger")
+
+
+@pytest.mark.needs_no_mount
+def test_bad_arguments_of_the_keeper(cluster, top):
+    raftfs = cluster.add().program
+    shutil.copy(__file__, f"{top}/file")
+    for arguments, status, words in [([], 2, "usage: raftfs --keeper DIR"), ([top, "60"], 2, "usage"),
+                                     ([f"{top}/file"], 1, "Not a directory"),
+                                     ([f"{top}/a/b"], 1, "No such file")]:
+        r = run(raftfs, "--keeper", *arguments, check=False)
+        assert r.returncode == status and words in r.stderr, r
+
+
+SURVIVES = """
+    survives() {
+        "$@"
+        pid=$(sed -n "s/^pid: //p" mnt/.status)
+        coproc { cd mnt; exec 3>>log; echo before >&3; echo ready; read -r; echo after >&3; cat log; }
+        exec 5<&"${COPROC[0]}"
+        read -r <&5
+        kill -9 "$pid"
+        "$@"
+        echo >&"${COPROC[1]}"
+        [ "$(cat <&5)" = $'before\\nafter' ]
+        grep -x "keeper: own" mnt/.status
+    }
+"""
+
+
+def test_an_ordinary_user_in_the_background():
+    run_on_machine(SURVIVES + """
+        mknod /tmp/fuse c 10 229
+        chmod 666 /tmp/fuse
+        mount --bind /tmp/fuse /dev/fuse
+        install -d -o nobody /tmp/home /tmp/home/mnt
+        cd /tmp/home
+        export -f survives
+        setpriv --reuid nobody --regid nogroup --clear-groups bash -exc '
+            start() { said=$(raftfs -id node1 -addr 127.0.0.1:8001 -data data -o linger=60 mnt 2>&1); }
+            survives start
+            kill "$(sed -n "s/^pid: //p" mnt/.status)"
+            flock data/lock true
+            [ ! -e mnt/.status ] && [ ! -e data/keeper ]'
+    """)
+
+
+def test_the_mount_point_is_protected_beneath_a_lingering_mount(lone, top):
+    lone.write("key", "")  # so that the kernel must ask for the root's attributes
+    lone.kill()
+    lone.start_argv = lone.argv(options=["-o", f"{LINGER},protect=on"])
+    take_over(lone)
+    is_protected = lone.hear_either("immutable, so writes fail", "cannot make")
+    lone.stop()
+    if is_protected:
+        attributes = run("lsattr", "-d", lone.mount).stdout.split()[0]
+        run("chattr", "-i", lone.mount)
+        assert "i" in attributes
+    else:
+        assert run("chattr", "+i", lone.mount, check=False).returncode != 0
