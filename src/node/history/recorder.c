@@ -41,10 +41,11 @@ struct recorder {
     pthread_mutex_t lock; /* of the queue; never held during I/O */
     pthread_cond_t changed;
     struct array queue;
-    uint64_t first;    /* it has all records of the entries from here */
-    uint64_t last;     /* up to here, or says that it lacks them */
-    uint64_t flush_us; /* 0: there is nothing to do */
-    int queries;       /* that wait for the archive, or use it */
+    size_t value_bytes; /* of it, in RECORD_VALUE */
+    uint64_t first;     /* it has all records of the entries from here */
+    uint64_t last;      /* up to here, or says that it lacks them */
+    uint64_t flush_us;  /* 0: there is nothing to do */
+    int queries;        /* that wait for the archive, or use it */
     bool closing;
 
     pthread_mutex_t archive_lock;
@@ -93,13 +94,28 @@ static void skip_to(struct recorder *r, uint64_t index)
     r->last = index;
 }
 
-static bool has_forget(const void *records, size_t bytes)
+struct contents {
+    bool forgets;
+    size_t value_bytes;
+};
+
+static struct contents contents_of(const void *records, size_t bytes)
 {
+    struct contents contents = {0};
     struct record record;
-    for (struct bytes_reader in = bytes_reader(records, bytes); record_next(&in, &record);)
-        if (record.head.kind == RECORD_FORGET)
-            return true;
-    return false;
+    struct bytes_reader in = bytes_reader(bytes ? records : "", bytes);
+    while (record_next(&in, &record)) {
+        contents.forgets |= record.head.kind == RECORD_FORGET;
+        if (record.head.kind == RECORD_VALUE)
+            contents.value_bytes += record.head.before.data_bytes;
+    }
+    return contents;
+}
+
+/* Records are cheaper in large batches: a path has one row in each. Values gain nothing. */
+static bool is_batch_full(const struct recorder *r)
+{
+    return r->queue.bytes >= BATCH_BYTES || r->value_bytes >= URGENT_BYTES;
 }
 
 void recorder_add(struct recorder *r, uint64_t first, uint64_t last, const void *records,
@@ -107,17 +123,18 @@ void recorder_add(struct recorder *r, uint64_t first, uint64_t last, const void 
 {
     if (!r || r->state == STATE_DISK_FULL)
         return;
-    bool forgets = bytes && has_forget(records, bytes);
-    if (r->queued_bytes + bytes > QUEUE_BYTES && !forgets)
+    struct contents contents = contents_of(records, bytes);
+    if (r->queued_bytes + bytes > QUEUE_BYTES && !contents.forgets)
         return;
     pthread_mutex_lock(&r->lock);
     skip_to(r, first - 1);
     array_append(&r->queue, records, bytes);
     r->queued_bytes += bytes;
+    r->value_bytes += contents.value_bytes;
     r->last = last;
     if (is_urgent(r))
         r->archive.pace.hurry = true;
-    if (forgets || r->queue.bytes >= BATCH_BYTES)
+    if (contents.forgets || is_batch_full(r))
         flush_by(r, 1);
     else if (!r->flush_us)
         flush_by(r, clock_mono_us() + FLUSH_US);
@@ -246,12 +263,14 @@ static bool flush(struct recorder *r, uint64_t index)
     struct array records = r->queue;
     uint64_t first = r->first, last = r->last;
     r->archive.pace.hurry = is_urgent(r);
+    size_t run_bytes = records.bytes - r->value_bytes;
     r->queue = (struct array){0};
+    r->value_bytes = 0;
     r->first = last + 1;
     r->flush_us = 0;
     pthread_mutex_unlock(&r->lock);
     if (check_archive(r))
-        fit_cache(r, records.bytes);
+        fit_cache(r, run_bytes);
     if (check_archive(r) && (records.bytes || last > r->archive.through))
         runs_write(&r->archive, &records, first, last);
     r->queued_bytes -= records.bytes;
