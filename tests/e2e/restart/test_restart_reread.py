@@ -12,9 +12,10 @@ import pytest
 from cluster import PATIENCE_S, free_port, no_quorum, until_done
 from commands import CTL, fails
 from key_files import new_key, put_keys
+from lingering import LINGER, Programs, own_keepers, take_over, wait_keeper
 from locking import holder, is_free, opened
 from released import SIXTH, released
-from restarts import install, restart, try_restart
+from restarts import eventually, install, restart, try_restart
 
 CALM = f"-o timeout={PATIENCE_S} -o lock_lease=60"
 
@@ -288,6 +289,28 @@ def test_local_reads_stay_local(cluster):
     unit.edit("-o consistency=local,linger=60s")
     unit.fails("linger cannot begin")
     assert unit.reread("-o consistency=local,history=off")["consistency"] == "local"
+
+
+def test_linger_begins_and_ends(cluster):
+    node = cluster.add()
+    unit, programs = Unit(node), Programs()
+    until_done(lambda: os.makedirs(node.path("app"), exist_ok=True))
+    try:
+        program = programs(node.path("app"), "fd = open('log', O_WRONLY | O_CREAT | O_APPEND)")
+        assert program("write(fd, b'one ')") == 4
+        unit.reread(f"{CALM} -o {LINGER},stop=linger")
+        node.start_argv = node.argv(options=shlex.split(f"{CALM} -o {LINGER},stop=linger"))
+        wait_keeper(node, "own")
+        node.kill()
+        take_over(node)
+        assert (program("write(fd, b'two')"), program("cat('log')")) == (3, b"one two")
+        unit.reread()
+        eventually("the keeper's exit", lambda: not own_keepers(node))
+        assert program("cat('log')") == b"one two"
+        node.kill()
+        assert program("cat('log')") == "ENOTCONN"
+    finally:
+        programs.close([node])
 
 
 @pytest.mark.long
