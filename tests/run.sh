@@ -21,6 +21,7 @@ packages=(gcc libc6-dev meson ninja-build pkg-config python3 python3-pytest pyth
     libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler python3-grpcio)
 long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy shellcheck
     dnsmasq-base nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86 cpio kmod xz-utils
+    python3-yaml
     libaio-dev) # for the releases before 0.3.0
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results
@@ -160,6 +161,19 @@ newest_sqlite() {
         LD_LIBRARY_PATH=$lib meson_test none store-plans store-scrub
 }
 
+# chart: the Helm chart as it is rendered.
+chart() {
+    conda "$PWD/build/conda/helm" kubernetes-helm &&
+        PATH=$PWD/build/conda/helm/bin:$PATH PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 \
+            /usr/bin/python3 -m pytest tests/kubernetes/test_chart.py --junitxml="$report.xml"
+}
+
+# on_kubernetes FILE: those tests of the chart. Each needs the ones before it.
+on_kubernetes() {
+    PATH=$PWD/build/conda/kubernetes/bin:$PATH PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 RAFTFS=$PWD/$plain \
+        tests/kubernetes/isolate.sh /usr/bin/python3 -m pytest "$1" --verbose --exitfirst --junitxml="$report.xml"
+}
+
 # tarball: the newest that packaging/tarball.sh has built.
 tarball() {
     find build/tarball -maxdepth 1 -name '*.tar.gz' | sort -V | tail -n 1
@@ -271,6 +285,7 @@ sanitized_e2e() {
 
 run_lint() {
     phase lint lint
+    phase chart chart
 }
 
 run_quick() {
@@ -343,7 +358,7 @@ run_all() {
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
 release_parts=(analyzer unit sim e2e repeats model sequences sweep matrix soak sqlite packages tarball
-    containers clang consul kernel-{oldest,6.1,6.12}-{files,security})
+    containers kubernetes clang consul kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
 seeded() {
@@ -437,6 +452,17 @@ release_containers() {
     install_packages podman podman-compose runc netavark aardvark-dns iptables
     phase tarball packaging/tarball.sh
     phase containers tests/tarball/containers.sh "$(tarball)"
+}
+
+release_kubernetes() {
+    local program
+    install_packages runc containernetworking-plugins python3-grpcio
+    for program in containerd containerd-shim-runc-v2 ctr; do get_program containerd usr/bin/$program; done
+    phase build build none
+    phase kubernetes-programs conda "$PWD/build/conda/kubernetes" kubernetes-{server,node,client}=1.34 \
+        kubernetes-helm etcd coredns
+    phase kubernetes-four-hosts on_kubernetes tests/kubernetes/test_four_hosts.py
+    phase kubernetes-one-host on_kubernetes tests/kubernetes/test_one_host.py
 }
 
 release_clang() {

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: MIT
 """csi_driver.py - a raftfs-csi process, and the calls that Kubernetes makes to it.
 
-Messages are dictionaries by the field numbers of CSI's specification. They are encoded here, not
+Messages are dictionaries by the field numbers of CSI's specification. They are not encoded
 with the driver's .proto, so that a wrong number there fails a test.
 """
-import collections
 import contextlib
 import os
 import signal
@@ -13,42 +12,12 @@ import subprocess
 import grpc
 
 from cluster import PATIENCE_S, RAFTFS, Node, run
+from protobuf_wire import decode, encode
 
 CSI = os.path.abspath(f"{os.path.dirname(RAFTFS)}/csi/raftfs-csi")
 CTL = os.path.abspath(f"{os.path.dirname(RAFTFS)}/ctl/raftfsctl")
 MIB = 1 << 20
 MANY_READERS, MANY_WRITERS = 3, 5
-
-
-def varint(number):
-    number %= 1 << 64
-    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
-
-
-def encode(message):
-    """A value is a number, a text, bytes, a message, None, or a list of those."""
-    out = b""
-    for number, values in message.items():
-        for value in values if isinstance(values, list) else [values]:
-            if isinstance(value, int):
-                out += varint(number << 3) + varint(value)
-            elif value is not None:
-                data = encode(value) if isinstance(value, dict) else os.fsencode(value)
-                out += varint(number << 3 | 2) + varint(len(data)) + data
-    return out
-
-
-def decode(data):
-    """The list of each field's numbers or bytes."""
-    fields, rest = collections.defaultdict(list), iter(data)
-
-    def take(byte):
-        return byte if byte < 128 else byte & 127 | take(next(rest)) << 7
-
-    for first in rest:
-        tag, value = take(first), take(next(rest))
-        fields[tag >> 3].append(bytes(next(rest) for _ in range(value)) if tag & 7 else value)
-    return fields
 
 
 def capability(mode=MANY_WRITERS, flags=(), fs_type=None):

@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: MIT
+# docs/kubernetes.md is the guide. A host is a Kubernetes node, and a member is the raftfs daemon on it.
+
+image:
+  # Required: where the hosts pull the image from, without a tag.
+  repository: ""
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets, for a private registry.
+  pullSecrets: []
+
+# A new cluster is created once this many hosts run a member, and none of them has data. Give 1 for
+# a single host. With 0 no cluster is created, and members only join.
+bootstrapExpect: 3
+# The number of members that vote. The others are standbys.
+voters: 3
+# A host that has been silent for this long stops being a member. "off", in quotes, keeps it.
+removeAfter: 1h
+# How long a host's mount waits for its next daemon. It must cover pulling a new image, and the
+# kubelet's delay of up to 5 minutes after repeated crashes.
+linger: 15min
+# Further arguments of raftfs(8), such as ["-o", "history=1G"].
+extraArgs: []
+
+# The members' TCP port, on each host's own address.
+port: 8001
+# On each host, `data` in this directory has a copy of all volumes, and `mount/raft` is the mount.
+hostDirectory: /var/lib/raftfs-kubernetes
+# The kubelet's --root-dir. MicroK8s and k0s have their own.
+kubeletDirectory: /var/lib/kubelet
+
+# The name of a Secret whose entry `key` is the cluster key. Default: the chart generates one.
+# Required with `helm template` and Argo CD, which would generate another key at each run.
+existingSecret: ""
+
+# Which hosts are members. Only pods on those hosts can use the volumes.
+nodeSelector:
+  kubernetes.io/os: linux
+tolerations:
+  - operator: Exists
+priorityClassName: system-node-critical
+
+# Of the member. A memory limit should be at least 1Gi.
+resources:
+  requests: {cpu: 100m, memory: 128Mi}
+
+# PersistentVolumes record it, so it cannot change later.
+driverName: raftfs.csi
+
+storageClass:
+  # Empty: the chart creates none.
+  name: raftfs
+  # With Retain, deleting a claim keeps its files.
+  reclaimPolicy: Delete
+
+keeper:
+  # Default: image.repository with the tag 0.6.0, in later versions of the chart too.
+  image: ""
+
+# The status page, /health and /metrics, without a login, on each host's own address.
+page:
+  enabled: false
+  port: 8500
+
+# The pod that creates, expands and deletes volumes. It runs on a host that has a member.
+controller:
+  provisionerImage: registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
+  resizerImage: registry.k8s.io/sig-storage/csi-resizer:v2.2.1
+  tolerations:
+    - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
+    - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+    - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}

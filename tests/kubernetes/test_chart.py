@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: MIT
+"""The chart as Helm renders it, without a Kubernetes."""
+import hashlib
+import json
+import subprocess
+
+import pytest
+import yaml
+
+from kube import run
+from user import CHART, NEXT_VERSION, REPOSITORY, VERSION
+
+NEEDED = [f"image.repository={REPOSITORY}", "existingSecret=key"]
+
+
+def helm(command, values, chart=CHART, release="raftfs"):
+    names = [release] if command == "template" else ["--strict"]
+    return subprocess.run(["helm", command, *names, chart, "-n", "storage", *(f"--set={v}" for v in values)],
+                          capture_output=True, text=True)
+
+
+def render(*values, **how):
+    done = helm("template", [*NEEDED, *values], **how)
+    assert done.returncode == 0, done.stderr
+    return {(o["kind"], o["metadata"]["name"]): o for o in yaml.safe_load_all(done.stdout) if o}
+
+
+def pod(objects, name, kind="DaemonSet"):
+    return objects[kind, name]["spec"]["template"]["spec"]
+
+
+def containers(spec):
+    return {c["name"]: c for c in spec.get("initContainers", []) + spec["containers"]}
+
+
+@pytest.fixture(scope="module")
+def chart():
+    return render("page.enabled=true")
+
+
+def test_helm_finds_no_fault():
+    done = helm("lint", [*NEEDED, "page.enabled=true"])
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_it_has_the_version_of_the_programs(chart):
+    described = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    assert described["version"] == described["appVersion"] == VERSION
+    assert containers(pod(chart, "raftfs"))["member"]["image"] == f"{REPOSITORY}:{VERSION}"
+
+
+def test_an_upgrade_leaves_the_keepers_alone(chart, tmp_path):
+    run("helm", "package", CHART, "--version", NEXT_VERSION, "--app-version", NEXT_VERSION, cwd=tmp_path)
+    keeper = chart["DaemonSet", "raftfs-keeper"]
+    assert keeper["spec"]["updateStrategy"] == {"type": "OnDelete"}
+    for other in (render(chart=next(tmp_path.iterdir())),
+                  render("image.tag=other", "image.pullPolicy=Always", "linger=1h", "voters=5", "port=9001",
+                         "bootstrapExpect=0", "resources.limits.memory=1Gi", "extraArgs={-o,history=1G}")):
+        assert other["DaemonSet", "raftfs-keeper"] == keeper
+        assert pod(other, "raftfs") != pod(render(), "raftfs")
+
+
+def test_the_keepers_template_is_that_of_the_first_release(chart):
+    """A change makes `helm upgrade --wait` time out for every user: see templates/keepers.yaml."""
+    template = json.dumps(chart["DaemonSet", "raftfs-keeper"]["spec"]["template"], sort_keys=True)
+    assert hashlib.sha256(template.encode()).hexdigest()[:16] == "e088219cc0fd0780"
+
+
+def test_each_member_has_a_keeper():
+    objects = render("nodeSelector.disk=ssd", "tolerations[0].key=storage", "image.pullSecrets={a,b}",
+                     "hostDirectory=/srv/raftfs")
+    member, keeper = pod(objects, "raftfs"), pod(objects, "raftfs-keeper")
+    for key in "nodeSelector", "tolerations", "priorityClassName", "imagePullSecrets":
+        assert member[key] == keeper[key]
+    assert keeper["nodeSelector"]["disk"] == "ssd"
+    assert keeper["imagePullSecrets"] == [{"name": "a"}, {"name": "b"}]
+    (data,) = keeper["volumes"]
+    assert data in member["volumes"] and data["hostPath"]["path"] == "/srv/raftfs/data"
+
+
+def test_a_rollout_stops_one_member_at_a_time_and_that_last_in_its_pod(chart):
+    assert chart["DaemonSet", "raftfs"]["spec"]["updateStrategy"]["rollingUpdate"] == {"maxUnavailable": 1,
+                                                                                       "maxSurge": 0}
+    (member,) = pod(chart, "raftfs")["initContainers"]
+    assert member["restartPolicy"] == "Always"
+    assert [key for key in member if key.endswith("Probe")] == []
+    assert "readinessProbe" in containers(pod(chart, "raftfs"))["driver"]
+
+
+@pytest.mark.parametrize("release, name", [("raftfs", "raftfs"), ("files", "files-raftfs")])
+def test_members_find_each_other_by_a_headless_service(release, name):
+    objects = render("port=9001", release=release)
+    service, template = objects["Service", name]["spec"], objects["DaemonSet", name]["spec"]["template"]
+    assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"]
+    assert service["selector"] == template["metadata"]["labels"]
+    assert template["spec"]["hostNetwork"] and template["spec"]["dnsPolicy"] == "ClusterFirstWithHostNet"
+    arguments = containers(template["spec"])["member"]["args"]
+    assert {f"-join={name}.storage.svc:9001", "-bootstrap-expect=3"} <= set(arguments)
+
+
+def test_no_cluster_is_created_with_bootstrap_expect_0():
+    assert "bootstrap" not in json.dumps(render("bootstrapExpect=0")["DaemonSet", "raftfs"])
+
+
+def test_only_the_member_and_its_driver_are_privileged(chart):
+    pods = [pod(chart, "raftfs"), pod(chart, "raftfs-keeper"), pod(chart, "raftfs-controller", "Deployment")]
+    contexts = [(k, name, c["securityContext"])
+                for k, p in enumerate(pods) for name, c in containers(p).items()]
+    assert [(k, name) for k, name, c in contexts if c.get("privileged")] == [(0, "member"), (0, "driver")]
+    assert all(c.get("privileged") or c["capabilities"]["drop"] == ["ALL"] for _, _, c in contexts)
+    assert [key for p in pods[1:] for key in p if key.startswith("host")] == []
+    assert [p.get("automountServiceAccountToken") for p in pods[:2]] == [False, False]
+    rules = chart["ClusterRole", "raftfs-controller"]["rules"] + chart["Role", "raftfs-controller"]["rules"]
+    assert not {"secrets", "pods", "nodes", "*"} & {name for rule in rules for name in rule["resources"]}
+
+
+def test_other_directories_and_names_replace_the_defaults():
+    text = json.dumps(list(render("kubeletDirectory=/k", "hostDirectory=/h", "driverName=other").values()))
+    assert not any(old in text for old in ("/var/lib/kubelet", "raftfs-kubernetes", "raftfs.csi"))
+
+
+def test_the_page_and_the_class_are_options():
+    objects = render("storageClass.name=")
+    assert "page" not in containers(pod(objects, "raftfs"))
+    assert "StorageClass" not in {kind for kind, _ in objects}
+
+
+@pytest.mark.parametrize("value, message", [
+    ("image.repository=", "--set image.repository=REGISTRY/raftfs"),
+    ("image.repository=example.org:5000/raftfs:0.6.0", "Put that into image.tag"),
+    ("existingSecret=", "--set existingSecret=NAME"),
+    ("voter=3", "voter"),
+    ("voters=10", "voters"),
+    ("linger=off", "linger"),
+    ("removeAfter=soon", "removeAfter"),
+    ("hostDirectory=/", "hostDirectory"),
+    ("kubeletDirectory=var/lib/kubelet", "kubeletDirectory"),
+])
+def test_a_mistake_is_named(value, message):
+    done = helm("template", [*NEEDED, value])
+    assert done.returncode != 0 and message in done.stderr
