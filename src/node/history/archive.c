@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -22,7 +23,8 @@ enum {
     PAGE_BYTES = VFS_PAGE_BYTES,
     ROW_BYTES = 96,
     MOST_GAPS = 1000,
-    SMALL_WRITE_BYTES = 256 * 1024,
+    LARGE_WRITE_BYTES = 256 * 1024, /* the cache grows for this */
+    SMALL_WRITE_BYTES = 16 * 1024,  /* and shrinks for this */
     WAL_PAGES = 1000
 };
 
@@ -180,13 +182,13 @@ static int checkpoint_if_due(void *ctx, sqlite3 *db, const char *name, int pages
  */
 void archive_fit_cache(struct archive *a, size_t bytes)
 {
-    bool is_large = bytes > SMALL_WRITE_BYTES;
+    bool is_large = bytes > (a->has_large_cache ? SMALL_WRITE_BYTES : LARGE_WRITE_BYTES);
     if (is_large == a->has_large_cache)
         return;
     a->has_large_cache = is_large;
     execute(a, is_large ? LARGE_CACHE : SMALL_CACHE);
-    if (!is_large && a->error == 0) /* the pages that stayed would keep the heap from shrinking */
-        sqlite3_db_release_memory(a->db);
+    if (!is_large) /* the pages that stay keep free() from shrinking the heap */
+        malloc_trim(0);
 }
 
 static void connect(struct archive *a)
