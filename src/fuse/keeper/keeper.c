@@ -300,6 +300,7 @@ int keeper_main_own(const char *dir, const char *socket_ino)
     prctl(PR_SET_NAME, KEEPER_NAME);
     report_set_node("keeper");
     detach_output();
+    report_start_writer();
     k.held.fds[KEEPER_LISTENER] = STDIN_FILENO;
     k.held.message.socket_ino = strtoull(socket_ino, NULL, 10);
     return chdir("/") < 0 ? 1 : run(&k, open_signals());
@@ -311,6 +312,7 @@ int keeper_main_standalone(const char *dir)
     const int signals = open_signals();
     prctl(PR_SET_NAME, KEEPER_NAME);
     report_set_node("keeper");
+    report_start_writer();
     int status = mkdir(dir, 0700) < 0 && errno != EEXIST ? -errno : claim_socket(&k);
     if (status == 0)
         return run(&k, signals);
