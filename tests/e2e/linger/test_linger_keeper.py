@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from clients import restore
-from cluster import PATIENCE_S, run
+from cluster import PATIENCE_S, PLAIN, run
 from commands import CTL
 from inotify import is_guard
 from lingering import LINGER, crash, own_keepers, standalone_keeper, take_over, wait_keeper
@@ -53,6 +53,22 @@ def test_the_mount_is_given_up_if_no_daemon_comes(cluster, program):
     wait_no_keeper(node)
     assert not os.path.exists(f"{node.data}/keeper")
     node.restart()
+    assert node.read("log") == "a"
+
+
+@pytest.mark.long
+def test_a_daemon_that_stalls_while_it_starts_does_not_extend_the_wait(cluster, program):
+    """It has seen the keeper's mount by then, and is about to make its own ledger."""
+    cluster.start(1, ["-o", "linger=3"])
+    node = cluster.nodes[0]
+    p = program(node.mount, OPEN_LOG)
+    node.kill()
+    node.program = PLAIN
+    node.start_argv = ["strace", "-DD", "-o", "/dev/null", "-e", "trace=memfd_create", "-e",
+                       "inject=memfd_create:signal=STOP:when=1", *node.argv(options=["-o", "linger=3"])]
+    node.respawn()
+    assert p("write(log, b'b')") in ENDED
+    eventually("the start", lambda: node.resume() or any("serves" in line for line in node.lines))
     assert node.read("log") == "a"
 
 
@@ -173,6 +189,20 @@ def test_a_restart_in_place_fills_a_new_ledger(cluster, lone, program):
     assert owner("write(fd, b'held')") == 4 and own_keepers(lone) == keepers
     crash(lone)
     assert (p("write(log, b'b')"), owner("write(fd, b'late')"), waiter.result()) == (1, "EIO", None)
+
+
+@pytest.mark.long
+def test_the_mount_stays_while_its_member_starts_over(cluster, program):
+    voter, standby = cluster.add(), cluster.add()
+    voter.start(options=["-o", "voters=1,remove_after=5s"])
+    standby.start(voter.address, ["-o", f"{LINGER},timeout={PATIENCE_S}"])
+    p = program(standby.mount, OPEN_LOG)
+    standby.pause()
+    voter.wait("the removal", lambda s: f"member.{standby.name}" not in s)
+    standby.resume()
+    standby.hear("were set aside")
+    standby.hear("took over the lingering mount")
+    assert p("write(log, b'b'), cat('log')") == (1, b"ab")
 
 
 def test_a_daemon_without_linger_takes_over_and_dismisses_the_keeper(lone, program):
@@ -326,6 +356,16 @@ def test_an_ordinary_user_in_the_background():
             kill "$(sed -n "s/^pid: //p" mnt/.status)"
             flock data/lock true
             [ ! -e mnt/.status ] && [ ! -e data/keeper ]'
+    """)
+
+
+@pytest.mark.long
+def test_from_fstab():
+    run_on_machine(SURVIVES + """
+        mkdir mnt
+        echo "raftfs /tmp/mnt raftfs id=node1,addr=127.0.0.1:8001,linger=60 0 0" >>/etc/fstab
+        survives mount --no-canonicalize /tmp/mnt
+        umount -l mnt
     """)
 
 

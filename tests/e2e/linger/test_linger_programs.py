@@ -1,20 +1,30 @@
 # SPDX-License-Identifier: MIT
 """-o linger: what programs see when their daemon is killed, and the next one takes the mount over."""
+import contextlib
+import glob
 import os
 import signal
+import struct
 import subprocess
 
 import pytest
 
+from client_cluster import ClientCluster
 from cluster import PATIENCE_S, PLAIN
-from costs import threads
+from costs import system_calls, threads
 from inotify import children, wait_applied
-from lingering import crash, take_over, wait_keeper
+from lingering import LINGER, crash, take_over, wait_keeper
 from locking import holder, opened, wait_free
 from restarts import bind_mount, eventually, proc_text, restart
 from threads import stopped_thread
 
 PATIENT = f"timeout={PATIENCE_S}"
+
+
+def readlink(path):
+    with contextlib.suppress(FileNotFoundError):
+        return os.readlink(path)
+    return ""
 
 
 def sh(node, script):
@@ -23,7 +33,6 @@ def sh(node, script):
 
 
 @pytest.mark.on_clients
-@pytest.mark.old_kernel
 def test_directories_files_and_mappings_go_on(cluster, start_pair, program, top):
     node, other = start_pair(needed=False)
     sh(other, "mkdir app app/inner; printf one >app/conf; printf 0123456789 >app/mapped")
@@ -49,7 +58,7 @@ def test_directories_files_and_mappings_go_on(cluster, start_pair, program, top)
 
 @pytest.mark.on_clients
 def test_a_read_in_flight_is_repeated_and_a_change_times_out(cluster, start_pair, program):
-    node, other = start_pair()
+    node, other = start_pair(PATIENT if isinstance(cluster, ClientCluster) else f"{PATIENT},lease=off")
     sh(node, "printf a >log; printf value >key")
     writer = program(node.mount, "log = open('log', O_WRONLY | O_APPEND)")
     reader = program(node.mount)
@@ -61,6 +70,46 @@ def test_a_read_in_flight_is_repeated_and_a_change_times_out(cluster, start_pair
     take_over(node)
     assert (writer.result(), reader.result()) == ("ETIMEDOUT", b"value")
     assert writer("write(log, b'c')") == 1 and other.read("log") in ("ac", "abc")
+
+
+def test_the_kernel_truncates_nothing_after_an_asynchronous_write_in_flight(start_pair, program):
+    """After a failed write it would cut the file to the size that it has cached."""
+    node, other = start_pair()
+    node.write("log", "a")
+    writer = program(node.mount, "from async_io import aio; aio(); fd = open('log', O_WRONLY | O_DIRECT)")
+    sh(other, "printf bcd >>log")
+    wait_applied(node, other)
+    other.pause()
+    writer.start("aio().write(fd, b'e', 4)")
+    eventually("the write", lambda: "fuse_direct_IO" in proc_text(f"/proc/{writer.process.pid}/wchan"))
+    node.status()
+    node.kill()
+    other.resume()
+    take_over(node)
+    assert writer.result() == "ETIMEDOUT" and other.read("log") in ("abcd", "abcde")
+
+
+@pytest.mark.long
+@pytest.mark.common_paths
+def test_the_ledger_costs_no_system_call_and_does_not_grow(cluster):
+    def calls(options):
+        node = cluster.add()
+        node.program = PLAIN
+        node.start(options=options)
+        node.wait_level()
+        with opened(node.path("key")) as fd:  # which sends the replies to reads through threads
+            os.write(fd, b"value")
+            counts = system_calls(node, lambda: [os.pread(fd, 9, 0) for _ in range(200)], 3)
+            for i in range(200):
+                assert node.read("key") == "value" and not os.path.exists(node.path(f"missing{i}"))
+        return node, min(counts)
+    _, without = calls([])
+    node, with_ledger = calls(["-o", LINGER])
+    assert with_ledger <= without + 20 and without >= 200
+    (ledger,) = (fd for fd in glob.glob(f"/proc/{node.process.pid}/fd/*") if "raftfs-ledger" in readlink(fd))
+    with open(ledger, "rb") as f:
+        _, requests, handles = struct.unpack("3Q", f.read(24))  # the most entries that it has used
+    assert requests < 100 and handles < 100
 
 
 def test_a_request_is_not_repeated_twice_and_stays_interruptible(start_pair, program):
@@ -144,7 +193,8 @@ def test_a_descriptor_reads_nothing_older_than_its_own_write(start_pair, program
     """The store commits late, and without a quorum the next daemon cannot apply the rest."""
     node, other = start_pair("timeout=1")
     other.write("key", "old")
-    p = program(node.mount, "fd = open('key', O_RDWR)")
+    p = program(node.mount)
+    eventually("the open", lambda: p("fd = open('key', O_RDWR)") is None)
     eventually("the write", lambda: p("pwrite(fd, b'new', 0)") == 3)
     node.kill()
     other.pause()
@@ -218,6 +268,7 @@ def test_a_directory_of_a_snapshot_stays_that_snapshot(lone, program):
             assert readers[value]("cat('key'), pread(fd, 9, 0)") == (value.encode(),) * 2
 
 
+@pytest.mark.long
 @pytest.mark.old_kernel
 def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
     """Its notifier waits, unkillably, for the writeback of a page, which has no quorum."""
@@ -241,6 +292,7 @@ def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
 
 
 @pytest.mark.long
+@pytest.mark.repeats("sendmsg")
 @pytest.mark.parametrize("call", ["sendmsg", "recvmsg", "write", "socketpair", "poll", "writev"])
 def test_a_kill_at_each_step_of_the_takeover(lone, program, call):
     """Before each such system call of the main thread, until the daemon serves."""

@@ -17,6 +17,10 @@ foreach name : ['backlog', 'event_ring', 'overlay', 'pins', 'ranges', 'walk']
   test('fuse-' + name, exe, suite: 'unit')
 endforeach
 
+exe = executable('test-fuse-ledger', 'test_ledger.c', include_directories: inc,
+  link_with: [mount_lib, base], dependencies: [cmocka, threads])
+test('fuse-ledger', exe, suite: 'unit')
+
 exe = executable('test-fuse-said', 'test_said.c', include_directories: inc,
   link_with: [mount_lib, store_lib, base],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
