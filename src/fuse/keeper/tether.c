@@ -161,8 +161,8 @@ static bool step(struct tether *t, bool retries)
                               {.fd = t->link, .events = POLLIN}};
     int ready = t->link < 0 ? 0 : poll(events, 2, offers ? CONFIRM_MS : -1);
     char kind;
-    if (events[0].revents)
-        return false;
+    if (events[0].revents || ready < 0)
+        return !events[0].revents;
     if (ready > 0 && read(t->link, &kind, 1) == 1) {
         set_holder(t, kind);
         return true;

@@ -72,6 +72,7 @@ def test_a_daemon_that_stalls_while_it_starts_does_not_extend_the_wait(cluster, 
     assert node.read("log") == "a"
 
 
+@pytest.mark.long
 def test_umount_f_ends_a_lingering_mount(lone, program):
     p = program(lone.mount, OPEN_LOG)
     lone.kill()
@@ -95,6 +96,7 @@ def test_a_stop_ends_the_mount_and_the_keeper(cluster, lone, program):
 
 @pytest.mark.parametrize("change, why", [("-o ro", "it has other FUSE options"),
                                          ("-nomount", "it is not at this daemon's mount point")])
+@pytest.mark.long
 def test_other_options_mount_afresh(lone, program, change, why):
     p = program(lone.mount, OPEN_LOG)
     lone.kill()
@@ -103,7 +105,7 @@ def test_other_options_mount_afresh(lone, program, change, why):
     assert os.listdir(lone.mount) == ([] if change == "-nomount" else ["log"])
 
 
-@pytest.mark.each_parameter
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["restored", "restored_in_place", "rolled_back"])
 def test_other_data_mounts_afresh(lone, program, top, how):
     """Its inode numbers may mean other files."""
@@ -131,6 +133,7 @@ def test_other_data_mounts_afresh(lone, program, top, how):
     assert os.listdir(lone.mount) == ["key"]
 
 
+@pytest.mark.long
 def test_a_clients_old_descriptors_reach_no_file_of_a_restored_cluster(fleet, program):
     fleet.start(1)
     member = fleet.nodes[0]
@@ -179,6 +182,7 @@ def test_stop_linger_commits_and_leaves_the_mount(cluster, start_pair, program):
 
 
 @pytest.mark.on_clients
+@pytest.mark.long
 def test_a_restart_in_place_fills_a_new_ledger(cluster, lone, program):
     p = program(lone.mount, OPEN_LOG)
     owner, waiter = (program(lone.mount, "fd = open('lock', O_RDWR | O_CREAT)") for _ in range(2))
@@ -205,6 +209,7 @@ def test_the_mount_stays_while_its_member_starts_over(cluster, program):
     assert p("write(log, b'b'), cat('log')") == (1, b"ab")
 
 
+@pytest.mark.long
 def test_a_daemon_without_linger_takes_over_and_dismisses_the_keeper(lone, program):
     p = program(lone.mount, OPEN_LOG)
     lone.kill()
@@ -216,6 +221,7 @@ def test_a_daemon_without_linger_takes_over_and_dismisses_the_keeper(lone, progr
     assert p("write(log, b'c')") in ENDED
 
 
+@pytest.mark.long
 def test_a_start_that_fails_leaves_the_mount_lingering(lone, program):
     p = program(lone.mount, OPEN_LOG)
     r = run(*lone.start_argv, check=False)
@@ -228,6 +234,7 @@ def test_a_start_that_fails_leaves_the_mount_lingering(lone, program):
 
 # ---- Keepers ----------------------------------------------------------------------------------------
 
+@pytest.mark.long
 def test_a_standalone_keeper_may_come_first_and_the_path_may_be_long(cluster, program):
     node = cluster.add()
     os.mkdir(f"{node.data}{'d' * 200}")
@@ -268,6 +275,7 @@ def test_keepers_replace_each_other(lone, program):
     assert p("write(log, b'd')") in ENDED
 
 
+@pytest.mark.long
 def test_without_a_keeper_the_guard_runs_and_health_says_so(cluster):
     node = cluster.add()
     os.makedirs(f"{node.data}/keeper")
@@ -284,6 +292,7 @@ def test_without_a_keeper_the_guard_runs_and_health_says_so(cluster):
     assert node.reap() == 0
 
 
+@pytest.mark.long
 def test_the_keeper_answers_only_its_own_user_and_survives_bad_messages(lone, top, program):
     p = program(lone.mount, OPEN_LOG)
     lone.kill()
@@ -305,6 +314,7 @@ def test_the_keeper_answers_only_its_own_user_and_survives_bad_messages(lone, to
     assert p("write(log, b'b')") == 1
 
 
+@pytest.mark.long
 def test_a_ledger_of_another_version_is_not_used(lone, program):
     p = program(lone.mount, OPEN_LOG)
     lone.kill()
@@ -342,6 +352,7 @@ SURVIVES = """
 """
 
 
+@pytest.mark.long
 def test_an_ordinary_user_in_the_background():
     run_on_machine(SURVIVES + """
         mknod /tmp/fuse c 10 229
@@ -369,6 +380,7 @@ def test_from_fstab():
     """)
 
 
+@pytest.mark.long
 def test_the_mount_point_is_protected_beneath_a_lingering_mount(lone, top):
     lone.write("key", "")  # so that the kernel must ask for the root's attributes
     lone.kill()

@@ -72,6 +72,7 @@ def test_a_read_in_flight_is_repeated_and_a_change_times_out(cluster, start_pair
     assert writer("write(log, b'c')") == 1 and other.read("log") in ("ac", "abc")
 
 
+@pytest.mark.long
 def test_the_kernel_truncates_nothing_after_an_asynchronous_write_in_flight(start_pair, program):
     """After a failed write it would cut the file to the size that it has cached."""
     node, other = start_pair()
@@ -112,6 +113,7 @@ def test_the_ledger_costs_no_system_call_and_does_not_grow(cluster):
     assert requests < 100 and handles < 100
 
 
+@pytest.mark.long
 def test_a_request_is_not_repeated_twice_and_stays_interruptible(start_pair, program):
     """It might be what kills each daemon."""
     node, other = start_pair()
@@ -175,6 +177,7 @@ def test_what_only_the_dead_daemon_knew_is_stale(cluster, lone, program):
     assert lone.read("truncated") == "old"
 
 
+@pytest.mark.long
 def test_a_reader_gets_one_version(start_pair, program):
     node, other = start_pair()
     sh(other, "for f in same changed removed; do printf aaaaaaaa >$f; done")
@@ -189,6 +192,7 @@ def test_a_reader_gets_one_version(start_pair, program):
     assert p("pread(changed, 99, 0)") == b"b" * 12
 
 
+@pytest.mark.long
 def test_a_descriptor_reads_nothing_older_than_its_own_write(start_pair, program):
     """The store commits late, and without a quorum the next daemon cannot apply the rest."""
     node, other = start_pair("timeout=1")
@@ -205,6 +209,7 @@ def test_a_descriptor_reads_nothing_older_than_its_own_write(start_pair, program
     assert p("pread(fd, 9, 0)") == b"new"
 
 
+@pytest.mark.long
 def test_cached_names_follow_what_changed_meanwhile(fleet, program):
     """With consistency=local the kernel keeps them for a day."""
     fleet.start(1)
@@ -225,6 +230,7 @@ def test_cached_names_follow_what_changed_meanwhile(fleet, program):
 
 
 @pytest.mark.on_clients
+@pytest.mark.long
 def test_watchers_learn_of_what_changed_meanwhile(cluster, start_pair, program):
     node, other = start_pair(needed=False)
     sh(other, "mkdir dir; touch dir/changed dir/removed")
@@ -237,6 +243,7 @@ def test_watchers_learn_of_what_changed_meanwhile(cluster, start_pair, program):
     p.do("w.wait(('delete', 'removed'), ('modify', 'changed'))")
 
 
+@pytest.mark.long
 def test_the_replayer_of_a_dead_daemon_changes_nothing(start_pair, program):
     node, other = start_pair()
     sh(other, "mkdir dir; touch dir/key")
@@ -253,6 +260,7 @@ def test_the_replayer_of_a_dead_daemon_changes_nothing(start_pair, program):
     assert other.read("dir/key") == "new"
 
 
+@pytest.mark.long
 def test_a_directory_of_a_snapshot_stays_that_snapshot(lone, program):
     def take(value):
         lone.write("key", value)
