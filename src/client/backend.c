@@ -64,8 +64,10 @@ void client_barriers_pass(struct client *c, uint64_t token)
     outage_observe(&c->fallback.outage, OUTAGE_OVER, 0);
     contact_progress(&c->session.contact, clock_mono_us());
     uplink_confirm(c);
-    for (struct backend_barrier *first; (first = first_of(&b->waiting)) && first->index <= token;)
+    for (struct backend_barrier *first; (first = first_of(&b->waiting)) && first->index <= token;) {
+        b->served++;
         finish(first, 0);
+    }
 }
 
 bool client_barriers_need_revealed(const struct client *c, uint64_t token)
@@ -87,6 +89,12 @@ void client_barriers_session_open(struct client *c)
     assert(session_number(c) != 0);
     for (struct backend_barrier *first; (first = first_of(&c->barriers.sessionless));)
         finish(first, 0);
+}
+
+static void time_out(struct client *c, struct backend_barrier *barrier)
+{
+    c->barriers.timed_out++;
+    barrier->done(barrier, -ETIMEDOUT);
 }
 
 static bool is_stalled(const struct client *c)
@@ -111,8 +119,10 @@ void client_barriers_tick(struct client *c)
     if (waits && b->stalled_ms < INT32_MAX)
         b->stalled_ms += CLIENT_TICK_MS;
     client_fallback_tick(c);
-    while (is_stalled(c) && (first = first_hopeless(c)))
-        finish(first, -ETIMEDOUT);
+    while (is_stalled(c) && (first = first_hopeless(c))) {
+        list_remove(&first->link);
+        time_out(c, first);
+    }
     while ((first = first_of(&b->repairing)) &&
            clock_mono_us() >= first->asked_us + c->options->timeout_ms * 1000ull)
         finish(first, -EUCLEAN);
@@ -155,7 +165,7 @@ static void submit_barrier(void *ctx, struct backend_barrier *barrier)
     else if (barrier->need_repaired || (!barrier->need_quorum && is_current(c)))
         barrier->done(barrier, 0);
     else if (is_stalled(c) && !client_lock_checks_may_wait(c, barrier))
-        barrier->done(barrier, -ETIMEDOUT);
+        time_out(c, barrier);
     else
         list_push_back(&c->barriers.waiting, &barrier->link);
 }

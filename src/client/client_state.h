@@ -15,6 +15,7 @@
 #include "client/replica.h"
 #include "daemon/changes.h"
 #include "daemon/outage.h"
+#include "daemon/timeouts.h"
 #include "feed/link.h"
 #include "fuse/mount.h"
 
@@ -116,8 +117,9 @@ struct client_barriers {
     uint64_t sent;   /* the last token */
     uint64_t urgent; /* the last one for which a request waits */
     uint64_t passed;
-    uint32_t idle_ms;    /* since one was sent */
-    uint32_t stalled_ms; /* without a connection, or with a barrier unanswered */
+    uint64_t served, timed_out; /* requests; the heartbeat is none */
+    uint32_t idle_ms;           /* since one was sent */
+    uint32_t stalled_ms;        /* without a connection, or with a barrier unanswered */
 };
 
 struct client_fallback {
@@ -133,6 +135,7 @@ struct client_session {
     struct stall stall;   /* of the changes */
     struct stall queries; /* of the mount */
     bool logged_stall;
+    struct timeouts timeouts;
     uint64_t boot;
     bool attached;      /* to the connection */
     bool renewed;       /* its lock lease, since then */
@@ -270,6 +273,9 @@ void session_disconnected(struct client *c);
 void session_note_leader(struct client *c);
 bool session_receive(struct client *c, uint8_t type, struct bytes_reader *body);
 void session_tick(struct client *c);
+
+/* Adds that requests time out, for `health:` and the log. False: they do not. */
+bool session_add_timeouts(const struct client *c, struct text *t);
 
 /* Sends the changes that can be sent; returns when to call again, or UINT64_MAX. */
 uint64_t session_pump(struct client *c, uint64_t now_us);

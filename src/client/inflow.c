@@ -19,6 +19,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/disk_error.h"
 #include "base/report.h"
 #include "base/stretch.h"
 #include "client/client_state.h"
@@ -372,6 +373,7 @@ static void on_failed(struct client *c, const struct job *job)
     if (job->room_bytes)
         c->inflow.room_bytes = job->room_bytes;
     bool of_copy = job->kind == JOB_STAGE || job->kind == JOB_INSTALL;
+    struct disk_error error = disk_error_of(disk_error_refine(job->status, c->options->data_dir));
     if (!of_copy && (job->status == -EUCLEAN || job->status == -EBADMSG))
         note_corruption(c);
     else if (job->kind == JOB_BEGIN && job->number > 0)
@@ -379,18 +381,18 @@ static void on_failed(struct client *c, const struct job *job)
                     "cannot update the replica in %s: a copy of the volume needs %ju MiB more free "
                     "space. Free up space on that disk, or choose another with -data",
                     c->options->data_dir, (uintmax_t)(job->number >> 20) + 1);
+    else if (error.name)
+        uplink_fail(c, PROBLEM_LOCAL, "cannot update the replica in %s: %s; %s",
+                    c->options->data_dir, error.name, error.remedy);
     else if (job->room_bytes >> 20)
         uplink_fail(c, PROBLEM_LOCAL,
                     "cannot update the replica in %s: its disk is too full. Free up space there, "
                     "or shrink the volume below about %ju MiB; sparse files count in full",
                     c->options->data_dir, (uintmax_t)(job->room_bytes >> 20));
-    else if (job->status == -ENOSPC)
+    else
         uplink_fail(c, PROBLEM_LOCAL,
                     "cannot update the replica in %s: its disk is too full. Free up space there",
                     c->options->data_dir);
-    else
-        uplink_fail(c, PROBLEM_LOCAL, "cannot update the replica in %s: %s. Check that disk",
-                    c->options->data_dir, strerror(-job->status));
 }
 
 static void on_message(struct client *c, const struct job *job)

@@ -288,6 +288,7 @@ static void run_batch(struct replica *r)
     int status = r->failed || r->closing ? -ECANCELED : run_jobs(r, jobs, count);
     if (status < 0 && !atomic_exchange(&r->failed, true))
         clean_up_after(r, jobs[0], status);
+    status = vfs_take_write_error(status);
     for (uint32_t i = 0; i < count; i++) {
         jobs[i]->status = status;
         jobs[i]->item.deliver = on_done;

@@ -350,6 +350,36 @@ static void watch_progress(struct client *c, uint64_t now_us)
     s->logged_stall = stalled;
 }
 
+bool session_add_timeouts(const struct client *c, struct text *t)
+{
+    if (!timing_out_describe(timeouts_found(&c->session.timeouts), t))
+        return false;
+    text_add(t,
+             "The line to %s at %s, that member or this client's disk is too slow: check them, or "
+             "write less",
+             c->notes.welcome.member, c->uplink.address);
+    return true;
+}
+
+/* A feed that is behind excuses none: each barrier that passes, however late, ends that line. */
+static void watch_timeouts(struct client *c, uint64_t now_us)
+{
+    struct client_session *s = &c->session;
+    const struct client_barriers *b = &c->barriers;
+    char line[CLIENT_PROBLEM_BYTES];
+    struct text t = {.out = line, .bytes = sizeof(line)};
+    struct stall_sample reads = {!list_is_empty(&b->waiting), b->served, b->timed_out};
+    timeouts_observe(
+        &s->timeouts,
+        (struct timeouts_sample){.changes = changes_progress(s->changes), .reads = reads}, now_us);
+    if (!client_has_quorum(c))
+        timeouts_excuse(&s->timeouts);
+    if (client_fallback(c) == BACKEND_FALLBACK_ACTIVE) /* it answers them after all */
+        stall_excuse(&s->timeouts.reads);
+    if (!s->logged_stall)
+        timeouts_log(&s->timeouts, session_add_timeouts(c, &t) ? line : NULL);
+}
+
 void session_tick(struct client *c)
 {
     struct client_session *s = &c->session;
@@ -359,6 +389,7 @@ void session_tick(struct client *c)
     contact_poll(&s->contact, now_us);
     changes_expire(s->changes, now_us);
     watch_progress(c, now_us);
+    watch_timeouts(c, now_us);
     list_for_each (link, &s->lock_queries) {
         struct lock_query *q = list_entry(link, struct lock_query, link);
         if (contact_refuses(&s->contact, now_us) ||

@@ -161,7 +161,8 @@ static void add_problem(const struct client *c, struct text *t)
     else if (stalls_of(c) & RAFT_STALL_READS)
         text_add(t, "reads stalled: no progress for over %d s. Check the disk of %s", STALL_S,
                  c->options->data_dir);
-    else if (!disk_watch_describe(t, clock_mono_us()) && degraded_describe(degraded))
+    else if (!session_add_timeouts(c, t) && !disk_watch_describe(t, clock_mono_us()) &&
+             degraded_describe(degraded))
         text_add(t, "%s", degraded);
 }
 
@@ -244,6 +245,7 @@ size_t client_status_text(struct client *c, char *out, size_t out_bytes)
     text_add(&t, "history: off\n");
     text_add(&t, "fallback: %s\n", falls_back(c) ? "yes" : "no");
     status_add_stalls(&t, stalls_of(c));
+    status_add_timeouts(&t, timeouts_found(&c->session.timeouts));
     add_members(&t, c);
     return t.used;
 }
@@ -303,6 +305,7 @@ size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *
                       0);
     metric_add_fallback(&p, falls_back(c), fuse);
     metric_add_stalls(&p, stalls_of(c));
+    metric_add_timeouts(&p, timeouts_found(&c->session.timeouts));
     metric_add_numbers(&p, numbers, sizeof(numbers) / sizeof(numbers[0]));
     if (age_ms >= 0)
         metric_add_duration(&p, "client_age_seconds",

@@ -117,3 +117,17 @@ void status_add_stalls(struct text *t, uint8_t stalls)
             text_add(t, " %s", stall_names[i]);
     text_add(t, stalls ? "\n" : " -\n");
 }
+
+void metric_add_timeouts(struct metrics_page *p, struct timing_out kinds)
+{
+    metric_begin(p, "timing_out", "gauge",
+                 "Whether requests of this kind have only timed out for 10 seconds.");
+    metric_add_labelled(p, "timing_out", "requests", "changes", kinds.changes);
+    metric_add_labelled(p, "timing_out", "requests", "reads", kinds.reads);
+}
+
+void status_add_timeouts(struct text *t, struct timing_out kinds)
+{
+    text_add(t, "timing_out:%s%s%s\n", kinds.changes ? " changes" : "", kinds.reads ? " reads" : "",
+             timing_out_any(kinds) ? "" : " -");
+}

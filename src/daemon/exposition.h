@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "base/text.h"
+#include "daemon/timeouts.h"
 
 struct op_stats;
 
@@ -48,6 +49,10 @@ void metric_add_fallback(struct metrics_page *p, bool active, const struct op_st
 /* The metric and the line of .status that name what does not advance (enum raft_stall). */
 void metric_add_stalls(struct metrics_page *p, uint8_t stalls);
 void status_add_stalls(struct text *t, uint8_t stalls);
+
+/* Likewise, the requests that time out. */
+void metric_add_timeouts(struct metrics_page *p, struct timing_out kinds);
+void status_add_timeouts(struct text *t, struct timing_out kinds);
 
 /* The lines of .status from `pid` to `rereads`. */
 void status_add_process(struct text *t);

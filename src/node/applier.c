@@ -155,7 +155,7 @@ static int apply(struct applier *a, struct batch *b)
                          "and restart this node with -join",
                          (uintmax_t)entries[0].index, strerror(-status));
         a->retries = true;
-        report_failure(a, status);
+        report_failure(a, vfs_take_write_error(status));
         if (is_closing(a)) {
             status = -ECANCELED;
             break;

@@ -21,7 +21,7 @@ sources = files(
   'snapshot/catchup.c', 'snapshot/compaction.c', 'snapshot/fetching.c', 'snapshot/intake.c',
   'snapshot/rescue.c', 'snapshot/serving.c', 'snapshot/snapshots.c',
   'status/clock_skew.c', 'status/clock_watch.c', 'status/fleet_watch.c',
-  'status/health_members.c',
+  'status/health_members.c', 'status/timeout_watch.c',
   'status/health_watch.c', 'status/progress_watch.c', 'status/stall_text.c',
   'status/event_lines.c', 'status/health.c', 'status/metrics.c', 'status/status.c',
   'status/status_files.c', 'status/status_guard.c', 'status/vitals.c',

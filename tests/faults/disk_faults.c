@@ -16,6 +16,8 @@
  *     DIR/bad-page    each pread(2) at the offset that this symbolic link spells fails with EIO
  *     DIR/unreadable  each pread(2) fails with EIO while the file is there
  *     DIR/unwritable  each pwrite(2) fails with EIO while the file is there
+ *     DIR/read-only   likewise with EROFS
+ *     DIR/over-quota  likewise with EDQUOT
  *     DIR/stall-read  each pread(2) waits until the file is gone, and makes DIR/stalled
  *
  * While fail-read, unreadable or stall-read is there, nothing is in the page cache for who asks by
@@ -138,8 +140,13 @@ ssize_t pwrite64(int fd, const void *data, size_t bytes, off64_t offset)
 {
     write_function *real;
     *(void **)&real = dlsym(RTLD_NEXT, "pwrite64");
-    if (concerned(fd) && has_switch("unwritable")) {
-        errno = EIO;
+    int error = !concerned(fd)             ? 0
+                : has_switch("unwritable") ? EIO
+                : has_switch("read-only")  ? EROFS
+                : has_switch("over-quota") ? EDQUOT
+                                           : 0;
+    if (error) {
+        errno = error;
         return -1;
     }
     return concerned(fd) && has_switch("lose") ? (ssize_t)bytes : real(fd, data, bytes, offset);

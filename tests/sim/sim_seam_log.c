@@ -137,6 +137,12 @@ int64_t raft_log_room_bytes(struct raft_log *log)
     return node_of(log)->log_free_bytes;
 }
 
+struct raft_log_errors raft_log_errors(const struct raft_log *log)
+{
+    (void)log;
+    return (struct raft_log_errors){0};
+}
+
 const char *raft_log_dir(const struct raft_log *log)
 {
     return log->options.dir;

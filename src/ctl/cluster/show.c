@@ -297,6 +297,12 @@ static bool is_stalled(const struct facts *f)
     return *stalled && strcmp(stalled, "-") != 0 && strcmp(stalled, "housekeeping") != 0;
 }
 
+static bool is_timing_out(const struct facts *f)
+{
+    const char *kinds = facts_get(f, "timing_out");
+    return *kinds && strcmp(kinds, "-") != 0;
+}
+
 /*
  * A joining node sees the quorum as soon as the leader replicates to it, before it is added. One
  * that falls back sees it before it has caught up, and its reads are stale until then.
@@ -304,7 +310,8 @@ static bool is_stalled(const struct facts *f)
 static bool is_ready(const struct facts *f)
 {
     static const char joining[] = "not a member yet";
-    return facts_has_quorum(f) && !is_stalled(f) && strcmp(facts_get(f, "fallback"), "yes") != 0 &&
+    return facts_has_quorum(f) && !is_stalled(f) && !is_timing_out(f) &&
+           strcmp(facts_get(f, "fallback"), "yes") != 0 &&
            strncmp(facts_get(f, "health"), joining, strlen(joining)) != 0;
 }
 

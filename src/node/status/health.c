@@ -109,11 +109,13 @@ static bool own_disk(const struct health_facts *f, struct text *t)
     for (uint32_t i = 0; i < f->raft->member_count; i++)
         if (f->raft->members[i].member.id == f->self->id)
             disk = f->raft->members[i].disk;
-    if (disk.full)
+    if (f->log_error.name)
+        health_add_log_error(f, t);
+    else if (disk.full)
         text_add(t, "disk full: free up space for %s", f->data_dir);
     else if (disk.stalled)
         text_add(t, "disk stalled: a write in %s has not completed; check the disk", f->data_dir);
-    return disk.full || disk.stalled;
+    return f->log_error.name || disk.full || disk.stalled;
 }
 
 static bool own_store(const struct health_facts *f, struct text *t)
@@ -145,6 +147,11 @@ static bool applying_stalled(const struct health_facts *f, struct text *t)
 static bool own_work_stalled(const struct health_facts *f, struct text *t)
 {
     return stall_is_own(&f->stalls) && stall_add_other(&f->stalls, t);
+}
+
+static bool requests_time_out(const struct health_facts *f, struct text *t)
+{
+    return stall_add_timeouts(&f->stalls, t);
 }
 
 static bool member_work_stalled(const struct health_facts *f, struct text *t)
@@ -338,6 +345,7 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     health_majority_cannot_write,
     own_work_stalled,
     falls_back,
+    requests_time_out,
 
     /* This node serves, but perhaps the wrong cluster. */
     ignored_join,
@@ -346,9 +354,9 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     health_voter_down,
     health_member_far_behind,
     health_member_corrupt,
-    health_member_disk_full,
-    health_member_disk_stalled,
+    health_member_disk,
     member_work_stalled,
+    health_member_times_out,
 
     /* This node's disk is failing, although no request has yet. */
     scrub_failed,

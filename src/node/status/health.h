@@ -13,6 +13,7 @@
 
 #include <stddef.h>
 
+#include "base/disk_error.h"
 #include "base/text.h"
 #include "fuse/mount.h"
 #include "node/history/usage.h"
@@ -54,6 +55,7 @@ struct health_facts {
     const struct raft_member *other_tree; /* one whose replica differs from this node's; or NULL */
     uint64_t no_leader_ms;                /* for how long none has been known; 0: one is */
     bool outvoted;                        /* repair/divergence.h */
+    struct disk_error log_error;          /* raft_driver_log_error() */
     struct snapshot_fault bad_snapshot;
     struct scrub_state scrub;
     struct recorder_usage history;

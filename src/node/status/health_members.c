@@ -26,6 +26,12 @@ void health_add_confined(const struct health_facts *f, struct text *t)
         text_add(t, RAFT_NET_CONFINED "; ", f->confined_to, strrchr(f->confined_to, ':'));
 }
 
+void health_add_log_error(const struct health_facts *f, struct text *t)
+{
+    text_add(t, "log unwritable: %s/log: %s. This node cannot store changes; %s", f->data_dir,
+             f->log_error.name, f->log_error.remedy);
+}
+
 typedef bool is_so_fn(const struct raft_driver_member_status *member);
 
 /* While a member is replaced, only the one that still counts. */
@@ -156,6 +162,8 @@ bool health_no_quorum(const struct health_facts *f, struct text *t)
     text_add(t, "nothing can be written. ");
     if (add_members(t, f->raft, has_lost_data))
         add_lost_data_remedy(f, t);
+    else if (f->log_error.name) /* so it cannot vote */
+        health_add_log_error(f, t);
     else if (add_known_cause(f, t, is_down_voter))
         return true;
     else if (!add_members(t, f->raft, is_down_voter))
@@ -230,19 +238,37 @@ bool health_member_far_behind(const struct health_facts *f, struct text *t)
     return true;
 }
 
-bool health_member_disk_full(const struct health_facts *f, struct text *t)
+/* Appends "node2, node3" for the other members that report this; false: there are none. */
+static bool add_troubled(const struct health_facts *f, struct text *t, enum member_trouble trouble)
 {
-    if (!add_members(t, f->raft, is_full))
+    size_t before = t->used;
+    for (uint32_t i = 0; f->details && i < f->raft->member_count; i++) {
+        const struct raft_member *m = &f->raft->members[i].member;
+        if ((f->details[i].troubles & trouble) && m->id != f->self->id &&
+            t->used < HEALTH_BYTES / 6)
+            text_add(t, "%s%s", t->used > before ? ", " : "", m->name);
+    }
+    return t->used > before;
+}
+
+bool health_member_disk(const struct health_facts *f, struct text *t)
+{
+    if (add_troubled(f, t, TROUBLE_LOG_ERROR))
+        text_add(t, ": log unwritable, see health: there");
+    else if (add_members(t, f->raft, is_full))
+        text_add(t, ": disk full, free up space there");
+    else if (add_members(t, f->raft, is_stalled))
+        text_add(t, ": disk stalled, check it there");
+    else
         return false;
-    text_add(t, ": disk full, free up space there");
     return true;
 }
 
-bool health_member_disk_stalled(const struct health_facts *f, struct text *t)
+bool health_member_times_out(const struct health_facts *f, struct text *t)
 {
-    if (!add_members(t, f->raft, is_stalled))
+    if (!add_troubled(f, t, TROUBLE_TIMEOUTS))
         return false;
-    text_add(t, ": disk stalled, check it there");
+    text_add(t, ": requests time out, see health: there");
     return true;
 }
 
@@ -254,8 +280,7 @@ bool health_majority_cannot_write(const struct health_facts *f, struct text *t)
         voters += m->member.voter;
         sound += m->member.voter && m->up && !is_full(m) && !is_stalled(m);
     }
-    return sound <= voters / 2 &&
-           (health_member_disk_full(f, t) || health_member_disk_stalled(f, t));
+    return sound <= voters / 2 && health_member_disk(f, t);
 }
 
 bool health_add_wrong_clock(struct text *t, const struct raft_driver_status *raft,

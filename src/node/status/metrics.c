@@ -241,6 +241,7 @@ size_t metrics_format(const struct metrics_source *s, char *out, size_t out_byte
     metric_add_shared(&p, s->uptime_ms, s->healthy, s->fuse, s->overdue_rewrites);
     metric_add_fallback(&p, s->falls_back, s->fuse);
     metric_add_stalls(&p, s->stalls);
+    metric_add_timeouts(&p, s->timing_out);
     add_consensus(&p, s);
     add_members(&p, s->raft);
     add_clocks(&p, s);

@@ -12,6 +12,7 @@
 #include "base/array.h"
 #include "base/file.h"
 #include "base/histogram.h"
+#include "daemon/timeouts.h"
 #include "fuse/request/op_stats.h"
 #include "node/clients/clients.h"
 #include "node/history/usage.h"
@@ -31,6 +32,7 @@ struct metrics_source {
     bool healthy;
     bool falls_back;
     uint8_t stalls; /* enum raft_stall */
+    struct timing_out timing_out;
     uint32_t level; /* as applied */
     uint64_t uptime_ms;
     uint64_t log_bytes;

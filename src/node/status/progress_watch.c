@@ -47,7 +47,8 @@ static bool sample_applying(struct node *n, const struct raft_driver_progress *r
     return backlog && works && !failing;
 }
 
-static void sample_requests(struct node *n, bool excused, uint64_t now_us)
+static void sample_requests(struct node *n, const struct raft_driver_progress *raft,
+                            bool catching_up, uint64_t now_us)
 {
     struct progress_watch *w = &n->status->progress;
     struct mount *mount = n->mount;
@@ -57,13 +58,15 @@ static void sample_requests(struct node *n, bool excused, uint64_t now_us)
         return;
     stall_observe(&w->changes, changes_progress(n->requests->changes), now_us);
     stall_observe(&w->reads, barriers_progress(n->requests->barriers), now_us);
-    if (excused || n->status->quorum.leader == 0 ||
+    if (catching_up || raft->in_transit || n->status->quorum.leader == 0 ||
         fetching_is_needed(n->catchup->fetching, now_us)) {
         stall_excuse(&w->changes);
         stall_excuse(&w->reads);
     }
-    if (w->changes.has_work && raft_driver_upload_advances(n->driver))
+    bool uploads = w->changes.has_work && raft_driver_upload_advances(n->driver);
+    if (uploads)
         stall_excuse(&w->changes);
+    timeout_watch_sample(n, raft, uploads, now_us);
 }
 
 static void sample_leading(struct node *n, const struct raft_driver_progress *raft, uint64_t now_us)
@@ -137,6 +140,8 @@ struct stall_facts progress_watch_facts(struct node *n, const struct raft_driver
                                 .details = details,
                                 .data_dir = n->dir.path,
                                 .apply_error = applier_error(n->applier),
+                                .timing_out = timeouts_found(&n->status->timeouts.timeouts),
+                                .bottleneck = timeout_watch_bottleneck(&n->status->timeouts),
                                 .resigned = w->resigned_us &&
                                             clock_mono_us() < w->resigned_us + RESIGNED_US};
 }
@@ -165,6 +170,28 @@ static void log_stall(struct node *n)
     if (!facts.apply_error && (stall_add_applying(&facts, &t) || stall_add_other(&facts, &t)))
         report_warn("%s", line);
     memory_free(raft);
+}
+
+static void log_timeouts(struct node *n)
+{
+    char line[HEALTH_BYTES];
+    struct text t = {.out = line, .bytes = sizeof(line)};
+    struct raft_driver_status *raft = raft_driver_status(n->driver);
+    struct stall_facts facts = progress_watch_facts(n, raft, NULL);
+    timeouts_log(&n->status->timeouts.timeouts, stall_add_timeouts(&facts, &t) ? line : NULL);
+    memory_free(raft);
+}
+
+static void announce_troubles(struct node *n)
+{
+    const struct timeouts *timeouts = &n->status->timeouts.timeouts;
+    bool time_out = timing_out_any(timeouts_found(timeouts));
+    bool log_error = raft_driver_log_error(n->driver).name != NULL;
+    /* A stall has a line that says more. */
+    if (time_out != timeouts->logged && !(time_out && own_stalls(n)))
+        log_timeouts(n);
+    raft_net_set_troubles(raft_driver_net(n->driver),
+                          (time_out ? TROUBLE_TIMEOUTS : 0) | (log_error ? TROUBLE_LOG_ERROR : 0));
 }
 
 static void log_resignation(struct node *n, struct raft_resignation last, uint64_t now_us)
@@ -202,7 +229,7 @@ void progress_watch_pump(struct node *n, uint64_t now_us)
     w->sampled_us = now_us;
     struct raft_driver_progress raft = raft_driver_progress(n->driver);
     bool catching_up = sample_applying(n, &raft, now_us);
-    sample_requests(n, catching_up || raft.in_transit, now_us);
+    sample_requests(n, &raft, catching_up, now_us);
     sample_leading(n, &raft, now_us);
     raft_driver_set_stalls(n->driver, own_stalls(n));
 
@@ -211,6 +238,7 @@ void progress_watch_pump(struct node *n, uint64_t now_us)
         log_resignation(n, raft.resignation, now_us);
     if (raft.stalls != w->members)
         announce(n, raft.stalls);
+    announce_troubles(n);
     if (raft.lost_forward)
         probe(n, now_us);
 }

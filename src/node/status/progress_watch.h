@@ -10,7 +10,7 @@
  * Slow is not stalled. Applying advances while its thread computes or the store's files are being
  * written. Changes and reads advance while a large message is in transit, or a backlog is being
  * applied. They are not judged while the node lacks a leader or needs a snapshot, since `health:`
- * has lines for those.
+ * has lines for those. Requests that time out although their work advances are timeout_watch.h's.
  *
  * An idle cluster writes nothing for this. Only if a member says that a large proposal was lost
  * does the leader propose a *probe*, a large command without effect: if that does not commit, or

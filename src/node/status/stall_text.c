@@ -2,8 +2,8 @@
 #include "node/status/stall_text.h"
 
 #include <errno.h>
-#include <string.h>
 
+#include "base/disk_error.h"
 #include "daemon/stall.h"
 
 enum { MOST_NAMED = 4 };
@@ -47,13 +47,14 @@ bool stall_is_own(const struct stall_facts *f)
 
 bool stall_add_applying(const struct stall_facts *f, struct text *t)
 {
-    if (f->apply_error == -ENOSPC || f->apply_error == -EDQUOT)
+    struct disk_error error = disk_error_of(f->apply_error);
+    if (f->apply_error == -ENOSPC)
         text_add(t, "disk full: free up space for %s", f->data_dir);
     else if (f->apply_error)
         text_add(t,
                  "applying stalled: %s/store.db cannot be written: %s. Reads and changes on this "
-                 "node fail; check its disk",
-                 f->data_dir, strerror(-f->apply_error));
+                 "node fail; %s",
+                 f->data_dir, error.name, error.remedy);
     else if (own_stalls(f) & RAFT_STALL_APPLYING)
         text_add(t,
                  "applying stalled: no progress for over %d s. Check the disk of %s; if it "
@@ -122,6 +123,33 @@ bool stall_add_other(const struct stall_facts *f, struct text *t)
            add_others(f, t, RAFT_STALL_COMMITS, "commits") ||
            add_others(f, t, RAFT_STALL_CHANGES, "changes") ||
            add_others(f, t, RAFT_STALL_READS, "reads");
+}
+
+bool stall_add_timeouts(const struct stall_facts *f, struct text *t)
+{
+    if (!timing_out_describe(f->timing_out, t))
+        return false;
+    bool leads = f->raft->leader == f->self;
+    if (f->bottleneck == BOTTLENECK_DISK)
+        text_add(t, "This node stores changes too slowly: check the disk of %s, or write less",
+                 f->data_dir);
+    else if (f->bottleneck == BOTTLENECK_LINK && leads)
+        text_add(t, "This node leads, and its link to the other voters is too slow: check the "
+                    "network, write less, or choose another leader with raftfsctl lead");
+    else if (f->bottleneck == BOTTLENECK_LINK)
+        text_add(t,
+                 "The link between this node and the leader, %s, is too slow: check the network "
+                 "at both ends, or write less",
+                 leader_name(f));
+    else if (leads)
+        text_add(t, "This node leads, and the other voters answer too slowly: check their disks "
+                    "and the network, or write less");
+    else
+        text_add(t,
+                 "The leader, %s, answers too slowly: check the voters' disks and the network, or "
+                 "write less",
+                 leader_name(f));
+    return true;
 }
 
 /*

@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * stall_text.h - describes stalls (progress_watch.h) for `health:` and the log: the cause if it is
- * known, else the symptom, and what to do. Pure; any thread.
+ * stall_text.h - describes stalls (progress_watch.h) and timeouts (timeout_watch.h) for `health:`
+ * and the log: the cause if it is known, else the symptom, and what to do. Pure; any thread.
  */
 #ifndef RAFTFS_NODE_STATUS_STALL_TEXT_H
 #define RAFTFS_NODE_STATUS_STALL_TEXT_H
 
 #include "base/text.h"
+#include "daemon/timeouts.h"
 #include "raft/driver/member_details.h"
 
 /* Shorter than STALL_S, so that a leader has made way before others' locks and TTLs suffer. */
 enum { STALL_APPLYING_S = 5 };
+
+enum bottleneck { BOTTLENECK_OTHERS, BOTTLENECK_LINK, BOTTLENECK_DISK, BOTTLENECKS };
 
 struct stall_facts {
     raft_id self;
@@ -19,6 +22,8 @@ struct stall_facts {
     const char *data_dir;
     int apply_error; /* applier_error() */
     bool resigned;   /* lately, because its entries did not reach a majority */
+    struct timing_out timing_out;
+    enum bottleneck bottleneck; /* of those */
 };
 
 extern const char stall_resigned_text[];
@@ -29,6 +34,9 @@ bool stall_is_own(const struct stall_facts *facts);
 /* These add one fault and return true, or nothing. This node's applying, and all else. */
 bool stall_add_applying(const struct stall_facts *facts, struct text *text);
 bool stall_add_other(const struct stall_facts *facts, struct text *text);
+
+/* Likewise, that this node's requests time out, and what is slow. */
+bool stall_add_timeouts(const struct stall_facts *facts, struct text *text);
 
 /* After the names of the members that are down: why a node that reaches a majority has no leader.
  */

@@ -207,6 +207,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "consistency: %s\n", source->consistency);
     text_add(&t, "fallback: %s\n", source->falls_back ? "yes" : "no");
     status_add_stalls(&t, source->stalls);
+    status_add_timeouts(&t, source->timing_out);
     add_standbys(&t, raft);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))

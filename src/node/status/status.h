@@ -10,6 +10,7 @@
 
 #include <stddef.h>
 
+#include "daemon/timeouts.h"
 #include "node/repair/scrub_state.h"
 #include "node/status/clock_skew.h"
 #include "raft/driver/member_details.h"
@@ -32,6 +33,7 @@ struct status_source {
     const char *consistency;
     bool falls_back; /* reads are answered without a quorum */
     uint8_t stalls;  /* enum raft_stall */
+    struct timing_out timing_out;
     struct scrub_state scrub;
     uint64_t scrub_round; /* the last that was requested on this node; 0: none */
 };

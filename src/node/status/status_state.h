@@ -10,6 +10,7 @@
 #include "node/status/progress_watch.h"
 #include "node/status/quorum_watch.h"
 #include "node/status/status_files.h"
+#include "node/status/timeout_watch.h"
 
 struct status_state {
     struct clock_watch clocks;
@@ -19,6 +20,7 @@ struct status_state {
     struct progress_watch progress;
     struct quorum_watch quorum;
     struct status_files files;
+    struct timeout_watch timeouts;
 };
 
 #endif

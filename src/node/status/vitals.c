@@ -106,6 +106,7 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .history = recorder_usage(n->recorder),
             .bad_snapshot = snapshots_fault(n->catchup->snapshots),
             .disk_trouble = disk_watch_describe(&disk_text, now_us) ? disk : NULL,
+            .log_error = raft_driver_log_error(n->driver),
             .identity_unwritable = n->identity->persisting.warned,
             .unreadable = store_is_unreadable(now_us) || raft->log_unreadable,
             .other_tree = divergence_find_member(&replicas),

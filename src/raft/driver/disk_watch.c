@@ -29,15 +29,28 @@ void raft_driver_on_space(void *ctx, bool full)
     uv_async_send(&d->log_async);
 }
 
+struct disk_error raft_driver_log_error(const struct raft_driver *d)
+{
+    struct raft_log_errors errors = raft_log_errors(d->log);
+    if (errors.write)
+        return disk_error_of(errors.write);
+    return disk_error_of(d->told_full && !d->short_of_space ? errors.creation : 0);
+}
+
+/* The log reports its other errors itself. */
 static void report_full(struct raft_driver *d)
 {
-    if (d->told_full)
+    bool was_logged = d->logged_full;
+    d->logged_full = d->told_full && !raft_driver_log_error(d).name;
+    if (d->logged_full)
         report_warn(
             "disk full: no space in %s for the next log segment. This node will fall behind; if a "
             "majority is full, only deletes succeed. Free up space; the node then resumes",
             raft_log_dir(d->log));
-    else
+    else if (was_logged)
         report_info("disk space is available again in %s", raft_log_dir(d->log));
+    else if (!d->told_full)
+        report_info("the log in %s can grow again", raft_log_dir(d->log));
 }
 
 static bool is_full(struct raft_driver *d)
@@ -111,7 +124,8 @@ void raft_driver_watch_disk(struct raft_driver *d, uint64_t now_us)
     } else if (w->overdue_us == 0) {
         /* That it has ended may wait to be read, if this node was stopped: check again. */
         w->overdue_us = now_us >= w->since_us + STALL_US ? now_us : 0;
-    } else if (!d->told_full && now_us >= w->overdue_us + RECHECK_US &&
+    } else if (!d->told_full && !raft_log_errors(d->log).write &&
+               now_us >= w->overdue_us + RECHECK_US &&
                (w->reported_us == 0 || now_us >= w->reported_us + REPORT_EVERY_US)) {
         report_still(d, now_us);
     }

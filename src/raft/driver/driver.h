@@ -14,6 +14,7 @@
 #include <uv.h>
 
 #include "base/buf.h"
+#include "base/disk_error.h"
 #include "raft/driver/timing.h"
 #include "raft/log/log.h"
 #include "raft/net/net.h"
@@ -317,6 +318,7 @@ void raft_driver_set_stalls(struct raft_driver *driver, uint8_t stalls);
 struct raft_driver_progress {
     uint64_t commit_index;
     bool uncommitted;  /* it leads, and has such entries */
+    bool unsynced;     /* its log has entries that are not on the disk yet */
     bool unapplied;    /* there are committed entries, and no snapshot takes their place */
     bool in_transit;   /* a large message is arriving here or, if this node leads, at a voter */
     bool lost_forward; /* it leads, and a member says that a large proposal was lost */
@@ -324,6 +326,9 @@ struct raft_driver_progress {
     struct raft_resignation resignation;
 };
 struct raft_driver_progress raft_driver_progress(const struct raft_driver *driver);
+
+/* What keeps the log from being written or from growing, unless it is a lack of space. */
+struct disk_error raft_driver_log_error(const struct raft_driver *driver);
 
 /* raft_net_upload_advances() to the leader; false on the leader itself. */
 bool raft_driver_upload_advances(struct raft_driver *driver);

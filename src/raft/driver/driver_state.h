@@ -109,6 +109,7 @@ struct raft_driver {
     uint64_t unlooked_bytes; /* appended since the room was measured */
     uint64_t looked_us;      /* when that was */
     bool told_full;          /* as the last RAFT_DISK said */
+    bool logged_full;        /* that was for lack of space, and is logged */
     bool told_packed;
     struct disk_watch disk;
 

@@ -89,6 +89,7 @@ void raft_driver_member_details(struct raft_driver *d, const struct raft_driver_
             .lag = status->role == RAFT_LEADER ? (int64_t)lag_on_leader(status, m) : -1,
             .disk = m->disk,
             .stalls = m->stalls,
+            .troubles = m->up && details ? details->troubles : 0,
             .client_address = details ? details->client_address : "",
             .lookup_error = m->up ? NULL : raft_net_peer_lookup_error(d->net, m->member.id),
             .refusal = m->up ? NULL : raft_net_peer_refusal(d->net, m->member.id)};

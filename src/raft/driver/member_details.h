@@ -20,6 +20,7 @@ struct member_details {
     int64_t lag;                 /* in entries; -1: unknown */
     struct raft_disk_state disk; /* no fault if it is unknown */
     uint8_t stalls;              /* likewise; of RAFT_STALLS */
+    uint8_t troubles;            /* likewise; enum member_trouble, from its own report */
     const char *refusal;         /* why a member that is down refuses this node; or NULL */
     const char *lookup_error;    /* why its host name does not resolve, if it is down; or NULL */
     const char *client_address;  /* "": it has none, or that is unknown */

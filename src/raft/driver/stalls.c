@@ -58,11 +58,12 @@ struct raft_driver_progress raft_driver_progress(const struct raft_driver *d)
 {
     const struct raft_config *config = raft_config(d->core, NULL);
     uint64_t commit = raft_commit_index(d->core), now_us = clock_boot_us();
-    struct raft_driver_progress p = {.commit_index = commit,
-                                     .uncommitted = raft_role(d->core) == RAFT_LEADER &&
-                                                    commit < raft_last_index(d->core),
-                                     .unapplied = d->applied_index < commit && !d->apply_paused,
-                                     .resignation = raft_resignation(d->core)};
+    struct raft_driver_progress p = {
+        .commit_index = commit,
+        .uncommitted = raft_role(d->core) == RAFT_LEADER && commit < raft_last_index(d->core),
+        .unsynced = raft_durable_index(d->core) < raft_last_index(d->core),
+        .unapplied = d->applied_index < commit && !d->apply_paused,
+        .resignation = raft_resignation(d->core)};
     for (uint32_t i = 0; i < config->count; i++) {
         const struct raft_member *m = &config->members[i];
         uint8_t stalls = raft_peer_status(d->core, m->id, now_us).stalls;

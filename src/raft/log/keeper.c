@@ -19,6 +19,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "base/disk_error.h"
 #include "base/file.h"
 #include "base/thread.h"
 #include "raft/log/log_state.h"
@@ -78,8 +79,11 @@ static void make(struct raft_log *log, bool reserve)
     pthread_mutex_unlock(&log->lock);
     int status = segment_make(log->dir, reserve ? SEGMENT_RESERVE : SEGMENT_SPARE,
                               log->options.segment_bytes, choose_pace, log);
-    if (status < 0 && status != -ECANCELED)
+    if (status < 0 && status != -ECANCELED) {
+        status = disk_error_refine(status, log->dir);
+        log->creation_error = status;
         log_report_failure(log, &log->keeper_reported_us, "a segment cannot be created", status);
+    }
     pthread_mutex_lock(&log->lock);
     if (status < 0) {
         if (!log->full && (log->in_reserve || log->spare_wanted))

@@ -296,6 +296,11 @@ void raft_log_took(struct raft_log *log, struct histogram *out)
     pthread_mutex_unlock(&log->lock);
 }
 
+struct raft_log_errors raft_log_errors(const struct raft_log *log)
+{
+    return (struct raft_log_errors){.write = log->write_error, .creation = log->creation_error};
+}
+
 const char *raft_log_dir(const struct raft_log *log)
 {
     return log->dir;

@@ -68,6 +68,8 @@ struct raft_log {
     struct histogram took;        /* lock; to write and sync each batch */
     bool keeper_closing;          /* lock; the writer has ended */
 
+    _Atomic(int) write_error, creation_error; /* raft_log_errors() */
+
     /* The writer thread's own, once it runs. */
     int fd;
     uint64_t number;

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/disk_error.h"
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
@@ -33,9 +34,15 @@ struct log_batch {
 void log_report_failure(const struct raft_log *log, uint64_t *reported_us, const char *what,
                         int status)
 {
-    if (report_is_due(reported_us))
-        report_error("log: %s in %s: %s. Free up space or repair the disk; retrying", what,
-                     log->dir, strerror(-status));
+    if (!report_is_due(reported_us))
+        return;
+    struct disk_error error = disk_error_of(status);
+    if (error.name)
+        report_error("log: %s in %s: %s. This node retries; %s", what, log->dir, error.name,
+                     error.remedy);
+    else
+        report_error("log: %s in %s: %s. Free up space; retrying", what, log->dir,
+                     strerror(-status));
 }
 
 void log_pause_before_retry(void)
@@ -57,11 +64,13 @@ static bool write_batch(struct raft_log *log, uint32_t sectors)
     int status;
     while ((status = segment_write(log->fd, log->batch, sectors * FORMAT_SECTOR_BYTES,
                                    log->offset)) < 0) {
+        log->write_error = status;
         log_report_failure(log, &log->reported_us, "a write failed", status);
         if (closing(log))
             return false;
         log_pause_before_retry();
     }
+    log->write_error = 0;
     if (fdatasync(log->fd) < 0)
         file_sync_failed(log->dir, -errno);
     return true;
@@ -83,6 +92,7 @@ static bool make_room(struct raft_log *log, uint32_t sectors)
         if (room == LOG_ROOM_NONE || room == LOG_ROOM_HERE)
             return room == LOG_ROOM_HERE;
         int status = log_begin_segment(log, room);
+        log->write_error = status;
         if (status < 0)
             log_report_failure(log, &log->reported_us, "a segment cannot be started", status);
     }

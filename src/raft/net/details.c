@@ -23,10 +23,12 @@ size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
         bytes_put_u8(&w, (uint8_t)(disk.full * DISK_FULL | disk.stalled * DISK_STALLED |
                                    d->lags.stalls[i] << STALLS_SHIFT));
     }
-    if (d->client_address[0] || d->lags.throttles)
+    if (d->client_address[0] || d->lags.throttles || d->troubles)
         bytes_put_string(&w, d->client_address);
-    if (d->lags.throttles)
-        bytes_put_u8(&w, 1);
+    if (d->lags.throttles || d->troubles)
+        bytes_put_u8(&w, d->lags.throttles);
+    if (d->troubles)
+        bytes_put_u8(&w, d->troubles);
     assert(!w.bad);
     return bytes_written(&w);
 }
@@ -65,6 +67,7 @@ void details_get(struct details *details, const uint8_t *data, size_t bytes)
     if (!raft_net_is_address(details->client_address, strlen(details->client_address)))
         details->client_address[0] = '\0';
     details->lags.throttles = bytes_get_u8(&r) == 1;
+    details->troubles = bytes_get_u8(&r);
 }
 
 bool details_equal(const struct details *a, const struct details *b)

@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * details.h - what a node tells its peers beside its report: its key IDs, where clients reach it
- * and, if it leads, each member's lag and disk state, and whether it throttles large commands. All
- * of it is advisory: no guarantee depends on it.
+ * details.h - what a node tells its peers beside its report: its key IDs, where clients reach it,
+ * its troubles and, if it leads, each member's lag and disk state, and whether it throttles large
+ * commands. All of it is advisory: no guarantee depends on it.
  *
  * They follow the fields of a report (wire.h), where releases before 0.3.0 skip them:
  *
  *     u8 count   count * key ID   u64 term   u8 count   count * (u64 member, u32 lag, u8 disk)
- *     u16 length   -client-addr   u8 throttles   (left out from the end, as far as they are empty)
+ *     u16 length   -client-addr   u8 throttles   u8 troubles
+ *
+ * The fields of the second line are left out from the end, as far as they are empty.
  *
  * The upper six bits of `disk` are the member's stalls. Releases before 0.5.0 ignore those, and
- * `throttles`.
+ * `throttles`. Those before 0.6.0 ignore `troubles`.
  *
  * Pure; any thread.
  */
@@ -22,7 +24,7 @@
 
 enum {
     DETAILS_MAX_BYTES =
-        1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 13 + 1 + RAFT_ADDRESS_BYTES + 1
+        1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 13 + 1 + RAFT_ADDRESS_BYTES + 2
 };
 
 /* In the order of the key file; all zeroes is `none`. */
@@ -41,10 +43,17 @@ struct member_lags {
     bool throttles;
 };
 
+/* What a node's own `health:` has the particulars of. */
+enum member_trouble {
+    TROUBLE_TIMEOUTS = 1, /* daemon/timeouts.h */
+    TROUBLE_LOG_ERROR = 2 /* its disk counts as full or stalled for an error (base/disk_error.h) */
+};
+
 struct details {
     struct key_ids keys;
     struct member_lags lags;
     char client_address[RAFT_ADDRESS_BYTES]; /* empty: it serves no clients */
+    uint8_t troubles;                        /* enum member_trouble */
 };
 
 size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *details);

@@ -96,6 +96,13 @@ void raft_net_report_soon(struct raft_net *net)
     net->report_ms = 0;
 }
 
+void raft_net_set_troubles(struct raft_net *net, uint8_t troubles)
+{
+    if (troubles != net->troubles)
+        raft_net_report_soon(net);
+    net->troubles = troubles;
+}
+
 static void report_tick(struct raft_net *net, uint64_t now_ms)
 {
     struct raft_net_report report = {0};
@@ -103,7 +110,7 @@ static void report_tick(struct raft_net *net, uint64_t now_ms)
         return;
     net->report_ms = now_ms;
     net->callbacks.report(net->callbacks.ctx, &report);
-    struct details details = {.keys = net->details.keys};
+    struct details details = {.keys = net->details.keys, .troubles = net->troubles};
     memcpy(details.client_address, net->identity.client_address, RAFT_ADDRESS_BYTES);
     if (net->callbacks.fill_lags)
         net->callbacks.fill_lags(net->callbacks.ctx, &details.lags);

@@ -403,6 +403,9 @@ bool raft_net_bulk_note(struct raft_net *net, raft_id to, const void *data, size
 /* Those of a peer's last report, or this node's own; NULL: there is no such peer. */
 const struct details *raft_net_details(const struct raft_net *net, raft_id id);
 
+/* Sets details.troubles of this node. A change is reported soon. */
+void raft_net_set_troubles(struct raft_net *net, uint8_t troubles);
+
 /* Why the last attempt to connect to a peer was refused, with the remedy; NULL: it was not. */
 const char *raft_net_peer_refusal(const struct raft_net *net, raft_id peer);
 

@@ -68,6 +68,7 @@ static sqlite3_vfs *system_vfs;
 static _Atomic(uint64_t) read_failed_us;
 static _Atomic(uint64_t) transfers;
 static _Thread_local bool counts_reads;
+static _Thread_local int write_error; /* an errno; 0: none, or the disk is full */
 
 static uint64_t page_checksum(const uint8_t *page, uint64_t number)
 {
@@ -124,8 +125,11 @@ static int end_call(struct vfs_file *f, struct disk_call *call, int rc)
     int error = 0;
     if (!waiting_is_allowed())
         return rc;
-    if (rc == SQLITE_IOERR_READ || rc == SQLITE_IOERR_WRITE || rc == SQLITE_IOERR_FSYNC)
+    bool unwritten = rc == SQLITE_IOERR_WRITE || rc == SQLITE_FULL;
+    if (rc == SQLITE_IOERR_READ || rc == SQLITE_IOERR_FSYNC || unwritten)
         f->system->pMethods->xFileControl(f->system, SQLITE_FCNTL_LAST_ERRNO, &error);
+    if (unwritten)
+        write_error = error;
     disk_call_end(call, -error);
     return rc;
 }
@@ -557,6 +561,13 @@ uint64_t vfs_transfers(void)
 void vfs_count_reads(void)
 {
     counts_reads = true;
+}
+
+int vfs_take_write_error(int status)
+{
+    int error = write_error;
+    write_error = 0;
+    return error && (status == -EIO || status == -ENOSPC) ? -error : status;
 }
 
 uint64_t vfs_read_failed_us(void)

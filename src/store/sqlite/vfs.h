@@ -66,6 +66,13 @@ void vfs_set_overlay(sqlite3_file *file, vfs_overlay *overlay, void *ctx);
  */
 void vfs_set_quiet(sqlite3 *db);
 
+/*
+ * SQLite calls every failed write -EIO or -ENOSPC. If `status` is one of these, and a write of this
+ * thread has failed since the last call, returns its error, such as -EROFS or -EDQUOT. Else
+ * `status`.
+ */
+int vfs_take_write_error(int status);
+
 /* When the disk last failed to read a database, on clock_mono_us(); 0: never. Any thread. */
 uint64_t vfs_read_failed_us(void);
 

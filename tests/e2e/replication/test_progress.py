@@ -14,6 +14,7 @@ from commands import CTL, fails
 from faults import FaultyDisk
 from links import Links
 from released import FIFTH, released
+from same_options import wait_voters
 from snapshots import OFTEN, fill, pause_for_snapshot
 from writers import Writer, Writers
 
@@ -120,6 +121,26 @@ def test_one_of_two_voters_keeps_leading_and_wait_fails(cluster):
     assert leader.status()["term"] == term
     set_port_mtu(leader, 9000)
     wait_all_ok(cluster)
+
+
+@pytest.mark.long
+def test_a_dead_standby_hides_no_starved_voter(cluster):
+    add_with_jumbo_frames(cluster, 4)
+    leader, starved, third, standby = cluster.nodes
+    for node in cluster.nodes:
+        node.start(None if node is leader else leader.address, ["-o", "voters=3"])
+        write_until_done(node, "key", node.name)
+        wait_voters(leader, cluster.nodes[:3][:cluster.nodes.index(node) + 1])
+    leader.wait_level()
+    leader.write(".leader", leader.name)
+    standby.kill()
+    wait_health(starved, f"if the standby {standby.name} is permanently lost")
+    set_port_mtu(starved, 1500)
+    leader.write("large", LARGE)
+    for node in leader, starved, third:
+        wait_health(node, f"{starved.name} answers heartbeats but receives no entries")
+    set_port_mtu(starved, 9000)
+    wait_health(starved, f"if the standby {standby.name} is permanently lost")
 
 
 @pytest.mark.long

@@ -1,5 +1,5 @@
 # test_changes.c plays the driver, so that refusals and losses can be dealt out.
-foreach name : ['changes', 'contact', 'outage', 'stall']
+foreach name : ['changes', 'contact', 'outage', 'stall', 'timeouts']
   exe = executable('test-daemon-' + name, 'test_' + name + '.c',
     include_directories: inc, link_with: [daemon_lib, store_lib, raft_core, base],
     dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])

@@ -467,13 +467,14 @@ static void details_come_back_or_are_unknown(void **state)
     memset(most.lags.members, 4, sizeof(most.lags.members));
     memset(most.lags.entries, 5, sizeof(most.lags.entries));
     most.lags.disks[0].full = most.lags.disks[1].stalled = most.lags.throttles = true;
+    most.troubles = TROUBLE_TIMEOUTS;
     snprintf(most.client_address, sizeof(most.client_address), "%0*d:1", RAFT_ADDRESS_BYTES - 3, 0);
     assert_int_equal(details_put(out, &most), DETAILS_MAX_BYTES);
     details_get(&back, out, sizeof(out)); /* with a later version's field */
     assert_true(details_equal(&back, &most));
     assert_memory_equal(back.lags.disks, most.lags.disks, sizeof(most.lags.disks));
     assert_false(details_equal(&back, &unknown));
-    for (size_t n = 0; n < DETAILS_MAX_BYTES - 2 - RAFT_ADDRESS_BYTES; n++) {
+    for (size_t n = 0; n < DETAILS_MAX_BYTES - 3 - RAFT_ADDRESS_BYTES; n++) {
         details_get(&back, out, n);
         assert_true(details_equal(&back, &unknown));
     }
@@ -485,15 +486,17 @@ static void details_come_back_or_are_unknown(void **state)
     }
 }
 
-static void a_leader_that_serves_no_clients_can_throttle(void **state)
+static void a_leader_that_serves_no_clients_can_throttle_or_have_troubles(void **state)
 {
     (void)state;
     uint8_t out[DETAILS_MAX_BYTES];
     struct details back;
-    for (int throttles = 1; throttles >= 0; throttles--) {
-        struct details sent = {.lags = {.term = 7, .throttles = throttles}};
+    for (uint8_t i = 0; i < 4; i++) {
+        bool throttles = i & 1;
+        struct details sent = {.lags = {.term = 7, .throttles = throttles}, .troubles = i & 2};
         details_get(&back, out, details_put(out, &sent));
         assert_int_equal(back.lags.throttles, throttles);
+        assert_int_equal(back.troubles, sent.troubles);
         assert_string_equal(back.client_address, "");
     }
 }
@@ -535,7 +538,7 @@ int main(void)
         cmocka_unit_test(snapshot_refusals_come_back),
         cmocka_unit_test(reports_come_back),
         cmocka_unit_test(details_come_back_or_are_unknown),
-        cmocka_unit_test(a_leader_that_serves_no_clients_can_throttle),
+        cmocka_unit_test(a_leader_that_serves_no_clients_can_throttle_or_have_troubles),
         cmocka_unit_test(a_frame_that_was_changed_does_not_pass),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

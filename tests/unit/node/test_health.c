@@ -260,6 +260,45 @@ static void an_ignored_join_hides_no_full_disk(void **state)
     expect("disk full");
 }
 
+static void timeouts_name_what_is_slow(void **state)
+{
+    (void)state;
+    with_details()[2].troubles = TROUBLE_TIMEOUTS;
+    raft.leader = 2;
+    expect("node3: requests time out, see health: there");
+    raft.members[2].up = false;
+    facts.stalls.timing_out.reads = true;
+    expect("reads time out: none has succeeded for over 10 s. The leader, node2, answers too");
+    facts.stalls.bottleneck = BOTTLENECK_LINK;
+    expect("The link between this node and the leader, node2, is too slow");
+    raft.leader = 1;
+    expect("its link to the other voters is too slow");
+    facts.stalls.bottleneck = BOTTLENECK_OTHERS;
+    expect("the other voters answer too slowly");
+    facts.stalls.bottleneck = BOTTLENECK_DISK;
+    facts.stalls.timing_out.changes = true;
+    expect("changes and reads time out");
+    expect("check the disk of /d");
+}
+
+static void the_error_that_occurred_is_named(void **state)
+{
+    (void)state;
+    struct member_details *details = with_details();
+    raft.members[1].disk.full = true;
+    details[1].troubles = TROUBLE_LOG_ERROR;
+    expect("node2: log unwritable, see health: there");
+    facts.stalls.apply_error = -EDQUOT;
+    expect("store.db cannot be written: Disk quota exceeded");
+    raft.members[0].disk.full = true;
+    facts.log_error = disk_error_of(-EMFILE);
+    expect("log unwritable: /d/log: Too many open files");
+    expect("LimitNOFILE");
+    raft.quorum = false;
+    facts.log_error = disk_error_of(-EROFS);
+    expect("nothing can be written. log unwritable: /d/log: Read-only file system");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -274,6 +313,8 @@ int main(void)
         cmocka_unit_test_setup(a_dead_standby_hides_nothing_worse, setup),
         cmocka_unit_test_setup(another_members_disk_comes_first_only_as_a_cause, setup),
         cmocka_unit_test_setup(an_ignored_join_hides_no_full_disk, setup),
+        cmocka_unit_test_setup(timeouts_name_what_is_slow, setup),
+        cmocka_unit_test_setup(the_error_that_occurred_is_named, setup),
         cmocka_unit_test_setup(a_shrunk_history_is_no_lasting_problem, setup),
     };
     return cmocka_run_group_tests_name("health", tests, NULL, NULL);

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT */
+#include "base/disk_error.h"
+
+#include <errno.h>
+#include <stdbool.h>
+#include <string.h>
+#include <sys/statvfs.h>
+
+/* btrfs counts no inodes. XFS makes them from free blocks, so it has none left once it is full. */
+static bool lacks_inodes(const char *dir)
+{
+    struct statvfs disk;
+    return statvfs(dir, &disk) == 0 && disk.f_files > 0 && disk.f_favail == 0 && disk.f_bavail > 0;
+}
+
+int disk_error_refine(int status, const char *dir)
+{
+    return status == -ENOSPC && lacks_inodes(dir) ? -DISK_NO_INODES : status;
+}
+
+static const char *remedy_for(int status)
+{
+    switch (status) {
+    case -EMFILE:
+        return "raise its limit of open files (LimitNOFILE, ulimit -n)";
+    case -ENFILE:
+        return "raise the machine's limit of open files (fs.file-max)";
+    case -EDQUOT:
+        return "raise the disk quota of its user, or delete files of that user";
+    case -EROFS:
+        return "look for the cause in the kernel log, then stop it and repair the filesystem";
+    default:
+        return "check its disk";
+    }
+}
+
+struct disk_error disk_error_of(int status)
+{
+    if (status == -DISK_NO_INODES)
+        return (struct disk_error){"No free inodes", "delete other files on its disk (see df -i)"};
+    if (status == 0 || status == -ENOSPC)
+        return (struct disk_error){0};
+    return (struct disk_error){strerror(-status), remedy_for(status)};
+}

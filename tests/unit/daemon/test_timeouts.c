@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT */
+/* daemon/timeouts.c: requests time out while they fail and none of their kind succeeds. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "daemon/timeouts.h"
+
+static struct timeouts timeouts;
+static struct timeouts_sample sample;
+static uint64_t now_us;
+
+static int setup(void **state)
+{
+    (void)state;
+    timeouts = (struct timeouts){0};
+    sample = (struct timeouts_sample){0};
+    return 0;
+}
+
+static struct timing_out after(unsigned seconds)
+{
+    for (unsigned i = 0; i < seconds; i++)
+        timeouts_observe(&timeouts, sample, now_us += 1000000);
+    return timeouts_found(&timeouts);
+}
+
+static void a_long_wait_counts_only_once_it_fails(void **state)
+{
+    (void)state;
+    sample.changes.waits = sample.has_backlog = true;
+    assert_false(timing_out_any(after(60)));
+    sample.changes.failed++;
+    assert_true(after(1).changes);
+    sample.changes.advanced++;
+    assert_false(timing_out_any(after(60)));
+}
+
+static void reads_that_succeed_excuse_no_changes(void **state)
+{
+    (void)state;
+    for (unsigned at = 0; at <= STALL_S; at++) {
+        sample.changes.failed++;
+        sample.reads.advanced++;
+        assert_int_equal(after(1).changes, at == STALL_S);
+    }
+    assert_false(after(1).reads);
+    assert_false(after(STALL_PAUSE_S).changes);
+}
+
+static void they_last_as_long_as_the_backlog_that_they_met(void **state)
+{
+    (void)state;
+    sample.has_backlog = true;
+    assert_false(after(60).reads);
+    sample.reads.failed++;
+    assert_false(after(STALL_S).reads);
+    assert_true(after(60).reads);
+    sample.has_backlog = false;
+    assert_true(after(1).reads);
+    sample.has_backlog = true;
+    assert_false(after(STALL_PAUSE_S).reads);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(a_long_wait_counts_only_once_it_fails, setup),
+        cmocka_unit_test_setup(reads_that_succeed_excuse_no_changes, setup),
+        cmocka_unit_test_setup(they_last_as_long_as_the_backlog_that_they_met, setup),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
