@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""The fault matrix: each half failure of network, disk and clock, in each place, on real mounts.
+"""The fault matrix: each half failure of network, disk, DNS and clock, in each place, on real mounts.
 
-A cell is one fault that lasts for 20 s in one place, while every mount is probed. It is named
+A cell is one fault that lasts for 20 s in one place, or 40 s if it only slows it down, while every mount
+is probed. It is named
 
     PLACE:FAULT[:FILE]        for example  leader:large-packets  or  follower:stall:wal
 
 matrix_cells.py lists them, matrix_probes.py has the probes, and matrix_oracle.py what is required.
-Needs root, /dev/fuse, network namespaces and nft. RAFTFS names the daemon; if that has a sanitizer,
+Needs root, /dev/fuse, network namespaces, nft and tc. RAFTFS names the daemon; if that has a sanitizer,
 RAFTFS_PLAIN names one without.
 """
 import argparse

@@ -23,6 +23,7 @@ PLACES = {
 NETWORK = ["large-packets", "no-input", "no-output", "dead-link", "loss", "unread", "unread-bulk"]
 DISK = ["write-error", "read-error", "sync-error", "stall"]
 CLOCK = ["clock-ahead", "clock-behind"]
+SLOW = ["slow-link", "slow-disk", "slow-dns"]
 
 
 class File(NamedTuple):
@@ -81,7 +82,9 @@ class Cell(NamedTuple):
     def exists(self) -> bool:
         if self.fault == "dead-link":  # elsewhere it is the same as no-input
             return self.place in ("leader", "follower", "client")
-        if self.fault in NETWORK:
+        if self.fault == "slow-dns":  # another follower restarts, which a quorum must survive
+            return self.place in ("leader", "follower", "all", "client")
+        if self.fault in (*NETWORK, "slow-link"):
             return self.voters > 1
         if self.reads_log:  # only a leader does, while it runs
             return self.target in ("leader", "all")
@@ -93,4 +96,4 @@ class Cell(NamedTuple):
 def cells() -> Iterator[Cell]:
     for place in PLACES:
         disk = [Cell(place, fault, file) for fault in DISK for file in Cell(place, fault).files]
-        yield from filter(Cell.exists, [*(Cell(place, fault) for fault in NETWORK + CLOCK), *disk])
+        yield from filter(Cell.exists, [*(Cell(place, fault) for fault in NETWORK + CLOCK + SLOW), *disk])

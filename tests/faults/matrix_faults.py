@@ -2,25 +2,31 @@
 """matrix_faults.py - how the fault matrix causes each fault, and makes the nodes use the faulty file.
 
 Packets are dropped by nftables on the cell's bridge, so no sender gets an error. Disk faults and
-unread connections come from nth_call.c, and wrong clocks from wrong_clock.c.
+unread connections come from nth_call.c, and wrong clocks from wrong_clock.c. slowness.py has the
+slow links, disks and resolvers.
 """
 import contextlib
 import errno
 import os
 import subprocess
+import threading
 from collections.abc import Callable, Iterator
 
-from cluster import PATIENCE_S, Node
+from cluster import PATIENCE_S, PLAIN, Node
 from faults import WrongClock
 from injector import SMALL, Injector, Point
-from matrix_cells import CLOCK, DISK, Cell
+from matrix_cells import CLOCK, DISK, SLOW, Cell
 from matrix_probes import LARGE_BYTES, Mount, read, write
+from slowness import SlowDisk, SlowLink, SlowResolver
 from soak_worker import root_of
 
 CHUNK_BYTES = 64 * 1024
 CHECKPOINT_BYTES = 8 * 1024 * 1024  # as in src/store/sqlite/checkpoint.h
 THREE_DAYS_S = 3 * 86400
 NFT = "nft", "-f", "-"
+HOST_NAMES = [f"host{i}.test" for i in (1, 2, 3)]
+DISK_MB_PER_S = 2
+BULK_MB = {"slow-link": 6, "slow-disk": 48}  # keeps a victim busy for longer than the fault lasts
 # Each is for one victim. A full segment has 1,500 bytes.
 DROPPED = {
     "large-packets": ["ip saddr {victim} meta length > 1200", "ip daddr {victim} meta length > 1200"],
@@ -39,7 +45,14 @@ class Fault:
         self.cell = cell
         self.injectors: dict[Node, Injector] = {}
         self.clocks: dict[Node, WrongClock] = {}
+        self.disks: dict[Node, SlowDisk] = {}
+        self.links: dict[Node, SlowLink] = {}
+        self.resolvers: dict[Node, SlowResolver] = {}
         self.hosts: dict[Node, str] = {}
+
+    @property
+    def needs_namespaces(self) -> bool:
+        return self.cell.fault in [*DROPPED, "slow-link"]
 
     def equip(self, node: Node, host: str) -> None:
         fault = self.cell.fault
@@ -50,39 +63,60 @@ class Fault:
         elif fault.startswith("unread"):
             point = Point(fault, effect=fault)
         self.hosts[node] = host
-        self.injectors[node] = Injector(node, point)
-        if fault in CLOCK:
+        if fault == "slow-disk":
+            self.disks[node] = SlowDisk(node, DISK_MB_PER_S)
+        elif fault == "slow-dns":
+            self.resolvers[node] = SlowResolver(node, HOST_NAMES)
+        else:
+            self.injectors[node] = Injector(node, point)
+        if fault == "slow-link":
+            self.links[node] = SlowLink(node)
+        elif fault in CLOCK:
             self.clocks[node] = WrongClock(node)
-            node.program = SMALL
+        node.program = PLAIN if fault in BULK_MB else SMALL  # a large entry fits no small segment
 
     def has_hit(self, victim: Node) -> bool:
         """A disk fault, for one, does so only once the file is used."""
-        return self.cell.fault in [*DROPPED, *CLOCK] or bool(self.injectors[victim].plan.fired)
+        if self.resolvers:
+            return self.resolvers[victim].has_delayed()
+        return self.cell.fault in [*DROPPED, *CLOCK, *SLOW] or bool(self.injectors[victim].plan.fired)
 
     @contextlib.contextmanager
     def switch(self, victims: list[Node], peer: Node) -> Iterator[Callable[[bool], None]]:
         """Yields a function that begins or ends the fault, without starting a process."""
-        def set_plans(on: bool) -> None:
-            for node in victims:
-                self.injectors[node].plan.armed = on
-
-        def set_clocks(on: bool) -> None:
-            offset_s = THREE_DAYS_S if self.cell.fault == "clock-ahead" else -THREE_DAYS_S
-            for node in victims:
-                self.clocks[node].set(offset_s if on else 0)
-
-        def set_rules(on: bool) -> None:
-            process = waiting[on]
-            script = self.rules(victims, peer) if on else "delete table bridge matrix\n"
-            process.communicate(script, PATIENCE_S)
-            assert process.returncode == 0, "nft has failed"
+        def set_fault(on: bool) -> None:
+            for process, script in waiting[on]:
+                process.communicate(script + "\n", PATIENCE_S)
+                assert process.returncode == 0, f"{process.args!r} has failed"
+            for node in [] if waiting[on] else victims:
+                self.set_within(node, on)
 
         with contextlib.ExitStack() as stack:
-            waiting = [stack.enter_context(subprocess.Popen(NFT, stdin=subprocess.PIPE, text=True))
-                       for _ in range(2) if self.cell.fault in DROPPED]
-            for process in waiting:
-                stack.callback(process.kill)
-            yield set_rules if waiting else set_clocks if self.clocks else set_plans
+            waiting: dict[bool, list[tuple[subprocess.Popen[str], str]]] = {True: [], False: []}
+            for on in waiting:
+                for argv, script in self.scripts(victims, peer, on):
+                    process = stack.enter_context(subprocess.Popen(argv, stdin=subprocess.PIPE, text=True))
+                    stack.callback(process.kill)
+                    waiting[on].append((process, script))
+            yield set_fault
+
+    def set_within(self, node: Node, on: bool) -> None:
+        if self.clocks:
+            offset_s = THREE_DAYS_S if self.cell.fault == "clock-ahead" else -THREE_DAYS_S
+            self.clocks[node].set(offset_s if on else 0)
+        elif self.disks:
+            self.disks[node].set(on)
+        elif self.resolvers:
+            self.resolvers[node].set(on)
+        else:
+            self.injectors[node].plan.armed = on
+
+    def scripts(self, victims: list[Node], peer: Node, on: bool) -> list[tuple[tuple[str, ...], str]]:
+        """The programs that begin or end a fault of the network, each with its input."""
+        if self.cell.fault in DROPPED:
+            return [(NFT, self.rules(victims, peer) if on else "delete table bridge matrix")]
+        return [((*tc, "-batch", "-"), command)
+                for node in victims if self.links for tc, command in self.links[node].commands(on)]
 
     def rules(self, victims: list[Node], peer: Node) -> str:
         hosts = [self.hosts[node] for node in victims]
@@ -137,6 +171,15 @@ def cause_checkpoint(mount: Mount) -> None:
         with open(fd, "wb", buffering=0):
             for end in range(os.fstat(fd).st_size + CHUNK_BYTES, CHECKPOINT_BYTES + 1, CHUNK_BYTES):
                 os.pwrite(fd, b"x", end - 1)
+
+
+def copy_in(mount: Mount, megabytes: int, stopping: threading.Event) -> None:
+    """Without bulk work, nothing would wait for a slow link or disk. Goes on where it has failed."""
+    with mount.volume() as top:
+        for i in range(megabytes):
+            path = f"{top}/{mount.node.name}.large/bulk{i}"
+            if not stopping.is_set() and not os.path.exists(path):
+                write(path, os.urandom(1_000_000))
 
 
 def chores(cell: Cell) -> list[Callable[[Mount], None]]:

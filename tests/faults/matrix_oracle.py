@@ -6,6 +6,8 @@
              fault has hit passes.
   health     By then each victim is named: its own `health:` is not ok, or another node's has its name,
              or it has exited with a reason.
+  timeouts   No node says ok throughout 15 s in which its read probe has only timed out, or its small
+             probe has and no other change of that node has succeeded.
   elections  There are at most three, from the start of the fault to the end of the recovery.
   recovery   After the fault all probes pass on all mounts, and all nodes are ok. A node that has exited
              with a reason is started again. Nothing else is done for any node.
@@ -13,23 +15,32 @@
 Under packet loss only safety and recovery are required. A wrong clock excuses no mount from service,
 and it must be named only if another member's differs: nothing else could reveal it. A client whose link
 to one member is dead must serve through another, and then has nothing to report.
+
+A slow victim need not be named while it serves, and a slow leader may slow all mounts down. Meanwhile a
+large file is copied in through the leader. Under slow DNS a follower restarts, and yet all nodes must be
+ok again and all members serve. A client may have lost the shared lock meanwhile, which fences the probes.
 """
 import contextlib
 import ctypes
+import errno
 import functools
+import itertools
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 from clients import Fleet
-from cluster import PATIENCE_S, Node, until_done
-from matrix_cells import CLOCK, Cell
-from matrix_faults import DROPPED, Fault, chores
-from matrix_probes import Mount, Probes, Repeater
+from cluster import PATIENCE_S, Node, free_port, until_done
+from matrix_cells import CLOCK, SLOW, Cell
+from matrix_faults import BULK_MB, HOST_NAMES, Fault, chores, copy_in
+from matrix_probes import Attempt, Mount, Probes, Repeater
 from trial import VOLUME
 from watchdog import abort_mounts
 
 FAULT_S = 20
+SLOW_FAULT_S = 40
+SILENT_S = 15
 RECOVERY_S = 60 + PATIENCE_S  # a failed read is reported for a minute
 CHORE_PAUSE_S = 8
 MOST_ELECTIONS = 3
@@ -46,8 +57,32 @@ def health(node: Node) -> str:
     return "ok" if text.startswith("degraded: ") else text  # the host withholds a feature
 
 
+def changes_done(mount: Mount) -> int:
+    """Also those of a probe that fails later. 0 if that is unknown."""
+    with contextlib.suppress(OSError):
+        return 0 if mount.is_client else int(mount.node.metric("change_duration_seconds_count"))
+    return 0
+
+
 def has_exited(node: Node) -> bool:
     return node.process.poll() is not None
+
+
+def timed_out(attempts: list[Attempt]) -> Iterator[tuple[float, float]]:
+    """From the first to the last failure of each series of attempts that got no answer."""
+    def got_none(attempt: Attempt) -> bool:
+        return attempt.error is not None and attempt.error.errno in (errno.ETIMEDOUT, errno.EROFS)
+
+    for failed, group in itertools.groupby(attempts, got_none):
+        if failed:
+            series = list(group)
+            yield series[0].ended, series[-1].ended
+
+
+class Sample(NamedTuple):
+    at: float
+    health: str
+    changes_done: int
 
 
 class Run:
@@ -61,6 +96,7 @@ class Run:
         self.failures: list[str] = []  # each begins with the name of its rule
         self.notes: list[str] = []
         self.exits = 0
+        self.samples: dict[Node, list[Sample]] = {}
 
     @property
     def nodes(self) -> list[Node]:
@@ -75,10 +111,11 @@ class Run:
     # ---- The cluster ----
 
     def start(self) -> None:
-        if self.cell.fault in DROPPED:
+        if self.fault.needs_namespaces:
             self.fleet.add_namespaces(self.cell.voters)
         while len(self.fleet.nodes) < self.cell.voters:
-            self.fleet.add()
+            named = self.cell.fault == "slow-dns"
+            self.fleet.add(address=f"{HOST_NAMES[len(self.fleet.nodes)]}:{free_port()}" if named else None)
         for node in self.fleet.nodes:
             self.fault.equip(node, node.address.partition(":")[0])
         self.fleet.start_all(OPTIONS)
@@ -109,6 +146,13 @@ class Run:
         leader, node = self.fleet.leader(), self.fleet.add()
         self.fault.equip(node, "")
         node.spawn(leader.address, [*OPTIONS, "-nonvoter"])
+
+    def restart_bystander(self, victims: list[Node], peer: Node) -> None:
+        """The others look its name up to dial it again, and its client that of the next member."""
+        followers = self.fleet.others(self.fleet.leader())
+        node = peer if self.cell.target == "client" else next(n for n in followers if n is not victims[0])
+        node.stop()
+        node.restart()
 
     def choose_victims(self) -> tuple[list[Node], Node]:
         """Also the other end of a dead link. If that link is the leader's, the follower is the victim."""
@@ -149,16 +193,22 @@ class Run:
         self.start()
         assert self.wait(PATIENCE_S, lambda: not self.unhealthy()), f"setup: {self.unhealthy()}"
         victims, peer = self.choose_victims()
-        first_term = self.term()
+        leader, first_term = self.fleet.leader(), self.term()
         self.notes.append(f"victims: {', '.join(node.name for node in victims)}")
         with self.fault.switch(victims, peer) as switch, self.probes.held_by(victims[0]):
             switch(True)
             try:
                 if self.cell.file in ("identity", "notes") or self.cell.reads_log:
                     self.join_nonvoter()
+                if self.cell.fault == "slow-dns":
+                    self.restart_bystander(victims, peer)
                 self.probes.start()
                 self.start_chores(victims)
-                self.judge_fault(victims)
+                if self.cell.fault in SLOW:
+                    self.judge_slowness(victims, leader)
+                else:
+                    self.judge_fault(victims)
+                self.judge_timeouts()
             finally:
                 switch(False)
         if self.judge_recovery(victims):
@@ -173,13 +223,50 @@ class Run:
                 self.chores.repeat(f"{chore.__name__} on {mount.node.name}", functools.partial(chore, mount),
                                    CHORE_PAUSE_S)
 
+    def watch_health(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        while (left_s := end - time.monotonic()) > 0:
+            for mount in self.mounts:
+                sample = Sample(time.monotonic(), health(mount.node), changes_done(mount))
+                self.samples.setdefault(mount.node, []).append(sample)
+            time.sleep(min(left_s, 0.5))
+
+    def judge_timeouts(self) -> None:
+        for mount, kind in itertools.product(self.mounts, ("small", "read")):
+            name = f"{kind} on {mount.node.name}"
+            for start, end in timed_out(self.probes.attempts[name]):
+                samples = [s for s in self.samples.get(mount.node, []) if start <= s.at <= end]
+                for (text, _), group in itertools.groupby(
+                        samples, lambda s: (s.health, kind == "small" and s.changes_done)):
+                    times = [sample.at for sample in group]
+                    if text == "ok" and times[-1] - times[0] >= SILENT_S:
+                        self.failures.append(f"timeouts: {name} fails for {times[-1] - times[0]:.0f} s, "
+                                             "with health: ok")
+
+    def judge_slowness(self, victims: list[Node], leader: Node) -> None:
+        if megabytes := BULK_MB.get(self.cell.fault):
+            (mount,) = (mount for mount in self.mounts if mount.node is leader)
+            copy = functools.partial(copy_in, mount, megabytes, self.chores.stopping)
+            self.chores.repeat("the copy", copy, 1)
+        self.watch_health(SLOW_FAULT_S)
+        self.notes += [f"health of {node.name}: {said[-1].health}" for node, said in self.samples.items()]
+        if not any(map(self.fault.has_hit, victims)):
+            self.failures.append("setup: the fault has not hit")
+        elif self.cell.fault == "slow-dns":
+            self.failures += [f"health: {text}" for text in self.unhealthy()]
+            self.judge_service(time.monotonic(), [mount for mount in self.mounts if not mount.is_client])
+        elif leader not in victims:
+            sound = [mount for mount in self.mounts if mount.node not in victims and not mount.is_client]
+            if 2 * len(sound) > self.cell.voters:
+                self.judge_service(time.monotonic(), sound)
+
     def judge_fault(self, victims: list[Node]) -> None:
         if not self.wait(PATIENCE_S, lambda: any(map(self.fault.has_hit, victims))):
             self.failures.append("setup: the fault has not hit")
             return
-        time.sleep(FAULT_S / 2)
+        self.watch_health(FAULT_S / 2)
         due = list(filter(self.fault.has_hit, victims))  # one that is hit later has had too little time
-        time.sleep(FAULT_S / 2)
+        self.watch_health(FAULT_S / 2)
         deadline = time.monotonic()
         said = {node: health(node) for node in self.nodes if not has_exited(node)}
         self.notes += [f"health of {node.name}: {text}" for node, text in said.items()]

@@ -51,6 +51,7 @@ class Mount(NamedTuple):
 
 class Attempt(NamedTuple):
     began: float
+    ended: float
     error: OSError | None
 
 
@@ -84,7 +85,7 @@ class Repeater:
                         self.violations.append(f"{name}: {e!r}\n{traceback.format_exc()}")
                         return
                     error = e
-                attempts.append(Attempt(began, error))
+                attempts.append(Attempt(began, time.monotonic(), error))
                 self.stopping.wait(pause_s)
 
         attempts = self.attempts.setdefault(name, [])

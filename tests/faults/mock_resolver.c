@@ -7,6 +7,7 @@
  *     DIR/NAME        its numeric addresses, separated by white space; without it, NAME is unknown
  *     DIR/NAME.stall  a lookup makes DIR/NAME.stalled, and waits until this file is gone
  *     DIR/NAME.last   the next lookup removes this file and DIR/NAME, after it has read that
+ *     DIR/slow        a lookup of a known name makes DIR/slowed, and takes SLOW_S seconds
  */
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -17,6 +18,8 @@
 #include <time.h>
 #include <unistd.h>
 
+enum { SLOW_S = 6 }; /* as when the first server of resolv.conf is dead */
+
 typedef int lookup_function(const char *name, const char *service, const struct addrinfo *hints,
                             struct addrinfo **found);
 
@@ -26,14 +29,28 @@ static const char *path_of(const char *name, const char *suffix, char path[PATH_
     return path;
 }
 
+static void touch(const char *path)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd >= 0)
+        close(fd);
+}
+
+static void delay(void)
+{
+    char path[PATH_MAX];
+    if (access(path_of("slow", "", path), F_OK) < 0)
+        return;
+    touch(path_of("slowed", "", path));
+    sleep(SLOW_S);
+}
+
 static void stall(const char *name)
 {
     char path[PATH_MAX];
     if (access(path_of(name, ".stall", path), F_OK) < 0)
         return;
-    int fd = open(path_of(name, ".stalled", path), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    if (fd >= 0)
-        close(fd);
+    touch(path_of(name, ".stalled", path));
     while (access(path_of(name, ".stall", path), F_OK) == 0)
         nanosleep(&(struct timespec){.tv_nsec = 5000000}, NULL);
 }
@@ -51,6 +68,7 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *re
     FILE *file = fopen(path_of(name, "", path), "re");
     if (!file)
         return real(name, service, &numeric, pai);
+    delay();
     struct addrinfo **end = pai;
     *pai = NULL;
     while (fscanf(file, "%63s", address) == 1 && real(address, service, &numeric, end) == 0)
