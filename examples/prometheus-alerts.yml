@@ -69,6 +69,16 @@ groups:
         annotations:
           summary: "Work on {{ $labels.node }} does not advance: see the health line of its .status"
 
+      - alert: RaftfsTimingOut
+        expr: >
+          group by (cluster, instance, node) (raftfs_timing_out == 1)
+          unless on (cluster, instance, node) raftfs_stalled == 1
+        for: 10s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Requests on {{ $labels.node }} only time out: the health line of its .status says what is slow"
+
       - alert: RaftfsDiskStalled
         expr: raftfs_disk_stalled == 1
         for: 10s

@@ -12,7 +12,7 @@
   recovery   After the fault all probes pass on all mounts, and all nodes are ok. A node that has exited
              with a reason is started again. Nothing else is done for any node.
 
-Under packet loss only safety and recovery are required. A wrong clock excuses no mount from service,
+Under packet loss only safety, timeouts and recovery are judged. A wrong clock excuses no mount from service,
 and it must be named only if another member's differs: nothing else could reveal it. A client whose link
 to one member is dead must serve through another, and then has nothing to report.
 

@@ -141,12 +141,19 @@ def test_alerts(top):
              series("raftfs_role", "1x9 0x30", node="node3", role="leader"),
              series("raftfs_member_up", "1x4 0x35", node="node3", member="node1"),
              series("raftfs_member_up", "1x9 0x30", node="node3", member="node2"),
-             series("raftfs_member_up", "0x9 _x30", node="node2", member="node3")]
+             series("raftfs_member_up", "0x9 _x30", node="node2", member="node3"),
+             series("raftfs_timing_out", "0x1 1x9", node="node3", instance="i", requests="reads"),
+             series("raftfs_stalled", "0x5 1x5", node="node3", instance="i", work="reads")]
     down = {"exp_labels": {"severity": "warning", "cluster": "c", "member": "node1"},
             "exp_annotations": {"summary": "node1 cannot be reached by the leader"}}
     lost = {"exp_labels": {"severity": "critical", "cluster": "c"}, "exp_annotations": {
         "summary": "Cluster c has no quorum, so nothing can be written"}}
-    expected = [("4m", "RaftfsMemberDown", []), ("8m", "RaftfsMemberDown", [down]),
+    slow = {"exp_labels": {"severity": "critical", "cluster": "c", "node": "node3", "instance": "i"},
+            "exp_annotations": {"summary": "Requests on node3 only time out: the health line of its .status "
+                                           "says what is slow"}}
+    expected = [("1m", "RaftfsTimingOut", []), ("4m", "RaftfsTimingOut", [slow]),
+                ("8m", "RaftfsTimingOut", []),  # RaftfsStalled says more
+                ("4m", "RaftfsMemberDown", []), ("8m", "RaftfsMemberDown", [down]),
                 ("8m", "RaftfsNoQuorum", []), ("17m", "RaftfsNoQuorum", [lost])]
     tests = [{"eval_time": time, "alertname": name, "exp_alerts": alerts}
              for time, name, alerts in expected]
