@@ -511,6 +511,9 @@ void raft_note_read(struct raft *r, uint64_t now_us);
 /* What the caller knows of this node, as enum raft_stall. It holds until the next call. */
 void raft_note_stalls(struct raft *r, uint8_t stalls);
 
+/* This node's files are gone: from now on it takes no entries and gives no votes (core/disk.c). */
+void raft_note_lost(struct raft *r, uint64_t now_us);
+
 /* Leadership that this node gave up, or tried to, because of a stall. */
 struct raft_resignation {
     uint64_t count;

@@ -143,6 +143,11 @@ struct raft_log_errors raft_log_errors(const struct raft_log *log)
     return (struct raft_log_errors){0};
 }
 
+void raft_log_check(struct raft_log *log)
+{
+    (void)log; /* a simulated log has no files to lose */
+}
+
 const char *raft_log_dir(const struct raft_log *log)
 {
     return log->options.dir;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/report.h"
 #include "base/service.h"
@@ -191,12 +192,17 @@ static int refuse(const struct datadir *dir, char why[NODE_WHY_BYTES], const cha
 static int refuse_with_last_resorts(const struct datadir *dir, char why[NODE_WHY_BYTES],
                                     const char *reason, const char *advice)
 {
-    char all[NODE_WHY_BYTES], snapshots[DATADIR_PATH_BYTES];
+    char all[NODE_WHY_BYTES], snapshots[DATADIR_PATH_BYTES], store[DATADIR_PATH_BYTES];
     struct text t = {.out = all, .bytes = sizeof(all)};
     struct raft_log_tail tail;
     struct snapshot found[SNAPSHOT_MOST_LISTED];
     bool has_tail = offline_find_tail(dir, &tail);
+    snprintf(store, sizeof(store), "%s/store.db", dir->path);
+    bool has_gap = offline_log_lacks_segments(dir) && access(store, F_OK) == 0;
     text_add(&t, "%s: ", advice);
+    if (has_gap)
+        text_add(&t, "raftfs --recover -data DIR makes a cluster of one from store.db, without the "
+                     "missing log; the last writes may be lost");
     if (has_tail)
         text_add(&t,
                  "the log is intact up to entry %ju of term %ju, and raftfs --recover --cut-log "
@@ -206,8 +212,8 @@ static int refuse_with_last_resorts(const struct datadir *dir, char why[NODE_WHY
     snprintf(snapshots, sizeof(snapshots), "%s/snapshots", dir->path);
     if (snapshot_list(snapshots, found, NULL) > 0)
         text_add(&t, "%sstart a new cluster from its newest snapshot: raftfs --restore %s/%s",
-                 has_tail ? ". Or " : "", snapshots, found[0].name);
-    else if (!has_tail)
+                 has_tail || has_gap ? ". Or " : "", snapshots, found[0].name);
+    else if (!has_tail && !has_gap)
         text_add(&t, "it has no readable snapshot, so a new cluster needs a backup from elsewhere");
     return refuse(dir, why, reason, all);
 }

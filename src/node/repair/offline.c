@@ -105,6 +105,20 @@ int offline_cut_tail(const struct datadir *dir, const struct raft_log_tail *tail
     return raft_log_cut_tail(log_dir, tail, why);
 }
 
+bool offline_log_lacks_segments(const struct datadir *dir)
+{
+    char log_dir[DATADIR_PATH_BYTES];
+    snprintf(log_dir, sizeof(log_dir), "%s/log", dir->path);
+    return raft_log_lacks_segments(log_dir);
+}
+
+int offline_salvage_log(const struct datadir *dir, uint64_t applied_index, char why[NODE_WHY_BYTES])
+{
+    char log_dir[DATADIR_PATH_BYTES];
+    snprintf(log_dir, sizeof(log_dir), "%s/log", dir->path);
+    return raft_log_salvage(log_dir, applied_index, why);
+}
+
 int offline_save(const struct datadir *dir, char why[NODE_WHY_BYTES])
 {
     int status = datadir_save(dir);

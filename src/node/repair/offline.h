@@ -25,6 +25,11 @@ bool offline_find_tail(const struct datadir *dir, struct raft_log_tail *tail);
 int offline_cut_tail(const struct datadir *dir, const struct raft_log_tail *tail,
                      char why[NODE_WHY_BYTES]);
 
+/* raft_log_lacks_segments() and raft_log_salvage() of that log. */
+bool offline_log_lacks_segments(const struct datadir *dir);
+int offline_salvage_log(const struct datadir *dir, uint64_t applied_index,
+                        char why[NODE_WHY_BYTES]);
+
 /*
  * Logs the options with which to start this node and its future members, quoted for a shell.
  * `listen` is its -addr; `key_file` may be NULL.

@@ -118,6 +118,24 @@ static int cut_tail(struct datadir *dir, const struct raft_log_tail *tail, bool 
     return status;
 }
 
+/* Returns how many segments remain, or a negative errno. */
+static int salvage_log(struct datadir *dir, char why[NODE_WHY_BYTES])
+{
+    uint64_t index = 0, term = 0;
+    int status = offline_last_applied(dir, &index, &term, why);
+    if (status == 0)
+        status = leave_cluster(dir, why); /* first, as for a cut */
+    if (status == 0)
+        status = offline_salvage_log(dir, index, why);
+    if (status >= 0)
+        report_warn("%s/log %s: store.db is at entry %ju of term %ju, and any later write may be "
+                    "lost, even an acknowledged one. Keep the other members' directories until "
+                    "you have checked the files",
+                    dir->path, status ? "lacks segments" : "has no usable segment",
+                    (uintmax_t)index, (uintmax_t)term);
+    return status;
+}
+
 static int recover(struct datadir *dir, const char *key_file, const struct recover_options *how,
                    char why[NODE_WHY_BYTES])
 {
@@ -132,13 +150,20 @@ static int recover(struct datadir *dir, const char *key_file, const struct recov
     int status = how->force ? 0 : check_majority_is_lost(dir, key_file, why);
     if (status < 0)
         return status;
-    bool has_tail = offline_find_tail(dir, &tail);
+    bool has_gap = offline_log_lacks_segments(dir), is_gone = false;
+    bool has_tail = !has_gap && offline_find_tail(dir, &tail);
     if (!has_tail || how->cut_log) /* a refusal changes nothing */
         status = install_newer_snapshot(dir, why);
+    if (status == 0 && has_gap) {
+        int segments = salvage_log(dir, why);
+        status = segments < 0 ? segments : 0;
+        is_gone = segments == 0;
+        has_tail = segments > 0 && offline_find_tail(dir, &tail);
+    }
     if (status == 0 && has_tail)
         status = cut_tail(dir, &tail, how->cut_log, why);
     if (status == 0)
-        status = offline_stand_alone(dir, false, why);
+        status = offline_stand_alone(dir, is_gone, why);
     if (status == 0)
         status = quarantine_newer_snapshots(dir, why);
     if (status == -EUCLEAN && how->cut_log && !has_tail)

@@ -13,7 +13,8 @@
  * renamed.
  *
  * Only here may a corrupt tail of the log be cut (raft/log/log.h): it may have held votes and
- * acknowledgements, which count for nothing in the new cluster.
+ * acknowledgements, which count for nothing in the new cluster. Likewise, a log that lacks some or
+ * all of its segments is accepted only here: the store and what continues it make the new cluster.
  */
 #ifndef RAFTFS_NODE_REPAIR_RECOVER_H
 #define RAFTFS_NODE_REPAIR_RECOVER_H

@@ -147,7 +147,12 @@ _Static_assert((int)MOUNT_WHY_BYTES <= (int)SUCCESSOR_TEXT_BYTES, "one buffer ta
 bool node_prepare_restart(struct node *n, bool rereads)
 {
     char answer[SUCCESSOR_TEXT_BYTES];
-    if (ask_successor(n, rereads, answer) == 0) {
+    node_check_directory(n);
+    if (n->identity->directory.missing_file || raft_driver_log_is_lost(n->driver)) {
+        snprintf(
+            answer, sizeof(answer),
+            "files in %.300s are lost, and a successor would need them: see health:", n->dir.path);
+    } else if (ask_successor(n, rereads, answer) == 0) {
         report_info("restarting in place: raftfs %s to %s", build_text, answer);
         if (!n->mount || mount_suspend(n->mount, answer) == 0)
             return true;

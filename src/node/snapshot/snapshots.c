@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -160,6 +161,7 @@ static int take_one(struct snapshots *s, const struct snapshot *newest, bool dam
     *taken = *newest;
     if (same && !damaged && retention_any(&s->options.retention))
         return 0;
+    (void)mkdir(s->dir, 0700); /* in case it was deleted */
     return snapshot_take(s->options.store, s->dir, &s->closing, taken);
 }
 

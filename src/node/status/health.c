@@ -235,7 +235,14 @@ static bool directory_lost(const struct health_facts *f, struct text *t)
                  "data directory lost: %s was deleted, moved or replaced, so changes are refused. "
                  "Copy the files out of the mount before stopping this node",
                  f->data_dir);
-    return f->directory_lost;
+    else if (f->log_lost)
+        text_add(t,
+                 "log lost: a segment in %s/log was deleted, moved or replaced, so changes are "
+                 "refused. If the other voters have a sound majority, stop and start this node. "
+                 "Otherwise run raftfsctl backup, stop all nodes, and run raftfs --recover on a "
+                 "sound one, or else on the one with the highest applied_index",
+                 f->data_dir);
+    return f->directory_lost || f->log_lost;
 }
 
 static bool key_dropped(const struct health_facts *f, struct text *t)

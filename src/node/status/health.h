@@ -40,6 +40,7 @@ struct health_facts {
     const char *other_cluster_at; /* in the -join of a cluster's only member; or NULL */
     bool key_dropped;             /* the directory has run with -key, and now runs without */
     bool directory_lost;          /* it was deleted, moved or replaced */
+    bool log_lost;                /* only segments of the log were */
     bool bad_page;                /* met outside a scrub */
     bool repairing;               /* the store, which is corrupt */
     bool has_evicted;             /* the store dropped its data to fit a snapshot */

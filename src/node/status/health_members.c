@@ -5,6 +5,8 @@
 
 #include "base/level.h"
 
+#define LOST_FILES ": files of the data directory are lost, see health: there"
+
 /* ---- Words ---- */
 
 void health_add_time(struct text *t, uint64_t ms)
@@ -107,6 +109,19 @@ static bool add_members(struct text *t, const struct raft_driver_status *raft, i
     return named > 0;
 }
 
+/* Appends "node2, node3" for the other members that report this; false: there are none. */
+static bool add_troubled(const struct health_facts *f, struct text *t, enum member_trouble trouble)
+{
+    size_t before = t->used;
+    for (uint32_t i = 0; f->details && i < f->raft->member_count; i++) {
+        const struct raft_member *m = &f->raft->members[i].member;
+        if ((f->details[i].troubles & trouble) && m->id != f->self->id &&
+            t->used < HEALTH_BYTES / 6)
+            text_add(t, "%s%s", t->used > before ? ", " : "", m->name);
+    }
+    return t->used > before;
+}
+
 /* A member that counts as down for a cause that starting it would not remove. False: none does. */
 static bool add_known_cause(const struct health_facts *f, struct text *t, is_so_fn *is_so)
 {
@@ -164,6 +179,8 @@ bool health_no_quorum(const struct health_facts *f, struct text *t)
         add_lost_data_remedy(f, t);
     else if (f->log_error.name) /* so it cannot vote */
         health_add_log_error(f, t);
+    else if (add_troubled(f, t, TROUBLE_LOST_FILES))
+        text_add(t, LOST_FILES);
     else if (add_known_cause(f, t, is_down_voter))
         return true;
     else if (!add_members(t, f->raft, is_down_voter))
@@ -238,22 +255,11 @@ bool health_member_far_behind(const struct health_facts *f, struct text *t)
     return true;
 }
 
-/* Appends "node2, node3" for the other members that report this; false: there are none. */
-static bool add_troubled(const struct health_facts *f, struct text *t, enum member_trouble trouble)
-{
-    size_t before = t->used;
-    for (uint32_t i = 0; f->details && i < f->raft->member_count; i++) {
-        const struct raft_member *m = &f->raft->members[i].member;
-        if ((f->details[i].troubles & trouble) && m->id != f->self->id &&
-            t->used < HEALTH_BYTES / 6)
-            text_add(t, "%s%s", t->used > before ? ", " : "", m->name);
-    }
-    return t->used > before;
-}
-
 bool health_member_disk(const struct health_facts *f, struct text *t)
 {
-    if (add_troubled(f, t, TROUBLE_LOG_ERROR))
+    if (add_troubled(f, t, TROUBLE_LOST_FILES))
+        text_add(t, LOST_FILES);
+    else if (add_troubled(f, t, TROUBLE_LOG_ERROR))
         text_add(t, ": log unwritable, see health: there");
     else if (add_members(t, f->raft, is_full))
         text_add(t, ": disk full, free up space there");

@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/applier.h"
+#include "node/identity/identity_state.h"
 #include "node/node_state.h"
 #include "node/requests/requests.h"
 #include "node/snapshot/catchup.h"
@@ -187,11 +188,13 @@ static void announce_troubles(struct node *n)
     const struct timeouts *timeouts = &n->status->timeouts.timeouts;
     bool time_out = timing_out_any(timeouts_found(timeouts));
     bool log_error = raft_driver_log_error(n->driver).name != NULL;
+    bool lost_files = n->identity->directory.loss != LOST_NOTHING;
     /* A stall has a line that says more. */
     if (time_out != timeouts->logged && !(time_out && own_stalls(n)))
         log_timeouts(n);
-    raft_net_set_troubles(raft_driver_net(n->driver),
-                          (time_out ? TROUBLE_TIMEOUTS : 0) | (log_error ? TROUBLE_LOG_ERROR : 0));
+    raft_net_set_troubles(raft_driver_net(n->driver), (time_out ? TROUBLE_TIMEOUTS : 0) |
+                                                          (log_error ? TROUBLE_LOG_ERROR : 0) |
+                                                          (lost_files ? TROUBLE_LOST_FILES : 0));
 }
 
 static void log_resignation(struct node *n, struct raft_resignation last, uint64_t now_us)

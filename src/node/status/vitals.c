@@ -92,7 +92,8 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .other_cluster_at =
                 *other_cluster_at && raft->member_count == 1 ? other_cluster_at : NULL,
             .key_dropped = n->identity->directory.key_dropped,
-            .directory_lost = n->identity->directory.lost,
+            .directory_lost = n->identity->directory.loss == LOST_DIRECTORY,
+            .log_lost = n->identity->directory.loss == LOST_LOG,
             .repairing = store_repair_is_running(n),
             .cannot_apply =
                 !replica_applies(evidence.state) && replica_has_bad_page(evidence.state),

@@ -92,6 +92,7 @@ struct raft {
     bool disk_full;              /* this node's: a leader appends only what frees space */
     bool disk_packed;            /* and a follower takes only what frees space */
     bool disk_crowded;           /* no snapshot would find room */
+    uint64_t disk_lost_us;       /* since when this node's files are gone; 0: they are not */
 
     struct stalls stalls;
 
@@ -268,6 +269,7 @@ uint64_t effects_write_entries(struct raft *r, uint64_t truncate_from, uint32_t 
 void effects_write_restart(struct raft *r);
 void effects_read_done(struct raft *r, uint64_t token, uint64_t index, bool ok);
 bool effects_write_room(const struct raft *r);
+bool effects_may_append(const struct raft *r); /* and the log is not lost */
 
 /* ---- invariant.c ---- */
 void invariant_step(const struct raft *r);

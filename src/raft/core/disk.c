@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * disk.c - a disk that is full, and one that stands still.
+ * disk.c - a disk that is full, one that stands still, and one whose files are lost.
  *
  * Full: the log has only its reserve left, and says so (RAFT_DISK). Reads go on; what may use the
  * reserve is what makes room, what elects, and what changes members:
@@ -20,6 +20,10 @@
  * (hashicorp/raft #503). Without progress for an election timeout it hands over, or steps down, if
  * a majority with working disks is there; another leader could not even be elected by disks that
  * stand still. Each member says with its answers how its disk is.
+ *
+ * Lost: the node's next start would not find what it promises now. It counts as still for ever,
+ * also with nothing to write, and it neither appends, votes nor campaigns. It does answer
+ * heartbeats, so that reads go on if all members have lost their files.
  */
 #include "raft/core/core.h"
 
@@ -31,6 +35,8 @@ static uint64_t still_since_us(const struct raft *r)
 
 static bool is_still(const struct raft *r, uint64_t for_us)
 {
+    if (r->disk_lost_us)
+        return r->now_us >= r->disk_lost_us + for_us;
     return r->log.write_count > 0 && r->now_us >= still_since_us(r) + for_us;
 }
 
@@ -47,9 +53,16 @@ void disk_learn(struct raft *r, uint64_t write_id)
                        r->now_us);
 }
 
+void raft_note_lost(struct raft *r, uint64_t now_us)
+{
+    assert(now_us > 0 && r->disk_lost_us == 0);
+    r->disk_lost_us = now_us;
+}
+
 struct raft_disk_state disk_state(const struct raft *r)
 {
-    return (struct raft_disk_state){.full = r->disk_full, .stalled = is_still(r, patience_us(r))};
+    return (struct raft_disk_state){.full = r->disk_full,
+                                    .stalled = r->disk_lost_us || is_still(r, patience_us(r))};
 }
 
 /* Or it may yet, since this leader is new. */

@@ -52,6 +52,11 @@ bool effects_write_room(const struct raft *r)
     return r->log.write_count + LOGVIEW_WRITE_RESERVE < LOGVIEW_MAX_WRITES;
 }
 
+bool effects_may_append(const struct raft *r)
+{
+    return effects_write_room(r) && !r->disk_lost_us;
+}
+
 /* The id of this step's write, begun now if there is none. */
 static uint64_t begin(struct raft *r)
 {

@@ -120,7 +120,7 @@ static void try_soon(struct raft *r)
 static bool may_campaign(const struct raft *r)
 {
     const struct raft_member *before = NULL;
-    if (r->amnesia)
+    if (r->amnesia || r->disk_lost_us)
         return false;
     if (r->config_index > r->commit_index)
         before = raft_config_find(&r->previous_config, r->options.id);
@@ -270,6 +270,10 @@ void election_on_vote(struct raft *r, const struct raft_msg *m)
 {
     bool pre = m->kind == RAFT_MSG_PREVOTE;
     bool sticky = (hears_leader(r) || lease_promised(r)) && !m->vote.transfer;
+    if (r->disk_lost_us) {
+        answer(r, m, false, 0);
+        return;
+    }
     if (m->term < r->hard.term || sticky || (pre && m->term == r->hard.term)) {
         answer(r, m, false, r->hard_write);
         return;

@@ -157,7 +157,7 @@ void follower_on_append(struct raft *r, const struct raft_msg *m)
             r->dropped++;
             return;
         }
-        if (!effects_write_room(r) || (r->disk_packed && !may_use_reserve(m, held)))
+        if (!effects_may_append(r) || (r->disk_packed && !may_use_reserve(m, held)))
             return; /* as if the message were lost: the leader sends it again */
         take_entries(r, m, held);
     }

@@ -78,7 +78,7 @@ void snapshot_on_offer(struct raft *r, const struct raft_msg *m)
         r->commit_index = m->snapshot.index;
     if (m->snapshot.index <= r->commit_index)
         follower_acknowledge(r, m->from, r->commit_index);
-    else
+    else if (effects_may_append(r)) /* each installation takes a write */
         r->out->need_snapshot_index = m->snapshot.index;
 }
 

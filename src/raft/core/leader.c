@@ -48,7 +48,7 @@ void leader_propose(struct raft *r, uint32_t count, const uint32_t *bytes, bool 
         r->out->refusal = RAFT_MOVING;
     else if (!reserve && disk_refuses(r))
         r->out->refusal = RAFT_NO_SPACE;
-    else if (!effects_write_room(r) ||
+    else if (!effects_may_append(r) ||
              (r->uncommitted_bytes && r->uncommitted_bytes + total > RAFT_MAX_UNCOMMITTED_BYTES))
         r->out->refusal = RAFT_BUSY;
     if (r->out->refusal != RAFT_ACCEPTED || count == 0)

@@ -246,7 +246,7 @@ static bool keeps_quorum(const struct raft *r, const struct raft_config *after)
 static bool may_change(const struct raft *r)
 {
     return leader_settled(r) && r->config_index <= r->commit_index && r->transfer_to == 0 &&
-           r->out->write.count == 0 && effects_write_room(r);
+           r->out->write.count == 0 && effects_may_append(r);
 }
 
 static void append_config(struct raft *r)

@@ -9,9 +9,12 @@
  *
  * Stalled: the writing thread hangs in a system call and cannot report that. So each step checks
  * how long the oldest write has taken.
+ *
+ * Lost: a segment (log/presence.c) or another of the node's files is gone. The node reports that.
  */
 #include "raft/driver/driver_state.h"
 
+#include "base/clock.h"
 #include "base/report.h"
 #include "base/space.h"
 
@@ -21,6 +24,29 @@ enum {
     CHECK_BYTES = 1024 * 1024, /* appended between two checks of the free space */
     REPORT_EVERY_US = 60 * 1000 * 1000,
 };
+
+void raft_driver_on_lost(void *ctx)
+{
+    struct raft_driver *d = ctx;
+    atomic_store(&d->log_lost, true);
+    uv_async_send(&d->log_async);
+}
+
+void raft_driver_check_log(struct raft_driver *d)
+{
+    raft_log_check(d->log);
+}
+
+bool raft_driver_log_is_lost(const struct raft_driver *d)
+{
+    return atomic_load(&d->log_lost);
+}
+
+void raft_driver_abandon_disk(struct raft_driver *d)
+{
+    d->lost = true;
+    raft_note_lost(d->core, clock_boot_us());
+}
 
 void raft_driver_on_space(void *ctx, bool full)
 {
@@ -124,7 +150,7 @@ void raft_driver_watch_disk(struct raft_driver *d, uint64_t now_us)
     } else if (w->overdue_us == 0) {
         /* That it has ended may wait to be read, if this node was stopped: check again. */
         w->overdue_us = now_us >= w->since_us + STALL_US ? now_us : 0;
-    } else if (!d->told_full && !raft_log_errors(d->log).write &&
+    } else if (!d->lost && !d->told_full && !raft_log_errors(d->log).write &&
                now_us >= w->overdue_us + RECHECK_US &&
                (w->reported_us == 0 || now_us >= w->reported_us + REPORT_EVERY_US)) {
         report_still(d, now_us);

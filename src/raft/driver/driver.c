@@ -108,7 +108,7 @@ static void send_all(struct raft_driver *d)
         const struct raft_send *s = &d->out->sends[i];
         if (s->after_write <= d->durable_write)
             send_now(d, &s->msg);
-        else
+        else if (!d->lost) /* or it would wait for ever */
             raft_outbox_put(&d->outbox, s);
     }
 }

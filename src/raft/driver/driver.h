@@ -281,6 +281,15 @@ void raft_driver_installed(struct raft_driver *driver, uint64_t index, uint64_t 
 /* Entries up to index are on disk elsewhere: those that are applied and durable leave the log. */
 void raft_driver_compact(struct raft_driver *driver, uint64_t index);
 
+/* As raft_log_check(). Any thread, once the driver has started and until it is closed. */
+void raft_driver_check_log(struct raft_driver *driver);
+
+/* Whether a segment has vanished. The loop is woken when one does. */
+bool raft_driver_log_is_lost(const struct raft_driver *driver);
+
+/* That has happened, or another file of the node is gone: as raft_note_lost(). Call it once. */
+void raft_driver_abandon_disk(struct raft_driver *driver);
+
 /* What the log takes on disk. */
 uint64_t raft_driver_log_bytes(const struct raft_driver *driver);
 

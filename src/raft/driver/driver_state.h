@@ -100,6 +100,7 @@ struct raft_driver {
 
     atomic_uint_fast64_t log_durable_write; /* by the log's writer, or the loop */
     atomic_bool log_full;                   /* by the keeper thread */
+    atomic_bool log_lost;                   /* by any thread */
 
     /* disk_watch.c: how much room log and state machine have left; the first is true first. */
     bool nearly_short;       /* what can be removed should be */
@@ -111,6 +112,7 @@ struct raft_driver {
     bool told_full;          /* as the last RAFT_DISK said */
     bool logged_full;        /* that was for lack of space, and is logged */
     bool told_packed;
+    bool lost; /* raft_driver_abandon_disk() */
     struct disk_watch disk;
 
     bool throttles; /* raft_driver_throttle() */
@@ -177,6 +179,8 @@ enum { RAFT_DRIVER_FULL_US = 250 * 1000 }; /* how often a full disk is looked at
 
 /* raft_log_options.on_space: the keeper's thread. */
 void raft_driver_on_space(void *ctx, bool full);
+/* raft_log_options.on_lost: any thread. */
+void raft_driver_on_lost(void *ctx);
 /* Steps what on_space() said, if it is news. */
 void raft_driver_tell_disk(struct raft_driver *driver);
 /* For the debug log: what a step may change. */

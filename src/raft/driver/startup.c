@@ -272,7 +272,8 @@ int raft_driver_start(struct raft_driver *d, struct raft_driver_start *start,
                                        .summary = start->log_summary,
                                        .ctx = d,
                                        .on_durable = raft_driver_on_durable,
-                                       .on_space = raft_driver_on_space};
+                                       .on_space = raft_driver_on_space,
+                                       .on_lost = raft_driver_on_lost};
     int status = raft_log_open(&options, &d->log, &recovered, why);
     if (status == 0)
         status = align_log(d->log, &recovered, start, why);

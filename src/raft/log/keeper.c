@@ -20,7 +20,6 @@
 
 #include "base/clock.h"
 #include "base/disk_error.h"
-#include "base/file.h"
 #include "base/thread.h"
 #include "raft/log/log_state.h"
 
@@ -34,9 +33,8 @@ static void remove_oldest(struct raft_log *log)
     pthread_mutex_unlock(&log->lock);
     int status = segment_remove(log->dir, number, recycle);
     if (status == 0 || status == -ENOENT) {
-        status = file_sync_dir(log->dir);
-        if (status < 0)
-            file_sync_failed(log->dir, status);
+        status = 0;
+        log_sync_dir(log);
     } else {
         log_report_failure(log, &log->keeper_reported_us, "a segment cannot be removed", status);
         log_pause_before_retry();
@@ -79,6 +77,10 @@ static void make(struct raft_log *log, bool reserve)
     pthread_mutex_unlock(&log->lock);
     int status = segment_make(log->dir, reserve ? SEGMENT_RESERVE : SEGMENT_SPARE,
                               log->options.segment_bytes, choose_pace, log);
+    if (status == -ENOENT) {
+        raft_log_check(log); /* it was deleted while it was being made, and is no lack of space */
+        status = log->lost ? -ECANCELED : status;
+    }
     if (status < 0 && status != -ECANCELED) {
         status = disk_error_refine(status, log->dir);
         log->creation_error = status;
@@ -86,7 +88,7 @@ static void make(struct raft_log *log, bool reserve)
     }
     pthread_mutex_lock(&log->lock);
     if (status < 0) {
-        if (!log->full && (log->in_reserve || log->spare_wanted))
+        if (!log->full && !log->lost && (log->in_reserve || log->spare_wanted))
             tell_space(log, true);
         if (!log->keeper_closing)
             thread_wait_until(&log->keeper_wanted, &log->lock, clock_mono_us() + RETRY_US);
@@ -106,6 +108,10 @@ void *log_keeper_run(void *arg)
     struct raft_log *log = arg;
     pthread_mutex_lock(&log->lock);
     while (!log->keeper_closing) {
+        if (log->lost) {
+            pthread_cond_wait(&log->keeper_wanted, &log->lock);
+            continue;
+        }
         log_drop_segments(log, log->compact_index);
         if (log->oldest_file < log->segments[0].number) {
             remove_oldest(log);

@@ -4,6 +4,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -142,6 +143,7 @@ int raft_log_open(const struct raft_log_options *options, struct raft_log **out,
                                     .runs = log->index.runs,
                                     .configs = {config_found(log, 0), config_found(log, 1)},
                                     .torn = torn};
+    log->dir_inode = log_inode_of(AT_FDCWD, log->dir);
     segment_bypass_cache(log->fd);
     thread_start(&log->writer, "log-writer", log_writer_run, log);
     thread_start(&log->reader, "log-reader", log_reader_run, log);
@@ -164,7 +166,8 @@ void raft_log_close(struct raft_log *log)
     pthread_cond_signal(&log->keeper_wanted);
     pthread_mutex_unlock(&log->lock);
     pthread_join(log->keeper, NULL);
-    if (log->options.summary)
+    raft_log_check(log);
+    if (log->options.summary && !log->lost)
         log_summary_save(log, log->options.summary);
     free_log(log);
 }

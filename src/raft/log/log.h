@@ -55,6 +55,11 @@ struct raft_log_options {
      * not, writes may use the reserve segment. The keeper's thread; NULL: not called.
      */
     void (*on_space)(void *ctx, bool full);
+    /*
+     * A segment has vanished (presence.c): no further write becomes durable. Called once, by the
+     * thread that noticed; NULL: not called.
+     */
+    void (*on_lost)(void *ctx);
 };
 
 /* What recovery found. The arrays belong to the log and stay until the first submit. */
@@ -101,6 +106,15 @@ bool raft_log_find_tail(const struct raft_log_options *options, struct raft_log_
  */
 int raft_log_cut_tail(const char *dir, const struct raft_log_tail *tail,
                       char why[RAFT_LOG_WHY_BYTES]);
+
+/* Whether a closed log has no segments, a gap between them, or one that is empty. */
+bool raft_log_lacks_segments(const char *dir);
+
+/*
+ * Leaves of such a log only the segments that can continue a state machine at this entry. As after
+ * a cut, the node must never return to its cluster. Their number, or a negative errno with `why`.
+ */
+int raft_log_salvage(const char *dir, uint64_t applied_index, char why[RAFT_LOG_WHY_BYTES]);
 
 /*
  * Reads a log that another process has open into the page cache, for about most_us at the longest.
@@ -190,6 +204,9 @@ struct raft_log_errors {
     int creation; /* of the last segment that could not be made, which explains on_space() */
 };
 struct raft_log_errors raft_log_errors(const struct raft_log *log);
+
+/* Checks that all segments are still there; on_lost() if not. May wait for the disk. Any thread. */
+void raft_log_check(struct raft_log *log);
 
 /* options.dir, for messages. */
 const char *raft_log_dir(const struct raft_log *log);

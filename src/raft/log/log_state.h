@@ -4,6 +4,7 @@
 #define RAFTFS_RAFT_LOG_LOG_STATE_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "base/histogram.h"
 #include "raft/log/index.h"
@@ -36,6 +37,7 @@ struct log_segment {
 
 struct raft_log {
     char *dir;
+    uint64_t dir_inode; /* 0 until it is open */
     struct raft_log_options options;
     uint64_t job_bytes; /* at most, of a job's stream, unless it is one entry */
     pthread_t writer;
@@ -67,11 +69,13 @@ struct raft_log {
     bool full;                    /* lock; as on_space() has told it */
     struct histogram took;        /* lock; to write and sync each batch */
     bool keeper_closing;          /* lock; the writer has ended */
+    atomic_bool lost;             /* set under the lock; presence.c */
 
     _Atomic(int) write_error, creation_error; /* raft_log_errors() */
 
     /* The writer thread's own, once it runs. */
     int fd;
+    uint64_t inode; /* of that file; 0: not known yet */
     uint64_t number;
     uint32_t offset; /* where the next batch goes; changed under the lock, too */
     uint64_t next_batch;
@@ -81,7 +85,7 @@ struct raft_log {
     struct format_record *records; /* of the batch at hand */
     uint32_t record_capacity;
     uint64_t reported_us;
-    bool given_up; /* a batch, at closing: nothing may follow it */
+    bool given_up; /* a batch, at closing or once lost: nothing may follow it */
 
     uint64_t keeper_reported_us; /* the keeper thread's own */
 
@@ -102,6 +106,18 @@ void log_write(struct raft_log *log, struct log_job *jobs, uint64_t stream_bytes
 void log_report_failure(const struct raft_log *log, uint64_t *reported_us, const char *what,
                         int status);
 void log_pause_before_retry(void);
+
+/* ---- presence.c; none under the lock ---- */
+
+/* Of a path, as for openat(2), or with "" of the descriptor; 0: unknown. */
+uint64_t log_inode_of(int fd, const char *path);
+
+/* The writer's thread, after a sync. False: the log is lost. */
+bool log_confirm_segment(struct raft_log *log);
+
+/* Syncs the directory. If that of an open log is gone, the log is lost; other failures are fatal.
+ */
+void log_sync_dir(struct raft_log *log);
 
 /* ---- replay.c ---- */
 

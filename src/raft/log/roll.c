@@ -14,7 +14,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/memory.h"
 #include "raft/log/log_state.h"
 
@@ -146,9 +145,9 @@ static int begin(struct raft_log *log, enum log_room room, uint64_t last_index, 
                               .chain = log->chain};
     h = build_first_block(log, h);
     int fd = take(log, room, h.number);
-    int status = fd < 0 ? fd : file_sync_dir(log->dir);
-    if (fd >= 0 && status < 0)
-        file_sync_failed(log->dir, status);
+    int status = fd < 0 ? fd : 0;
+    if (status == 0)
+        log_sync_dir(log);
     pthread_mutex_lock(&log->lock);
     if (room == LOG_ROOM_SPARE)
         log->has_spare = false;
@@ -164,6 +163,7 @@ static int begin(struct raft_log *log, enum log_room room, uint64_t last_index, 
     if (log->fd >= 0)
         close(log->fd);
     log->fd = fd;
+    log->inode = 0;
     log->number = h.number;
     log->next_batch = h.first_batch;
     log->chain = h.chain;

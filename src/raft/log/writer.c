@@ -58,7 +58,7 @@ static bool closing(struct raft_log *log)
     return yes;
 }
 
-/* False if the log is being closed and the write still fails. */
+/* False if the log is lost, or is being closed and the write still fails. */
 static bool write_batch(struct raft_log *log, uint32_t sectors)
 {
     int status;
@@ -73,27 +73,30 @@ static bool write_batch(struct raft_log *log, uint32_t sectors)
     log->write_error = 0;
     if (fdatasync(log->fd) < 0)
         file_sync_failed(log->dir, -errno);
-    return true;
+    return log_confirm_segment(log);
 }
 
-/* Waits until the batch has a place; false: the log is being closed, and there is none. */
+/* Waits until the batch has a place; false: the log is lost, or is being closed and has none. */
 static bool make_room(struct raft_log *log, uint32_t sectors)
 {
     for (;;) {
         enum log_room room;
         pthread_mutex_lock(&log->lock);
-        while ((room = log_find_room(log, sectors)) == LOG_ROOM_NONE &&
+        while ((room = log_find_room(log, sectors)) == LOG_ROOM_NONE && !log->lost &&
                !(log->closing && log->full)) {
             log->spare_wanted = true;
             pthread_cond_signal(&log->keeper_wanted);
             pthread_cond_wait(&log->writer_wanted, &log->lock);
         }
         pthread_mutex_unlock(&log->lock);
+        if (log->lost)
+            return false;
         if (room == LOG_ROOM_NONE || room == LOG_ROOM_HERE)
             return room == LOG_ROOM_HERE;
         int status = log_begin_segment(log, room);
         log->write_error = status;
-        if (status < 0)
+        raft_log_check(log); /* from now on the writer would not miss the previous one */
+        if (status < 0 && !log->lost)
             log_report_failure(log, &log->reported_us, "a segment cannot be started", status);
     }
 }
@@ -236,7 +239,7 @@ static void log_free_jobs(struct log_job *jobs)
     }
 }
 
-/* False if the log is being closed and could not be written to. */
+/* False if they are given up. */
 static bool write_jobs(struct raft_log *log, struct log_job *jobs, uint64_t stream_bytes)
 {
     uint32_t sectors = format_sectors(stream_bytes);

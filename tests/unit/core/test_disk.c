@@ -167,6 +167,51 @@ static void its_own_absence_is_not_the_disks(void **state)
     rig_stop(&g);
 }
 
+static void a_lost_follower_neither_appends_nor_votes_nor_campaigns(void **state)
+{
+    (void)state;
+    struct rig g;
+    rig_start(&g, 0, 10, "vvv");
+    raft_note_lost(g.core, g.now_us);
+    for (int i = 0; i < 100; i++)
+        rig_tick(&g, RIG_HEARTBEAT_US);
+    assert_int_equal(raft_role(g.core), RAFT_FOLLOWER);
+    struct raft_msg ask = {
+        .kind = RAFT_MSG_PREVOTE, .from = 3, .term = 2, .vote = {.last_index = 10, .last_term = 1}};
+    rig_message(&g, ask);
+    assert_false(rig_sent(&g, RAFT_MSG_PREVOTE_REPLY, 3, 0)->msg.vote_reply.granted);
+    ask.kind = RAFT_MSG_VOTE;
+    rig_message(&g, ask);
+    assert_false(rig_sent(&g, RAFT_MSG_VOTE_REPLY, 3, 0)->msg.vote_reply.granted);
+    append(&g, RAFT_ENTRY_NOOP, true);
+    assert_int_equal(raft_last_index(g.core), 10);
+    rig_persist(&g);
+    assert_true(is_stalled_after(&g, 0));
+    rig_message(&g, (struct raft_msg){
+                        .kind = RAFT_MSG_SNAPSHOT, .from = 2, .term = 2, .snapshot = {50, 2}});
+    assert_int_equal(g.out->need_snapshot_index, 0);
+    rig_stop(&g);
+}
+
+static void a_lost_leader_leads_only_while_no_sound_majority_can(void **state)
+{
+    (void)state;
+    struct rig g;
+    rig_start(&g, 0, 10, "vvv");
+    rig_lead(&g);
+    raft_note_lost(g.core, g.now_us);
+    assert_int_equal(propose(&g, true), RAFT_BUSY);
+    for (int i = 0; i < 100; i++) {
+        rig_tick(&g, RIG_HEARTBEAT_US);
+        echo(&g, 2, false, false);
+        echo(&g, 3, false, true);
+    }
+    assert_int_equal(raft_role(g.core), RAFT_LEADER);
+    echo(&g, 3, false, false);
+    assert_int_equal(raft_role(g.core), RAFT_FOLLOWER);
+    rig_stop(&g);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -175,6 +220,8 @@ int main(void)
         cmocka_unit_test(alone_it_refuses_and_stays),
         cmocka_unit_test(a_full_follower_lags_but_votes),
         cmocka_unit_test(a_still_disk_is_told),
+        cmocka_unit_test(a_lost_follower_neither_appends_nor_votes_nor_campaigns),
+        cmocka_unit_test(a_lost_leader_leads_only_while_no_sound_majority_can),
         cmocka_unit_test(a_slow_disk_is_not_still),
         cmocka_unit_test(its_own_absence_is_not_the_disks),
     };
