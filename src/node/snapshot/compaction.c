@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/space.h"
 #include "base/stretch.h"
+#include "raft/driver/member_details.h"
 
 enum {
     EVERY_US = 1000 * 1000,
@@ -118,20 +119,28 @@ static uint64_t least_moving_index(struct compaction *c, const struct raft_drive
 }
 
 /* A member that waits for a snapshot. The leader pins the log, and for a sound one throttles. */
-enum waiter { WAITER_NONE, WAITER_FULL, WAITER_SOUND };
+enum waiter { WAITER_NONE, WAITER_FAULTY, WAITER_SOUND };
 
-/* A full member may evict for its snapshot (rescue.h), but it may also never get the room. */
-static enum waiter snapshot_waiter(const struct raft_driver_status *status, uint64_t tree_bytes)
+/*
+ * A full member may evict for its snapshot (rescue.h), and a failing one may be repaired, but
+ * neither is sure to happen. One that has lost its files fetches no snapshot.
+ */
+static enum waiter snapshot_waiter(struct raft_driver *driver,
+                                   const struct raft_driver_status *status, uint64_t tree_bytes)
 {
     enum waiter waiter = WAITER_NONE;
+    struct member_details details[RAFT_MAX_MEMBERS];
+    raft_driver_member_details(driver, status, details);
     for (uint32_t i = 0; i < status->member_count; i++) {
         const struct raft_driver_member_status *m = &status->members[i];
         if (!m->needs_snapshot || (!m->up && m->down_ms >= ANSWERS_US / 1000))
             continue;
-        if (!m->disk.full)
+        if (details[i].troubles & TROUBLE_LOST_FILES)
+            continue;
+        if (!m->disk.full && !(details[i].troubles & TROUBLE_INSTALL))
             return WAITER_SOUND;
-        if (space_could_install(m->report.disk_total_bytes, tree_bytes))
-            waiter = WAITER_FULL;
+        if (!m->disk.full || space_could_install(m->report.disk_total_bytes, tree_bytes))
+            waiter = WAITER_FAULTY;
     }
     return waiter;
 }
@@ -182,7 +191,7 @@ uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,
     uint64_t old = last_old(c, applied);
     bool too_large = log_bytes >= c->share_bytes;
     enum waiter waiter =
-        needs->needs_room ? WAITER_NONE : snapshot_waiter(status, needs->tree_bytes);
+        needs->needs_room ? WAITER_NONE : snapshot_waiter(driver, status, needs->tree_bytes);
     c->pinned_index =
         waiter != WAITER_NONE ? next_pin(c->pinned_index, status->base_index, needs) : 0;
     bool replays = replayed > 0 && replayed < old; /* a new leader assumes 0 of every member */

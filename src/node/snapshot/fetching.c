@@ -22,6 +22,7 @@ enum {
     NEED_HOLDS_US = 10 * 1000 * 1000,
     FAILED_PAUSE_US = 1000 * 1000,
     NOBODY_PAUSE_US = 300 * 1000, /* no member can be asked, or none has any */
+    LASTING_FAILURES = 3,
     PATH_BYTES = 4096,
 };
 
@@ -41,6 +42,8 @@ struct fetching {
     uint32_t transfers; /* of leadership, tried since the store was found corrupt */
     uint64_t pause_until_us;
     uint64_t failed_us;
+    uint32_t failures;       /* on this node, since a snapshot was last installed */
+    uint64_t furthest_bytes; /* that were stored of one, in that time */
     uint64_t reported_us;
 
     struct snapshot what; /* being received or installed; id 0: none known yet */
@@ -130,6 +133,7 @@ static void failed(struct fetching *f, const char *what, int status, uint64_t no
         report_error("%s: %s: %s. Free up space or repair the disk; retrying", f->dir, what,
                      strerror(-status));
     f->failed_us = now_us;
+    f->failures++;
     pause_for(f, now_us, FAILED_PAUSE_US);
 }
 
@@ -242,10 +246,20 @@ static void refused(struct fetching *f)
     f->refusals++;
 }
 
+/* Only getting further ends the failures. After a whole one, that means installing it. */
+static void note_stored(struct fetching *f)
+{
+    if (f->offset <= f->furthest_bytes)
+        return;
+    f->failures = 0;
+    f->furthest_bytes = f->offset < f->what.bytes ? f->offset : UINT64_MAX;
+}
+
 static void written(struct fetching *f, const struct intake_result *r, uint64_t now_us)
 {
     f->offset = r->offset;
     if (r->status == 0) {
+        note_stored(f);
         f->progress_us = now_us;
         f->refusals = 0;
     } else if (r->status == -EUCLEAN) {
@@ -268,6 +282,7 @@ static void finished(struct fetching *f, struct raft_driver *driver, const struc
                      ": its rows do not match its fingerprint. Asking the other members for theirs",
                      f->what.index);
         f->rejected_ids[f->rejections++ % RAFT_MAX_MEMBERS] = f->what.id;
+        f->failures++;
         f->options.on_rejected(f->options.ctx);
         ask_anew(f);
     } else if (r->status == -EPROTO) {
@@ -286,7 +301,8 @@ static void installed(struct fetching *f, struct raft_driver *driver, uint64_t n
         raft_driver_installed(driver, f->installed_index, f->installed_term, f->config_index,
                               f->config);
         f->repair_index = 0;
-        f->transfers = 0;
+        f->transfers = f->failures = 0;
+        f->furthest_bytes = 0;
         f->received = false;
         f->options.on_installed(f->options.ctx, f->installed_index, f->config);
         buf_unref(f->config);
@@ -402,6 +418,10 @@ static void ask_somebody(struct fetching *f, struct raft_driver *driver, uint64_
 
 void fetching_need(struct fetching *f, uint64_t index, uint64_t now_us)
 {
+    if (f->state == IDLE && now_us >= f->needed_us + NEED_HOLDS_US) {
+        f->failures = 0; /* they were of an earlier need */
+        f->furthest_bytes = 0;
+    }
     f->need_index = index > f->need_index ? index : f->need_index;
     f->needed_us = now_us;
 }
@@ -499,6 +519,12 @@ bool fetching_is_needed(const struct fetching *f, uint64_t now_us)
 {
     bool said = f->need_index && now_us < f->needed_us + NEED_HOLDS_US;
     return f->state == INSTALLING || (said && would_help(f, f->need_index));
+}
+
+bool fetching_keeps_failing(const struct fetching *f, uint64_t now_us)
+{
+    bool is_needed = f->state == INSTALLING || now_us < f->needed_us + NEED_HOLDS_US;
+    return is_needed && f->failures >= LASTING_FAILURES;
 }
 
 bool fetching_has_advanced(const struct fetching *f, uint64_t since_us, bool disk_advanced,

@@ -90,6 +90,9 @@ void fetching_piece(struct fetching *fetching, raft_id from,
 /* This node cannot catch up before one is installed. */
 bool fetching_is_needed(const struct fetching *fetching, uint64_t now_us);
 
+/* It needs one, and has failed several times to store, verify or install it. */
+bool fetching_keeps_failing(const struct fetching *fetching, uint64_t now_us);
+
 /*
  * Whether a piece has arrived after since_us, or a snapshot is being checked or installed and
  * `disk_advanced`. A retry after a failure does not count.

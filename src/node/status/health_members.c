@@ -246,6 +246,12 @@ bool health_nonvoter_down(const struct health_facts *f, struct text *t)
 
 bool health_member_far_behind(const struct health_facts *f, struct text *t)
 {
+    if (add_troubled(f, t, TROUBLE_INSTALL)) {
+        text_add(t,
+                 ": far behind, and keeps failing to install a snapshot: read the log there, and "
+                 "check the disk and its free space");
+        return true;
+    }
     if (!f->snapshot_failed || !add_members(t, f->raft, needs_snapshot))
         return false;
     text_add(

@@ -189,12 +189,14 @@ static void announce_troubles(struct node *n)
     bool time_out = timing_out_any(timeouts_found(timeouts));
     bool log_error = raft_driver_log_error(n->driver).name != NULL;
     bool lost_files = n->identity->directory.loss != LOST_NOTHING;
+    bool install = fetching_keeps_failing(n->catchup->fetching, clock_mono_us());
     /* A stall has a line that says more. */
     if (time_out != timeouts->logged && !(time_out && own_stalls(n)))
         log_timeouts(n);
     raft_net_set_troubles(raft_driver_net(n->driver), (time_out ? TROUBLE_TIMEOUTS : 0) |
                                                           (log_error ? TROUBLE_LOG_ERROR : 0) |
-                                                          (lost_files ? TROUBLE_LOST_FILES : 0));
+                                                          (lost_files ? TROUBLE_LOST_FILES : 0) |
+                                                          (install ? TROUBLE_INSTALL : 0));
 }
 
 static void log_resignation(struct node *n, struct raft_resignation last, uint64_t now_us)

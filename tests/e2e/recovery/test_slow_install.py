@@ -66,3 +66,22 @@ def test_a_new_member_waits_for_a_slow_sender_and_says_so(cluster):
         assert new.status()["applied_index"] == "0"
     cluster.wait_whole()
     assert new.read("filler") == "x" * 500000
+
+
+@pytest.mark.long
+def test_the_leader_names_a_new_member_that_cannot_install(cluster):
+    leader, new = cluster.add(), cluster.add()
+    disk = FaultyDisk(new, "store.db-wal$")
+    leader.start(options=["-o", "snapshot=4"])
+    while first_index(leader) < 10:
+        write_until_done(leader, "filler", "x" * 500000)
+    leader.pause()
+    new.spawn(join=leader.address)
+    eventually("its directory", lambda: os.path.exists(f"{new.data}/snapshots"))
+    disk.make("unwritable")
+    leader.resume()
+    leader.wait("its name", lambda s: s["health"].startswith(f"{new.name}: far behind, and keeps failing"))
+    disk.remove("unwritable")
+    new.hear("serves")
+    cluster.wait_whole()
+    leader.wait("health", lambda s: s["health"] == "ok")

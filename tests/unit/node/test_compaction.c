@@ -10,6 +10,7 @@
 
 #include "base/memory.h"
 #include "node/snapshot/compaction.h"
+#include "raft/driver/member_details.h"
 
 enum { SECOND_US = 1000 * 1000 };
 enum { SELF = 1, MEMBER, LEADER };
@@ -31,6 +32,7 @@ static struct {
     unsigned reports;    /* this node's */
     bool needs_snapshot; /* the member */
     bool is_full;
+    uint8_t troubles;
     uint64_t disk_bytes;
     uint64_t down_ms;
     uint64_t snapshot_index; /* 0: as durable */
@@ -77,6 +79,14 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
     status->members[MEMBER - SELF].report.disk_total_bytes = world.disk_bytes;
     status->base_index = world.cut;
     return status;
+}
+
+void raft_driver_member_details(struct raft_driver *d, const struct raft_driver_status *status,
+                                struct member_details out[RAFT_MAX_MEMBERS])
+{
+    (void)d;
+    memset(out, 0, status->member_count * sizeof(*out));
+    out[MEMBER - SELF].troubles = world.troubles;
 }
 
 void raft_driver_throttle(struct raft_driver *d, bool throttles)
@@ -306,6 +316,19 @@ static void a_member_that_evicts_for_the_snapshot_gets_a_pin(void **state)
     assert_false(world.throttles); /* other programs' files may keep its disk full for ever */
 }
 
+static void nothing_is_throttled_for_a_member_that_cannot_install(void **state)
+{
+    (void)state;
+    world.troubles = TROUBLE_INSTALL;
+    assert_int_equal(cut_after(0, 200000), 2000);
+    assert_false(world.throttles);
+    world.troubles = TROUBLE_TIMEOUTS;
+    cut_after(SECOND_US, 200000);
+    assert_true(world.throttles);
+    world.troubles = TROUBLE_LOST_FILES;
+    assert_no_pin();
+}
+
 static void a_new_leader_throttles_for_no_member_that_it_has_not_heard(void **state)
 {
     (void)state;
@@ -444,6 +467,7 @@ int main(void)
         WAITING(the_log_is_pinned_at_the_snapshot_that_a_member_fetches),
         WAITING(or_at_the_one_that_is_being_taken_for_it),
         WAITING(at_the_limit_the_pin_moves_to_the_next_snapshot),
+        WAITING(nothing_is_throttled_for_a_member_that_cannot_install),
         WAITING(writers_are_throttled_only_when_the_room_for_a_pin_is_short),
         WAITING(nothing_is_pinned_for_a_dead_or_too_small_member_or_on_a_full_disk),
         WAITING(a_member_that_evicts_for_the_snapshot_gets_a_pin),

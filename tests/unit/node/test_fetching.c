@@ -232,6 +232,46 @@ static void an_installation_that_failed_is_tried_again(void **state)
     check_installed();
 }
 
+static void install_again(int status)
+{
+    world.install_status = status;
+    world.now_us += 2 * SECOND_US;
+    need(400);
+    pump();
+    do_job(INTAKE_LOOK, (struct intake_result){.snapshot = whole, .whole = true});
+    run_install();
+    do_job(INTAKE_CLOSE, (struct intake_result){0});
+}
+
+static void repeated_failures_are_told_until_one_is_installed(void **state)
+{
+    (void)state;
+    for (int i = 1; i <= 5; i++) {
+        install_again(-EIO);
+        assert_int_equal(fetching_keeps_failing(fetching, world.now_us), i >= 3);
+    }
+    assert_false(fetching_keeps_failing(fetching, world.now_us + 60 * SECOND_US)); /* not needed */
+    install_again(0);
+    assert_false(fetching_keeps_failing(fetching, world.now_us));
+}
+
+static void or_until_the_disk_takes_more_of_it(void **state)
+{
+    (void)state;
+    start_receiving();
+    for (int i = 0; i < 3; i++) {
+        answer();
+        do_job(INTAKE_WRITE, (struct intake_result){.status = -EIO});
+        world.now_us += SECOND_US;
+        need(400);
+        pump();
+    }
+    assert_true(fetching_keeps_failing(fetching, world.now_us));
+    answer();
+    do_job(INTAKE_WRITE, (struct intake_result){.offset = PIECE});
+    assert_false(fetching_keeps_failing(fetching, world.now_us));
+}
+
 static void one_that_is_damaged_is_fetched_again(void **state)
 {
     (void)state;
@@ -571,6 +611,8 @@ int main(void)
         TEST(a_full_disk_is_waited_for),
         TEST(one_of_a_newer_release_is_refused_once),
         TEST(an_installation_that_failed_is_tried_again),
+        TEST(repeated_failures_are_told_until_one_is_installed),
+        TEST(or_until_the_disk_takes_more_of_it),
         TEST(one_that_is_damaged_is_fetched_again),
         TEST(an_installation_that_cannot_be_synced_goes_on),
         TEST(a_need_that_is_over_ends_it),
