@@ -6,7 +6,6 @@
 #include <nghttp2/nghttp2.h>
 #include <poll.h>
 #include <stdio.h>
-#include <sys/eventfd.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -48,13 +47,10 @@ struct call {
     struct method *method;
     ProtobufCMessage *request;
     struct reply reply;
-    struct list_link in_finished;
 };
 
 static struct method *const *services;
-static int wakeup;
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct list finished; /* under the lock */
+static int finished[2]; /* a pipe: each thread returns its call to the loop, as a pointer */
 
 static void release(struct call *call)
 {
@@ -139,28 +135,21 @@ static void *run_call(void *argument)
 {
     struct call *call = argument;
     call->method->run(call->request, &call->reply);
-    pthread_mutex_lock(&lock);
-    list_push_back(&finished, &call->in_finished);
-    pthread_mutex_unlock(&lock);
-    eventfd_write(wakeup, 1);
+    if (write(finished[1], &argument, sizeof(argument)) < 0)
+        report_fatal("cannot return a call: %s", strerror(errno));
     return NULL;
 }
 
 static void answer_finished(void)
 {
-    struct list calls;
-    list_init(&calls);
-    eventfd_read(wakeup, &(eventfd_t){0});
-    pthread_mutex_lock(&lock);
-    list_splice(&calls, &finished);
-    pthread_mutex_unlock(&lock);
-    list_for_each (link, &calls) {
-        struct call *call = list_entry(link, struct call, in_finished);
-        call->running = false;
-        call->method->running--;
-        respond(call);
-        release(call);
-    }
+    void *returned;
+    if (read(finished[0], &returned, sizeof(returned)) < 0)
+        report_fatal("cannot take a call back: %s", strerror(errno));
+    struct call *call = returned;
+    call->running = false;
+    call->method->running--;
+    respond(call);
+    release(call);
 }
 
 static struct method *find_method(const char *path)
@@ -333,20 +322,18 @@ static bool exchange(struct connection *c, short events)
 
 void server_run(int listener, int stop, struct method *const *all)
 {
-    enum { STOP, WAKEUP, LISTENER, FIRST };
+    enum { STOP, FINISHED, LISTENER, FIRST };
     struct connection *connections[MOST_CONNECTIONS];
     struct pollfd fds[FIRST + MOST_CONNECTIONS];
     size_t count = 0;
     bool accept_failed = false;
     services = all;
-    list_init(&finished);
-    wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    if (wakeup < 0)
-        report_fatal("cannot create an eventfd: %s", strerror(errno));
+    if (pipe(finished) < 0)
+        report_fatal("cannot create a pipe: %s", strerror(errno));
     for (;;) {
         bool accepts = count < MOST_CONNECTIONS && !accept_failed;
         fds[STOP] = (struct pollfd){stop, POLLIN, 0};
-        fds[WAKEUP] = (struct pollfd){wakeup, POLLIN, 0};
+        fds[FINISHED] = (struct pollfd){finished[0], POLLIN, 0};
         fds[LISTENER] = (struct pollfd){accepts ? listener : -1, POLLIN, 0};
         for (size_t i = 0; i < count; i++) {
             short events = nghttp2_session_want_write(connections[i]->session) ? POLLOUT : POLLIN;
@@ -356,7 +343,7 @@ void server_run(int listener, int stop, struct method *const *all)
             report_fatal("cannot wait for requests: %s", strerror(errno));
         if (fds[STOP].revents)
             return;
-        if (fds[WAKEUP].revents)
+        if (fds[FINISHED].revents)
             answer_finished();
         for (size_t i = count; i-- > 0;) {
             if (!exchange(connections[i], fds[FIRST + i].revents)) {

@@ -37,14 +37,11 @@ static int open_root(void)
     int root = open(mount_path, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (root < 0)
         return -errno;
-    if (statx(root, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) < 0) {
-        int error = errno;
-        close(root);
-        return -error;
-    }
     bool found = false;
     int status = mountinfo_open(&mounts);
-    while (!found && st.stx_ino == ROOT_INO && mountinfo_next(&mounts))
+    if (statx(root, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) < 0)
+        status = -errno;
+    while (status == 0 && !found && st.stx_ino == ROOT_INO && mountinfo_next(&mounts))
         found = mounts.device == makedev(st.stx_dev_major, st.stx_dev_minor);
     mountinfo_close(&mounts);
     if (found)
@@ -117,23 +114,21 @@ static uint64_t number_after(const char *words, const char *key)
     return found ? strtoull(found + strlen(key), NULL, 10) : 0;
 }
 
-static void take_line(struct volume *v, char *line)
+static void take_line(struct volume *v, char *words)
 {
-    size_t bytes = strcspn(line, " ");
-    const char *words = line + bytes;
-    char *path = memory_strdup(line);
+    char *path = strsep(&words, " ");
+    size_t bytes = strlen(path);
     escape_decode(path, &bytes);
     path[bytes] = '\0';
     if (strcmp(path, v->id) != 0) {
         v->overlaps |= mounts_is_beneath(path, v->id) || mounts_is_beneath(v->id, path);
-    } else if (v->dir >= 0) {
+    } else if (v->dir >= 0 && words) {
         v->state = VOLUME_PRESENT;
-        v->bytes = number_after(words, " bytes=");
+        v->bytes = number_after(words, "bytes=");
         v->quota_bytes = number_after(words, " quota=");
         v->files = number_after(words, " files=");
         v->quota_files = number_after(words, " max_files=");
     }
-    memory_free(path);
 }
 
 static bool read_list(struct volume *v, struct reply *reply)
