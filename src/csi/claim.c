@@ -79,12 +79,13 @@ static struct txn_script if_unchanged(const struct record *record)
     return script;
 }
 
-/* Step 6. The directory has at most what was written into it during step 5. */
-static bool erase(const struct volume *v, const struct record *record, struct reply *reply)
+/* Removes the record, and with `verb` the directory if that is the driver's. */
+static bool erase(const struct volume *v, const struct record *record, const char *verb,
+                  struct reply *reply)
 {
     struct txn_script script = if_unchanged(record);
     if (is_ours(record)) {
-        txn_line(&script, "rmtree", v->id);
+        txn_line(&script, verb, v->id);
     } else {
         txn_line(&script, "if", v->id);
         txn_words(&script, "absent");
@@ -94,6 +95,13 @@ static bool erase(const struct volume *v, const struct record *record, struct re
 }
 
 /* ---- Creating ---- */
+
+/* For a failure that leaves a part of the claim: no DeleteVolume would follow a final status. */
+static bool fail_unfinished(struct reply *reply)
+{
+    reply->status = GRPC_UNAVAILABLE;
+    return false;
+}
 
 static void add_mkdir(struct txn_script *script, const char *verb, const char *path, unsigned mode)
 {
@@ -106,7 +114,7 @@ static void add_mkdir(struct txn_script *script, const char *verb, const char *p
  * Step 1. A claim is open to all, since a pod may run as any user. The directory above keeps the
  * hosts' users out; if it exists, its mode is the operator's choice.
  */
-static bool begin(const struct volume *v, const struct record *record, struct reply *reply)
+static bool begin(struct volume *v, struct record *record, struct reply *reply)
 {
     struct txn_script script = {0};
     struct reply first = {0};
@@ -122,19 +130,20 @@ static bool begin(const struct volume *v, const struct record *record, struct re
     add_mkdir(&script, "mkdir", v->id, 0777);
     txn_line(&script, "put", record->path);
     txn_value(&script, "", 0);
-    return volume_transact(v, "create", &script, NULL, reply);
+    return volume_transact(v, "create", &script, NULL, reply) &&
+           (inspect(v, record, reply) || fail_unfinished(reply));
 }
 
-/* Step 2. No DeleteVolume follows a final refusal, so step 1 is undone. */
+/* Step 2. A final refusal undoes step 1, unless the directory has files. */
 static bool make_volume(struct volume *v, const struct record *record, struct claim_size size,
                         struct reply *reply)
 {
     v->quota_bytes = size.least ? size.least : MIN(size.most, DEFAULT_BYTES);
     if (volume_request(v, "create", v->quota_bytes, files_for(v->quota_bytes), reply))
         return true;
-    if (reply->status != GRPC_UNAVAILABLE)
-        erase(v, record, &(struct reply){0});
-    return false;
+    if (reply->status != GRPC_UNAVAILABLE && erase(v, record, "delete", &(struct reply){0}))
+        return false;
+    return fail_unfinished(reply);
 }
 
 /* Step 3. */
@@ -144,7 +153,7 @@ static bool complete(const struct volume *v, const struct record *record, struct
     txn_line(&script, "put", record->path);
     txn_words(&script, "%" PRIu64 "\\012", v->ino);
     if (!volume_transact(v, "create", &script, NULL, reply))
-        return false;
+        return fail_unfinished(reply);
     report_info("created %s with a quota of %" PRIu64 " bytes", v->id, v->quota_bytes);
     return true;
 }
@@ -159,7 +168,7 @@ bool claim_create(struct volume *v, struct claim_size size, struct reply *reply)
                           "cannot create %s: it would be inside a volume, or contain one; see "
                           "raftfsctl volume list",
                           v->id);
-    if (v->state == VOLUME_ABSENT && !(begin(v, &record, reply) && inspect(v, &record, reply)))
+    if (v->state == VOLUME_ABSENT && !begin(v, &record, reply))
         return false;
     if (!is_ours(&record))
         return reply_fail(reply, GRPC_ALREADY_EXISTS, "%s exists, but the driver did not create it",
@@ -206,7 +215,7 @@ bool claim_delete(struct volume *v, struct reply *reply)
     if (!inspect(v, &record, reply))
         return false;
     if (v->state == VOLUME_ABSENT)
-        return record.state == RECORD_NONE || erase(v, &record, reply);
+        return record.state == RECORD_NONE || erase(v, &record, "delete", reply);
     if (!is_ours(&record))
         return reply_fail(reply, GRPC_FAILED_PRECONDITION,
                           "the driver did not create %.400s, and will not delete it: set the "
@@ -215,7 +224,8 @@ bool claim_delete(struct volume *v, struct reply *reply)
     if (v->state == VOLUME_PRESENT && !volume_request(v, "remove", 0, 0, reply))
         return false;
     struct txn_script condition = if_unchanged(&record);
-    bool deleted = removal_empty(v, &condition, reply) && erase(v, &record, reply);
+    bool deleted = removal_empty(v, &condition, reply) &&
+                   erase(v, &record, "rmtree", reply); /* with what was written meanwhile */
     txn_script_free(&condition);
     if (deleted)
         report_info("deleted %s", v->id);

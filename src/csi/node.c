@@ -67,6 +67,7 @@ static void add_usage(struct reply *reply, Csi__StatsResponse__Unit unit, uint64
     reply_pack(reply, &response.base);
 }
 
+/* Its lookup also repairs a bind that shows as //deleted, which no container could mount. */
 static void stats(const void *request, struct reply *reply)
 {
     const Csi__TargetRequest *r = request;

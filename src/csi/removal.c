@@ -41,7 +41,10 @@ static void add_line(struct removal *r, const char *verb)
     txn_line(&r->batch, verb, r->path.out);
 }
 
-/* The name is random, so that a pod cannot have taken it. */
+/*
+ * The name is random, so that a pod cannot have taken it. On a full disk the rename fails. That
+ * leaves the directory to its parent's `rmtree`, which reports any error.
+ */
 static bool move_to_top(struct removal *r)
 {
     char to[PATH_MAX];
@@ -49,9 +52,11 @@ static bool move_to_top(struct removal *r)
     if (getrandom(&random, sizeof(random), 0) < 0)
         return reply_errno(r->reply, errno, "delete", r->volume->id, NULL);
     snprintf(to, sizeof(to), "%s/.deleted-%016" PRIx64, r->volume->id, random);
+    if (!flush(r))
+        return false;
     add_line(r, "rename");
     txn_name(&r->batch, to);
-    r->moved = true;
+    r->moved |= volume_transact(r->volume, "delete", &r->batch, NULL, &(struct reply){0});
     return true;
 }
 

@@ -43,8 +43,8 @@ static bool examine(const char *path, const struct volume *v, enum content *cont
 
 /* ---- Unpublishing ---- */
 
-/* How many parts of a raftfs are mounted upon each other at the path, or -errno. */
-static int count_binds(const char *path)
+/* 1 if a part of a raftfs is mounted at the path, 0 if none is, or -errno. */
+static int find_bind(const char *path)
 {
     char parent[PATH_MAX], real[PATH_MAX], dir[2 * PATH_MAX];
     const char *name = strrchr(path, '/') + 1;
@@ -53,23 +53,24 @@ static int count_binds(const char *path)
         return errno == ENOENT ? 0 : -errno;
     snprintf(dir, sizeof(dir), "%s/%s", real[1] ? real : "", name);
     struct mountinfo mounts;
-    int count = mountinfo_open(&mounts);
-    while (mountinfo_next(&mounts))
-        count += *mounts.root && strcmp(mounts.dir, dir) == 0;
+    int found = mountinfo_open(&mounts);
+    while (!found && mountinfo_next(&mounts))
+        found = *mounts.root && strcmp(mounts.dir, dir) == 0;
     mountinfo_close(&mounts);
-    return count;
+    return found;
 }
 
-/* Lazily, since a call that waits for the daemon keeps the bind busy. Other mounts stay. */
+/*
+ * Lazily, since a call that waits for the daemon keeps the bind busy. Another mount goes only if it
+ * covers one. By propagation, one unmount can remove several lines of the table.
+ */
 static bool detach(const char *path, struct reply *reply)
 {
-    int count = count_binds(path);
-    if (count < 0)
-        return reply_errno(reply, -count, "find the mounts at", path, NULL);
-    for (; count > 0; count--)
+    int found;
+    while ((found = find_bind(path)) > 0)
         if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) < 0)
             return reply_errno(reply, errno, "unmount", path, NULL);
-    return true;
+    return found == 0 || reply_errno(reply, -found, "find the mounts at", path, NULL);
 }
 
 bool target_unpublish(const char *path, struct reply *reply)

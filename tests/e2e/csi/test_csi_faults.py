@@ -8,9 +8,10 @@ import signal
 import grpc
 import pytest
 
-from cluster import run
+from cluster import PATIENCE_S, run
 from csi_driver import MIB, Driver, capability, creation, ctl, mounts_below, refused, volumes
 from disks import small_disks
+from lingering import LINGER, take_over
 from web import until
 
 pytestmark = pytest.mark.long
@@ -55,6 +56,34 @@ def test_binds_of_a_dead_mount(csi):
         csi.usage(volume)
     csi.publish(volume)
     assert os.listdir(target) == ["file"] and len(mounts_below(csi.pods)) == 1
+
+
+@pytest.mark.parametrize("consistency", ["linearizable", "local"])
+def test_binds_of_a_lingering_mount(cluster, consistency):
+    cluster.start(1, ["-o", f"{LINGER},timeout={PATIENCE_S},consistency={consistency}"])
+    (node,) = cluster.nodes
+    with Driver(node) as csi:
+        volume, _ = csi.create("pvc")
+        node.write(f"{volume}/file", "kept")
+        target = csi.publish(volume)
+        csi.publish(volume, "ending")
+        node.kill()
+        try:
+            waiting = csi.begin("Node/NodePublishVolume", {1: volume, 4: f"{csi.pods}/new", 5: capability()})
+            csi.unpublish(volume, "ending")
+            assert csi.is_ready() and not waiting.done()
+        finally:
+            take_over(node)
+        waiting.result()
+
+        # With no call of the driver since: its lookup would put a dropped name back.
+        node.kill()
+        take_over(node)
+        assert os.listdir(target) == ["file"]
+        with open("/proc/self/mountinfo") as f:
+            assert [line[3] for line in map(str.split, f) if line[4] == target] == [f"/{volume}"]
+        run("mount", "--mkdir", "--rbind", target, f"{csi.pods}/container")
+        assert os.listdir(f"{csi.pods}/container") == os.listdir(f"{csi.pods}/new") == ["file"]
 
 
 def test_calls_that_wait_for_the_mount_delay_no_others(csi):
@@ -137,7 +166,7 @@ def test_a_claim_is_deleted_while_the_disk_is_full(cluster):
             volume, _ = csi.create("pvc")
             folder = volume + f"/{'d' * 100}" * 20
             puts = "".join(f"put {folder}/{i} x\n" for i in range(100))
-            node.write(".raft/txn", f"mkdirs {folder}\n{puts}commit\n")
+            node.write(".raft/txn", f"mkdirs {folder}\n{puts}mkdirs {volume}{'/e' * 70}\ncommit\n")
             disk.fill()
             with pytest.raises(OSError, match="No space left"):
                 for _ in range(64):
@@ -148,8 +177,8 @@ def test_a_claim_is_deleted_while_the_disk_is_full(cluster):
             assert os.listdir(node.path("kubernetes")) == [".claims"]
 
 
-def interrupted(csi, fault, step, call):
-    """Whether the call had that many requests to the cluster. The fault takes the place of the last."""
+def failure(csi, fault, step, call):
+    """The status after a fault in place of that request to the cluster; None if the call has fewer."""
     faulty = Driver(csi.node, "faulty")
     faulty.wrapper = ["strace", "-f", "-o", "/dev/null", "-e", "trace=write",
                       "-e", f"inject=write:{fault}:when={step}",
@@ -157,10 +186,15 @@ def interrupted(csi, fault, step, call):
     with faulty:
         try:
             call(faulty)
-            return False
+            return None
         except grpc.RpcError as error:
-            assert error.code().name == "UNAVAILABLE"
-            return True
+            return error.code().name
+
+
+def interrupted(csi, fault, step, call):
+    code = failure(csi, fault, step, call)
+    assert code in (None, "UNAVAILABLE")
+    return code
 
 
 @pytest.mark.parametrize("fault", ["error=EIO:signal=KILL", "error=ETIMEDOUT"])
@@ -200,6 +234,28 @@ def test_each_step_can_be_the_last(csi, fault):
                 csi.create("pvc")
         check_deletion()
     assert half_deleted == 3
+
+
+def test_a_creation_that_is_refused_for_good_leaves_nothing(csi):
+    """The provisioner then forgets a deleted claim, without a DeleteVolume."""
+    path, codes = csi.node.path("kubernetes/pvc"), set()
+    for step in itertools.count(1):
+        code = failure(csi, "error=ENOSPC", step, lambda driver: driver.create("pvc"))
+        if not code:
+            break
+        assert code == ("UNAVAILABLE" if os.path.exists(path) else "RESOURCE_EXHAUSTED"), step
+        codes.add(code)
+        csi.delete("kubernetes/pvc")
+    assert len(codes) == 2
+
+
+def test_a_creation_removes_no_files(csi):
+    """The record is empty, as after a crash, and the directory cannot become a volume."""
+    csi.node.shell("mkdir -p kubernetes/.claims kubernetes/pvc; : > kubernetes/.claims/pvc")
+    csi.node.write("kubernetes/pvc/.status", "kept")
+    with refused("UNAVAILABLE", "rename it"):
+        csi.create("pvc")
+    assert csi.node.read("kubernetes/pvc/.status") == "kept"
 
 
 def test_a_stalled_deletion_delays_no_other_call_and_spares_a_later_claim(csi):

@@ -58,6 +58,21 @@ def test_a_bind_reaches_the_host_with_its_flags(csi):
         assert os.listdir(f"{contained.pods}/kubelet") == []
 
 
+def test_a_kubelet_directory_that_is_bound_upon_itself(csi):
+    """Propagation gives each bind a hidden twin with the same path, and one unmount removes both."""
+    volume, _ = csi.create("pvc")
+    top = f"{csi.pods}/shared"
+    run("sh", "-ec", f"""mount --mkdir --make-shared -t tmpfs tmpfs {top}; mkdir {top}/kubelet
+        mount --bind {top}/kubelet {top}/kubelet""")
+    try:
+        csi.publish(volume, "shared/kubelet/pod")
+        assert len(mounts_below(f"{top}/kubelet")) == 2
+        csi.unpublish(volume, "shared/kubelet/pod")
+        assert os.listdir(f"{top}/kubelet") == [] and not mounts_below(f"{top}/kubelet")
+    finally:
+        run("umount", "--lazy", top)
+
+
 def test_pods_of_any_user_with_fsgroup_and_subpath(csi):
     volume, _ = csi.create("pvc")
     target = csi.publish(volume)
@@ -138,3 +153,14 @@ def test_the_bind_of_a_deleted_volume_is_replaced(csi):
     csi.node.write(f"{volume}/file", "new")
     csi.publish(volume)
     assert os.listdir(target) == ["file"] and len(mounts_below(csi.pods)) == 1
+
+
+def test_a_report_of_usage_repairs_a_bind_whose_name_was_dropped(csi):
+    """After a failed lookup the kernel refuses to bind the target, so no container could restart."""
+    volume, _ = csi.create("pvc")
+    target = csi.publish(volume)
+    csi.node.write(".raft/txn", f"rename {volume} away\ncommit\n")
+    assert not os.path.exists(csi.node.path(volume))
+    csi.node.write(".raft/txn", f"rename away {volume}\ncommit\n")
+    csi.usage(volume)
+    run("mount", "--mkdir", "--rbind", target, f"{csi.pods}/container")
