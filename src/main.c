@@ -24,6 +24,7 @@
 #include "fuse/inotify/replayer.h"
 #include "fuse/keeper/keeper.h"
 #include "fuse/mount.h"
+#include "fuse/request/query_lanes.h"
 #include "host/absolute.h"
 #include "host/host.h"
 #include "host/privileges.h"
@@ -305,6 +306,7 @@ int main(int argc, char **argv)
         return privileges_drop(privileges_of_replayer(false)) < 0 ? 1
                                                                   : flusher_main(argv[1], argv[2]);
     memory_init();
+    query_lanes_size_pool();
     umask(S_IRWXG | S_IRWXO); /* what it stores is its own */
     if (argc == 3 && strcmp(argv[0], KEEPER_NAME) == 0)
         return privileges_drop(privileges_of_replayer(false)) < 0

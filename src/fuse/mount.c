@@ -196,6 +196,7 @@ static struct mount *new_mount(const struct mount_options *options)
     list_init(&m->rewriters);
     list_init(&m->special_files);
     allowances_init(&m->allowances);
+    query_lanes_init(&m->query_lanes, m->loop);
     txn_admission_init(&m->admission);
     map_init(&m->senders);
     list_init(&m->executables.in_flight);

@@ -38,6 +38,7 @@
 #include "fuse/request/hooks.h"
 #include "fuse/request/op_stats.h"
 #include "fuse/request/pacing.h"
+#include "fuse/request/query_lanes.h"
 #include "fuse/request/replier.h"
 #include "fuse/request/timer.h"
 #include "fuse/request/walk.h"
@@ -93,6 +94,7 @@ struct mount {
     struct watchdog watchdog;
     struct allowances allowances;
     struct pacing pacing;
+    struct query_lanes query_lanes;
     struct map senders; /* request/share.c's */
 
     uint32_t running;       /* requests not yet answered, changes not yet settled */

@@ -33,6 +33,11 @@ static bool is_paged(struct mount *m, uint64_t nodeid)
     return inode && inode->paged;
 }
 
+static bool prolongs_queries(struct mount *m, const struct fuse_in_header *in)
+{
+    return !nodeid_is_special(in->nodeid) && query_lanes_are_busy(&m->query_lanes, clock_mono_us());
+}
+
 /* Those that may wait for an invalidation. None holds a kernel lock that an invalidation needs. */
 static bool must_hold_back(struct mount *m, const struct fuse_in_header *in)
 {
@@ -46,7 +51,7 @@ static bool must_hold_back(struct mount *m, const struct fuse_in_header *in)
         return inode && inode->locks;
     case FUSE_READ: /* only a direct READ or WRITE has a lock owner */
         return ((const struct fuse_read_in *)(in + 1))->lock_owner &&
-               coherence_hides_stores(inode, in->nodeid);
+               (coherence_hides_stores(inode, in->nodeid) || prolongs_queries(m, in));
     case FUSE_WRITE:
         return special_is_txn(in->nodeid) ||
                (((const struct fuse_write_in *)(in + 1))->lock_owner && is_paged(m, in->nodeid));
@@ -159,7 +164,8 @@ static bool needs_requests(struct mount *m, const struct census *census, uint64_
     return census->orders || m->writeback || m->flusher.state != FLUSHER_IDLE ||
            coherence_is_invalidating(m) || m->sizes.settlings ||
            (notifying_us && now_us > notifying_us + BLOCKED_US) ||
-           replier_is_blocked(m, now_us - BLOCKED_US);
+           replier_is_blocked(m, now_us - BLOCKED_US) ||
+           query_lanes_are_busy(&m->query_lanes, now_us);
 }
 
 static bool has_unanswered_reads(struct mount *m)

@@ -14,6 +14,9 @@
  * finds no rest for half a minute, or cannot commit its retained bytes (lock/retained.h), it gives
  * up.
  *
+ * It also serves while queries wait long for the disk, since lock checks must not wait for those.
+ * Further reads are held back meanwhile.
+ *
  * Thread: the loop's, except suspension_wait().
  */
 #ifndef RAFTFS_FUSE_SUSPENSION_H

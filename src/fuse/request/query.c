@@ -65,9 +65,8 @@ static void ask_and_wait(uv_work_t *work)
         r->status = try_query(r);
 }
 
-static void on_asked(uv_work_t *work, int status)
+static void on_asked(uv_work_t *work)
 {
-    (void)status;
     struct request *r = work->data;
     r->query.may_wait = false;
     take_answer(r);
@@ -115,6 +114,18 @@ static int ask_on_loop(struct request *r)
     return r->nodeid != STORE_ROOT_INO && rare(RARE_QUERY_RETRY) ? -EAGAIN : status;
 }
 
+static enum query_lane lane_of(const struct request *r)
+{
+    bool leads_to_status =
+        r->nodeid == STORE_ROOT_INO && (r->opcode == FUSE_GETATTR || r->opcode == FUSE_GETXATTR);
+    if (r->opcode == FUSE_GETLK || leads_to_status)
+        return QUERY_CONTROL;
+    if (nodeid_is_special(r->nodeid))
+        return QUERY_LANE_SPECIAL;
+    bool reads = r->opcode == FUSE_READ || r->opcode == FUSE_COPY_FILE_RANGE;
+    return reads ? QUERY_LANE_CONTENT : QUERY_LANE_NAMES;
+}
+
 void request_ask(struct request *r, query_fn *run, request_fn *then)
 {
     r->query.run = run;
@@ -126,6 +137,7 @@ void request_ask(struct request *r, query_fn *run, request_fn *then)
         return;
     }
     r->query.may_wait = true;
-    r->query.work.data = r;
-    uv_queue_work(r->mount->loop, &r->query.work, ask_and_wait, on_asked);
+    r->query.job = (struct query_job){
+        .work.data = r, .lane = lane_of(r), .run = ask_and_wait, .done = on_asked};
+    query_lanes_submit(&r->mount->query_lanes, &r->query.job);
 }

@@ -3,8 +3,8 @@
  * query.h - a request reads the store.
  *
  * A *query* runs on the loop, where it must not wait. If it would have to (-EAGAIN), it runs again
- * on a thread that may. It also runs again after a failure of the disk, and after corruption has
- * been repaired. What is in a snapshot is read on that thread alone.
+ * on a thread that may (query_lanes.h). It also runs again after a failure of the disk, and after
+ * corruption has been repaired. What is in a snapshot is read on that thread alone.
  *
  * So a query must give the same answer however often it has been tried. It cannot change the
  * request, and each try starts with a result of zeros. It uses the store, and nothing else of the
@@ -15,9 +15,8 @@
 #ifndef RAFTFS_FUSE_REQUEST_QUERY_H
 #define RAFTFS_FUSE_REQUEST_QUERY_H
 
-#include <uv.h>
-
 #include "base/buf.h"
+#include "fuse/request/query_lanes.h"
 #include "store/store.h"
 
 struct request;
@@ -39,7 +38,7 @@ struct query {
     bool may_wait; /* this try runs on a thread that may wait */
     bool is_open;  /* it is about a file of a snapshot that is open */
     bool failed;   /* one of the request's queries has, and was repeated */
-    uv_work_t work;
+    struct query_job job;
 };
 
 /* `then` runs with r->result filled in, and r->status as the query has returned it. */

@@ -15,6 +15,7 @@ struct readers {
     unsigned idle_count;
     unsigned open_count;
     bool held;
+    bool serves_loop; /* a thread that never waits has asked for one */
 };
 
 void readers_close(struct readers *r)
@@ -59,14 +60,18 @@ int readers_open(struct readers **out, const char *path)
     return error;
 }
 
-/* An idle one; NULL: one may be opened, and is counted already. */
+/*
+ * An idle one; NULL: one may be opened, and is counted already. The last idle one is left to a
+ * thread that never waits: it cannot open one, and would queue a cached query behind the slow ones.
+ */
 static struct sql *take_idle(struct readers *r, bool may_open)
 {
     struct sql *sql = NULL;
     pthread_mutex_lock(&r->lock);
     while (r->held || (r->idle_count == 0 && (!may_open || r->open_count == READERS_MOST)))
         pthread_cond_wait(&r->given, &r->lock);
-    if (r->idle_count)
+    unsigned left = r->serves_loop && may_open && r->open_count < READERS_MOST ? 1 : 0;
+    if (r->idle_count > left)
         sql = r->idle[--r->idle_count];
     else
         r->open_count++;
@@ -86,6 +91,7 @@ static void count_off(struct readers *r)
 static struct sql *take_at_once(struct readers *r, int *error)
 {
     pthread_mutex_lock(&r->lock);
+    r->serves_loop = true;
     bool found = !r->held && r->idle_count;
     struct sql *sql = found ? r->idle[--r->idle_count] : NULL;
     pthread_mutex_unlock(&r->lock);

@@ -9,7 +9,7 @@
 
 struct readers;
 
-enum { READERS_MOST = 8 };
+enum { READERS_MOST = 18 };
 
 /*
  * `path` is copied. The first connection is opened at once, more on demand. If another cannot be
