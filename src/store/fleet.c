@@ -6,6 +6,7 @@
 #include "base/level.h"
 #include "store/apply/confine.h"
 #include "store/inode_paths.h"
+#include "store/long_query.h"
 #include "store/store_state.h"
 #include "store/tables/credentials.h"
 #include "store/tables/downtimes.h"
@@ -132,30 +133,34 @@ int store_find_volume_lock(struct store *s, uint32_t id, const struct command *l
 
 /* ---- Paths ---- */
 
-static void list_volumes(struct sql *sql, store_volume_fn *each, void *ctx)
+struct listing {
+    store_volume_fn *each;
+    void *ctx;
+};
+
+static int list_volumes(struct sql *sql, void *ctx)
 {
+    const struct listing *listing = ctx;
     struct store_volume volume = {0};
     struct inode_paths paths;
     inode_paths_init(&paths, sql);
     while (volumes_read_next(sql, &volume))
         inode_paths_add(&paths, volume.root);
-    for (volume.id = 0; volumes_read_next(sql, &volume);) {
+    inode_paths_scan(&paths);
+    bool is_sound = long_query_commit(sql);
+    for (volume.id = 0; is_sound && volumes_read_next(sql, &volume);) {
         const char *path = inode_paths_get(&paths, volume.root, SIZE_MAX);
-        each(ctx, &volume, path ? path : "");
+        listing->each(listing->ctx, &volume, path ? path : "");
     }
     inode_paths_close(&paths);
+    return 0;
 }
 
 int store_list_volumes(struct store *s, store_volume_fn *each, void *ctx)
 {
-    int error;
     if (store_level(s) < LEVEL_VOLUMES)
         return 0;
-    struct sql *sql = query_begin_saved(s, &error);
-    if (!sql)
-        return error;
-    list_volumes(sql, each, ctx);
-    return query_end(s, sql, 0);
+    return long_query_run(s, list_volumes, &(struct listing){each, ctx});
 }
 
 /* ---- The disk space of copies ---- */

@@ -80,6 +80,17 @@ static void name_entries(struct inode_paths *p, uint64_t parent)
     sql_done(s);
 }
 
+void inode_paths_scan(struct inode_paths *p)
+{
+    if (p->unnamed_files > 0)
+        name_files(p);
+    map_for_each (link, &p->steps) {
+        const struct step *step = map_entry(link, struct step, link);
+        if (step->name.dir != DENTRY_NOWHERE && step->name.bytes == 0)
+            name_entries(p, step->name.dir);
+    }
+}
+
 const char *inode_paths_get(struct inode_paths *p, uint64_t ino, size_t most_bytes)
 {
     size_t bytes = 0;

@@ -27,6 +27,9 @@ void inode_paths_close(struct inode_paths *paths);
 
 void inode_paths_add(struct inode_paths *paths, uint64_t ino);
 
+/* Does all the scans now, which inode_paths_get() would do when it needs them. */
+void inode_paths_scan(struct inode_paths *paths);
+
 /*
  * Of an inode that was added: from the root, without a leading slash, and valid until the next
  * call. NULL if it has no name, or if the path is longer than `most_bytes`.

@@ -7,6 +7,7 @@
 
 #include "base/level.h"
 #include "store/inode_paths.h"
+#include "store/long_query.h"
 #include "store/store_state.h"
 #include "store/tables/credentials.h"
 #include "store/tables/lease.h"
@@ -67,8 +68,14 @@ static struct store_listed_lock describe(struct sql *sql, const struct item *ite
     return listed;
 }
 
-static void list(struct sql *sql, store_listed_lock_fn *each, void *ctx)
+struct listing {
+    store_listed_lock_fn *each;
+    void *ctx;
+};
+
+static int list(struct sql *sql, void *ctx)
 {
+    const struct listing *listing = ctx;
     struct array all = {0};
     struct inode_paths paths;
     collect(sql, &all);
@@ -79,26 +86,24 @@ static void list(struct sql *sql, store_listed_lock_fn *each, void *ctx)
     inode_paths_init(&paths, sql);
     for (size_t i = 0; i < count; i++)
         inode_paths_add(&paths, items[i].row.ino);
+    inode_paths_scan(&paths);
     const char *path = NULL;
-    for (size_t i = 0; i < count; i++) {
+    bool is_sound = long_query_commit(sql);
+    for (size_t i = 0; is_sound && i < count; i++) {
         if (i == 0 || items[i].row.ino != items[i - 1].row.ino)
             path = inode_paths_get(&paths, items[i].row.ino, PATH_MAX);
         const struct store_listed_lock listed = describe(sql, &items[i], path);
-        if (!each(ctx, &listed))
+        if (!listing->each(listing->ctx, &listed))
             break;
     }
     inode_paths_close(&paths);
     array_free(&all);
+    return 0;
 }
 
 int store_list_locks(struct store *s, store_listed_lock_fn *each, void *ctx)
 {
-    int error;
     if (store_level(s) < LEVEL_LOCK_QUEUES)
         return -EOPNOTSUPP;
-    struct sql *sql = query_begin_saved(s, &error);
-    if (!sql)
-        return error;
-    list(sql, each, ctx);
-    return query_end(s, sql, 0);
+    return long_query_run(s, list, &(struct listing){each, ctx});
 }

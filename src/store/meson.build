@@ -1,5 +1,5 @@
 sources = files(
-  'batch.c', 'fleet.c', 'hooks.c', 'inode_paths.c', 'lock_list.c', 'path_index.c',
+  'batch.c', 'fleet.c', 'hooks.c', 'inode_paths.c', 'lock_list.c', 'long_query.c', 'path_index.c',
   'query.c', 'scrub.c', 'store.c',
   'apply/acl.c', 'apply/apply.c', 'apply/apply_data.c', 'apply/apply_names.c',
   'apply/apply_volumes.c', 'apply/apply_xattrs.c', 'apply/change_set.c', 'apply/command.c',

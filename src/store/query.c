@@ -22,6 +22,7 @@
 #include "store/apply/rewrites.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
+#include "store/long_query.h"
 #include "store/orphans/orphan_xattrs.h"
 #include "store/sqlite/waiting.h"
 #include "store/store_state.h"
@@ -408,18 +409,31 @@ int store_listxattr(struct store *s, uint64_t ino, bool trusted, struct buf **na
     return status;
 }
 
+struct reading {
+    const struct command *command;
+    uint64_t must_show; /* 0: nothing is withheld */
+    struct store_result *result;
+};
+
+static int read_transaction(struct sql *sql, void *ctx)
+{
+    const struct reading *reading = ctx;
+    struct txn t = {.sql = sql};
+    buf_unref(reading->result->output);
+    *reading->result = (struct store_result){0};
+    progress_load_state(sql, &t.state);
+    t.must_show = reading->must_show && withheld_any(sql) ? reading->must_show : 0;
+    return transaction_read(&t, reading->command, reading->result);
+}
+
 int store_read_transaction(struct store *s, const struct command *c, uint64_t must_show,
                            struct store_result *result)
 {
-    int error;
-    bool may_withhold = must_show && s->options.replica && !s->shows_everything;
+    bool may_withhold = s->options.replica && !s->shows_everything;
+    struct reading reading = {
+        .command = c, .must_show = may_withhold ? must_show : 0, .result = result};
     *result = (struct store_result){0};
-    struct txn t = {.sql = query_begin_saved(s, &error)};
-    if (!t.sql)
-        return error;
-    progress_load_state(t.sql, &t.state);
-    t.must_show = may_withhold && withheld_any(t.sql) ? must_show : 0;
-    error = query_end(s, t.sql, transaction_read(&t, c, result));
+    int error = long_query_run(s, read_transaction, &reading);
     if (error) {
         buf_unref(result->output);
         result->output = NULL;
@@ -562,26 +576,29 @@ static uint64_t next_cookie(struct sql *sql)
     return state.next_cookie;
 }
 
-static void list(struct sql *sql, uint64_t dir, uint64_t cookie, uint64_t end_cookie,
+static void list(struct sql *sql, uint64_t dir, uint64_t *cookie, uint64_t end_cookie,
                  store_dirent_fn *each, void *ctx)
 {
-    sqlite3_stmt *q = dentry_table_list(sql, dir, cookie);
+    sqlite3_stmt *q = dentry_table_list(sql, dir, *cookie);
     bool more = true;
     while (more && sql_step(sql, q) && sql_u64(q, 1) < end_cookie) {
         struct inode inode;
         inode_table_read_columns(q, 3, sql_u64(q, 2), &inode);
-        more = each(ctx, sqlite3_column_blob(q, 0), (size_t)sqlite3_column_bytes(q, 0),
-                    sql_u64(q, 1), &inode.attr);
+        *cookie = sql_u64(q, 1);
+        more = each(ctx, sqlite3_column_blob(q, 0), (size_t)sqlite3_column_bytes(q, 0), *cookie,
+                    &inode.attr);
     }
     sql_done(q);
 }
 
-int store_list(struct store *s, uint64_t dir, uint64_t cookie, uint64_t *end_cookie,
-               store_dirent_fn *each, void *ctx)
+/* In one transaction. *cookie follows the names that are given. */
+static int list_part(struct store *s, uint64_t dir, uint64_t *cookie, uint64_t *end_cookie,
+                     store_dirent_fn *each, void *ctx)
 {
     int error;
+    struct long_query query;
     bool stable = store_level(s) >= LEVEL_STABLE_COOKIES; /* first: the reader must not be older */
-    struct sql *sql = query_begin_saved(s, &error);
+    struct sql *sql = long_query_begin(s, &query, &error);
     if (!sql)
         return error;
     struct inode inode;
@@ -591,6 +608,16 @@ int store_list(struct store *s, uint64_t dir, uint64_t cookie, uint64_t *end_coo
     if (status == 0)
         list(sql, dir, cookie, *end_cookie ? *end_cookie : UINT64_MAX, each, ctx);
     return query_end(s, sql, status);
+}
+
+int store_list(struct store *s, uint64_t dir, uint64_t cookie, uint64_t *end_cookie,
+               store_dirent_fn *each, void *ctx)
+{
+    int status;
+    do
+        status = list_part(s, dir, &cookie, end_cookie, each, ctx);
+    while (status == QUERY_YIELDED);
+    return status;
 }
 
 int store_readdir(struct store *s, uint64_t dir, uint64_t cookie, store_dirent_fn *each, void *ctx)

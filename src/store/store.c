@@ -280,6 +280,15 @@ void store_begin_copying(struct store *s)
     pthread_mutex_unlock(&s->copy_lock);
 }
 
+bool store_try_copying(struct store *s)
+{
+    pthread_mutex_lock(&s->copy_lock);
+    bool may_copy = !s->installing;
+    s->copying += may_copy;
+    pthread_mutex_unlock(&s->copy_lock);
+    return may_copy;
+}
+
 void store_end_copying(struct store *s)
 {
     pthread_mutex_lock(&s->copy_lock);

@@ -124,6 +124,7 @@ int query_end(struct store *store, struct sql *sql, int status);
  * installed, and is to end with -EAGAIN once `installing` is set.
  */
 void store_begin_copying(struct store *store);
+bool store_try_copying(struct store *store); /* false, instead of waiting */
 void store_end_copying(struct store *store);
 
 /* Around an installation: no copy is being made. */

@@ -81,6 +81,7 @@ struct checkpoint {
     atomic_int moved_pages;  /* of them, into the database */
     atomic_int synced_pages; /* of them, written back by first rounds */
     atomic_int moving_pages; /* written to the database by the round in progress */
+    _Atomic(uint64_t) blocked_count;
     struct shadows shadows;
     atomic_int shadow_tries;
     uint64_t reported_us; /* when it was last told that this fails */
@@ -181,8 +182,10 @@ static int run(struct checkpoint *c, int mode)
         c->moved_pages = copied;
     ballast_cover(c->ballast, waiting_bytes(c));
     /* Both are -1 for a connection that knows of no write-ahead log: then nothing was done. */
-    if (pages < 0 || copied != pages)
+    if (pages < 0 || copied != pages) {
+        c->blocked_count++;
         return -EBUSY;
+    }
     atomic_store(&c->durable, saved_index);
     return 0;
 }
@@ -635,6 +638,11 @@ int checkpoint_truncate(struct checkpoint *c)
 uint64_t checkpoint_durable_index(const struct checkpoint *c)
 {
     return atomic_load(&c->durable);
+}
+
+uint64_t checkpoint_blocked_count(const struct checkpoint *c)
+{
+    return atomic_load(&c->blocked_count);
 }
 
 void checkpoint_close(struct checkpoint *c)

@@ -92,6 +92,9 @@ void checkpoint_freed(struct checkpoint *c);
 
 uint64_t checkpoint_durable_index(const struct checkpoint *c); /* any thread */
 
+/* How many checkpoints a reader of an old state has kept from completing. Any thread. */
+uint64_t checkpoint_blocked_count(const struct checkpoint *c);
+
 /* A last checkpoint, and the end of the thread. */
 void checkpoint_close(struct checkpoint *c);
 

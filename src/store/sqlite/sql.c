@@ -146,6 +146,7 @@ bool sql_begin_at_once(struct sql *sql)
 
 int sql_end(struct sql *sql)
 {
+    sql->check = NULL;
     if (sql->error == 0)
         sql_run(sql, sql_get(sql, SQL_COMMIT));
     int error = sql->error;
@@ -222,6 +223,8 @@ static bool may_read_file(struct sql *sql, sqlite3_stmt *s)
 
 bool sql_step(struct sql *sql, sqlite3_stmt *s)
 {
+    if (sql->error == 0 && sql->check)
+        sql->error = sql->check(sql->check_ctx);
     if (sql->error)
         return false;
     bool uncached = !waiting_is_allowed() && rare(RARE_UNCACHED_PAGE) && may_read_file(sql, s);

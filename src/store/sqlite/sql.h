@@ -56,6 +56,9 @@ struct sql {
     sqlite3_stmt *statements[SQL_MOST_STATEMENTS];
     int error; /* negative errno of the first failure since sql_begin() */
     uint64_t reported_us;
+    /* Unless NULL, is asked before each step until sql_end(). A negative errno becomes `error`. */
+    int (*check)(void *ctx);
+    void *check_ctx;
 };
 
 /* Opens through the checksumming VFS; `flags` as for sqlite3_open_v2(). 0 or a negative errno. */
