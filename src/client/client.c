@@ -187,6 +187,7 @@ static bool prepare_restart(struct client *c, const struct handover *settings, b
     handover_free(&h);
     if (status == 0) {
         report_info("restarting in place: raftfs %s to %s", build_text, answer);
+        store_prepare_handover(c->store);
         status = mount_suspend(c->mount, answer);
     }
     if (status < 0)
@@ -370,6 +371,8 @@ static int run_store(struct client *c, struct run *run, const struct handover_no
     init_loop(c);
     inflow_open(c, predecessor->cluster);
     int status = run_mount(c, run);
+    if (status == ENDING_RESTART)
+        store_begin_handover(c->store);
     inflow_close(c);
     if (status == ENDING_RESTART)
         save(c, &run->handovers->successor);

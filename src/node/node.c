@@ -286,6 +286,8 @@ static void close_requests(struct node *n)
 {
     struct requests *r = n->requests;
     assert(n->phase != NODE_RUNNING);
+    if (n->restart->is_due)
+        store_begin_handover(n->store);
     applier_close(n->applier);
     inbox_deliver(&n->inbox);
     applier_free(n->applier);

@@ -79,6 +79,7 @@ static void overwrite_in_place(const char *dir)
 /*
  * After a failed sync the page cache holds frames that the disk lacks. A checkpoint of those could
  * not be completed after a power cut. The database needs no such care: all frames are copied again.
+ * A predecessor has had no failed sync, or it would have exited.
  */
 static void drop_cached_wal(const struct store *s)
 {
@@ -172,6 +173,7 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
     if (error == 0) {
         batch_saved(s, &state);
         store_publish(s, &state);
+        s->wal_pages = vfs_wal_pages(s->writer.db);
         s->garbage = true; /* maybe: store_reclaim() finds out */
         error = readers_open(&s->readers, s->path);
     }
@@ -218,7 +220,8 @@ int store_open(const struct store_options *options, struct store **out, char why
     s->changes.capture = capture_open(&s->options);
     snprintf(s->path, sizeof(s->path), "%s/store.db", options->dir);
     overwrite_in_place(options->dir);
-    drop_cached_wal(s);
+    if (!options->handover)
+        drop_cached_wal(s);
     error = open_writer(s, why);
     if (error == 0)
         error = open_rest(s, why);
@@ -241,6 +244,18 @@ int store_open_snapshot(const char *path, struct store **out)
     return error;
 }
 
+void store_prepare_handover(struct store *s)
+{
+    checkpoint_prefetch(s->checkpoint);
+}
+
+/* The successor could not start before an installed state is synced. */
+void store_begin_handover(struct store *s)
+{
+    if (!s->installing)
+        checkpoint_leave(s->checkpoint);
+}
+
 void store_save_orphans(struct store *s, struct handover *h)
 {
     orphans_save(s->orphans, h);
@@ -251,7 +266,8 @@ void store_close(struct store *s)
     store_scrub_cancel(s);
     (void)batch_save(s); /* what cannot be is in the Raft log still */
     readers_close(s->readers);
-    checkpoint_close(s->checkpoint);
+    if (!checkpoint_close(s->checkpoint)) /* the last connection would run one itself */
+        sqlite3_db_config(s->writer.db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
     cache_close(s->cache);
     orphans_close(s->orphans);
     if (s->writer.db)

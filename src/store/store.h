@@ -43,6 +43,14 @@ int store_open(const struct store_options *options, struct store **out, char why
  */
 int store_open_snapshot(const char *path, struct store **out);
 
+/*
+ * A restart in place, during which the node is silent and must not wait for its disk. Preparing,
+ * while it still serves, caches what the successor will read. After the beginning, store_sync() and
+ * store_close() leave a long write-ahead log to the successor; the former gives -ECANCELED.
+ */
+void store_prepare_handover(struct store *store);
+void store_begin_handover(struct store *store);
+
 /* Adds the orphans to a handover; only store_close() may follow. */
 void store_save_orphans(struct store *store, struct handover *h);
 

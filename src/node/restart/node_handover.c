@@ -154,6 +154,7 @@ bool node_prepare_restart(struct node *n, bool rereads)
             "files in %.300s are lost, and a successor would need them: see health:", n->dir.path);
     } else if (ask_successor(n, rereads, answer) == 0) {
         report_info("restarting in place: raftfs %s to %s", build_text, answer);
+        store_prepare_handover(n->store);
         if (!n->mount || mount_suspend(n->mount, answer) == 0)
             return true;
     }

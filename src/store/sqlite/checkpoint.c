@@ -16,6 +16,11 @@
  * until the next one. That is the time to start shadows (shadow.h), and to give free pages back to
  * the disk (holes.h). The latter not before feature level 1: the node may be put back to release
  * 7478b5e, whose snapshots copy free pages, too, and which takes a hole for damage.
+ *
+ * During a restart in place the node is silent, so neither process moves a long log then. The one
+ * that leaves abandons its round, as a crash would, and its successor *inherits* the log. That one
+ * must move all of it again, though it may be at its limit already. So until then the log may grow
+ * by a small part of what has been moved, and no change waits for the whole.
  */
 #include "store/sqlite/checkpoint.h"
 
@@ -49,6 +54,8 @@ enum {
     GENTLE_PAGES = CHECKPOINT_PAGES / 4, /* may come during a gentle first round */
     SECOND_PAGES = CHECKPOINT_PAGES,     /* the most that is left to a second round */
     PROGRESS_PAGES = 64,                 /* are moved before the apply thread is woken */
+    PARTING_PAGES = 256,                 /* the most that is moved before a restart in place */
+    INHERITED_GROWTH_DIVISOR = 8,
     SECOND_WAIT_MS = 10,
     WAIT_MS = 10, /* before SQLite is asked anew */
     FREED_RETRY_MS = 100,
@@ -72,6 +79,7 @@ struct checkpoint {
     int max_pages;
     const struct store_options *options;
     bool corrupt; /* the WAL index; owned with the connection */
+    bool write_back_failed; /* likewise. Only this process's next sync of the log would tell */
     struct ballast *ballast;
     const _Atomic(uint64_t) *saved_index;
     const _Atomic(uint32_t) *level; /* the feature level */
@@ -81,6 +89,8 @@ struct checkpoint {
     atomic_int moved_pages;  /* of them, into the database */
     atomic_int synced_pages; /* of them, written back by first rounds */
     atomic_int moving_pages; /* written to the database by the round in progress */
+    atomic_int inherited_pages; /* 0 after the first round */
+    atomic_bool is_leaving;
     _Atomic(uint64_t) blocked_count;
     struct shadows shadows;
     atomic_int shadow_tries;
@@ -121,6 +131,11 @@ static int64_t waiting_bytes(const struct checkpoint *c)
     return pages > 0 ? (int64_t)pages * VFS_PAGE_BYTES : 0;
 }
 
+static bool abandons(const struct checkpoint *c)
+{
+    return c->is_leaving && c->pages - c->moved_pages > PARTING_PAGES;
+}
+
 /*
  * Transactions have read outdated pages, and later checkpoints would skip frames. Every checksum is
  * right all the same, so the verdict is recorded for the next start.
@@ -157,7 +172,8 @@ static bool may_take_all_ballast(const struct checkpoint *c)
 
 /*
  * One checkpoint. 0 if all of the write-ahead log is in the database now, -EBUSY if somebody still
- * reads what stood there before, or another negative errno, reported.
+ * reads what stood there before, -ECANCELED if it is abandoned, or another negative errno,
+ * reported.
  */
 static int run(struct checkpoint *c, int mode)
 {
@@ -166,12 +182,16 @@ static int run(struct checkpoint *c, int mode)
     int copied = 0;
     if (c->corrupt)
         return -EUCLEAN;
+    if (abandons(c) && !c->write_back_failed)
+        return -ECANCELED;
     bool takes_all = may_take_all_ballast(c);
     int rc;
     do
         rc = sqlite3_wal_checkpoint_v2(c->sql.db, "main", mode, &pages, &copied);
     while (rc == SQLITE_FULL && takes_all && ballast_release(c->ballast));
     c->moving_pages = 0;
+    if (rc == SQLITE_INTERRUPT)
+        return -ECANCELED;
     if (rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY) {
         report_failure(c);
         return sql_errno(rc);
@@ -204,6 +224,8 @@ static void before_page_write(void *ctx, uint64_t number)
 {
     struct checkpoint *c = ctx;
     shadows_save_page(&c->shadows, number);
+    if (abandons(c))
+        sqlite3_interrupt(c->sql.db);
     if (++c->moving_pages % PROGRESS_PAGES == 0)
         announce_progress(c);
 }
@@ -212,8 +234,8 @@ static void before_page_write(void *ctx, uint64_t number)
 static void write_back(struct checkpoint *c)
 {
     int64_t at = (int64_t)c->moved_pages * WAL_FRAME_BYTES / VFS_PAGE_BYTES * VFS_PAGE_BYTES;
-    while (at / WAL_FRAME_BYTES < c->pages && !c->pace.hurry) {
-        at += pace_write_back_piece(c->log_fd, at, &c->pace);
+    while (at / WAL_FRAME_BYTES < c->pages && !c->pace.hurry && !abandons(c)) {
+        c->write_back_failed |= !pace_write_back_piece(c->log_fd, &at, &c->pace);
         c->synced_pages = (int)(at / WAL_FRAME_BYTES);
         announce_progress(c);
     }
@@ -286,6 +308,7 @@ static int run_round(struct checkpoint *c, bool second)
     pthread_mutex_unlock(&c->lock);
     int status = second ? second_round(c, pages) : first_round(c);
     pthread_mutex_lock(&c->lock);
+    c->inherited_pages = 0;
     c->covered_pages = status == 0 || status == -EBUSY ? c->moved_pages : INT_MAX;
     if (status == -EBUSY)
         list_splice(&c->shadow_requests, &requests);
@@ -432,8 +455,14 @@ int checkpoint_open(struct checkpoint **out, const char *path, const struct stor
     c->saved_index = saved_index;
     c->level = level;
     c->from_pages = CHECKPOINT_PAGES;
-    /* What recovery found may be in the page cache only: make it durable before it is counted. */
-    run(c, SQLITE_CHECKPOINT_PASSIVE);
+    /* What recovery found may be in the page cache only: it is not durable before a checkpoint. */
+    c->pages = vfs_wal_pages(c->sql.db);
+    if (options->handover && c->pages > PARTING_PAGES) {
+        c->inherited_pages = c->due_pages = c->pages;
+        c->due = true;
+    } else {
+        run(c, SQLITE_CHECKPOINT_PASSIVE);
+    }
     pthread_mutex_init(&c->lock, NULL);
     pthread_cond_init(&c->changed, NULL);
     c->path = memory_strdup(path);
@@ -505,6 +534,9 @@ static bool is_ahead(const struct checkpoint *c, int pages)
 {
     int moved = c->moved_pages, synced = c->synced_pages;
     int done = ((synced > moved ? synced : moved) + moved + c->moving_pages) / 2;
+    int inherited = c->inherited_pages;
+    if (inherited && pages - inherited <= done / INHERITED_GROWTH_DIVISOR)
+        return false;
     return pages - done > c->max_pages - pages;
 }
 
@@ -522,9 +554,9 @@ static void await_progress(struct checkpoint *c)
 /* Under the lock, which it gives up meanwhile. */
 static void throttle(struct checkpoint *c, int pages)
 {
-    bool to_the_end = pages >= c->max_pages || (c->due && c->second);
+    bool to_the_end = !c->inherited_pages && (pages >= c->max_pages || (c->due && c->second));
     c->pace.hurry = to_the_end;
-    while ((c->due || c->running) && (to_the_end || is_ahead(c, pages)))
+    while ((c->due || c->running) && !c->is_leaving && (to_the_end || is_ahead(c, pages)))
         await_progress(c);
     c->pace.hurry = false;
 }
@@ -645,21 +677,39 @@ uint64_t checkpoint_blocked_count(const struct checkpoint *c)
     return atomic_load(&c->blocked_count);
 }
 
-void checkpoint_close(struct checkpoint *c)
+void checkpoint_prefetch(struct checkpoint *c)
+{
+    enum { PIECE_BYTES = 64 * 1024 };
+    char piece[PIECE_BYTES];
+    for (off_t at = 0; at < (off_t)c->pages * WAL_FRAME_BYTES; at += PIECE_BYTES)
+        if (pread(c->log_fd, piece, PIECE_BYTES, at) <= 0)
+            return; /* the successor finds out what that means */
+}
+
+void checkpoint_leave(struct checkpoint *c)
+{
+    pthread_mutex_lock(&c->lock);
+    c->is_leaving = true;
+    pthread_cond_broadcast(&c->changed);
+    pthread_mutex_unlock(&c->lock);
+}
+
+bool checkpoint_close(struct checkpoint *c)
 {
     if (!c)
-        return;
+        return true;
     pthread_mutex_lock(&c->lock);
     c->closing = true;
     c->pace.gentle = false;
     pthread_cond_broadcast(&c->changed);
     pthread_mutex_unlock(&c->lock);
     pthread_join(c->thread, NULL);
-    run(c, SQLITE_CHECKPOINT_TRUNCATE);
+    bool has_run = run(c, SQLITE_CHECKPOINT_TRUNCATE) != -ECANCELED;
     close_connection(c);
     pthread_cond_destroy(&c->changed);
     pthread_mutex_destroy(&c->lock);
     shadows_destroy(&c->shadows);
     memory_free(c->path);
     memory_free(c);
+    return has_run;
 }

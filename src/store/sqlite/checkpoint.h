@@ -95,7 +95,16 @@ uint64_t checkpoint_durable_index(const struct checkpoint *c); /* any thread */
 /* How many checkpoints a reader of an old state has kept from completing. Any thread. */
 uint64_t checkpoint_blocked_count(const struct checkpoint *c);
 
-/* A last checkpoint, and the end of the thread. */
-void checkpoint_close(struct checkpoint *c);
+/* Reads the write-ahead log into the page cache. Any thread that may wait. */
+void checkpoint_prefetch(struct checkpoint *c);
+
+/*
+ * A successor will take over. From now on the apply thread waits for no checkpoint, and one that
+ * has much to move ends with -ECANCELED. Any thread.
+ */
+void checkpoint_leave(struct checkpoint *c);
+
+/* A last checkpoint, and the end of the thread. False: the log is left to the successor. */
+bool checkpoint_close(struct checkpoint *c);
 
 #endif

@@ -28,17 +28,18 @@ void pace_rest_at(const struct pace *pace, uint64_t since_us)
         pace_rest(since_us);
 }
 
-int pace_write_back_piece(int fd, int64_t at, const struct pace *pace)
+bool pace_write_back_piece(int fd, int64_t *at, const struct pace *pace)
 {
     uint64_t since_us = clock_mono_us();
     int piece = pace_piece_bytes(pace);
-    sync_file_range(fd, at, piece, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+    int status = sync_file_range(fd, *at, piece, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
     pace_rest_at(pace, since_us);
-    return piece;
+    *at += piece;
+    return status == 0;
 }
 
 void pace_write_back(int fd, int64_t bytes, const struct pace *pace)
 {
     for (int64_t at = 0; at < bytes && !pace->hurry;)
-        at += pace_write_back_piece(fd, at, pace);
+        pace_write_back_piece(fd, &at, pace);
 }

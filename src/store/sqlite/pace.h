@@ -42,7 +42,7 @@ void pace_rest_at(const struct pace *pace, uint64_t since_us);
  */
 void pace_write_back(int fd, int64_t bytes, const struct pace *pace);
 
-/* The same for one piece at this offset. Returns its size. */
-int pace_write_back_piece(int fd, int64_t at, const struct pace *pace);
+/* The same for one piece at *at, which is moved to its end. False: it has failed. */
+bool pace_write_back_piece(int fd, int64_t *at, const struct pace *pace);
 
 #endif

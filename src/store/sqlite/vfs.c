@@ -553,6 +553,18 @@ void vfs_set_quiet(sqlite3 *db)
     sqlite3_file_control(db, "main", CONTROL_QUIET, NULL);
 }
 
+/* SQLite tells that only after a commit or a checkpoint. */
+int vfs_wal_pages(sqlite3 *db)
+{
+    enum { REGION_BYTES = 32768, MX_FRAME_WORD = 4 }; /* sqlite.org/walformat.html */
+    struct vfs_file *f = NULL;
+    void volatile *index = NULL;
+    sqlite3_file_control(db, "main", SQLITE_FCNTL_FILE_POINTER, (void *)&f);
+    if (f->shm.shm)
+        shm_map(&f->shm, f->path, 0, REGION_BYTES, &index);
+    return index ? (int)((const volatile uint32_t *)index)[MX_FRAME_WORD] : 0;
+}
+
 uint64_t vfs_transfers(void)
 {
     return transfers;

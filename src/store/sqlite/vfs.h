@@ -73,6 +73,9 @@ void vfs_set_quiet(sqlite3 *db);
  */
 int vfs_take_write_error(int status);
 
+/* The pages that are committed to the write-ahead log. Once it has read, and while none writes. */
+int vfs_wal_pages(sqlite3 *db);
+
 /* When the disk last failed to read a database, on clock_mono_us(); 0: never. Any thread. */
 uint64_t vfs_read_failed_us(void);
 
