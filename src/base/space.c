@@ -66,10 +66,15 @@ uint64_t space_log_share(uint64_t disk_bytes)
     return eighth_of(disk_bytes, 32 * SPACE_MIB);
 }
 
-/* As much again stays free, for the store to apply it. */
+/* As much again stays free, for the store to apply it; on a small disk, the WAL's share. */
 bool space_allows_segment(struct disk_space disk, uint64_t bytes)
 {
-    return disk.total_bytes == 0 || disk.free_bytes > 2 * bytes;
+    return disk.total_bytes == 0 || disk.free_bytes > bytes + min_of(bytes, space_wal_share(disk));
+}
+
+bool space_is_too_small(struct disk_space disk)
+{
+    return disk.total_bytes > 0 && disk.total_bytes < SPACE_LEAST_DISK_BYTES;
 }
 
 bool space_allows_snapshot(struct disk_space disk, uint64_t tree_bytes)

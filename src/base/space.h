@@ -47,6 +47,9 @@ enum {
     SPACE_PACKED_BYTES = 2 * SPACE_MIB,
 
     SPACE_START_BYTES = 8 * SPACE_MIB, /* free space that a node needs to start */
+
+    /* A member's three segments, its ballast and its WAL, and a few MiB for the tree. */
+    SPACE_LEAST_DISK_BYTES = 96 * SPACE_MIB,
 };
 
 /* ---- The store ---- */
@@ -76,6 +79,9 @@ uint64_t space_log_share(uint64_t disk_bytes);
 
 /* Whether a segment may be preallocated. */
 bool space_allows_segment(struct disk_space disk, uint64_t bytes);
+
+/* Whether a member's log may find no room for its next segment even beside an empty tree. */
+bool space_is_too_small(struct disk_space disk);
 
 /* ---- Snapshots ---- */
 

@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "base/map.h"
+#include "base/report.h"
+#include "base/space.h"
 #include "daemon/mount_slot.h"
 #include "node/clients/clients.h"
 #include "node/history/recorder.h"
@@ -147,12 +149,23 @@ static int make_directory(struct node *n)
 
 /* ---- Any directory ---- */
 
+static void warn_of_small_disk(const struct node *n)
+{
+    struct disk_space disk = disk_space(n->dir.path);
+    if (space_is_too_small(disk))
+        report_warn("the disk of %s is too small: it has %ju MiB, and below %d MiB changes can fail "
+                    "with ENOSPC even if the tree is empty. Move the data directory to a larger one",
+                    n->dir.path, (uintmax_t)(disk.total_bytes / SPACE_MIB),
+                    SPACE_LEAST_DISK_BYTES / SPACE_MIB);
+}
+
 /* Log and store, made where the directory is new. */
 int node_open_directory(struct node *n)
 {
     char log[NODE_PATH_BYTES];
     const struct node_options *o = n->options;
     node_path(n, "log", log);
+    warn_of_small_disk(n);
     raft_log_make_room(log);
     snapshot_set_own_cluster(n->dir.identity.cluster);
     bool unmade = datadir_is_unmade(&n->dir);

@@ -13,6 +13,7 @@
 
 #include "base/memory.h"
 #include "base/shrink.h"
+#include "base/space.h"
 #include "base/thread.h"
 #include "raft/log/log_state.h"
 
@@ -273,11 +274,24 @@ void raft_log_compact(struct raft_log *log, uint64_t index)
     pthread_mutex_unlock(&log->lock);
 }
 
+/* Whether there is room for the next segment only in place of an old one. */
+static bool lacks_one_segment(const struct raft_log *log)
+{
+    uint32_t bytes = log->options.segment_bytes;
+    struct disk_space disk = disk_space(log->dir);
+    if (space_allows_segment(disk, bytes))
+        return false;
+    disk.free_bytes += bytes;
+    return space_allows_segment(disk, bytes);
+}
+
 uint64_t raft_log_old_index(struct raft_log *log)
 {
+    bool lacks_one = lacks_one_segment(log);
     pthread_mutex_lock(&log->lock);
     uint32_t count = log->segment_count;
-    uint32_t kept = count == 2 && log->full && !log->has_reserve ? 1 : 2;
+    bool needs_other = (log->full && !log->has_reserve) || (lacks_one && !log->has_spare);
+    uint32_t kept = count == 2 && needs_other ? 1 : 2;
     uint64_t index = count > kept ? log->segments[count - kept].before : 0;
     pthread_mutex_unlock(&log->lock);
     return index;

@@ -181,7 +181,7 @@ int64_t raft_log_room_bytes(struct raft_log *log);
 
 /*
  * The last entry that is not in the newest two segments, or in the newest one if the other is
- * needed as a reserve; 0: there are no more. Any thread.
+ * needed as a reserve, or its space for the next one; 0: there are no more. Any thread.
  */
 uint64_t raft_log_old_index(struct raft_log *log);
 
