@@ -9,6 +9,7 @@ import contextlib
 import itertools
 import os
 import pathlib
+import random
 import subprocess
 import threading
 import time
@@ -27,6 +28,7 @@ MB_PER_S = 40
 DISK_MIB = 1280
 TREE_MIB = 96
 LOAD_MIB = 64  # the most that a load adds to the tree
+LISTED_KEYS = 3500  # each costs a seek
 WAL_MIB = 64 + 16
 # Its share of the disk; the tree, for a member that catches up; four segments that are in use or spare.
 LOG_MIB = DISK_MIB // 8 + TREE_MIB + LOAD_MIB + 4 * 16
@@ -38,6 +40,7 @@ def ctl(node, *args):
     r = subprocess.run([CTL, "-m", node.mount, "-t", str(LONG_S), *args], capture_output=True, text=True,
                        timeout=LONG_S)
     assert r.returncode == 0, r
+    return r.stdout
 
 
 def put(node, key, value):
@@ -76,9 +79,29 @@ def refused_commands(node, thread, i):
     assert attempt(node.mount, "if absent exists", "put refused " + "x" * (MIB - 100)).error == "ECANCELED"
 
 
+def many_readers(node, thread, i):
+    with open(node.path(f"volume/tree/{(thread + i) % TREE_MIB}"), "rb", buffering=0) as f:
+        assert len(f.read(MIB)) == MIB
+
+
+def long_listing(node, thread, i):
+    """Beside a writer, which fills the WAL meanwhile."""
+    if thread:
+        large_values(node, thread, i)
+    else:
+        assert ctl(node, "get", "--prefix", "keys/").count("keys/") == LISTED_KEYS
+
+
+def put_scattered_keys(node):
+    keys = random.Random(1).sample(range(LISTED_KEYS), LISTED_KEYS)
+    for part in range(14):
+        commit(node.mount, "mkdirs keys", *(f"put keys/{key} " + "v" * 3000 for key in keys[part::14]))
+
+
 # Their threads, and the least number of steps of all together.
 LOADS = {large_values: (8, 128), medium_values: (8, 2048), bursts_of_names: (2, 8), deletions: (1, 2),
-         refused_commands: (4, 400)}
+         refused_commands: (4, 400), many_readers: (3 * TREE_MIB, 6 * TREE_MIB), long_listing: (2, 128)}
+SEEK_MS = {many_readers: 1, long_listing: 8}
 
 
 # ---- Housekeeping, by the first member ----
@@ -223,6 +246,8 @@ def prepare(fleet, members, load, housekeeping, options):
         node.wait_quorum(len(members))
         node.wait_level()
     ctl(first, "volume", "create", "volume")
+    if load is long_listing:
+        put_scattered_keys(first)
     put_values(first, "volume/tree", TREE_MIB)
     if load is deletions:
         put_values(first, "old", LOAD_MIB)
@@ -255,6 +280,8 @@ def run_cell(fleet, count, load, housekeeping, options=()):
         background = stack.enter_context(contextlib.closing(Background()))
         os.symlink(str(MB_PER_S), rate)
         stack.callback(os.unlink, rate)
+        os.symlink(str(SEEK_MS.get(load, 0)), f"{rate}.seek")
+        stack.callback(os.unlink, f"{rate}.seek")
         for node in members[:2]:
             watch(background, node)
         for thread in range(threads):

@@ -32,6 +32,27 @@ class WrongClock:
         os.rename(f"{self.link}.new", self.link)
 
 
+class SlowDisk:
+    """Of a node that has not been started yet (tests/faults/slow_disk.c). It is fast at first."""
+
+    def __init__(self, node):
+        module = f"{os.path.dirname(MODULE)}/slow_disk.so"
+        assert os.path.exists(module), f"{module} is not built"
+        self.link = f"{node.data}.rate"
+        node.program = PLAIN  # nothing can be loaded before ASan's runtime
+        node.environment = {"LD_PRELOAD": module, "SLOW_DISK": self.link,
+                            "SLOW_DISK_UNCACHED": f"{node.data}/store.db"}
+
+    @contextlib.contextmanager
+    def limited(self, mb_per_s, seek_ms=0):
+        """With a seek time, no page of store.db is cached at first."""
+        with contextlib.ExitStack() as stack:
+            for link, value in (self.link, mb_per_s), (f"{self.link}.seek", seek_ms):
+                os.symlink(str(value), link)
+                stack.callback(os.unlink, link)
+            yield
+
+
 @contextlib.contextmanager
 def delayed_calls(node, call, seconds, paths=(), thread=None):
     """System calls on these paths, or by this thread. Gives a function: whether one has begun."""

@@ -17,7 +17,7 @@ foreach name : ['capabilities', 'command', 'plans', 'shm', 'shm-others', 'unsave
 endforeach
 
 # The tests with threads of their own, and those that keep the checkpointer busy.
-threaded = ['batch', 'cache-races', 'checkpoint', 'content', 'full', 'history', 'install', 'open', 'shadow',
+threaded = ['batch', 'cache-races', 'checkpoint', 'content', 'full', 'history', 'install', 'long-query', 'open', 'shadow',
   'snapshot', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'wal-reset']
 slow = ['cache', 'cache-races', 'confine', 'content', 'events', 'evict', 'expiry', 'feed', 'full',
   'garbage', 'garbage-whenever', 'install', 'lock-queue', 'locks', 'open',
@@ -31,7 +31,7 @@ also_unsaved = ['apply', 'cache-races', 'content', 'ephemeral', 'events', 'evict
 groups = [ # the fixtures, and the tests that use them
   [[], ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'checkpoint', 'content',
     'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'listings',
-    'lock-queue', 'locks', 'open', 'orphans', 'retention', 'rewrites', 'rot', 'saved-later', 'scrub',
+    'lock-queue', 'locks', 'long-query', 'open', 'orphans', 'retention', 'rewrites', 'rot', 'saved-later', 'scrub',
     'session', 'shadow', 'snapshot', 'transaction', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting',
     'wal-buffer', 'wal-reset', 'xattrs']],
   [['expiry_fixture.c'], ['ephemeral', 'expiry', 'setter']],

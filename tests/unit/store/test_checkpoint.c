@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * A disk with little space asks for a round at every tick. Such rounds, one after the other, starve
- * no caller and do not let the write-ahead log outgrow its limit.
+ * no caller and do not let the write-ahead log outgrow its limit. A restart in place waits
+ * for no round.
  */
 #include "harness.h"
 
+#include <stdio.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/handover.h"
 #include "store/sqlite/checkpoint.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
@@ -16,10 +19,15 @@ enum { MOST_REQUESTS = 20000 }; /* then they stop, so that a starved test fails 
 
 static atomic_bool is_low, is_full, is_near_limit, is_new_batch;
 static atomic_uint refusals;
+static atomic_bool holds_rounds; /* at their next write */
+static atomic_uint held_writes;
 
 /* A node's tick asks for a new round during each one. */
 ssize_t pwrite(int fd, const void *data, size_t bytes, off_t offset)
 {
+    if (holds_rounds && gettid() != getpid())
+        for (held_writes++; holds_rounds;)
+            usleep(1000);
     if (is_low)
         checkpoint_freed(store->checkpoint);
     if (is_near_limit && gettid() != getpid())
@@ -78,12 +86,94 @@ static void the_log_starts_over_between_rounds(void **state)
     assert_in_range(most_pages, 0, CHECKPOINT_MAX_PAGES + 4 * PIECE_PAGES);
 }
 
+enum { FILE_PAGES = CHECKPOINT_PAGES / 2 };
+
+static void put_large_file(void)
+{
+    static char piece[128 * VFS_PAGE_BYTES];
+    memset(piece, 'x', sizeof(piece));
+    assert_int_equal(do_put(STORE_ROOT_INO, "key", ""), 0);
+    uint64_t ino = result.attr.ino;
+    for (size_t at = 0; at < (size_t)FILE_PAGES * VFS_PAGE_BYTES; at += sizeof(piece))
+        assert_int_equal(do_write(ino, at, piece, sizeof(piece), 0), 0);
+}
+
+static off_t allocated_pages(const char *name)
+{
+    char path[128];
+    struct stat st;
+    snprintf(path, sizeof(path), "%s/%s", top, name);
+    return stat(path, &st) == 0 ? st.st_blocks * 512 / VFS_PAGE_BYTES : 0;
+}
+
+static void open_successor(void)
+{
+    struct store_options options;
+    char why[STORE_WHY_BYTES];
+    harness_open_options(&options, top, false);
+    options.handover = &(struct handover){0};
+    assert_int_equal(store_open(&options, &store, why), 0);
+}
+
+static void hold_a_round(void)
+{
+    held_writes = 0;
+    holds_rounds = true;
+    checkpoint_freed(store->checkpoint);
+    while (held_writes == 0)
+        usleep(1000);
+}
+
+static void a_long_log_is_left_to_the_successor(void **state)
+{
+    (void)state;
+    put_large_file();
+    uint64_t index = store_applied_index(store), before = fingerprint();
+    int pages = store->wal_pages;
+    hold_a_round();
+    store_begin_handover(store);
+    holds_rounds = false;
+    assert_int_equal(store_sync(store), -ECANCELED);
+    store_close(store);
+    assert_in_range(allocated_pages("store.db"), 1, FILE_PAGES / 4);
+
+    holds_rounds = true;
+    open_successor();
+    assert_int_equal(store->wal_pages, pages);
+    assert_int_equal(store_applied_index(store), index);
+    assert_int_equal(fingerprint(), before);
+    assert_int_equal(store_durable_index(store), 0);
+    assert_int_equal(do_put(STORE_ROOT_INO, "meanwhile", "value"), 0);
+    holds_rounds = false;
+    while (store_durable_index(store) < index) /* by itself */
+        usleep(1000);
+    harness_reopen();
+    assert_string_equal(content_of(ino_of(STORE_ROOT_INO, "meanwhile")), "value");
+    check_fingerprint();
+}
+
+/* An earlier release would move it while it is silent. */
+static void a_short_log_is_not_handed_over(void **state)
+{
+    (void)state;
+    assert_int_equal(do_put(STORE_ROOT_INO, "key", "value"), 0);
+    store_begin_handover(store);
+    store_close(store);
+    assert_int_equal(allocated_pages("store.db-wal"), 0);
+    open_successor();
+    assert_int_equal(store_durable_index(store), store_applied_index(store));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_caller_gets_its_turn_between_failing_rounds,
                                         harness_setup, harness_teardown),
         cmocka_unit_test_setup_teardown(the_log_starts_over_between_rounds, harness_setup,
+                                        harness_teardown),
+        cmocka_unit_test_setup_teardown(a_long_log_is_left_to_the_successor, harness_setup,
+                                        harness_teardown),
+        cmocka_unit_test_setup_teardown(a_short_log_is_not_handed_over, harness_setup,
                                         harness_teardown),
     };
     return cmocka_run_group_tests_name("checkpoint", tests, NULL, NULL);

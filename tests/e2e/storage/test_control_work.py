@@ -1,0 +1,131 @@
+# SPDX-License-Identifier: MIT
+"""Lock checks, writes and restarts do not wait behind bulk work on a slow disk.
+
+Each test shows an order of events: its bulk work would outlast the test, until the disk is fast again.
+"""
+import contextlib
+import fcntl
+import os
+import random
+import signal
+import struct
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from cluster import PATIENCE_S, readable
+from commands import CTL
+from faults import SlowDisk
+from locking import is_free, opened
+from restarts import await_request, eventually, proc_text, restart
+from transactions import commit
+
+MIB = 1 << 20
+READERS = 48
+OPTIONS = ["-o", f"history=off,scrub=off,timeout={PATIENCE_S}"]
+
+pytestmark = pytest.mark.common_paths
+
+
+@pytest.fixture(params=["member", "client"])
+def slow(fleet, request):
+    """A node and its disk."""
+    node = fleet.add()
+    disk = SlowDisk(node)
+    fleet.start_all(OPTIONS)
+    if request.param == "client":
+        node = fleet.new_client(fleet.volume("volume", "rw"))
+        disk = SlowDisk(node)
+        node.start(options=["-o", f"timeout={PATIENCE_S}"])
+        node.wait_healthy()
+    return node, disk
+
+
+def check_lock(fd):
+    """As `raftfsctl lock` does."""
+    answer = fcntl.fcntl(fd, fcntl.F_GETLK, struct.pack("hhqqi4x", fcntl.F_RDLCK, os.SEEK_SET, 0, 0, 0))
+    assert struct.unpack_from("h", answer) == (fcntl.F_UNLCK,)
+
+
+def empty_the_wal(node):
+    node.stop()
+    node.restart()
+    node.wait("health", lambda s: s["health"] == "ok")
+
+
+def count_waiting_threads():
+    return sum("request_wait_answer" in proc_text(f"/proc/self/task/{task}/wchan")
+               for task in os.listdir("/proc/self/task"))
+
+
+@pytest.mark.long
+@pytest.mark.repeats("member-False", "client-True")
+@pytest.mark.parametrize("restarts", [False, True])
+def test_small_requests_overtake_many_readers(slow, restarts):
+    node, disk = slow
+    value = "x" * MIB
+    for i in range(READERS):
+        node.write(f"large{i}", value)
+    empty_the_wal(node)
+    with contextlib.ExitStack() as stack:
+        files = [stack.enter_context(opened(node.path(f"large{i}"), os.O_RDONLY)) for i in range(READERS)]
+        lock = stack.enter_context(opened(node.path("lock")))
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        pool = stack.enter_context(ThreadPoolExecutor(READERS))
+        with disk.limited(1, seek_ms=1):
+            reads = [pool.submit(os.read, fd, MIB) for fd in files]
+            eventually("the reads", lambda: count_waiting_threads() + sum(r.done() for r in reads) >= READERS)
+            if restarts:
+                node.process.send_signal(signal.SIGUSR2)
+                node.hear("restarting in place")
+            check_lock(lock)
+            os.mkdir(node.path("new"))
+            assert "new" in os.listdir(node.mount) and node.status()["leader"] != "-"
+            check_lock(lock)
+            assert sum(read.done() for read in reads) < READERS * 2 // 3
+        assert all(read.result() == value.encode() for read in reads)
+        if restarts:
+            node.hear("restarted in place")
+        check_lock(lock)
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+def test_writes_overtake_a_long_listing(slow):
+    node, disk = slow
+    keys = random.Random(1).sample(range(1, 1000), 999)
+    for part in range(4):
+        commit(node.mount, "mkdirs keys", *(f"put keys/{key:04} " + "v" * 3000 for key in keys[part::4]))
+    commit(node.mount, "put keys/0000 first", "put keys/1000 first")
+    empty_the_wal(node)
+    argv = [CTL, "-m", node.mount, "-t", str(5 * PATIENCE_S), "get", "--prefix", "keys/"]
+    with contextlib.ExitStack() as stack:
+        with disk.limited(1000, seek_ms=60):
+            listing = stack.enter_context(subprocess.Popen(argv, stdout=subprocess.PIPE, text=True))
+            await_request(listing, node.path(".raft/txn"))
+            for i in range(90):  # more than the WAL holds
+                node.write("large", f"{i % 10}" * MIB)
+                commit(node.mount, f"put keys/0000 {i}", f"put keys/1000 {i}")
+            assert not readable(listing.stdout, 0)
+            assert os.path.getsize(f"{node.data}/store.db-wal") < 70 * MIB
+        lines = listing.communicate(timeout=PATIENCE_S)[0].splitlines()
+    assert lines[::2] == [f"keys/{key:04}" for key in range(1001)]
+    assert lines[1] == lines[-1] != "89" and set(lines[3:-1:2]) == {"v" * 3000}
+
+
+def test_a_restart_leaves_the_wal_for_later(slow):
+    node, disk = slow
+    value = "x" * (7 * MIB)  # no checkpoint is due yet
+    with opened(node.path("lock")) as lock, opened(node.path("lock")) as rival:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        node.write("large", value)
+        with disk.limited(1):
+            restart(node)
+            assert os.stat(f"{node.data}/store.db").st_blocks * 512 < len(value)
+            check_lock(lock)
+        assert not is_free(rival)
+    eventually("the checkpoint", lambda: os.stat(f"{node.data}/store.db").st_blocks * 512 > len(value))
+    node.kill()
+    node.restart()
+    assert node.read("large") == value
