@@ -4,6 +4,7 @@
 enum {
     STORE_RESERVE_BYTES = 4 * SPACE_MIB, /* for deletes, and for writes that are no change */
     INSTALL_COPIES = 2,                  /* the snapshot's file and the WAL (snapshot/install.c) */
+    EMPTY_MEMBER_BYTES = 84 * SPACE_MIB, /* what it needs to make its next segment */
     LARGEST_SHARE_BYTES = 1024 * SPACE_MIB,
     RECORDING_FREE_BYTES = 16 * SPACE_MIB,
     RECORDING_LEAD_BYTES = 8 * SPACE_MIB, /* before the next threshold; also the hysteresis */
@@ -88,6 +89,11 @@ bool space_allows_history(struct disk_space disk, uint64_t tree_bytes, uint64_t 
     uint64_t margin_bytes = eighth_of(disk.total_bytes, 48 * SPACE_MIB);
     return disk.total_bytes == 0 ||
            disk.free_bytes >= margin_bytes + max_of(tree_bytes, newest_bytes);
+}
+
+bool space_allows_two_snapshots(struct disk_space disk, uint64_t bytes)
+{
+    return disk.total_bytes == 0 || disk.total_bytes >= bytes + EMPTY_MEMBER_BYTES;
 }
 
 static bool recording_fits(struct disk_space disk, const struct space_recording *r, uint64_t bytes)

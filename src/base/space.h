@@ -91,6 +91,9 @@ bool space_allows_snapshot(struct disk_space disk, uint64_t tree_bytes);
 /* Whether those retained by -o keep may all stay. */
 bool space_allows_history(struct disk_space disk, uint64_t tree_bytes, uint64_t newest_bytes);
 
+/* Whether two of this total size leave a member enough to go on once its tree is deleted. */
+bool space_allows_two_snapshots(struct disk_space disk, uint64_t bytes);
+
 /* How much must be freed before one can be received and installed. */
 uint64_t space_missing_to_install(uint64_t free_bytes, uint64_t snapshot_bytes);
 

@@ -153,10 +153,11 @@ static void warn_of_small_disk(const struct node *n)
 {
     struct disk_space disk = disk_space(n->dir.path);
     if (space_is_too_small(disk))
-        report_warn("the disk of %s is too small: it has %ju MiB, and below %d MiB changes can fail "
-                    "with ENOSPC even if the tree is empty. Move the data directory to a larger one",
-                    n->dir.path, (uintmax_t)(disk.total_bytes / SPACE_MIB),
-                    SPACE_LEAST_DISK_BYTES / SPACE_MIB);
+        report_warn(
+            "the disk of %s is too small: it has %ju MiB, and below %d MiB changes can fail "
+            "with ENOSPC even if the tree is empty. Move the data directory to a larger one",
+            n->dir.path, (uintmax_t)(disk.total_bytes / SPACE_MIB),
+            SPACE_LEAST_DISK_BYTES / SPACE_MIB);
 }
 
 /* Log and store, made where the directory is new. */

@@ -121,7 +121,9 @@ static int look_over(struct snapshots *s, bool again, bool short_of_space)
     s->fault = fault;
     pthread_mutex_unlock(&s->lock);
     count = retention_prune(&s->options.retention, s->dir, all, count, again);
-    if (short_of_space && count > SNAPSHOT_KEPT)
+    bool crowds_out_log =
+        count == 2 && !space_allows_two_snapshots(disk_space(s->dir), all[0].bytes + all[1].bytes);
+    if ((short_of_space && count > SNAPSHOT_KEPT) || crowds_out_log)
         remove_oldest(s, &all[--count]);
     history_set(s->history, all, count);
     char name[SNAPSHOT_TIME_BYTES];

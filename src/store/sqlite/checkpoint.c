@@ -78,17 +78,17 @@ struct checkpoint {
     int file_fd; /* of the database */
     int max_pages;
     const struct store_options *options;
-    bool corrupt; /* the WAL index; owned with the connection */
+    bool corrupt;           /* the WAL index; owned with the connection */
     bool write_back_failed; /* likewise. Only this process's next sync of the log would tell */
     struct ballast *ballast;
     const _Atomic(uint64_t) *saved_index;
     const _Atomic(uint32_t) *level; /* the feature level */
     _Atomic(uint64_t) durable;
-    struct pace pace;        /* hurries while the apply thread waits */
-    atomic_int pages;        /* the log's, as the apply thread knows */
-    atomic_int moved_pages;  /* of them, into the database */
-    atomic_int synced_pages; /* of them, written back by first rounds */
-    atomic_int moving_pages; /* written to the database by the round in progress */
+    struct pace pace;           /* hurries while the apply thread waits */
+    atomic_int pages;           /* the log's, as the apply thread knows */
+    atomic_int moved_pages;     /* of them, into the database */
+    atomic_int synced_pages;    /* of them, written back by first rounds */
+    atomic_int moving_pages;    /* written to the database by the round in progress */
     atomic_int inherited_pages; /* 0 after the first round */
     atomic_bool is_leaving;
     _Atomic(uint64_t) blocked_count;

@@ -32,7 +32,8 @@ bool pace_write_back_piece(int fd, int64_t *at, const struct pace *pace)
 {
     uint64_t since_us = clock_mono_us();
     int piece = pace_piece_bytes(pace);
-    int status = sync_file_range(fd, *at, piece, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+    int status =
+        sync_file_range(fd, *at, piece, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
     pace_rest_at(pace, since_us);
     *at += piece;
     return status == 0;

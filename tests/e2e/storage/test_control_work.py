@@ -10,7 +10,7 @@ import random
 import signal
 import struct
 import subprocess
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 
 import pytest
 
@@ -18,11 +18,12 @@ from cluster import PATIENCE_S, readable
 from commands import CTL
 from faults import SlowDisk
 from locking import is_free, opened
-from restarts import await_request, eventually, proc_text, restart
+from restarts import await_request, eventually, try_restart
 from transactions import commit
 
 MIB = 1 << 20
 READERS = 48
+LAST_KEY = 3000
 OPTIONS = ["-o", f"history=off,scrub=off,timeout={PATIENCE_S}"]
 
 pytestmark = pytest.mark.common_paths
@@ -54,11 +55,6 @@ def empty_the_wal(node):
     node.wait("health", lambda s: s["health"] == "ok")
 
 
-def count_waiting_threads():
-    return sum("request_wait_answer" in proc_text(f"/proc/self/task/{task}/wchan")
-               for task in os.listdir("/proc/self/task"))
-
-
 @pytest.mark.long
 @pytest.mark.repeats("member-False", "client-True")
 @pytest.mark.parametrize("restarts", [False, True])
@@ -75,7 +71,7 @@ def test_small_requests_overtake_many_readers(slow, restarts):
         pool = stack.enter_context(ThreadPoolExecutor(READERS))
         with disk.limited(1, seek_ms=1):
             reads = [pool.submit(os.read, fd, MIB) for fd in files]
-            eventually("the reads", lambda: count_waiting_threads() + sum(r.done() for r in reads) >= READERS)
+            wait(reads, PATIENCE_S, FIRST_COMPLETED)  # the others are queued by then
             if restarts:
                 node.process.send_signal(signal.SIGUSR2)
                 node.hear("restarting in place")
@@ -94,23 +90,23 @@ def test_small_requests_overtake_many_readers(slow, restarts):
 @pytest.mark.repeats
 def test_writes_overtake_a_long_listing(slow):
     node, disk = slow
-    keys = random.Random(1).sample(range(1, 1000), 999)
-    for part in range(4):
-        commit(node.mount, "mkdirs keys", *(f"put keys/{key:04} " + "v" * 3000 for key in keys[part::4]))
-    commit(node.mount, "put keys/0000 first", "put keys/1000 first")
+    keys = random.Random(1).sample(range(1, LAST_KEY), LAST_KEY - 1)
+    for part in range(12):
+        commit(node.mount, "mkdirs keys", *(f"put keys/{key:04} " + "v" * 3000 for key in keys[part::12]))
+    commit(node.mount, "put keys/0000 first", f"put keys/{LAST_KEY} first")
     empty_the_wal(node)
     argv = [CTL, "-m", node.mount, "-t", str(5 * PATIENCE_S), "get", "--prefix", "keys/"]
     with contextlib.ExitStack() as stack:
-        with disk.limited(1000, seek_ms=60):
+        with disk.limited(1000, seek_ms=30):
             listing = stack.enter_context(subprocess.Popen(argv, stdout=subprocess.PIPE, text=True))
             await_request(listing, node.path(".raft/txn"))
             for i in range(90):  # more than the WAL holds
-                node.write("large", f"{i % 10}" * MIB)
-                commit(node.mount, f"put keys/0000 {i}", f"put keys/1000 {i}")
+                commit(node.mount, f"put keys/0000 {i}", f"put keys/{LAST_KEY} {i}",
+                       "put large " + str(i % 10) * 1000000)
             assert not readable(listing.stdout, 0)
             assert os.path.getsize(f"{node.data}/store.db-wal") < 70 * MIB
         lines = listing.communicate(timeout=PATIENCE_S)[0].splitlines()
-    assert lines[::2] == [f"keys/{key:04}" for key in range(1001)]
+    assert lines[::2] == [f"keys/{key:04}" for key in range(LAST_KEY + 1)]
     assert lines[1] == lines[-1] != "89" and set(lines[3:-1:2]) == {"v" * 3000}
 
 
@@ -121,7 +117,7 @@ def test_a_restart_leaves_the_wal_for_later(slow):
         fcntl.flock(lock, fcntl.LOCK_EX)
         node.write("large", value)
         with disk.limited(1):
-            restart(node)
+            assert try_restart(node.mount).returncode == 0
             assert os.stat(f"{node.data}/store.db").st_blocks * 512 < len(value)
             check_lock(lock)
         assert not is_free(rival)

@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 import pytest
 
 from cluster import PATIENCE_S, run, until_done
+from commands import CTL
 from disks import IMAGE_MIB, MIB, MKFS_OPTIONS, small_disks
 from faults import FaultyDisk
 from snapshots import OFTEN, fill, pause_for_snapshot
@@ -65,6 +66,41 @@ def once_there_is_space(change):
 
 def write_soon(node, key, value):
     once_there_is_space(lambda: node.write(key, value))
+
+
+def rewrite_one_key(node, mib):
+    value = "x" * (MIB // 2)
+    for _ in range(2 * mib):
+        write_soon(node, "key", value)
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+@pytest.mark.parametrize("mib, count", [(96, 1), (96, 3), (128, 1), (200, 1)])
+def test_deleting_makes_room_on_a_small_disk(cluster, mib, count):
+    """Neither old log segments nor snapshots of the deleted files keep the log from going on."""
+    nodes = [cluster.add() for _ in range(count)]
+    node = nodes[0]
+    with small_disks(cluster, nodes, mib):
+        cluster.start_all()
+        write_mib(node, "deleted", mib // 16)
+        for i in range(2):
+            write_soon(node, "key", str(i))
+            run(CTL, "-m", node.mount, "snapshot")
+        assert len(os.listdir(f"{node.data}/snapshots")) == (1 if mib == 96 else 2)
+        write_until_full(node, "big")
+        os.unlink(node.path("big"))
+        os.unlink(node.path("deleted"))
+        rewrite_one_key(node, 50)  # three segments
+        cluster.wait_equal()
+        assert not any("too small" in line for line in node.lines)
+
+
+def test_a_disk_that_is_too_small_gets_a_warning(cluster):
+    node = cluster.add()
+    with small_disks(cluster, [node], 64):
+        node.start()
+        node.hear(f"warning: the disk of {node.data} is too small: it has 64 MiB")
 
 
 def test_df_shows_what_can_be_written(three):
