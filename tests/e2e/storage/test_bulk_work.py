@@ -19,6 +19,7 @@ import pytest
 from cluster import PATIENCE_S, PLAIN
 from commands import CTL
 from disks import small_disks
+from restarts import try_restart
 from snapshots import first_index
 from transactions import attempt, commit
 
@@ -168,6 +169,12 @@ def restart(fleet):
     ctl(fleet.nodes[0], "restart")
 
 
+def restart_or_refusal(fleet):
+    """A restart waits only for half a minute, and a listing may take longer."""
+    r = try_restart(fleet.nodes[0].mount, "-t", str(LONG_S))
+    assert r.returncode == 0 or "keeps serving: requests were still in progress" in r.stderr, r
+
+
 HOUSEKEEPING = [snapshot, backup, scrub, catch_up, copy_for_a_client, restart]
 
 
@@ -306,6 +313,8 @@ def name_of(function):
 @pytest.mark.parametrize("housekeeping", HOUSEKEEPING, ids=name_of)
 @pytest.mark.parametrize("load", LOADS, ids=name_of)
 def test_no_program_fails_with_the_default_timeouts(fleet, load, housekeeping):
+    if (load, housekeeping) == (long_listing, restart):
+        housekeeping = restart_or_refusal
     run_cell(fleet, 3, load, housekeeping)
 
 
