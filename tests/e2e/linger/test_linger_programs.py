@@ -277,7 +277,6 @@ def test_a_directory_of_a_snapshot_stays_that_snapshot(lone, program):
 
 
 @pytest.mark.long
-@pytest.mark.old_kernel
 def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
     """Its notifier waits, unkillably, for the writeback of a page, which has no quorum."""
     node, other = start_pair()
