@@ -30,6 +30,12 @@ enum {
      * the number of requests that may wait for ever (request/allowance.c).
      */
     CONGESTION_THRESHOLD = 6144,
+    /*
+     * The most pages of one request, and the kernel's own limit. libfuse derives it from max_write,
+     * which gives 16 with pages of 64 KiB. But each buffer of a writev(2) takes a page, and an
+     * append that the kernel splits is not atomic.
+     */
+    REQUEST_PAGES = 256,
     LINE_BYTES = 256,
     DIRECT_IO_ALLOW_MMAP = 1 << 4, /* in flags2; since Linux 6.6 */
 };
@@ -184,6 +190,7 @@ static ssize_t pass_write(int fd, struct iovec *iov, int count, void *userdata)
         struct fuse_init_out *out = iov[1].iov_base;
         out->flags |= FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT;
         out->flags2 |= DIRECT_IO_ALLOW_MMAP;
+        out->max_pages = REQUEST_PAGES;
         m->answered = true;
     }
     return replier_write(m, iov, count);
@@ -257,10 +264,19 @@ static unsigned max_read_option(const char *options)
     return bytes;
 }
 
+/* With pages over 4 KiB, REQUEST_PAGES alone would let a READ exceed COMMAND_DATA_BYTES. */
+static unsigned max_read(const char *user_options)
+{
+    unsigned bytes = max_read_option(user_options);
+    bool is_bounded = (bytes > 0 && bytes <= COMMAND_DATA_BYTES) ||
+                      REQUEST_PAGES * getpagesize() <= COMMAND_DATA_BYTES;
+    return is_bounded ? bytes : COMMAND_DATA_BYTES;
+}
+
 /* libfuse mounts with nosuid unless told otherwise, and mount.raftfs lets no remount change it. */
 static void note_options(struct mount *m, const char *user_options)
 {
-    m->max_read = max_read_option(user_options);
+    m->max_read = max_read(user_options);
     m->has_set_ids = connection_has_option(user_options, "suid");
 }
 
@@ -273,6 +289,9 @@ static struct fuse_session *new_session(const char *user_options, struct mount *
     int n = snprintf(options, sizeof(options),
                      "-odefault_permissions,fsname=raftfs,subtype=raftfs%s%s%s",
                      everybody ? ",allow_other" : "", *user_options ? "," : "", user_options);
+    if (n < (int)sizeof(options) && max_read(user_options) != max_read_option(user_options))
+        n += snprintf(options + n, sizeof(options) - (size_t)n, ",max_read=%u",
+                      max_read(user_options));
     if (n >= (int)sizeof(options))
         return NULL;
     char *argv[] = {name, options, NULL};

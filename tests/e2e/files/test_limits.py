@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RARE
+from costs import requests_of
 from orders import fails_with, order
 from snapshots import files, newest
 
@@ -114,3 +115,19 @@ def test_a_list_of_attributes_is_whole_or_fails(cluster):
     with pytest.raises(OSError) as raised:
         os.listxattr(node.path("key"))
     assert raised.value.errno == errno.E2BIG
+
+
+@pytest.mark.old_kernel
+@pytest.mark.common_paths
+def test_the_size_of_an_atomic_append_does_not_depend_on_the_page_size(cluster):
+    """Another node's append can land between two requests."""
+    cluster.start(1)
+    (node,) = cluster.nodes
+    lines = [b"%d\n" % i for i in range(128)]
+    large = os.urandom(1020 * 1024)
+    with open(node.path("log"), "ab", buffering=0) as f:
+        assert requests_of(node, lambda: os.writev(f.fileno(), lines))["write"] == 1
+        for _ in range(3):
+            assert requests_of(node, lambda: f.write(large))["write"] == 1
+    with open(node.path("log"), "rb", buffering=0) as f:
+        assert f.read(4 << 20) == b"".join(lines) + 3 * large  # in one call, and not cut short
