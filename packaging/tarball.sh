@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# tarball.sh [DIRECTORY] - builds raftfs-VERSION-linux-ARCH.tar.gz there (default: build/tarball).
+# tarball.sh [-a ARCHITECTURE] [DIRECTORY] - builds raftfs-VERSION-linux-CPU.tar.gz there (default:
+# build/tarball). With -a and another Debian architecture, such as arm64, it cross-compiles; in-debian.sh
+# provides what that needs.
 #
 # The tarball is what `meson install` puts into /usr/local, with every library but glibc in
 # lib/raftfs, their licences, install.sh and the Containerfile. The programs find those libraries
@@ -16,27 +18,41 @@ umask 022
 
 die() { echo "tarball.sh: $*" >&2; exit 1; }
 
-[[ $# -le 1 && ${1:-} != -* ]] || { echo "usage: packaging/tarball.sh [DIRECTORY]" >&2 && exit 2; }
+architecture=
+[[ ${1:-} != -a || $# -lt 2 ]] || { architecture=$2 && shift 2; }
+[[ $# -le 1 && ${1:-} != -* ]] ||
+    { echo "usage: packaging/tarball.sh [-a ARCHITECTURE] [DIRECTORY]" >&2 && exit 2; }
 source=$(realpath "$(dirname "$0")/..")
 out=$(realpath -m "${1:-$source/build/tarball}")
 cd "$source"
 
 hash dpkg-query || die "this needs Debian 12, whose libraries and licences go into the tarball"
-hash meson objdump || die "first run: apt-get build-dep -y ."
+hash meson objdump dpkg-architecture || die "first run: apt-get build-dep -y ."
+native=$(dpkg --print-architecture)
+architecture=${architecture:-$native}
+triplet=$(dpkg-architecture --force --host-arch "$architecture" --query DEB_HOST_GNU_TYPE 2>/dev/null) ||
+    die "$architecture is no Debian architecture; try amd64 or arm64"
+hash "$triplet-gcc" || die "for a cross compiler, run this through: packaging/in-debian.sh $architecture"
+build=$out/meson-$architecture
 
 # stage: builds, and installs into $out/stage. The hardening flags are those of Debian's packages.
 stage() {
     # shellcheck disable=SC2016 # the loader expands it
-    local link='-Wl,-z,relro,-z,now,--disable-new-dtags,-rpath,$ORIGIN/../lib/raftfs'
-    [ -f "$out/meson/build.ninja" ] ||
-        meson setup "$out/meson" --prefix=/usr/local -Ddebug=false -Db_pie=true -Dtests=disabled \
+    local link='-Wl,-z,relro,-z,now,--disable-new-dtags,-rpath,$ORIGIN/../lib/raftfs' cross=()
+    if [ "$architecture" != "$native" ]; then
+        mkdir -p "$out"
+        meson env2mfile --cross --debarch "$architecture" -o "$build.ini"
+        cross=(--cross-file "$build.ini")
+    fi
+    [ -f "$build/build.ninja" ] ||
+        meson setup "$build" "${cross[@]}" --prefix=/usr/local -Ddebug=false -Db_pie=true -Dtests=disabled \
             -Dc_args='-fstack-protector-strong -D_FORTIFY_SOURCE=2' -Dc_link_args="$link" ||
         die "meson cannot configure the build; to install what it needs: apt-get build-dep -y ."
     rm -rf "$out/stage"
-    meson install -C "$out/meson" --quiet --destdir "$out/stage"
+    meson install -C "$build" --quiet --destdir "$out/stage"
     for program in raftfs-http raftfs-csi; do
         [ -x "$out/stage/usr/local/bin/$program" ] ||
-            die "$program was not built; run apt-get build-dep -y . and remove $out/meson"
+            die "$program was not built; run apt-get build-dep -y . and remove $build"
     done
 }
 
@@ -48,10 +64,20 @@ package_of() {
         die "$1 is from no Debian package, so its licence is unknown"
 }
 
+# needed_by FILE...: the paths of all libraries that they load, but glibc's. ldd would have to run them.
+needed_by() {
+    local name path
+    for name in $(objdump --private-headers "$@" | awk '$1 == "NEEDED" { print $2 }' | sort -u); do
+        path=/usr/lib/$triplet/$name
+        [ -e "$path" ] || path=/lib/$triplet/$name
+        [[ $(package_of "$path") = libc6:* ]] || { echo "$path" && needed_by "$path"; }
+    done
+}
+
 # add_libraries: with their licences, and the source package of each.
 add_libraries() {
     local licences=$top/share/doc/raftfs/licenses libraries library package text
-    libraries=$(ldd "$top"/bin/* | awk '$2 == "=>" { print $3 }' | sort -u)
+    libraries=$(needed_by "$top"/bin/* | sort -u)
     install -D -m 644 LICENSE "$licences/raftfs"
     cat >"$licences/README" <<'EOF'
 The files in lib/raftfs are unmodified copies from Debian's packages. You may replace them with
@@ -64,7 +90,6 @@ library, copyright file, source PACKAGE=VERSION:
 EOF
     for library in $libraries; do
         package=$(package_of "$library")
-        [ "${package%:*}" != libc6 ] || continue
         install -D -m 644 "$library" "$top/lib/raftfs/${library##*/}"
         install -m 644 "/usr/share/doc/${package%:*}/copyright" "$licences/${package%:*}"
         printf '%-22s %-18s %s\n' "${library##*/}" "${package%:*}" \
@@ -78,7 +103,7 @@ EOF
 
 stage
 version=$(sed -n "s/^  version: '\(.*\)',\$/\1/p" meson.build)
-name=raftfs-$version-linux-$(uname -m)
+name=raftfs-$version-linux-${triplet%%-*}
 top=$out/$name
 rm -rf "$top" "$top".tar.gz{,.sha256}
 mv "$out/stage/usr/local" "$top"
