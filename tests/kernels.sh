@@ -8,21 +8,25 @@
 # build/kernels, and not installed.
 #
 # The guest sees this machine's root directory read-only, under a writable overlay, so it runs the
-# programs and the build that are here. It has no network. What it writes to /results stays, in
-# build/kernels/results.
+# programs and the build that are here. What it writes to /results stays, in build/kernels/results.
+#
+# The KERNELs `arm64` (6.1) and `arm64-16k` (6.12, with pages of 16 KiB) are those of the root directory
+# that arm64.sh has made, and the guest sees that one. Set RAFTFS to build/arm64/src/raftfs.
 #
 # COMMAND runs in the top directory of the source. Environment:
 #   RAFTFS         the daemon (default: build/none/src/raftfs)
 #   QEMU_ACCEL     kvm is much faster, where it works (default: tcg)
+#   QEMU_NIC       the guest's network card, as for QEMU's -nic (default: none)
 #   QEMU_LIMIT_S   a guest that runs for longer is stopped, and fails (default: no limit)
 set -euo pipefail
 cd -P "$(dirname "$0")/.."
 export LC_ALL=C.UTF-8 # apt-cache translates its output
 
 declare -A metapackages=([6.1]=linux-image-amd64 [6.12]=linux-image-6.12-amd64)
-modules=(virtio_pci virtio_blk 9pnet_virtio 9p crc32c_generic ext4 loop overlay fuse veth bridge)
+declare -A arm64_kernels=([arm64]='6.1.*-arm64' [arm64-16k]='6.12*-arm64-16k')
+modules=(virtio_pci virtio_blk virtio_net 9pnet_virtio 9p crc32c_generic ext4 loop overlay fuse veth bridge)
 results=build/kernels/results
-usage="usage: kernels.sh oldest|6.1|6.12|RELEASE... -- COMMAND..."
+usage="usage: kernels.sh oldest|6.1|6.12|arm64|arm64-16k|RELEASE... -- COMMAND..."
 patience_s=300
 
 die() { echo "kernels.sh: $*" >&2; exit 2; }
@@ -52,18 +56,33 @@ unpack() {
     depmod -b "$root" "$release"
 }
 
+# choose VERSION: also sets the guest's root directory, its machine and its console.
+choose() {
+    if [ -z "${arm64_kernels[$1]:-}" ]; then
+        unpack "$1"
+        system=/ console=ttyS0 machine=(qemu-system-x86_64 -accel "${QEMU_ACCEL:-tcg}" -cpu max)
+    else
+        root=$PWD/build/arm64-root
+        [ -f "$root/etc/passwd" ] || die "first run tests/arm64.sh"
+        release=$(find "$root/lib/modules" -maxdepth 1 -name "${arm64_kernels[$1]}" -printf %f)
+        system=$root console=ttyAMA0 machine=(qemu-system-aarch64 -machine virt -cpu neoverse-n1)
+    fi
+    command -v "${machine[0]}" >/dev/null || die "install ${machine[0]} first"
+}
+
 # make_initrd: of $release, in $work. Its init runs $job and prints the exit status.
 make_initrd() {
     local tree=$work/initrd module number=100
     rm -rf "$tree"
-    mkdir -p "$tree"/{bin,modules,dev,host,disk,new,kept}
-    cp /bin/busybox "$tree/bin/"
+    mkdir -p "$tree"/{bin,modules,dev,host,disk,new,lower/{system,clone}}
+    cp "$system/bin/busybox" "$tree/bin/"
     while read -r module; do
         number=$((number + 1))
         xz -dcf "$root/lib/modules/$module" >"$tree/modules/$number.ko"
     done < <(modprobe -d "$root" -S "$release" --show-depends -a "${modules[@]}" |
         awk '$1 == "insmod" && sub(".*/lib/modules/", "") && !seen[$1]++ { print $1 }')
     printf %s "$PWD" >"$tree/clone"
+    printf %s "$system" >"$tree/system"
     printf '%s\n' "cd ${PWD@Q}" "export RAFTFS=${RAFTFS@Q} RAFTFS_PATIENCE_S=$patience_s" \
         "export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TMPDIR=/scratch" "$job" >"$tree/job"
     cat >"$tree/init" <<'INIT'
@@ -74,10 +93,13 @@ mount -t devtmpfs dev /dev
 for module in /modules/*; do insmod "$module" 2>/dev/null || true; done # some need a CPU feature
 mount -t 9p -o ro,trans=virtio,version=9p2000.L,cache=loose,msize=512000 host /host
 mount -t ext4 /dev/vda /disk
-mkdir /disk/upper /disk/work && mkdir -m 1777 /disk/tmp
-mount -t overlay -o lowerdir=/host,upperdir=/disk/upper,workdir=/disk/work root /new
-clone=/new$(cat /clone)
-mount --bind "$clone" /kept # /run or /dev may hide it
+mkdir -m 1777 /disk/tmp
+overlay() {
+    mkdir -p "/disk/$1.upper" "/disk/$1.work" "$2"
+    mount --bind "/host$(cat "/$1")" "/lower/$1" # an option cannot have every path
+    mount -t overlay -o "lowerdir=/lower/$1,upperdir=/disk/$1.upper,workdir=/disk/$1.work" "$1" "$2"
+}
+overlay system /new
 mkdir -p /new/scratch && mount --bind /disk/tmp /new/scratch
 mkdir -p /new/results && mount -t 9p -o trans=virtio,version=9p2000.L results /new/results
 mount -t proc proc /new/proc
@@ -85,7 +107,7 @@ mount -t sysfs sys /new/sys
 mount -t devtmpfs dev /new/dev
 mount -t tmpfs run /new/run
 mkdir /new/dev/shm && mount -t tmpfs shm /new/dev/shm
-[ -d "$clone" ] || { mkdir -p "$clone" && mount --bind /kept "$clone"; }
+overlay clone "/new$(cat /clone)" # last, or /run or /dev could hide it
 ln -s /proc/self/fd /new/dev/fd
 chmod 666 /new/dev/fuse
 ip link set lo up
@@ -105,10 +127,10 @@ boot() {
     truncate -s 8G "$work/disk"
     mkfs.ext4 -q "$work/disk"
     timeout --foreground --verbose --kill-after 60 "${QEMU_LIMIT_S:-0}" \
-        qemu-system-x86_64 -accel "${QEMU_ACCEL:-tcg}" -cpu max -smp 2 -m 3G -nodefaults -no-reboot \
-        -display none -serial stdio -nic none \
+        "${machine[@]}" -smp 2 -m 3G -nodefaults -no-reboot \
+        -display none -serial stdio -nic "${QEMU_NIC:-none}" \
         -kernel "$root/boot/vmlinuz-$release" -initrd "$work/initrd.cpio" \
-        -append "console=ttyS0 quiet panic=-1 mitigations=off norandmaps" \
+        -append "console=$console quiet panic=-1 mitigations=off norandmaps" \
         -drive "file=$work/disk,format=raw,if=virtio,cache=unsafe" \
         -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
         -virtfs local,path=$results,mount_tag=results,security_model=none \
@@ -118,7 +140,7 @@ boot() {
 
 versions=()
 while [ $# -gt 0 ] && [ "$1" != -- ]; do
-    [[ $1 = oldest || $1 = *-amd64 || -n ${metapackages[$1]:-} ]] || die "$usage"
+    [[ $1 = oldest || $1 = *-amd64 || -n ${metapackages[$1]:-}${arm64_kernels[$1]:-} ]] || die "$usage"
     versions+=("$1")
     shift
 done
@@ -126,7 +148,7 @@ done
 shift
 job=${*@Q}
 
-for package in qemu-system-x86 busybox-static cpio kmod xz-utils e2fsprogs; do
+for package in busybox-static cpio kmod xz-utils e2fsprogs; do
     dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed ||
         die "install this Debian package first: $package"
 done
@@ -138,7 +160,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 failed=()
 for version in "${versions[@]}"; do
-    unpack "$version"
+    choose "$version"
     echo "== Linux $release"
     make_initrd
     boot "build/kernels/$version.log" || failed+=("$version")

@@ -358,7 +358,7 @@ run_all() {
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
 release_parts=(analyzer unit sim e2e repeats model sequences sweep matrix soak sqlite packages tarball
-    containers kubernetes clang consul kernel-{oldest,6.1,6.12}-{files,security})
+    download arm64 containers kubernetes clang consul kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
 seeded() {
@@ -446,6 +446,38 @@ release_tarball() {
     phase tarball packaging/tarball.sh
     phase tarball-sysroot conda "$PWD/build/conda/sysroot" sysroot_linux-64=2.34
     phase tarball-glibc tests/tarball/old_glibc.sh "$(tarball)" build/conda/sysroot
+}
+
+# The command of a release, from the commit HEAD.
+download() {
+    rm -rf build/download
+    PATH=$PWD/build/conda/download/bin:$PATH packaging/release.sh build/download registry.example.org/raftfs
+}
+
+build_download() {
+    phase download-programs conda "$PWD/build/conda/download" kubernetes-helm actionlint
+    phase download download
+}
+
+release_download() {
+    build_download
+    phase download-files tests/tarball/download.sh build/download
+    phase workflow build/conda/download/bin/actionlint
+}
+
+release_arm64() {
+    local files
+    mapfile -t files < <(grep -rl --include 'test_*.py' old_kernel tests/e2e)
+    install_packages qemu-system-arm
+    phase arm64-build tests/arm64.sh
+    export RAFTFS=build/arm64/src/raftfs
+    phase arm64-store tests/kernels.sh arm64-16k -- bash -c \
+        'printf "%s\n" build/arm64/tests/unit/store/test-* | grep -v "\.p$" | xargs -t -n 1 -P 2 env'
+    phase arm64-16k on_kernel arm64-16k old_kernel "${files[@]}"
+    phase arm64-4k on_kernel arm64 old_kernel "${files[@]}"
+    build_download
+    phase arm64-cluster tests/tarball/arm64.sh build/download
+    unset RAFTFS
 }
 
 release_containers() {
