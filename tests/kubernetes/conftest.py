@@ -20,6 +20,8 @@ def all_images(tmp_path_factory):
     top = tmp_path_factory.mktemp("images")
     built = Path(os.environ["RAFTFS"]).parent
     programs = [built / path for path in ("raftfs", "ctl/raftfsctl", "http/raftfs-http", "csi/raftfs-csi")]
+    # What the chart's scripts use is Debian's, as in the real image.
+    programs += [Path("/bin", name) for name in ("sh", "chmod", "chown", "grep", "ls", "mkdir", "timeout")]
     os.environ["PATH"] = f"{built}:{os.environ['PATH']}"
     controller = yaml.safe_load((CHART / "values.yaml").read_text())["controller"]
     idle = [PAUSE_IMAGE, controller["provisionerImage"], controller["resizerImage"]]

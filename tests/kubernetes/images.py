@@ -15,14 +15,14 @@ def output(*argv: str | Path) -> str:
 
 
 def make_root(root: Path, programs: list[Path]) -> None:
-    """BusyBox, and these programs with their libraries."""
-    for folder in "bin", "usr/local/bin", "tmp":
+    """BusyBox, and these programs with their libraries. They replace its commands of the same name."""
+    for folder in "bin", "tmp":
         (root / folder).mkdir(parents=True)
     shutil.copy("/bin/busybox", root / "bin")
-    for applet in set(output("/bin/busybox", "--list").split()) - {"busybox"}:
+    for applet in set(output("/bin/busybox", "--list").split()) - {"busybox", *(p.name for p in programs)}:
         (root / "bin" / applet).symlink_to("busybox")
     for program in programs:
-        output("install", "--strip", program, root / "usr/local/bin")
+        output("install", "--strip", program, root / "bin")
         for library in re.findall(r"(/\S+) \(0x", output("ldd", program)):
             output("cp", "--parents", "--dereference", library, root)
     output("chmod", "-R", "a+rX", root)
@@ -34,7 +34,7 @@ def save(root: Path, names: list[str], entry_point: list[str]) -> Path:
     with tarfile.open(fileobj=layer, mode="w") as tar:
         tar.add(root, ".")
     config = {"architecture": output("dpkg", "--print-architecture").strip(), "os": "linux",
-              "config": {"Entrypoint": entry_point, "Env": ["PATH=/usr/local/bin:/bin"]},
+              "config": {"Entrypoint": entry_point, "Env": ["PATH=/bin"]},
               "rootfs": {"type": "layers",
                          "diff_ids": [f"sha256:{hashlib.sha256(layer.getvalue()).hexdigest()}"]}}
     manifest = [{"Config": "config.json", "RepoTags": names, "Layers": ["layer.tar"]}]

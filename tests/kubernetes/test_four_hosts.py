@@ -125,6 +125,18 @@ def test_killed_daemons(user, load):
     assert load.starts() == starts
 
 
+def test_a_member_that_hangs_is_not_ready_and_its_pod_can_be_deleted(user, load):
+    starts, host = load.starts(), load.holder()
+    host.sh(f"kill -STOP {user.status(host)['pid']}")
+    eventually("its pod to be not ready", lambda: not has_condition(user.pods("member")[host.name], "Ready"))
+    pod = user.pods("member")[host.name]["metadata"]["name"]
+    assert "the member does not answer" in user.sh(f"kubectl -n raftfs events --for pod/{pod}")
+    user.sh(f"kubectl -n raftfs delete pod {pod} --grace-period 5")
+    user.await_health()
+    load.check()
+    assert load.starts() == starts
+
+
 def test_upgrading(user, load):
     starts, keepers, key = load.starts(), containers(user, "keeper"), user.key()
     user.get_chart(NEXT_VERSION)

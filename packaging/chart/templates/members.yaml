@@ -129,18 +129,24 @@ spec:
             - {name: HOST_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           # The member has a quorum, and has caught up: the listing waits for that. A rollout replaces
           # all pods that are not ready at once, so an election must not be enough to fail it.
+          # The runtime's time limit ends only the shell, and it then waits minutes for the children.
           readinessProbe:
             exec:
               command:
                 - /bin/sh
                 - -ec
                 - |
-                  raftfsctl -m /mnt/raft -t 1 wait
-                  ls /mnt/raft >/dev/null
-                  grep -qx 'keeper: standalone' /mnt/raft/.status ||
+                  ask() {
+                      timeout -s KILL 4 "$@" >/dev/null && return
+                      [ $? != 137 ] || { echo "the member does not answer"; exit 1; }
+                      return 1
+                  }
+                  ask raftfsctl -m /mnt/raft -t 1 wait
+                  ask ls /mnt/raft
+                  ask grep -qx 'keeper: standalone' /mnt/raft/.status ||
                       { echo "the keeper's pod on this host does not hold the mount"; exit 1; }
             periodSeconds: 10
-            timeoutSeconds: 10
+            timeoutSeconds: 15
             failureThreshold: 3
           resources:
             requests: {cpu: 10m, memory: 16Mi}
