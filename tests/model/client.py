@@ -22,6 +22,8 @@ from data import Record, Violation
 # EFAULT is how syscalls.Mapping reports a page that could not be read.
 FAULT_ERRORS = {errno.ENOTCONN, errno.ECONNABORTED, errno.EROFS, errno.ETIMEDOUT, errno.EIO,
                 errno.EFAULT}
+# A mount that lingers never goes away, but what only the dead daemon knew is stale.
+LINGER_ERRORS = FAULT_ERRORS - {errno.ENOTCONN, errno.ECONNABORTED} | {errno.ESTALE}
 SIGNAL_S = 0.01
 
 
@@ -43,13 +45,13 @@ class Event:
 class Client:
     """In the local directory `control` it reports its share of iterations, and is told to stop."""
 
-    def __init__(self, number: int, node: int, seed: int, control: str, share: int, faults: bool) -> None:
+    def __init__(self, number: int, node: int, seed: int, control: str, share: int, errors: set[int]) -> None:
         self.number = number
         self.node = node
         self.rng = random.Random(f"{seed} {number}")
         self.control = control
         self.share = share
-        self.faults = faults
+        self.errors = errors  # that a fault explains
         self.iterations = 0
         self.events: list[Event] = []
 
@@ -91,14 +93,14 @@ class Client:
 
     def _run_until_stopped(self, job: Callable[["Client"], None], directory: str) -> None:
         while True:
-            mounted = False
+            mounted = errno.ENOTCONN not in self.errors
             try:
                 os.chdir(directory)  # ENOENT between unmount and mount
                 mounted = True
                 job(self)
                 return
             except OSError as e:
-                if not self.faults or (mounted and e.errno not in FAULT_ERRORS):
+                if mounted and e.errno not in self.errors:
                     calls = " <- ".join(f.line or "" for f in traceback.extract_tb(e.__traceback__)[:0:-1])
                     raise Violation(f"unexpected error: node{self.node + 1}: {e} in {calls}") from None
             finally:

@@ -12,7 +12,7 @@ import tempfile
 import time
 from collections.abc import Callable
 
-from client import Client, Event
+from client import FAULT_ERRORS, LINGER_ERRORS, Client, Event
 from cluster import until_done
 from data import Violation, describe
 from nemesis import Fault
@@ -44,7 +44,7 @@ class Round:
         self.workload = WORKLOADS[seed % len(WORKLOADS)](self.setting)
         spread = rng.sample(range(NODES), rng.choice((1, 1, 2, 3, 3, 3)))
         self.nodes = [spread[i % len(spread)] for i in range(len(self.workload.jobs()))]
-        self.fault = Fault.draw(rng) if faults else None
+        self.fault = Fault.draw(rng, rig.lingers) if faults else None
         self.signals = rng.random() < 0.25
         self.directories = rig.new_directory()
 
@@ -83,8 +83,9 @@ class Round:
     def _run_jobs(self) -> list[Event]:
         control = tempfile.mkdtemp(dir=self.rig.top)
         workers = self.rig.workers(len(self.nodes))
+        errors = set() if not self.fault else LINGER_ERRORS if self.rig.lingers else FAULT_ERRORS
         for number, (worker, job, node) in enumerate(zip(workers, self.workload.jobs(), self.nodes)):
-            client = Client(number, node, self.seed, control, self.workload.ITERATIONS, self.setting.faults)
+            client = Client(number, node, self.seed, control, self.workload.ITERATIONS, errors)
             worker.submit(client.run, job, self.directories[node], self.signals)
         if self.fault:
             self.fault.inject(self.rig.cluster, self.setting.rng)

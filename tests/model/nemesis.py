@@ -5,9 +5,10 @@ import signal
 import time
 from typing import NamedTuple
 
-from cluster import Cluster
+from cluster import Cluster, Node
 
 ACTIONS = ["kill", "kill", "pause"]  # "partition" needs nodes in network namespaces
+KILLS = "kill", "linger"  # the latter with -o linger: the next daemon must take the mount over
 
 
 class Fault(NamedTuple):
@@ -17,9 +18,9 @@ class Fault(NamedTuple):
     for_s: float
 
     @staticmethod
-    def draw(rng: random.Random) -> "Fault":
+    def draw(rng: random.Random, lingers: bool) -> "Fault":
         """The longest outlasts an election, `timeout` and `lock_lease`."""
-        return Fault(rng.choice(ACTIONS),
+        return Fault("linger" if lingers else rng.choice(ACTIONS),
                      rng.choice(("leader", "leader", "follower", "follower", "two", "all")),
                      round(rng.uniform(0.1, 0.5), 2), rng.choice((0.05, 0.4, 0.4, 1.2, 4.5)))
 
@@ -28,9 +29,13 @@ class Fault(NamedTuple):
         nodes = rng.sample(cluster.nodes, len(cluster.nodes))
         victims = {"leader": [leader], "follower": [n for n in nodes if n is not leader][:1],
                    "two": nodes[:2], "all": nodes}[self.victims]
+        self.hit(cluster, victims)
+        cluster.wait_whole()
+
+    def hit(self, cluster: Cluster, victims: list[Node]) -> None:
         time.sleep(self.after_s)
         for node in victims:
-            if self.action == "kill":
+            if self.action in KILLS:
                 node.kill()
             elif self.action == "partition":
                 cluster.cut(node)
@@ -38,7 +43,7 @@ class Fault(NamedTuple):
                 node.process.send_signal(signal.SIGSTOP)
         time.sleep(self.for_s)
         for node in victims:
-            if self.action == "kill":
+            if self.action in KILLS:
                 node.respawn()
             elif self.action == "partition":
                 cluster.mend(node)
@@ -46,4 +51,5 @@ class Fault(NamedTuple):
                 node.resume()
         for node in victims:
             node.hear("serves")
-        cluster.wait_whole()
+            if self.action == "linger":
+                node.hear("took over the lingering mount")

@@ -3,8 +3,8 @@
 """
 on_clients.py [run.py's options] - the model test on three rw clients of one volume.
 
-Faults hit their three members, which are also partitioned. The phases with fencing and restarts
-are left out: they need the mounts to be members.
+Faults hit their three members, which are also partitioned; in the phase `lingering`, the clients are
+killed instead. The phases with fencing and restarts are left out: they need the mounts to be members.
 """
 import collections
 import itertools
@@ -43,6 +43,7 @@ class ClientRig(Rig):
         self.rare_seed = rare_seed
         self.stretched = stretched
         self.local = "consistency=local" in options
+        self.lingers = "linger=" in options
         self.patience = patience
         self.top = tempfile.mkdtemp(prefix="raftfs-model-")
         os.chmod(self.top, 0o755)
@@ -51,7 +52,8 @@ class ClientRig(Rig):
         self.counts = collections.Counter()
         fleet = Fleet(self.top)
         self.cluster = Mounts(fleet)
-        own = [option for option in options.split(",") if option.startswith(("timeout=", "consistency="))]
+        own = [option for option in options.split(",")
+               if option.startswith(("timeout=", "consistency=", "linger="))]
         try:
             fleet.add_namespaces(NODES)
             fleet.start_all(["-o", options])
@@ -67,7 +69,10 @@ class ClientRig(Rig):
 
 
 def inject(fault: Fault, mounts: Mounts, rng: random.Random) -> None:
-    inject_into_members(fault, mounts.fleet, rng)
+    if fault.action == "linger":
+        fault.hit(mounts, rng.sample(mounts.nodes, {"two": 2, "all": NODES}.get(fault.victims, 1)))
+    else:
+        inject_into_members(fault, mounts.fleet, rng)
     for client in mounts.nodes:
         client.wait_healthy()
 

@@ -24,6 +24,7 @@ class Rig:
         self.rare_seed = rare_seed
         self.stretched = stretched
         self.local = "consistency=local" in options
+        self.lingers = "linger=" in options
         self.patience = patience
         self.top = tempfile.mkdtemp(prefix="raftfs-model-")
         os.chmod(self.top, 0o755)  # for the other user

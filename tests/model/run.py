@@ -6,6 +6,7 @@ Phases:
   turns            processes take turns; each result is compared with a model and a local file system
   concurrent       processes run at once; their histories are checked afterwards
   faults           the same while nodes are killed and paused
+  lingering        the same with -o linger: the mounts outlive each kill -9
   fencing          a holder loses its lock with its node, and then tries every kind of change
   watchers         one node changes names and files; inotify on another must report the same
   restarts         concurrent, while the nodes restart in place: 10 times for each workload
@@ -60,6 +61,8 @@ PHASES = {
     "concurrent": Phase(concurrent_phase.run_seed, CALM, stretched=True),
     "faults": Phase(concurrent_phase.run_seed_with_faults, "timeout=2,lock_lease=3,snapshot=300",
                     stretched=True),
+    "lingering": Phase(concurrent_phase.run_seed_with_faults,
+                       "timeout=2,lock_lease=3,snapshot=300,linger=1h", stretched=True),
     "fencing": Phase(fencing_phase.run_seed, "timeout=2,lock_lease=3", stretched=False),
     "watchers": Phase(watcher_phase.run_seed, CALM, stretched=True),
     "restarts": Phase(restart_phase.run_seed, CALM, stretched=True),
@@ -161,7 +164,7 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
 def seeds_for(phase: str, first: int, args: argparse.Namespace) -> Iterable[int]:
     names = concurrent_phase.WORKLOAD_NAMES
     seeds = (seed for seed in itertools.count(first)
-             if phase not in ("concurrent", "faults")
+             if phase not in ("concurrent", "faults", "lingering")
              or args.workload in (None, names[seed % len(names)]))
     if not args.seconds:
         return itertools.islice(seeds, args.count)

@@ -51,6 +51,7 @@ static void take_turn(struct handle *handle)
     list_push_front(&m->rewriters, &handle->rewriter.of_mount);
     w->tick.expired = on_tick;
     timer_start(&m->timers, &w->tick, TIMER_50_MS);
+    handle_record(handle);
 }
 
 /*
@@ -96,6 +97,7 @@ static void give_up_turn(struct handle *handle)
     list_remove(&handle->rewriter.of_inode);
     list_remove(&handle->rewriter.of_mount);
     timer_stop(&w->tick);
+    handle_record(handle);
     end_unused_claim(handle->inode);
     pass_turn(handle->inode);
 }
@@ -242,6 +244,7 @@ void rewrite_end(struct handle *handle)
         handle->inode->chained_us = clock_mono_us();
     rewrite_step(&handle->rewriter.state, REWRITE_ON_END);
     drop_copy(handle);
+    handle_record(handle);
     if (!handle->rewriter.claiming) /* else its result does that */
         give_up_turn(handle);
     if (had_value)

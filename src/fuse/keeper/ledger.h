@@ -94,6 +94,8 @@ enum {
     LEDGER_FENCED = 1 << 1,
     LEDGER_DEFERRED = 1 << 2,
     LEDGER_REMOVED = 1 << 3, /* its file is an orphan */
+    LEDGER_REWRITE = 1 << 4, /* file/rewrite.h */
+    LEDGER_HAS_TURN = 1 << 5,
 };
 
 struct ledger_handle {

@@ -17,6 +17,9 @@
 
 enum { EXIT_MS = 2000, INTERRUPT_BIT = 1 };
 
+/* A rewrite's claim ends with its daemon, so the rest of its value could mix with another. */
+enum { STALE_STATES = LEDGER_DEFERRED | LEDGER_REMOVED | LEDGER_HAS_TURN };
+
 /* ---- Finding the mount ---- */
 
 static bool is_mounted_at(const char *mountpoint, uint64_t device)
@@ -153,6 +156,11 @@ static void add_handle(struct handover *h, const struct ledger_handle *was, bool
                                            .fenced = (was->state & LEDGER_FENCED) != 0};
     if (record.lost || !is_stale)
         handover_add(h, HANDOVER_HANDLE, record);
+    /* It takes the turn with its next write, which cannot tell that it may empty the file again. */
+    const struct handover_rewrite rewrite = {
+        .handle = was->id, .is_rewrite = true, .base_plain_changes = UINT32_MAX, .copy_lost = true};
+    if (!is_stale && (was->state & LEDGER_REWRITE))
+        handover_add(h, HANDOVER_REWRITE, rewrite);
 }
 
 static void wake_poller(int fuse_fd, uint64_t poller)
@@ -184,8 +192,7 @@ static void add_handles(struct takeover *t, int fuse_fd, struct history *history
             wake_poller(fuse_fd, was->poller);
         if (!nodeid_is_special(was->nodeid) && !map_find(&unanswered, was->opened_by) &&
             !map_find(&released, was->id))
-            add_handle(&t->handover, was,
-                       has_lost_snapshot || (was->state & (LEDGER_DEFERRED | LEDGER_REMOVED)));
+            add_handle(&t->handover, was, has_lost_snapshot || (was->state & STALE_STATES));
     }
     set_close(&unanswered);
     set_close(&released);

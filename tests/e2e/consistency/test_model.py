@@ -54,6 +54,9 @@ def in_release(*parameters):
     ("faults", 1242, 1, "--real-deadlines"),  # a writer's node is paused for longer than they are
     in_release("faults", 1358, 1, "--local"),
     ("faults", 521, 2, "--local"),  # rewrites are read without a leader
+    ("lingering", 1, 2, ""),
+    in_release("lingering", 3, 7, ""),
+    in_release("lingering", 101, 9, "--local"),
     ("fencing", 3, 1, ""),
     ("watchers", 3, 1, ""),
     in_release("watchers", 101, 2, "--local"),
@@ -69,7 +72,7 @@ def test_clients_keep_it_too():
 @pytest.mark.long
 @pytest.mark.parametrize("phase, first, count", [
     ("turns", 3, 1), in_release("concurrent", 1, 4), ("faults", 1, 1), in_release("faults", 2, 2),
-    ("watchers", 1, 1)])
+    in_release("lingering", 1, 9), ("watchers", 1, 1)])
 def test_clients_keep_it_with_more_seeds(phase, first, count):
     check_seeds(phase, first, count, program=ON_CLIENTS)
 

@@ -178,6 +178,35 @@ def test_what_only_the_dead_daemon_knew_is_stale(cluster, lone, program):
 
 
 @pytest.mark.long
+@pytest.mark.on_clients
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("end", ["kill", "stop"])
+def test_a_rewrite_fails_rather_than_mix_with_another(cluster, start_pair, program, end):
+    node, other = start_pair(f"stop=linger,{PATIENT}")
+    sh(node, "touch cut ended")
+    p = program(node.mount, "cut, ended = (open(f, O_WRONLY | O_TRUNC) for f in ('cut', 'ended'))")
+    p.do("write(ended, b'aaaa'); fsync(ended); write(cut, b'aaaa')")
+    getattr(node, end)()
+    take_over(node)
+    other.write("cut", "bbbbbbbb")
+    assert [p("write(cut, b'aaaa')"), p("close(cut)"), p("write(ended, b'aaaa')")] == ["ESTALE", "ESTALE", 4]
+    assert (other.read("cut"), other.read("ended")) == ("bbbbbbbb", "aaaaaaaa")
+
+
+def test_a_rewrite_that_has_not_begun_to_write_stays_one(lone, program):
+    """Its first write takes the turn, and keeps what others have written since its truncation."""
+    sh(lone, "printf old >key")
+    p = program(lone.mount, "fd = open('key', O_RDWR | O_TRUNC)")
+    os.getxattr(lone.path(".status"), "trusted.raftfs.idle")
+    sh(lone, "cat key; printf 0123 >>key")
+    crash(lone)
+    assert p("write(fd, b'ab')") == 2
+    reader = program(lone.mount)
+    reader.put_in_flight(lone, "cat('key')")
+    p.do("write(fd, b'c'); close(fd)")
+    assert reader.result() == b"abc3"
+
+
 def test_a_reader_gets_one_version(start_pair, program):
     node, other = start_pair()
     sh(other, "for f in same changed removed; do printf aaaaaaaa >$f; done")
