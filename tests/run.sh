@@ -357,7 +357,7 @@ run_all() {
 
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
-release_parts=(analyzer unit sim e2e repeats model sequences sweep matrix soak sqlite packages tarball
+release_parts=(analyzer unit sim e2e repeats model sequences sweep matrix soak kills sqlite packages tarball
     download arm64 containers kubernetes clang consul kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
@@ -427,6 +427,12 @@ release_matrix() {
 release_soak() {
     phase build build none
     phase soak seeded tests/faults/soak.py --seconds 3000
+}
+
+release_kills() {
+    phase build build none
+    phase kills seeded tests/faults/kills.py --kills 50
+    phase kills-linux-6.1 seeded tests/kernels.sh 6.1 -- tests/faults/kills.py --kills 10 leader client+local
 }
 
 release_sqlite() {
