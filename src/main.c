@@ -312,6 +312,8 @@ int main(int argc, char **argv)
         return privileges_drop(privileges_of_replayer(false)) < 0
                    ? 1
                    : keeper_main_own(argv[1], argv[2]);
+    if (argc == 1 && strcmp(argv[0], KEEPER_NAME) == 0)
+        return keeper_main_of_unit();
     if (argc > 1 && strcmp(argv[1], "--keeper") == 0)
         return run_keeper(argc, argv, why);
     if (argc > 1 && (strcmp(argv[1], SUCCESSOR_PREFLIGHT) == 0 ||

@@ -105,9 +105,11 @@ run use 'apt-get update -q
     raftfs-csi --version
     apt-get purge -y -q raftfs-csi' \
     >"$out/install.log" 2>&1 || die "$(tail -n 5 "$out/install.log")"
+# shellcheck disable=SC2016 # the root's shell expands it
 run use 'cp /lib/systemd/system/raftfs@.service /opt/raftfs@node1.service
     cp /lib/systemd/system/raftfs-http@.service /opt/raftfs-http@node1.service
-    systemd-analyze verify --man=no /opt/raftfs{,-http}@node1.service 2>&1 | tee /opt/verify.log
+    for kind in service socket; do cp /lib/systemd/system/raftfs-keeper@.$kind /opt/raftfs-keeper@node1.$kind; done
+    systemd-analyze verify --man=no /opt/raftfs*@node1.* 2>&1 | tee /opt/verify.log
     [ ! -s /opt/verify.log ]'
 
 say "Under systemd"

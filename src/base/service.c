@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -13,25 +14,29 @@
 
 static atomic_bool ready_is_unsent;
 
-/* False: it may succeed later. */
-static bool notify(const char *line)
+/* -EAGAIN: it may succeed later. */
+static int send_datagram(const char *path, const char *text)
 {
-    const char *path = getenv("NOTIFY_SOCKET");
     struct sockaddr_un to = {.sun_family = AF_UNIX};
     size_t n = path ? strlen(path) : 0;
     if (n < 2 || n >= sizeof(to.sun_path))
-        return true;
+        return -EINVAL;
     memcpy(to.sun_path, path, n);
     if (path[0] == '@') /* an abstract name */
         to.sun_path[0] = '\0';
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)
-        return false;
+        return -EAGAIN;
     socklen_t to_bytes = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + n);
-    ssize_t sent = sendto(fd, line, strlen(line), MSG_NOSIGNAL, (struct sockaddr *)&to, to_bytes);
-    bool full = sent < 0 && errno == EAGAIN;
+    ssize_t sent = sendto(fd, text, strlen(text), MSG_NOSIGNAL, (struct sockaddr *)&to, to_bytes);
+    int status = sent < 0 ? -errno : 0;
     close(fd);
-    return !full;
+    return status;
+}
+
+static bool notify(const char *line)
+{
+    return send_datagram(getenv("NOTIFY_SOCKET"), line) != -EAGAIN;
 }
 
 void service_ready(void)
@@ -57,4 +62,22 @@ void service_alive(void)
 {
     service_resend(); /* first, or these could keep the socket full */
     (void)notify("WATCHDOG=1");
+}
+
+/* Not a variable of its own: a daemon that was upgraded in place has the old unit's. */
+bool service_instance(char name[SERVICE_NAME_BYTES])
+{
+    const char *conf = getenv("RAFTFS_UNIT_CONF");
+    const char *slash = conf ? strrchr(conf, '/') : NULL, *dot = slash ? strrchr(slash, '.') : NULL;
+    if (!dot || !getenv("INVOCATION_ID"))
+        return false;
+    snprintf(name, SERVICE_NAME_BYTES, "%.*s", (int)(dot - slash - 1), slash + 1);
+    return true;
+}
+
+int service_start_keeper(const char *name, const char *dir)
+{
+    char path[SERVICE_NAME_BYTES + 32];
+    snprintf(path, sizeof(path), "/run/raftfs-keeper/%s", name);
+    return send_datagram(path, dir);
 }

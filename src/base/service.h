@@ -8,7 +8,10 @@
 #ifndef RAFTFS_BASE_SERVICE_H
 #define RAFTFS_BASE_SERVICE_H
 
+#include <stdbool.h>
 #include <stdint.h>
+
+enum { SERVICE_NAME_BYTES = 256 };
 
 /* The mount serves: units that are ordered after this one may start. */
 void service_ready(void);
@@ -21,5 +24,11 @@ uint64_t service_alive_ms(void);
 
 /* Resets the watchdog, which otherwise kills and restarts the daemon. */
 void service_alive(void);
+
+/* Whether systemd runs this process as raftfs@NAME. */
+bool service_instance(char name[SERVICE_NAME_BYTES]);
+
+/* Sends the data directory to raftfs-keeper@NAME.socket. 0, or a negative errno. */
+int service_start_keeper(const char *name, const char *dir);
 
 #endif

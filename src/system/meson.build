@@ -1,7 +1,10 @@
 # What a system needs besides the programs.
-configure_file(input: 'raftfs@.service.in', output: 'raftfs@.service',
-  configuration: {'bindir': get_option('prefix') / get_option('bindir')},
-  install_dir: get_option('prefix') / 'lib/systemd/system')
+foreach unit : ['raftfs@.service', 'raftfs-keeper@.service']
+  configure_file(input: unit + '.in', output: unit,
+    configuration: {'bindir': get_option('prefix') / get_option('bindir')},
+    install_dir: get_option('prefix') / 'lib/systemd/system')
+endforeach
+install_data('raftfs-keeper@.socket', install_dir: get_option('prefix') / 'lib/systemd/system')
 # mount(8) looks for its helpers only in /sbin, and the unit for its conf files in /etc. Any other
 # prefix than the system's gets nothing outside it.
 helper_dir = get_option('sbindir')

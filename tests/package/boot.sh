@@ -10,14 +10,27 @@ root=$1
 tests=$(dirname "$0")/..
 [ "${2:-}" = in-namespace ] || exec unshare --mount --propagation private "$0" "$root" in-namespace
 
-# Debian 13's systemd needs cgroup v2, and nspawn's own files stay out of the host's /run.
+mount -t tmpfs tmpfs /run # nspawn's own files stay out of the host's
+
+# Where cgroup v1 has the memory controller, the cases get a small cgroup within this process's.
+memory=$(sed -n 's,^[0-9]*:memory:,/sys/fs/cgroup/memory,p' /proc/self/cgroup)
+lent=()
+if [ -n "$memory" ]; then
+    mount --mkdir --bind "$memory" /run/memory
+    memory=/run/memory/raftfs-package.$$
+    mkdir "$memory"
+    echo 1M >"$memory/memory.limit_in_bytes"
+    echo 0 >"$memory/memory.swappiness"
+    lent=(--bind "$memory:/run/memory")
+fi
+
+# Debian 13's systemd needs cgroup v2.
 [ "$(stat -f -c %T /sys/fs/cgroup)" = cgroup2fs ] || mount -t cgroup2 cgroup2 /sys/fs/cgroup
-mount -t tmpfs tmpfs /run
 cgroup=/sys/fs/cgroup/raftfs-package.$$
 nspawn='' init=''
 
 inside() {
-    timeout 600 nsenter --target "$init" --all \
+    timeout 900 nsenter --target "$init" --all \
         env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root DEBIAN_FRONTEND=noninteractive "$@"
 }
 
@@ -31,7 +44,7 @@ boot() {
     (
         echo $BASHPID >"$cgroup/cgroup.procs"
         exec systemd-nspawn --quiet --directory "$root" --machine "raftfs-$$" --register=no --keep-unit \
-            --private-network --bind /dev/fuse --link-journal=no --console=pipe --boot
+            --private-network --bind /dev/fuse "${lent[@]}" --link-journal=no --console=pipe --boot
     ) </dev/null &
     nspawn=$!
     local end=$((SECONDS + 60))
@@ -44,12 +57,20 @@ boot() {
     done
 }
 
+# Fails unless the shutdown ends before systemd would give up on a service, after 90 s.
 power_off() {
+    local status=0
     [ -n "$nspawn" ] || return 0
     kill "$nspawn" || true # an orderly shutdown
+    if ! timeout 80 tail --pid "$nspawn" -f /dev/null; then
+        echo "boot.sh: the shutdown hangs" >&2
+        kill -KILL "$init"
+        status=1
+    fi
     wait "$nspawn" || true
     nspawn=''
     find "$cgroup" -depth -type d -delete
+    return $status
 }
 
 run_cases() {
@@ -61,8 +82,8 @@ run_cases() {
     power_off
 }
 
-trap power_off EXIT
+trap 'power_off || true; [ -z "$memory" ] || rmdir "$memory"' EXIT
 cp "$tests/package/cases.sh" "$root/opt/"
-install -m 644 "$tests/e2e/support/inotify.py" "$root/opt/"
+install -m 644 "$tests"/{e2e/support/inotify,faults/kills_{jobs,trial},package/kills_under_unit}.py "$root/opt/"
 run_cases first_boot
 run_cases second_boot

@@ -329,6 +329,206 @@ clients_run_under_the_unit_and_from_fstab() {
     [ "$(raftfsctl -m /mnt/node2 client list | grep -c member=node1)" = 2 ]
 }
 
+# ---- -o linger, on node3. The service `holder` has a file open there. ----
+
+keepers() { { grep -lsx raftfs-keeper /proc/[0-9]*/comm || true; } | cut -d / -f 3; }
+has_no_keeper() { [ -z "$(keepers)" ]; }
+main_pid() { systemctl show --property MainPID --value "$1"; }
+has_unit_keeper() { has raftfs-keeper@node3 MainPID "$(keepers)" && status_has node3 'keeper: standalone'; }
+
+# node3_unit SETTING...: replaces those of the last call.
+node3_unit() {
+    mkdir -p /run/systemd/system/raftfs@node3.service.d
+    printf '%s\n' '[Service]' "$@" >/run/systemd/system/raftfs@node3.service.d/test.conf
+    systemctl daemon-reload
+}
+
+# node3_options OPTIONS: likewise.
+node3_options() { sed -i "/^OPTIONS=/ { s/ -o linger=.*//; s/\$/${1:+ $1}/ }" /etc/raftfs/node3.conf; }
+
+# start_holder Wants|Requires: with the manual's drop-in. At each SIGHUP it writes to its one descriptor.
+start_holder() {
+    mkdir -p /run/systemd/system/holder.service.d
+    sed "s/^Requires=/$1=/" /etc/systemd/system/app.service.d/raftfs.conf \
+        >/run/systemd/system/holder.service.d/raftfs.conf
+    cat >/run/systemd/system/holder.service <<'UNIT'
+[Service]
+ExecStart=/usr/bin/python3 -c 'import os, signal; signal.pthread_sigmask(signal.SIG_BLOCK, [1]); \
+    fd = os.open("/mnt/node3/holder", os.O_WRONLY | os.O_CREAT); os.ftruncate(fd, 0); os.write(fd, b"."); \
+    [os.write(fd, b".") for _ in iter(lambda: signal.sigwait([1]), 0)]'
+TimeoutStopSec=infinity
+UNIT
+    systemctl daemon-reload
+    systemctl stop holder
+    rm -f /mnt/node2/holder
+    systemctl start holder
+    await test -s /mnt/node2/holder
+    holder=$(main_pid holder)
+}
+
+holder_goes_on() {
+    local before
+    before=$(cat /mnt/node2/holder)
+    kill -HUP "$holder"
+    await grep -qxF "$before." /mnt/node2/holder
+    has holder MainPID "$holder"
+}
+
+# outlives COMMAND...: which ends node3's daemon.
+outlives() {
+    local daemon keeper
+    await has raftfs@node3 SubState running
+    await has_unit_keeper
+    daemon=$(main_pid raftfs@node3) keeper=$(keepers)
+    "$@"
+    await fails has raftfs@node3 MainPID "$daemon"
+    await has raftfs@node3 SubState running
+    holder_goes_on
+    has raftfs-keeper@node3 MainPID "$keeper"
+}
+
+kill_node3() { systemctl kill --kill-whom=main --signal KILL raftfs@node3; }
+
+# The next daemon is not due before the tests' end.
+between_two_daemons() {
+    node3_unit RestartSec=1h
+    kill_node3
+    await has raftfs@node3 SubState auto-restart
+}
+
+mount_has_ended() {
+    await has_no_keeper
+    [[ $(cat /mnt/node3/key 2>&1 || true) == *"not connected"* ]]
+}
+
+without_linger_no_process_outlives_the_daemon() {
+    has_no_keeper
+    between_two_daemons
+    fails grep -qs raftfs@node3 /proc/[0-9]*/cgroup
+    mount_has_ended
+    node3_unit RestartSec=100ms
+    systemctl restart raftfs@node3
+}
+
+linger_begins_under_an_open_file() {
+    systemctl stop app # it has Requires=
+    start_holder Wants
+    node3_options '-o linger=1h'
+    raftfsctl -m /mnt/node3 restart --reread
+    status_has node3 'keeper: standalone'
+    outlives kill_node3
+    outlives systemctl kill --signal KILL raftfs@node3
+    raftfsctl -m /mnt/node3 restart
+    outlives kill_node3
+    await_healthy
+}
+
+a_keeper_that_is_killed_or_cannot_start_is_replaced() {
+    local keeper
+    keeper=$(keepers)
+    kill -KILL "$keeper"
+    await fails has raftfs-keeper@node3 MainPID "$keeper"
+    outlives kill_node3
+    systemctl stop raftfs-keeper@node3.socket
+    await status_has node3 'health: degraded: linger is off: raftfs-keeper@node3.service'
+    systemctl start raftfs-keeper@node3.socket
+    await_healthy
+    outlives kill_node3
+}
+
+freeze_node3() { kill -STOP "$(main_pid raftfs@node3)"; }
+
+the_mount_outlives_the_watchdog() {
+    node3_unit RestartSec=100ms WatchdogSec=10s
+    outlives kill_node3
+    node3_unit RestartSec=100ms
+    outlives freeze_node3
+    logged raftfs@node3 'Watchdog timeout'
+}
+
+# Without the memory controller in cgroup v2, systemd cannot do it, and boot.sh lends one of v1.
+exhaust_memory() {
+    if [ -d /run/memory ]; then
+        main_pid raftfs@node3 >/run/memory/cgroup.procs
+        await oom_kills_daemon "$(main_pid raftfs@node3)"
+        grep -qx 'oom_kill [1-9][0-9]*' /run/memory/memory.oom_control
+    else
+        node3_unit RestartSec=1h OOMPolicy=kill MemorySwapMax=0 MemoryMax=64K
+        await logged raftfs@node3 'killed by the OOM killer'
+        await has raftfs@node3 SubState auto-restart
+        node3_unit RestartSec=100ms
+        await has raftfs@node3 SubState running
+    fi
+}
+
+# oom_kills_daemon PID: only what it allocates in that cgroup counts.
+oom_kills_daemon() {
+    head -c 4M /dev/urandom >/mnt/node2/ballast
+    fails has raftfs@node3 MainPID "$1"
+}
+
+the_mount_outlives_an_oom_kill() {
+    outlives exhaust_memory
+    rm -f /mnt/node2/ballast
+}
+
+programs_outlive_kills_under_the_unit() {
+    python3 /opt/kills_under_unit.py node3 node2 20
+    holder_goes_on
+    rm -r /mnt/node2/jobs
+}
+
+a_stop_ends_a_lingering_mount() {
+    systemctl stop raftfs@node3
+    await has_no_keeper
+    fails mountpoint -q /mnt/node3
+    start_holder Wants
+    between_two_daemons
+    kill -HUP "$holder"
+    systemctl stop raftfs@node3
+    mount_has_ended
+    await has holder Result exit-code
+    node3_unit RestartSec=100ms
+}
+
+stop_linger_lasts_for_a_restart_only() {
+    node3_options '-o linger=1h,stop=linger'
+    start_holder Wants
+    outlives systemctl restart raftfs@node3
+    systemctl stop raftfs@node3
+    mount_has_ended
+}
+
+# Why the manual prescribes Wants=: the daemon waits for the service's stop, which waits in close(2).
+requires_holds_up_the_next_daemon() {
+    node3_options '-o linger=5s'
+    start_holder Requires
+    kill_node3
+    await logged raftfs-keeper@node3 'no daemon has come in time'
+    await has raftfs@node3 SubState running
+    await fails has holder MainPID "$holder"
+}
+
+linger_ends_under_an_open_file() {
+    start_holder Wants
+    node3_options ''
+    raftfsctl -m /mnt/node3 restart --reread
+    await has_no_keeper
+    holder_goes_on
+    systemctl stop holder
+    without_linger_no_process_outlives_the_daemon
+}
+
+# The second boot finds out whether the service has stopped before its mount.
+a_shutdown_begins_with_a_daemon() {
+    node3_options '-o linger=1h,stop=linger'
+    systemctl restart raftfs@node3
+    start_holder Wants
+    systemctl start app
+}
+
+# ---- The first boot's end ----
+
 # From the next boot on, node1's default data directory and node2's -data are on disks that appear
 # only when /run/disks-ready does.
 data_moves_to_late_disks() {
@@ -357,7 +557,12 @@ first_boot=(three_nodes_start another_users_watcher_sees_remote_changes a_strict
     reload_rereads_the_keys a_killed_node_is_restarted the_status_page_runs_as_its_own_user
     sessions_work_under_the_unit the_status_page_follows_its_mount a_service_follows_its_mount
     fstab_mounts_again_at_once an_upgrade_restarts_no_node an_upgrade_in_place_keeps_files_and_locks
-    the_watchdog_is_fed_after_a_restart clients_run_under_the_unit_and_from_fstab data_moves_to_late_disks)
+    the_watchdog_is_fed_after_a_restart clients_run_under_the_unit_and_from_fstab
+    without_linger_no_process_outlives_the_daemon linger_begins_under_an_open_file
+    a_keeper_that_is_killed_or_cannot_start_is_replaced the_mount_outlives_the_watchdog
+    the_mount_outlives_an_oom_kill programs_outlive_kills_under_the_unit a_stop_ends_a_lingering_mount
+    stop_linger_lasts_for_a_restart_only requires_holds_up_the_next_daemon linger_ends_under_an_open_file
+    a_shutdown_begins_with_a_daemon data_moves_to_late_disks)
 
 # ---- Second boot: of the voters, only node3 has its data ----
 
@@ -408,8 +613,16 @@ data_survives_a_purge() {
     grep -qx "before the reboot" /mnt/node2/key
 }
 
+# boot.sh fails unless the shutdown ends. With -o linger=1h, the holder would delay it for so long.
+a_shutdown_begins_between_two_daemons() {
+    start_holder Wants
+    await has_unit_keeper
+    between_two_daemons
+}
+
 second_boot=(logins_work_without_a_quorum a_client_serves_its_last_state
-    the_service_stopped_before_its_mount nodes_wait_for_their_disks data_survives_a_purge)
+    the_service_stopped_before_its_mount nodes_wait_for_their_disks data_survives_a_purge
+    a_shutdown_begins_between_two_daemons)
 
 case $1 in
 first_boot) cases=("${first_boot[@]}") && systemctl is-system-running --wait ;;

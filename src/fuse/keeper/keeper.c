@@ -28,6 +28,7 @@ enum {
 struct keeper {
     const char *dir;
     bool is_standalone;
+    char kind;                 /* for the daemon: protocol.h */
     bool is_stopping;          /* it exits once it has no mount */
     struct keeper_parcel held; /* its socket, and its mount if it has one */
     uint64_t died_us;          /* when the daemon did; 0: it lives */
@@ -51,7 +52,6 @@ static void close_mount(struct keeper *k, const char *why)
 
 static void take_mount(struct keeper *k, struct keeper_parcel *parcel)
 {
-    const char kind = k->is_standalone ? KEEPER_IS_STANDALONE : KEEPER_IS_OWN;
     close_mount(k, NULL);
     for (enum keeper_fd i = KEEPER_FUSE; i < KEEPER_FDS; i++) {
         k->held.fds[i] = parcel->fds[i];
@@ -62,7 +62,7 @@ static void take_mount(struct keeper *k, struct keeper_parcel *parcel)
     if (parcel->message.lingered_ms)
         k->died_us = clock_mono_us() - parcel->message.lingered_ms * 1000;
     if (has_mount(k))
-        (void)send(k->held.fds[KEEPER_LINK], &kind, 1, MSG_NOSIGNAL | MSG_DONTWAIT);
+        (void)send(k->held.fds[KEEPER_LINK], &k->kind, 1, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 /* ---- A daemon that is stuck ---- */
@@ -162,7 +162,7 @@ static int claim_socket(struct keeper *k)
 {
     struct keeper_parcel reply;
     int status = keeper_ask(k->dir, KEEPER_YIELD, &reply);
-    if (status == -ECONNREFUSED)
+    if (status == -ECONNREFUSED && k->is_standalone)
         status = reply.fds[KEEPER_LISTENER] = keeper_listen(k->dir, &reply.message.socket_ino);
     if (status < 0)
         return status;
@@ -292,7 +292,7 @@ static void detach_output(void)
 
 int keeper_main_own(const char *dir, const char *socket_ino)
 {
-    struct keeper k = {.dir = dir, .held = keeper_parcel(0)};
+    struct keeper k = {.dir = dir, .kind = KEEPER_IS_OWN, .held = keeper_parcel(0)};
     pid_t child = fork(); /* so that no daemon has to wait for it */
     if (child != 0)
         return child < 0;
@@ -308,7 +308,8 @@ int keeper_main_own(const char *dir, const char *socket_ino)
 
 int keeper_main_standalone(const char *dir)
 {
-    struct keeper k = {.dir = dir, .is_standalone = true, .held = keeper_parcel(0)};
+    struct keeper k = {
+        .dir = dir, .is_standalone = true, .kind = KEEPER_IS_STANDALONE, .held = keeper_parcel(0)};
     const int signals = open_signals();
     prctl(PR_SET_NAME, KEEPER_NAME);
     report_set_node("keeper");
@@ -318,6 +319,28 @@ int keeper_main_standalone(const char *dir)
         return run(&k, signals);
     report_error("cannot listen on %s/" KEEPER_SOCKET_NAME ": %s. Give --keeper the daemon's -data "
                  "directory, and run both as the same user",
+                 dir, strerror(-status));
+    return 1;
+}
+
+int keeper_main_of_unit(void)
+{
+    char dir[PATH_MAX] = "";
+    struct keeper k = {.dir = dir, .kind = KEEPER_IS_STANDALONE, .held = keeper_parcel(0)};
+    const int signals = open_signals();
+    prctl(PR_SET_NAME, KEEPER_NAME);
+    report_set_node("keeper");
+    if (recv(STDIN_FILENO, dir, sizeof(dir) - 1, MSG_DONTWAIT) <= 0) {
+        report_error("no daemon has asked for this keeper: raftfs@.service starts it as needed");
+        return 1;
+    }
+    int status = claim_socket(&k);
+    if (status == 0)
+        return run(&k, signals);
+    if (status == -ECONNREFUSED) /* the mount has ended meanwhile */
+        return 0;
+    report_error("cannot take the mount from %s/" KEEPER_SOCKET_NAME ": %s. Run this unit as the "
+                 "daemon's user",
                  dir, strerror(-status));
     return 1;
 }

@@ -14,6 +14,10 @@
  * with the mount. A *standalone* keeper runs until it is stopped, and needs no privilege. It takes
  * the socket and the mount from any keeper that is there already.
  *
+ * Under systemd an own keeper would be killed with its daemon. So the *unit's* keeper,
+ * raftfs-keeper@.service, takes its place. It starts when the daemon sends DIR to its socket unit,
+ * and exits with the mount. systemd stops it once no daemon runs or is due, and at a shutdown.
+ *
  * A keeper whose socket has left the directory can be found by no daemon, so it closes its mount.
  */
 #ifndef RAFTFS_FUSE_KEEPER_KEEPER_H
@@ -25,5 +29,6 @@
 /* Each is a main(), and returns the exit status. `dir` is absolute. */
 int keeper_main_own(const char *dir, const char *socket_ino);
 int keeper_main_standalone(const char *dir);
+int keeper_main_of_unit(void); /* KEEPER_NAME without arguments; descriptor 0 has DIR's datagram */
 
 #endif

@@ -18,6 +18,7 @@
 #include "base/degraded.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/service.h"
 #include "base/thread.h"
 #include "fuse/guard.h"
 #include "fuse/keeper/keeper.h"
@@ -32,6 +33,7 @@ struct tether {
     struct lifeline lifeline;
     int lifeline_fd; /* the keeper's end */
     int stop_fd;
+    char unit[SERVICE_NAME_BYTES]; /* the instance of raftfs@.service, or "" */
     pthread_t thread;
 
     /* The thread's, while it runs. */
@@ -147,6 +149,20 @@ static void fail(struct tether *t, int status)
         t->options.dir, strerror(-status));
 }
 
+/* After a crash, systemd kills all that is left in the daemon's cgroup. */
+static bool needs_unit_keeper(const struct tether *t)
+{
+    return t->unit[0] && t->link >= 0 && holder == KEEPER_IS_OWN;
+}
+
+static void fail_unit(struct tether *t, int status)
+{
+    degraded_set(FEATURE_KEEPER,
+                 "raftfs-keeper@%s.service has not taken the mount, so it would not outlive a "
+                 "crash: %s. Run systemctl start raftfs-keeper@%s.socket, and see the journal",
+                 t->unit, strerror(-status), t->unit);
+}
+
 static bool is_unmounted(const struct tether *t)
 {
     return keeper_is_closed(t->options.fuse_fd, 0);
@@ -155,11 +171,11 @@ static bool is_unmounted(const struct tether *t)
 /* An offer is confirmed, or the link changes. False: the thread is to exit. */
 static bool step(struct tether *t, bool retries)
 {
-    const bool offers = t->link < 0;
-    int status = offers ? offer(t) : 0;
+    const bool offers = t->link < 0, moves = needs_unit_keeper(t);
+    int status = offers ? offer(t) : moves ? service_start_keeper(t->unit, t->options.dir) : 0;
     struct pollfd events[] = {{.fd = t->stop_fd, .events = POLLIN},
                               {.fd = t->link, .events = POLLIN}};
-    int ready = t->link < 0 ? 0 : poll(events, 2, offers ? CONFIRM_MS : -1);
+    int ready = poll(events, 2, status < 0 ? 0 : offers || moves ? CONFIRM_MS : -1);
     char kind;
     if (events[0].revents || ready < 0)
         return !events[0].revents;
@@ -173,12 +189,12 @@ static bool step(struct tether *t, bool retries)
     }
     if (is_unmounted(t))
         return false;
-    if (!offers) {
+    if (!offers && ready != 0) {
         set_holder(t, NO_KEEPER);
         report_info("the keeper has gone: looking for another");
         return true;
     }
-    fail(t, status < 0 ? status : ready > 0 ? -ECONNRESET : -ETIMEDOUT);
+    (moves ? fail_unit : fail)(t, status < 0 ? status : ready > 0 ? -ECONNRESET : -ETIMEDOUT);
     return !retries || poll(events, 1, RETRY_MS) <= 0;
 }
 
@@ -219,7 +235,10 @@ struct tether *tether_start(const struct tether_options *options)
         return NULL;
     }
     holder = NO_KEEPER;
+    service_instance(t->unit);
     step(t, false);
+    if (needs_unit_keeper(t))
+        step(t, false);
     thread_start(&t->thread, "tether", watch, t);
     return t;
 }

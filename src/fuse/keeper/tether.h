@@ -4,7 +4,8 @@
  *
  * The *tether* offers the mount to the keeper of the data directory, and starts one if none runs.
  * Its thread does so again whenever that keeper goes away. While no keeper has confirmed that it
- * holds the mount, the guard (guard.h) runs instead.
+ * holds the mount, the guard (guard.h) runs instead. Under raftfs@.service it then has systemd
+ * start the unit's keeper, which takes the mount from that one.
  *
  * Thread: the one that opens and closes the mount. A process has one tether at a time.
  */

@@ -20,7 +20,8 @@ ln -s mount.raftfs bin/mount.fuse.raftfs
 cp "$(dirname "$raftfs")/http/raftfs-http" bin/ || true  # earlier releases lack it
 cp "$source/tests/e2e/support/systemctl.py" bin/systemctl
 cp -r "$source/examples" "${@:5}" .
-sed s,@bindir@,/run/bin, "$source/src/system/raftfs@.service.in" >raftfs@.service
+for unit in raftfs{,-keeper}@.service; do sed s,@bindir@,/run/bin, "$source/src/system/$unit.in" >$unit; done
+cp "$source/src/system/raftfs-keeper@.socket" .
 chmod -R a+rX bin examples
 chmod 755 bin/*
 mount --no-mtab --bind . /run

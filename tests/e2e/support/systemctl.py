@@ -5,7 +5,8 @@
 For roots where no systemd runs: it takes the unit's ExecStart= and ExecStartPost= with the
 environment file, gives the daemon a NOTIFY_SOCKET and a watchdog, and returns when the daemon says
 that it is ready. The unit is $RAFTFS_UNIT or the installed one; what the daemon says goes to a file
-beside its process id, in /run/raftfs-test.
+beside its process id, in /run/raftfs-test. From a start until a stop, a child plays the socket unit
+that starts the keeper; its units are beside that one. No daemon is restarted after a crash.
 """
 import os
 import re
@@ -51,12 +52,46 @@ def hear(notified, ends, word):
     sys.exit(f"systemctl.py: no {word}")
 
 
+def activate_keeper(listener, command):
+    keeper = None
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        while select.select([listener], [], []):
+            keeper = subprocess.Popen(command[1:], executable=command[0].lstrip("@"), stdin=listener)
+            keeper.wait()
+    finally:
+        os.unlink(listener.getsockname())
+        if keeper:
+            keeper.terminate()
+            keeper.wait()
+        os._exit(0)
+
+
+def start_keeper_socket(name):
+    prefix = f"{os.path.dirname(UNIT)}/raftfs-keeper@"
+    address = settings(f"{prefix}.socket")["ListenDatagram"].replace("%i", name)
+    if os.path.exists(address):
+        return
+    os.makedirs(os.path.dirname(address), exist_ok=True)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listener:
+        listener.bind(address)
+        if (pid := os.fork()) == 0:
+            os.setsid()
+            log = os.open(f"{RUN}/{name}.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+            os.dup2(log, 1)
+            os.dup2(log, 2)
+            activate_keeper(listener, argv(settings(f"{prefix}.service")["ExecStart"], {}))
+    with open(f"{RUN}/{name}.keeper.pid", "w") as f:
+        f.write(str(pid))
+
+
 def start(name):
     unit = settings(UNIT)
     variables = settings(unit["EnvironmentFile"].replace("%i", name))
     variables.update([unit["Environment"].replace("%i", name).split("=", 1)])
     command = argv(unit["ExecStart"].replace("%i", name), variables)
     os.makedirs(RUN, exist_ok=True)
+    start_keeper_socket(name)
     address = f"{RUN}/{name}.notify"
     if os.path.exists(address):
         os.unlink(address)
@@ -66,6 +101,7 @@ def start(name):
         daemon = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                                   start_new_session=True, cwd="/",
                                   env={**os.environ, **variables, "NOTIFY_SOCKET": address,
+                                       "INVOCATION_ID": os.urandom(16).hex(),
                                        "WATCHDOG_USEC": str(WATCHDOG_S * 1000000)})
         with open(f"{RUN}/{name}.pid", "w") as f:
             f.write(str(daemon.pid))
@@ -91,6 +127,8 @@ def main():
     name = re.fullmatch(r"raftfs@([^.]+)(\.service)?", instance)[1]
     if verb in ("stop", "restart"):
         stop(name)
+    if verb == "stop":
+        stop(f"{name}.keeper")
     if verb in ("start", "restart") or sys.argv[1:3] == ["enable", "--now"]:
         start(name)
 
