@@ -308,10 +308,10 @@ int main(int argc, char **argv)
     memory_init();
     query_lanes_size_pool();
     umask(S_IRWXG | S_IRWXO); /* what it stores is its own */
-    if (argc == 3 && strcmp(argv[0], KEEPER_NAME) == 0)
+    if (argc >= 3 && strcmp(argv[0], KEEPER_NAME) == 0)
         return privileges_drop(privileges_of_replayer(false)) < 0
                    ? 1
-                   : keeper_main_own(argv[1], argv[2]);
+                   : keeper_main_own(argv[1], argv[2], argc > 3);
     if (argc == 1 && strcmp(argv[0], KEEPER_NAME) == 0)
         return keeper_main_of_unit();
     if (argc > 1 && strcmp(argv[1], "--keeper") == 0)

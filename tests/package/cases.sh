@@ -404,7 +404,7 @@ mount_has_ended() {
 without_linger_no_process_outlives_the_daemon() {
     has_no_keeper
     between_two_daemons
-    fails grep -qs raftfs@node3 /proc/[0-9]*/cgroup
+    await fails grep -qs raftfs@node3 /proc/[0-9]*/cgroup
     mount_has_ended
     node3_unit RestartSec=100ms
     systemctl restart raftfs@node3
@@ -434,6 +434,15 @@ a_keeper_that_is_killed_or_cannot_start_is_replaced() {
     systemctl start raftfs-keeper@node3.socket
     await_healthy
     outlives kill_node3
+}
+
+# As the daemon's child that replays changes for inotify may be. Its exit waits for the next daemon.
+a_process_in_a_call_delays_no_restart() {
+    sleep infinity >>/mnt/node3/stuck &
+    await test -e /mnt/node2/stuck
+    echo $! >"/sys/fs/cgroup$(systemctl show --property ControlGroup --value raftfs@node3)/cgroup.procs"
+    outlives systemctl kill --signal KILL raftfs@node3
+    fails wait $!
 }
 
 freeze_node3() { kill -STOP "$(main_pid raftfs@node3)"; }
@@ -559,8 +568,9 @@ first_boot=(three_nodes_start another_users_watcher_sees_remote_changes a_strict
     fstab_mounts_again_at_once an_upgrade_restarts_no_node an_upgrade_in_place_keeps_files_and_locks
     the_watchdog_is_fed_after_a_restart clients_run_under_the_unit_and_from_fstab
     without_linger_no_process_outlives_the_daemon linger_begins_under_an_open_file
-    a_keeper_that_is_killed_or_cannot_start_is_replaced the_mount_outlives_the_watchdog
-    the_mount_outlives_an_oom_kill programs_outlive_kills_under_the_unit a_stop_ends_a_lingering_mount
+    a_keeper_that_is_killed_or_cannot_start_is_replaced a_process_in_a_call_delays_no_restart
+    the_mount_outlives_the_watchdog the_mount_outlives_an_oom_kill
+    programs_outlive_kills_under_the_unit a_stop_ends_a_lingering_mount
     stop_linger_lasts_for_a_restart_only requires_holds_up_the_next_daemon linger_ends_under_an_open_file
     a_shutdown_begins_with_a_daemon data_moves_to_late_disks)
 

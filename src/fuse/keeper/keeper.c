@@ -28,6 +28,7 @@ enum {
 struct keeper {
     const char *dir;
     bool is_standalone;
+    bool is_interim;
     char kind;                 /* for the daemon: protocol.h */
     bool is_stopping;          /* it exits once it has no mount */
     struct keeper_parcel held; /* its socket, and its mount if it has one */
@@ -124,7 +125,8 @@ static void fail_requests(int fuse_fd, struct ledger *ledger)
 static int linger(struct keeper *k, struct ledger **ledger)
 {
     const uint64_t lingered_us = clock_mono_us() - k->died_us;
-    const uint64_t limit_us = k->is_stopping ? 0 : k->held.message.linger_ms * 1000;
+    const uint64_t limit_us =
+        k->is_stopping || k->is_interim ? 0 : k->held.message.linger_ms * 1000;
     if (!keeper_is_closed(k->held.fds[KEEPER_LINK], 0)) {
         if (lingered_us < STUCK_US)
             return STUCK_TICK_MS;
@@ -290,9 +292,10 @@ static void detach_output(void)
     dup2(STDOUT_FILENO, STDERR_FILENO);
 }
 
-int keeper_main_own(const char *dir, const char *socket_ino)
+int keeper_main_own(const char *dir, const char *socket_ino, bool is_interim)
 {
-    struct keeper k = {.dir = dir, .kind = KEEPER_IS_OWN, .held = keeper_parcel(0)};
+    struct keeper k = {
+        .dir = dir, .is_interim = is_interim, .kind = KEEPER_IS_OWN, .held = keeper_parcel(0)};
     pid_t child = fork(); /* so that no daemon has to wait for it */
     if (child != 0)
         return child < 0;

@@ -14,20 +14,26 @@
  * with the mount. A *standalone* keeper runs until it is stopped, and needs no privilege. It takes
  * the socket and the mount from any keeper that is there already.
  *
- * Under systemd an own keeper would be killed with its daemon. So the *unit's* keeper,
- * raftfs-keeper@.service, takes its place. It starts when the daemon sends DIR to its socket unit,
- * and exits with the mount. systemd stops it once no daemon runs or is due, and at a shutdown.
+ * Under systemd an own keeper shares the daemon's cgroup, and would not learn of a stop. So it is
+ * *interim*: it lets no mount linger, and the *unit's* keeper, raftfs-keeper@.service, takes its
+ * place. That starts when the daemon sends DIR to its socket unit, and exits with the mount.
+ * systemd stops it once no daemon runs or is due, and at a shutdown.
  *
  * A keeper whose socket has left the directory can be found by no daemon, so it closes its mount.
  */
 #ifndef RAFTFS_FUSE_KEEPER_KEEPER_H
 #define RAFTFS_FUSE_KEEPER_KEEPER_H
 
-/* An own keeper's argv[0]. DIR and its socket's inode number follow; descriptor 0 is the socket. */
+#include <stdbool.h>
+
+/*
+ * An own keeper's argv[0]. DIR and its socket's inode number follow, and a third word if it is
+ * interim. Descriptor 0 is the socket.
+ */
 #define KEEPER_NAME "raftfs-keeper"
 
 /* Each is a main(), and returns the exit status. `dir` is absolute. */
-int keeper_main_own(const char *dir, const char *socket_ino);
+int keeper_main_own(const char *dir, const char *socket_ino, bool is_interim);
 int keeper_main_standalone(const char *dir);
 int keeper_main_of_unit(void); /* KEEPER_NAME without arguments; descriptor 0 has DIR's datagram */
 

@@ -57,10 +57,10 @@ const char *mount_keeper_kind(void)
 /* ---- Offering ---- */
 
 /* The journal's variable gives its lines their priority. */
-static int spawn_keeper(const char *dir, int listener, uint64_t socket_ino)
+static int spawn_keeper(const char *dir, int listener, uint64_t socket_ino, bool is_interim)
 {
-    char name[] = KEEPER_NAME, number[24], journal[64];
-    char *argv[] = {name, memory_strdup(dir), number, NULL};
+    char name[] = KEEPER_NAME, interim[] = "interim", number[24], journal[64];
+    char *argv[] = {name, memory_strdup(dir), number, is_interim ? interim : NULL, NULL};
     const char *stream = getenv("JOURNAL_STREAM");
     char *environment[] = {stream ? journal : NULL, NULL};
     snprintf(number, sizeof(number), "%" PRIu64, socket_ino);
@@ -80,14 +80,14 @@ static int spawn_keeper(const char *dir, int listener, uint64_t socket_ino)
 }
 
 /* An own keeper exits unless a call is waiting for it, so this connects first. */
-static int start_keeper(const char *dir)
+static int start_keeper(const char *dir, bool is_interim)
 {
     uint64_t socket_ino;
     int listener = keeper_listen(dir, &socket_ino);
     if (listener < 0)
         return listener;
     int socket = keeper_connect(dir);
-    int status = socket < 0 ? socket : spawn_keeper(dir, listener, socket_ino);
+    int status = socket < 0 ? socket : spawn_keeper(dir, listener, socket_ino, is_interim);
     close(listener);
     if (socket >= 0 && status < 0)
         close(socket);
@@ -116,7 +116,7 @@ static int offer(struct tether *t)
 {
     int socket = keeper_connect(t->options.dir);
     if (socket == -ECONNREFUSED)
-        socket = start_keeper(t->options.dir);
+        socket = start_keeper(t->options.dir, t->unit[0]);
     if (socket < 0)
         return socket;
     int status = send_mount(t, socket);
@@ -149,7 +149,6 @@ static void fail(struct tether *t, int status)
         t->options.dir, strerror(-status));
 }
 
-/* After a crash, systemd kills all that is left in the daemon's cgroup. */
 static bool needs_unit_keeper(const struct tether *t)
 {
     return t->unit[0] && t->link >= 0 && holder == KEEPER_IS_OWN;

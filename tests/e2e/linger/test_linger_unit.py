@@ -44,3 +44,14 @@ def test_health_says_if_the_units_keeper_does_not_come():
         await has 'health: ok'
         has 'keeper: standalone'
     """)
+
+
+def test_no_other_keeper_outlives_the_daemon():
+    """It would not learn of a stop."""
+    run_on_machine(NODE + """
+        mv /run/raftfs-keeper/{node1,away}
+        set_options '-o linger=1h,stop=linger'
+        has 'keeper: own'
+        kill -KILL "$(cat /run/raftfs-test/node1.pid)"
+        await has_no_keeper
+    """)

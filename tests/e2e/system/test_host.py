@@ -120,6 +120,7 @@ def test_the_unit_keeps_the_settings_that_a_real_systemd_needs():
     with open(f"{SOURCE}/src/system/raftfs@.service.in") as f:
         lines = f.read().splitlines()
     assert "AssertPathExists=/etc/raftfs/%i.conf" in lines, "a mistyped name must fail"
+    assert "KillMode=process" in lines, "a child in a call on a lingering mount would delay the restart"
     assert "RequiresMountsFor=/var/lib/raftfs/%i" in lines
     for setting, why in [("Before=", "logins would wait"), ("RestrictSUIDSGID=", "it blocks openat2")]:
         assert not any(line.startswith(setting) for line in lines), why
