@@ -32,14 +32,25 @@ static uint64_t eighth_of(uint64_t disk_bytes, uint64_t least_bytes)
                       : LARGEST_SHARE_BYTES;
 }
 
-/* A change is written twice, to the WAL and to the database, which cannot use the WAL's blocks. */
-int64_t space_headroom(int64_t available_bytes, int64_t wal_unused_bytes, bool *is_low)
+bool space_disk_is_below(struct disk_space disk, uint64_t bytes)
 {
-    int64_t bytes = available_bytes - STORE_RESERVE_BYTES;
+    return disk.total_bytes > 0 && disk.total_bytes < bytes;
+}
+
+/* A change is written twice, to the WAL and to the database, which cannot use the WAL's blocks. */
+int64_t space_headroom(int64_t available_bytes, int64_t wal_unused_bytes, bool has_reserves,
+                       bool *is_low)
+{
+    int64_t bytes = available_bytes - (has_reserves ? STORE_RESERVE_BYTES : SPACE_MIB);
     *is_low = bytes < SPACE_RETURN_BYTES;
     if (wal_unused_bytes > bytes)
         return bytes;
     return (bytes + (wal_unused_bytes > 0 ? wal_unused_bytes : 0)) / 2;
+}
+
+bool space_allows_reserves(struct disk_space disk)
+{
+    return !space_disk_is_below(disk, 64 * SPACE_MIB);
 }
 
 uint64_t space_wal_share(struct disk_space disk)
@@ -73,9 +84,9 @@ bool space_allows_segment(struct disk_space disk, uint64_t bytes)
     return disk.total_bytes == 0 || disk.free_bytes > bytes + min_of(bytes, space_wal_share(disk));
 }
 
-bool space_is_too_small(struct disk_space disk)
+bool space_is_cramped(struct disk_space disk, uint64_t segment_bytes)
 {
-    return disk.total_bytes > 0 && disk.total_bytes < SPACE_LEAST_DISK_BYTES;
+    return space_disk_is_below(disk, 6 * segment_bytes);
 }
 
 bool space_allows_snapshot(struct disk_space disk, uint64_t tree_bytes)

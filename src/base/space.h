@@ -48,9 +48,13 @@ enum {
 
     SPACE_START_BYTES = 8 * SPACE_MIB, /* free space that a node needs to start */
 
-    /* A member's three segments, its ballast and its WAL, and a few MiB for the tree. */
-    SPACE_LEAST_DISK_BYTES = 96 * SPACE_MIB,
+    /* Sizes of a member's disk. */
+    SPACE_LEAST_DISK_BYTES = 48 * SPACE_MIB,  /* two segments, and the headroom that ends "full" */
+    SPACE_USABLE_DISK_BYTES = 96 * SPACE_MIB, /* also a third, a ballast and a small snapshot */
 };
+
+/* Whether the disk's size is known, and below `bytes`. */
+bool space_disk_is_below(struct disk_space disk, uint64_t bytes);
 
 /* ---- The store ---- */
 
@@ -58,7 +62,11 @@ enum {
  * The headroom, if `available_bytes` are free or in the ballast and not owed to a checkpoint, and
  * the WAL has `wal_unused_bytes` preallocated. *is_low: free pages should be returned now.
  */
-int64_t space_headroom(int64_t available_bytes, int64_t wal_unused_bytes, bool *is_low);
+int64_t space_headroom(int64_t available_bytes, int64_t wal_unused_bytes, bool has_reserves,
+                       bool *is_low);
+
+/* Whether a member's store may keep its ballast and its full reserve beside two log segments. */
+bool space_allows_reserves(struct disk_space disk);
 
 /* The WAL's share of the disk. */
 uint64_t space_wal_share(struct disk_space disk);
@@ -80,8 +88,8 @@ uint64_t space_log_share(uint64_t disk_bytes);
 /* Whether a segment may be preallocated. */
 bool space_allows_segment(struct disk_space disk, uint64_t bytes);
 
-/* Whether a member's log may find no room for its next segment even beside an empty tree. */
-bool space_is_too_small(struct disk_space disk);
+/* Whether the log must make do with two segments of this size. */
+bool space_is_cramped(struct disk_space disk, uint64_t segment_bytes);
 
 /* ---- Snapshots ---- */
 

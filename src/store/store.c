@@ -151,7 +151,7 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
 {
     struct store_state state = {0};
     struct schema_meta meta = {0};
-    s->ballast = ballast_open(s->options.dir);
+    s->ballast = ballast_open(s->options.dir, !s->options.replica);
     vfs_set_ballast(s->writer.db, s->ballast);
     sql_begin(&s->writer, false);
     progress_load_state(&s->writer, &state);

@@ -13,6 +13,10 @@
  * are there. Until then it is tried every second, and at once when a segment was removed.
  * A full log recycles that segment as its next reserve, so deletes go on without any free space.
  *
+ * A *cramped* log, whose disk is too small for three files beside the store, has no spare. Its
+ * reserve is its next segment, and is always the previous one recycled. It is full if that is not
+ * free by the time that the segment at hand is nearly used up.
+ *
  * Written zeroes save each sync a change of metadata, and double the bytes that go to the disk.
  * That pays only for small batches. So after a segment of large ones, the spare is only allocated.
  */
@@ -29,7 +33,7 @@ enum { RETRY_US = 1000 * 1000, BULK_BATCH_BYTES = 96 * 1024 };
 static void remove_oldest(struct raft_log *log)
 {
     uint64_t number = log->oldest_file;
-    bool recycle = log->full && !log->has_reserve;
+    bool recycle = (log->full || log->is_cramped) && !log->has_reserve;
     pthread_mutex_unlock(&log->lock);
     int status = segment_remove(log->dir, number, recycle);
     if (status == 0 || status == -ENOENT) {
@@ -71,6 +75,15 @@ static enum segment_pace choose_pace(void *ctx)
     return pace;
 }
 
+/* Under the lock, given up meanwhile: a file that should be made ahead cannot be. */
+static void await_room(struct raft_log *log)
+{
+    if (!log->full && !log->lost && (log->in_reserve || log->spare_wanted))
+        tell_space(log, true);
+    if (!log->keeper_closing)
+        thread_wait_until(&log->keeper_wanted, &log->lock, clock_mono_us() + RETRY_US);
+}
+
 /* Under the lock, given up meanwhile. */
 static void make(struct raft_log *log, bool reserve)
 {
@@ -88,10 +101,7 @@ static void make(struct raft_log *log, bool reserve)
     }
     pthread_mutex_lock(&log->lock);
     if (status < 0) {
-        if (!log->full && !log->lost && (log->in_reserve || log->spare_wanted))
-            tell_space(log, true);
-        if (!log->keeper_closing)
-            thread_wait_until(&log->keeper_wanted, &log->lock, clock_mono_us() + RETRY_US);
+        await_room(log);
         return;
     }
     if (reserve) {
@@ -115,7 +125,10 @@ void *log_keeper_run(void *arg)
         log_drop_segments(log, log->compact_index);
         if (log->oldest_file < log->segments[0].number) {
             remove_oldest(log);
-        } else if (!log->has_reserve || (log->spare_wanted && !log->has_spare)) {
+        } else if (log->is_cramped && !log->has_reserve && log->segment_count > 1) {
+            await_room(log);
+        } else if (!log->has_reserve ||
+                   (log->spare_wanted && !log->has_spare && !log->is_cramped)) {
             make(log, !log->has_reserve);
         } else if (log->full) {
             tell_space(log, false);

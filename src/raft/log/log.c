@@ -36,6 +36,7 @@ static int open_segments(struct raft_log *log, bool *torn, char why[RAFT_LOG_WHY
         snprintf(why, RAFT_LOG_WHY_BYTES, "%s cannot be created: %s", log->dir, strerror(error));
         return -error;
     }
+    log->is_cramped = space_is_cramped(disk_space(log->dir), log->options.segment_bytes);
     int status = segment_list(log->dir, &numbers, &count);
     segment_sweep(log->dir, log->options.segment_bytes);
     log->has_spare = segment_is_made(log->dir, SEGMENT_SPARE, log->options.segment_bytes);
@@ -291,7 +292,7 @@ uint64_t raft_log_old_index(struct raft_log *log)
     pthread_mutex_lock(&log->lock);
     uint32_t count = log->segment_count;
     bool needs_other = (log->full && !log->has_reserve) || (lacks_one && !log->has_spare);
-    uint32_t kept = count == 2 && needs_other ? 1 : 2;
+    uint32_t kept = log->is_cramped || (count == 2 && needs_other) ? 1 : 2;
     uint64_t index = count > kept ? log->segments[count - kept].before : 0;
     pthread_mutex_unlock(&log->lock);
     return index;

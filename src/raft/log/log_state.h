@@ -40,6 +40,7 @@ struct raft_log {
     uint64_t dir_inode; /* 0 until it is open */
     struct raft_log_options options;
     uint64_t job_bytes; /* at most, of a job's stream, unless it is one entry */
+    bool is_cramped;    /* its disk has room for only two files (keeper.c) */
     pthread_t writer;
     pthread_t reader;
     pthread_t keeper;

@@ -9,7 +9,7 @@
  * A submitted write cannot be withdrawn, and all later ones wait for it, so any write may use it.
  * It is the caller that keeps the reserve for deletes and elections, by submitting nothing else
  * once raft_log_room_bytes() is used up. Without a reserve, that figure excludes the last part of
- * the segment instead.
+ * the segment instead. So it always does in a cramped log (keeper.c), whose reserve is for all.
  */
 #include <string.h>
 #include <unistd.h>
@@ -77,7 +77,7 @@ enum log_room log_find_room(const struct raft_log *log, uint32_t sectors)
         return LOG_ROOM_HERE;
     if (log->has_spare)
         return LOG_ROOM_SPARE;
-    return log->full && log->has_reserve ? LOG_ROOM_RESERVE : LOG_ROOM_NONE;
+    return (log->full || log->is_cramped) && log->has_reserve ? LOG_ROOM_RESERVE : LOG_ROOM_NONE;
 }
 
 int64_t raft_log_room_bytes(struct raft_log *log)
@@ -85,9 +85,9 @@ int64_t raft_log_room_bytes(struct raft_log *log)
     int64_t segment_bytes = log->options.segment_bytes;
     pthread_mutex_lock(&log->lock);
     int64_t bytes = log->in_reserve ? 0 : segment_bytes - log->offset;
-    if (log->has_spare)
+    if (log->has_spare || (log->is_cramped && log->has_reserve))
         bytes += segment_bytes - log->options.block_bytes;
-    if (!log->has_reserve)
+    if (!log->has_reserve || log->is_cramped)
         bytes -= segment_bytes / KEPT_DIVISOR;
     bytes = bytes / FORMAT_SECTOR_BYTES * FORMAT_STREAM_BYTES - (int64_t)log->queued_bytes;
     pthread_mutex_unlock(&log->lock);
@@ -96,7 +96,9 @@ int64_t raft_log_room_bytes(struct raft_log *log)
 
 void log_want_spare(struct raft_log *log)
 {
-    if (log->spare_wanted || log->offset <= log->options.segment_bytes / SPARE_DIVISOR)
+    uint32_t part_bytes = log->options.segment_bytes / SPARE_DIVISOR;
+    uint32_t due_offset = log->is_cramped ? 2 * part_bytes : part_bytes;
+    if (log->spare_wanted || log->offset <= due_offset)
         return;
     log->spare_wanted = true;
     pthread_cond_signal(&log->keeper_wanted);
@@ -154,7 +156,7 @@ static int begin(struct raft_log *log, enum log_room room, uint64_t last_index, 
     if (room == LOG_ROOM_RESERVE)
         log->has_reserve = false;
     if (status == 0)
-        log->in_reserve = room == LOG_ROOM_RESERVE;
+        log->in_reserve = room == LOG_ROOM_RESERVE && !log->is_cramped;
     log->spare_wanted = status < 0;
     pthread_cond_signal(&log->keeper_wanted);
     pthread_mutex_unlock(&log->lock);

@@ -79,15 +79,16 @@ void ballast_cover(struct ballast *b, int64_t waiting_bytes)
     pthread_mutex_unlock(&b->lock);
 }
 
-struct ballast *ballast_open(const char *dir)
+struct ballast *ballast_open(const char *dir, bool is_member)
 {
     char path[4096 + 16];
     struct stat st;
     struct ballast *b = memory_zalloc(sizeof(*b));
     snprintf(path, sizeof(path), "%s/ballast", dir);
     pthread_mutex_init(&b->lock, NULL);
-    b->fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (b->fd >= 0 && fstat(b->fd, &st) == 0) {
+    bool is_allowed = !is_member || space_allows_reserves(disk_space(dir));
+    b->fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | (is_allowed ? 0 : O_TRUNC), 0600);
+    if (is_allowed && b->fd >= 0 && fstat(b->fd, &st) == 0) {
         b->most_bytes = LEAST_BYTES;
         b->bytes = (int64_t)st.st_blocks * 512 < st.st_size ? 0 : st.st_size; /* as a copy may be */
         fill(b);

@@ -22,8 +22,8 @@
 
 struct ballast;
 
-/* Never returns NULL. After an error, ballast_cover() tries again. */
-struct ballast *ballast_open(const char *dir);
+/* Never returns NULL. After an error, ballast_cover() tries again. A member's yields to its log. */
+struct ballast *ballast_open(const char *dir, bool is_member);
 void ballast_close(struct ballast *ballast); /* or NULL; the file stays */
 
 /* Its size, and whether it should and can grow. Any thread; never waits. */

@@ -498,9 +498,12 @@ int64_t checkpoint_room_bytes(struct checkpoint *c)
     bool is_low;
     if (disk.total_bytes == 0 || fstat(c->log_fd, &log) != 0)
         return INT64_MAX;
-    int64_t unused = (int64_t)log.st_blocks * 512 - (int64_t)c->pages * WAL_FRAME_BYTES;
+    bool has_reserves = c->options->replica || space_allows_reserves(disk);
+    /* The next change starts a moved log over. The smallest disks would refuse that change. */
+    int used_pages = has_reserves || waiting_bytes(c) > 0 ? c->pages : 0;
+    int64_t unused = (int64_t)log.st_blocks * 512 - (int64_t)used_pages * WAL_FRAME_BYTES;
     int64_t available = (int64_t)disk.free_bytes + ballast_bytes(c->ballast) - waiting_bytes(c);
-    int64_t headroom = space_headroom(available, unused, &is_low);
+    int64_t headroom = space_headroom(available, unused, has_reserves, &is_low);
     if (is_low || ballast_is_due(c->ballast, disk))
         checkpoint_freed(c);
     return headroom;

@@ -16,6 +16,7 @@ from cluster import PATIENCE_S, run, until_done
 from commands import CTL
 from disks import IMAGE_MIB, MIB, MKFS_OPTIONS, small_disks
 from faults import FaultyDisk
+from released import SIXTH, released
 from snapshots import OFTEN, fill, pause_for_snapshot
 
 DISK_MIB = 160
@@ -96,11 +97,57 @@ def test_deleting_makes_room_on_a_small_disk(cluster, mib, count):
         assert not any("too small" in line for line in node.lines)
 
 
-def test_a_disk_that_is_too_small_gets_a_warning(cluster):
+def empty_and_rewrite(cluster, node):
+    write_until_full(node, "big")
+    for name in os.listdir(node.mount):
+        os.unlink(node.path(name))
+    rewrite_one_key(node, 50)
+    cluster.wait_equal()
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+@pytest.mark.parametrize("mib, count", [(48, 1), (48, 3), (56, 1), (64, 1), (64, 3), (90, 1)])
+def test_deleting_makes_room_beside_only_two_log_segments(cluster, mib, count):
+    nodes = [cluster.add() for _ in range(count)]
+    with small_disks(cluster, nodes, mib):
+        cluster.start_all()
+        nodes[0].hear(f"warning: the disk of {nodes[0].data} is too small: it has {mib} MiB")
+        empty_and_rewrite(cluster, nodes[-1])
+        nodes[0].stop()
+        nodes[0].restart()
+        rewrite_one_key(nodes[0], 17)
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+@pytest.mark.parametrize("mib", [48, 56, 64, 80])
+def test_a_small_disk_that_an_earlier_release_has_filled_works_again(cluster, mib):
     node = cluster.add()
-    with small_disks(cluster, [node], 64):
+    current, node.program = node.program, released(SIXTH)
+    with small_disks(cluster, [node], mib):
+        cluster.start_all()
+        write_until_full(node, "old")
+        node.stop()
+        node.program = current
+        cluster.start_all()
+        empty_and_rewrite(cluster, node)
+
+
+def test_only_a_new_node_refuses_a_disk_that_can_never_work(cluster):
+    node = cluster.add()
+    with small_disks(cluster, [node], 40):
+        node.spawn()
+        node.hear(f"the disk of {node.data} is too small: it has 40 MiB. Give -data a directory on")
+        assert node.reap() != 0
+        run("mount", "-o", "remount,size=48m", node.data)
         node.start()
-        node.hear(f"warning: the disk of {node.data} is too small: it has 64 MiB")
+        write_soon(node, "key", "value")
+        node.stop()
+        run("mount", "-o", "remount,size=40m", node.data)
+        node.restart()
+        node.hear("it has 40 MiB, so changes will fail with ENOSPC")
+        assert until_done(lambda: node.read("key")) == "value"
 
 
 def test_df_shows_what_can_be_written(three):
@@ -267,8 +314,9 @@ def test_a_burst_finds_no_next_log_segment(cluster):
     log = f"{node.data}/log"
     os.rename(log, f"{log}.moved")
     os.mkdir(log)
-    run("mount", "-t", "tmpfs", "-o", "size=56m", "tmpfs", log)
+    run("mount", "-t", "tmpfs", "-o", "size=96m", "tmpfs", log)
     try:
+        run("fallocate", "-l", "48M", f"{log}/filler")  # leaves no room for a third segment
         shutil.copytree(f"{log}.moved", log, dirs_exist_ok=True)
         node.restart()
         node.write("first", "")
