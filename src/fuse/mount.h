@@ -113,7 +113,7 @@ struct mount_stuck {
 };
 struct mount_stuck mount_stuck(struct mount *mount, uint64_t now_us);
 
-/* Identifies the oldest request that waits for the disk to answer a query; 0: none. The loop. */
+/* Identifies the oldest read of the disk that a request's query waits for; 0: none. The loop. */
 uint64_t mount_oldest_query(struct mount *mount);
 
 /* Whether a user's transactions overload the node (base/admission.h). The loop. */

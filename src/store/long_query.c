@@ -69,6 +69,7 @@ static bool run_on_shadow(struct store *s, long_query_fn *query, void *ctx, int 
     *status = QUERY_YIELDED;
     if (!store_try_copying(s))
         return true;
+    waiting_excuse();
     int error = checkpoint_open_shadow(s->checkpoint, &s->installing, &shadow);
     bool has_run = error == -ECANCELED;
     if (error == 0) {

@@ -31,7 +31,7 @@ struct query_result {
 
 typedef int query_fn(const struct request *r, struct query_result *result);
 
-/* A request's; private to query.c but for `may_wait`. */
+/* A request's; private to query.c but for `may_wait` and, while that is set, `job`. */
 struct query {
     query_fn *run;
     void (*then)(struct request *r);

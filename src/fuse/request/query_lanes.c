@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/map.h"
 #include "store/sqlite/readers.h"
+#include "store/sqlite/waiting.h"
 
 enum { LONG_US = 250 * 1000 };
 
@@ -43,6 +44,20 @@ static void on_done(uv_work_t *work, int status)
     job->done(work);
 }
 
+static void run(uv_work_t *work)
+{
+    struct query_job *job = map_entry(work, struct query_job, work);
+    waiting_publish(&job->since_us);
+    job->run(work);
+    waiting_publish(NULL);
+}
+
+static void start(struct query_job *job)
+{
+    job->since_us = job->began_us = clock_mono_us();
+    uv_queue_work(job->lanes->loop, &job->work, run, on_done);
+}
+
 static void start_next(struct query_lanes *lanes, enum query_lane lane)
 {
     if (lanes->running_count[lane] == QUERY_LANE_WIDTH || list_is_empty(&lanes->queued[lane]))
@@ -50,20 +65,36 @@ static void start_next(struct query_lanes *lanes, enum query_lane lane)
     struct query_job *job =
         list_entry(list_pop_front(&lanes->queued[lane]), struct query_job, link);
     lanes->running_count[lane]++;
-    job->began_us = clock_mono_us();
     list_push_back(&lanes->running, &job->link);
-    uv_queue_work(lanes->loop, &job->work, job->run, on_done);
+    start(job);
 }
 
 void query_lanes_submit(struct query_lanes *lanes, struct query_job *job)
 {
     job->lanes = lanes;
+    job->began_us = 0;
     if (job->lane == QUERY_CONTROL) {
-        uv_queue_work(lanes->loop, &job->work, job->run, on_done);
+        start(job);
         return;
     }
     list_push_back(&lanes->queued[job->lane], &job->link);
     start_next(lanes, job->lane);
+}
+
+uint64_t query_lanes_still_since_us(const struct query_job *job)
+{
+    if (job->began_us)
+        return job->since_us;
+    uint64_t latest_us = 0;
+    list_for_each_entry (const struct query_job, ahead, &job->lanes->running, link) {
+        uint64_t since_us = ahead->since_us;
+        if (ahead->lane != job->lane)
+            continue;
+        if (since_us == 0)
+            return 0;
+        latest_us = since_us > latest_us ? since_us : latest_us;
+    }
+    return latest_us;
 }
 
 bool query_lanes_are_busy(const struct query_lanes *lanes, uint64_t now_us)

@@ -46,7 +46,8 @@ struct query_job {
     uv_work_cb done; /* on the loop; may submit the job again */
     struct query_lanes *lanes;
     struct list_link link;
-    uint64_t began_us;
+    uint64_t began_us;          /* 0: it is queued in its lane */
+    _Atomic(uint64_t) since_us; /* since then, or its last read (store/sqlite/waiting.h) */
 };
 
 /* Sets the size of libuv's pool. Before the process has threads. */
@@ -54,6 +55,10 @@ void query_lanes_size_pool(void);
 
 void query_lanes_init(struct query_lanes *lanes, uv_loop_t *loop);
 void query_lanes_submit(struct query_lanes *lanes, struct query_job *job);
+
+/* Since when a submitted job has not advanced, or while it is queued, its lane; 0: it is excused.
+ */
+uint64_t query_lanes_still_since_us(const struct query_job *job);
 
 /* Whether queries are queued, or one has run for long: they will not all end in a moment. */
 bool query_lanes_are_busy(const struct query_lanes *lanes, uint64_t now_us);

@@ -78,7 +78,9 @@ struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
         uint64_t age_ms = stuck_ms(m, r->since_us, now_us);
         if (age_ms == 0)
             break;
-        if (has_no_deadline(r) || stuck.requests++ > 0)
+        bool advances =
+            r->query.may_wait && !stuck_ms(m, query_lanes_still_since_us(&r->query.job), now_us);
+        if (has_no_deadline(r) || advances || stuck.requests++ > 0)
             continue;
         stuck.operation = operation_name(r->opcode);
         stuck.request_ms = age_ms;
@@ -88,9 +90,13 @@ struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
 
 uint64_t mount_oldest_query(struct mount *m)
 {
+    uint64_t oldest_us = 0;
     list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog) {
-        if (r->query.may_wait && !has_no_deadline(r))
-            return r->since_us;
+        if (!r->query.may_wait || has_no_deadline(r))
+            continue;
+        uint64_t since_us = query_lanes_still_since_us(&r->query.job);
+        if (since_us && (oldest_us == 0 || since_us < oldest_us))
+            oldest_us = since_us;
     }
-    return 0;
+    return oldest_us;
 }

@@ -4,8 +4,8 @@
  *
  * A request is *stuck* once it is older than its deadlines can explain. Requests that have no
  * deadline by design never are: those that wait for a lock, for other rewrites, for an event or for
- * a snapshot to be taken. The notifier is stuck once one invalidation has been blocked in the
- * kernel for as long.
+ * a snapshot to be taken. Nor is a query that still gets pages from the disk. The notifier is stuck
+ * once one invalidation has been blocked in the kernel for as long.
  *
  * There is no timer: live requests are listed in arrival order, and examined on demand.
  *

@@ -7,9 +7,11 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/rare.h"
 
 static _Thread_local bool never_waits;
+static _Thread_local _Atomic(uint64_t) *published_us;
 
 void waiting_forbid(bool on)
 {
@@ -19,6 +21,17 @@ void waiting_forbid(bool on)
 bool waiting_is_allowed(void)
 {
     return !never_waits;
+}
+
+void waiting_publish(_Atomic(uint64_t) *since_us)
+{
+    published_us = since_us;
+}
+
+void waiting_excuse(void)
+{
+    if (published_us)
+        *published_us = 0;
 }
 
 static bool is_in_memory(int fd)
@@ -36,6 +49,8 @@ static bool is_in_memory(int fd)
 static ssize_t read_at(int fd, void *out, size_t bytes, off_t offset)
 {
     struct iovec to = {.iov_base = out, .iov_len = bytes};
+    if (published_us)
+        *published_us = clock_mono_us();
     if (!never_waits)
         return pread(fd, out, bytes, offset);
     if (rare(RARE_UNCACHED_PAGE)) {

@@ -19,12 +19,22 @@
 
 #include <sqlite3.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 /* For store_never_wait(). */
 void waiting_forbid(bool on);
 
 /* Whether the calling thread may. */
 bool waiting_is_allowed(void);
+
+/*
+ * From now on the calling thread stores in *since_us when it begins each read, by clock_mono_us().
+ * That tells a long query from one that the disk does not answer. NULL ends this.
+ */
+void waiting_publish(_Atomic(uint64_t) *since_us);
+
+/* Stores 0 there, before a wait for another thread, whose progress is watched by itself. */
+void waiting_excuse(void);
 
 /* Hooks the reads of SQLite's Unix VFS. Call once, before it opens a file. */
 int waiting_watch_reads(sqlite3_vfs *system);

@@ -10,6 +10,7 @@ import random
 import signal
 import struct
 import subprocess
+import time
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 
 import pytest
@@ -86,20 +87,50 @@ def test_small_requests_overtake_many_readers(slow, restarts):
         check_lock(lock)
 
 
-@pytest.mark.long
-@pytest.mark.repeats
-def test_writes_overtake_a_long_listing(slow):
-    node, disk = slow
+def put_scattered_keys(node):
     keys = random.Random(1).sample(range(1, LAST_KEY), LAST_KEY - 1)
     for part in range(12):
         commit(node.mount, "mkdirs keys", *(f"put keys/{key:04} " + "v" * 3000 for key in keys[part::12]))
     commit(node.mount, "put keys/0000 first", f"put keys/{LAST_KEY} first")
-    empty_the_wal(node)
+
+
+def start_listing(stack, node):
     argv = [CTL, "-m", node.mount, "-t", str(5 * PATIENCE_S), "get", "--prefix", "keys/"]
+    listing = stack.enter_context(subprocess.Popen(argv, stdout=subprocess.PIPE, text=True))
+    await_request(listing, node.path(".raft/txn"))
+    return listing
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+def test_long_listings_are_neither_stalled_nor_stuck(slow):
+    """The fourth waits in its lane."""
+    node, disk = slow
+    put_scattered_keys(node)
+    node.stop()
+    node.start(options=["-o", "timeout=2"])  # a request is stuck after six of these
+    node.wait("health", lambda s: s["health"] == "ok")
     with contextlib.ExitStack() as stack:
         with disk.limited(1000, seek_ms=30):
-            listing = stack.enter_context(subprocess.Popen(argv, stdout=subprocess.PIPE, text=True))
-            await_request(listing, node.path(".raft/txn"))
+            listings = [start_listing(stack, node) for _ in range(4)]
+            end = time.monotonic() + 14
+            while time.monotonic() < end:
+                assert node.status()["health"] == "ok"
+                time.sleep(0.2)  # between samples
+            assert not any(readable(listing.stdout, 0) for listing in listings)
+        for listing in listings:
+            assert listing.communicate(timeout=PATIENCE_S)[0].count("keys/") == LAST_KEY + 1
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+def test_writes_overtake_a_long_listing(slow):
+    node, disk = slow
+    put_scattered_keys(node)
+    empty_the_wal(node)
+    with contextlib.ExitStack() as stack:
+        with disk.limited(1000, seek_ms=30):
+            listing = start_listing(stack, node)
             for i in range(90):  # more than the WAL holds
                 commit(node.mount, f"put keys/0000 {i}", f"put keys/{LAST_KEY} {i}",
                        "put large " + str(i % 10) * 1000000)
