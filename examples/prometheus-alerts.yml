@@ -92,7 +92,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The disk of {{ $labels.node }} is full
+          summary: The disk of {{ $labels.node }} is full, or its log cannot grow; see its health
 
       - alert: RaftfsDiskFillsUp
         expr: raftfs_disk_free_bytes / raftfs_disk_size_bytes < 0.1

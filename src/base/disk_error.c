@@ -2,9 +2,11 @@
 #include "base/disk_error.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdbool.h>
 #include <string.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 /* btrfs counts no inodes. XFS makes them from free blocks, so it has none left once it is full. */
 static bool lacks_inodes(const char *dir)
@@ -16,6 +18,19 @@ static bool lacks_inodes(const char *dir)
 int disk_error_refine(int status, const char *dir)
 {
     return status == -ENOSPC && lacks_inodes(dir) ? -DISK_NO_INODES : status;
+}
+
+int disk_error_probe(const char *dir)
+{
+    int fd = open(dir, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    if (fd >= 0) {
+        close(fd);
+        return 0;
+    }
+    int status = disk_error_refine(-errno, dir);
+    bool has_remedy = status == -EMFILE || status == -ENFILE || status == -EDQUOT ||
+                      status == -EROFS || status == -DISK_NO_INODES;
+    return has_remedy ? status : 0;
 }
 
 static const char *remedy_for(int status)

@@ -22,6 +22,10 @@ enum { DISK_NO_INODES = 4096 };
 /* Just after a creation in `dir` has returned this status: the same, or -DISK_NO_INODES. */
 int disk_error_refine(int status, const char *dir);
 
+/* What keeps this process from creating a file in `dir` now, if it has a remedy of its own; else 0.
+ */
+int disk_error_probe(const char *dir);
+
 /* `status` is 0, a negative errno or -DISK_NO_INODES. Pure. */
 struct disk_error disk_error_of(int status);
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/disk_error.h"
 #include "base/level.h"
 #include "base/report.h"
 #include "base/space.h"
@@ -32,6 +33,7 @@ struct recorder {
     struct recorder_options options;
     pthread_t thread;
     _Atomic(enum state) state;
+    atomic_int cause;               /* of STATE_FAILED, by disk_error_probe() */
     _Atomic uint64_t allowed_bytes; /* by the disk; the archive's limit follows it */
     _Atomic uint64_t file_bytes;
     _Atomic uint64_t shrunk_at_us;
@@ -185,10 +187,12 @@ static bool check_archive(struct recorder *r)
 {
     if (r->state != STATE_RECORDING || r->archive.error == 0)
         return r->state == STATE_RECORDING;
-    if (r->archive.error != SQLITE_FULL && report_is_due(&r->reported_us))
+    r->cause = disk_error_probe(r->options.data_dir); /* SQLite's code does not tell */
+    const char *cause = disk_error_of(r->cause).name;
+    if ((cause || r->archive.error != SQLITE_FULL) && report_is_due(&r->reported_us))
         report_warn("%s: %s. This node's history was deleted, and starts afresh; files are not "
                     "affected",
-                    r->archive.path, sqlite3_errstr(r->archive.error));
+                    r->archive.path, cause ? cause : sqlite3_errstr(r->archive.error));
     discard(r, STATE_FAILED);
     r->retry_us = clock_mono_us() + RETRY_US;
     return false;
@@ -379,6 +383,7 @@ struct recorder_usage recorder_usage(struct recorder *r)
                                             : state == STATE_FAILED  ? RECORDER_FAILED
                                             : is_shrunk              ? RECORDER_SHRUNK
                                                                      : RECORDER_SOUND,
+                                   .cause = r->cause,
                                    .shrunk_ms = (clock_mono_us() - shrunk_at_us) / 1000,
                                    .file_bytes = r->file_bytes,
                                    .limit_bytes = state == STATE_RECORDING ? r->allowed_bytes : 0,

@@ -14,6 +14,7 @@ enum recorder_fault {
 
 struct recorder_usage {
     enum recorder_fault fault;
+    int cause;          /* of RECORDER_FAILED, by disk_error_probe() */
     uint64_t shrunk_ms; /* for how long it has been RECORDER_SHRUNK */
     uint64_t file_bytes;
     uint64_t limit_bytes;  /* in effect; 0: nothing is recorded */

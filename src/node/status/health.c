@@ -305,7 +305,11 @@ static bool history_lacks_space(const struct health_facts *f, struct text *t)
 
 static bool history_failed(const struct health_facts *f, struct text *t)
 {
-    if (f->history.fault == RECORDER_FAILED)
+    struct disk_error cause = disk_error_of(f->history.cause);
+    if (f->history.fault == RECORDER_FAILED && cause.name)
+        text_add(t, "history paused: %s/history.db: %s. This node records no history; %s",
+                 f->data_dir, cause.name, cause.remedy);
+    else if (f->history.fault == RECORDER_FAILED)
         text_add(t, "history paused: %s/history.db has failed. If this persists, check the disk",
                  f->data_dir);
     return f->history.fault == RECORDER_FAILED;

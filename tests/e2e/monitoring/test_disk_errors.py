@@ -27,6 +27,7 @@ def write_until_named(leader, node, error, remedy):
         assert "disk full" not in status["health"]
         if "log unwritable" not in status["health"]:
             leader.write("large", "v" * 500_000)
+            return False  # the history may name the same error before
         return error in status["health"] and remedy in status["health"]
     node.wait(error, is_named)
     wait_health(leader, f"{node.name}: log unwritable, see health: there")
@@ -50,6 +51,22 @@ def test_exhausted_descriptors(cluster):
     finally:
         resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
     wait_recovered(cluster)
+
+
+def test_the_history_names_exhausted_descriptors(cluster):
+    """It keeps a large value in a file of its own."""
+    node = cluster.add()
+    start(cluster)
+    node.wait_level()
+    node.write("large", "v" * 500_000)
+    limits = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+    try:
+        os.unlink(node.path("large"))
+        wait_health(node, "history paused", "Too many open files", "LimitNOFILE")
+        node.hear("history.db: Too many open files")
+    finally:
+        resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
 
 
 @pytest.mark.long
