@@ -1,18 +1,22 @@
 # SPDX-License-Identifier: MIT
 """A node whose requests only time out is not ok, however busy it is, and says what is slow."""
 import contextlib
+import fcntl
 import os
+import subprocess
 import time
 
 import pytest
 
-from cluster import write_until_done
+from cluster import PATIENCE_S, write_until_done
 from commands import CTL, fails
+from locking import enqueue, opened
 from same_options import wait_health
 from slowness import SlowDisk, SlowLink
 from writers import Writer, Writers
 
 pytestmark = pytest.mark.long
+REWRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 
 
 def start(cluster, options=()):
@@ -120,6 +124,33 @@ def test_a_client_whose_heartbeats_pass_too_late(fleet):
     client.hear("reads time out")
     link.set(False)
     wait_recovered([client])
+
+
+def test_waiting_for_a_lock_or_a_rewrite_is_no_timeout(fleet):
+    """On a member and on a client. The rewrite lasts as long because its deadlines are stretched."""
+    fleet.start(2)
+    leader, other = fleet.nodes
+    client = fleet.client(fleet.volume("app", "rw"))
+    waiting = {other: other.path("app"), client: client.mount}
+    with contextlib.ExitStack() as stack:
+        waiters = []
+        with opened(leader.path("app/lock")) as lock, opened(leader.path("app/key"), REWRITE) as key:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            for directory in waiting.values():
+                waiters.append(stack.enter_context(enqueue(
+                    leader, lambda d=directory: subprocess.Popen(["flock", f"{d}/lock", "true"]))))
+            os.write(key, b"v")
+            for directory in waiting.values():
+                for argv in ["cat", f"{directory}/key"], ["cp", "/proc/version", f"{directory}/key"]:
+                    waiters.append(stack.enter_context(subprocess.Popen(argv, stdout=subprocess.DEVNULL)))
+            end = time.monotonic() + 12
+            while time.monotonic() < end:
+                os.write(key, b"v")
+                for status in (node.status() for node in (leader, *waiting)):
+                    assert (status["health"], status["timing_out"]) == ("ok", "-")
+                time.sleep(0.2)  # between samples
+            assert [waiter.poll() for waiter in waiters] == [None] * 6
+        assert [waiter.wait(PATIENCE_S) for waiter in waiters] == [0] * 6
 
 
 @pytest.mark.release
