@@ -30,6 +30,7 @@ DISK_MIB = 1280
 TREE_MIB = 96
 LOAD_MIB = 64  # the most that a load adds to the tree
 LISTED_KEYS = 3500  # each costs a seek
+PIECES = itertools.count()  # of many_readers
 WAL_MIB = 64 + 16
 # Its share of the disk; the tree, for a member that catches up; four segments that are in use or spare.
 LOG_MIB = DISK_MIB // 8 + TREE_MIB + LOAD_MIB + 4 * 16
@@ -81,8 +82,13 @@ def refused_commands(node, thread, i):
 
 
 def many_readers(node, thread, i):
-    with open(node.path(f"volume/tree/{(thread + i) % TREE_MIB}"), "rb", buffering=0) as f:
-        assert len(f.read(MIB)) == MIB
+    """All take their pieces from one round through the tree, which is larger than the cache.
+
+    Readers that followed each other would find every page cached, and load only the processors.
+    """
+    file, half = divmod(next(PIECES) % (2 * TREE_MIB), 2)
+    with open(node.path(f"volume/tree/{file}"), "rb", buffering=0) as f:
+        assert len(os.pread(f.fileno(), MIB // 2, half * MIB // 2)) == MIB // 2
 
 
 def long_listing(node, thread, i):
@@ -101,8 +107,8 @@ def put_scattered_keys(node):
 
 # Their threads, and the least number of steps of all together.
 LOADS = {large_values: (8, 128), medium_values: (8, 2048), bursts_of_names: (2, 8), deletions: (1, 2),
-         refused_commands: (4, 400), many_readers: (3 * TREE_MIB, 6 * TREE_MIB), long_listing: (2, 128)}
-SEEK_MS = {many_readers: 1, long_listing: 8}
+         refused_commands: (4, 400), many_readers: (160, 320), long_listing: (2, 128)}
+SEEK_MS = {many_readers: 3, long_listing: 8}
 
 
 # ---- Housekeeping, by the first member ----
