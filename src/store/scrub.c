@@ -17,6 +17,7 @@ enum {
 };
 
 enum { KEY_COLUMNS = 3 };
+enum { CANCEL_CHECK_OPS = 100 }; /* of SQLite's virtual machine: a few rows */
 
 SQL_STATEMENT(SQL_HAS_TABLE, "SELECT 1 FROM sqlite_schema WHERE name=CAST(?1 AS TEXT)",
               .scans = "sqlite_schema");
@@ -35,6 +36,7 @@ struct position {
 
 struct scrub {
     struct sql sql;
+    const atomic_bool *cancel;
     struct position cursor; /* apply reads it: changed under the store's writer_lock */
     uint64_t sum;           /* of the ranges so far, less store_state.scrubbed at the start */
     struct unhashed_position unhashed;
@@ -248,18 +250,31 @@ static void close_scrub(struct scrub *scrub)
     memory_free(scrub);
 }
 
+/* Interrupts only once, so that the transaction can end. */
+static int on_progress(void *ctx)
+{
+    struct scrub *scrub = ctx;
+    if (!*scrub->cancel || scrub->sql.error)
+        return 0;
+    scrub->sql.error = -ECANCELED;
+    return 1;
+}
+
 /* A connection of its own has no page cached, so each is read from the file and checked. */
-static int open_scrub(struct scrub **out, const char *path)
+static int open_scrub(struct scrub **out, const char *path, const atomic_bool *cancel)
 {
     struct scrub *scrub = memory_zalloc(sizeof(*scrub));
     int status = sql_open(&scrub->sql, path, SQLITE_OPEN_READONLY);
     if (status == 0)
         status = sql_exec(&scrub->sql, "PRAGMA temp_store=MEMORY");
-    if (status < 0)
+    if (status < 0) {
         close_scrub(scrub);
-    else
-        *out = scrub;
-    return status;
+        return status;
+    }
+    scrub->cancel = cancel;
+    sqlite3_progress_handler(scrub->sql.db, CANCEL_CHECK_OPS, on_progress, scrub);
+    *out = scrub;
+    return 0;
 }
 
 /* ---- A running store ---- */
@@ -278,7 +293,7 @@ static uint64_t estimate_bytes(struct store *store)
 
 static int start(struct store *store)
 {
-    int status = open_scrub(&store->scrub, store->path);
+    int status = open_scrub(&store->scrub, store->path, &store->scrub_is_interrupted);
     if (status < 0)
         return status;
     store->scrub->total_bytes = estimate_bytes(store);
@@ -302,6 +317,11 @@ void store_scrub_cancel(struct store *store)
     store->scrub = NULL;
 }
 
+void store_scrub_interrupt(struct store *store)
+{
+    store->scrub_is_interrupted = true;
+}
+
 int store_scrub_step(struct store *store, uint32_t rows, unsigned *percent)
 {
     int status = store->scrub ? 0 : start(store);
@@ -322,7 +342,7 @@ int store_scrub_step(struct store *store, uint32_t rows, unsigned *percent)
 int scrub_snapshot(const char *path, const atomic_bool *cancel)
 {
     struct scrub *scrub;
-    int status = open_scrub(&scrub, path);
+    int status = open_scrub(&scrub, path, cancel);
     if (status < 0)
         return status;
     if (!has_table(&scrub->sql, "content")) /* format 2 has no garbage */

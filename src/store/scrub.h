@@ -47,6 +47,12 @@ int store_scrub_step(struct store *store, uint32_t rows, unsigned *percent);
 /* Ends the scrub that is in progress, if any. */
 void store_scrub_cancel(struct store *store);
 
+/*
+ * Before the store is closed: a step ends early with -ECANCELED, now or later. A whole one can take
+ * many seconds on a hard disk. Any thread.
+ */
+void store_scrub_interrupt(struct store *store);
+
 /* Scrubs a snapshot file at full speed. As above; -ECANCELED once *cancel is set. Any thread. */
 int scrub_snapshot(const char *path, const atomic_bool *cancel);
 

@@ -74,6 +74,7 @@ struct store {
     atomic_bool suspect;
     struct scrub *scrub;                /* scrub.c's; NULL: none is in progress */
     const struct row_key *scrub_cursor; /* under writer_lock; NULL also after an installation */
+    atomic_bool scrub_is_interrupted;
 
     /* Copies are made, or a whole other state is put in: never both. */
     pthread_mutex_t copy_lock;

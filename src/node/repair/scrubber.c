@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/repair/scrubber.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -174,7 +175,7 @@ static void scrub(struct scrubber *s)
     }
     s->state.running = false;
     s->state.percent = 0;
-    if (status != SCRUB_MORE && !s->replaced) {
+    if (status != SCRUB_MORE && status != -ECANCELED && !s->replaced) {
         finish(s, status, (clock_mono_us() - started_us) / 1000);
         s->state.answered_round = round;
         s->options.on_result(s->options.ctx);
@@ -222,6 +223,7 @@ void scrubber_close(struct scrubber *s)
     s->closing = true;
     pthread_cond_signal(&s->changed);
     pthread_mutex_unlock(&s->lock);
+    store_scrub_interrupt(s->options.store); /* a restart in place is silent meanwhile */
     pthread_join(s->thread, NULL);
     pthread_cond_destroy(&s->changed);
     pthread_mutex_destroy(&s->lock);

@@ -416,6 +416,21 @@ static void a_snapshot_file_is_scrubbed(void **state)
     assert_int_equal(scrub_snapshot(replica.file, &never), SCRUB_MISMATCH);
 }
 
+static void an_interrupted_step_ends_early_and_finds_nothing(void **state)
+{
+    (void)state;
+    for (int steps = 0; steps < 4; steps++) {
+        for (int i = 0; i < steps; i++)
+            assert_int_equal(step(SCRUB_STEP_ROWS), SCRUB_MORE);
+        store_scrub_interrupt(store);
+        assert_int_equal(finish(SCRUB_STEP_ROWS), -ECANCELED);
+        assert_false(store_is_suspect(store));
+        store_close(store);
+        replica_open(top);
+    }
+    assert_int_equal(scrub(), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_teardown)
 
 int main(void)
@@ -429,6 +444,7 @@ int main(void)
         TEST(changes_between_steps_raise_no_alarm),
         TEST(a_checkpoint_completes_between_steps),
         TEST(an_installation_restarts_it),
+        TEST(an_interrupted_step_ends_early_and_finds_nothing),
         TEST(evicted_content_is_no_corruption),
         TEST(the_old_content_table_is_scrubbed_while_it_is_moved),
         TEST(a_snapshot_file_is_scrubbed),
