@@ -302,10 +302,9 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
     }
     find_device(m);
     recording_begin(m, options->fuse_options);
+    start_tether(m, options);
     if (!begin(m))
         status = -EPROTO;
-    else
-        start_tether(m, options);
     start_guard(m);
     notify_start(m);
     *out = m;

@@ -54,6 +54,14 @@ static bool fetch(const char *dir, struct keeper_parcel *kept)
     return false;
 }
 
+static bool has_answered_init(const struct ledger *ledger)
+{
+    ledger_for_each (const struct ledger_request, r, ledger, LEDGER_REQUESTS)
+        if (ledger_needs_reply(r) && r->in.opcode == FUSE_INIT)
+            return false;
+    return ledger->head->init[0] != 0;
+}
+
 /* Why the mount must be given up, or NULL. */
 static const char *find_obstacle(const struct mount_options *options, const struct ledger *ledger,
                                  uint64_t device)
@@ -64,6 +72,8 @@ static const char *find_obstacle(const struct mount_options *options, const stru
         return "this raftfs cannot read its ledger";
     if (head->has_overflowed)
         return "its ledger has overflowed";
+    if (!has_answered_init(ledger))
+        return "its daemon had not begun to serve it";
     if (!is_mounted_at(options->mountpoint, device))
         return "it is not at this daemon's mount point";
     if (head->options_hash != recording_options_hash(options->fuse_options))

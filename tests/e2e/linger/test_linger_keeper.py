@@ -73,6 +73,25 @@ def test_a_daemon_that_stalls_while_it_starts_does_not_extend_the_wait(cluster, 
 
 
 @pytest.mark.long
+def test_the_keeper_has_a_new_mount_before_it_is_served(lone):
+    """The kill that counts comes as the daemon waits for the keeper's confirmation."""
+    lone.program, survivor = PLAIN, lone.start_argv
+    for step in range(1, 10):
+        lone.stop()
+        lone.start_argv = ["strace", "-DD", "-o", "/dev/null", "-e", "trace=poll", "-e",
+                           f"inject=poll:signal=KILL:when={step}", *lone.argv(options=survivor[-3:-1])]
+        lone.respawn()
+        assert not lone.hear_either("serves", "(end of output)")
+        lone.reap()
+        lone.start_argv = survivor
+        lone.restart()
+        if any("lingering mount" in line for line in lone.lines):
+            break
+    lone.hear("giving up the lingering mount: its daemon had not begun to serve it")
+    lone.write("key", "value")
+
+
+@pytest.mark.long
 def test_umount_f_ends_a_lingering_mount(lone, program):
     p = program(lone.mount, OPEN_LOG)
     lone.kill()
