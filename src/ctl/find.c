@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "access/mounts.h"
+#include "base/overdue.h"
 #include "base/text.h"
 #include "ctl/ctl.h"
 
@@ -58,11 +59,28 @@ static int not_a_root(const char *dir)
                     dir, whole->dir);
 }
 
+static uint64_t report_silence(const void *arg, uint64_t waited_ms)
+{
+    const struct ctl *ctl = arg;
+    const uint64_t limit_ms = ctl->timeout_s < 0 ? 0 : (uint64_t)(ctl->timeout_s * 1000);
+    const bool gives_up = ctl->timeout_s >= 0 && waited_ms >= limit_ms;
+    ctl_fail(CTL_NO_MOUNT,
+             "%s does not answer%s. If its daemon has exited, the mount lingers: start the daemon "
+             "again, or end the mount with umount -f",
+             ctl->mount, gives_up ? "" : "; still waiting");
+    if (gives_up)
+        _exit(CTL_NO_MOUNT);
+    return limit_ms ? limit_ms - waited_ms : 0;
+}
+
 static int use(struct ctl *ctl, const char *dir)
 {
     struct statfs filesystem;
+    struct overdue overdue;
     snprintf(ctl->mount, sizeof(ctl->mount), "%s", dir);
+    overdue_begin(&overdue, report_silence, ctl);
     int fd = ctl_open(ctl, ".status", O_RDONLY);
+    overdue_end(&overdue);
     if (fd >= 0) {
         ctl->is_data_dir = fstatfs(fd, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC;
         close(fd);
@@ -70,7 +88,7 @@ static int use(struct ctl *ctl, const char *dir)
     }
     if (errno == ENOENT || errno == ENOTDIR)
         return not_a_root(dir);
-    if (errno == ENOTCONN)
+    if (errno == ENOTCONN || errno == ECONNABORTED)
         return ctl_fail(CTL_NO_MOUNT, "the daemon of %s has exited: start it again", dir);
     return ctl_fail(CTL_NO_MOUNT, "%s: %s", dir, strerror(errno));
 }

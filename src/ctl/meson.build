@@ -12,6 +12,6 @@ raftfsctl = executable('raftfsctl',
   'history/undo.c',
   'keys/job_tree.c', 'keys/keys.c', 'keys/large_values.c', 'keys/locked.c', 'keys/prefix.c',
   'keys/commands.c', 'keys/results.c', 'keys/supervisor.c', 'keys/watch.c',
-  'deploy/results.c', 'deploy/rollback.c', '../base/map.c', '../base/spelling.c',
+  'deploy/results.c', 'deploy/rollback.c', '../base/map.c', '../base/overdue.c', '../base/spelling.c',
   build_c, link_with: access, include_directories: inc, dependencies: [threads, xxhash],
   install: true)

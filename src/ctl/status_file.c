@@ -43,17 +43,30 @@ static int has_exited(const struct ctl *ctl)
     return ctl_fail(CTL_NO_MOUNT, "the daemon of %s has exited: start it again", ctl->mount);
 }
 
+static bool open_and_read(struct status_file *f)
+{
+    if (f->is_open)
+        close(f->fd);
+    f->fd = ctl_open(f->ctl, ".status", O_RDONLY);
+    f->is_open = f->fd >= 0;
+    return f->is_open && facts_read(f->fd, &f->facts);
+}
+
+/* A mount's descriptor is stale once another daemon has taken that mount over. */
+static bool read_facts(struct status_file *f)
+{
+    if (!f->is_open || f->ctl->is_data_dir)
+        return open_and_read(f);
+    return facts_read(f->fd, &f->facts) || (errno == ESTALE && open_and_read(f));
+}
+
 int status_file_read(struct status_file *f)
 {
     const struct ctl *ctl = f->ctl;
-    if (f->is_open && ctl->is_data_dir)
-        close(f->fd);
-    if (!f->is_open || ctl->is_data_dir)
-        f->fd = ctl_open(ctl, ".status", O_RDONLY);
-    f->is_open = f->fd >= 0;
-    if (!f->is_open && errno == ENOENT && ctl->is_data_dir)
+    const bool was_read = read_facts(f);
+    if (!was_read && errno == ENOENT && ctl->is_data_dir)
         return has_exited(ctl);
-    if (!f->is_open || !facts_read(f->fd, &f->facts))
+    if (!was_read)
         return ctl_fail(CTL_FAILED, "%s/.status: %s", ctl->mount, strerror(errno));
     if (!ctl->is_data_dir)
         return CTL_DONE;

@@ -25,6 +25,7 @@
 
 #include "base/mount_calls.h"
 #include "base/mountinfo.h"
+#include "base/overdue.h"
 #include "base/report.h"
 #include "fuse/mount.h"
 
@@ -89,11 +90,24 @@ static int fail(int status, char why[MOUNT_WHY_BYTES], const char *mountpoint, c
     return status;
 }
 
+static uint64_t report_silence(const void *mountpoint, uint64_t waited_ms)
+{
+    (void)waited_ms;
+    report_warn("waiting for the raftfs at %s, which does not answer. If it lingers for another "
+                "data directory, start this node with that -data, or end it with umount -f",
+                (const char *)mountpoint);
+    return 0;
+}
+
 /* ECONNABORTED: its daemon has died while it was asked. */
 static bool is_dead(const char *mountpoint)
 {
     struct statfs statfs_now;
-    return statfs(mountpoint, &statfs_now) < 0 && (errno == ENOTCONN || errno == ECONNABORTED);
+    struct overdue overdue;
+    overdue_begin(&overdue, report_silence, mountpoint);
+    const int status = statfs(mountpoint, &statfs_now);
+    overdue_end(&overdue);
+    return status < 0 && (errno == ENOTCONN || errno == ECONNABORTED);
 }
 
 /* Several dead mounts may lie upon each other. */

@@ -170,30 +170,49 @@ static int take_events(const struct ctl *ctl, const char *watched, struct events
     return error;
 }
 
-static int watch_tree(const struct ctl *ctl, const char *watched)
+/* Each of the two kinds of watch learns of a gap: by a run of its command, or by `compacted`. */
+static int open_events(const struct ctl *ctl, struct events *events, bool after_gap)
 {
-    struct events events;
     int root, status = keys_open_mount(ctl, &root);
     if (status != CTL_DONE)
         return status;
-    int error = ctl->exec ? events_open_file(&events, root, ".raft/updates") : -ENOENT;
+    int error = ctl->exec ? events_open_file(events, root, ".raft/updates") : -ENOENT;
     if (error) /* an earlier release's daemon lacks that file */
-        error = events_open_file(&events, root, ".raft/events");
+        error = events_open_file(events, root, after_gap ? ".raft/events@1" : ".raft/events");
     close(root);
     if (error)
         return ctl_fail(CTL_FAILED, "%s/.raft/events: %s", ctl->mount, strerror(-error));
     if (ctl->exec)
         run(ctl->exec);
-    while (status == CTL_DONE) {
-        error = take_events(ctl, watched, &events);
+    return CTL_DONE;
+}
+
+/* CTL_DONE: another daemon has taken the mount over (-o linger), so the stream is stale. */
+static int follow(const struct ctl *ctl, const char *watched, struct events *events)
+{
+    for (;;) {
+        int error = take_events(ctl, watched, events);
         if (fflush(stdout) != 0)
-            status = CTL_FAILED;
-        else if (error == -EAGAIN)
-            fd_wait(&(struct pollfd){.fd = events.fd, .events = POLLIN}, 1, -1);
+            return CTL_FAILED;
+        if (error == -ESTALE)
+            return CTL_DONE;
+        if (error == -EAGAIN)
+            fd_wait(&(struct pollfd){.fd = events->fd, .events = POLLIN}, 1, -1);
         else if (error && error != -EINTR)
-            status = ctl_fail(CTL_FAILED, "the daemon of %s has exited", ctl->mount);
+            return ctl_fail(CTL_FAILED, "the daemon of %s has exited", ctl->mount);
     }
-    events_close(&events);
+}
+
+static int watch_tree(const struct ctl *ctl, const char *watched)
+{
+    struct events events;
+    int status = open_events(ctl, &events, false);
+    while (status == CTL_DONE) {
+        status = follow(ctl, watched, &events);
+        events_close(&events);
+        if (status == CTL_DONE)
+            status = open_events(ctl, &events, true);
+    }
     return status;
 }
 
