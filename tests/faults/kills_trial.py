@@ -140,10 +140,12 @@ class Trial:
                 raise Violation(text)
             time.sleep(0.05)
 
-    def wait_for_steps(self) -> None:
+    def end_burst(self) -> None:
         """A job that has had its steps rests, so that a slow machine starves none."""
         for job in self.sides:
             job.quota.set(job.successes.get() + STEPS_PER_KILL)
+
+    def wait_for_steps(self) -> None:
         self.wait(lambda: ", ".join(f"{job.name} does not go on" for job in self.sides
                                     if job.successes.get() < job.quota.get()))
         self.follower.quota.set(sys.maxsize)
@@ -178,6 +180,7 @@ class Trial:
         self.stage.kill(self.rng)
         if time.monotonic() - began >= STUCK_S:
             self.stuck.add(self.kills.get())
+        self.end_burst()
         if not changes_first:
             self.wait(self.change_watched_file)
         self.stage.revive()
@@ -207,6 +210,7 @@ class Trial:
         with tempfile.TemporaryDirectory(prefix="raftfs-root-") as root:
             try:
                 self.start_jobs(root)
+                self.end_burst()
                 self.wait_for_steps()
                 for _ in range(kills):
                     self.kill_once()
