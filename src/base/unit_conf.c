@@ -431,6 +431,17 @@ static void check_fixed_settings(struct reading *r)
     }
 }
 
+/* Here the environment cannot tell whether the next start will see the setting. */
+static void check_comments(struct reading *r)
+{
+    for (enum setting s = OPTIONS; s < SETTINGS; s++)
+        if (r->last[s] && r->last[s]->may_be_comment)
+            find(r, r->last[s],
+                 "the comment before it ends with a backslash, so systemd before version 254 "
+                 "ignores %s=; remove that backslash",
+                 setting_names[s]);
+}
+
 /* Where these words last occur, behind the program's name; 0: nowhere. */
 static size_t find_words(const struct array *words, const struct array *wanted)
 {
@@ -485,6 +496,7 @@ bool unit_conf_reread(const struct array *words, struct array *next, struct hand
         find(&r, NULL, "cannot be read: %s", strerror(-status));
     } else {
         check_lines(&r);
+        check_comments(&r);
         check_fixed_settings(&r);
         replace_options(&r, words, next);
     }

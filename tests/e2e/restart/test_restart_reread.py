@@ -27,7 +27,7 @@ class Unit:
         self.node, self.path = node, f"{node.data}.conf"
         self.options = shlex.join(node.argv(join)[2:-1])
         self.edit(more)
-        node.environment["RAFTFS_UNIT_CONF"] = self.path
+        node.environment.update(RAFTFS_UNIT_CONF=self.path, OPTIONS=f"{self.options} {more}")
         node.start(join, shlex.split(more))
 
     def write(self, text):
@@ -146,6 +146,8 @@ def test_refusals_name_the_cause(cluster, top):
             assert secret not in unit.fails(words)
         unit.write(f"OPTIONS={unit.options} -o fsname=one\nMOUNTPOINT={top}/elsewhere\n")
         unit.fails("line 2: MOUNTPOINT= cannot change")
+        unit.write(f"#OPTIONS=-old \\\nOPTIONS={unit.options} -o fsname=one\nMOUNTPOINT={node.mount}\n")
+        unit.fails("line 2: the comment before it ends with a backslash")
         os.unlink(unit.path)
         unit.fails(f"{unit.path}, cannot be read: No such file")
         unit.edit(f"{CALM} -o fsname=one")
