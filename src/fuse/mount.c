@@ -422,7 +422,9 @@ void mount_leave(struct mount *m)
         return;
     }
     m->recording.leaves_mount = true;
-    tether_stop(m->tether, end_requests(m) ? TETHER_LEAVE : TETHER_LEAVE_STUCK);
+    const bool has_replied = end_requests(m);
+    recording_note_left(m);
+    tether_stop(m->tether, has_replied ? TETHER_LEAVE : TETHER_LEAVE_STUCK);
     connection_close(m);
     report_info("left %s to its keeper", m->mountpoint);
 }

@@ -17,7 +17,7 @@ void failed_write_watch(struct request *r)
     struct inode *inode = r->handle->inode;
     if (r->fi.writepage)
         return;
-    if (r->offset != inode->write_end) /* else it may be the next part of a large write */
+    if (inode->write_end && r->offset != inode->write_end) /* else it may be a write's next part */
         inode->write_error = 0;
     inode->write_end = r->offset + r->bytes;
     r->cleanup = note_outcome;

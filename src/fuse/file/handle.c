@@ -143,7 +143,8 @@ static uint32_t state_in_ledger(const struct handle *handle)
            (rewrite_has_turn(rewrite) || is_cut_short ? LEDGER_HAS_TURN : 0) |
            (handle->is_locked || handle->has_unlocked_retained ? LEDGER_LOCKED : 0) |
            (handle->fenced ? LEDGER_FENCED : 0) | (is_removed ? LEDGER_REMOVED : 0) |
-           (handle->deferred_state != DEFERRED_NONE ? LEDGER_DEFERRED : 0);
+           (handle->deferred_state != DEFERRED_NONE ? LEDGER_DEFERRED : 0) |
+           (inode->write_error ? LEDGER_WRITE_FAILED : 0);
 }
 
 /* A special file is never marked as opened, and matters only for its poller. */

@@ -47,7 +47,7 @@ struct inode {
     _Atomic(uint64_t) truncated_version; /* emptied through this kernel, without new content */
     _Atomic(uint64_t) remote_version;    /* changed other than through this kernel */
     int write_error;                     /* of its last WRITE, or 0 (failed_write.h) */
-    uint64_t write_end;                  /* of its last WRITE */
+    uint64_t write_end;                  /* of its last WRITE; 0: unknown */
 
     /* lock/retained.h */
     struct retained_file *retained;

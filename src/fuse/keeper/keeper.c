@@ -97,7 +97,7 @@ static bool fail_request(int fuse_fd, struct ledger *ledger, struct ledger_reque
         .len = sizeof(out), .error = ledger_failure(r), .unique = r->in.unique};
     if (!ledger_needs_reply(r) || !may_hold_lock(r))
         return false;
-    ledger->head->has_failed_writes |= r->in.opcode == FUSE_WRITE;
+    ledger_note_failure(ledger, r);
     const bool was_pending = write(fuse_fd, &out, sizeof(out)) > 0;
     ledger_remove(ledger, LEDGER_REQUESTS, r);
     return was_pending;

@@ -225,3 +225,13 @@ bool ledger_is_repeatable(const struct ledger_request *r)
         return false;
     }
 }
+
+void ledger_note_failure(struct ledger *l, const struct ledger_request *r)
+{
+    if (r->in.opcode != FUSE_WRITE)
+        return;
+    const struct fuse_write_in *in = (const void *)(&r->in + 1);
+    ledger_for_each (struct ledger_handle, handle, l, LEDGER_HANDLES)
+        if (handle->id == in->fh)
+            handle->state |= LEDGER_WRITE_FAILED;
+}

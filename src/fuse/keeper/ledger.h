@@ -56,7 +56,6 @@ struct ledger_head {
     uint64_t version;
     uint64_t used[LEDGER_TABLES]; /* no later entry has ever counted */
     uint64_t has_overflowed;
-    uint64_t has_failed_writes; /* file/failed_write.h */
 
     uint64_t cluster, volume, boot; /* struct backend_numbering */
     uint64_t changed_index;         /* no reply has shown a later change */
@@ -96,6 +95,7 @@ enum {
     LEDGER_REMOVED = 1 << 3, /* its file is an orphan */
     LEDGER_REWRITE = 1 << 4, /* file/rewrite.h */
     LEDGER_HAS_TURN = 1 << 5,
+    LEDGER_WRITE_FAILED = 1 << 6, /* file/failed_write.h */
 };
 
 struct ledger_handle {
@@ -178,6 +178,9 @@ bool ledger_needs_reply(const struct ledger_request *request);
 
 /* Whether the entry has all of it, and serving it changes nothing that outlasts a daemon. */
 bool ledger_is_repeatable(const struct ledger_request *request);
+
+/* Before a reply with an error. That of a WRITE marks its handle. */
+void ledger_note_failure(struct ledger *ledger, const struct ledger_request *request);
 
 /* For one that will not be served. With any other error a LOOKUP would detach what is mounted. */
 static inline int ledger_failure(const struct ledger_request *request)

@@ -166,7 +166,13 @@ struct ledger_request *recording_end_request(struct mount *m, struct fuse_out_he
         *is_withheld = ledger_is_repeatable(entry);
         out->error = -ETIMEDOUT;
     }
-    if (out->error && entry->in.opcode == FUSE_WRITE)
-        m->ledger->head->has_failed_writes = true;
+    if (out->error)
+        ledger_note_failure(m->ledger, entry);
     return entry;
+}
+
+void recording_note_left(struct mount *m)
+{
+    ledger_for_each (struct ledger_request, r, m->ledger, LEDGER_REQUESTS)
+        r->attempt = LEDGER_FIRST_TRY;
 }

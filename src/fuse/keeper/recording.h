@@ -69,4 +69,7 @@ void recording_note_read(struct mount *m, const struct ledger_view *view);
 struct ledger_request *recording_end_request(struct mount *m, struct fuse_out_header *out,
                                              bool *is_withheld);
 
+/* Once serving has ended in good order: what is left has killed no daemon, and may be repeated. */
+void recording_note_left(struct mount *m);
+
 #endif

@@ -298,7 +298,7 @@ static void restore_view(struct handle *handle, const struct ledger_view *view)
 }
 
 /* The kernel may have pages of any file that can be read, and may have missed any change. */
-static void restore_inode(struct handle *handle, bool has_failed_writes)
+static void restore_inode(struct handle *handle)
 {
     struct mount *m = handle->mount;
     const uint64_t ino = handle->inode->link.key;
@@ -306,11 +306,15 @@ static void restore_inode(struct handle *handle, bool has_failed_writes)
         return;
     if (handle_reads(handle))
         inode_note_paged(handle->inode);
-    if (has_failed_writes)
-        handle->inode->write_error = -ETIMEDOUT;
     handle->inode->remote_version = 1;
     if (!nodeid_is_local(handle->nodeid) && inode_resolve(m, handle->nodeid) != ino)
         inode_add_alias(m, handle->nodeid, ino);
+}
+
+static void restore_failed_write(struct handle *handle)
+{
+    if (handle)
+        handle->inode->write_error = -ETIMEDOUT;
 }
 
 /* The cache's record has followed a removal or a rename whose reply the kernel may never get. */
@@ -340,16 +344,15 @@ void takeover_restore(struct takeover *t, struct mount *m)
         if (nodeid_is_in_snapshot(link->key)) /* a handover brings its own count */
             history_hold(m->history, nodeid_snapshot(link->key));
     list_for_each_entry (struct handle, handle, &m->handles, of_mount)
-        restore_inode(handle, head->has_failed_writes);
-    ledger_for_each (const struct ledger_handle, was, t->ledger, LEDGER_HANDLES)
+        restore_inode(handle);
+    ledger_for_each (const struct ledger_handle, was, t->ledger, LEDGER_HANDLES) {
         restore_view(handle_find(m, was->id), &was->view);
-    ledger_for_each (const struct ledger_request, r, t->ledger, LEDGER_REQUESTS) {
-        struct handle *handle = ledger_needs_reply(r) && r->in.opcode == FUSE_WRITE
-                                    ? handle_find(m, inherited_handle_of(&r->in))
-                                    : NULL;
-        if (handle) /* also one that was answered, perhaps with an error */
-            restore_inode(handle, true);
+        if (was->state & LEDGER_WRITE_FAILED)
+            restore_failed_write(handle_find(m, was->id));
     }
+    ledger_for_each (const struct ledger_request, r, t->ledger, LEDGER_REQUESTS)
+        if (ledger_needs_reply(r) && r->in.opcode == FUSE_WRITE)
+            restore_failed_write(handle_find(m, inherited_handle_of(&r->in)));
     for (size_t i = 0; i < t->request_count; i++) {
         const struct ledger_request *r = &t->requests[i];
         restore_view(handle_find(m, inherited_handle_of(&r->in)), &r->view);

@@ -17,6 +17,7 @@ from lingering import LINGER, crash, take_over, wait_keeper
 from locking import holder, opened, wait_free
 from restarts import bind_mount, eventually, proc_text, restart
 from threads import stopped_thread
+from watchdog import fusectl
 
 PATIENT = f"timeout={PATIENCE_S}"
 
@@ -72,22 +73,59 @@ def test_a_read_in_flight_is_repeated_and_a_change_times_out(cluster, start_pair
     assert writer("write(log, b'c')") == 1 and other.read("log") in ("ac", "abc")
 
 
+def allow_one_background_request(node):
+    connection = os.minor(os.stat(node.mount).st_dev)
+    with fusectl() as path, open(f"{path}/{connection}/max_background", "w") as f:
+        f.write("1")
+
+
+def die_before_the_first_request(node):
+    """That daemon takes the mount over, and fails what was in flight."""
+    argv = node.start_argv
+    node.start_argv = ["strace", "-fDD", "-o", "/dev/null", "-e", "trace=readv", "-e",
+                       "inject=readv:error=EAGAIN:signal=KILL", *argv]
+    node.respawn()
+    node.hear("took over the lingering mount")
+    node.reap()
+    node.start_argv = argv
+
+
 @pytest.mark.long
-def test_the_kernel_truncates_nothing_after_an_asynchronous_write_in_flight(start_pair, program):
+@pytest.mark.parametrize("how", ["one part", "two parts", "three kills"])
+def test_the_kernel_truncates_nothing_after_an_asynchronous_write_in_flight(start_pair, program, how):
     """After a failed write it would cut the file to the size that it has cached."""
     node, other = start_pair()
     node.write("log", "a")
     writer = program(node.mount, "from async_io import aio; aio(); fd = open('log', O_WRONLY | O_DIRECT)")
+    if how == "two parts":  # the second stays in the kernel, and the next daemon serves it
+        allow_one_background_request(node)
     sh(other, "printf bcd >>log")
     wait_applied(node, other)
     other.pause()
-    writer.start("aio().write(fd, b'e', 4)")
-    eventually("the write", lambda: "fuse_direct_IO" in proc_text(f"/proc/{writer.process.pid}/wchan"))
+    writer.start(f"aio().write(fd, b'e' * {(1 << 20) + 1 if how == 'two parts' else 1}, 4)")
+    wait = "fuse_get_req" if how == "two parts" else "fuse_direct_IO"
+    eventually("the write", lambda: wait in proc_text(f"/proc/{writer.process.pid}/wchan"))
     node.status()
     node.kill()
     other.resume()
+    for _ in range(2 if how == "three kills" else 0):
+        die_before_the_first_request(node)
     take_over(node)
-    assert writer.result() == "ETIMEDOUT" and other.read("log") in ("abcd", "abcde")
+    assert writer.result() == "ETIMEDOUT"
+    assert other.read("log")[:5] in ("abcd", "abcde", "abcd\0")
+
+
+@pytest.mark.long
+def test_a_failed_write_casts_no_doubt_on_other_files(start_pair, program):
+    """Without /proc/PID/syscall, a truncation in doubt is refused."""
+    node, _ = start_pair()
+    sh(node, "printf abcd >sound; touch failed")
+    p = program(node.mount, "failed, sound = (open(f, O_WRONLY) for f in ('failed', 'sound'))")
+    assert p("pwrite(failed, b'x', 1 << 62)") == "EFBIG"
+    node.kill()
+    node.start_argv = ["setpriv", "--bounding-set", "-sys_ptrace", *node.start_argv]
+    take_over(node)
+    assert p("ftruncate(sound, 2)") is None and node.read("sound") == "ab"
 
 
 @pytest.mark.long

@@ -49,9 +49,9 @@ static void the_format_is_that_of_version_1(void **state)
         assert_int_equal(ledger->tables[i] - (char *)ledger->head, tables[i]);
     assert_int_equal(fstat(ledger->fd, &st), 0);
     assert_int_equal(st.st_size, 0x60810000);
-    assert_int_equal(offsetof(struct ledger_head, cluster), 72);
-    assert_int_equal(offsetof(struct ledger_head, init), 184);
-    assert_int_equal(offsetof(struct ledger_head, snapshots), 4536);
+    assert_int_equal(offsetof(struct ledger_head, cluster), 64);
+    assert_int_equal(offsetof(struct ledger_head, init), 176);
+    assert_int_equal(offsetof(struct ledger_head, snapshots), 4528);
     assert_int_equal(offsetof(struct ledger_request, in), 72);
     assert_int_equal(offsetof(struct ledger_handle, view), 56);
     assert_int_equal(offsetof(struct keeper_message, socket_ino), 32);
