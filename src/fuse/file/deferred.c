@@ -340,12 +340,16 @@ static void begin_access_check(struct deferred *d, const struct store_result *re
 static void on_alone(void *ctx, int status, const struct store_result *result)
 {
     struct deferred *d = ctx;
-    if (is_found(d, status, result) && !(d->handle->flags & O_TRUNC)) {
+    const bool found = is_found(d, status, result);
+    if (found && !(d->handle->flags & O_TRUNC)) {
         begin_access_check(d, result);
-        return;
+    } else if (found && d->was_cut_off) {
+        /* That file was neither checked nor emptied, and the handle may outlive this daemon. */
+        finish_alone(d, -ESTALE, NULL);
+    } else {
+        deferred_follow(d->handle, status, result);
+        finish_alone(d, status, result);
     }
-    deferred_follow(d->handle, status, result);
-    finish_alone(d, status, result);
 }
 
 /* The fence comes first, so that a holder hears of its lost lock even if it was overtaken. */
@@ -372,6 +376,7 @@ static void send_unless_fenced(void *ctx, int status)
     if (!only_creates(d))
         rewrite_empty(d->handle, &command);
     d->claims = command.claim;
+    d->was_cut_off = is_cut_off(d);
     submit_change(m, &command, &options, on_alone, d);
 }
 

@@ -42,6 +42,7 @@ struct deferred {
 
     /* When it is committed alone. */
     bool claims;
+    bool was_cut_off; /* when its command was sent */
     uint64_t if_version;
     struct waiter turn;
     uint64_t queued_ms; /* for the cluster's turn, since the inode's progress was */

@@ -9,11 +9,11 @@ import sys
 import pytest
 
 from clients import restore
-from cluster import PATIENCE_S, PLAIN, run
+from cluster import PATIENCE_S, PLAIN, STRETCH, run
 from commands import CTL
 from inotify import is_guard
 from lingering import LINGER, crash, own_keepers, standalone_keeper, take_over, wait_keeper
-from locking import opened, wait_free
+from locking import holder, opened, wait_free
 from machine import run_on_machine
 from restarts import children, eventually, restart
 
@@ -198,6 +198,35 @@ def test_stop_linger_commits_and_leaves_the_mount(cluster, start_pair, program):
     run("umount", "--lazy", "--force", node.mount)
     assert node.reap() == 0
     wait_no_keeper(node)
+
+
+@pytest.mark.long
+def test_a_wait_for_a_lock_outlasts_any_number_of_stops(start_pair, program):
+    node, other = start_pair(f"stop=linger,timeout={PATIENCE_S}")
+    other.write("lock", "")
+    with holder(other.path("lock")):
+        waiter = program(node.mount, "fd = open('lock', O_RDWR)")
+        waiter.put_in_flight(node, "fcntl.flock(fd, fcntl.LOCK_EX)")
+        for _ in range(2):
+            node.stop()
+            take_over(node)
+            node.hear("1 are repeated and 0 have failed")
+    assert waiter.result() is None
+
+
+@pytest.mark.long
+def test_a_creation_that_a_stop_cuts_off_reaches_no_other_file(start_pair, program, monkeypatch):
+    """The stop does not empty the file that it finds, nor check the opener's right to write it."""
+    monkeypatch.setenv(STRETCH, "1000")
+    node, other = start_pair(f"stop=linger,timeout={PATIENCE_S}")
+    p = program(node.mount, "key = open('key', O_WRONLY | O_CREAT | O_TRUNC)")
+    p.do("log = open('log', O_WRONLY | O_CREAT | O_APPEND)")
+    other.write("key", "another's")
+    other.write("log", "a")
+    node.stop()
+    take_over(node)
+    assert (p("write(key, b'mine')"), p("write(log, b'b')")) == ("ESTALE", 1)
+    assert (node.read("key"), node.read("log")) == ("another's", "ab")
 
 
 @pytest.mark.on_clients
