@@ -23,11 +23,13 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pthread.h>
 #include <sqlite3.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/memory.h"
@@ -47,6 +49,7 @@ struct shm {
     char *path;
     char *file; /* PATH-shm */
     int fd;     /* holds the locks on it */
+    ino_t database_inode, wal_inode;
     unsigned links;
     void **regions;
     int region_count;
@@ -74,6 +77,15 @@ static int keep_others_out(struct shm *s, int region_bytes)
         lock_bytes(s->fd, F_RDLCK, SWITCH_AT, 1) < 0)
         return -errno;
     return 0;
+}
+
+/* Of the database at `path`, or of its write-ahead log. 0 with errno. */
+static ino_t inode_of(const char *path, bool is_wal)
+{
+    char name[PATH_MAX + 8];
+    struct stat st;
+    snprintf(name, sizeof(name), "%s%s", path, is_wal ? "-wal" : "");
+    return stat(name, &st) == 0 ? st.st_ino : 0;
 }
 
 static void free_shm(struct shm *s)
@@ -106,17 +118,25 @@ static int make(const char *path, int region_bytes, struct shm **out)
         free_shm(s);
         return status == -EAGAIN ? SQLITE_IOERR_SHMLOCK : SQLITE_IOERR_SHMOPEN;
     }
+    s->database_inode = inode_of(path, false);
+    s->wal_inode = inode_of(path, true);
     s->next = all;
     all = s;
     *out = s;
     return SQLITE_OK;
 }
 
-static int join(struct shm_link *l, const char *path, int region_bytes)
+static struct shm *find(const char *path)
 {
     struct shm *s = all;
     while (s && strcmp(s->path, path) != 0)
         s = s->next;
+    return s;
+}
+
+static int join(struct shm_link *l, const char *path, int region_bytes)
+{
+    struct shm *s = find(path);
     int rc = s ? SQLITE_OK : make(path, region_bytes, &s);
     if (rc != SQLITE_OK)
         return rc;
@@ -150,6 +170,19 @@ int shm_map(struct shm_link *l, const char *path, int number, int bytes, void vo
         *out = region(l->shm, number, bytes);
     pthread_mutex_unlock(&lock);
     return rc;
+}
+
+/* An error other than absence proves nothing. */
+bool shm_file_is_lost(const char *path, bool is_wal)
+{
+    pthread_mutex_lock(&lock);
+    const struct shm *s = find(path);
+    ino_t indexed = !s ? 0 : is_wal ? s->wal_inode : s->database_inode;
+    pthread_mutex_unlock(&lock);
+    if (indexed == 0)
+        return false;
+    ino_t found = inode_of(path, is_wal);
+    return found ? found != indexed : errno == ENOENT;
 }
 
 /* SQLite asks for `delete` only while it has the database itself for its own: nobody comes now. */

@@ -34,6 +34,12 @@ struct shm_link {
  */
 int shm_map(struct shm_link *l, const char *path, int number, int bytes, void volatile **out);
 
+/*
+ * Whether the database at `path` has an index, and that file, or else its write-ahead log, has been
+ * deleted or replaced since. May wait for the disk.
+ */
+bool shm_file_is_lost(const char *path, bool is_wal);
+
 /* As xShmLock: never waits; a range of slots is locked whole or not at all. */
 int shm_lock(struct shm_link *l, int first, int count, int flags);
 

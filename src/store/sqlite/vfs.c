@@ -490,10 +490,16 @@ static int vfs_open(sqlite3_vfs *vfs, const char *path, sqlite3_file *file, int 
         return system_vfs->xOpen(system_vfs, path, file, flags, out_flags);
     struct vfs_file *f = (struct vfs_file *)file;
     *f = (struct vfs_file){.path = path, .system = (sqlite3_file *)(f + 1), .extent_fd = -1};
-    int rc = system_vfs->xOpen(system_vfs, path, f->system, flags, out_flags);
     f->is_wal = flags & SQLITE_OPEN_WAL;
-    if (f->is_wal) {
+    if (f->is_wal)
         f->database = (struct vfs_file *)sqlite3_database_file_object(path);
+    /* SQLite would open another file, or make an empty log, and read it by the old one's index. */
+    if (path && shm_file_is_lost(f->is_wal ? f->database->path : path, f->is_wal)) {
+        errno = ENOENT;
+        return SQLITE_CANTOPEN;
+    }
+    int rc = system_vfs->xOpen(system_vfs, path, f->system, flags, out_flags);
+    if (f->is_wal) {
         f->database->log = rc == SQLITE_OK ? f : NULL;
         f->quiet = f->database->quiet;
     }
