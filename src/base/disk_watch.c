@@ -55,16 +55,31 @@ int disk_call_end(struct disk_call *call, int status)
     return disk_call_end_at(call, status, status < 0 ? clock_mono_us() : 0);
 }
 
+/* Under the lock; NULL: none. */
+static const struct disk_call *stalled_call(uint64_t now_us)
+{
+    const struct disk_call *oldest = list_entry(list_first(&calls), struct disk_call, link);
+    return oldest && now_us >= oldest->began_us + stretched(DISK_STALL_S * SECOND_US) ? oldest
+                                                                                      : NULL;
+}
+
+bool disk_watch_is_stalled(uint64_t now_us)
+{
+    pthread_mutex_lock(&lock);
+    bool stalled = stalled_call(now_us) != NULL;
+    pthread_mutex_unlock(&lock);
+    return stalled;
+}
+
 bool disk_watch_describe(struct text *t, uint64_t now_us)
 {
     pthread_mutex_lock(&lock);
-    const struct disk_call *oldest = list_entry(list_first(&calls), struct disk_call, link);
-    bool stalled = oldest && now_us >= oldest->began_us + stretched(DISK_STALL_S * SECOND_US);
+    const struct disk_call *stalled = stalled_call(now_us);
     bool failing = has_recent_failure(now_us) &&
                    failures.last_us >= failures.first_us + stretched(DISK_FAILING_S * SECOND_US);
     if (stalled)
         text_add(t, "disk stalled: a call on %s has not completed for over %d s; check the disk",
-                 oldest->path, DISK_STALL_S);
+                 stalled->path, DISK_STALL_S);
     else if (failing)
         text_add(t, "disk failing: %s: %s, repeatedly; check the disk", failures.path,
                  strerror(-failures.status));

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/disk_watch.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/snapshot/intake.h"
@@ -524,7 +525,8 @@ bool fetching_is_needed(const struct fetching *f, uint64_t now_us)
 bool fetching_keeps_failing(const struct fetching *f, uint64_t now_us)
 {
     bool is_needed = f->state == INSTALLING || now_us < f->needed_us + NEED_HOLDS_US;
-    return is_needed && f->failures >= LASTING_FAILURES;
+    bool hangs = f->working && disk_watch_is_stalled(now_us);
+    return is_needed && (hangs || f->failures >= LASTING_FAILURES);
 }
 
 bool fetching_has_advanced(const struct fetching *f, uint64_t since_us, bool disk_advanced,

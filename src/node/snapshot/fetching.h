@@ -90,7 +90,7 @@ void fetching_piece(struct fetching *fetching, raft_id from,
 /* This node cannot catch up before one is installed. */
 bool fetching_is_needed(const struct fetching *fetching, uint64_t now_us);
 
-/* It needs one, and has failed several times to store, verify or install it. */
+/* It needs one, and has failed several times to store, verify or install it, or hangs in that. */
 bool fetching_keeps_failing(const struct fetching *fetching, uint64_t now_us);
 
 /*

@@ -69,7 +69,9 @@ def test_a_new_member_waits_for_a_slow_sender_and_says_so(cluster):
 
 
 @pytest.mark.long
-def test_the_leader_names_a_new_member_that_cannot_install(cluster):
+@pytest.mark.parametrize("fault", [
+    "unwritable", pytest.param("stall", marks=[pytest.mark.release, pytest.mark.real_deadlines])])
+def test_the_leader_names_a_new_member_that_cannot_install(cluster, fault):
     leader, new = cluster.add(), cluster.add()
     disk = FaultyDisk(new, "store.db-wal$")
     leader.start(options=["-o", "snapshot=4"])
@@ -78,10 +80,10 @@ def test_the_leader_names_a_new_member_that_cannot_install(cluster):
     leader.pause()
     new.spawn(join=leader.address)
     eventually("its directory", lambda: os.path.exists(f"{new.data}/snapshots"))
-    disk.make("unwritable")
+    disk.make(fault)
     leader.resume()
     leader.wait("its name", lambda s: s["health"].startswith(f"{new.name}: far behind, and keeps failing"))
-    disk.remove("unwritable")
+    disk.remove(fault)
     new.hear("serves")
     cluster.wait_whole()
     leader.wait("health", lambda s: s["health"] == "ok")

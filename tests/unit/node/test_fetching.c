@@ -5,6 +5,8 @@
  */
 #include "fetching_world.h"
 
+#include "base/disk_watch.h"
+#include "base/stretch.h"
 #include "store/scrub.h"
 
 /* ---- The tests ---- */
@@ -270,6 +272,23 @@ static void or_until_the_disk_takes_more_of_it(void **state)
     answer();
     do_job(INTAKE_WRITE, (struct intake_result){.offset = PIECE});
     assert_false(fetching_keeps_failing(fetching, world.now_us));
+}
+
+static void a_disk_that_hangs_is_told_too(void **state)
+{
+    (void)state;
+    struct disk_call call;
+    start_receiving();
+    answer();
+    disk_call_begin(&call, "snapshots");
+    call.began_us = world.now_us;
+    assert_false(fetching_keeps_failing(fetching, world.now_us + SECOND_US));
+    world.now_us += stretched(DISK_STALL_S * (uint64_t)SECOND_US);
+    need(400);
+    assert_true(fetching_keeps_failing(fetching, world.now_us));
+    disk_call_end(&call, 0);
+    assert_false(fetching_keeps_failing(fetching, world.now_us));
+    do_job(INTAKE_WRITE, (struct intake_result){.offset = PIECE});
 }
 
 static void one_that_is_damaged_is_fetched_again(void **state)
@@ -613,6 +632,7 @@ int main(void)
         TEST(an_installation_that_failed_is_tried_again),
         TEST(repeated_failures_are_told_until_one_is_installed),
         TEST(or_until_the_disk_takes_more_of_it),
+        TEST(a_disk_that_hangs_is_told_too),
         TEST(one_that_is_damaged_is_fetched_again),
         TEST(an_installation_that_cannot_be_synced_goes_on),
         TEST(a_need_that_is_over_ends_it),
