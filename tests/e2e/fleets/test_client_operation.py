@@ -4,10 +4,12 @@ import fcntl
 import os
 import re
 import shlex
+import signal
 import struct
 import subprocess
 import time
 
+from blocked_logs import blocked_log
 from clients import Client
 from cluster import PATIENCE_S
 from commands import CTL, SOURCE, ctl_json, fails
@@ -68,6 +70,16 @@ def test_raftfsctl_names_the_cause_of_a_failed_change(shared):
     shared.ctl("client", "remove", "cause")
     second.wait_health("was revoked")
     fails([CTL, "-m", second.mount, "get", "key"], 4, "was revoked", lines=2)
+
+
+def test_a_blocked_log_holds_up_nothing(shared):
+    client = shared.client(shared.volume("blocked", "rw"))
+    with blocked_log(client):
+        client.process.send_signal(signal.SIGUSR2)
+        client.wait("a restart in place", lambda s: s["restarts"] == "1" and s["health"] == "ok")
+        client.write("k", "v")
+        assert shared.nodes[0].read("blocked/k") == "v"
+    client.hear("log lines because the log was blocked")
 
 
 def crc32c(data):

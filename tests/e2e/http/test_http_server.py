@@ -8,9 +8,10 @@ import subprocess
 
 import pytest
 
+from blocked_logs import fill_pipe
 from cluster import PATIENCE_S, free_port, readable, run
 from commands import fails
-from web import HTTP, TOKEN, until
+from web import HTTP, TOKEN, Server, until
 
 
 @pytest.fixture
@@ -195,3 +196,19 @@ def test_a_prefix_that_is_typed_as_a_path_is_warned_of_and_keeps_its_meaning(ser
     assert "line 2: a * in the prefix is no wildcard" in warnings[1]
     for token, prefix in typed.items():
         assert server.ask("/api/token", token).json["prefix"] == prefix.lstrip("/")
+
+
+def test_a_blocked_log_holds_up_neither_requests_nor_the_stop(top):
+    server = Server(top, f"{top}/absent")
+    with subprocess.Popen(server.argv, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            assert any(" serves " in line for line in process.stderr)
+            fill_pipe(f"/proc/{process.pid}/fd/2")
+            with open(server.tokens, "w"):
+                pass
+            process.send_signal(signal.SIGHUP)  # it logs that
+            until("the reload", lambda: server.key("k"), lambda reply: "unknown token" in reply.text)
+            process.terminate()
+            assert process.wait(PATIENCE_S) == 0
+        finally:
+            process.kill()

@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: MIT
 """The daemon's log: timestamps, levels, and the debug level."""
-import contextlib
 import datetime
-import fcntl
 import os
 import re
 import shutil
 import signal
-import termios
 
 import pytest
 
+from blocked_logs import blocked_log
 from cluster import no_quorum, until_done
 from restarts import eventually
 
@@ -40,14 +38,7 @@ def test_each_line_has_utc_time_and_level(cluster):
 def test_a_blocked_log_holds_up_nothing(cluster):
     node = cluster.add()
     node.start()
-    log = os.open(f"/proc/{node.process.pid}/fd/2", os.O_WRONLY | os.O_NONBLOCK)
-    with node.heard:  # the thread that reads the pipe waits for this lock, once it has a line
-        os.write(log, b"\n")
-        eventually("a read of that line", lambda: not any(fcntl.ioctl(log, termios.FIONREAD, bytes(4))))
-        with contextlib.suppress(BlockingIOError):
-            while True:
-                os.write(log, b"\n")
-        os.close(log)
+    with blocked_log(node):
         node.process.send_signal(signal.SIGHUP)  # an error, since it has no key file
         eventually("the error", lambda: 'priority="error"} 1' in node.read(".raft/metrics"))
         node.write("k", "v")
