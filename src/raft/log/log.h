@@ -157,7 +157,7 @@ void raft_log_push(struct raft_log *log);
  * Reads entries from `first` on: at least one, at most up to `last` and RAFT_MAX_APPEND_BYTES.
  * The range must be durable and not dropped meanwhile (else status -ESTALE). on_read gets
  * `count` entries, each with a reference that is then its own; status is 0 or a negative errno
- * (-EUCLEAN: a checksum did not match).
+ * (-EUCLEAN: a checksum did not match; -ENOENT: the log is lost).
  */
 struct raft_log_read {
     uint64_t first;

@@ -4,7 +4,8 @@
  * chain.
  *
  * The places are copied under the lock, the files read without it; a segment that was removed
- * meanwhile gives -ESTALE.
+ * meanwhile gives -ESTALE. A lost log (presence.c) gives -ENOENT instead of that or -EUCLEAN, which
+ * would end the node before its store can be saved.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -120,6 +121,10 @@ static void serve(struct reading *r, const struct raft_log_read *read)
     }
     if (count > 0)
         status = 0; /* what follows is asked for again, and fails then */
+    if (status == -EUCLEAN || status == -ESTALE) {
+        raft_log_check(r->log);
+        status = r->log->lost ? -ENOENT : status;
+    }
     if (status == -EUCLEAN && find_places(r->log, read, places) == 0)
         status = -ESTALE; /* its segment has been recycled meanwhile */
     if (status == -EUCLEAN)

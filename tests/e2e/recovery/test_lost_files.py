@@ -166,3 +166,25 @@ def test_recovery_replays_the_segments_that_continue_the_store(cluster):
     os.unlink(middle)
     recover(node)
     assert node.read("only in the log") == "v" and os.path.exists(f"{oldest}.unused")
+
+
+@pytest.mark.long
+@pytest.mark.release
+def test_a_member_that_asks_for_lost_entries_does_not_end_the_leader(cluster):
+    cluster.start(3, OPTIONS)
+    *lost, lags = cluster.nodes
+    lags.stop()
+    write_until_done(lost[0], "k", "v")
+    for node in lost:  # so that no entry is cached
+        node.stop()
+    for node in lost:
+        node.restart()
+    write_until_done(lost[0], "k", "w")
+    leader = cluster.leader()
+    for node in lost:
+        lose(node, "truncate -s 0 log/*.seg")
+        wait_health(node, "log lost")
+    lags.restart()
+    leader.hear("which a member needs, cannot be read back")
+    ctl(leader, "backup", f"{cluster.top}/backup")
+    assert leader.read(".raft/local/k") == "w"

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "fixture.h"
 
@@ -191,6 +192,20 @@ static void reads_outside_are_stale(void **state)
     assert_int_equal(fixture_read(f, 1, 1, &count), 0);
 }
 
+static void a_lost_segment_is_neither_corrupt_nor_stale(void **state)
+{
+    struct fixture *f = *state;
+    char path[FIXTURE_PATH_BYTES * 2];
+    uint32_t count;
+    fixture_open(f, true);
+    fixture_append(f, 1, RAFT_ENTRY_COMMAND, 10);
+    fixture_segment(f, 1, path);
+    assert_int_equal(truncate(path, 0), 0);
+    assert_int_equal(fixture_read(f, 1, 1, &count), -ENOENT);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(fixture_read(f, 1, 1, &count), -ENOENT);
+}
+
 static void a_restart_starts_over_behind_its_index(void **state)
 {
     struct fixture *f = *state;
@@ -230,6 +245,7 @@ int main(void)
         TEST(a_segment_can_be_filled_to_its_last_sector),
         TEST(reads_are_bounded),
         TEST(reads_outside_are_stale),
+        TEST(a_lost_segment_is_neither_corrupt_nor_stale),
         TEST(a_restart_starts_over_behind_its_index),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
