@@ -152,7 +152,7 @@ class Trial:
 
     def start_burst(self) -> None:
         """Those with long steps begin earlier, so that a kill can hit any part of one."""
-        early = [job for job in self.sides if isinstance(job, (Database, Holder))]
+        early: list[Job] = [job for job in self.sides if isinstance(job, (Database, Holder))]
         for jobs, most_s in (early, 0.5), (list(self.sides), 0.25):
             for job in jobs:
                 job.quota.set(sys.maxsize)
