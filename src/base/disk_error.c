@@ -29,7 +29,8 @@ int disk_error_probe(const char *dir)
     }
     int status = disk_error_refine(-errno, dir);
     bool has_remedy = status == -EMFILE || status == -ENFILE || status == -EDQUOT ||
-                      status == -EROFS || status == -DISK_NO_INODES;
+                      status == -EROFS || status == -EACCES || status == -EPERM ||
+                      status == -DISK_NO_INODES;
     return has_remedy ? status : 0;
 }
 
@@ -42,6 +43,9 @@ static const char *remedy_for(int status)
         return "raise the machine's limit of open files (fs.file-max)";
     case -EDQUOT:
         return "raise the disk quota of its user, or delete files of that user";
+    case -EACCES:
+    case -EPERM:
+        return "let its user write to the data directory and all in it (see ls -l, lsattr)";
     case -EROFS:
         return "look for the cause in the kernel log, then stop it and repair the filesystem";
     default:

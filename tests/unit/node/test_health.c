@@ -295,6 +295,8 @@ static void the_error_that_occurred_is_named(void **state)
     expect("log unwritable: /d/log: Too many open files");
     expect("LimitNOFILE");
     raft.quorum = false;
+    facts.log_error = disk_error_of(-EACCES);
+    expect("Permission denied. This node cannot store changes; let its user write");
     facts.log_error = disk_error_of(-EROFS);
     expect("nothing can be written. log unwritable: /d/log: Read-only file system");
 }
