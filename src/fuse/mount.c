@@ -486,7 +486,9 @@ struct mount *mount_restore(const struct mount_options *options, const struct ha
     restore(m, options, h);
     recording_add_handed_over(m, h);
     record_restored(m, options);
+    store_never_wait(true); /* as on the loop: the node is silent until this returns */
     suspension_restore(m, h);
+    store_never_wait(false);
     return m;
 }
 

@@ -108,7 +108,7 @@ def put_scattered_keys(node):
 # Their threads, and the least number of steps of all together.
 LOADS = {large_values: (8, 128), medium_values: (8, 2048), bursts_of_names: (2, 8), deletions: (1, 2),
          refused_commands: (4, 400), many_readers: (160, 320), long_listing: (2, 128)}
-SEEK_MS = {many_readers: 3, long_listing: 8}
+SEEK_MS = {many_readers: 8, long_listing: 8}
 
 
 # ---- Housekeeping, by the first member ----

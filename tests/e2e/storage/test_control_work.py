@@ -87,6 +87,33 @@ def test_small_requests_overtake_many_readers(slow, restarts):
         check_lock(lock)
 
 
+def main_thread_reads(node):
+    with open(f"/proc/{node.process.pid}/task/{node.process.pid}/io") as f:
+        return int(dict(line.split(": ") for line in f)["syscr"])
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+def test_a_successor_serves_before_it_reads_for_waiting_readers(slow):
+    """Each reader's next read is held back for it. It is silent while its main thread starts it."""
+    node, disk = slow
+    value = "x" * MIB
+    for i in range(READERS):
+        node.write(f"large{i}", value)
+    empty_the_wal(node)
+    with contextlib.ExitStack() as stack:
+        files = [stack.enter_context(opened(node.path(f"large{i}"), os.O_RDONLY)) for i in range(READERS)]
+        pool = stack.enter_context(ThreadPoolExecutor(24))
+        with disk.limited(3, seek_ms=1):
+            reads = [pool.submit(os.pread, fd, MIB, 1) for fd in files]  # at 0 they need a barrier first
+            wait(reads, PATIENCE_S, FIRST_COMPLETED)
+            before = main_thread_reads(node)
+            node.process.send_signal(signal.SIGUSR2)
+            node.hear("restarted in place")
+            assert main_thread_reads(node) - before < 24 * 10  # a file takes 16 calls, a start about 80
+        assert all(read.result() == value[1:].encode() for read in reads)
+
+
 def put_scattered_keys(node):
     keys = random.Random(1).sample(range(1, LAST_KEY), LAST_KEY - 1)
     for part in range(12):
