@@ -9,10 +9,11 @@ subdir('node')
 subdir('client')
 
 root = meson.project_source_root()
+archived = '$Format:%h$' # git archive puts the commit here (.gitattributes)
 build_c = vcs_tag(input: 'build.c.in', output: 'build.c', replace_string: '@COMMIT@',
   command: ['git', '--git-dir=' + root / '.git', '--work-tree=' + root,
     'describe', '--always', '--dirty', '--exclude=*'],
-  fallback: 'not built from git')
+  fallback: archived.startswith('$') ? 'not built from git' : archived)
 
 subdir('access')
 subdir('ctl')

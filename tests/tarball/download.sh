@@ -20,7 +20,8 @@ each_file_is_there_with_its_checksum() {
 
 # is_for MACHINE DIRECTORY: all of its programs and libraries are.
 is_for() {
-    [ "$(find "$2" -type f -exec readelf --file-header {} + 2>/dev/null | sed -n 's/^ *Machine: *//p' | sort -u)" = "$1" ]
+    find "$2" -type f -exec readelf --file-header {} \; >"$top/headers" 2>/dev/null
+    [ "$(sed -n 's/^ *Machine: *//p' "$top/headers" | sort -u)" = "$1" ]
 }
 
 # has_programs CPU ARCHITECTURE MACHINE
@@ -37,7 +38,7 @@ has_programs() {
 the_programs_are_for_their_processors() {
     has_programs x86_64 amd64 'Advanced Micro Devices X86-64'
     has_programs aarch64 arm64 AArch64
-    "$top/x86_64/bin/raftfs" --version | grep -F "$version"
+    "$top/x86_64/bin/raftfs" --version | grep -x "raftfs $version ([0-9a-f]*).*"
 }
 
 the_chart_names_the_image() {
