@@ -358,7 +358,7 @@ run_all() {
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
 release_parts=(analyzer unit sim e2e repeats model sequences sweep matrix soak kills sqlite packages tarball
-    download arm64 containers kubernetes clang consul kernel-{oldest,6.1,6.12}-{files,security})
+    download arm64-{store,files,cluster} containers kubernetes clang consul kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
 seeded() {
@@ -471,19 +471,29 @@ release_download() {
     phase workflow build/conda/download/bin/actionlint
 }
 
+# arm64_store: its unit tests but the slow ones. Emulated, they take about thirty times as long.
+arm64_store() {
+    local programs
+    programs=$(meson test -C build/arm64 --no-rebuild --list --no-suite slow |
+        sed -n 's,.* store-,build/arm64/tests/unit/store/test-store-,p' | xargs ls 2>/dev/null)
+    [ -n "$programs" ] && tests/kernels.sh arm64-16k -- bash -c "xargs -t -n 1 -P 2 env <<<'$programs'"
+}
+
+# release_arm64 store|files|cluster
 release_arm64() {
     local files
-    mapfile -t files < <(grep -rl --include 'test_*.py' old_kernel tests/e2e)
+    local -x RAFTFS=build/arm64/src/raftfs
     install_packages qemu-system-arm
     phase arm64-build tests/arm64.sh
-    export RAFTFS=build/arm64/src/raftfs
-    phase arm64-store tests/kernels.sh arm64-16k -- bash -c \
-        'printf "%s\n" build/arm64/tests/unit/store/test-* | grep -v "\.p$" | xargs -t -n 1 -P 2 env'
-    phase arm64-16k on_kernel arm64-16k old_kernel "${files[@]}"
-    phase arm64-4k on_kernel arm64 old_kernel "${files[@]}"
-    build_download
-    phase arm64-cluster tests/tarball/arm64.sh build/download
-    unset RAFTFS
+    case $1 in
+    store) phase arm64-store arm64_store ;;
+    files)
+        mapfile -t files < <(grep -rl --include 'test_*.py' old_kernel tests/e2e)
+        phase arm64-16k on_kernel arm64-16k old_kernel "${files[@]}"
+        phase arm64-4k on_kernel arm64 old_kernel "${files[@]}"
+        ;;
+    cluster) build_download && phase arm64-cluster tests/tarball/arm64.sh build/download ;;
+    esac
 }
 
 release_containers() {
