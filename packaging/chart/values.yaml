@@ -2,7 +2,7 @@
 # docs/kubernetes.md is the guide. A host is a Kubernetes node, and a member is the raftfs daemon on it.
 
 image:
-  # Required: where the hosts pull the image from, without a tag.
+  # Where the hosts pull the image from, without a tag. Required if it is empty here.
   repository: ""
   # Default: the chart's appVersion.
   tag: ""
@@ -26,6 +26,7 @@ extraArgs: []
 # The members' TCP port, on each host's own address.
 port: 8001
 # On each host, `data` in this directory has a copy of all volumes, and `mount/raft` is the mount.
+# An upgrade cannot change it.
 hostDirectory: /var/lib/raftfs-kubernetes
 # The kubelet's --root-dir. MicroK8s and k0s have their own.
 kubeletDirectory: /var/lib/kubelet
@@ -51,7 +52,8 @@ driverName: raftfs.csi
 storageClass:
   # Empty: the chart creates none.
   name: raftfs
-  # With Retain, deleting a claim keeps its files.
+  # With Retain, deleting a claim keeps its files. Kubernetes lets no class change this, so run
+  # `kubectl delete storageclass NAME` before an upgrade that does. Existing volumes keep their policy.
   reclaimPolicy: Delete
 
 keeper:

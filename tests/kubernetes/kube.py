@@ -20,6 +20,14 @@ from typing import Any, TypeVar
 
 PAUSE_IMAGE = "localhost/pause:1"
 LIMIT_S = 600  # for what hangs
+# As on GKE, a pod of a system priority class needs a quota of that scope.
+ADMISSION = {
+    "apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration",
+    "plugins": [{"name": "ResourceQuota", "configuration": {
+        "apiVersion": "apiserver.config.k8s.io/v1", "kind": "ResourceQuotaConfiguration",
+        "limitedResources": [{"resource": "pods", "matchScopes": [
+            {"scopeName": "PriorityClass", "operator": "In",
+             "values": ["system-node-critical", "system-cluster-critical"]}]}]}}]}
 
 T = TypeVar("T")
 Json = Any
@@ -179,7 +187,9 @@ class Kubernetes:
             run("ip", "address", "add", f"{address}/{length}", "dev", "br0", *["nodad"] * (":" in address))
         self.write_credentials()
         self.start_server("etcd", "--data-dir etcd --unsafe-no-fsync")
+        (self.top / "admission.json").write_text(json.dumps(ADMISSION))
         self.start_server("kube-apiserver", f"""
+            --admission-control-config-file admission.json
             --etcd-servers http://127.0.0.1:2379 --bind-address {api} --advertise-address {api}
             --secure-port 443 --tls-cert-file cert --tls-private-key-file key --token-auth-file tokens
             --authorization-mode RBAC --service-account-key-file cert --service-account-signing-key-file key

@@ -63,7 +63,7 @@ def test_an_upgrade_leaves_the_keepers_alone(chart, tmp_path):
 def test_the_keepers_template_is_that_of_the_first_release(chart):
     """A change makes `helm upgrade --wait` time out for every user: see templates/keepers.yaml."""
     template = json.dumps(chart["DaemonSet", "raftfs-keeper"]["spec"]["template"], sort_keys=True)
-    assert hashlib.sha256(template.encode()).hexdigest()[:16] == "e088219cc0fd0780"
+    assert hashlib.sha256(template.encode()).hexdigest()[:16] == "cb8c902d77642ace"
 
 
 def test_each_member_has_a_keeper():
@@ -112,6 +112,25 @@ def test_only_the_member_and_its_driver_are_privileged(chart):
     assert [p.get("automountServiceAccountToken") for p in pods[:2]] == [False, False]
     rules = chart["ClusterRole", "raftfs-controller"]["rules"] + chart["Role", "raftfs-controller"]["rules"]
     assert not {"secrets", "pods", "nodes", "*"} & {name for rule in rules for name in rule["resources"]}
+
+
+def test_kubectl_exec_runs_beside_the_member_and_can_read_a_snapshot(chart):
+    template = chart["DaemonSet", "raftfs"]["spec"]["template"]
+    assert template["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"] == "driver"
+    data = {name: mount for name, c in containers(template["spec"]).items()
+            for mount in c["volumeMounts"] if mount["name"] == "data"}
+    assert data["driver"] == {**data["member"], "readOnly": True}
+
+
+def test_selinux_lets_the_unprivileged_pods_use_the_host(chart):
+    for spec in pod(chart, "raftfs-keeper"), pod(chart, "raftfs-controller", "Deployment"):
+        assert spec["securityContext"]["seLinuxOptions"] == {"type": "spc_t"}
+
+
+def test_a_system_priority_class_has_its_quota(chart):
+    (scope,) = chart["ResourceQuota", "raftfs"]["spec"]["scopeSelector"]["matchExpressions"]
+    assert scope["values"] == [pod(chart, "raftfs")["priorityClassName"]]
+    assert ("ResourceQuota", "raftfs") not in render("priorityClassName=")
 
 
 def test_other_directories_and_names_replace_the_defaults():

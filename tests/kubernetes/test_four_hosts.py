@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The guide, from installing to uninstalling, with faults under writers and a lock holder."""
 import json
+import subprocess
 
 import pytest
 
@@ -33,7 +34,7 @@ def test_installing(user):
     hosts = user.kube.add_hosts(4)
     user.follow(GUIDE, "Installing")
     user.await_health()
-    assert "health: ok" in user.follow(GUIDE, "Installing", 1)
+    assert "health: ok" in user.follow(GUIDE, "Installing", 2)
     assert len({user.status(host)["cluster"] for host in hosts}) == 1
     assert "key" in user.status(hosts[0])["access"]
 
@@ -80,12 +81,18 @@ def test_groups_subpaths_and_read_only_mounts(user):
     user.sh("kubectl delete pod owner part stranger reader")
 
 
+def test_a_change_is_undone(user):
+    before = user.in_pod("deployment/app", "cat /data/pods; echo mistake >/data/new; mv /data/new /data/pods")
+    user.follow(GUIDE, "A claim", 2)
+    assert user.in_pod("deployment/app", "cat /data/pods") == before
+
+
 def test_deleting_the_claim_frees_its_space(user):
     def used_kib():
         return int(user.kube.hosts["host1"].sh(f"df -k --output=used {MOUNT}").split()[1])
 
     assert used_kib() >= 12 * 1024
-    user.follow(GUIDE, "A claim", 2)
+    user.follow(GUIDE, "A claim", 3)
     eventually("no PersistentVolume", lambda: not user.kube.items("/api/v1/persistentvolumes"))
     assert volumes(user) == []
     eventually("free space", lambda: used_kib() < 1024)
@@ -99,6 +106,27 @@ def test_a_static_volume_outlives_its_claim(user):
     user.in_pod("web", "echo inside >>/data/file")
     user.sh("kubectl delete pod/web pvc/web pv/web")
     assert host.sh(f"cat {MOUNT}/apps/web/file") == "outside\ninside\n"
+
+
+# ---- Settings ----
+
+@pytest.mark.parametrize("value, message", [
+    ("hostDirectory=/var/lib/other", "--set hostDirectory=/var/lib/raftfs-kubernetes"),
+    ("driverName=other", "--set driverName=raftfs.csi"),
+    ("storageClass.reclaimPolicy=Retain", "kubectl delete storageclass raftfs"),
+])
+def test_an_upgrade_refuses_what_cannot_change(user, value, message):
+    with pytest.raises(AssertionError, match=message):
+        user.follow(GUIDE, "Upgrading", adding=f"--set {value}")
+
+
+def test_an_upgrade_does_not_replace_a_lost_key(user):
+    key = user.key()
+    user.sh("kubectl -n raftfs delete secret raftfs-key")
+    with pytest.raises(AssertionError, match="Copy the key from a running member: ") as refusal:
+        user.follow(GUIDE, "Upgrading")
+    user.sh(str(refusal.value).split("running member: ")[1].splitlines()[0])
+    assert user.key() == key
 
 
 # ---- Faults ----
@@ -121,6 +149,20 @@ def test_killed_daemons(user, load):
     load.check()
     assert load.tenures() > tenures  # the holder was fenced
     kill_daemon(user, leader(user))
+    load.check()
+    assert load.starts() == starts
+
+
+def test_a_command_of_kubectl_exec_outlives_the_daemon(user, load):
+    starts, host = load.starts(), load.holder()
+    pod = user.pods("member")[host.name]["metadata"]["name"]
+    script = "exec 3>/mnt/raft/open; echo opened; read line; echo $line >&3"
+    with subprocess.Popen(["kubectl", "-n", "raftfs", "exec", "-i", pod, "--", "sh", "-ec", script],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as command:
+        assert command.stdout.readline() == "opened\n"
+        kill_daemon(user, host)
+        command.communicate("later\n")
+    assert host.sh(f"cat {MOUNT}/open") == "later\n"
     load.check()
     assert load.starts() == starts
 
@@ -160,6 +202,18 @@ def test_an_upgrade_to_a_missing_image_stops_at_one_host_and_is_rolled_back(user
     user.await_health()
     load.check()
     assert len(before - uids()) == 1
+    assert load.starts() == starts
+
+
+def test_the_key_is_changed_and_a_rollback_keeps_it(user, load):
+    starts, key = load.starts(), user.key()
+    user.follow(GUIDE, "Upgrading")
+    user.follow(REFERENCE, "The cluster key", 1)
+    changed = user.key()
+    user.sh("helm rollback raftfs -n raftfs --wait")
+    assert user.key() == changed != key
+    user.await_health()
+    load.check()
     assert load.starts() == starts
 
 

@@ -5,7 +5,7 @@ import urllib.request
 import pytest
 
 from kube import IPV6, with_port
-from user import GUIDE, REFERENCE, commands
+from user import GUIDE, REFERENCE, VERSION, commands
 
 NETWORK = IPV6
 KUBELET_DIRECTORY = "/var/lib/k0s/kubelet"
@@ -27,7 +27,8 @@ def test_installing_with_a_key_of_ones_own(user):
 
 
 def test_installing_over_data_whose_key_is_lost(user):
-    user.follow(GUIDE, "Installing", adding=OPTIONS)
+    user.get_chart(VERSION, repository="")
+    user.follow(GUIDE, "Installing", 1, adding=OPTIONS)
     user.await_health()
     user.create_claim("shared")
     user.start_pod("first", "shared")

@@ -2,6 +2,7 @@
 """What a user does and sees: the manual's commands, kubectl, and the members' status."""
 import json
 import re
+import shutil
 import subprocess
 import textwrap
 from pathlib import Path
@@ -40,10 +41,14 @@ class User:
         self.home.mkdir()
         self.get_chart(VERSION)
 
-    def get_chart(self, version: str) -> None:
+    def get_chart(self, version: str, repository: str = REPOSITORY) -> None:
+        """A release's names its image, as packaging/release.sh has it. The source's has no repository."""
         for archive in self.home.glob("*.tgz"):
             archive.unlink()
-        run("helm", "package", CHART, "--version", version, "--app-version", version, cwd=self.home)
+        chart = Path(shutil.copytree(CHART, self.kube.top / "chart", dirs_exist_ok=True))
+        values = chart / "values.yaml"
+        values.write_text(values.read_text().replace('  repository: ""', f'  repository: "{repository}"'))
+        run("helm", "package", chart, "--version", version, "--app-version", version, cwd=self.home)
 
     def sh(self, script: str) -> str:
         return run("bash", "-euo", "pipefail", "-c", script, cwd=self.home)

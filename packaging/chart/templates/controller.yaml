@@ -78,7 +78,9 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {{- include "raftfs.labels" (list . "member") | nindent 18 }}
-      securityContext: {runAsUser: 0} # for the sidecars: the owner of the driver's socket
+      securityContext:
+        runAsUser: 0 # for the sidecars: the owner of the driver's socket
+        seLinuxOptions: {type: spc_t} # a confined container may use neither a hostPath nor that socket
       containers:
         - name: driver
           {{- include "raftfs.image" . | nindent 10 }}

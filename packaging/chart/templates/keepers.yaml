@@ -23,6 +23,8 @@ spec:
       labels: {{- include "raftfs.labels" (list . "keeper") | nindent 8 }}
     spec:
       {{- include "raftfs.onEachHost" . | nindent 6 }}
+      securityContext:
+        seLinuxOptions: {type: spc_t} # a confined container may use neither a hostPath nor the member's socket
       containers:
         - name: keeper
           image: {{ .Values.keeper.image | default (print (include "raftfs.repository" .) ":0.6.0") | quote }}

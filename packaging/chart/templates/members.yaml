@@ -8,17 +8,11 @@ no signal ends that wait. The kubelet starts the next daemon only once the previ
 an upgrade the whole pod, has no process left. So nothing that uses the mount may be left behind:
 
 - The member is an init container that keeps running. The kubelet stops those last.
-- The readiness probe runs in the driver's container, and the member has no probe.
+- The readiness probe and `kubectl exec` run in the driver's container, and the member has no probe.
 
 Containers bind the directory above the mount point, since the runtime's stat(2) would wait too.
 */ -}}
 {{- $name := include "raftfs.name" . }}
-{{- if and .Release.IsInstall (gt (int .Values.bootstrapExpect) 1) }}
-{{- $hosts := len ((lookup "v1" "Node" "" "").items | default list) }}
-{{- if and $hosts (lt $hosts (int .Values.bootstrapExpect)) }}
-{{- fail (printf "raftfs would wait for %d hosts, but Kubernetes has %d. Add hosts, or add --set bootstrapExpect=%d" (int .Values.bootstrapExpect) $hosts $hosts) }}
-{{- end }}
-{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -43,6 +37,8 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "raftfs.labels" (list . "member") | nindent 4 }}
+  annotations:
+    raftfs/fixed-values: {{ pick .Values "hostDirectory" "driverName" | toJson | quote }} # for checks.yaml
 spec:
   selector:
     matchLabels: {{- include "raftfs.labels" (list . "member") | nindent 6 }}
@@ -55,7 +51,7 @@ spec:
     metadata:
       labels: {{- include "raftfs.labels" (list . "member") | nindent 8 }}
       annotations:
-        kubectl.kubernetes.io/default-container: member
+        kubectl.kubernetes.io/default-container: driver
         {{- if .Values.page.enabled }}
         prometheus.io/scrape: "true"
         prometheus.io/port: {{ .Values.page.port | quote }}
@@ -154,6 +150,7 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
           volumeMounts:
             - {name: mount, mountPath: /mnt, mountPropagation: HostToContainer}
+            - {name: data, mountPath: /var/lib/raftfs, readOnly: true} # for `raftfsctl backup`
             - {name: pods, mountPath: {{ print .Values.kubeletDirectory "/pods" | quote }}, mountPropagation: Bidirectional}
             - {name: plugins, mountPath: {{ print .Values.kubeletDirectory "/plugins_registry" | quote }}}
         {{- if .Values.page.enabled }}
