@@ -92,7 +92,8 @@ void pins_drop_all_of(struct pins *pins, struct process process)
 
 static void note_read(struct pins *pins, struct view *view, uint64_t offset, size_t bytes)
 {
-    view->read_start = offset;
+    if (view->pin) /* else the read may yet fail, and be repeated */
+        view->read_start = offset;
     view->read_end = view->size_bytes - offset < bytes ? view->size_bytes : offset + bytes;
     announce(pins, view);
 }
@@ -130,6 +131,14 @@ bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t byt
     *got = view->read_end - offset;
     memcpy(out, view->pin->data + offset, *got);
     return true;
+}
+
+void pins_confirm_read(struct pins *pins, struct view *view, uint64_t version, uint64_t offset)
+{
+    if (view->version != version || offset <= view->read_start || offset > view->read_end)
+        return;
+    view->read_start = offset;
+    announce(pins, view);
 }
 
 void pins_save_view(const struct view *view, uint64_t handle, uint64_t ino, struct handover *h)

@@ -73,6 +73,9 @@ bool pins_look_at(struct pins *pins, struct view *view, struct process reader,
 bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t bytes, void *out,
                size_t *got);
 
+/* The store has served such a read from this version. Until then, repeating it keeps the view. */
+void pins_confirm_read(struct pins *pins, struct view *view, uint64_t version, uint64_t offset);
+
 void pins_drop(struct pins *pins, struct view *view);
 
 /* Drops the views of a process that has taken a lock. */

@@ -124,6 +124,8 @@ static void reply_read(struct request *r)
     revocation_check_read(r);
     if (r->status == 0 && view_version && view_version != r->result.attr.version)
         r->status = -ESTALE;
+    if (r->status == 0 && view_version)
+        pins_confirm_read(&r->mount->pins, &r->handle->view, view_version, r->offset);
     finish_read(r);
 }
 

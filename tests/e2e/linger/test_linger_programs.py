@@ -256,6 +256,7 @@ def test_a_reader_gets_one_version(start_pair, program):
     os.unlink(other.path("removed"))
     wait_applied(node, other)
     assert [p(f"read({fd}, 99)") for fd in ("same", "changed", "removed")] == [b"aaaa", "ESTALE", b"aaaa"]
+    assert [p("read(changed, 99)"), p("pread(changed, 99, 2)")] == ["ESTALE", "ESTALE"]
     assert p("pread(changed, 99, 0)") == b"b" * 12
 
 

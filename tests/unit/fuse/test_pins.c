@@ -121,6 +121,11 @@ static void a_version_without_a_copy_is_never_mixed(void **state)
     assert_int_equal(pins.bytes, PINS_MAX_BYTES);
     assert_false(pins_read(&pins, &views[VIEWS], 4, sizeof(out), out, &got));
     assert_int_equal(views[VIEWS].version, 1); /* which the store's answer must have */
+    assert_false(pins_read(&pins, &views[VIEWS], 4, sizeof(out), out, &got));
+    assert_int_equal(views[VIEWS].version, 1); /* also after a read that has failed */
+    pins_confirm_read(&pins, &views[VIEWS], 1, 4);
+    assert_false(pins_read(&pins, &views[VIEWS], 4, sizeof(out), out, &got));
+    assert_int_equal(views[VIEWS].version, 0);
     for (int i = 0; i <= VIEWS; i++)
         pins_drop(&pins, &views[i]);
     assert_int_equal(views[VIEWS].version, 0);
