@@ -78,6 +78,8 @@ static const char *find_obstacle(const struct mount_options *options, const stru
         return "it is not at this daemon's mount point";
     if (head->options_hash != recording_options_hash(options->fuse_options))
         return "it has other FUSE options, or other access";
+    if (head->caches_names && !options->cache_names) /* they cannot be dropped at one moment */
+        return "the kernel has cached its files for consistency=local";
     if (head->pid_namespace != recording_pid_namespace()) /* by which FUSE names all callers */
         return "it was made in another PID namespace";
     if (head->epoch_highest == 0) /* the kernel knows no file yet */

@@ -125,6 +125,17 @@ def test_other_options_mount_afresh(lone, program, change, why):
 
 
 @pytest.mark.long
+def test_consistency_local_can_begin_under_a_mount_but_not_end(lone, program):
+    p, linearizable = program(lone.mount, OPEN_LOG), lone.start_argv
+    lone.start_argv = lone.argv(options=["-o", f"{LINGER},consistency=local"])
+    crash(lone)
+    assert p("write(log, b'b'), cat('log')") == (1, b"ab")
+    lone.kill()
+    lone.start_argv = linearizable
+    mounts_afresh(lone, p, "the kernel has cached its files for consistency=local")
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["restored", "restored_in_place", "rolled_back"])
 def test_other_data_mounts_afresh(lone, program, top, how):
     """Its inode numbers may mean other files."""
