@@ -91,15 +91,20 @@ static bool may_hold_lock(const struct ledger_request *r)
 }
 
 /* True: it was failed. The others stay in the ledger, for the next daemon. */
-static bool fail_request(int fuse_fd, struct ledger *ledger, struct ledger_request *r)
+static bool fail_request(int fuse_fd, struct ledger *ledger, struct ledger_request *r,
+                         bool may_be_served)
 {
     const struct fuse_out_header out = {
         .len = sizeof(out), .error = ledger_failure(r), .unique = r->in.unique};
+    const bool stays = may_be_served && ledger_removes_name(r);
     if (!ledger_needs_reply(r) || !may_hold_lock(r))
         return false;
     ledger_note_failure(ledger, r);
+    if (stays) /* the next daemon must invalidate that name */
+        ledger_publish(&r->attempt, LEDGER_FAILED);
     const bool was_pending = write(fuse_fd, &out, sizeof(out)) > 0;
-    ledger_remove(ledger, LEDGER_REQUESTS, r);
+    if (!stays)
+        ledger_remove(ledger, LEDGER_REQUESTS, r);
     return was_pending;
 }
 
@@ -110,12 +115,12 @@ static void fail_requests(int fuse_fd, struct ledger *ledger)
     struct ledger_request *entry;
     bool has_failed = false;
     ledger_for_each (struct ledger_request, r, ledger, LEDGER_REQUESTS)
-        has_failed = fail_request(fuse_fd, ledger, r) || has_failed;
+        has_failed = fail_request(fuse_fd, ledger, r, true) || has_failed;
     for (int i = 0; i < READS_PER_TICK && !has_failed; i++) {
         if (ledger_read(ledger, fuse_fd, request, sizeof(request), &entry) <= 0)
             return;
         if (entry)
-            fail_request(fuse_fd, ledger, entry);
+            fail_request(fuse_fd, ledger, entry, false);
     }
 }
 

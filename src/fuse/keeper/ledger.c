@@ -226,6 +226,13 @@ bool ledger_is_repeatable(const struct ledger_request *r)
     }
 }
 
+bool ledger_removes_name(const struct ledger_request *r)
+{
+    const uint32_t opcode = r->in.opcode;
+    return opcode == FUSE_UNLINK || opcode == FUSE_RMDIR || opcode == FUSE_RENAME ||
+           opcode == FUSE_RENAME2;
+}
+
 void ledger_note_failure(struct ledger *l, const struct ledger_request *r)
 {
     if (r->in.opcode != FUSE_WRITE)

@@ -75,7 +75,11 @@ struct ledger_view {
     uint64_t version, size_bytes, read_start, read_end, files, thread;
 };
 
-enum { LEDGER_FIRST_TRY = 1, LEDGER_REPEATED };
+enum {
+    LEDGER_FIRST_TRY = 1,
+    LEDGER_REPEATED,
+    LEDGER_FAILED, /* by the keeper, but it may have been served */
+};
 
 /* It was read from the kernel, and may be unanswered. */
 struct ledger_request {
@@ -178,6 +182,9 @@ bool ledger_needs_reply(const struct ledger_request *request);
 
 /* Whether the entry has all of it, and serving it changes nothing that outlasts a daemon. */
 bool ledger_is_repeatable(const struct ledger_request *request);
+
+/* UNLINK, RMDIR or a RENAME. The ledger's names follow these before the kernel has the reply. */
+bool ledger_removes_name(const struct ledger_request *request);
 
 /* Before a reply with an error. That of a WRITE marks its handle. */
 void ledger_note_failure(struct ledger *ledger, const struct ledger_request *request);

@@ -326,8 +326,8 @@ static void invalidate_names(struct mount *m, struct ledger_request request)
     const size_t skipped = in->opcode == FUSE_RENAME    ? sizeof(struct fuse_rename_in)
                            : in->opcode == FUSE_RENAME2 ? sizeof(struct fuse_rename2_in)
                                                         : 0;
-    if ((!skipped && in->opcode != FUSE_UNLINK && in->opcode != FUSE_RMDIR) ||
-        in->len > sizeof(request.raw) || !epoch_translate(&m->epoch, &request.in))
+    if (!ledger_removes_name(&request) || in->len > sizeof(request.raw) ||
+        !epoch_translate(&m->epoch, &request.in))
         return;
     const char *name = request.raw + sizeof(*in) + skipped;
     notify_enqueue(&m->notifier, notify_of_name(in->nodeid, name));
@@ -352,9 +352,12 @@ void takeover_restore(struct takeover *t, struct mount *m)
         if (was->state & LEDGER_WRITE_FAILED)
             restore_failed_write(handle_find(m, was->id));
     }
-    ledger_for_each (const struct ledger_request, r, t->ledger, LEDGER_REQUESTS)
+    ledger_for_each (const struct ledger_request, r, t->ledger, LEDGER_REQUESTS) {
         if (ledger_needs_reply(r) && r->in.opcode == FUSE_WRITE)
             restore_failed_write(handle_find(m, inherited_handle_of(&r->in)));
+        if (r->attempt == LEDGER_FAILED && head->caches_names)
+            invalidate_names(m, *r);
+    }
     for (size_t i = 0; i < t->request_count; i++) {
         const struct ledger_request *r = &t->requests[i];
         restore_view(handle_find(m, inherited_handle_of(&r->in)), &r->view);

@@ -3,6 +3,7 @@
 import contextlib
 import glob
 import os
+import pathlib
 import signal
 import struct
 import subprocess
@@ -26,6 +27,12 @@ def readlink(path):
     with contextlib.suppress(FileNotFoundError):
         return os.readlink(path)
     return ""
+
+
+def ledger_start(node, size):
+    (ledger,) = (fd for fd in glob.glob(f"/proc/{node.process.pid}/fd/*") if "raftfs-ledger" in readlink(fd))
+    with open(ledger, "rb") as f:
+        return f.read(size)
 
 
 def sh(node, script):
@@ -145,9 +152,7 @@ def test_the_ledger_costs_no_system_call_and_does_not_grow(cluster):
     _, without = calls([])
     node, with_ledger = calls(["-o", LINGER])
     assert with_ledger <= without + 20 and without >= 200
-    (ledger,) = (fd for fd in glob.glob(f"/proc/{node.process.pid}/fd/*") if "raftfs-ledger" in readlink(fd))
-    with open(ledger, "rb") as f:
-        _, requests, handles = struct.unpack("3Q", f.read(24))  # the most entries that it has used
+    _, requests, handles = struct.unpack("3Q", ledger_start(node, 24))  # the most entries that it has used
     assert requests < 100 and handles < 100
 
 
@@ -364,6 +369,42 @@ def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
     take_over(node)
     assert waiter.result() is None and mapper("pages.flush()") in ("ETIMEDOUT", "EIO")
     eventually("the refresh", lambda: mapper("pages[:]") == other.read("mapped").encode())
+
+
+@pytest.mark.long
+def test_a_rename_that_the_keeper_fails_leaves_no_name_cached(start_pair, program):
+    """The daemon is killed as it is about to reply, and its notifier waits for a page being read."""
+    node, other = start_pair(f"consistency=local,{PATIENT}")
+    sh(other, "printf 0123 >mapped; echo 1 >old")
+    wait_applied(node, other)
+    mapper = program(node.mount, "pages = mmap.mmap(open('mapped', O_RDONLY), 0, prot=mmap.PROT_READ)")
+    p = program(node.mount, "stat('old')")
+    (notifier,), (loop,) = threads(node, "notifier"), threads(node, "loop")
+    argv = ["strace", "-P", "/dev/fuse", "-e", "trace=writev", "-e",
+            f"inject=writev:error=EAGAIN:delay_enter={10 * PATIENCE_S}s:when=2", f"-p{loop.name}"]
+    with contextlib.ExitStack() as stack:
+        with stopped_thread(node, "notifier"):
+            sh(other, "printf b | dd of=mapped bs=1 seek=1 conv=notrunc")
+            wait_applied(node, other)
+            other.pause()
+            p.start("rename('old', 'brand-new')")
+            eventually("the RENAME", lambda: b"old\0brand-new\0" in ledger_start(node, 1 << 17))
+            strace = stack.enter_context(subprocess.Popen(argv, stderr=subprocess.PIPE))
+            stack.callback(strace.kill)
+            assert b"attached" in strace.stderr.readline()
+            other.resume()
+            strace.stderr.readline()  # a notification precedes the reply
+            assert rb'[{iov_base="\20\0\0\0\0\0\0\0' in strace.stderr.read(50)  # 16 bytes, and no error
+            mapper.do("pages.madvise(mmap.MADV_WILLNEED)")
+        eventually("the notifier's wait", lambda: "State:\tD" in proc_text(f"{notifier}/status"))
+        wal = pathlib.Path(node.data, "store.db-wal")  # so that the next daemon does not apply it again
+        eventually("the store's commit", lambda: b"brand-new" in wal.read_bytes())
+        node.process.kill()
+    assert p.result() == "ETIMEDOUT"
+    node.reap()
+    take_over(node)
+    eventually("the old name's end", lambda: p("stat('old').st_size") == "ENOENT")
+    assert p("cat('brand-new')") == b"1\n"
 
 
 @pytest.mark.long
