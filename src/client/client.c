@@ -280,10 +280,15 @@ static bool take_over_mount(struct client *c, const struct mount_options *option
 }
 
 /* Until a member has answered the credential may be rw, and a user could not clear the flag. */
-static void format_fuse_options(const struct client *c, char out[FUSE_OPTIONS_BYTES])
+static bool mounts_read_only(const struct client *c)
+{
+    return !c->writes && (geteuid() == 0 || client_has_replica(c));
+}
+
+static void format_fuse_options(const struct client *c, bool read_only,
+                                char out[FUSE_OPTIONS_BYTES])
 {
     const char *given = c->options->fuse_options;
-    bool read_only = !c->writes && (geteuid() == 0 || client_has_replica(c));
     snprintf(out, FUSE_OPTIONS_BYTES, "%s%s%s", given, read_only && *given ? "," : "",
              read_only ? "ro" : "");
 }
@@ -291,9 +296,10 @@ static void format_fuse_options(const struct client *c, char out[FUSE_OPTIONS_BY
 /* Starts and stops the loop. An enum ending, or a negative errno. */
 static int run_mount(struct client *c, struct run *run)
 {
-    char fuse_options[FUSE_OPTIONS_BYTES];
+    char fuse_options[FUSE_OPTIONS_BYTES], intended_options[FUSE_OPTIONS_BYTES];
     const struct mount_options options = {.mountpoint = c->options->mountpoint,
                                           .fuse_options = fuse_options,
+                                          .intended_options = intended_options,
                                           .cache_names = c->local_reads,
                                           .special_hidden = c->options->special_hidden,
                                           .data_dir = c->options->data_dir,
@@ -304,7 +310,8 @@ static int run_mount(struct client *c, struct run *run)
                                           .on_unmounted = signals_request_stop};
     uint64_t inode = store_inode(c);
     int status = 0;
-    format_fuse_options(c, fuse_options);
+    format_fuse_options(c, !c->writes, intended_options);
+    format_fuse_options(c, mounts_read_only(c), fuse_options);
     if (run->handovers->predecessor.records.bytes) {
         c->mount = mount_restore(&options, &run->handovers->predecessor);
         handover_free(&run->handovers->predecessor);
@@ -315,7 +322,7 @@ static int run_mount(struct client *c, struct run *run)
     } else {
         thread_start(&c->loop_thread, "loop", run_loop, c);
         status = (int)await_members(c);
-        format_fuse_options(c, fuse_options);
+        format_fuse_options(c, mounts_read_only(c), fuse_options);
         if (status == ENDING_NONE) {
             replica_begin_mounting(c->replica);
             status = mount_slot_open(&c->mount, &options, c->why);

@@ -301,7 +301,7 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
         return status;
     }
     find_device(m);
-    recording_begin(m, options->fuse_options);
+    recording_begin(m, options);
     start_tether(m, options);
     if (!begin(m))
         status = -EPROTO;
@@ -473,7 +473,7 @@ static void restore(struct mount *m, const struct mount_options *options, const 
 
 static void record_restored(struct mount *m, const struct mount_options *options)
 {
-    recording_begin(m, options->fuse_options);
+    recording_begin(m, options);
     list_for_each_entry (struct handle, h, &m->handles, of_mount)
         handle_record(h);
     recording_note_progress(m);

@@ -28,6 +28,8 @@ struct mount_options {
     bool special_hidden;      /* readdir does not list .status and .leader */
     const char *data_dir;     /* where a keeper may listen; NULL: nowhere */
     uint32_t linger_ms;       /* 0: the mount ends with this daemon */
+    /* What a takeover compares in place of fuse_options, if those depend on the moment; or NULL. */
+    const char *intended_options;
     const struct backend *backend;
     uv_loop_t *loop; /* which runs already */
     struct inbox *inbox;

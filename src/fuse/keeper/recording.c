@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "fuse/keeper/ledger.h"
+#include "fuse/mount.h"
 #include "fuse/mount_state.h"
 
 _Static_assert((int)LEDGER_SNAPSHOTS == (int)HISTORY_TREES, "each number has an entry");
@@ -17,9 +18,12 @@ uint64_t recording_pid_namespace(void)
     return stat("/proc/self/ns/pid", &st) == 0 ? st.st_ino : 0;
 }
 
-uint64_t recording_options_hash(const char *fuse_options)
+uint64_t recording_options_hash(const struct mount_options *options)
 {
-    return XXH3_64bits(fuse_options, strlen(fuse_options));
+    const char *text = options->intended_options;
+    if (!text)
+        text = options->fuse_options;
+    return XXH3_64bits(text, strlen(text));
 }
 
 static void record_carried(struct mount *m)
@@ -37,13 +41,13 @@ static void record_carried(struct mount *m)
     handover_free(&h);
 }
 
-void recording_begin(struct mount *m, const char *fuse_options)
+void recording_begin(struct mount *m, const struct mount_options *options)
 {
     if (!m->ledger)
         return;
     struct ledger_head *head = m->ledger->head;
     head->pid_namespace = recording_pid_namespace();
-    head->options_hash = recording_options_hash(fuse_options);
+    head->options_hash = recording_options_hash(options);
     head->caches_names = m->notifier.caches_names;
     head->mounted_ns = m->mounted_ns;
     head->replayer = (uint64_t)m->inherited.replayer;

@@ -24,6 +24,7 @@ struct handover;
 struct ledger_request;
 struct ledger_view;
 struct mount;
+struct mount_options;
 
 /* A mount's. */
 struct recording {
@@ -34,10 +35,10 @@ struct recording {
 
 /* What a mount can only be taken over with. */
 uint64_t recording_pid_namespace(void);
-uint64_t recording_options_hash(const char *fuse_options);
+uint64_t recording_options_hash(const struct mount_options *options);
 
 /* Fills in the head, once any handover is restored. */
-void recording_begin(struct mount *m, const char *fuse_options);
+void recording_begin(struct mount *m, const struct mount_options *options);
 void recording_note_init(struct mount *m, const struct fuse_in_header *init);
 
 /* The counters and the numbering, which every reply records too. */

@@ -76,7 +76,7 @@ static const char *find_obstacle(const struct mount_options *options, const stru
         return "its daemon had not begun to serve it";
     if (!is_mounted_at(options->mountpoint, device))
         return "it is not at this daemon's mount point";
-    if (head->options_hash != recording_options_hash(options->fuse_options))
+    if (head->options_hash != recording_options_hash(options))
         return "it has other FUSE options, or other access";
     if (head->caches_names && !options->cache_names) /* they cannot be dropped at one moment */
         return "the kernel has cached its files for consistency=local";

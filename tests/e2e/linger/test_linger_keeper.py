@@ -430,6 +430,44 @@ def test_an_ordinary_user_in_the_background():
 
 
 @pytest.mark.long
+def test_an_ordinary_users_client_that_mounted_before_any_member_answered():
+    """Its mount is not read-only, as the next one would be."""
+    run_on_machine("""
+        mknod /tmp/fuse c 10 229
+        chmod 666 /tmp/fuse
+        mount --bind /tmp/fuse /dev/fuse
+        install -d -o nobody /tmp/home /tmp/home/mnt /tmp/home/member
+        cd /tmp/home
+        setpriv --reuid nobody --regid nogroup --clear-groups bash -exc '
+            umask 077
+            pid() { sed -n "s/^pid: //p" "$1/.status"; }
+            client() { raftfs -key v.key -connect 127.0.0.1:8100 -data cache -o linger=600,timeout=1 mnt; }
+            raftfs --new-key >key
+            raftfs -id node1 -addr 127.0.0.1:8001 -client-addr 127.0.0.1:8100 -key key -data data member
+            raftfsctl -m member wait
+            raftfsctl -m member volume create v
+            raftfsctl -m member client add reader v ro >v.key
+            echo value >member/v/key
+            member=$(pid member)
+            kill -STOP "$member"
+            client
+            kill -CONT "$member"
+            raftfsctl -m mnt wait
+            coproc { exec 3<mnt/key; echo ready; read -r; cat <&3; }
+            exec 5<&"${COPROC[0]}"
+            read -r <&5
+            until [ -s cache/client ]; do sleep 0.1; done
+            kill -9 "$(pid mnt)"
+            flock cache/lock true
+            client
+            echo >&"${COPROC[1]}"
+            [ "$(cat <&5)" = value ]
+            kill "$(pid mnt)" "$member"
+            flock cache/lock flock data/lock true'
+    """)
+
+
+@pytest.mark.long
 def test_from_fstab():
     run_on_machine(SURVIVES + """
         mkdir mnt
