@@ -117,9 +117,11 @@ struct backend_order {
 
 /* Whose inode numbers the store has. A lingering mount goes on only with the same ones. */
 struct backend_numbering {
-    uint64_t cluster; /* 0: none yet, or they are changing */
-    uint64_t volume;  /* a client's */
-    uint64_t boot;    /* a member's last one on file, which only a rollback lowers */
+    uint64_t cluster;      /* 0: none yet, or they are changing */
+    uint64_t volume;       /* a client's */
+    uint64_t boot;         /* a member's last one on file, which only a rollback lowers */
+    uint64_t key;          /* the ID of a client's first one */
+    bool is_key_confirmed; /* a member has just said that it is for this cluster and volume */
 };
 
 struct backend {

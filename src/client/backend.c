@@ -288,7 +288,9 @@ static struct backend_numbering numbering(void *ctx)
 {
     const struct client *c = ctx;
     return (struct backend_numbering){.cluster = c->inflow.renumberings ? 0 : c->inflow.cluster,
-                                      .volume = c->notes.volume};
+                                      .volume = c->notes.volume,
+                                      .key = c->key_id,
+                                      .is_key_confirmed = c->is_key_confirmed};
 }
 
 struct backend client_backend(struct client *c)

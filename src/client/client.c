@@ -9,6 +9,9 @@
  * place instead: with an empty store if its write-ahead log is corrupt or its files were deleted,
  * and with the other access if its credential changes between ro and rw. Without an earlier run to
  * go by, it expects an ro one.
+ *
+ * A lingering mount must not come to show another volume. So with another key than that mount had,
+ * the client first asks a member whose key it is, and then starts over.
  */
 #include "client/client.h"
 
@@ -41,6 +44,7 @@ struct run {
     void *ctx;
     char *why;
     struct feed_welcome welcome; /* that has ended the last attempt; cluster 0: none has */
+    bool has_asked_about_key;
 };
 
 enum ending { ENDING_NONE = 0, ENDING_STOP, ENDING_RESTART, ENDING_START_OVER };
@@ -272,6 +276,14 @@ static void resume_mount(struct client *c, const struct mount_options *options)
     mount_resume(c->mount, options);
 }
 
+static enum ending ask_about_key(struct client *c, struct run *run)
+{
+    report_info("the lingering mount had another key: asking a member for this one's volume");
+    c->asks_about_key = run->has_asked_about_key = true;
+    thread_start(&c->loop_thread, "loop", run_loop, c);
+    return await_members(c) == ENDING_STOP ? ENDING_STOP : ENDING_START_OVER;
+}
+
 static bool take_over_mount(struct client *c, const struct mount_options *options)
 {
     struct mount *mount = mount_take_over(options);
@@ -317,6 +329,8 @@ static int run_mount(struct client *c, struct run *run)
         handover_free(&run->handovers->predecessor);
         resume_mount(c, &options);
         report_info("restarted in place");
+    } else if (!run->has_asked_about_key && mount_was_kept_with_other_key(&options)) {
+        status = (int)ask_about_key(c, run);
     } else if (take_over_mount(c, &options)) {
         resume_mount(c, &options);
     } else {
@@ -367,6 +381,9 @@ static int run_store(struct client *c, struct run *run, const struct handover_no
         c->notes.cluster = c->notes.current_ns = 0;
     if (run->welcome.cluster)
         c->notes.welcome = run->welcome;
+    c->key_id = uplink_first_key_id(c);
+    c->is_key_confirmed = run->welcome.cluster && run->welcome.cluster == c->notes.cluster &&
+                          run->welcome.volume == c->notes.volume;
     c->writes = run->handovers->predecessor.records.bytes ? predecessor->boot != 0
                                                           : c->notes.welcome.writes;
     c->local_reads = c->options->consistency == CONSISTENCY_LOCAL ||
@@ -411,7 +428,8 @@ static int run_once(struct run *run)
         status = open_store(c, keeps_store ? predecessor : NULL, record.discards_store);
     if (status == 0)
         status = run_store(c, run, &record);
-    run->welcome = c->notes.welcome;
+    if (c->starts_over)
+        run->welcome = c->notes.welcome;
     if (c->lock_fd >= 0 && status != ENDING_RESTART)
         close(c->lock_fd);
     memory_free(c);

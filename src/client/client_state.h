@@ -184,7 +184,10 @@ struct client {
     atomic_bool corruption_seen; /* by a query */
     atomic_bool discards_store;  /* it is to restart with an empty one */
     atomic_bool access_differs;  /* of the credential, from `writes`; no change is sent meanwhile */
-    atomic_bool starts_over;     /* with the other access, before it mounts; it takes no message */
+    atomic_bool starts_over;     /* on a WELCOME, before it mounts; it takes no more messages */
+    bool asks_about_key;         /* it starts over at the first WELCOME; constant */
+    bool is_key_confirmed;       /* that has named the replica's volume; constant */
+    uint64_t key_id;             /* the first in the key file, at the start or the last WELCOME */
     bool switches_access;        /* by the restart that is under way; the main thread's */
 };
 
@@ -218,6 +221,8 @@ void uplink_confirm(struct client *c);
 
 /* Whether the key file has the key whose revocation is saved. */
 bool uplink_holds_revoked_key(const struct client *c);
+
+uint64_t uplink_first_key_id(const struct client *c);
 
 /* Closes the connection, and starts afresh at the next tick. */
 void uplink_redial(struct client *c);

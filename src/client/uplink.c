@@ -107,6 +107,16 @@ void uplink_fail_by_message(struct client *c, uint8_t type)
                 c->uplink.address, type);
 }
 
+uint64_t uplink_first_key_id(const struct client *c)
+{
+    struct keys keys;
+    uint64_t id;
+    keyring_get(c->options->keyring, &keys);
+    memcpy(&id, keys.list[0].id, sizeof(id));
+    explicit_bzero(&keys, sizeof(keys));
+    return id;
+}
+
 bool uplink_holds_revoked_key(const struct client *c)
 {
     struct keys keys;
@@ -190,7 +200,10 @@ static bool take_welcome(struct client *c, struct bytes_reader *body)
     if (c->uplink.problem.kind == PROBLEM_UNREACHABLE)
         c->uplink.problem.kind = PROBLEM_NONE;
     c->access_differs = welcome.writes != c->writes;
-    if (c->access_differs && !c->may_mount) {
+    c->key_id = uplink_first_key_id(c);
+    if (c->mount)
+        mount_numbering_changed(c->mount);
+    if (c->asks_about_key || (c->access_differs && !c->may_mount)) {
         c->starts_over = true;
         c->may_mount = true;
     }

@@ -151,6 +151,9 @@ int mount_is_kept(const char *dir, const char *mountpoint, char why[MOUNT_WHY_BY
  */
 struct mount *mount_take_over(const struct mount_options *options);
 
+/* Whether a mount lingers that only a member's word on the key can save. Before the loop runs. */
+bool mount_was_kept_with_other_key(const struct mount_options *options);
+
 /* As mount_close(), but the mount lingers if a keeper holds it. */
 void mount_leave(struct mount *mount);
 

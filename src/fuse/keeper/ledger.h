@@ -68,6 +68,7 @@ struct ledger_head {
     uint64_t init[32]; /* the kernel's INIT request */
     char mountpoint[PATH_MAX];
     struct ledger_snapshot snapshots[LEDGER_SNAPSHOTS];
+    uint64_t key; /* struct backend_numbering */
 };
 
 /* file/pins.h, without the value. Version 0: there is none. */

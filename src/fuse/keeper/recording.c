@@ -82,6 +82,7 @@ void recording_note_progress(struct mount *m)
     pthread_mutex_unlock(&m->epoch.lock);
     head->volume = numbering.volume;
     head->boot = numbering.boot;
+    head->key = numbering.key;
     ledger_publish(&head->cluster, numbering.cluster);
 }
 

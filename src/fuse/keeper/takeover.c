@@ -86,7 +86,23 @@ static const char *find_obstacle(const struct mount_options *options, const stru
         return NULL;
     if (head->cluster == 0 || head->cluster != now.cluster || head->volume != now.volume)
         return "the data directory has another cluster or volume now";
+    if (head->key != now.key && !now.is_key_confirmed)
+        return "the key is for another volume, or is new and no member has accepted it";
     return head->boot > now.boot ? "the data directory was rolled back" : NULL;
+}
+
+bool mount_was_kept_with_other_key(const struct mount_options *options)
+{
+    struct keeper_parcel kept;
+    if (!fetch(options->data_dir, &kept))
+        return false;
+    struct ledger *ledger = ledger_open(kept.fds[KEEPER_LEDGER]);
+    keeper_close_fds(&kept, KEEPER_LISTENER);
+    const bool differs =
+        ledger && ledger->head->epoch_highest != 0 &&
+        ledger->head->key != options->backend->numbering(options->backend->ctx).key;
+    ledger_close(ledger);
+    return differs;
 }
 
 bool takeover_is_due(const struct mount_options *options)

@@ -12,6 +12,7 @@ from clients import restore
 from cluster import PATIENCE_S, PLAIN, STRETCH, run
 from commands import CTL
 from inotify import is_guard
+from key_files import put_keys
 from lingering import LINGER, crash, own_keepers, standalone_keeper, take_over, wait_keeper
 from locking import holder, opened, wait_free
 from machine import run_on_machine
@@ -182,6 +183,42 @@ def test_a_clients_old_descriptors_reach_no_file_of_a_restored_cluster(fleet, pr
         assert new("write(log, b'c')") == 1
         crash(client)
     assert member.read("v/dir/log") == "acc"
+
+
+@pytest.mark.long
+def test_a_clients_mount_goes_on_with_another_key_only_of_its_volume(fleet, program):
+    fleet.start(1)
+    member = fleet.nodes[0]
+    client = fleet.client(fleet.volume("v", "rw"), options=["-o", f"{LINGER},timeout={PATIENCE_S}"])
+    p = program(client.mount, OPEN_LOG)
+    put_keys(client, fleet.credential("second", "v", "rw"))
+    crash(client)
+    assert p("write(log, b'b')") == 1
+    client.kill()
+    member.pause()  # the key is known by now
+    take_over(client)
+    member.resume()
+    put_keys(client, fleet.volume("w", "rw"))
+    member.write("w/secret", "w's")
+    client.kill()
+    mounts_afresh(client, p, "the key is for another volume")
+    assert p("cat('secret')") in ENDED and client.read("secret") == "w's"
+
+
+@pytest.mark.long
+def test_a_clients_mount_is_given_up_if_no_member_accepts_its_new_key(fleet, program):
+    fleet.start(1)
+    key, other = fleet.volume("v"), fleet.volume("w")
+    fleet.nodes[0].write("v/log", "a")
+    client = fleet.client(key, options=["-o", LINGER])
+    p = program(client.mount, "log = open('log', O_RDONLY)")
+    client.kill()
+    fleet.nodes[0].stop()
+    put_keys(client, other)
+    client.start_argv = client.argv(options=["-o", f"{LINGER},timeout=1"])
+    client.restart()
+    client.hear("no member has accepted it")
+    assert p("cat('log')") in ENDED
 
 
 # ---- Stopping and restarting ------------------------------------------------------------------------
