@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "base/utf8.h"
+
 #define LINE_ENDS "\r\n"
 #define BLANKS    " \t"
 
@@ -28,6 +30,28 @@ void env_file_squeeze(char *text)
         else if (out > text && out[-1] != ' ')
             *out++ = ' ';
     out -= out > text && out[-1] == ' ';
+    *out = '\0';
+}
+
+/* Quotes and escapes are those of take_word(). */
+void env_file_squeeze_between_words(char *text)
+{
+    char *out = text, quote = '\0';
+    for (const char *at = text; *at;) {
+        const size_t blanks = quote ? 0 : strspn(at, BLANKS LINE_ENDS);
+        at += blanks;
+        if (!*at)
+            break;
+        if (blanks && out > text)
+            *out++ = ' ';
+        if (*at == '\\' && at[1])
+            *out++ = *at++;
+        else if (*at == quote)
+            quote = '\0';
+        else if (!quote && is_one_of(*at, "'\""))
+            quote = *at;
+        *out++ = *at++;
+    }
     *out = '\0';
 }
 
@@ -72,7 +96,7 @@ static char *take_value(struct env_reader *r)
             *out++ = c;
     }
     *out = '\0';
-    env_file_squeeze(value);
+    env_file_squeeze_between_words(value);
     return value;
 }
 
@@ -89,6 +113,22 @@ bool env_file_next(struct env_reader *r, struct env_entry *entry)
     *end = '\0';
     env_file_squeeze(name);
     return true;
+}
+
+static bool is_text(const char *at)
+{
+    for (size_t left = strlen(at), bytes; left; at += bytes, left -= bytes) {
+        uint32_t code;
+        bytes = utf8_decode(at, left, &code);
+        if (!bytes || (code >= 0xfdd0 && code <= 0xfdef) || (code & 0xfffe) == 0xfffe)
+            return false;
+    }
+    return true;
+}
+
+bool env_file_is_refused(const struct env_entry *entry)
+{
+    return entry->value && !(is_text(entry->name) && is_text(entry->value));
 }
 
 /* Unlike in the file, quotes count anywhere, and a backslash escapes within single ones too. */

@@ -212,7 +212,9 @@ static void check_entry(struct reading *r, const struct env_entry *e)
 {
     char names[NAMES_BYTES];
     const char *intended = e->value ? intended_setting(e->name) : NULL;
-    if (setting_of(e) < SETTINGS) {
+    if (env_file_is_refused(e)) {
+        find(r, e, "systemd refuses a file with text that is not UTF-8; save it as UTF-8");
+    } else if (setting_of(e) < SETTINGS) {
         check_setting(r, e, setting_of(e));
     } else if (intended) {
         find(r, e,
@@ -290,12 +292,26 @@ static void check_options(struct reading *r)
 
 /* ---- The whole ---- */
 
+/* Releases before 0.6.0 hand over settings whose quoted blanks are squeezed too. */
+static bool is_as_started(const struct reading *r, const char *now)
+{
+    char *values[SETTINGS];
+    for (enum setting s = OPTIONS; s < SETTINGS; s++)
+        env_file_squeeze(values[s] = memory_strdup(value_of(r, s)));
+    char *squeezed = join_settings(values[OPTIONS], values[MOUNTPOINT]);
+    const bool is_same = strcmp(now, conf.started) == 0 || strcmp(squeezed, conf.started) == 0;
+    for (enum setting s = OPTIONS; s < SETTINGS; s++)
+        memory_free(values[s]);
+    memory_free(squeezed);
+    return is_same;
+}
+
 static void check_edits(struct reading *r)
 {
     char *now = join_settings(value_of(r, OPTIONS), value_of(r, MOUNTPOINT));
     if (!conf.started)
         conf.started = memory_strdup(now);
-    if (strcmp(now, conf.started) != 0)
+    if (!is_as_started(r, now))
         find(r, NULL,
              "edited since the start: the edit is ignored until raftfsctl restart --reread, or "
              "systemctl restart, which ends the mount; see options: in .status");
@@ -383,7 +399,7 @@ static char *settings_of_environment(void)
     for (enum setting s = OPTIONS; s < SETTINGS; s++) {
         const char *value = getenv(setting_names[s]);
         values[s] = memory_strdup(value ? value : "");
-        env_file_squeeze(values[s]);
+        env_file_squeeze_between_words(values[s]);
     }
     char *text = join_settings(values[OPTIONS], values[MOUNTPOINT]);
     for (enum setting s = OPTIONS; s < SETTINGS; s++)
@@ -424,7 +440,7 @@ static void check_fixed_settings(struct reading *r)
         if (!e->value || !is_for_the_process(e->name))
             continue;
         char *now = memory_strdup(getenv(e->name) ? getenv(e->name) : "");
-        env_file_squeeze(now);
+        env_file_squeeze_between_words(now);
         if (strcmp(now, e->value) != 0)
             find(r, e, "%.40s= cannot change in place: " STOP_AND_START, e->name);
         memory_free(now);

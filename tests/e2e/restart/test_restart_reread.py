@@ -100,6 +100,22 @@ def test_options_change_and_stay(cluster):
     assert "recorded" in subprocess.check_output([CTL, "log", node.path("recorded")], text=True)
 
 
+def test_the_file_is_read_as_systemd_reads_it(cluster, top):
+    node = cluster.add()
+    key, path = put_keys(node, new_key())[1], f"{top}/two  blanks"
+    shutil.copy(key, path)
+    unit = Unit(node, f"{CALM} -key {key}")
+    for written in f"'{path}'", f'"{path}"':  # the second must find the first on the command line
+        unit.edit(f"{CALM}   -key  {written}  ")
+        r = try_restart(node.mount, "--reread")
+        assert r.returncode == 0 and not r.stderr, r
+    for text in b"\xe9", "\uffff".encode():
+        unit.edit(f"{CALM} -key {key} -o x-note=NOTE")
+        with open(unit.path, "r+b") as f:
+            os.pwrite(f.fileno(), text.rjust(4, b"x"), f.read().index(b"NOTE"))
+        unit.fails("line 1: systemd refuses a file with text that is not UTF-8")
+
+
 def test_refusals_name_the_cause(cluster, top):
     node = cluster.add()
     unit = Unit(node, f"{CALM} -o fsname=one")
