@@ -160,6 +160,15 @@ void ledger_set_view(struct ledger_view *to, struct ledger_view view)
 
 /* ---- Requests ---- */
 
+/* A killed reader takes no page fault: the kernel would fail the request with EIO instead. */
+static void fault_in(volatile char *start, size_t bytes)
+{
+    enum { SMALLEST_PAGE_BYTES = 4096 };
+    for (size_t at = 0; at < bytes; at += SMALLEST_PAGE_BYTES)
+        start[at] = 0;
+    start[bytes - 1] = 0;
+}
+
 ssize_t ledger_read(struct ledger *l, int fuse_fd, void *out, size_t bytes,
                     struct ledger_request **entry)
 {
@@ -170,6 +179,9 @@ ssize_t ledger_read(struct ledger *l, int fuse_fd, void *out, size_t bytes,
     const struct iovec parts[] = {{r->raw, sizeof(r->raw)},
                                   {(char *)out + sizeof(r->raw), bytes - sizeof(r->raw)}};
     r->in.unique = r->view.version = 0;
+    fault_in(r->raw, sizeof(r->raw));
+    if (l->read_buffer != out)
+        fault_in(l->read_buffer = out, bytes);
     ledger_publish(&r->attempt, LEDGER_FIRST_TRY);
     ssize_t got = readv(fuse_fd, parts, 2);
     if (got <= 0)

@@ -133,6 +133,7 @@ struct ledger {
     pthread_mutex_t lock;                     /* of `used`, and of */
     struct array free_entries[LEDGER_TABLES]; /* pointers */
     struct ledger_request *next_request;      /* or NULL */
+    void *read_buffer;                        /* whose pages were faulted in */
 };
 
 /* NULL, with errno, if the system refuses. */

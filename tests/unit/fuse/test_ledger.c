@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 #include <fcntl.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -141,6 +142,35 @@ static void no_change_is_repeatable(void **state)
     assert_true(ledger_is_repeatable(pass(FUSE_LOOKUP, LEDGER_RAW_BYTES, 0)));
 }
 
+static void assert_resident(const char *start, size_t bytes)
+{
+    const size_t page_bytes = (size_t)getpagesize();
+    unsigned char state;
+    for (const char *at = start - (uintptr_t)start % page_bytes; at < start + bytes;
+         at += page_bytes) {
+        assert_int_equal(mincore((void *)at, 1, &state), 0);
+        assert_true(state & 1);
+    }
+}
+
+/* With a kill pending, a page fault in the kernel's copy would fail the request. */
+static void a_read_needs_no_page_fault(void **state)
+{
+    (void)state;
+    enum { BYTES = 1 << 20, ENTRIES = 100 };
+    struct ledger_request *entry;
+    char *out = mmap(NULL, BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    const int empty = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    for (int i = 0; i < ENTRIES; i++) { /* some of them lie across two pages */
+        ledger->next_request = NULL;
+        assert_int_equal(ledger_read(ledger, empty, out, BYTES, &entry), 0);
+        assert_resident(ledger->next_request->raw, LEDGER_RAW_BYTES);
+    }
+    assert_resident(out, BYTES);
+    close(empty);
+    munmap(out, BYTES);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -151,6 +181,7 @@ int main(void)
         T(a_full_table_is_noted_and_reported),
         T(only_requests_that_need_a_reply_use_an_entry),
         T(no_change_is_repeatable),
+        T(a_read_needs_no_page_fault),
     };
     return cmocka_run_group_tests_name("ledger", tests, NULL, NULL);
 }
