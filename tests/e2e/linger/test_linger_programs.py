@@ -41,6 +41,7 @@ def sh(node, script):
 
 
 @pytest.mark.on_clients
+@pytest.mark.old_kernel
 def test_directories_files_and_mappings_go_on(cluster, start_pair, program, top):
     node, other = start_pair(needed=False)
     sh(other, "mkdir app app/inner; printf one >app/conf; printf 0123456789 >app/mapped")
@@ -350,6 +351,7 @@ def test_a_directory_of_a_snapshot_stays_that_snapshot(lone, program):
 
 
 @pytest.mark.long
+@pytest.mark.old_kernel
 def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
     """Its notifier waits, unkillably, for the writeback of a page, which has no quorum."""
     node, other = start_pair()
