@@ -379,7 +379,7 @@ def test_a_rename_that_the_keeper_fails_leaves_no_name_cached(start_pair, progra
     node, other = start_pair(f"consistency=local,{PATIENT}")
     sh(other, "printf 0123 >mapped; echo 1 >old")
     wait_applied(node, other)
-    mapper = program(node.mount, "pages = mmap.mmap(open('mapped', O_RDONLY), 0, prot=mmap.PROT_READ)")
+    mapper = program(node.mount, "pages = mmap.mmap(open('mapped', O_RDONLY), 0, mmap.MAP_PRIVATE)")
     p = program(node.mount, "stat('old')")
     (notifier,), (loop,) = threads(node, "notifier"), threads(node, "loop")
     argv = ["strace", "-P", "/dev/fuse", "-e", "trace=writev", "-e",
