@@ -245,7 +245,8 @@ bool joining_start(struct joining *j, struct node *n)
     j->heard = j->no_cluster = n->options->bootstrap && j->request.list;
     if (j->no_cluster)
         snprintf(j->why, sizeof(j->why), "waiting to bootstrap the cluster: no answers yet");
-    const struct raft_net_asker asker = {.ctx = j, .on_reply = on_reply, .on_round = on_round};
+    const struct raft_net_asker asker = {
+        .ctx = j, .on_reply = on_reply, .on_round = on_round, .is_new = !j->request.cluster};
     raft_net_join_rounds(raft_driver_net(driver), addresses, &j->request, &asker);
     return true;
 }

@@ -3,6 +3,7 @@
  * joining.h - makes this node, or its new address, known to the cluster.
  *
  * The request is repeated until the node is a member under its address. A refusal ends the node.
+ * A new node is one only when it has applied a configuration that names it (belonging.h).
  *
  * A member that is recorded under its address, at its start or later, goes on to *watch* the
  * addresses of -join with the same request:

@@ -8,6 +8,10 @@
  *
  * Once a leader has begun to admit a new node, only that leader is asked for as long as it goes on.
  * The list may also lead to another cluster, which would gain a member that never comes.
+ *
+ * A new node asks on after its admission, until its owner stops that. It dials no member before it
+ * has a configuration, so only an answer can tell it that it was removed meanwhile. From then on it
+ * names the cluster, as a member does, so that no leader takes it for new again.
  */
 #include <stdio.h>
 #include <string.h>
@@ -32,6 +36,9 @@ static bool tell(struct net_join *j, const struct raft_net_join_reply *reply)
         j->due_ms = 0;
     } else if (reply->status == RAFT_JOIN_PENDING && !j->join.cluster) {
         memcpy(j->redirect, j->question.address, sizeof(j->redirect));
+    } else if (reply->status == RAFT_JOIN_OK && j->is_new) {
+        memcpy(j->redirect, j->question.address, sizeof(j->redirect));
+        j->join.cluster = reply->cluster;
     } else if (reply->status != RAFT_JOIN_RETRY && reply->status != RAFT_JOIN_PENDING) {
         j->running = j->watches;
     }
@@ -247,6 +254,7 @@ void raft_net_join_rounds(struct raft_net *net, const char *addresses,
     j->on_round = asker->on_round;
     j->ctx = asker->ctx;
     j->watches = asker->watches;
+    j->is_new = asker->is_new;
     j->question.role = &joining;
     j->question.owner = net;
     j->join = *join;

@@ -147,6 +147,7 @@ struct raft_net_asker {
     void (*on_reply)(void *ctx, const struct raft_net_join_reply *reply);
     void (*on_round)(void *ctx, const struct raft_net_round *round); /* may be NULL */
     bool watches; /* it is a member, and no reply ends the asking */
+    bool is_new;  /* no configuration of its own names it: RAFT_JOIN_OK does not end the asking */
 };
 
 /* A member asks whoever listens at an address to introduce itself: it is to be added as `name`. */

@@ -97,6 +97,7 @@ struct net_peer {
 struct net_join {
     bool running;
     bool watches;        /* as in struct raft_net_asker */
+    bool is_new;         /* likewise */
     unsigned generation; /* changes with each stop */
     char *addresses;
     const char *at;                    /* the entry that is asked next */

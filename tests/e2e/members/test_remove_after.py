@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """-o remove_after: a silent member that does not vote is removed, and joins again if it returns."""
 import os
+import signal
 
 import pytest
 
 from cluster import PATIENCE_S, free_port, run, until_done, write_until_done
 from commands import CTL
+from links import Links
 from same_options import join_list, swap_soon, voters
 
 
@@ -54,6 +56,46 @@ def test_a_dead_standby_is_removed_and_returns(cluster, absence):
     assert voter.status()["standbys"] == ("-" if absence == "demoted" else standby.name)
     assert kept(standby) == ["removed-1"]
     assert {"log", "store.db", "identity"} <= set(os.listdir(f"{standby.data}/removed-1"))
+
+
+@pytest.mark.long
+def test_a_node_that_is_removed_before_it_has_a_configuration_returns(cluster):
+    """The leader cannot reach it, so it is removed as a first joiner and again after its return."""
+    voter = cluster.add()
+    voter.start(options=["-o", "voters=1,remove_after=5s"])
+    write_until_done(voter, "k", "v")
+    links = Links(cluster, 1, round_trip_ms=0)
+    try:
+        standby = cluster.nodes[-1]
+        links.process.send_signal(signal.SIGSTOP)
+        standby.start(voter.address)
+        hear_serves_after(standby, "removed-2")
+        links.process.send_signal(signal.SIGCONT)
+        standby.hear("this node is a member now")
+        voter.wait("the return", lambda s: s["standbys"] == standby.name and s["health"] == "ok")
+        assert until_done(lambda: standby.read("k")) == "v"
+    finally:
+        links.close()
+
+
+@pytest.mark.parametrize("leader", ["remembers", "has_restarted"])
+def test_an_operators_removal_ends_a_node_that_has_no_configuration(cluster, leader):
+    voter, joiner = cluster.add(), cluster.add()
+    voter.start()
+    joiner.start(voter.address, ["-advertise", f"127.0.0.1:{free_port()}"])
+    voter.hear(f"the members are now {voter.name}, {joiner.name}")
+    joiner.stop()
+    joiner.restart()  # so that the answer in its health line is the one that admits it
+    joiner.wait("its admission", lambda s: "waiting for the leader to connect" in s["health"])
+    joiner.pause()
+    run(CTL, "-m", voter.mount, "members", "remove", joiner.name)
+    if leader == "has_restarted":
+        voter.stop()
+        voter.restart()
+    joiner.resume()
+    joiner.hear("with an empty -data directory")
+    assert joiner.reap() == 1 and kept(joiner) == []
+    assert f"member.{joiner.name}" not in voter.status()
 
 
 @pytest.mark.release
