@@ -149,27 +149,19 @@ static int make_directory(struct node *n)
 
 /* ---- Any directory ---- */
 
-/* An earlier release may have made a directory on any disk, and its data must stay within reach. */
-static int check_disk_size(struct node *n)
+/* No refusal: a few keys that rarely change fit on any disk that holds the log. */
+static void warn_of_a_small_disk(const struct node *n)
 {
     struct disk_space disk = disk_space(n->dir.path);
-    uintmax_t mib = disk.total_bytes / SPACE_MIB;
-    bool is_hopeless = space_disk_is_below(disk, SPACE_LEAST_DISK_BYTES);
-    if (is_hopeless && datadir_is_unmade(&n->dir)) {
-        snprintf(n->why, NODE_WHY_BYTES,
-                 "the disk of %.300s is too small: it has %ju MiB. Give -data a directory on a "
-                 "disk of at least %d MiB",
-                 n->dir.path, mib, SPACE_USABLE_DISK_BYTES / SPACE_MIB);
-        return -ENOSPC;
-    }
-    if (space_disk_is_below(disk, SPACE_USABLE_DISK_BYTES))
-        report_warn("the disk of %s is too small: it has %ju MiB, so %s. Move the data directory "
-                    "to one of at least %d MiB",
-                    n->dir.path, mib,
-                    is_hopeless ? "changes will fail with ENOSPC even if the tree is empty"
-                                : "snapshots and bursts of changes can fail with ENOSPC",
-                    SPACE_USABLE_DISK_BYTES / SPACE_MIB);
-    return 0;
+    if (!space_disk_is_below(disk, SPACE_USABLE_DISK_BYTES))
+        return;
+    report_warn("the disk of %s is too small: it has %ju MiB, so %s. Move the data directory to "
+                "one of at least %d MiB",
+                n->dir.path, (uintmax_t)(disk.total_bytes / SPACE_MIB),
+                space_disk_is_below(disk, SPACE_LEAST_DISK_BYTES)
+                    ? "changes will fail with ENOSPC even if the tree is empty"
+                    : "snapshots and bursts of changes can fail with ENOSPC",
+                SPACE_USABLE_DISK_BYTES / SPACE_MIB);
 }
 
 /* Log and store, made where the directory is new. */
@@ -178,13 +170,11 @@ int node_open_directory(struct node *n)
     char log[NODE_PATH_BYTES];
     const struct node_options *o = n->options;
     node_path(n, "log", log);
-    int status = check_disk_size(n);
-    if (status < 0)
-        return status;
+    warn_of_a_small_disk(n);
     raft_log_make_room(log);
     snapshot_set_own_cluster(n->dir.identity.cluster);
     bool unmade = datadir_is_unmade(&n->dir);
-    status = unmade ? make_directory(n) : open_store(n, false);
+    int status = unmade ? make_directory(n) : open_store(n, false);
     if (!unmade && (status == -EUCLEAN || status == -ENOENT))
         n->fault = FAULT_CORRUPT;
     if (status < 0)

@@ -134,19 +134,15 @@ def test_a_small_disk_that_an_earlier_release_has_filled_works_again(cluster, mi
         empty_and_rewrite(cluster, node)
 
 
-def test_only_a_new_node_refuses_a_disk_that_can_never_work(cluster):
+def test_a_node_starts_with_a_warning_on_a_disk_that_cannot_last(cluster):
+    """0.5.0 has served a few keys on such a disk."""
     node = cluster.add()
     with small_disks(cluster, [node], 40):
-        node.spawn()
-        node.hear(f"the disk of {node.data} is too small: it has 40 MiB. Give -data a directory on")
-        assert node.reap() != 0
-        run("mount", "-o", "remount,size=48m", node.data)
         node.start()
+        node.hear(f"the disk of {node.data} is too small: it has 40 MiB, so changes will fail with ENOSPC")
         write_soon(node, "key", "value")
         node.stop()
-        run("mount", "-o", "remount,size=40m", node.data)
         node.restart()
-        node.hear("it has 40 MiB, so changes will fail with ENOSPC")
         assert until_done(lambda: node.read("key")) == "value"
 
 
