@@ -78,10 +78,16 @@ uint64_t space_log_share(uint64_t disk_bytes)
     return eighth_of(disk_bytes, 32 * SPACE_MIB);
 }
 
-/* As much again stays free, for the store to apply it; on a small disk, the WAL's share. */
+/*
+ * As much again stays free, for the store to apply it; on a small disk, the WAL's share. On the
+ * smallest, a second segment would leave the store nothing, and one serves a few keys for long.
+ */
 bool space_allows_segment(struct disk_space disk, uint64_t bytes)
 {
-    return disk.total_bytes == 0 || disk.free_bytes > bytes + min_of(bytes, space_wal_share(disk));
+    uint64_t kept_bytes = space_disk_is_below(disk, SPACE_LEAST_DISK_BYTES)
+                              ? bytes
+                              : min_of(bytes, space_wal_share(disk));
+    return disk.total_bytes == 0 || disk.free_bytes > bytes + kept_bytes;
 }
 
 bool space_is_cramped(struct disk_space disk, uint64_t segment_bytes)
