@@ -124,8 +124,8 @@ def test_the_bytes_are_read_on_this_node_and_committed_later(node):
     with program(node) as ask:
         for fault in "refuse", "lose", "land":
             node.write("f", "old")
-            map_and_store(ask)
-            fail_writeback(node, ask, fault)
+            ask("fd = os.open('f', os.O_RDWR); m = mmap.mmap(fd, 0); lockf(fd, LOCK_EX)")
+            fail_writeback(node, ask, fault, store="m[:3] = b'new'; 0")
             assert (mapped(ask), node.read("f")) == ("new", "new")
             assert stored(node) == ("new" if fault == "land" else "old")
             if fault == "lose":
