@@ -101,7 +101,7 @@ static struct options parse_options(int argc, char **argv)
                                           {"help", no_argument, NULL, 'h'},
                                           {"version", no_argument, NULL, 'v'},
                                           {0}};
-    struct options o = {"", "", "", "raftfs.csi"};
+    struct options o = {.name = "raftfs.csi"};
     for (int option; (option = getopt_long_only(argc, argv, ":", known, NULL)) != -1;) {
         switch (option) {
         case 'm':
@@ -128,7 +128,7 @@ static struct options parse_options(int argc, char **argv)
     }
     if (optind < argc)
         usage_error("unexpected argument %s", argv[optind]);
-    if (!*o.mount || !*o.listen || !*o.node)
+    if (!o.mount || !o.listen || !o.node || !*o.mount || !*o.node)
         usage_error("-m DIR, -listen SOCKET and -node NAME are required");
     if (strncmp(o.listen, "unix://", strlen("unix://")) == 0) /* as other drivers take it */
         o.listen += strlen("unix://");
