@@ -24,6 +24,7 @@ from faults import FaultyDisk, WrongClock
 from mock_client import MockClient
 from prometheus import promtool
 from restarts import eventually
+from slowness import SlowLink
 from web import Server
 
 RULES = f"{SOURCE}/examples/prometheus-alerts.yml"
@@ -195,6 +196,31 @@ def test_a_disk_is_slow_and_then_stalls(cluster):
         node.wait("the stall", lambda s: "disk stalled" in s["health"])
         r.scrape(2)
     r.expect("DiskStalled", "DiskStalled node1")
+    r.check()
+
+
+@pytest.mark.long
+def test_reads_time_out_behind_a_slow_link(cluster):
+    cluster.add_namespaces(3)
+    leader, slow, _ = cluster.nodes
+    link = SlowLink(slow)
+    cluster.start_all()
+    lead(leader)
+    r = Recording(cluster)
+    r.scrape(2)
+    r.expect("TimingOut")
+    link.set(True)
+    for i in range(10):
+        leader.write(f"large{i}", "x" * 1_000_000)
+
+    def only_times_out(status):
+        with contextlib.suppress(OSError):
+            slow.read("large0")
+        return "reads" in status["timing_out"]
+    slow.wait("timeouts", only_times_out)
+    r.scrape(2)
+    r.expect("TimingOut", "TimingOut node2")
+    link.set(False)
     r.check()
 
 
