@@ -170,6 +170,7 @@ char **successor_old_arguments(const struct handover *h, int *argc)
     static char **argv;
     if (!copy_old_arguments(h, &words))
         return NULL;
+    free(argv); /* of an earlier call */
     argv = list_words(&words, NULL);
     for (*argc = 0; argv[*argc]; ++*argc)
         continue;
