@@ -354,7 +354,7 @@ start_holder() {
     cat >/run/systemd/system/holder.service <<'UNIT'
 [Service]
 ExecStart=/usr/bin/python3 -c 'import os, signal; signal.pthread_sigmask(signal.SIG_BLOCK, [1]); \
-    fd = os.open("/mnt/node3/holder", os.O_WRONLY | os.O_CREAT); os.ftruncate(fd, 0); os.write(fd, b"."); \
+    fd = os.open("/mnt/node3/holder", os.O_WRONLY | os.O_CREAT | os.O_APPEND); os.ftruncate(fd, 0); os.write(fd, b"."); \
     [os.write(fd, b".") for _ in iter(lambda: signal.sigwait([1]), 0)]'
 TimeoutStopSec=infinity
 UNIT
