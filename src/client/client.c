@@ -11,7 +11,7 @@
  * go by, it expects an ro one.
  *
  * A lingering mount must not come to show another volume. So with another key than that mount had,
- * the client first asks a member whose key it is, and then starts over.
+ * the client first asks a member whose key it is, and then restarts.
  */
 #include "client/client.h"
 

@@ -185,7 +185,7 @@ struct client {
     atomic_bool discards_store;  /* it is to restart with an empty one */
     atomic_bool access_differs;  /* of the credential, from `writes`; no change is sent meanwhile */
     atomic_bool starts_over;     /* on a WELCOME, before it mounts; it takes no more messages */
-    bool asks_about_key;         /* it starts over at the first WELCOME; constant */
+    bool asks_about_key;         /* it restarts at the first WELCOME; constant */
     bool is_key_confirmed;       /* that has named the replica's volume; constant */
     uint64_t key_id;             /* the first in the key file, at the start or the last WELCOME */
     bool switches_access;        /* by the restart that is under way; the main thread's */

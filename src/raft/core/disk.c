@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * disk.c - a disk that is full, one that stands still, and one whose files are lost.
+ * disk.c - a disk that is full, one that is stalled, and one whose files are lost.
  *
  * Full: the log has only its reserve left, and says so (RAFT_DISK). Reads go on; what may use the
  * reserve is what makes room, what elects, and what changes members:
