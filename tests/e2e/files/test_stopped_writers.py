@@ -13,6 +13,7 @@ import pytest
 
 from changes import commands_on
 from cluster import PATIENCE_S, STRETCH
+from syscall_abi import waits_in
 
 DEADLINES_MS = {"old": 1000, "fresh": 20}  # of a truncation and of a creation, for their write
 STRETCHED_MS = 2000  # so that the client stops the node in time on a slow machine
@@ -42,13 +43,9 @@ class Writer:
         self.process.stdin.write("\n")
         self.process.stdin.flush()
         end = time.monotonic() + PATIENCE_S
-        while self.system_call() != "1":  # write(2), blocked
+        while not waits_in(self.process.pid, "write"):
             assert time.monotonic() < end
             time.sleep(0.001)
-
-    def system_call(self):
-        with open(f"/proc/{self.process.pid}/syscall") as f:
-            return f.read().split()[0]
 
     def wait(self):
         assert self.process.wait(PATIENCE_S) == 0

@@ -17,6 +17,7 @@ from lingering import LINGER, crash, own_keepers, standalone_keeper, take_over, 
 from locking import holder, opened, wait_free
 from machine import run_on_machine
 from restarts import children, eventually, restart
+from syscall_abi import POLL
 
 ENDED = "ENOTCONN", "ECONNABORTED"
 OPEN_LOG = "log = open('log', O_WRONLY | O_CREAT | O_APPEND); write(log, b'a')"
@@ -79,8 +80,8 @@ def test_the_keeper_has_a_new_mount_before_it_is_served(lone):
     lone.program, survivor = PLAIN, lone.start_argv
     for step in range(1, 10):
         lone.stop()
-        lone.start_argv = ["strace", "-DD", "-o", "/dev/null", "-e", "trace=poll", "-e",
-                           f"inject=poll:signal=KILL:when={step}", *lone.argv(options=survivor[-3:-1])]
+        lone.start_argv = ["strace", "-DD", "-o", "/dev/null", "-e", f"trace={POLL}", "-e",
+                           f"inject={POLL}:signal=KILL:when={step}", *lone.argv(options=survivor[-3:-1])]
         lone.respawn()
         assert not lone.hear_either("serves", "(end of output)")
         lone.reap()

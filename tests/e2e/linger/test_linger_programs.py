@@ -17,6 +17,7 @@ from inotify import children, wait_applied
 from lingering import LINGER, crash, take_over, wait_keeper
 from locking import holder, opened, wait_free
 from restarts import bind_mount, eventually, proc_text, restart
+from syscall_abi import POLL
 from threads import stopped_thread
 from watchdog import fusectl
 
@@ -411,7 +412,7 @@ def test_a_rename_that_the_keeper_fails_leaves_no_name_cached(start_pair, progra
 
 @pytest.mark.long
 @pytest.mark.repeats("sendmsg")
-@pytest.mark.parametrize("call", ["sendmsg", "recvmsg", "write", "socketpair", "poll", "writev"])
+@pytest.mark.parametrize("call", ["sendmsg", "recvmsg", "write", "socketpair", POLL, "writev"])
 def test_a_kill_at_each_step_of_the_takeover(lone, program, call):
     """Before each such system call of the main thread, until the daemon serves."""
     lone.program, survivor = PLAIN, lone.start_argv

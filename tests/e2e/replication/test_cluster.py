@@ -9,6 +9,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, Node, close_of_gone, free_port, write_until_done
+from syscall_abi import waits_in
 
 
 # Only ever added to, before the members.
@@ -177,10 +178,6 @@ def test_a_dead_mount_point_is_recovered_and_a_live_one_refused(cluster):
     assert r.returncode == 1 and node.mount in r.stderr, r.stderr
 
 
-# statfs(2), by which a daemon looks at its mount point first.
-STATFS = {"x86_64": "137", "aarch64": "44"}[os.uname().machine]
-
-
 def test_a_mount_point_whose_daemon_dies_while_it_is_looked_at(cluster):
     cluster.start(1)
     node = cluster.nodes[0]
@@ -189,19 +186,13 @@ def test_a_mount_point_whose_daemon_dies_while_it_is_looked_at(cluster):
     other.mount = node.mount
     other.spawn()
     end = time.monotonic() + PATIENCE_S
-    while calls(other.process.pid) != STATFS:
+    while not waits_in(other.process.pid, "statfs"):  # its first look at the mount point
         assert time.monotonic() < end and other.process.poll() is None, other.lines
         time.sleep(0.01)
     node.kill()
     cluster.nodes[0] = other
     other.hear("serves")
     other.stop()
-
-
-def calls(pid):
-    """The number of the system call that the process waits in."""
-    with open(f"/proc/{pid}/syscall") as f:
-        return f.read().split()[0]
 
 
 def test_members_join_while_writes_go_on(cluster):

@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+import syscall_abi
 from cluster import PATIENCE_S, readable, run, until_done, write_until_done
 from restarts import eventually
 from watchdog import connections, fusectl
@@ -51,13 +52,10 @@ class User:
     def wait_for_answer(self):
         """Returns once its system call waits for the node."""
         end = time.monotonic() + PATIENCE_S
-        while self.system_call() in ("running", "0"):  # 0: it reads its next line
+        reading = str(syscall_abi.number("read"))  # its next line
+        while syscall_abi.state(self.process.pid)[0] in ("running", reading):
             assert time.monotonic() < end
             time.sleep(0.001)
-
-    def system_call(self):
-        with open(f"/proc/{self.process.pid}/syscall") as f:
-            return f.read().split()[0]
 
     def end(self):
         self.process.stdin.close()

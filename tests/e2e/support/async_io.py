@@ -11,14 +11,15 @@ import errno
 import functools
 import mmap
 import os
-import platform
 import struct
 from collections.abc import Callable
 
+import syscall_abi
+
 _libc = ctypes.CDLL(None, use_errno=True)
 _libc.syscall.restype = ctypes.c_long
-_IO_SETUP, _IO_DESTROY, _IO_SUBMIT, _IO_GETEVENTS = {
-    "x86_64": (206, 207, 209, 208), "aarch64": (0, 1, 2, 4)}[platform.machine()]
+_IO_SETUP, _IO_DESTROY, _IO_SUBMIT, _IO_GETEVENTS = map(
+    syscall_abi.number, ("io_setup", "io_destroy", "io_submit", "io_getevents"))
 _URING_SETUP, _URING_ENTER, _URING_REGISTER = 425, 426, 427
 
 

@@ -6,19 +6,18 @@ It installs a seccomp filter, as systemd and container runtimes do.
 import ctypes
 import errno
 import os
-import platform
 import struct
 import sys
 
-NUMBERS = {"x86_64": {"openat2": 437, "close_range": 436, "fallocate": 285, "kcmp": 312},
-           "aarch64": {"openat2": 437, "close_range": 436, "fallocate": 47, "kcmp": 272}}
+import syscall_abi
+
 LOAD_NUMBER, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
 FAIL, ALLOW = 0x50000, 0x7fff0000
 PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 22, 2
 
 
 def deny(name, error):
-    code = [(LOAD_NUMBER, 0, 0, 0), (JUMP_IF_EQUAL, 0, 1, NUMBERS[platform.machine()][name]),
+    code = [(LOAD_NUMBER, 0, 0, 0), (JUMP_IF_EQUAL, 0, 1, syscall_abi.number(name)),
             (RETURN, 0, 0, FAIL | error), (RETURN, 0, 0, ALLOW)]
     instructions = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *i) for i in code))
     program = struct.pack("HP", len(code), ctypes.addressof(instructions))
