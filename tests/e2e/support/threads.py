@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterator
 
 import costs
+import syscall_abi
 from cluster import PATIENCE_S, Node, Timeout
 
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
@@ -21,10 +22,13 @@ def ptrace(request: int, thread: int) -> None:
         raise OSError(ctypes.get_errno(), f"ptrace of thread {thread}")
 
 
-def waits_for_condition(thread: int) -> bool:
-    with open(f"/proc/{thread}/syscall") as f:
-        words = f.read().split()
-    return len(words) > 3 and int(words[2], 16) & ~FUTEX_CLOCK_REALTIME == FUTEX_WAIT_BITSET_PRIVATE
+def waits_for_condition(state: list[str]) -> bool:
+    return len(state) > 3 and int(state[2], 16) & ~FUTEX_CLOCK_REALTIME == FUTEX_WAIT_BITSET_PRIVATE
+
+
+def has_not_moved(before: list[str], stopped: list[str]) -> bool:
+    """On arm64 a stopped thread shows no call, and has been put back one instruction to repeat it."""
+    return before[-2] == stopped[-2] and int(before[-1], 16) - int(stopped[-1], 16) in (0, 4)
 
 
 @contextlib.contextmanager
@@ -32,10 +36,11 @@ def stopped_thread(node: Node, name: str, idle: bool = True) -> Iterator[None]:
     """With `idle`, while it waits on a condition variable, and so holds no mutex."""
     thread, end = int(costs.threads(node, name)[0].name), time.monotonic() + PATIENCE_S
     while True:
+        before = syscall_abi.state(thread)
         ptrace(PTRACE_SEIZE, thread)
         ptrace(PTRACE_INTERRUPT, thread)
         os.waitpid(thread, WAIT_ALL)
-        if not idle or waits_for_condition(thread):
+        if not idle or (waits_for_condition(before) and has_not_moved(before, syscall_abi.state(thread))):
             break
         ptrace(PTRACE_DETACH, thread)
         if time.monotonic() > end:
