@@ -357,13 +357,14 @@ def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
     """Its notifier waits, unkillably, for the writeback of a page, which has no quorum."""
     node, other = start_pair()
     sh(node, "printf 0123 >mapped; touch lock")
-    mapper = program(node.mount, "pages = mmap.mmap(open('mapped', O_RDWR), 0); pages[:1] = b'a'")
+    mapper = program(node.mount, "pages = mmap.mmap(open('mapped', O_RDWR), 0); pages[0]")
     waiter = program(node.mount, "fd = open('lock', O_RDWR)")
     with stopped_thread(node, "notifier"):
         sh(other, "printf b | dd of=mapped bs=1 seek=1 conv=notrunc")
         wait_applied(node, other)
         other.pause()
         waiter.put_in_flight(node, "fcntl.flock(fd, fcntl.LOCK_EX)")
+        mapper.do("pages[:1] = b'a'")  # last, since the kernel may write it back within 5 s
     (notifier,) = threads(node, "notifier")
     eventually("the notifier's wait", lambda: "State:\tD" in proc_text(f"{notifier}/status"))
     node.kill()
