@@ -478,7 +478,8 @@ release_download() {
     phase workflow build/conda/download/bin/actionlint
 }
 
-# arm64_store: its unit tests but the slow ones. Emulated, they take about thirty times as long.
+# arm64_store: its unit tests, without the slow ones and the second runs named *-unsaved. Emulated, they
+# take about thirty times as long.
 arm64_store() {
     local programs
     programs=$(meson test -C build/arm64 --no-rebuild --list --no-suite slow |
