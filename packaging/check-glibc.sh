@@ -4,7 +4,7 @@
 #
 # That is RHEL 9's, the oldest that the tarball supports. The versions that a file requires are in
 # its ELF header, so this needs no old system. To avoid a newer function, call the kernel directly,
-# as src/base/mount_calls.h does.
+# as src/host/mount_calls.h does.
 set -euo pipefail
 export LC_ALL=C
 

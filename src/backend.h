@@ -21,9 +21,9 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "base/bulk.h"
-#include "base/history_query.h"
 #include "base/list.h"
+#include "formats/history_query.h"
+#include "load/bulk.h"
 #include "store/snapshot/history.h"
 #include "store/store.h"
 

@@ -1,5 +1,12 @@
-daemon_sources = []
-subdir('base')
+# What every part may use. Each part adds its own sources.
+daemon_sources = files('base/buf.c', 'base/crc32c.c', 'base/duration.c', 'base/escape.c',
+  'base/inbox.c', 'base/map.c', 'base/memory.c', 'base/overdue.c', 'base/rare.c', 'base/report.c',
+  'base/report_sink.c', 'base/shrink.c', 'base/spare_blocks.c', 'base/spelling.c', 'base/stretch.c',
+  'base/text.c', 'base/thread.c', 'disk/disk_error.c', 'disk/disk_watch.c', 'disk/file.c',
+  'disk/space.c', 'formats/handover.c', 'host/degraded.c', 'host/env_file.c', 'host/misconfig.c',
+  'host/mountinfo.c', 'host/service.c', 'host/unit_conf.c', 'load/admission.c')
+common = static_library('common', daemon_sources, build_by_default: false,
+  include_directories: inc, dependencies: [isal, uv])
 subdir('raft')
 subdir('store')
 subdir('fuse')
@@ -21,11 +28,11 @@ subdir('http')
 subdir('csi')
 
 daemon_libraries = [client_lib, node_lib, daemon_lib, feed_lib, mount_lib, store_lib, raft_driver,
-  raft_core, raft_log, raft_net, base]
+  raft_core, raft_log, raft_net, common]
 
-options_sources = files('host/absolute.c', 'options.c', 'options/changes.c', 'options/checks.c',
-  'options/message.c', 'options/paths.c', 'options/suggestion.c',
-  'options/table.c', 'options/values.c', 'usage.c')
+options_sources = files('host/absolute.c', 'options/changes.c', 'options/checks.c',
+  'options/message.c', 'options/options.c', 'options/paths.c', 'options/suggestion.c',
+  'options/table.c', 'options/usage.c', 'options/values.c')
 daemon_main = files('background.c', 'main.c', 'host/host.c', 'host/privileges.c') + options_sources
 daemon_main += files('base/assertion.c')
 daemon_dependencies = [uv, sqlite, fuse, isal, ssl, xxhash, threads]

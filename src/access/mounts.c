@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
-#include "base/mountinfo.h"
+#include "host/mountinfo.h"
 
 enum { MOST_LINKS = 40 }; /* as in Linux */
 

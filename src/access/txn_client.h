@@ -20,7 +20,7 @@
 #include <stdint.h>
 
 #include "base/array.h"
-#include "base/txn_limits.h"
+#include "formats/txn_limits.h"
 
 /* ---- The text ---- */
 

@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
-#include "base/file.h"
 #include "base/report.h"
 #include "daemon/directory_lock.h"
+#include "disk/file.h"
 
 #define NOTES_MAGIC UINT64_C(0x0a31746e65696c63) /* "client1\n" */
 

@@ -23,7 +23,6 @@
 #include "base/build.h"
 #include "base/clock.h"
 #include "base/report.h"
-#include "base/service.h"
 #include "base/thread.h"
 #include "client/client_state.h"
 #include "daemon/directory_lock.h"
@@ -33,6 +32,7 @@
 #include "daemon/successor.h"
 #include "fuse/connection.h"
 #include "fuse/mountpoint.h"
+#include "host/service.h"
 
 enum { FUSE_OPTIONS_BYTES = 4096 + 4, START_POLL_MS = 10 };
 

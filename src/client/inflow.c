@@ -19,10 +19,10 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "base/disk_error.h"
 #include "base/report.h"
 #include "base/stretch.h"
 #include "client/client_state.h"
+#include "disk/disk_error.h"
 #include "feed/sessions.h"
 #include "fuse/special/event_line.h"
 

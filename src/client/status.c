@@ -8,11 +8,11 @@
 
 #include "base/build.h"
 #include "base/clock.h"
-#include "base/degraded.h"
-#include "base/disk_watch.h"
-#include "base/misconfig.h"
 #include "client/client_state.h"
 #include "daemon/exposition.h"
+#include "disk/disk_watch.h"
+#include "host/degraded.h"
+#include "host/misconfig.h"
 #include "raft/net/keyring.h"
 #include "store/sqlite/vfs.h"
 

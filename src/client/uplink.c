@@ -23,11 +23,11 @@
 
 #include "base/build.h"
 #include "base/crc32c.h"
-#include "base/level.h"
 #include "base/random.h"
 #include "base/report.h"
 #include "client/client_state.h"
 #include "feed/socket.h"
+#include "formats/level.h"
 #include "raft/net/keyring.h"
 
 enum {

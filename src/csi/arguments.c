@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "csi/arguments.h"
 
-#include "base/mount_calls.h"
+#include "host/mount_calls.h"
 
 bool arguments_text(ProtobufCBinaryData field, const char *what, char out[PATH_MAX],
                     struct reply *reply)

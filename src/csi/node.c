@@ -2,11 +2,11 @@
 /* node.c - the kubelet's requests. It applies fsGroup and subPath itself, through the bind. */
 #include <sys/param.h>
 
-#include "base/mount_calls.h"
 #include "csi/arguments.h"
 #include "csi/busy.h"
 #include "csi/services.h"
 #include "csi/target.h"
+#include "host/mount_calls.h"
 
 /* A slash or a dot at the end would make the kernel follow a link, or ask the daemon. */
 static bool take_target(ProtobufCBinaryData field, char path[PATH_MAX], struct reply *reply)

@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
-#include "base/mount_calls.h"
-#include "base/mountinfo.h"
 #include "base/report.h"
+#include "host/mount_calls.h"
+#include "host/mountinfo.h"
 
 enum content {
     CONTENT_NONE, /* the target is missing, or a directory without a mount */

@@ -14,7 +14,7 @@
 
 #include "access/mounts.h"
 #include "base/escape.h"
-#include "base/mountinfo.h"
+#include "host/mountinfo.h"
 
 #define VOLUMES ".raft/volumes"
 

@@ -3,11 +3,11 @@
 
 #include <inttypes.h>
 
-#include "base/misconfig.h"
 #include "base/report.h"
 #include "daemon/successor.h"
 #include "fuse/mount.h"
 #include "fuse/request/op_stats.h"
+#include "host/misconfig.h"
 #include "raft/raft.h"
 
 void metric_begin(struct metrics_page *p, const char *name, const char *type, const char *help)

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/handover.h"
+#include "formats/handover.h"
 #include "raft/raft.h"
 #include "store/snapshot/retention.h"
 

@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/misconfig.h"
 #include "base/report.h"
-#include "base/service.h"
 #include "base/spare_blocks.h"
+#include "host/misconfig.h"
+#include "host/service.h"
 #include "raft/net/keyring.h"
 
 /* ---- Settings ---- */

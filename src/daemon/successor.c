@@ -19,7 +19,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/text.h"
-#include "base/unit_conf.h"
+#include "host/unit_conf.h"
 
 #define HANDOVER_VARIABLE "RAFTFS_HANDOVER"
 

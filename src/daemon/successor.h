@@ -3,7 +3,8 @@
  * successor.h - restart in place: the daemon executes the binary that is now at its path.
  *
  *     SIGUSR2 -> preflight -> the mount is suspended (fuse/suspension.h) -> leadership transfer
- *             -> threads stop -> the handover is written (base/handover.h) -> log and store close
+ *             -> threads stop -> the handover is written (formats/handover.h) -> log and store
+ * close
  *             -> exec -> the *successor* opens them, restores the handover, and serves
  *
  * The *preflight* is a child that runs `BINARY --preflight ARGUMENTS`, with the first records of
@@ -15,7 +16,7 @@
  * daemon executes its own image instead. If the successor dies, those descriptors close, so callers
  * get ENOTCONN as after any crash.
  *
- * A *reread* is a restart with the options that are now in the conf file (base/unit_conf.h). The
+ * A *reread* is a restart with the options that are now in the conf file (host/unit_conf.h). The
  * file is read once, before the preflight. That runs as `BINARY --preflight-reread NEW_ARGUMENTS`,
  * and finds the old arguments in the handover, to compare them (options/changes.h). All else in the
  * handover describes the old options. So a successor that cannot start *goes back*: it executes
@@ -26,7 +27,7 @@
 #ifndef RAFTFS_DAEMON_SUCCESSOR_H
 #define RAFTFS_DAEMON_SUCCESSOR_H
 
-#include "base/handover.h"
+#include "formats/handover.h"
 
 #define SUCCESSOR_PREFLIGHT        "--preflight"
 #define SUCCESSOR_PREFLIGHT_REREAD "--preflight-reread" /* releases before 0.6.0 refuse it */

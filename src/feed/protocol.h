@@ -95,7 +95,7 @@ struct feed_position {
 struct feed_hello {
     uint16_t oldest_version;
     uint16_t version;
-    uint32_t level; /* the client's LEVEL_HIGHEST; it needs only LEVEL_FEED (base/level.h) */
+    uint32_t level; /* the client's LEVEL_HIGHEST; it needs only LEVEL_FEED (formats/level.h) */
     char build[FEED_BUILD_BYTES];
     struct feed_position position;
     uint64_t room_bytes; /* not 0: the last item did not fit; it asks for a copy that does */
@@ -140,7 +140,7 @@ struct feed_cluster {
     uint64_t term;
     uint64_t leader; /* 0: none */
     bool quorum;
-    bool is_throttled; /* base/bulk.h. Sent last and only if true; 0.4.0 ignores it */
+    bool is_throttled; /* load/bulk.h. Sent last and only if true; 0.4.0 ignores it */
     uint32_t count;
     struct feed_member members[RAFT_MAX_MEMBERS];
 };

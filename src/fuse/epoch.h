@@ -22,9 +22,9 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-#include "base/handover.h"
 #include "base/inbox.h"
 #include "base/map.h"
+#include "formats/handover.h"
 #include "fuse/request/timer.h"
 
 struct fuse_in_header;

@@ -10,11 +10,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/degraded.h"
 #include "base/memory.h"
-#include "base/mount_calls.h"
 #include "fuse/lifeline.h"
 #include "fuse/mountpoint.h"
+#include "host/degraded.h"
+#include "host/mount_calls.h"
 
 struct guard {
     pid_t shell;

@@ -21,7 +21,6 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/degraded.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "fuse/cache/changes.h"
@@ -41,6 +40,7 @@
 #include "fuse/mountpoint.h"
 #include "fuse/special/history_files.h"
 #include "fuse/special/special.h"
+#include "host/degraded.h"
 
 enum { INIT_WAIT_S = 10, CHECKED_US = 10 * 1000 * 1000 };
 

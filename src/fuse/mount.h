@@ -118,7 +118,7 @@ struct mount_stuck mount_stuck(struct mount *mount, uint64_t now_us);
 /* Identifies the oldest read of the disk that a request's query waits for; 0: none. The loop. */
 uint64_t mount_oldest_query(struct mount *mount);
 
-/* Whether a user's transactions overload the node (base/admission.h). The loop. */
+/* Whether a user's transactions overload the node (load/admission.h). The loop. */
 bool mount_overloading_user(struct mount *mount, uint64_t now_us, uint32_t *uid);
 
 /* Whether the inode is open, or the kernel holds it (store_options.is_open). Any thread. */
@@ -163,7 +163,7 @@ void mount_numbering_changed(struct mount *mount);
 /* Which keeper holds this process's mount, for .status. Any thread. */
 const char *mount_keeper_kind(void);
 
-/* ---- A restart in place (base/handover.h) ---- */
+/* ---- A restart in place (formats/handover.h) ---- */
 
 /*
  * Instead of mount_close(): finishes the running requests, and leaves new ones waiting in the

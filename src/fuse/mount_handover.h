@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * mount_handover.h - the mount's part of a handover (base/handover.h): which modules have one, and
- * in which order they are restored. mount_save() of mount.h is here too.
+ * mount_handover.h - the mount's part of a handover (formats/handover.h): which modules have one,
+ * and in which order they are restored. mount_save() of mount.h is here too.
  *
  * Thread: the one that opens and closes the mount, while neither the loop nor any other runs.
  */

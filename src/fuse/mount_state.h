@@ -15,10 +15,10 @@
 #include <stdint.h>
 
 #include "backend.h"
-#include "base/handover.h"
 #include "base/inbox.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "formats/handover.h"
 #include "fuse/cache/flusher.h"
 #include "fuse/cache/notify.h"
 #include "fuse/cache/sizes.h"

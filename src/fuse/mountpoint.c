@@ -23,11 +23,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/mount_calls.h"
-#include "base/mountinfo.h"
 #include "base/overdue.h"
 #include "base/report.h"
 #include "fuse/mount.h"
+#include "host/mount_calls.h"
+#include "host/mountinfo.h"
 
 enum { MAX_STACKED = 16, LINE_BYTES = 8192, PATH_BYTES = 4096 };
 

@@ -24,8 +24,8 @@
 
 #include <semaphore.h>
 
-#include "base/handover.h"
 #include "base/inbox.h"
+#include "formats/handover.h"
 #include "fuse/request/timer.h"
 
 struct fuse_in_header;

@@ -18,10 +18,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/degraded.h"
-#include "base/mount_calls.h"
 #include "base/report.h"
 #include "host/absolute.h"
+#include "host/degraded.h"
+#include "host/mount_calls.h"
 #include "host/privileges.h"
 
 /* ---- The data disk ---- */

@@ -18,11 +18,11 @@ int host_check_data_disk(const char *data_dir, char *why, size_t why_bytes);
 /*
  * Makes the empty directory beneath the mount immutable (chattr +i), so that writes fail while the
  * node is down, also after a reboot. Needs capabilities that the daemon drops. A failure is
- * reported through base/degraded.h. With `is_covered`, a mount is there already.
+ * reported through host/degraded.h. With `is_covered`, a mount is there already.
  */
 void host_protect_mountpoint(const char *mountpoint, bool is_covered);
 
-/* Reports, through base/degraded.h, what a sandbox or container withholds from a mount. */
+/* Reports, through host/degraded.h, what a sandbox or container withholds from a mount. */
 void host_check_sandbox(void);
 
 #endif

@@ -33,9 +33,9 @@
 
 #include "base/build.h"
 #include "base/report.h"
-#include "base/service.h"
 #include "base/spelling.h"
-#include "base/unit_conf.h"
+#include "host/service.h"
+#include "host/unit_conf.h"
 #include "http/certificate.h"
 #include "http/consul/blocking.h"
 #include "http/consul/prune.h"

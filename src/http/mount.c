@@ -12,9 +12,9 @@
 
 #include "base/clock.h"
 #include "base/list.h"
-#include "base/mountinfo.h"
 #include "base/stretch.h"
 #include "base/thread.h"
+#include "host/mountinfo.h"
 #include "http/client_limits.h"
 
 enum { READ_BYTES = 64 * 1024, IDLE_US = 1000 * 1000 };

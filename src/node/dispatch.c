@@ -3,9 +3,9 @@
 
 #include "base/build.h"
 #include "base/clock.h"
-#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "disk/file.h"
 #include "node/applier.h"
 #include "node/clients/clients.h"
 #include "node/clients/survey.h"

@@ -5,8 +5,8 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "base/service.h"
 #include "base/thread.h"
+#include "host/service.h"
 #include "node/alarm.h"
 #include "node/clients/survey.h"
 #include "node/fallback.h"

@@ -40,7 +40,7 @@ struct loop_state {
     uv_prepare_t iteration_end;
     uv_prepare_t before_sleep;
     uv_timer_t housekeeping;
-    uv_timer_t watchdog; /* base/service.h */
+    uv_timer_t watchdog; /* host/service.h */
     enum node_deadlines deadlines;
     uint64_t pass_us;            /* when the last pass began */
     uint64_t lost_wakeup_us;     /* when one was last reported */

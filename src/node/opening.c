@@ -8,8 +8,8 @@
 
 #include "base/map.h"
 #include "base/report.h"
-#include "base/space.h"
 #include "daemon/mount_slot.h"
+#include "disk/space.h"
 #include "node/clients/clients.h"
 #include "node/history/recorder.h"
 #include "node/identity/belonging.h"

@@ -11,7 +11,7 @@
 #ifndef RAFTFS_OPTIONS_CHANGES_H
 #define RAFTFS_OPTIONS_CHANGES_H
 
-#include "options.h"
+#include "options/options.h"
 
 typedef int change_rule(const struct options *o, const struct options *old);
 

@@ -3,7 +3,7 @@
 #ifndef RAFTFS_OPTIONS_CHECKS_H
 #define RAFTFS_OPTIONS_CHECKS_H
 
-#include "options.h"
+#include "options/options.h"
 
 /* Once all are parsed. Also completes the advertised address. Returns as options_parse() does. */
 int options_check(struct options *o);

@@ -3,7 +3,7 @@
 #ifndef RAFTFS_OPTIONS_MESSAGE_H
 #define RAFTFS_OPTIONS_MESSAGE_H
 
-#include "options.h"
+#include "options/options.h"
 
 /* Prints one line on standard error, and returns `status`. */
 __attribute__((format(printf, 2, 3))) int options_fail(int status, const char *format, ...);

@@ -6,7 +6,7 @@
 #ifndef RAFTFS_OPTIONS_PATHS_H
 #define RAFTFS_OPTIONS_PATHS_H
 
-#include "options.h"
+#include "options/options.h"
 
 /* Needs the node's name, unless -data was given. */
 int options_resolve_data(struct options *o);

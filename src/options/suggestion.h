@@ -3,7 +3,7 @@
 #ifndef RAFTFS_OPTIONS_SUGGESTION_H
 #define RAFTFS_OPTIONS_SUGGESTION_H
 
-#include "options.h"
+#include "options/options.h"
 
 /* Says so, and returns OPTIONS_USAGE. `next` is the word after it, or NULL. */
 int options_refuse_unknown(const char *word, const char *next);

@@ -9,7 +9,7 @@
 
 #include <getopt.h>
 
-#include "options.h"
+#include "options/options.h"
 
 enum option_form {
     FORM_DASH = 1,                  /* -NAME, or -NAME VALUE */

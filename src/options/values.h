@@ -6,7 +6,7 @@
 #ifndef RAFTFS_OPTIONS_VALUES_H
 #define RAFTFS_OPTIONS_VALUES_H
 
-#include "options.h"
+#include "options/options.h"
 
 int options_set_key_file(struct options *o, const char *path);
 int options_print_new_key(struct options *o, const char *value);

@@ -80,7 +80,7 @@ struct raft_dropped {
 
 /* A configuration is joint exactly while some member has voter_out. A learner has neither flag. */
 struct raft_config {
-    uint32_t level;       /* the feature level (base/level.h), which only grows */
+    uint32_t level;       /* the feature level (formats/level.h), which only grows */
     uint32_t voter_limit; /* -o voters; 0: never set, so it is RAFT_MAX_VOTERS without standbys */
     uint32_t count;
     struct raft_member members[RAFT_MAX_MEMBERS];

@@ -36,7 +36,7 @@
 #include <errno.h>
 #include <time.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/operations.h"
 #include "store/apply/session.h"

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/confine.h"
 #include "store/inode_paths.h"
 #include "store/long_query.h"

@@ -14,7 +14,7 @@
 #ifndef RAFTFS_STORE_FLEET_H
 #define RAFTFS_STORE_FLEET_H
 
-#include "base/file.h"
+#include "disk/file.h"
 #include "store/store.h"
 
 int store_get_volume(struct store *store, uint32_t id, struct store_volume *volume); /* -ENOENT */
@@ -58,7 +58,7 @@ int store_copy_volume(struct store *store, uint32_t id, const char *path, const 
 uint64_t store_copy_bytes(struct store *store, const struct store_volume *volume);
 
 /*
- * Copies only borrow their disk space (base/space.h). Their owner says how much they have, and
+ * Copies only borrow their disk space (disk/space.h). Their owner says how much they have, and
  * store_disk_space() is disk_space() with that much more free. store_recall_space() asks for it
  * back; store_space_was_recalled() is then true once. Any thread; none waits.
  */

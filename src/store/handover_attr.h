@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/* handover_attr.h - attributes in the layout of base/handover.h. Pure. */
+/* handover_attr.h - attributes in the layout of formats/handover.h. Pure. */
 #ifndef RAFTFS_STORE_HANDOVER_ATTR_H
 #define RAFTFS_STORE_HANDOVER_ATTR_H
 
-#include "base/handover.h"
+#include "formats/handover.h"
 #include "store/types.h"
 
 static inline struct handover_attr handover_attr_save(const struct store_attr *a)

@@ -5,7 +5,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/inode_paths.h"
 #include "store/long_query.h"
 #include "store/store_state.h"

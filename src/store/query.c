@@ -14,7 +14,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/acl.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"

@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/file.h"
-#include "base/level.h"
 #include "base/memory.h"
+#include "disk/file.h"
+#include "formats/level.h"
 #include "store/capture/capture.h"
 #include "store/scrub.h"
 #include "store/sqlite/vfs.h"

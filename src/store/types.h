@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "base/work.h"
+#include "load/work.h"
 
 enum {
     STORE_ROOT_INO = 1,
@@ -203,7 +203,7 @@ struct store_entry {
     enum store_entry_kind kind;
     const void *data; /* a command, or a configuration kept as it is */
     uint32_t bytes;
-    uint32_t level; /* of a configuration: the feature level (base/level.h) from here on */
+    uint32_t level; /* of a configuration: the feature level (formats/level.h) from here on */
     /* Whether that configuration has the member; NULL: it has any. */
     bool (*has_member)(const struct store_entry *entry, uint64_t incarnation);
 };

@@ -8,7 +8,7 @@
 #include "base/build.h"
 #include "base/memory.h"
 #include "fuzz.h"
-#include "options.h"
+#include "options/options.h"
 #include "raft/net/net.h"
 
 enum { MAX_WORDS = 64 };

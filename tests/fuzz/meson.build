@@ -26,7 +26,7 @@ if cc.has_argument(traced)
     decoder = static_library('fuzzed-' + name, what[0], c_args: traced,
       include_directories: inc, dependencies: [ssl, uv])
     exe = executable('fuzz-' + name, 'fuzz_' + name + '.c',
-      include_directories: inc, link_whole: fuzz, link_with: [decoder, what[2], base],
+      include_directories: inc, link_whole: fuzz, link_with: [decoder, what[2], common],
       dependencies: [isal, sqlite, ssl, threads, uv, xxhash])
     corpus = files('corpus' / name + '.hex')
     # Under sanitizers, CI runs a fifth of the rounds.

@@ -6,7 +6,7 @@ script_lib = static_library('script', 'run_script.c', 'script_life.c', 'script_p
   include_directories: [inc, include_directories('..')])
 run_script = executable('run-script',
   link_args: sim_link_args, link_whole: [script_lib, sim_node],
-  link_with: [raft_driver, raft_core, base])
+  link_with: [raft_driver, raft_core, common])
 
 foreach topic : ['amnesia', 'disk', 'election', 'membership', 'reads', 'replication', 'snapshot', 'transfer',
   'votes']
@@ -20,7 +20,7 @@ if not sanitized
       '--include', meson.project_source_root() / 'src',
       '--out', meson.current_build_dir() / 'mutants',
       '--cc', ' '.join(cc.cmd_array() + sim_link_args),
-      script_lib, sim_node, raft_driver, raft_core, base],
+      script_lib, sim_node, raft_driver, raft_core, common],
     suite: ['unit', 'slow'], timeout: 600)
 endif
 endif

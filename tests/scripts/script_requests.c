@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 
 enum { COMMAND_BYTES = 100 };
 

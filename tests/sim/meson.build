@@ -20,7 +20,7 @@ sim_world = static_library('sim_world', 'sim_address.c', 'sim_check.c', 'sim_che
   include_directories: inc, c_args: sim_args)
 
 raft_sim = executable('raft-sim', link_args: sim_link_args,
-  link_whole: [sim_world, sim_node], link_with: [raft_driver, raft_core, base])
+  link_whole: [sim_world, sim_node], link_with: [raft_driver, raft_core, common])
 
 searches = { # name: the option; the last seed of the short run, of the long one, and of the release's
   'seeds': ['--seeds', 500, 2000, 10000],
@@ -50,7 +50,7 @@ if not sanitized
     '--include', meson.project_source_root() / 'src',
     '--seeds', '10000', '--leases', '2000',
     '--cc', ' '.join(cc.cmd_array() + sim_link_args),
-    sim_world, sim_node, raft_driver, raft_core, base]
+    sim_world, sim_node, raft_driver, raft_core, common]
   out = meson.current_build_dir() / 'mutants'
   test('sim-mutants', python, args: mutate + ['--out', out, '--every', '6'],
     suite: 'sim-long', timeout: 1200, priority: 1)

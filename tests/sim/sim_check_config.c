@@ -8,8 +8,8 @@
  */
 #include <inttypes.h>
 
-#include "base/level.h"
 #include "base/memory.h"
+#include "formats/level.h"
 #include "sim_world.h"
 
 static bool half_is_quorum(const struct raft_config *config, bool outgoing, sim_has has,

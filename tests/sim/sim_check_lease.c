@@ -9,7 +9,7 @@
  */
 #include <inttypes.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "sim_world.h"
 
 static bool could_read(const struct sim_world *w, const struct sim_slot *s)

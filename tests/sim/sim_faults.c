@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "sim_world.h"
 
 static struct sim_slot *some_slot(struct sim_world *w)

@@ -9,7 +9,7 @@
  */
 #include <inttypes.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "raft/driver/timing.h"
 #include "sim_world.h"
 

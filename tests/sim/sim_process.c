@@ -16,7 +16,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/space.h"
+#include "disk/space.h"
 #include "raft/driver/driver_state.h"
 #include "sim_world.h"
 

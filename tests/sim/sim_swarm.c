@@ -7,7 +7,7 @@
  * timers to be hit (delays around the heartbeat and the election timeout) and narrow where it has
  * none.
  */
-#include "base/level.h"
+#include "formats/level.h"
 #include "sim_world.h"
 
 /* The fastest clock against the slowest is then just within RAFT_CLOCK_DRIFT. */

@@ -8,23 +8,29 @@ import pathlib
 import re
 import sys
 
-# Besides its own headers and those of base/.
-MAY_INCLUDE: dict[str, list[str]] = {
+# What each folder may include besides its own headers. The parts may also include all of COMMON.
+COMMON: dict[str, list[str]] = {
     "base": [],
+    "disk": ["base"],
+    "formats": ["base"],
+    "load": ["base"],
+    "host": ["base", "formats"],
+}
+PARTS: dict[str, list[str]] = {
     "raft": [],
     "store": [],
-    "host": [],
     "fuse": ["store"],
     "feed": ["raft", "store"],
     "daemon": ["fuse", "raft", "store"],
     "node": ["daemon", "feed", "fuse", "raft", "store"],
     "client": ["daemon", "feed", "fuse", "raft", "store"],
-    "options": ["host", "raft"],
+    "options": ["daemon", "raft"],
     "access": [],
     "ctl": ["access"],
     "http": ["access"],
     "csi": ["access"],
 }
+MAY_INCLUDE = COMMON | {part: [*used, *COMMON] for part, used in PARTS.items()}
 
 
 def main() -> int:
@@ -35,7 +41,7 @@ def main() -> int:
     faults = [f"{path} includes {used}/{header}, but {path.parts[0]}/ must not depend on {used}/"
               for path in files
               for used, header in re.findall(r'^#include "(\w+)/(.+)"', (sources / path).read_text(), re.M)
-              if used not in (path.parts[0], "base", *MAY_INCLUDE[path.parts[0]])]
+              if used not in (path.parts[0], *MAY_INCLUDE[path.parts[0]])]
     for text in faults:
         print(text)
     return 1 if faults else 0

@@ -16,11 +16,11 @@
 #include <unistd.h>
 
 #include "access/json.h"
-#include "base/level.h"
 #include "base/stretch.h"
 #include "base/text.h"
 #include "ctl/ctl.h"
 #include "ctl/status_file.h"
+#include "formats/level.h"
 
 enum { DEFAULT_TIMEOUT_S = 15, POLL_MS = 100, ENTRIES_BETWEEN_MARKS = 64, CONNECT_MS = 5000 };
 

@@ -8,9 +8,9 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "base/consul_files.h"
 #include "base/escape.h"
 #include "ctl/deploy/deploy_plan.h"
+#include "formats/consul_files.h"
 
 #define XATTR_HOLDER "user.consul.session"
 

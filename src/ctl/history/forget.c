@@ -2,9 +2,9 @@
 /*
  * forget.c - removes a path from every member's history, and says where its content remains.
  *
- * The daemon also erases what editors' files beside it held (base/editor_files.h). Other names that
- * contain the path's own, such as NAME.bak, are a person's: they are only named. So is a place in
- * the tree that renames have taken the path to.
+ * The daemon also erases what editors' files beside it held (formats/editor_files.h). Other names
+ * that contain the path's own, such as NAME.bak, are a person's: they are only named. So is a place
+ * in the tree that renames have taken the path to.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -16,9 +16,9 @@
 
 #include "access/facts.h"
 #include "access/json.h"
-#include "base/editor_files.h"
 #include "ctl/history/history.h"
 #include "ctl/question.h"
+#include "formats/editor_files.h"
 
 enum { EDITOR_FILES_LEVEL = 4, PAGE_LINES = 10000, MOST_PLACES = 1000 };
 

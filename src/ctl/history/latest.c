@@ -21,13 +21,13 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
-#include "base/consul_files.h"
-#include "base/editor_files.h"
 #include "base/map.h"
 #include "base/stretch.h"
 #include "ctl/deploy/deploy_plan.h"
 #include "ctl/history/moment.h"
 #include "ctl/question.h"
+#include "formats/consul_files.h"
+#include "formats/editor_files.h"
 
 enum { FIRST_LINES = 16, AUTHOR_BYTES = 96 };
 enum {

@@ -21,11 +21,11 @@
 #include <unistd.h>
 
 #include "access/facts.h"
-#include "base/level.h"
 #include "ctl/ctl.h"
 #include "ctl/keys/supervisor.h"
 #include "ctl/paths.h"
 #include "ctl/status_file.h"
+#include "formats/level.h"
 
 /* The default of releases whose .status does not say. */
 enum { DEFAULT_LEASE_MS = 10000 };

@@ -20,11 +20,11 @@
 #include "access/events.h"
 #include "access/fd_wait.h"
 #include "access/json.h"
-#include "base/consul_files.h"
 #include "base/escape.h"
 #include "base/memory.h"
 #include "ctl/keys/keys.h"
 #include "ctl/paths.h"
+#include "formats/consul_files.h"
 
 enum { FLOOD_EVENTS = 200000 }; /* more than the daemon retains */
 

@@ -15,9 +15,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/handover.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "formats/handover.h"
 #include "store/store.h"
 
 /* By what the kernel checks permissions. */

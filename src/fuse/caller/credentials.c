@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "base/array.h"
-#include "base/level.h"
 #include "base/memory.h"
+#include "formats/level.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/mount_state.h"

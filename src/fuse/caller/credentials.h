@@ -51,7 +51,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/handover.h"
+#include "formats/handover.h"
 #include "store/apply/command.h"
 #include "store/store.h"
 

@@ -4,9 +4,9 @@
 #include <assert.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/memory.h"
 #include "base/rare.h"
+#include "formats/level.h"
 #include "fuse/file/inode.h"
 #include "fuse/file/states.h"
 #include "fuse/file/stream.h"

@@ -25,8 +25,8 @@
 #ifndef RAFTFS_FUSE_ENDING_H
 #define RAFTFS_FUSE_ENDING_H
 
-#include "base/handover.h"
 #include "base/list.h"
+#include "formats/handover.h"
 #include "fuse/request/timer.h"
 #include "store/apply/command.h"
 

@@ -24,9 +24,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/handover.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "formats/handover.h"
 #include "fuse/caller/process.h"
 #include "store/store.h"
 

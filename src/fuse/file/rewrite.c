@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/memory.h"
 #include "base/stretch.h"
+#include "formats/level.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"

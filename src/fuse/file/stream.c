@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/file/stream.h"
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "fuse/file/handle.h"
 #include "store/apply/command.h"
 

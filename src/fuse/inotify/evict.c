@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/mount_calls.h"
 #include "fuse/cache/prune.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount_state.h"
+#include "host/mount_calls.h"
 
 enum {
     PRUNING_ATTEMPTS = 4, /* before the whole cache is given up */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/inotify/replay.h"
 
-#include "base/degraded.h"
+#include "host/degraded.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -13,13 +13,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/mount_calls.h"
 #include "fuse/inotify/answers.h"
 #include "fuse/inotify/evict.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
+#include "host/mount_calls.h"
 
 /* The kernel discards a widened mode if another answer about the inode overtakes it. */
 enum { WIDENED_TRIES = 16 };

@@ -12,7 +12,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "base/mount_calls.h"
+#include "host/mount_calls.h"
 
 enum { ALL_READ_WRITE = 0666 };
 

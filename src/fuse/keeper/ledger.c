@@ -8,8 +8,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "base/degraded.h"
 #include "fuse/nodeid.h"
+#include "host/degraded.h"
 
 enum { HEAD_BYTES = 64 * 1024, OPCODE_STATX = 52 };
 

@@ -27,7 +27,7 @@
 
 #include <stdbool.h>
 
-#include "base/handover.h"
+#include "formats/handover.h"
 
 struct ledger;
 struct ledger_request;

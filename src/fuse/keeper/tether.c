@@ -15,16 +15,16 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/degraded.h"
 #include "base/memory.h"
 #include "base/report.h"
-#include "base/service.h"
 #include "base/thread.h"
 #include "fuse/guard.h"
 #include "fuse/keeper/keeper.h"
 #include "fuse/keeper/protocol.h"
 #include "fuse/lifeline.h"
 #include "fuse/mount.h"
+#include "host/degraded.h"
+#include "host/service.h"
 
 enum { CONFIRM_MS = 5000, RETRY_MS = 1000, NO_TETHER = 0, NO_KEEPER = 1 };
 

@@ -3,8 +3,8 @@
 
 #include <assert.h>
 
-#include "base/level.h"
 #include "base/memory.h"
+#include "formats/level.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/delivery.h"
 #include "fuse/lock/interrupted_waits.h"

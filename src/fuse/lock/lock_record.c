@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
-#include "base/degraded.h"
+#include "host/degraded.h"
 
 #define PREFIX "/dev/shm/raftfs-locks."
 

@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/nodeid.h"

@@ -27,7 +27,7 @@
 #include <sys/file.h>
 
 #include "base/clock.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "fuse/cache/mappings.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"

@@ -10,7 +10,7 @@
 #include <linux/capability.h>
 #include <string.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "fuse/cache/recheck.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/array.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "fuse/file/propose.h"
 #include "fuse/special/fleet_text.h"
 #include "fuse/special/special.h"

@@ -10,7 +10,7 @@
 
 #include "base/array.h"
 #include "base/escape.h"
-#include "base/level.h"
+#include "formats/level.h"
 
 #define BLANKS " \t\r\n"
 

@@ -7,7 +7,7 @@
 #include <xxhash.h>
 
 #include "base/array.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "fuse/file/propose.h"
 #include "fuse/special/special.h"
 

@@ -2,7 +2,7 @@
 /*
  * txn_admission.h - keeps one user's transactions from holding up everybody else's requests.
  *
- * Each user has three accounts (base/admission.h): for light commands, for heavy ones, and for
+ * Each user has three accounts (load/admission.h): for light commands, for heavy ones, and for
  * heavy queries, which occupy libuv's pool. So a server's cheap transactions never wait behind the
  * costly ones that it runs for other callers.
  *
@@ -13,8 +13,8 @@
 #ifndef RAFTFS_FUSE_TXN_ADMISSION_H
 #define RAFTFS_FUSE_TXN_ADMISSION_H
 
-#include "base/admission.h"
 #include "fuse/request/timer.h"
+#include "load/admission.h"
 
 struct mount;
 struct request;
@@ -34,7 +34,7 @@ struct txn_ticket {
     uint64_t sender;
 };
 
-/* A large change is heavy at any weight, since it is charged its flight (base/bulk.h). */
+/* A large change is heavy at any weight, since it is charged its flight (load/bulk.h). */
 enum txn_kind { TXN_CHANGE, TXN_LARGE_CHANGE, TXN_QUERY };
 
 void txn_admission_init(struct txn_admission *all);

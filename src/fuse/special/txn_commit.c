@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "fuse/caller/credentials.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/propose.h"

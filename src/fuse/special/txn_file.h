@@ -6,7 +6,7 @@
  *            -> the WRITE returns the outcome -> READs
  *
  * The text of a transaction that changes nothing may also come by ioctl(2), which a read-only mount
- * allows (base/txn_limits.h).
+ * allows (formats/txn_limits.h).
  *
  * An error is final, and each later write returns it. Unless root has opened the file, every writer
  * must have the opener's ids, or a set-user-ID program could be made to print a transaction.

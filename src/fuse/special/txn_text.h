@@ -35,7 +35,7 @@ struct txn_text {
     size_t bytes;      /* up to `commit`; an escape counts as one */
     struct array line; /* the current one, without leading blanks */
     bool in_comment;   /* after `commit` */
-    uint64_t parse_us; /* not yet charged (base/bulk.h); kept by the caller */
+    uint64_t parse_us; /* not yet charged (load/bulk.h); kept by the caller */
 };
 
 /* Returns text->error: -EINVAL, -E2BIG, or that of a bad path, target or attribute name. */

@@ -62,7 +62,7 @@ void draft_set_locks(struct draft *draft, struct item *file, uint64_t locks);
 /*
  * These two free a held key. The first goes before all that frees space: it fails the commit with
  * EDQUOT if the volume is nearly full. With `lacks_quota`, the second leaves a reservation
- * (base/consul_files.h), so that the next holder needs no more quota than this one.
+ * (formats/consul_files.h), so that the next holder needs no more quota than this one.
  *
  * `freed` is the key's revision if no put gives it a new one, else 0.
  */

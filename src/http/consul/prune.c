@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/consul_files.h"
 #include "base/random.h"
+#include "formats/consul_files.h"
 #include "http/mount.h"
 #include "http/tree.h"
 

@@ -59,8 +59,8 @@ struct item {
 
 /*
  * A value that is too large to put again keeps its revision when its session ends. XATTR_FREED then
- * names that revision, or the key's reservation (base/consul_files.h) does. The index is one more:
- * still less than any of a later log entry.
+ * names that revision, or the key's reservation (formats/consul_files.h) does. The index is one
+ * more: still less than any of a later log entry.
  */
 static inline uint64_t readout_modify_index(const struct item *file)
 {

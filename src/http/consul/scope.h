@@ -12,7 +12,7 @@
 #ifndef RAFTFS_HTTP_CONSUL_SCOPE_H
 #define RAFTFS_HTTP_CONSUL_SCOPE_H
 
-#include "base/consul_files.h"
+#include "formats/consul_files.h"
 #include "http/reply.h"
 #include "http/tokens.h"
 

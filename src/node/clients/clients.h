@@ -72,7 +72,7 @@ struct clients_counts {
 };
 struct clients_counts clients_counts(struct clients *clients);
 
-/* Whether a credential overloads this member (base/admission.h). Any thread. */
+/* Whether a credential overloads this member (load/admission.h). Any thread. */
 bool clients_overloader(struct clients *clients, char name[STORE_CREDENTIAL_NAME_BYTES + 1]);
 
 #endif

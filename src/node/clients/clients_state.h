@@ -42,7 +42,7 @@ struct news {
     struct inbox_item item;
     struct clients *clients;
     enum news_kind kind;
-    uint64_t small_change_us; /* with a result: the last one of another session (base/bulk.h) */
+    uint64_t small_change_us; /* with a result: the last one of another session (load/bulk.h) */
     union {
         struct store_volume_change change;
         struct {

@@ -2,12 +2,12 @@
 /*
  * commands.c - clients' commands, from their arrival to their results.
  *
- *     received -> waiting, in its connection -> admitted (base/admission.h) -> in flight -> result
+ *     received -> waiting, in its connection -> admitted (load/admission.h) -> in flight -> result
  *
  * An account is a credential's, and a command stays in flight when its connection ends. So neither
  * connecting nor starting again gains a client anything. Every member sees all results, and charges
  * their work whichever member has relayed the command. That member also charges a large one's time
- * in flight, if other nodes' small changes have waited meanwhile (base/bulk.h).
+ * in flight, if other nodes' small changes have waited meanwhile (load/bulk.h).
  */
 #include <stdio.h>
 

@@ -14,8 +14,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/level.h"
 #include "base/report.h"
+#include "formats/level.h"
 #include "node/clients/server.h"
 
 enum {

@@ -6,7 +6,7 @@
  * of the volume share it, for as long as the records lead on from it: asking again and again causes
  * no more copies than the volume's changes do. A copy is an unlinked file in the data directory.
  *
- * Copies only borrow disk space (base/space.h). None is begun that would not fit, and when the disk
+ * Copies only borrow disk space (disk/space.h). None is begun that would not fit, and when the disk
  * fills or a snapshot needs the space, their readers are disconnected.
  */
 #include <errno.h>
@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/space.h"
+#include "disk/space.h"
 #include "node/clients/server.h"
 #include "store/tables/volumes.h"
 

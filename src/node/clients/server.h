@@ -25,12 +25,12 @@
 
 #include <pthread.h>
 
-#include "base/admission.h"
-#include "base/bulk.h"
 #include "base/inbox.h"
 #include "base/list.h"
 #include "base/map.h"
 #include "feed/link.h"
+#include "load/admission.h"
+#include "load/bulk.h"
 #include "store/fleet.h"
 
 enum {

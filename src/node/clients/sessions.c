@@ -13,7 +13,7 @@
 
 #include <errno.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "node/clients/server.h"
 
 enum {

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/random.h"
+#include "formats/level.h"
 #include "node/clients/clients_state.h"
 
 enum { NOTE_ASK = 16, NOTE_ANSWER }; /* apart from those of leases.c */

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/editor_files.h"
+#include "formats/editor_files.h"
 #include "node/history/aliases.h"
 #include "node/history/bulk.h"
 #include "node/history/renames.h"

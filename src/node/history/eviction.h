@@ -23,8 +23,8 @@ void eviction_run(struct archive *a);
 /*
  * Removes the records of the path and all below it. The files that they mention also lose their
  * content and extended attributes under any other name, and so do the files that editors have put
- * beside it (base/editor_files.h). Renaming a directory leaves no record of the files in it, so the
- * records of the places that they came from and went to count as mentions too.
+ * beside it (formats/editor_files.h). Renaming a directory leaves no record of the files in it, so
+ * the records of the places that they came from and went to count as mentions too.
  */
 void eviction_forget(struct archive *a, const char *path);
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "base/consul_files.h"
+#include "formats/consul_files.h"
 #include "node/history/path_tree.h"
 #include "node/history/timeline.h"
 #include "node/history/traces.h"

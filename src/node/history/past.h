@@ -18,7 +18,7 @@
 #ifndef RAFTFS_NODE_HISTORY_PAST_H
 #define RAFTFS_NODE_HISTORY_PAST_H
 
-#include "base/history_query.h"
+#include "formats/history_query.h"
 #include "node/history/archive.h"
 #include "store/store.h"
 

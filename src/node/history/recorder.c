@@ -4,12 +4,12 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "base/disk_error.h"
-#include "base/level.h"
 #include "base/report.h"
-#include "base/space.h"
 #include "base/stretch.h"
 #include "base/thread.h"
+#include "disk/disk_error.h"
+#include "disk/space.h"
+#include "formats/level.h"
 #include "node/history/eviction.h"
 #include "node/history/past.h"
 #include "node/history/runs.h"

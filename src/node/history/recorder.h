@@ -10,7 +10,7 @@
  * A thread writes that to the archive a moment later; so does a query, before it reads.
  *
  * Nothing waits for history. A long queue takes no large values, and a full one makes a gap. As
- * the disk fills, the archive's limit shrinks (base/space.h). When it is full or the archive fails,
+ * the disk fills, the archive's limit shrinks (disk/space.h). When it is full or the archive fails,
  * the file is deleted, and recording resumes after a gap. A stop waits for a limited time
  * (archive_is_overdue()): the rest of a long queue becomes a gap too, unless it has a request to
  * forget.

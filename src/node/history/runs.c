@@ -5,8 +5,8 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
-#include "base/consul_files.h"
 #include "base/map.h"
+#include "formats/consul_files.h"
 #include "node/history/bulk.h"
 #include "node/history/eviction.h"
 #include "node/history/renames.h"

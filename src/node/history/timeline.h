@@ -10,7 +10,7 @@
 #ifndef RAFTFS_NODE_HISTORY_TIMELINE_H
 #define RAFTFS_NODE_HISTORY_TIMELINE_H
 
-#include "base/history_query.h"
+#include "formats/history_query.h"
 #include "node/history/archive.h"
 
 /* The text of HISTORY_LOG; raftfs-files(7) has its format. */

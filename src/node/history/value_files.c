@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
-#include "base/disk_watch.h"
-#include "base/file.h"
 #include "base/report.h"
+#include "disk/disk_watch.h"
+#include "disk/file.h"
 
 enum { NAME_BYTES = PATH_MAX + NAME_MAX + 16 };
 

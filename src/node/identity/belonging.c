@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/text.h"
+#include "formats/level.h"
 #include "node/identity/identity_state.h"
 #include "node/node_state.h"
 #include "node/requests/requests.h"

@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
-#include "base/file.h"
-#include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "disk/file.h"
+#include "formats/level.h"
 #include "node/identity/identity_state.h"
 #include "node/node_state.h"
 

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 
 enum { STEADY_US = 2 * RAFT_NET_REDIAL_MS * 1000 };
 

@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/file.h"
 #include "base/memory.h"
 #include "daemon/directory_lock.h"
+#include "disk/file.h"
 #include "store/store.h"
 
 enum { FORMAT = 1, PATH_BYTES = DATADIR_PATH_BYTES, TEXT_BYTES = 1024 + DATADIR_PEERS_BYTES };

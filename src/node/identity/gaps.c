@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
-#include "base/file.h"
+#include "disk/file.h"
 
 static void gaps_path(const char *data_dir, char path[PATH_MAX])
 {

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/report.h"
+#include "disk/file.h"
 
 static void record_path(const char *data_dir, char path[PATH_MAX])
 {

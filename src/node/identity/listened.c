@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/file.h"
+#include "disk/file.h"
 
 enum { LINE_BYTES = 2 * RAFT_ADDRESS_BYTES + 1 };
 

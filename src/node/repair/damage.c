@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "base/report.h"
-#include "base/service.h"
 #include "base/text.h"
+#include "host/service.h"
 #include "node/repair/offline.h"
 #include "store/snapshot/snapshot_dir.h"
 

@@ -2,9 +2,9 @@
 #include "node/repair/integrity.h"
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "formats/level.h"
 #include "node/node_state.h"
 
 struct replicas node_replicas(struct node *n, const struct raft_driver_status *raft)

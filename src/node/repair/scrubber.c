@@ -10,10 +10,10 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/thread.h"
+#include "disk/file.h"
 #include "store/scrub.h"
 
 enum {

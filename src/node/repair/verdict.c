@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/report.h"
+#include "disk/file.h"
 #include "node/node_state.h"
 
 int verdict_load(struct verdict *v, struct node *n)

@@ -3,8 +3,8 @@
 
 #include <errno.h>
 
-#include "base/level.h"
 #include "base/map.h"
+#include "formats/level.h"
 
 enum {
     NOTE_US = 100 * 1000,

@@ -3,8 +3,8 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/memory.h"
+#include "formats/level.h"
 
 /* u8 kind, u64 token; then node, session and inode, or the index. The kinds follow leases.c's. */
 enum { NOTE_CHECK = 3, NOTE_CHECKED, NOTE_BYTES = 33 };

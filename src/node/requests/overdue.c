@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/requests/overdue.h"
 
-#include "base/level.h"
 #include "base/map.h"
 #include "base/stretch.h"
+#include "formats/level.h"
 #include "store/apply/command.h"
 
 void overdue_init(struct overdue *o, struct store *store, struct changes *changes, uv_loop_t *loop)

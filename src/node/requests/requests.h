@@ -7,8 +7,8 @@
 #ifndef RAFTFS_NODE_REQUESTS_REQUESTS_H
 #define RAFTFS_NODE_REQUESTS_REQUESTS_H
 
-#include "base/bulk.h"
 #include "daemon/changes.h"
+#include "load/bulk.h"
 #include "node/requests/barriers.h"
 #include "node/requests/expiring.h"
 #include "node/requests/freshness.h"
@@ -30,7 +30,7 @@ struct requests {
     struct leader_transfer leader_transfer;
     struct members *members;
     struct small_changes small_changes; /* of all nodes, as they enter the log */
-    bool is_throttled;                  /* as the leader has last asked (base/bulk.h) */
+    bool is_throttled;                  /* as the leader has last asked (load/bulk.h) */
 };
 
 #endif

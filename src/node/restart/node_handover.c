@@ -10,10 +10,10 @@
 #include <unistd.h>
 
 #include "base/build.h"
-#include "base/level.h"
 #include "base/report.h"
 #include "daemon/successor.h"
 #include "feed/socket.h"
+#include "formats/level.h"
 #include "node/identity/identity_state.h"
 #include "node/requests/requests.h"
 #include "node/snapshot/catchup.h"

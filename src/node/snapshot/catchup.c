@@ -5,10 +5,10 @@
 
 #include "base/build.h"
 #include "base/clock.h"
-#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
-#include "base/space.h"
+#include "disk/file.h"
+#include "disk/space.h"
 #include "node/node_state.h"
 #include "node/requests/requests.h"
 

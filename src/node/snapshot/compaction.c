@@ -2,8 +2,8 @@
 #include "node/snapshot/compaction.h"
 
 #include "base/memory.h"
-#include "base/space.h"
 #include "base/stretch.h"
+#include "disk/space.h"
 #include "raft/driver/member_details.h"
 
 enum {

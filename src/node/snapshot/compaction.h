@@ -23,7 +23,7 @@
  *
  * Writers at the disk's full speed fill that room before a snapshot is taken, sent and installed,
  * and the member then replays the log no faster than they extend it. So the leader throttles large
- * commands (base/bulk.h) while a pinned log has over half of its share, and while it keeps more
+ * commands (load/bulk.h) while a pinned log has over half of its share, and while it keeps more
  * than its share for a member that replays. It never stops them: a member that is too slow even so
  * loses its pin at the limit, and starts again with the next snapshot. Nor does it throttle for a
  * member whose disk is full, or which reports that its installation keeps failing: that one only

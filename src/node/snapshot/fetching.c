@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/disk_watch.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "disk/disk_watch.h"
 #include "node/snapshot/intake.h"
 #include "store/scrub.h"
 #include "store/snapshot/install.h"

@@ -6,10 +6,10 @@
 #include <pthread.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/thread.h"
+#include "disk/file.h"
 #include "store/scrub.h"
 #include "store/snapshot/evict.h"
 #include "store/snapshot/snapshot_dir.h"

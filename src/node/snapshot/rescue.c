@@ -2,7 +2,7 @@
 #include "node/snapshot/rescue.h"
 
 #include "base/memory.h"
-#include "base/space.h"
+#include "disk/space.h"
 
 enum {
     EVERY_US = 1000 * 1000,

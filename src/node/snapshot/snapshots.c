@@ -10,11 +10,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
-#include "base/space.h"
 #include "base/thread.h"
+#include "disk/file.h"
+#include "disk/space.h"
 #include "node/requests/orders.h"
 #include "store/fleet.h"
 #include "store/snapshot/snapshot_dir.h"

@@ -3,9 +3,9 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "formats/level.h"
 #include "node/node_state.h"
 #include "node/status/status_state.h"
 

@@ -13,8 +13,8 @@
 
 #include <stddef.h>
 
-#include "base/disk_error.h"
 #include "base/text.h"
+#include "disk/disk_error.h"
 #include "fuse/mount.h"
 #include "node/history/usage.h"
 #include "node/repair/scrub_state.h"
@@ -62,10 +62,10 @@ struct health_facts {
     struct recorder_usage history;
     struct mount_stuck stuck;
     struct stall_facts stalls;
-    const char *overloading_client;   /* base/admission.h; or NULL */
+    const char *overloading_client;   /* load/admission.h; or NULL */
     const uint32_t *overloading_user; /* likewise */
-    const char *degraded;             /* the line of base/degraded.h; or NULL */
-    const char *conf_file, *key_file; /* the lines of base/misconfig.h; or NULL */
+    const char *degraded;             /* the line of host/degraded.h; or NULL */
+    const char *conf_file, *key_file; /* the lines of host/misconfig.h; or NULL */
 };
 
 /* One line without a newline. */

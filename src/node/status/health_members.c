@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 
 #define LOST_FILES ": files of the data directory are lost, see health: there"
 

@@ -10,9 +10,9 @@
 #define RAFTFS_NODE_METRICS_H
 
 #include "base/array.h"
-#include "base/file.h"
 #include "base/histogram.h"
 #include "daemon/timeouts.h"
+#include "disk/file.h"
 #include "fuse/request/op_stats.h"
 #include "node/clients/clients.h"
 #include "node/history/usage.h"

@@ -3,8 +3,8 @@
 
 #include <errno.h>
 
-#include "base/disk_error.h"
 #include "daemon/stall.h"
+#include "disk/disk_error.h"
 
 enum { MOST_NAMED = 4 };
 

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/file.h"
 #include "base/memory.h"
-#include "base/space.h"
+#include "disk/file.h"
+#include "disk/space.h"
 #include "node/clients/clients.h"
 #include "node/fallback.h"
 #include "node/history/recorder.h"

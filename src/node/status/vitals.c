@@ -4,10 +4,10 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "base/degraded.h"
-#include "base/disk_watch.h"
 #include "base/memory.h"
-#include "base/misconfig.h"
+#include "disk/disk_watch.h"
+#include "host/degraded.h"
+#include "host/misconfig.h"
 #include "node/clients/clients.h"
 #include "node/fallback.h"
 #include "node/history/recorder.h"

@@ -10,7 +10,7 @@
 
 #include <assert.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "raft/core/logview.h"
 #include "raft/core/patience.h"
 #include "raft/core/progress.h"

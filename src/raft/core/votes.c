@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "raft/core/votes.h"
 
-#include "base/level.h"
+#include "formats/level.h"
 
 /* The slot of the first claim with this borrower, or of a vacant one for 0; -1: there is none. */
 static int find_claim(const struct raft_config *c, raft_id borrower)

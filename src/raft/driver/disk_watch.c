@@ -16,7 +16,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "base/space.h"
+#include "disk/space.h"
 
 enum {
     STALL_US = 1000 * 1000, /* longer than a busy disk takes */

@@ -14,7 +14,7 @@
 #include <uv.h>
 
 #include "base/buf.h"
-#include "base/disk_error.h"
+#include "disk/disk_error.h"
 #include "raft/driver/timing.h"
 #include "raft/log/log.h"
 #include "raft/net/net.h"
@@ -309,7 +309,7 @@ void raft_driver_log_took(const struct raft_driver *driver, struct histogram *ou
 uint64_t raft_driver_least_match(struct raft_driver *driver, uint64_t contact_us, bool unheard);
 uint64_t raft_driver_catching_up_index(const struct raft_driver *driver); /* see raft.h */
 
-/* The leader asks all members to slow large commands down (base/bulk.h); and whether it has. */
+/* The leader asks all members to slow large commands down (load/bulk.h); and whether it has. */
 void raft_driver_throttle(struct raft_driver *driver, bool throttles);
 bool raft_driver_is_throttled(const struct raft_driver *driver);
 
@@ -380,7 +380,7 @@ struct raft_driver_status {
     uint64_t last_index;
     uint64_t base_index;
     bool config_committed;   /* level and members below; until then they may change back */
-    uint32_t level;          /* the feature level (base/level.h) */
+    uint32_t level;          /* the feature level (formats/level.h) */
     uint32_t voter_limit;    /* as in struct raft_config */
     uint32_t remove_after_s; /* likewise */
     uint64_t bad_inputs;     /* as raft_net_bad_inputs() */

@@ -6,7 +6,7 @@
  * is committed. So nodes with different values do not take turns: the one started last decides.
  */
 #include "base/clock.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "raft/driver/driver_state.h"
 
 enum { ASK_AGAIN_US = 500 * 1000 };

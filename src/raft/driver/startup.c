@@ -6,11 +6,11 @@
 #include <sys/random.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/shrink.h"
 #include "base/stretch.h"
+#include "formats/level.h"
 #include "raft/driver/driver_state.h"
 
 enum { TERM_RUNS = 16384, ENTRY_SIZES = 65536 };

@@ -6,7 +6,7 @@
  * notice too, or it might get a vote as it goes. The notice is repeated until it is accepted.
  */
 #include "base/clock.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "raft/driver/driver_state.h"
 
 enum { ASK_AGAIN_US = 20 * 1000 };

@@ -3,11 +3,11 @@
  * upgrading.c - raises the feature level during a rolling upgrade.
  *
  * Each node records the highest level that each member announced in its handshake. The leader
- * raises the cluster's level (base/level.h) to the lowest of these. A member that has not completed
- * a handshake holds the level back until it does, or is removed; it blocks nothing else.
+ * raises the cluster's level (formats/level.h) to the lowest of these. A member that has not
+ * completed a handshake holds the level back until it does, or is removed; it blocks nothing else.
  */
-#include "base/level.h"
 #include "base/report.h"
+#include "formats/level.h"
 #include "raft/driver/driver_state.h"
 
 /* The highest level that every member is known to understand. */

@@ -23,8 +23,8 @@
 #include <errno.h>
 
 #include "base/clock.h"
-#include "base/disk_error.h"
 #include "base/thread.h"
+#include "disk/disk_error.h"
 #include "raft/log/log_state.h"
 
 enum { RETRY_US = 1000 * 1000, BULK_BATCH_BYTES = 96 * 1024 };

@@ -13,8 +13,8 @@
 
 #include "base/memory.h"
 #include "base/shrink.h"
-#include "base/space.h"
 #include "base/thread.h"
+#include "disk/space.h"
 #include "raft/log/log_state.h"
 
 /* ---- Opening and closing ---- */

@@ -198,7 +198,7 @@ void raft_log_took(struct raft_log *log, struct histogram *out);
  */
 void raft_log_restart(struct raft_log *log, uint64_t index, uint64_t term);
 
-/* As base/disk_error.h takes them. Any thread. */
+/* As disk/disk_error.h takes them. Any thread. */
 struct raft_log_errors {
     int write;    /* of the write that is being retried; 0: none is */
     int creation; /* of the last segment that could not be made, which explains on_space() */

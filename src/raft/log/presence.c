@@ -16,8 +16,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/memory.h"
+#include "disk/file.h"
 #include "raft/log/log_state.h"
 
 /* Asks for no times: since Linux 6.13 that makes the next write update the inode. */

@@ -14,8 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/memory.h"
+#include "disk/file.h"
 #include "raft/log/log_state.h"
 #include "raft/log/recovery.h"
 

@@ -13,8 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/memory.h"
+#include "disk/file.h"
 #include "raft/log/log.h"
 #include "raft/log/segment.h"
 

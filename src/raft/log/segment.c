@@ -11,10 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/file.h"
-#include "base/gentle.h"
 #include "base/memory.h"
-#include "base/space.h"
+#include "disk/file.h"
+#include "disk/gentle.h"
+#include "disk/space.h"
 #include "raft/log/log.h"
 
 enum { PIECE_BYTES = 1024 * 1024 };

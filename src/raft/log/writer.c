@@ -13,10 +13,10 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/disk_error.h"
-#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "disk/disk_error.h"
+#include "disk/file.h"
 #include "raft/log/log_state.h"
 
 enum { RETRY_MS = 100 };

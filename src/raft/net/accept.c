@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/level.h"
 #include "base/report.h"
+#include "formats/level.h"
 #include "raft/net/net_state.h"
 
 /* ---- Greetings ---- */

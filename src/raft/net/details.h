@@ -46,7 +46,7 @@ struct member_lags {
 /* What a node's own `health:` has the particulars of. */
 enum member_trouble {
     TROUBLE_TIMEOUTS = 1,  /* daemon/timeouts.h */
-    TROUBLE_LOG_ERROR = 2, /* its disk counts as full or stalled for an error (base/disk_error.h) */
+    TROUBLE_LOG_ERROR = 2, /* its disk counts as full or stalled for an error (disk/disk_error.h) */
     TROUBLE_LOST_FILES = 4, /* node/identity/directory_check.h */
     TROUBLE_INSTALL = 8,    /* it keeps failing to store or install a snapshot that it needs */
 };

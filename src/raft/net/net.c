@@ -8,9 +8,9 @@
 #include <string.h>
 #include <sys/ioctl.h>
 
-#include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "formats/level.h"
 #include "raft/net/net_state.h"
 
 /* ---- What the net's files share ---- */

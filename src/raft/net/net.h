@@ -61,7 +61,7 @@ struct raft_net_identity {
 /* Which start of a node greets, and of which release. All 0 and empty: it speaks protocol 5. */
 struct raft_net_run {
     uint64_t boot_id;
-    uint32_t level; /* the highest feature level that it understands (base/level.h) */
+    uint32_t level; /* the highest feature level that it understands (formats/level.h) */
     char build[RAFT_NET_BUILD_BYTES];
 };
 

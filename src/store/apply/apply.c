@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/confine.h"
 #include "store/apply/events.h"
 #include "store/apply/operations.h"

@@ -306,8 +306,8 @@ bool command_decode(struct command *command, uint32_t groups[COMMAND_MAX_GROUPS]
 void command_seal(struct buf *command, uint64_t session, uint64_t seq, uint64_t lowest_awaited);
 
 /*
- * Whether members of this feature level (base/level.h) know the operation: 0, or the negative errno
- * with which it is refused. To be asked before a command is proposed.
+ * Whether members of this feature level (formats/level.h) know the operation: 0, or the negative
+ * errno with which it is refused. To be asked before a command is proposed.
  */
 int command_refusal(enum command_op op, uint32_t level);
 

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/duration.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/change_set.h"
 #include "store/apply/session_table.h"

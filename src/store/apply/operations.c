@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <stddef.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/apply_volumes.h"
 #include "store/apply/elapsed.h"

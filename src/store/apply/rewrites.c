@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/change_set.h"
 #include "store/apply/claim_table.h"

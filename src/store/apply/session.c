@@ -9,7 +9,7 @@
 
 #include <errno.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/operations.h"
 #include "store/apply/rewrites.h"
 #include "store/apply/tmpfile.h"

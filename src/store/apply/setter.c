@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "base/level.h"
 #include "base/map.h"
 #include "base/memory.h"
+#include "formats/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/permit.h"
 #include "store/tables/inode_names.h"

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/apply/work.h"
 
-#include "base/bulk.h"
 #include "base/clock.h"
-#include "base/level.h"
+#include "formats/level.h"
+#include "load/bulk.h"
 #include "store/apply/operations.h"
 #include "store/transaction/steps.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * work.h - what applying a command costs, for admission (base/admission.h) and for the size of
+ * work.h - what applying a command costs, for admission (load/admission.h) and for the size of
  * batches. No rule depends on it.
  *
  * A *weight* is known beforehand, from the command alone: the tree may change before it is applied.
@@ -11,7 +11,7 @@
 #ifndef RAFTFS_STORE_APPLY_WORK_H
 #define RAFTFS_STORE_APPLY_WORK_H
 
-#include "base/work.h"
+#include "load/work.h"
 #include "store/apply/command.h"
 
 /* The weight of a walk over TXN_NAMES names. Its changes take some 25 MB until its batch ends. */
@@ -26,7 +26,7 @@ uint64_t work_weight_of_transaction(const void *command, size_t bytes);
 /* A client may have shaped its volume so as to make any command slow. */
 uint64_t work_weight_for_client(const struct command *c, uint32_t level);
 
-/* See base/bulk.h. The end of a rewrite does not count: it may belong to a large value. */
+/* See load/bulk.h. The end of a rewrite does not count: it may belong to a large value. */
 bool work_is_small_change(const struct buf *command);
 
 /* Whether store_result.work is measured for a member's command. For a client's it always is. */

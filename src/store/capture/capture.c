@@ -4,8 +4,8 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/stretch.h"
+#include "formats/level.h"
 #include "store/apply/change_set.h"
 #include "store/apply/rewrites.h"
 #include "store/capture/record.h"

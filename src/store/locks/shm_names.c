@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/tables/dentry.h"
 
 static const char ending[] = "-shm";

@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/disk_watch.h"
 #include "base/memory.h"
+#include "disk/disk_watch.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
 

@@ -8,7 +8,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/acl.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"

@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/map.h"
 #include "base/memory.h"
-#include "base/space.h"
+#include "disk/space.h"
 #include "store/apply/acl.h"
 #include "store/apply/permit.h"
 #include "store/handover_attr.h"

@@ -7,7 +7,7 @@
  * left the tree, so the next start frees them.
  *
  * Writes to orphans fill this node's disk alone, unseen by the cluster's flow control. So they fail
- * with -ENOSPC long before the node could stall (base/space.h). And the orphans of one volume that
+ * with -ENOSPC long before the node could stall (disk/space.h). And the orphans of one volume that
  * were written to may together be as large as its quota; beyond that, -EDQUOT.
  *
  * Threads: orphans are added by the thread that applies; everything else is any thread's. No I/O is

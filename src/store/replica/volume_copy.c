@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/level.h"
-#include "base/space.h"
+#include "disk/space.h"
+#include "formats/level.h"
 #include "store/sqlite/shadow.h"
 #include "store/store_state.h"
 #include "store/tables/body.h"

@@ -3,9 +3,9 @@
 
 #include <errno.h>
 
-#include "base/level.h"
 #include "base/memory.h"
-#include "base/space.h"
+#include "disk/space.h"
+#include "formats/level.h"
 #include "store/store_state.h"
 #include "store/tables/body.h"
 #include "store/tables/inode.h"

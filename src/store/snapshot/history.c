@@ -7,9 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/handover.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "formats/handover.h"
 #include "store/snapshot/snapshot_dir.h"
 
 struct tree {

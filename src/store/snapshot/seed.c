@@ -13,8 +13,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/report.h"
+#include "disk/file.h"
 #include "store/apply/claim_table.h"
 #include "store/apply/session.h"
 #include "store/scrub.h"

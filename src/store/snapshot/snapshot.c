@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/file.h"
-#include "base/space.h"
+#include "disk/file.h"
+#include "disk/space.h"
 #include "store/fleet.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/pace.h"

@@ -12,9 +12,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/file.h"
-#include "base/level.h"
 #include "base/report.h"
+#include "disk/file.h"
+#include "formats/level.h"
 #include "store/tables/progress.h"
 #include "store/tables/schema.h"
 

@@ -14,10 +14,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/disk_watch.h"
-#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "disk/disk_watch.h"
+#include "disk/file.h"
 #include "store/scrub.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/pace.h"

@@ -17,9 +17,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/degraded.h"
 #include "base/memory.h"
-#include "base/space.h"
+#include "disk/space.h"
+#include "host/degraded.h"
 #include "store/sqlite/checkpoint.h"
 #include "store/sqlite/vfs.h"
 

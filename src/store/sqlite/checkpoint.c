@@ -34,12 +34,12 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/disk_watch.h"
-#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
-#include "base/space.h"
 #include "base/thread.h"
+#include "disk/disk_watch.h"
+#include "disk/file.h"
+#include "disk/space.h"
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/holes.h"
 #include "store/sqlite/pace.h"

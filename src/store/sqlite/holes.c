@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
-#include "base/space.h"
+#include "disk/space.h"
 #include "store/sqlite/vfs.h"
 
 /* SQLite's format: in page 1, and in each trunk page of the free list. Numbers are big-endian. */

@@ -4,7 +4,7 @@
 #include <fcntl.h>
 
 #include "base/clock.h"
-#include "base/gentle.h"
+#include "disk/gentle.h"
 
 int pace_piece_bytes(const struct pace *pace)
 {

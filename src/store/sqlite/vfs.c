@@ -22,9 +22,9 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
-#include "base/disk_watch.h"
-#include "base/file.h"
 #include "base/report.h"
+#include "disk/disk_watch.h"
+#include "disk/file.h"
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/pace.h"
 #include "store/sqlite/shm.h"
@@ -112,7 +112,7 @@ static sqlite3_file *system_of(sqlite3_file *file)
     return ((struct vfs_file *)file)->system;
 }
 
-/* ---- Calls that may wait for the disk are watched (base/disk_watch.h) ---- */
+/* ---- Calls that may wait for the disk are watched (disk/disk_watch.h) ---- */
 
 static void begin_call(struct vfs_file *f, struct disk_call *call)
 {

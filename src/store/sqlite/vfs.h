@@ -6,7 +6,7 @@
  * bytes. A page that does not match is never handed to SQLite: the read fails with
  * SQLITE_IOERR_DATA. The write-ahead log carries SQLite's own checksums, which are checked too.
  * The log's index is this process's alone (shm.h). A failed sync of a database that has a
- * write-ahead log, or of that log, ends the process (base/file.h).
+ * write-ahead log, or of that log, ends the process (disk/file.h).
  */
 #ifndef RAFTFS_STORE_SQLITE_VFS_H
 #define RAFTFS_STORE_SQLITE_VFS_H

@@ -3,7 +3,7 @@
 
 #include <xxhash.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/tables/progress.h"
 #include "store/tables/table.h"
 

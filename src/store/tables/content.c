@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
 #include "store/tables/hooks.h"

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/tables/hooks.h"
 #include "store/tables/table.h"
 #include "store/tables/volumes.h"

@@ -8,7 +8,7 @@
 #include <xxhash.h>
 
 #include "base/array.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/tables/content.h"
 #include "store/tables/dentry.h"
 #include "store/tables/expiry.h"

@@ -78,7 +78,7 @@ struct txn {
     struct array *vacated; /* likewise: the names that it has removed, with their cookies */
     uint16_t ordinal;      /* of its step (store_attr.ordinal) */
     int64_t stamp;         /* its time, which no other one has (apply.c) */
-    uint32_t level;        /* the feature level in force for it (base/level.h) */
+    uint32_t level;        /* the feature level in force for it (formats/level.h) */
     enum inode_names names;
     enum paths_state paths;
     bool defer_deletes;     /* all removed content becomes garbage, which reads none of its pages */

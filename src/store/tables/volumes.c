@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/tables/hooks.h"
 #include "store/tables/table.h"
 

@@ -18,7 +18,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
-#include "base/txn_limits.h"
+#include "formats/txn_limits.h"
 
 enum {
     STEPS_MAX_LINES = TXN_LINES, /* of the text, whose last one is `commit` */

@@ -3,8 +3,8 @@
 
 #include <errno.h>
 
-#include "base/level.h"
 #include "base/memory.h"
+#include "formats/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/rewrites.h"
 #include "store/tables/xattrs.h"

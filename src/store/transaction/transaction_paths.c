@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "base/level.h"
 #include "base/memory.h"
+#include "formats/level.h"
 #include "store/apply/confine.h"
 #include "store/apply/operations.h"
 #include "store/apply/permit.h"

@@ -10,7 +10,7 @@
 #include <xxhash.h>
 
 #include "base/escape.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/operations.h"
 #include "store/apply/permit.h"
 #include "store/tables/content.h"

@@ -2,7 +2,7 @@ foreach name : ['admission', 'bulk', 'disk_watch', 'duration', 'handover', 'inbo
   'report', 'spare_blocks', 'thread']
   exe = executable('test-base-' + name, 'test_' + name + '.c',
     name == 'report' ? files('../../../src/base/assertion.c') : [],
-    include_directories: inc, link_with: base, dependencies: [cmocka, uv, threads])
+    include_directories: inc, link_with: common, dependencies: [cmocka, uv, threads])
   test('base-' + name, exe, suite: 'unit')
 endforeach
 

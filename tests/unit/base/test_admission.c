@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "base/admission.h"
+#include "load/admission.h"
 
 enum { TICKETS = 1000, QUARTER = ADMISSION_WINDOW / 4, SECOND_US = 1000 * 1000 };
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "base/bulk.h"
+#include "load/bulk.h"
 
 static uint64_t land(struct bulk_meter *meter, uint64_t sent_us, uint64_t small_us, uint64_t now_us)
 {

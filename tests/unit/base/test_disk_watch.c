@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "base/disk_watch.h"
 #include "base/stretch.h"
+#include "disk/disk_watch.h"
 
 static const uint64_t SECOND_US = 1000000;
 

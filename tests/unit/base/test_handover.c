@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "base/handover.h"
+#include "formats/handover.h"
 
 static int read_back(const struct handover *written, struct handover *read)
 {

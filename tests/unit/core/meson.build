@@ -6,6 +6,6 @@ endif
 
 foreach name : ['config', 'disk', 'grant', 'holder', 'hostile', 'lease', 'logview', 'membership', 'patience', 'progress', 'quorum', 'rollback', 'snapshot', 'stalled']
   exe = executable('test-core-' + name, 'test_' + name + '.c',
-    include_directories: inc, link_with: [raft_core, base], dependencies: cmocka)
+    include_directories: inc, link_with: [raft_core, common], dependencies: cmocka)
   test('core-' + name, exe, suite: 'unit')
 endforeach

@@ -12,8 +12,8 @@
 
 #include <cmocka.h>
 
-#include "base/level.h"
 #include "base/memory.h"
+#include "formats/level.h"
 #include "raft/raft.h"
 
 enum { NODES = 4, RUNS = 300, STEPS = 2000 };

@@ -1,11 +1,11 @@
 # test_changes.c plays the driver, so that refusals and losses can be dealt out.
 foreach name : ['changes', 'contact', 'outage', 'stall', 'timeouts']
   exe = executable('test-daemon-' + name, 'test_' + name + '.c',
-    include_directories: inc, link_with: [daemon_lib, store_lib, raft_core, base],
+    include_directories: inc, link_with: [daemon_lib, store_lib, raft_core, common],
     dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
   test('daemon-' + name, exe, suite: 'unit')
 endforeach
 
 exe = executable('test-daemon-stop-deadline', 'test_stop_deadline.c', link_args: '-Wl,--wrap=sleep',
-  include_directories: inc, link_with: [daemon_lib, base], dependencies: [cmocka, threads])
+  include_directories: inc, link_with: [daemon_lib, common], dependencies: [cmocka, threads])
 test('daemon-stop-deadline', exe, suite: 'unit', timeout: 120)

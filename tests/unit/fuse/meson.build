@@ -4,7 +4,7 @@ solo = static_library('solo', 'solo.c', 'solo_apply.c', 'solo_backend.c', 'solo_
 foreach name : ['cache', 'deferred', 'loop', 'read', 'rewrite_ends', 'rewrite_readers',
                 'rewrite_writers', 'special', 'watchdog']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c',
-    include_directories: inc, link_with: [solo, mount_lib, store_lib, base],
+    include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
     link_args: name == 'loop' ? '-Wl,--wrap=store_read' : [],
     dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
   test('fuse-' + name, exe, timeout: 120, is_parallel: false,
@@ -13,29 +13,29 @@ endforeach
 
 foreach name : ['backlog', 'event_ring', 'overlay', 'pins', 'ranges', 'walk']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', include_directories: inc,
-    link_with: [mount_lib, base], dependencies: [cmocka])
+    link_with: [mount_lib, common], dependencies: [cmocka])
   test('fuse-' + name, exe, suite: 'unit')
 endforeach
 
 exe = executable('test-fuse-ledger', 'test_ledger.c', include_directories: inc,
-  link_with: [mount_lib, base], dependencies: [cmocka, threads])
+  link_with: [mount_lib, common], dependencies: [cmocka, threads])
 test('fuse-ledger', exe, suite: 'unit')
 
 exe = executable('test-fuse-said', 'test_said.c', include_directories: inc,
-  link_with: [mount_lib, store_lib, base],
+  link_with: [mount_lib, store_lib, common],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-said', exe, suite: 'unit')
 
 exe = executable('test-fuse-mappings', 'test_mappings.c', include_directories: inc,
-  link_with: [mount_lib, store_lib, base],
+  link_with: [mount_lib, store_lib, common],
   link_args: ['-Wl,--wrap=notify_drop_pages', '-Wl,--wrap=request_reply'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-mappings', exe, suite: 'unit')
 
 exe = executable('test-fuse-timer', 'test_timer.c', include_directories: inc,
-  link_with: [mount_lib, base], dependencies: [cmocka, uv, threads])
+  link_with: [mount_lib, common], dependencies: [cmocka, uv, threads])
 test('fuse-timer', exe, suite: 'unit')
 
 exe = executable('test-fuse-inquiry', 'test_inquiry.c', include_directories: inc,
-  link_with: [mount_lib, base], dependencies: [cmocka, uv, threads])
+  link_with: [mount_lib, common], dependencies: [cmocka, uv, threads])
 test('fuse-inquiry', exe, suite: 'unit', timeout: 120)

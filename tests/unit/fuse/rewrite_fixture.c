@@ -4,7 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "fuse/request/request.h"
 
 /* Evaluates each line that it is told, and prints the value or the error. */

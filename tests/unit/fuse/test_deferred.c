@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "solo.h"
 #include "store/sqlite/readers.h"
 #include "store/store_state.h"

@@ -11,9 +11,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/degraded.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/protocol.h"
+#include "host/degraded.h"
 
 static struct ledger *ledger;
 

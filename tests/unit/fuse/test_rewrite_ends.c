@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/inode.h"
 #include "fuse/file/rewrite.h"

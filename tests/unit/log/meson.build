@@ -20,7 +20,7 @@ log_tests = {
 }
 foreach name, how : log_tests
   exe = executable('test-log-' + name, 'test_' + name + '.c', how[0], link_args: how[1],
-    include_directories: inc, link_with: [fixture, raft_log, base], dependencies: [cmocka, isal, threads])
+    include_directories: inc, link_with: [fixture, raft_log, common], dependencies: [cmocka, isal, threads])
   test('log-' + name, exe, suite: name in ['crash', 'recover'] ? ['unit', 'slow', 'slow-asan'] : 'unit',
     timeout: how[2])
 endforeach

@@ -2,9 +2,9 @@
 /* test_summary.c - a log opens from the summary of its last close, unless that does not fit. */
 #include <errno.h>
 
-#include "base/handover.h"
 #include "base/memory.h"
 #include "fixture.h"
+#include "formats/handover.h"
 
 enum { SMALL = 8 * 1024, ENTRY = 1000 };
 

@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "raft/net/net_state.h"
 
 extern uv_loop_t loop;

@@ -20,7 +20,7 @@ foreach name, units : node_tests
   endforeach
   sources += name == 'fetching' ? ['fetching_world.c'] : []
   exe = executable('test-node-' + name, 'test_' + name + '.c', sources,
-    include_directories: inc, link_with: [store_lib, raft_core, base],
+    include_directories: inc, link_with: [store_lib, raft_core, common],
     dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
   test('node-' + name, exe, suite: 'unit')
 endforeach
@@ -32,14 +32,14 @@ endif
 
 exe = executable('test-node-serving', 'test_serving.c',
   meson.project_source_root() / 'src/node/snapshot/serving.c',
-  include_directories: inc, link_with: [store_harness, store_lib, base],
+  include_directories: inc, link_with: [store_harness, store_lib, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-serving', exe, suite: 'unit')
 
 exe = executable('test-node-expiring', 'test_expiring.c',
   meson.project_source_root() / 'src/node/requests/ages.c',
   meson.project_source_root() / 'src/node/requests/expiring.c',
-  include_directories: inc, link_with: [store_harness, store_lib, base],
+  include_directories: inc, link_with: [store_harness, store_lib, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-expiring', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 120)
 
@@ -49,11 +49,11 @@ foreach unit : ['aliases', 'archive', 'bulk', 'eviction', 'past', 'path_tree', '
   sources += files('../../../src/node/history' / unit + '.c')
 endforeach
 exe = executable('test-node-gentle', 'test_gentle.c', sources, link_args: '-Wl,--wrap=nanosleep',
-  include_directories: inc, link_with: [store_harness, store_lib, raft_log, base],
+  include_directories: inc, link_with: [store_harness, store_lib, raft_log, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-gentle', exe, suite: 'unit', timeout: 120)
 
 exe = executable('test-node-history-cost', 'test_history_cost.c', sources, link_args: '-Wl,--wrap=strncmp',
-  include_directories: inc, link_with: [store_lib, base],
+  include_directories: inc, link_with: [store_lib, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-history-cost', exe, suite: 'unit', timeout: 120)

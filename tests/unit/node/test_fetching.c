@@ -5,8 +5,8 @@
  */
 #include "fetching_world.h"
 
-#include "base/disk_watch.h"
 #include "base/stretch.h"
+#include "disk/disk_watch.h"
 #include "store/scrub.h"
 
 /* ---- The tests ---- */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Background writes are gentle until something waits for them, and hide no error (base/gentle.h).
+ * Background writes are gentle until something waits for them, and hide no error (disk/gentle.h).
  *
  * The calls that write back and sync are this test's own. They do nothing, note what concerns one
  * file, and can hold up the first piece. As in Linux, a write-back error is reported once to each
@@ -15,7 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/gentle.h"
+#include "disk/gentle.h"
 #include "node/history/archive.h"
 #include "node/history/recorder.h"
 #include "raft/log/log_state.h"

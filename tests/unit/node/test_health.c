@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "node/status/health.h"
 
 static struct raft_net_identity self = {.id = 1, .name = "node1"};

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/snapshot/install.h"
 
 struct feed feed;

@@ -11,7 +11,7 @@ endif
 
 foreach name : ['capabilities', 'command', 'plans', 'shm', 'shm-others', 'unsaved']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
-    include_directories: inc, link_with: [store_lib, base],
+    include_directories: inc, link_with: [store_lib, common],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
   test('store-' + name, exe, suite: 'unit')
 endforeach
@@ -43,7 +43,7 @@ foreach group : groups
       continue
     endif
     exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c', group[0],
-      include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
+      include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, common],
       dependencies: [cmocka, isal, sqlite, xxhash, threads])
     suites = ['unit'] + (name in slow ? ['slow'] : []) + (name in threaded ? [] : ['sequential'])
     if name in slow
@@ -58,12 +58,12 @@ foreach group : groups
 endforeach
 
 exe = executable('test-store-capture', 'test_capture.c', link_args: '-Wl,--wrap=clock_gettime',
-  include_directories: inc, link_whole: store_harness, link_with: [store_lib, base],
+  include_directories: inc, link_whole: store_harness, link_with: [store_lib, common],
   dependencies: [cmocka, isal, sqlite, xxhash, threads])
 test('store-capture', exe, suite: 'unit', timeout: 120)
 
 exe = executable('test-store-crash', 'test_crash.c', 'disk.c',
-  include_directories: inc, link_whole: store_harness, link_with: [store_lib, base],
+  include_directories: inc, link_whole: store_harness, link_with: [store_lib, common],
   dependencies: [cmocka, isal, sqlite, xxhash, threads, cc.find_library('dl', required: false)])
 # The longest of all begins first.
 test('store-crash', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 240, priority: 1)

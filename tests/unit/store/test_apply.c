@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/tables/tree.h"
 
 #define ROOT STORE_ROOT_INO

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/capture/record.h"
 #include "store/transaction/steps.h"
 

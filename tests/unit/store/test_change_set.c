@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/change_set.h"
 #include "store/apply/events.h"
 

@@ -10,7 +10,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/handover.h"
+#include "formats/handover.h"
 #include "store/sqlite/checkpoint.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"

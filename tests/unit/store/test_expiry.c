@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /* Files with a TTL: parsing, inheritance, finding and deleting those that are due, and elapsed
  * time. */
-#include "base/level.h"
 #include "expiry_fixture.h"
+#include "formats/level.h"
 
 static void times_are_understood_as_people_write_them(void **state)
 {

@@ -3,7 +3,7 @@
 #include "harness.h"
 
 #include "base/array.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/transaction/steps.h"
 
 #define ROOT STORE_ROOT_INO

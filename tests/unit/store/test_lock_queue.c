@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 
 enum { OWNERS = 6, FILE_INO = 4711, BYTES = 4, STEPS = 6000 };
 enum { SHARED = 0, EXCLUSIVE = COMMAND_LOCK_EXCLUSIVE, WHOLE = COMMAND_LOCK_WHOLE };

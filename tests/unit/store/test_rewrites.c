@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/expiry.h"
 #include "store/store_state.h"
 

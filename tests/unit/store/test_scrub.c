@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/scrub.h"
 #include "store/snapshot/evict.h"
 #include "store/snapshot/install.h"

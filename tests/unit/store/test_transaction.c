@@ -9,8 +9,8 @@
 #include <xxhash.h>
 
 #include "../../sim/sim_rng.h"
-#include "base/admission.h"
-#include "base/level.h"
+#include "formats/level.h"
+#include "load/admission.h"
 #include "store/apply/expiry.h"
 #include "store/apply/work.h"
 #include "store/store_state.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "base/array.h"
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/transaction/steps.h"
 
 static int do_link(uint64_t ino, uint64_t parent, const char *name)

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/level.h"
+#include "formats/level.h"
 #include "store/apply/acl.h"
 #include "store/apply/expiry.h"
 #include "store/apply/operations.h"

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * mountinfo.h - the raftfs mounts in /proc/self/mountinfo, the oldest first. Of several that lie
+ * upon each other, the last is on top. It sends no FUSE request. One thread for each reader.
+ */
+#ifndef RAFTFS_HOST_MOUNTINFO_H
+#define RAFTFS_HOST_MOUNTINFO_H
+
+#include <stdbool.h>
+#include <stdio.h>
+#include <sys/types.h>
+
+#define MOUNTINFO_PATH "/proc/self/mountinfo"
+
+struct mountinfo {
+    FILE *file;
+    char *line;
+    size_t capacity;
+
+    /* The current mount. The strings last until the next call. */
+    dev_t device;
+    bool read_only;
+    const char *dir;  /* where it is mounted */
+    const char *root; /* the part of the tree that it shows, such as "/app"; "": the whole */
+};
+
+/* 0 or -errno. After a failure it reads as empty, and may be closed. */
+int mountinfo_open(struct mountinfo *mounts);
+
+/* Advances to the next mount; false at the end. */
+bool mountinfo_next(struct mountinfo *mounts);
+
+void mountinfo_close(struct mountinfo *mounts);
+
+#endif

@@ -1,0 +1,262 @@
+/* SPDX-License-Identifier: MIT */
+#include "options/options.h"
+
+#include <getopt.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "options/changes.h"
+#include "options/checks.h"
+#include "options/message.h"
+#include "options/paths.h"
+#include "options/suggestion.h"
+#include "options/table.h"
+#include "options/values.h"
+#include "raft/net/net.h"
+
+enum {
+    DEFAULT_TIMEOUT_S = 5,
+    DEFAULT_LOCK_LEASE_S = 10,
+    DEFAULT_SNAPSHOT_ENTRIES = 10000,
+    DEFAULT_SCRUB_S = 24 * 3600,
+    DEFAULT_HISTORY_BYTES = 64 << 20,
+};
+
+static int set(struct options *o, const struct option_row *row, const char *value)
+{
+    if (o->is_reread && row->check_change == change_never)
+        return options_fail(OPTIONS_FAILED,
+                            "--%s runs no node: remove it from OPTIONS=", row->name);
+    if (row->users == FOR_MEMBERS)
+        o->member_option = row->name;
+    return row->set(o, value);
+}
+
+/* ---- -o ---- */
+
+static int pass_to_fuse(struct options *o, const char *option)
+{
+    size_t used = strlen(o->text.fuse_options);
+    int n = snprintf(o->text.fuse_options + used, sizeof(o->text.fuse_options) - used, "%s%s",
+                     used ? "," : "", option);
+    if ((size_t)n >= sizeof(o->text.fuse_options) - used)
+        return options_fail(OPTIONS_USAGE, "-o: too many mount options");
+    return OPTIONS_RUN;
+}
+
+/* What mount(8) and systemd understand of a line in fstab, and may pass on. */
+static bool is_for_others(const char *option)
+{
+    static const char *const words[] = {"auto", "noauto", "defaults", "_netdev", "nofail",
+                                        "user", "users",  "nouser",   "owner",   "group"};
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
+        if (strcmp(option, words[i]) == 0)
+            return true;
+    return strncmp(option, "x-", 2) == 0 || strncmp(option, "comment=", 8) == 0;
+}
+
+/* Generic options of mount(8) that libfuse rejects. Reading never updates an access time here. */
+static bool is_about_atime(const char *option)
+{
+    static const char *const words[] = {"relatime", "strictatime", "diratime", "lazytime"};
+    const char *word = strncmp(option, "no", 2) == 0 ? option + 2 : option;
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
+        if (strcmp(word, words[i]) == 0)
+            return true;
+    return false;
+}
+
+static int mount_option(struct options *o, const char *option)
+{
+    const struct option_row *row = options_find_row(option, FORM_O);
+    const char *equals = strchr(option, '=');
+    if (row && row->has_value == (equals != NULL))
+        return set(o, row, equals ? equals + 1 : NULL);
+    if (is_for_others(option) || is_about_atime(option))
+        return OPTIONS_RUN;
+    return pass_to_fuse(o, option);
+}
+
+/* Behind -o a comma ends the option, so the list that -join takes falls apart in join=A,B. */
+static int reject_split_list(const char *previous, const char *option)
+{
+    bool is_list = strncmp(previous, "join=", 5) == 0 || strncmp(previous, "connect=", 8) == 0;
+    if (!is_list || strchr(option, '=') || !raft_net_is_address(option, strlen(option)))
+        return OPTIONS_RUN;
+    return options_fail(OPTIONS_USAGE, "-o %s,%s: a comma ends an option here, so write %s,%.*s=%s",
+                        previous, option, previous, (int)strcspn(previous, "="), previous, option);
+}
+
+static int mount_options(struct options *o, char *list)
+{
+    int status = OPTIONS_RUN;
+    const char *previous = "";
+    for (char *save, *option = strtok_r(list, ",", &save); option && status == OPTIONS_RUN;
+         previous = option, option = strtok_r(NULL, ",", &save)) {
+        status = reject_split_list(previous, option);
+        if (status == OPTIONS_RUN)
+            status = mount_option(o, option);
+    }
+    return status;
+}
+
+/* ---- Parsing ---- */
+
+static int one_option(struct options *o, int option)
+{
+    const struct option_row *row = options_row_of(option);
+    if (row)
+        return set(o, row, optarg);
+    if (option == 'o')
+        return mount_options(o, optarg);
+    o->foreground = true;
+    return OPTIONS_RUN;
+}
+
+static int set_host_name(struct options *o)
+{
+    char host[RAFT_NAME_BYTES];
+    if (gethostname(host, sizeof(host)) < 0)
+        return options_fail(OPTIONS_USAGE,
+                            "this host has no usable name: give this node one with -id");
+    host[sizeof(host) - 1] = '\0';
+    o->node.named_by_host = true;
+    return options_set_name(o, host);
+}
+
+/* -bootstrap-expect has made these ambiguous for getopt(3). */
+static bool abbreviates_bootstrap(const char *word)
+{
+    word += strspn(word, "-");
+    return *word && strncmp(word, "bootstrap", strlen(word)) == 0;
+}
+
+static int parse_words(struct options *o, int argc, char **argv, bool is_reread)
+{
+    *o = (struct options){.node = {.address = "127.0.0.1:8001",
+                                   .fuse_options = o->text.fuse_options,
+                                   .special_hidden = true,
+                                   .timeout_ms = DEFAULT_TIMEOUT_S * 1000,
+                                   .lock_lease_ms = DEFAULT_LOCK_LEASE_S * 1000,
+                                   .history_bytes = DEFAULT_HISTORY_BYTES,
+                                   .scrub_interval_ms = DEFAULT_SCRUB_S * 1000ull,
+                                   .snapshot_entries = DEFAULT_SNAPSHOT_ENTRIES},
+                          .is_reread = is_reread};
+    int option, status = OPTIONS_RUN;
+    opterr = optind = 0;
+    while (status == OPTIONS_RUN &&
+           (option = getopt_long_only(argc, argv, ":fo:", options_for_getopt(), NULL)) != -1) {
+        if (option == '?' && abbreviates_bootstrap(argv[optind - 1]))
+            status = set(o, options_find_row("bootstrap", FORM_DASH), NULL);
+        /* getopt takes -foreground for -f -o reground. */
+        else if (option == '?' || (option == 'o' && strcmp(argv[optind - 1], "-foreground") == 0))
+            status = options_refuse_unknown(argv[optind - 1], optind < argc ? argv[optind] : NULL);
+        else if (option == ':')
+            status = options_fail(OPTIONS_USAGE, "%s needs a value", argv[optind - 1]);
+        else
+            status = one_option(o, option);
+    }
+    o->given.mountpoint = optind < argc ? argv[optind] : NULL;
+    return status;
+}
+
+/* The words that are no options. */
+static int check_arguments(const struct options *o, int argc, char **argv)
+{
+    for (int i = optind; i < argc && argc - optind > !o->no_mount; i++)
+        if (argv[i][0] == '#')
+            return options_fail(OPTIONS_USAGE,
+                                "'#' starts no comment here: in a conf file, put a comment "
+                                "on a line of its own");
+    if (o->no_mount && optind < argc)
+        return options_fail(OPTIONS_USAGE, "-nomount and a mount point: choose one");
+    if (!o->no_mount && optind != argc - 1)
+        return options_fail(OPTIONS_USAGE,
+                            argc == optind
+                                ? "missing mount point: raftfs [options] MOUNTPOINT"
+                                : "more than one mount point: look for a space in a path or "
+                                  "list, or a missing dash; for commands, use raftfsctl");
+    return OPTIONS_RUN;
+}
+
+int options_parse(struct options *o, int argc, char **argv)
+{
+    int status = parse_words(o, argc, argv, false);
+    if (status != OPTIONS_RUN)
+        return status;
+    if (o->check_backup && (o->recover || o->restore || optind < argc))
+        return options_fail(OPTIONS_USAGE,
+                            "--check-backup takes one file, and restores or mounts nothing");
+    if (o->check_backup)
+        return OPTIONS_RUN;
+    if ((status = options_check(o)) != OPTIONS_RUN)
+        return status;
+    if (o->restore && o->node.name[0] == '\0' && (status = set_host_name(o)) != OPTIONS_RUN)
+        return status;
+    if (o->force && !o->recover)
+        return options_fail(OPTIONS_USAGE, "--force applies only to --recover");
+    if (o->cut_log && !o->recover)
+        return options_fail(OPTIONS_USAGE, "--cut-log applies only to --recover");
+    if (o->recover || o->restore)
+        return options_resolve_offline(o, optind < argc);
+    if ((status = check_arguments(o, argc, argv)) != OPTIONS_RUN)
+        return status;
+    if (o->node.name[0] == '\0' && (status = set_host_name(o)) != OPTIONS_RUN)
+        return status;
+    if ((status = options_resolve_data(o)) != OPTIONS_RUN || o->no_mount)
+        return status;
+    return options_resolve_mountpoint(o, argv[optind]);
+}
+
+/* ---- A restart in place ---- */
+
+void options_save(const struct options *o, struct handover *h)
+{
+    handover_add_text(h, HANDOVER_TEXT_NAME, o->node.name);
+    handover_add_text(h, HANDOVER_TEXT_DATA_DIR, o->node.data_dir);
+    handover_add_text(h, HANDOVER_TEXT_MOUNTPOINT, o->node.mountpoint);
+    handover_add_text(h, HANDOVER_TEXT_KEY_FILE, o->key_file);
+}
+
+static const char *restore_text(const struct handover *h, enum handover_text_key key, char *out,
+                                size_t out_bytes)
+{
+    const char *text = handover_text(h, key);
+    snprintf(out, out_bytes, "%s", text ? text : "");
+    return text ? out : NULL;
+}
+
+static void restore_fixed(struct options *o, const struct handover *h)
+{
+    restore_text(h, HANDOVER_TEXT_NAME, o->node.name, sizeof(o->node.name));
+    o->node.data_dir = restore_text(h, HANDOVER_TEXT_DATA_DIR, o->text.data_path, ABSOLUTE_BYTES);
+    o->node.mountpoint =
+        restore_text(h, HANDOVER_TEXT_MOUNTPOINT, o->text.mount_path, ABSOLUTE_BYTES);
+}
+
+int options_parse_again(struct options *o, int argc, char **argv, const struct handover *h)
+{
+    int status = parse_words(o, argc, argv, false);
+    restore_fixed(o, h);
+    restore_text(h, HANDOVER_TEXT_ADVERTISE, o->node.advertise, sizeof(o->node.advertise));
+    o->key_file = restore_text(h, HANDOVER_TEXT_KEY_FILE, o->text.key_path, ABSOLUTE_BYTES);
+    return status;
+}
+
+int options_reread(struct options *o, const struct options *old, int argc, char **argv,
+                   const struct handover *h)
+{
+    struct handover_reread record;
+    int status = parse_words(o, argc, argv, true);
+    handover_get(h, HANDOVER_REREAD, record);
+    o->is_read_only_client = record.is_read_only_client;
+    if (status != OPTIONS_RUN || (status = options_check(o)) != OPTIONS_RUN ||
+        (status = check_arguments(o, argc, argv)) != OPTIONS_RUN)
+        return status;
+    restore_fixed(o, h);
+    o->node.moves = strcmp(o->node.address, old->node.address) != 0;
+    if (o->given.key && old->given.key && strcmp(o->given.key, old->given.key) == 0)
+        o->key_file = restore_text(h, HANDOVER_TEXT_KEY_FILE, o->text.key_path, ABSOLUTE_BYTES);
+    return OPTIONS_RUN;
+}
