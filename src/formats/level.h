@@ -8,7 +8,7 @@
  * of snapshots that are sent to others.
  *
  * Level 0 has store format 3, log format 2 and protocol 5. Level 2 came with version 0.2.0,
- * level 3 with 0.3.0, level 4 with 0.4.0, level 5 with 0.5.0 and level 6 with 0.6.0.
+ * and each later level N with version 0.N.0.
  * docs/design/formats.md has the table of formats.
  *
  * The level is part of the replicated configuration (struct raft_config). A new cluster has the
@@ -76,7 +76,7 @@ enum {
     LEVEL_LENT_VOTES = 6,   /* and swaps as one joint change (raft/core/votes.h) */
     LEVEL_REMOVE_AFTER = 6, /* -o remove_after (raft/core/standby.c) */
 
-    LEVEL_HIGHEST = 6, /* that this program understands */
+    LEVEL_HIGHEST = 7, /* that this program understands */
 };
 
 /*

@@ -30,7 +30,7 @@ surroundings.settle()
 RAFTFS = os.environ["RAFTFS"]
 PLAIN = os.environ.get("RAFTFS_PLAIN", RAFTFS)
 PATIENCE_S = int(os.environ.get("RAFTFS_PATIENCE_S", "60"))  # more under emulation
-LEVEL_HIGHEST = 6  # as in src/formats/level.h, like these:
+LEVEL_HIGHEST = 7  # as in src/formats/level.h, like these:
 LEVEL_FEED = 3
 LEVELS_OF = {"rewrites": 2, "transactions": 2, "TTL durations": 2, "capabilities": 2}
 SOAK_S = int(os.environ.get("RAFTFS_SOAK_S", "0"))  # how much longer test_all_at_once goes on

@@ -17,10 +17,11 @@ THIRD = "fa7cf65"  # version 0.2.0, the first that restarts in place
 FOURTH = "c04b373e"  # version 0.3.0, the first with volumes, clients and history
 FIFTH = "9350faf2"  # version 0.4.0, the first that keeps Consul's prefixes, sessions and locks as files
 SIXTH = "dbb0005d"  # version 0.5.0, the first with a voter limit, standbys and history.db-values
+SEVENTH = "cffb7522"  # version 0.6.0, the first with lent votes, remove_after, the keeper and its ledger
 # The highest feature level of each, oldest first. The newest may have this version's level.
-LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3, FIFTH: 4, SIXTH: 5}
+LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3, FIFTH: 4, SIXTH: 5, SEVENTH: 6}
 # Of those that restart in place.
-VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0", FIFTH: "0.4.0", SIXTH: "0.5.0"}
+VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0", FIFTH: "0.4.0", SIXTH: "0.5.0", SEVENTH: "0.6.0"}
 # For tests that CI does not repeat with each release. At least one has a lower level than this version.
 RECENT = list(LEVELS)[-2:]
 HTTP_PROGRAM = "http/raftfs-http"
