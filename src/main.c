@@ -29,6 +29,7 @@
 #include "host/service.h"
 #include "host/unit_conf.h"
 #include "node/identity/datadir.h"
+#include "node/identity/keyed.h"
 #include "node/node.h"
 #include "node/repair/recover.h"
 #include "node/repair/restore.h"
@@ -223,6 +224,14 @@ static bool is_in_mount(const char *path, const char *mountpoint)
 static int check_reread(const struct options *options, const struct options *old,
                         char why[NODE_WHY_BYTES])
 {
+    char recorded[PATH_MAX];
+    if (old->key_file && !options->key_file && keyed_lookup(options->node.data_dir, recorded)) {
+        snprintf(why, NODE_WHY_BYTES,
+                 "-key is missing, so this node would admit anyone: put it back; or, if that is "
+                 "intended, rm %.800s/keyed and repeat the command",
+                 options->node.data_dir);
+        return -EINVAL;
+    }
     bool has_new_key =
         options->key_file && (!old->key_file || strcmp(options->key_file, old->key_file) != 0);
     /* The successor would wait for itself. */

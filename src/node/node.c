@@ -257,7 +257,7 @@ static int run_threads(struct life *life, struct readiness *readiness)
     int status = 0;
     keyed_record(n->dir.path, n->options->keyring);
     node_check_directory(n);
-    bool asks = joining_start(&n->identity->joining, n);
+    bool asks = joining_start(&n->identity->joining, n, n->restart->predecessor != NULL);
     node_check_join_option(n);
     if (!n->options->mountpoint)
         status_files_start(n);
@@ -279,7 +279,9 @@ static int run_threads(struct life *life, struct readiness *readiness)
     bool ended = n->fault == FAULT_FAILED || n->dir.state == DATADIR_REMOVED;
     if (status == 0 && ended)
         status = n->dir.state == DATADIR_REMOVED ? -EIDRM : -ENOTCONN;
-    return status == 0 ? joining_check_refusal(&n->identity->joining, n->why) : status;
+    if (status == 0 && !n->restart->is_due && !n->identity->joining.outlives_refusal)
+        status = joining_check_refusal(&n->identity->joining, n->why);
+    return status;
 }
 
 static void close_requests(struct node *n)

@@ -152,7 +152,9 @@ static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
         return;
     bool says_little = reply->status == RAFT_JOIN_RETRY && (is_new || j->no_cluster);
     bool first = note_answer(j, reply->status, says_little ? NULL : reply->why, is_own);
-    if (is_refusal((int)reply->status) && !first)
+    if (is_refusal((int)reply->status) && j->outlives_refusal)
+        report_error("cannot join: %s", reply->why);
+    else if (is_refusal((int)reply->status) && !first)
         kill(getpid(), SIGTERM);
     else if (reply->status == RAFT_JOIN_DROPPED)
         node_on_dropped(j->node);
@@ -212,7 +214,7 @@ void joining_note_members(struct joining *j, uint32_t member_count)
         watch(j);
 }
 
-bool joining_start(struct joining *j, struct node *n)
+bool joining_start(struct joining *j, struct node *n, bool in_place)
 {
     struct raft_driver *driver = n->driver;
     const struct datadir *dir = &n->dir;
@@ -231,6 +233,7 @@ bool joining_start(struct joining *j, struct node *n)
     j->node = n;
     j->driver = driver;
     j->join = join;
+    j->outlives_refusal = in_place;
     j->request = (struct raft_net_join){.id = self->id,
                                         .voter = !n->options->nonvoter,
                                         .list = bootstrap_start(n),

@@ -2,7 +2,8 @@
 /*
  * joining.h - makes this node, or its new address, known to the cluster.
  *
- * The request is repeated until the node is a member under its address. A refusal ends the node.
+ * The request is repeated until the node is a member under its address. A refusal ends the node,
+ * except after a restart in place: programs use its mount, and a reread can correct its options.
  * A new node is one only when it has applied a configuration that names it (belonging.h).
  *
  * A member that is recorded under its address, at its start or later, goes on to *watch* the
@@ -37,6 +38,7 @@ struct joining {
     uint64_t reported_us;
     bool leader_answered; /* since it began to watch */
     bool no_cluster;      /* by the last round, so `why` is bootstrap.h's */
+    bool outlives_refusal;
     struct node *node;
     struct raft_driver *driver;
     const char *join; /* the option, which outlives this; NULL: not given */
@@ -50,7 +52,7 @@ void joining_close(struct joining *joining);
  * Asks at the addresses of -join and at the members on file and in the log; false: there is nothing
  * to ask, or no address. Call it before the loop's thread runs.
  */
-bool joining_start(struct joining *joining, struct node *node);
+bool joining_start(struct joining *joining, struct node *node, bool in_place);
 
 /* The members may have changed. The loop. */
 void joining_note_members(struct joining *joining, uint32_t member_count);

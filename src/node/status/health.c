@@ -29,6 +29,13 @@ static bool cannot_join(const struct health_facts *f, struct text *t)
     return true;
 }
 
+static bool is_refused(const struct health_facts *f, struct text *t)
+{
+    if (f->refusal)
+        text_add(t, "refused by its cluster: %s", f->refusal);
+    return f->refusal != NULL;
+}
+
 static bool own_replica(const struct health_facts *f, struct text *t)
 {
     bool stuck = f->cannot_apply && !f->has_repair_source;
@@ -343,6 +350,7 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
 
     /* Requests on this node fail, or may get wrong or stale data. */
     cannot_join,
+    is_refused,
     health_no_quorum,
     own_replica,
     trees_differ,

@@ -33,6 +33,7 @@ struct health_facts {
     const char *data_dir;
     const char *claimed_at;       /* bootstrapped by mistake: the real cluster; or "" */
     const char *cannot_join;      /* why joining fails; empty for a member */
+    const char *refusal;          /* of its new address; or NULL */
     const char *confined_to;      /* -addr, if raft_net_is_confined(); or NULL */
     const char *open_key_file;    /* that admits nodes without a key; or NULL */
     const char *ignored_join;     /* -join of a node that is its cluster's only member; or NULL */

@@ -48,7 +48,7 @@ static const char *former_member_at(const struct node *n, uint64_t now_us)
 void vitals_describe(struct node *n, const struct raft_driver_status *raft, char out[HEALTH_BYTES])
 {
     char why[JOINING_WHY_BYTES] = "", degraded[DEGRADED_BYTES];
-    char other_cluster_at[RAFT_ADDRESS_BYTES];
+    char other_cluster_at[RAFT_ADDRESS_BYTES], refusal[RAFT_DRIVER_WHY_BYTES];
     joining_other_cluster(&n->identity->joining, other_cluster_at);
     char conf_file[MISCONFIG_BYTES], key_file[MISCONFIG_BYTES];
     uint64_t now_us = clock_mono_us();
@@ -82,6 +82,7 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .data_dir = n->dir.path,
             .claimed_at = n->identity->belonging.claimed_at,
             .cannot_join = why,
+            .refusal = joining_check_refusal(&n->identity->joining, refusal) < 0 ? refusal : NULL,
             .confined_to =
                 raft_net_is_confined(raft_driver_net(n->driver)) ? n->options->address : NULL,
             .open_key_file = keyring_left_open(n->options->keyring),

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """raftfsctl restart --reread: new options under a mount, or the old ones and the reason."""
-import contextlib
 import os
 import shlex
 import shutil
@@ -13,67 +12,9 @@ from cluster import PATIENCE_S, free_port, no_quorum, until_done
 from commands import CTL, fails
 from key_files import new_key, put_keys
 from lingering import LINGER, Programs, own_keepers, take_over, wait_keeper
-from locking import holder, is_free, opened
 from released import SIXTH, released
+from rereads import CALM, Unit, undisturbed
 from restarts import eventually, install, restart, try_restart
-
-CALM = f"-o timeout={PATIENCE_S} -o lock_lease=60"
-
-
-class Unit:
-    """Runs a node as the unit does: what follows -f on its command line comes from a conf file."""
-
-    def __init__(self, node, more=CALM, join=None):
-        self.node, self.path = node, f"{node.data}.conf"
-        self.options = shlex.join(node.argv(join)[2:-1])
-        self.edit(more)
-        node.environment.update(RAFTFS_UNIT_CONF=self.path, OPTIONS=f"{self.options} {more}")
-        node.start(join, shlex.split(more))
-
-    def write(self, text):
-        with open(f"{self.path}.new", "w") as f:
-            f.write(text)
-        os.rename(f"{self.path}.new", self.path)
-
-    def edit(self, more, lines=""):
-        self.write(f"OPTIONS={self.options} {more}\nMOUNTPOINT={self.node.mount}\n{lines}")
-
-    def replace(self, old, new):
-        assert old in self.options
-        self.options = self.options.replace(old, new)
-
-    def reread(self, more=CALM):
-        self.edit(more)
-        r = try_restart(self.node.mount, "--reread")
-        assert r.returncode == 0 and r.stdout.startswith("restarted ") and not r.stderr, r
-        status = self.node.status()
-        assert shlex.split(status["options"]) == shlex.split(f"-f {self.options} {more} {self.node.mount}")
-        return status
-
-    def fails(self, words, restarts=0):
-        before = self.node.status()
-        r = try_restart(self.node.mount, "--reread")
-        assert r.returncode == 1 and words in r.stderr and not r.stdout, r
-        after = self.node.status()
-        assert (after["options"], after["rereads"]) == (before["options"], before["rereads"])
-        assert int(after["restarts"]) == int(before["restarts"]) + restarts
-        return r.stderr
-
-
-@contextlib.contextmanager
-def undisturbed(node, other=None):
-    """A lock, an open file and a removed one last through the block."""
-    until_done(lambda: node.write("lock", ""))
-    with holder(node.path("lock")), opened(node.path("log")) as log, opened(node.path("removed")) as removed:
-        os.write(log, b"before ")
-        os.unlink(node.path("removed"))
-        os.pwrite(removed, b"new" * 100_000, 0)
-        yield
-        os.write(log, b"after")
-        assert os.pread(removed, 400_000, 0) == b"new" * 100_000
-        with opened((other or node).path("lock")) as fd:
-            assert not is_free(fd)
-    assert (other or node).read("log") == "before after"
 
 
 def test_options_change_and_stay(cluster):
@@ -206,7 +147,7 @@ def test_a_successor_that_cannot_start_goes_back(cluster, top):
         assert unit.reread(f"{CALM} -o history=off")["restart_error"] == "-"
 
 
-def test_a_relative_key_is_found_as_at_the_start(cluster, top, monkeypatch):
+def test_a_relative_key_is_found_and_dropped_only_on_purpose(cluster, top, monkeypatch):
     monkeypatch.chdir(top)
     node = cluster.add()
     unit = Unit(node)
@@ -215,8 +156,57 @@ def test_a_relative_key_is_found_as_at_the_start(cluster, top, monkeypatch):
     assert "key" in access
     restart(node)
     assert node.status()["access"] == access
-    unit.reread()
-    node.wait("the warning", lambda s: "running without its key" in s["health"])
+    unit.edit(CALM)
+    assert f"rm {node.data}/keyed" in unit.fails("-key is missing")
+    assert node.status()["access"] == access
+    os.unlink(f"{node.data}/keyed")
+    assert unit.reread()["access"] != access
+    node.wait("health", lambda s: s["health"] == "ok")
+
+
+@pytest.mark.long
+def test_each_wrong_value_is_corrected(cluster, top):
+    cluster.add_namespaces(2)
+    first, node = cluster.nodes
+    key = new_key()
+    other_key = shutil.copy(put_keys(node, new_key())[1], f"{top}/other.key")
+    first.start(options=[*shlex.split(CALM), *put_keys(first, key)])
+    keyed = shlex.join(put_keys(node, key))
+    unit = Unit(node, f"{CALM} {keyed}", first.address)
+    cluster.wait_whole()
+    right = f"{unit.options} {CALM} {keyed}"
+    addr, join = f"-addr {node.address}", f"-join {first.address}"
+    closed = first.address.replace(":8001", ":8002")
+
+    def correct(wrong, symptom=""):
+        assert wrong != right
+        unit.options = wrong
+        unit.reread("")
+        node.wait(symptom, lambda s: symptom in s["health"])
+        unit.options = right
+        unit.reread("")
+        for member in cluster.nodes:
+            member.wait(f"health after {wrong}", lambda s: (s["health"], s["quorum"]) == ("ok", "yes 2/2")
+                        and s["member.node2"].startswith(f"{node.address} voter"))
+
+    with undisturbed(node, first):
+        correct(right.replace(addr, ""), "refused by its cluster")
+        # Here the refusal is not the first answer.
+        correct(right.replace(addr, "").replace(join, f"-join {closed}"), "refused by its cluster")
+        correct(right.replace(addr, f"{addr[:-1]}2"))
+        correct(right.replace(join, f"-join {closed}"))
+        correct(right.replace(keyed, f"-key {other_key}"), "key")
+        correct(right.replace(CALM, "-o timeout=0.1,lock_lease=3600"))
+        for more in (f"-advertise {closed}", f"-advertise {first.address}", "-bootstrap", "-bootstrap-expect 3",
+                     "-nonvoter", "-client-addr 127.0.0.1:8100", "-o voters=5,remove_after=1h",
+                     "-o consistency=fallback,lease=off,special=visible,spin=off,log=debug",
+                     "-o snapshot=1,keep=1h,history=off,scrub=off", f"-o {LINGER},stop=linger"):
+            correct(f"{right} {more}")
+    unit.options = right.replace(addr, "")
+    unit.reread("")
+    node.hear("cannot join")
+    node.wait("the refusal", lambda s: "refused by its cluster" in s["health"])
+    node.stop()
 
 
 @pytest.mark.long
