@@ -118,7 +118,16 @@ int ctl_open(const struct ctl *ctl, const char *name, int flags);
 int ctl_admin_request(const struct ctl *ctl, const char *name, const char *request,
                       const char *what);
 
-/* Takes a snapshot, and reads the lines of .raft/snapshot. */
+/*
+ * Waits until the mount has every completed change, with any -o consistency. 0 or a negative errno:
+ * -ETIMEDOUT without a quorum, or after the node's timeout.
+ */
+int ctl_barrier(const struct ctl *ctl);
+
+/* Whether that result of ctl_barrier() is a failure. If so, warns that the command goes on. */
+bool ctl_warn_if_stale(const struct ctl *ctl, int barrier);
+
+/* Takes a snapshot, and reads the lines of .raft/snapshot. The caller has tried the barrier. */
 struct facts;
 int ctl_take_snapshot(const struct ctl *ctl, struct facts *facts);
 

@@ -1,6 +1,6 @@
 raftfsctl = executable('raftfsctl',
   'admin.c', 'find.c', 'help.c', 'output.c', 'paths.c', 'question.c', 'raftfsctl.c', 'status_file.c',
-  'signals.c', 'streams.c', 'suggestion.c', 'sync.c',
+  'barrier.c', 'signals.c', 'streams.c', 'suggestion.c', 'sync.c',
   'cluster/backup.c', 'cluster/members.c', 'cluster/restart.c', 'cluster/show.c',
   'cluster/locks.c', 'cluster/requests.c', 'cluster/verify.c',
   'deploy/deploy.c', 'deploy/deploy_apply.c', 'deploy/deploy_plan.c', 'deploy/source_tree.c',

@@ -2,6 +2,7 @@
 /* raftfsctl.c - the command line. */
 #include <assert.h>
 #include <ctype.h>
+#include <errno.h>
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -323,6 +324,29 @@ static bool needs_a_member(const struct ctl *ctl, const struct command *command)
            (run == ctl_members && ctl->args[0]);
 }
 
+/*
+ * One barrier for the commands that act on what this node knows. Reads pass their own, except with
+ * consistency=local. The remedies lead, restart and status must work on a node that is stuck.
+ */
+static int catch_up(const struct ctl *ctl, ctl_command_fn *run)
+{
+    static struct status_file file;
+    bool reads = run == ctl_log || run == ctl_diff || run == ctl_undo || run == ctl_forget ||
+                 run == ctl_volume || run == ctl_client;
+    if (!reads && run != ctl_snapshot && !(run == ctl_members && ctl->args[0]))
+        return CTL_DONE;
+    file.ctl = ctl;
+    int status = status_file_read(&file);
+    if (status != CTL_DONE ||
+        (reads && strcmp(facts_get(&file.facts, "consistency"), "local") != 0))
+        return status;
+    if (facts_has_quorum(&file.facts))
+        ctl_warn_if_stale(ctl, ctl_barrier(ctl));
+    else if (run != ctl_members) /* whose request waits for a leader */
+        ctl_warn_if_stale(ctl, -ETIMEDOUT);
+    return CTL_DONE;
+}
+
 static int run_on_mount(const struct ctl *ctl, const struct command *command)
 {
     ctl_command_fn *run = command->run;
@@ -331,7 +355,9 @@ static int run_on_mount(const struct ctl *ctl, const struct command *command)
     if (needs_a_member(ctl, command) && status_file_of_client(ctl))
         return ctl_fail(CTL_FAILED, "%s: %s is a client's mount; run this on a member",
                         command->name, ctl->mount);
-    int status = run(ctl);
+    int status = catch_up(ctl, run);
+    if (status == CTL_DONE)
+        status = run(ctl);
     bool of_keys =
         run == ctl_get || run == ctl_put || run == ctl_rm || run == ctl_txn || run == ctl_sync;
     return status == CTL_NO_QUORUM && of_keys ? status_file_explain_outage(ctl) : status;

@@ -6,7 +6,6 @@
  * Signals are deferred meanwhile, so that an interrupted copy is removed. Only its owner may read
  * it, because it holds every user's files.
  */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -17,7 +16,6 @@
 
 #include "access/facts.h"
 #include "access/json.h"
-#include "access/txn_client.h"
 #include "ctl/ctl.h"
 #include "ctl/signals.h"
 #include "ctl/streams.h"
@@ -118,36 +116,6 @@ static int store(int snapshot, const char *path)
     return error ? error : sync_parent(path);
 }
 
-static bool can_list(const char *path)
-{
-    DIR *dir = opendir(path);
-    errno = 0;
-    bool listed = dir && (readdir(dir) || errno == 0);
-    if (dir)
-        closedir(dir);
-    return listed;
-}
-
-/*
- * Waits until this node has applied every completed write, so that the backup has them too. A
- * daemon that lacks the transaction for that never falls back, so a listing will do there.
- */
-static bool catch_up(const struct ctl *ctl)
-{
-    int root = open(ctl->mount, O_PATH | O_CLOEXEC);
-    int status = root < 0 ? -errno : txn_barrier(root);
-    if (root >= 0)
-        close(root);
-    bool is_unsupported = status == -ENOENT || status == -EINVAL || status == -EOPNOTSUPP;
-    if (status == 0 || (is_unsupported && can_list(ctl->mount)))
-        return true;
-    fprintf(stderr, "raftfsctl: %s: the backup holds this node's replica, which may be stale\n",
-            status == -ETIMEDOUT || status == -EROFS || is_unsupported
-                ? "no quorum, or this node is still catching up"
-                : strerror(-status));
-    return false;
-}
-
 /* Also under a name such as /dev/stdout. */
 static bool is_standard_output(const char *path)
 {
@@ -176,7 +144,7 @@ int ctl_backup(const struct ctl *ctl)
         return ctl_fail(
             CTL_USAGE,
             "not writing a binary backup to a terminal: name a file, or redirect the output");
-    bool is_current = catch_up(ctl);
+    bool is_current = !ctl_warn_if_stale(ctl, ctl_barrier(ctl));
     int status = ctl_take_snapshot(ctl, &facts);
     if (status != CTL_DONE)
         return status;

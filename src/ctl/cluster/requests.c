@@ -20,7 +20,7 @@ int ctl_lead(const struct ctl *ctl)
 
 int ctl_take_snapshot(const struct ctl *ctl, struct facts *facts)
 {
-    int status = ctl_admin_request(ctl, ".raft/snapshot", "now", "take a snapshot");
+    int status = ctl_admin_request(ctl, ".raft/snapshot", "stale", "take a snapshot");
     if (status != CTL_DONE)
         return status;
     int fd = ctl_open(ctl, ".raft/snapshot", O_RDONLY);

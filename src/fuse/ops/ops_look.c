@@ -150,7 +150,7 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (special == 0) {
         fuse_reply_entry(req, &entry);
     } else if (special < 0) {
-        fuse_reply_err(req, -special);
+        special_fail_lookup(req, parent, name, special);
     } else {
         struct request *r = request_new(req, parent);
         if (!request_set_name(r, name))

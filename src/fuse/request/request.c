@@ -251,6 +251,17 @@ void request_confirm(struct request *r, request_fn *then)
     request_barrier(r, (struct backend_barrier){.need_quorum = true}, then);
 }
 
+void request_try_confirm(struct request *r, request_fn *then, request_fn *otherwise)
+{
+    const struct backend *backend = r->mount->backend;
+    if (backend->has_leader(backend->ctx)) {
+        r->unreached = otherwise;
+        request_confirm(r, then);
+    } else {
+        otherwise(r);
+    }
+}
+
 static void refuse_without_quorum(struct request *r)
 {
     request_reply(r, -EROFS);

@@ -183,6 +183,9 @@ void request_look(struct request *r, request_fn *then);
 /* The same, but a quorum confirms it also with consistency=local. */
 void request_confirm(struct request *r, request_fn *then);
 
+/* For what needs no quorum: `otherwise` runs if that times out, and at once without a leader. */
+void request_try_confirm(struct request *r, request_fn *then, request_fn *otherwise);
+
 /*
  * For a change that needs this feature level, and that no lookup precedes. A replica below the
  * level may only be lagging, as on a node that has just joined, so it catches up before `then`

@@ -49,6 +49,9 @@
 int special_lookup(struct mount *m, uint64_t parent, const char *name,
                    struct fuse_entry_param *entry);
 
+/* Replies with that error. An unknown member may have just joined, so a barrier is tried first. */
+void special_fail_lookup(fuse_req_t req, uint64_t dir, const char *name, int status);
+
 /* -ESTALE: a member that is none any more. */
 int special_getattr(struct mount *m, uint64_t nodeid, struct stat *stat);
 

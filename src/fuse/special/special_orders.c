@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/report.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special_state.h"
 
@@ -84,11 +85,22 @@ static void send_order(struct request *r)
     backend->order(backend->ctx, r->order);
 }
 
-/* A new member has no replica to take a snapshot of until it has applied an entry. */
-static bool needs_first_entry(const struct mount *m, const struct backend_order *order)
+static void send_stale_order(struct request *r)
 {
-    return order->kind == BACKEND_ORDER_SNAPSHOT && !m->backend->is_client &&
-           store_applied_index(m->store) == 0;
+    report_warn("no quorum, or still catching up: the requested snapshot may be stale");
+    send_order(r);
+}
+
+/* A new member has no replica to take a snapshot of until it has applied an entry. */
+static void order_snapshot(struct request *r)
+{
+    char text[sizeof("stale")];
+    if (store_applied_index(r->store) == 0)
+        request_confirm(r, send_order);
+    else if (copy_text(r, text, sizeof(text)) && strcasecmp(text, "stale") == 0)
+        send_order(r);
+    else
+        request_try_confirm(r, send_order, send_stale_order);
 }
 
 void special_write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
@@ -104,10 +116,32 @@ void special_write_order(fuse_req_t req, uint64_t nodeid, const char *data, size
     op->order.why = file->refusal; /* the write keeps the file open */
     if (status < 0)
         request_reply(r, status);
-    else if (needs_first_entry(r->mount, &op->order))
-        request_confirm(r, send_order);
+    else if (op->order.kind == BACKEND_ORDER_SNAPSHOT && !r->mount->backend->is_client)
+        order_snapshot(r);
     else
         send_order(r);
+}
+
+static void reply_member(struct request *r)
+{
+    struct fuse_entry_param entry;
+    int status = special_lookup(r->mount, r->nodeid, r->name, &entry);
+    if (status == 0)
+        request_reply_entry(r, &entry);
+    else
+        request_reply(r, status);
+}
+
+void special_fail_lookup(fuse_req_t req, uint64_t dir, const char *name, int status)
+{
+    const struct mount *m = fuse_req_userdata(req);
+    if (dir != SPECIAL_MEMBERS_DIR || m->backend->is_client) {
+        fuse_reply_err(req, -status);
+        return;
+    }
+    struct request *r = request_new(req, dir);
+    if (request_set_name(r, name))
+        request_try_confirm(r, reply_member, reply_member);
 }
 
 void special_unlink(fuse_req_t req, uint64_t dir, const char *name)
