@@ -11,6 +11,7 @@
 #include "fuse/epoch.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/kept.h"
+#include "fuse/lock/lock_owner.h"
 #include "fuse/lock/lock_request.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
@@ -170,7 +171,7 @@ static void revoke_handle(struct handle *handle)
         return;
     struct handle *revoked = handle_reopen_revoked(&was);
     fence_lose(revoked);
-    fence_record(revoked);
+    lock_owner_record(revoked);
 }
 
 static bool uses_inodes(const struct mount *m)

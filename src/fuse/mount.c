@@ -29,7 +29,6 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/listings.h"
-#include "fuse/file/stream.h"
 #include "fuse/guard.h"
 #include "fuse/inotify/answers.h"
 #include "fuse/keeper/ledger.h"
@@ -339,10 +338,8 @@ static void leave(struct mount *m)
     deferred_commit_creations(m);
     if (m->running == 1)
         retained_commit_all(m);
-    if (m->running == 1) {
-        stream_close_all(m);
+    if (m->running == 1)
         rewrite_end_all(m);
-    }
     if (m->running == 1)
         held_locks_end_all(m);
     m->running--;

@@ -11,9 +11,6 @@
 #include "fuse/request/request.h"
 #include "store/apply/permit.h"
 
-/* Marks a retried walk that has ended at a directory; no number of the tree has this bit. */
-#define ONLY_ITSELF NODEID_SPECIAL
-
 /* The stages of a record in mount->rewalks, above its index. With none, ESTALE was replied. */
 #define REWALK_FOUND  (UINT64_C(1) << 62) /* a LOOKUP has found the inode since */
 #define REWALK_OPENED (UINT64_C(1) << 63) /* and it was opened */
@@ -166,7 +163,7 @@ void revocation_looked_up(struct request *r)
     else /* no GETATTR may have followed an earlier one */
         (void)walk_take(&m->refused, walker_to(r, r->result.attr.ino));
     if ((r->result.number & LOOKUP_DEAD_END) && walk_take(&m->retried, request_walker(r)))
-        walk_note(&m->retried, request_walker(r), r->result.attr.ino | ONLY_ITSELF);
+        walk_note(&m->retried, request_walker(r), r->result.attr.ino | REQUEST_ONLY_ITSELF);
 }
 
 bool revocation_refuses(struct request *r)
@@ -207,14 +204,6 @@ int revocation_check_open(const struct request *r, const struct store_attr *attr
 {
     const bool checks = r->rechecks || r->nodeid == STORE_ROOT_INO || is_recent(r->mount);
     return checks ? check_access(r, attr, want) : 0;
-}
-
-uint64_t revocation_take_stale(struct request *r)
-{
-    uint64_t stale = walk_take(&r->mount->retried, request_walker(r));
-    if (stale & ONLY_ITSELF)
-        return stale == (r->nodeid | ONLY_ITSELF) ? r->nodeid : 0;
-    return stale;
 }
 
 /* Whether a revocation may have come after the replica was at this index. */

@@ -90,13 +90,7 @@ bool revocation_check_getattr(struct request *r);
 /* The end of their query: 0, -EACCES or -EAGAIN. `want` is a sum of permit_want. */
 int revocation_check_open(const struct request *r, const struct store_attr *attr, unsigned want);
 
-/*
- * The nodeid for which the caller was last told ESTALE, or 0; forgets it. The kernel walks a path
- * again only once, so a second ESTALE would reach the program.
- */
-uint64_t revocation_take_stale(struct request *r);
-
-/* Whether OPEN or OPENDIR has to fail with ESTALE; `retried` is from revocation_take_stale(). */
+/* Whether OPEN or OPENDIR has to fail with ESTALE; `retried` is from request_take_stale(). */
 bool revocation_is_unchecked(struct request *r, uint64_t retried);
 
 /* OPEN asks for the attributes, and has got them: 0 or -ESTALE. */

@@ -100,7 +100,8 @@ static void remove_and_free(struct deferred *d)
 
 static void close_handle(struct handle *handle)
 {
-    stream_close(handle);
+    if (stream_close(handle))
+        rewrite_request_end(handle->inode);
     rewrite_end(handle);
     handle_close(handle);
 }

@@ -40,7 +40,7 @@ bool kept_may_mislead(struct request *r)
     uint32_t mode = store_orphan_mode(r->mount->store, r->ino);
     bool may_be_open =
         S_ISREG(mode) ? inode_find(r->mount, r->ino) != NULL : mode && !S_ISLNK(mode);
-    return !may_be_open && !revocation_take_stale(r);
+    return !may_be_open && !request_take_stale(r);
 }
 
 /* ---- Releasing, which may wait for a disk ---- */

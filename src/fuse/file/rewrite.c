@@ -13,6 +13,7 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
 #include "fuse/file/readers.h"
+#include "fuse/file/stream.h"
 
 /* Time is counted in ticks, so that a daemon that was stopped or starved blames no writer. */
 enum { TICK_MS = 50, IDLE_MS = 250, GUESSED_IDLE_MS = 1000, LONGEST_MS = 2000, CHAIN_MS = 1000 };
@@ -28,11 +29,6 @@ bool rewrite_by_flags(int flags, bool created)
 {
     bool exclusive = created && (flags & O_EXCL) && (flags & O_ACCMODE) == O_WRONLY;
     return !(flags & O_APPEND) && ((flags & O_TRUNC) || exclusive);
-}
-
-bool rewrite_is_enabled(const struct mount *m)
-{
-    return store_level(m->store) >= LEVEL_REWRITES;
 }
 
 /* ---- This node's turn ---- */
@@ -258,8 +254,15 @@ void rewrite_request_end(struct inode *inode)
     end_unused_claim(inode);
 }
 
+/* Without a leader, reporting a close would only delay the exit: the lease or the session does. */
 void rewrite_end_all(struct mount *m)
 {
+    bool has_leader = m->backend->has_leader(m->backend->ctx);
+    list_for_each_entry (struct handle, handle, &m->handles, of_mount) {
+        handle->owes_close = handle->owes_close && has_leader;
+        if (stream_close(handle))
+            rewrite_request_end(handle->inode);
+    }
     list_for_each (link, &m->rewriters)
         rewrite_end(list_entry(link, struct handle, rewriter.of_mount));
 }
@@ -343,12 +346,6 @@ void rewrite_reserved(struct handle *handle)
     handle->rewriter.claiming--;
     handle->inode->claimed = true;
     rewrite_step(&handle->rewriter.state, REWRITE_ON_CLAIM);
-}
-
-void rewrite_mark_orphan(struct handle *handle)
-{
-    handle->inode->orphan_marked = true;
-    store_orphan_mark(handle->mount->store, handle_ino(handle), true);
 }
 
 static bool is_same_writer(const struct rewriter *a, const struct rewriter *b)

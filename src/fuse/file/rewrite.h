@@ -90,9 +90,6 @@ struct rewriter {
 /* Whether a handle with these open(2) flags is a rewrite; `created`: by CREATE. */
 bool rewrite_by_flags(int flags, bool created);
 
-/* Whether the cluster's feature level has marks, so that readers wait. */
-bool rewrite_is_enabled(const struct mount *m);
-
 /*
  * OPEN of a rewrite. True: it waits for this node's turn, and resumes at `again`; or it has failed
  * because the mount goes. No write could follow then, and transactions that all got the turn at
@@ -146,9 +143,6 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
 void rewrite_reserve(struct handle *handle, struct command *command);
 void rewrite_reserved(struct handle *handle);
 
-/* The handle's claiming command goes to an orphan instead, which only this node's readers see. */
-void rewrite_mark_orphan(struct handle *handle);
-
 /* After REWRITES_QUEUED: resumes `waiter` when it is time to try again, perhaps at once. */
 void rewrite_await_turn(struct handle *handle, struct waiter *waiter);
 
@@ -166,7 +160,7 @@ void rewrite_end(struct handle *handle);
 /* Has an end sent although there may be no claim: at once, or when the running rewrite ends. */
 void rewrite_request_end(struct inode *inode);
 
-/* Called at unmount. */
+/* Called at unmount. Also closes the streams (stream.h). */
 void rewrite_end_all(struct mount *m);
 
 /* For a test: all that run now end by time, at their next tick. */

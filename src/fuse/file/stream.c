@@ -40,22 +40,10 @@ uint64_t stream_end_number(struct inode *inode, uint64_t lingering)
     return m->claim_counter | (closed ? REWRITES_STILL_OPEN : REWRITES_EARLY);
 }
 
-void stream_close(struct handle *handle)
+bool stream_close(struct handle *handle)
 {
     bool reports = handle->owes_close && is_enabled(handle->mount);
     handle->owes_close = false;
-    if (!reports)
-        return;
-    handle->inode->has_unreported_close = true;
-    rewrite_request_end(handle->inode);
-}
-
-/* Without a leader an end would only delay the exit: the lease or the session ends the stream. */
-void stream_close_all(struct mount *m)
-{
-    bool has_leader = m->backend->has_leader(m->backend->ctx);
-    list_for_each_entry (struct handle, handle, &m->handles, of_mount) {
-        handle->owes_close = handle->owes_close && has_leader;
-        stream_close(handle);
-    }
+    handle->inode->has_unreported_close |= reports;
+    return reports;
 }

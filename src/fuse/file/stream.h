@@ -18,12 +18,12 @@
 #ifndef RAFTFS_FUSE_FILE_STREAM_H
 #define RAFTFS_FUSE_FILE_STREAM_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct command;
 struct handle;
 struct inode;
-struct mount;
 
 /* `command` is about to be sent for `handle`, which may be NULL. */
 void stream_flag_change(const struct handle *handle, struct command *command);
@@ -31,10 +31,7 @@ void stream_flag_change(const struct handle *handle, struct command *command);
 /* The number, with flags, of an end that starts now. It replaces `lingering`, unless that is 0. */
 uint64_t stream_end_number(struct inode *inode, uint64_t lingering);
 
-/* Before the handle's last rewrite_end(). */
-void stream_close(struct handle *handle);
-
-/* Called at unmount, before rewrite_end_all(). */
-void stream_close_all(struct mount *m);
+/* Before the handle's last rewrite_end(). True: the caller must request an end. */
+bool stream_close(struct handle *handle);
 
 #endif

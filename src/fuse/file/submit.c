@@ -47,6 +47,13 @@ static void supersede(const struct submission *s, const struct store_result *res
         s->mount->hooks->supersede(s->mount, &change, result);
 }
 
+/* The handle's claiming command goes to an orphan instead, which only this node's readers see. */
+static void mark_orphan(struct handle *handle)
+{
+    handle->inode->orphan_marked = true;
+    store_orphan_mark(handle->mount->store, handle_ino(handle), true);
+}
+
 static void leave_flight(struct submit_pause *pause)
 {
     struct waiter *waiter = pause->waiter;
@@ -145,7 +152,7 @@ static void send_to_orphan(struct submission *s)
         list_push_back(&handle->inode->orphan_changes, &s->orphan.link);
     }
     if (s->claims)
-        rewrite_mark_orphan(handle);
+        mark_orphan(handle);
     if (!handle || first_orphan_change(handle->inode) == s)
         run_on_orphan(s);
 }

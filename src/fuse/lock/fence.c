@@ -10,6 +10,7 @@
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/lock_owner.h"
 #include "fuse/lock/lock_record.h"
 #include "fuse/lock/lost_descriptors.h"
 #include "fuse/lock/survivors.h"
@@ -36,7 +37,7 @@ void fence_open(struct mount *m)
     m->fence.survivors = survivors_load(m->mountpoint);
     m->fence.has_survivors = m->fence.survivors != NULL;
     list_for_each_entry (struct handle, h, &m->handles, of_mount)
-        fence_record(h);
+        lock_owner_record(h);
 }
 
 void fence_close(struct fence *fence)
@@ -46,28 +47,6 @@ void fence_close(struct fence *fence)
     while (list_pop_front(&fence->lost))
         continue;
     fence_init(fence);
-}
-
-void fence_record(struct handle *handle)
-{
-    struct lock_record *record = handle->mount->fence.record;
-    bool belongs =
-        handle->lost || (held_locks_any_through(handle) && !nodeid_is_own(handle->nodeid));
-    handle->is_locked = belongs;
-    handle_record(handle);
-    if (!record || belongs == (handle->record_slot != 0))
-        return;
-    if (belongs) {
-        const struct lock_record_entry entry = {.nodeid = handle->nodeid,
-                                                .ino = nodeid_tree(handle->nodeid) |
-                                                       handle_ino(handle),
-                                                .access = handle->flags & O_ACCMODE,
-                                                .opener = handle->opener};
-        handle->record_slot = lock_record_add(record, &entry);
-    } else {
-        lock_record_remove(record, handle->record_slot);
-        handle->record_slot = 0;
-    }
 }
 
 void fence_lose(struct handle *handle)
@@ -86,7 +65,7 @@ void fence_release(struct handle *handle)
     handle->fenced = handle->fenced || handle->lost; /* its deferred change outlives it */
     handle->lost = false;
     handle->released = true;
-    fence_record(handle);
+    lock_owner_record(handle);
 }
 
 bool fence_file_is_lost(const struct handle *handle)

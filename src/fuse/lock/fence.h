@@ -61,9 +61,6 @@ void fence_open(struct mount *m);
 /* Before the handles are closed, so that their holders stay recorded for the next daemon. */
 void fence_close(struct fence *fence);
 
-/* The handle may have got its first lock, or given up its last: updates the lock record. */
-void fence_record(struct handle *handle);
-
 /* Calls `done`, at once or later, with 0 or -EIO. */
 void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),
                  void *ctx);

@@ -129,33 +129,6 @@ void held_locks_release_lost(struct inode *inode)
 
 /* ---- Locking ---- */
 
-bool held_locks_are_queued(const struct mount *m, uint64_t ino)
-{
-    return !node_locks_are_used(m, ino) && store_level(m->store) >= LEVEL_LOCK_QUEUES;
-}
-
-bool held_locks_has_any(const struct lock_request *l)
-{
-    const struct lock_owner *o = *lock_owner_of(l);
-    return o && lock_owner_holds(o);
-}
-
-bool held_locks_through(const struct handle *handle)
-{
-    const struct lock_owner *o = handle->inode->locks;
-    while (o && !(o->handle == handle && o->replicated))
-        o = o->next;
-    return o != NULL;
-}
-
-bool held_locks_any_through(const struct handle *handle)
-{
-    const struct lock_owner *o = handle->inode->locks;
-    while (o && !(o->handle == handle && lock_owner_holds(o)))
-        o = o->next;
-    return o != NULL;
-}
-
 void held_locks_expect(struct lock_request *l)
 {
     struct lock_owner **at = lock_owner_of(l);

@@ -60,18 +60,6 @@ static inline uint64_t held_locks_lease(const struct held_locks *locks)
 
 /* ---- Locking ---- */
 
-/* Whether waiters for this file are queued in the cluster. */
-bool held_locks_are_queued(const struct mount *m, uint64_t ino);
-
-/* Whether the owner of l->lock holds anything of that file. */
-bool held_locks_has_any(const struct lock_request *l);
-
-/* Whether a lock is held in the cluster through this handle. */
-bool held_locks_through(const struct handle *handle);
-
-/* Likewise, or in this node's table. */
-bool held_locks_any_through(const struct handle *handle);
-
 /* l->lock is about to be asked for; held_locks_grant() or held_locks_fail() follows. */
 void held_locks_expect(struct lock_request *l);
 

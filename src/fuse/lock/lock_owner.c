@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/memory.h"
+#include "fuse/lock/lock_record.h"
 #include "fuse/lock/lock_request.h"
 
 struct lock_owner **lock_owner_find(struct inode *inode, uint64_t owner, bool whole)
@@ -34,9 +35,9 @@ void lock_owner_set_handle(struct lock_owner *o, struct handle *handle)
     struct handle *before = o->handle;
     o->handle = handle;
     if (before && before != handle)
-        fence_record(before);
+        lock_owner_record(before);
     if (handle)
-        fence_record(handle);
+        lock_owner_record(handle);
 }
 
 void lock_owner_clear(struct mount *m, struct lock_owner **at)
@@ -67,4 +68,48 @@ struct command lock_owner_unlock_all(const struct inode *inode, const struct loc
                             .ino = inode->link.key,
                             .owner = o->owner,
                             .size = INT64_MAX};
+}
+
+bool lock_owner_has_any(const struct lock_request *l)
+{
+    const struct lock_owner *o = *lock_owner_of(l);
+    return o && lock_owner_holds(o);
+}
+
+bool lock_owner_through(const struct handle *handle)
+{
+    const struct lock_owner *o = handle->inode->locks;
+    while (o && !(o->handle == handle && o->replicated))
+        o = o->next;
+    return o != NULL;
+}
+
+bool lock_owner_any_through(const struct handle *handle)
+{
+    const struct lock_owner *o = handle->inode->locks;
+    while (o && !(o->handle == handle && lock_owner_holds(o)))
+        o = o->next;
+    return o != NULL;
+}
+
+void lock_owner_record(struct handle *handle)
+{
+    struct lock_record *record = handle->mount->fence.record;
+    bool belongs =
+        handle->lost || (lock_owner_any_through(handle) && !nodeid_is_own(handle->nodeid));
+    handle->is_locked = belongs;
+    handle_record(handle);
+    if (!record || belongs == (handle->record_slot != 0))
+        return;
+    if (belongs) {
+        const struct lock_record_entry entry = {.nodeid = handle->nodeid,
+                                                .ino = nodeid_tree(handle->nodeid) |
+                                                       handle_ino(handle),
+                                                .access = handle->flags & O_ACCMODE,
+                                                .opener = handle->opener};
+        handle->record_slot = lock_record_add(record, &entry);
+    } else {
+        lock_record_remove(record, handle->record_slot);
+        handle->record_slot = 0;
+    }
 }

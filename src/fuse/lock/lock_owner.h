@@ -53,4 +53,16 @@ void lock_owner_clear(struct mount *m, struct lock_owner **at);
 /* UNLOCK for all that the owner has of the inode. */
 struct command lock_owner_unlock_all(const struct inode *inode, const struct lock_owner *o);
 
+/* Whether the owner of l->lock holds anything of that file. */
+bool lock_owner_has_any(const struct lock_request *l);
+
+/* Whether a lock is held in the cluster through this handle. */
+bool lock_owner_through(const struct handle *handle);
+
+/* Likewise, or in this node's table. */
+bool lock_owner_any_through(const struct handle *handle);
+
+/* The handle may have got its first lock, or given up its last: updates the lock record. */
+void lock_owner_record(struct handle *handle);
+
 #endif

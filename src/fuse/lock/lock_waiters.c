@@ -2,6 +2,9 @@
 #include "fuse/lock/lock_waiters.h"
 
 #include "base/memory.h"
+#include "formats/level.h"
+#include "fuse/lock/lock_owner.h"
+#include "fuse/lock/node_locks.h"
 
 enum { STALLED_S = 5 };
 
@@ -73,7 +76,7 @@ static bool is_in_vain(const struct lock_request *l, const struct lock_request *
     const struct command *a = &first->lock, *b = &l->lock;
     return a->ino == b->ino && (a->mode & b->mode & COMMAND_LOCK_EXCLUSIVE) &&
            (a->mode & COMMAND_LOCK_WHOLE) == (b->mode & COMMAND_LOCK_WHOLE) &&
-           b->offset <= a->offset && a->size <= b->size && !held_locks_has_any(l);
+           b->offset <= a->offset && a->size <= b->size && !lock_owner_has_any(l);
 }
 
 static void resume(struct mount *m, uint64_t ino, bool in_vain_too)
@@ -95,7 +98,7 @@ static void resume(struct mount *m, uint64_t ino, bool in_vain_too)
 /* Where there is a queue, every waiter is to take its place in it. */
 void lock_waiters_resume(struct mount *m, uint64_t ino)
 {
-    resume(m, ino, held_locks_are_queued(m, ino));
+    resume(m, ino, lock_waiters_are_queued(m, ino));
 }
 
 void lock_waiters_resume_rest(struct mount *m, uint64_t ino)
@@ -190,4 +193,9 @@ static void on_second(struct timer *timer)
         timer_start(&m->timers, timer, TIMER_1_S);
     if (stalled && m->backend->has_leader(m->backend->ctx))
         ask_about_stalled(m, stalled);
+}
+
+bool lock_waiters_are_queued(const struct mount *m, uint64_t ino)
+{
+    return !node_locks_are_used(m, ino) && store_level(m->store) >= LEVEL_LOCK_QUEUES;
 }

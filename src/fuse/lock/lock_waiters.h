@@ -36,4 +36,7 @@ void lock_waiters_resume_rest(struct mount *m, uint64_t ino);
 /* Turns may have been missed, or places lost: resumes every waiter. */
 void lock_waiters_resume_all(struct mount *m);
 
+/* Whether waiters for this file are queued in the cluster. */
+bool lock_waiters_are_queued(const struct mount *m, uint64_t ino);
+
 #endif

@@ -6,6 +6,7 @@
 #include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/findings.h"
+#include "fuse/lock/lock_owner.h"
 #include "fuse/lock/survivors.h"
 
 /* ---- What the mount knows ---- */
@@ -38,7 +39,7 @@ static void add_files(struct array *files, const struct inode *inode)
                                    .access = h->flags & O_ACCMODE,
                                    .opener = handle_opener(h),
                                    .lost = h->lost,
-                                   .locked = held_locks_through(h)};
+                                   .locked = lock_owner_through(h)};
 }
 
 static const struct handle *first_lost(const struct inode *inode)

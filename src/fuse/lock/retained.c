@@ -9,6 +9,7 @@
 #include "base/report.h"
 #include "fuse/cache/coherence.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/lock_owner.h"
 #include "fuse/lock/overlay.h"
 
 enum { ROUND_COMMANDS = 32, LONGEST_RETRY_S = 16 };
@@ -90,7 +91,7 @@ static bool may_have_mapping(const struct handle *h)
  */
 static bool relies_on_bytes(const struct handle *h)
 {
-    return (h->has_unlocked_retained && !h->released) || held_locks_any_through(h) ||
+    return (h->has_unlocked_retained && !h->released) || lock_owner_any_through(h) ||
            (h->inode->shared_memory && may_have_mapping(h) && !h->flushed);
 }
 
@@ -101,7 +102,7 @@ static void drop(struct inode *inode, const char *why)
     list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
         if (!m->leaving && relies_on_bytes(h)) { /* else the next daemon fences them */
             fence_lose(h);
-            fence_record(h);
+            lock_owner_record(h);
             fenced++;
         }
     }
@@ -166,7 +167,7 @@ static bool may_undo_stores_of_holder(const struct inode *inode)
 {
     bool is_locked = false, is_mapped = false;
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode) {
-        is_locked = is_locked || held_locks_any_through(h);
+        is_locked = is_locked || lock_owner_any_through(h);
         is_mapped = is_mapped || may_have_mapping(h);
     }
     return is_locked && is_mapped;

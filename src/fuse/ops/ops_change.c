@@ -134,7 +134,7 @@ static void linked(struct request *r, int status, const struct store_result *res
 {
     bool removed =
         status == -ESTALE && store_is_orphan(r->mount->store, inode_resolve(r->mount, r->ino));
-    made(r, removed && revocation_take_stale(r) ? -ENOENT : status, result);
+    made(r, removed && request_take_stale(r) ? -ENOENT : status, result);
 }
 
 /* r->ino is what the kernel calls the file, which a creation that is waited for may change. */

@@ -48,7 +48,7 @@ static int opendir_query(const struct request *r, struct query_result *result)
 static void reply_opendir(struct request *r)
 {
     if (r->status == 0 && r->nodeid != STORE_ROOT_INO &&
-        revocation_is_unchecked(r, revocation_take_stale(r)))
+        revocation_is_unchecked(r, request_take_stale(r)))
         r->status = -ESTALE;
     if (r->status < 0)
         request_reply(r, r->status);

@@ -36,6 +36,7 @@
 #include "fuse/lock/delivery.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/interrupted_waits.h"
+#include "fuse/lock/lock_owner.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/lock/node_locks.h"
 #include "fuse/nodeid.h"
@@ -181,7 +182,7 @@ static void ask_all(struct request *r)
         return;
     }
     if ((l->lock.mode & COMMAND_LOCK_WAITS) && !l->lock.ticket &&
-        held_locks_are_queued(m, l->lock.ino)) {
+        lock_waiters_are_queued(m, l->lock.ino)) {
         l->lock.place = interrupted_waits_take(l);
         l->lock.op = l->lock.place ? COMMAND_RESUME_WAIT : COMMAND_AWAIT_LOCK;
         l->lock.ticket = ++m->locks.ticket;
@@ -229,7 +230,7 @@ static bool may_weaken(const struct lock_request *l)
 /* flock(2) releases the old lock first, also for a stronger one. */
 static bool follows_retained(const struct lock_request *l)
 {
-    return (may_weaken(l) || (l->lock.mode & COMMAND_LOCK_WHOLE)) && held_locks_has_any(l) &&
+    return (may_weaken(l) || (l->lock.mode & COMMAND_LOCK_WHOLE)) && lock_owner_has_any(l) &&
            !l->request.handle->inode->shared_memory;
 }
 
@@ -281,7 +282,7 @@ static void begin(struct request *r)
     rewrite_end(handle);
     l->lock.ino = handle->inode->link.key;
     l->horizon = deferred_horizon(r->mount);
-    if (!held_locks_has_any(l))
+    if (!lock_owner_has_any(l))
         lock_or_unlock(r);
     else if (may_weaken(l))
         held_locks_mark_changes(l, on_marked);
@@ -416,7 +417,7 @@ void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, stru
         find_lock(r);
     } else if (r->handle->lost) {
         request_reply(r, -EIO);
-    } else if (held_locks_through(r->handle)) {
+    } else if (lock_owner_through(r->handle)) {
         begin_check(r);
     } else {
         request_look(r, find_lock);

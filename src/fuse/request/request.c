@@ -350,6 +350,14 @@ void request_note_rewalk(struct mount *m, pid_t caller, uint64_t nodeid)
     walk_note(&m->retried_at, request_walker_of(caller), store_applied_index(m->store));
 }
 
+uint64_t request_take_stale(struct request *r)
+{
+    uint64_t stale = walk_take(&r->mount->retried, request_walker(r));
+    if (stale & REQUEST_ONLY_ITSELF)
+        return stale == (r->nodeid | REQUEST_ONLY_ITSELF) ? r->nodeid : 0;
+    return stale;
+}
+
 static void note_stale(const struct request *r)
 {
     struct mount *m = r->mount;

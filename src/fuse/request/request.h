@@ -265,6 +265,15 @@ void request_reply_ioctl(struct request *r);
  */
 void request_note_rewalk(struct mount *m, pid_t caller, uint64_t nodeid);
 
+/* Marks a retried walk that has ended at a directory; no number of the tree has this bit. */
+#define REQUEST_ONLY_ITSELF NODEID_SPECIAL
+
+/*
+ * The nodeid for which the caller was last told ESTALE, or 0; forgets it. The kernel walks a path
+ * again only once, so a second ESTALE would reach the program.
+ */
+uint64_t request_take_stale(struct request *r);
+
 /* Frees it without a reply, which is left to the successor. */
 void request_drop(struct request *r);
 

@@ -12,7 +12,7 @@
 #include "fuse/mount_state.h"
 #include "fuse/request/request.h"
 #include "fuse/request/share.h"
-#include "fuse/special/special.h"
+#include "fuse/special/special_state.h"
 #include "store/apply/permit.h"
 
 enum {

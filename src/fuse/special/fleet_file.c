@@ -20,7 +20,7 @@ static int list_query(const struct request *r, struct query_result *result)
 static void reply_opened(struct request *r)
 {
     const struct buf *text = r->status == 0 ? r->result.value : NULL;
-    special_reply_list(r, text ? (const char *)text->data : "", text ? text->bytes : 0);
+    special_reply_text(r, text ? (const char *)text->data : "", text ? text->bytes : 0);
 }
 
 static void list(struct request *r)

@@ -35,6 +35,17 @@ static inline bool history_files_has(uint64_t nodeid)
     return nodeid_is_special(nodeid) && (nodeid & HISTORY_FILES_MARK);
 }
 
+struct history_name {
+    uint64_t nodeid;
+    size_t text_bytes; /* of a file that has been opened, plus one */
+    const char *file;  /* its name after the @, stored after `path`; "" for a directory */
+    char path[];
+};
+
+/* NULL: another name has displaced it. */
+struct history_name *history_name_find(const struct mount *m, uint64_t nodeid);
+bool history_name_parse(const char *file, struct history_query *query);
+
 /* 0 or a negative errno. */
 int history_files_lookup(struct mount *m, uint64_t parent, const char *name, uint64_t *nodeid);
 

@@ -87,7 +87,7 @@ static void on_listed(struct request *r)
     struct array text = {0};
     if (r->status == 0)
         finish_draft(r->mount->backend, r->result.value, &text);
-    special_reply_list(r, text.data, text.bytes);
+    special_reply_text(r, text.data, text.bytes);
     array_free(&text);
 }
 

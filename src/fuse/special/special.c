@@ -12,7 +12,6 @@
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
-#include "fuse/special/fleet_file.h"
 #include "fuse/special/history_files.h"
 #include "fuse/special/special_state.h"
 #include "fuse/special/txn_file.h"
@@ -114,7 +113,7 @@ int special_open(fuse_req_t req, uint64_t nodeid, int flags, struct handle **out
     return status < 0 ? status : open_file(req, nodeid, flags, "", out);
 }
 
-void special_reply_list(struct request *r, const char *text, size_t bytes)
+void special_reply_text(struct request *r, const char *text, size_t bytes)
 {
     struct handle *handle;
     if (r->status == 0)
@@ -165,11 +164,6 @@ void special_close(struct handle *handle)
     handle_close(handle);
 }
 
-const struct command_caller *special_opener(const struct handle *handle)
-{
-    return &handle->special->opener;
-}
-
 size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *out)
 {
     struct special_file *file = handle->special;
@@ -190,35 +184,6 @@ void special_adjust_size(const struct handle *handle, struct stat *stat)
 {
     if ((off_t)handle->special->text_bytes > stat->st_size)
         stat->st_size = (off_t)handle->special->text_bytes;
-}
-
-/* ---- Writing ---- */
-
-/* The kernel keeps the error with the inode, and reports it to the next writer. */
-static void refuse_writeback(fuse_req_t req, uint64_t nodeid)
-{
-    special_retire_txn_nodeid(fuse_req_userdata(req), nodeid);
-    fuse_reply_err(req, EINVAL);
-}
-
-void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
-                   const struct fuse_file_info *fi)
-{
-    if (fi->writepage)
-        refuse_writeback(req, nodeid);
-    else if (special_is_txn(nodeid))
-        txn_file_write(req, data, bytes, fi);
-    else if (special_is_list(nodeid))
-        fleet_file_write(req, nodeid, data, bytes, fi);
-    else if (history_files_has(nodeid))
-        history_files_write(req, nodeid, bytes, fi);
-    else
-        special_write_order(req, nodeid, data, bytes, fi);
-}
-
-int special_truncate(struct mount *m, uint64_t nodeid, struct stat *stat)
-{
-    return special_is_writable(nodeid) ? special_getattr(m, nodeid, stat) : -EACCES;
 }
 
 /* ---- A restart in place ---- */

@@ -63,9 +63,6 @@ void special_close(struct handle *handle);
 int special_create(fuse_req_t req, uint64_t parent, const char *name, int flags,
                    struct handle **out, struct fuse_entry_param *entry);
 
-/* Of .raft/txn or an event file: no request on it has more rights (caller/credentials.h). */
-const struct command_caller *special_opener(const struct handle *handle);
-
 /* A copy of up to `bytes` bytes at `offset` into `out`; returns their number. */
 size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *out);
 
@@ -95,9 +92,9 @@ bool special_is_txn(uint64_t nodeid);
 bool special_is_list(uint64_t nodeid);
 void special_set_text(struct handle *handle, const char *text, size_t bytes);
 
-/* Replies to the open of a list: with r->status if that is an error, else with this text. */
+/* Replies to an open: with r->status if that is an error, else with this text. */
 struct request;
-void special_reply_list(struct request *r, const char *text, size_t bytes);
+void special_reply_text(struct request *r, const char *text, size_t bytes);
 
 /* .raft/events@INDEX, and the index; SPECIAL_EVENTS_NOW is that of .raft/events. */
 #define SPECIAL_EVENTS_NOW (((uint64_t)1 << 48) - 1)

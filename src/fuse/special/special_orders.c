@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * special_orders.c - turns a write to .leader, .raft/snapshot, .raft/scrub or a member, and a
- * member's removal, into an order for the backend. The reply waits for its result.
+ * member's removal, into an order for the backend. The reply waits for its result. Other writes go
+ * to the module of their file.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -10,7 +11,10 @@
 
 #include "base/report.h"
 #include "fuse/request/request.h"
+#include "fuse/special/fleet_file.h"
+#include "fuse/special/history_files.h"
 #include "fuse/special/special_state.h"
+#include "fuse/special/txn_file.h"
 
 /* What was written, without the newline that `echo` adds; false if that is no text for an order. */
 static bool copy_text(const struct request *r, char *out, size_t out_bytes)
@@ -103,8 +107,8 @@ static void order_snapshot(struct request *r)
         request_try_confirm(r, send_order, send_stale_order);
 }
 
-void special_write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
-                         const struct fuse_file_info *fi)
+static void write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                        const struct fuse_file_info *fi)
 {
     struct order_request *op = request_new_with(struct order_request, req, nodeid);
     struct request *r = &op->request;
@@ -156,4 +160,31 @@ void special_unlink(fuse_req_t req, uint64_t dir, const char *name)
         send_order(r);
     else
         request_reply(r, nodeid_refusal(dir, name));
+}
+
+/* The kernel keeps the error with the inode, and reports it to the next writer. */
+static void refuse_writeback(fuse_req_t req, uint64_t nodeid)
+{
+    special_retire_txn_nodeid(fuse_req_userdata(req), nodeid);
+    fuse_reply_err(req, EINVAL);
+}
+
+void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                   const struct fuse_file_info *fi)
+{
+    if (fi->writepage)
+        refuse_writeback(req, nodeid);
+    else if (special_is_txn(nodeid))
+        txn_file_write(req, data, bytes, fi);
+    else if (special_is_list(nodeid))
+        fleet_file_write(req, nodeid, data, bytes, fi);
+    else if (history_files_has(nodeid))
+        history_files_write(req, nodeid, bytes, fi);
+    else
+        write_order(req, nodeid, data, bytes, fi);
+}
+
+int special_truncate(struct mount *m, uint64_t nodeid, struct stat *stat)
+{
+    return special_is_writable(nodeid) ? special_getattr(m, nodeid, stat) : -EACCES;
 }

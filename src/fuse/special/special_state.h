@@ -2,8 +2,8 @@
 /*
  * special_state.h - what the files that implement special.h share.
  *
- *     special.c          open files: their text, where a write goes, a restart in place
- *     special_orders.c   writes and removals that are orders for the backend
+ *     special.c          open files: their text, and a restart in place
+ *     special_orders.c   where a write goes; writes and removals that are orders for the backend
  *     special_poll.c     poll(2)
  *     special_names.c    names, node IDs and attributes
  *
@@ -41,6 +41,12 @@ struct special_file {
     char *text;
 };
 
+/* Of .raft/txn or an event file: no request on it has more rights (caller/credentials.h). */
+static inline const struct command_caller *special_opener(const struct handle *handle)
+{
+    return &handle->special->opener;
+}
+
 /* ---- special_names.c ---- */
 
 uint64_t special_member_nodeid(const char *name);
@@ -57,11 +63,5 @@ void special_fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat);
 
 /* No later lookup of .raft/txn gets this node ID. Accepts that of any special file. */
 void special_retire_txn_nodeid(struct mount *m, uint64_t nodeid);
-
-/* ---- special_orders.c ---- */
-
-/* Replies once the order is carried out or refused. */
-void special_write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
-                         const struct fuse_file_info *fi);
 
 #endif

@@ -7,7 +7,7 @@
 #include "fuse/caller/credentials.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/propose.h"
-#include "fuse/special/special.h"
+#include "fuse/special/special_state.h"
 #include "fuse/special/txn_admission.h"
 #include "fuse/special/txn_directories.h"
 #include "fuse/special/txn_turns.h"

@@ -39,3 +39,8 @@ test('fuse-timer', exe, suite: 'unit')
 exe = executable('test-fuse-inquiry', 'test_inquiry.c', include_directories: inc,
   link_with: [mount_lib, common], dependencies: [cmocka, uv, threads])
 test('fuse-inquiry', exe, suite: 'unit', timeout: 120)
+
+if not sanitized
+  test('fuse-cycles', find_program('../cycles.py'), suite: 'unit',
+    args: [meson.project_source_root() / 'src/fuse', '5', mount_lib])
+endif
