@@ -20,19 +20,19 @@ enum { LONGEST_QUEUE = 4096 };
 
 static void process(struct mount *m, const struct fuse_buf *buf)
 {
-    m->channel.request = buf->mem;
-    share_note_sender(m, (pid_t)m->channel.request->pid);
-    m->op_stats.opcode = m->channel.request->opcode;
-    m->channel.requests++;
-    if (m->op_stats.opcode == FUSE_GETATTR)
-        relay_note_caller(&m->relay, (pid_t)m->channel.request->pid, m->op_stats.woken_us);
+    m->intake.request = buf->mem;
+    share_note_sender(m, (pid_t)m->intake.request->pid);
+    m->requests.op_stats.opcode = m->intake.request->opcode;
+    m->intake.count++;
+    if (m->requests.op_stats.opcode == FUSE_GETATTR)
+        relay_note_caller(&m->relay, (pid_t)m->intake.request->pid, m->requests.op_stats.woken_us);
     fuse_session_process_buf(m->session, buf);
 }
 
 void channel_serve(struct mount *m, const void *request, size_t bytes)
 {
     const struct fuse_buf buf = {.mem = (void *)request, .size = bytes};
-    m->op_stats.woken_us = clock_mono_us();
+    m->requests.op_stats.woken_us = clock_mono_us();
     replier_note(m, request);
     process(m, &buf);
 }
@@ -64,24 +64,24 @@ static void note_read(struct mount *m, int count, bool all)
 static bool iteration_is_full(const struct mount *m, int count)
 {
     return count >= ITERATION_MAX_REQUESTS ||
-           count >= ITERATION_REQUESTS + REQUESTS_PER_CHANGE * (int)m->changing;
+           count >= ITERATION_REQUESTS + REQUESTS_PER_CHANGE * (int)m->files.changing;
 }
 
 /* Once, and not if the daemon has detached the mount itself. */
 static void report_unmount(struct mount *m)
 {
-    if (!atomic_exchange(&m->gone, true) && m->on_unmounted)
-        m->on_unmounted(m->ctx);
+    if (!atomic_exchange(&m->channel.gone, true) && m->channel.on_unmounted)
+        m->channel.on_unmounted(m->channel.ctx);
 }
 
 void channel_read(void *ctx)
 {
     struct mount *m = ctx;
     int count = 0, served = 1;
-    if (m->channel.paused)
+    if (m->intake.paused)
         return;
-    m->op_stats.woken_us = clock_mono_us();
-    while (m->channel.open && served > 0 && !iteration_is_full(m, count)) {
+    m->requests.op_stats.woken_us = clock_mono_us();
+    while (m->intake.open && served > 0 && !iteration_is_full(m, count)) {
         served = serve_one(m);
         count += served > 0;
     }
@@ -89,7 +89,7 @@ void channel_read(void *ctx)
         uv_poll_stop(&m->channel.poll);
         report_unmount(m);
     }
-    note_read(m, count, served <= 0 || !m->channel.open);
+    note_read(m, count, served <= 0 || !m->intake.open);
 }
 
 static void on_event(uv_poll_t *poll, int status, int events)
@@ -107,15 +107,15 @@ void channel_open(struct mount *m)
     uv_poll_init(m->loop, &c->poll, fd);
     uv_poll_start(&c->poll, UV_READABLE, on_event);
     c->poll.data = m;
-    c->open = true;
+    m->intake.open = true;
 }
 
 void channel_set_paused(struct mount *m, bool paused)
 {
     struct channel *c = &m->channel;
-    if (c->paused == paused)
+    if (m->intake.paused == paused)
         return;
-    c->paused = paused;
+    m->intake.paused = paused;
     if (paused) {
         uv_poll_stop(&c->poll);
         return;
@@ -127,9 +127,9 @@ void channel_set_paused(struct mount *m, bool paused)
 void channel_close(struct mount *m)
 {
     struct channel *c = &m->channel;
-    if (!c->open)
+    if (!m->intake.open)
         return;
-    c->open = false;
+    m->intake.open = false;
     uv_close((uv_handle_t *)&c->poll, NULL);
     free(c->buf.mem); /* libfuse's malloc */
 }

@@ -15,19 +15,22 @@
 #define RAFTFS_FUSE_CHANNEL_H
 
 #include <fuse_lowlevel.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <uv.h>
+
+#include "fuse/request/timer.h"
 
 struct mount;
 
 struct channel {
     uv_poll_t poll;
     struct fuse_buf buf;
-    const struct fuse_in_header *request; /* that is being served */
-    uint32_t read_since_due;              /* requests read since a timer became due */
-    uint64_t requests;                    /* read so far */
-    bool open;
-    bool paused; /* requests wait in the kernel, and their callers are not idle (suspension.h) */
+    uint32_t read_since_due;      /* requests read since a timer became due */
+    struct timer held_reads_poll; /* runs while connection_hold() has requests */
+    atomic_bool gone;             /* the mount was taken away, or is being so; any thread */
+    void (*on_unmounted)(void *ctx);
+    void *ctx;
 };
 
 void channel_open(struct mount *m);

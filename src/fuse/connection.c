@@ -55,11 +55,11 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     conn->want |= conn->capable & FUSE_CAP_EXPORT_SUPPORT;
     /* ASYNC_DIO stays, although it makes replies block (request/replier.h). */
     conn->max_write = COMMAND_DATA_BYTES;
-    conn->max_read = m->max_read; /* libfuse needs it here and as a mount option */
+    conn->max_read = m->connection.max_read; /* libfuse needs it here and as a mount option */
     conn->max_background = MAX_BACKGROUND;
     conn->congestion_threshold = CONGESTION_THRESHOLD;
-    m->ready = true;
-    sem_post(&m->begun);
+    m->connection.ready = true;
+    sem_post(&m->connection.begun);
 }
 
 static const struct fuse_lowlevel_ops operations = {
@@ -107,7 +107,7 @@ static const struct fuse_lowlevel_ops operations = {
 static void note_init(struct mount *m, const struct fuse_in_header *in)
 {
     const struct fuse_init_in *init = (const void *)(in + 1);
-    array_append(&m->init_request, in, in->len);
+    array_append(&m->connection.init_request, in, in->len);
     recording_note_init(m, in);
     m->maps_direct = in->len >= sizeof(*in) + sizeof(*init) && (init->flags & FUSE_INIT_EXT) &&
                      (init->flags2 & DIRECT_IO_ALLOW_MMAP);
@@ -120,11 +120,11 @@ static void serve_held_reads(struct timer *timer);
 void connection_hold(struct mount *m, const struct fuse_in_header *in)
 {
     const struct handover_request record = {0};
-    handover_add(&m->held_reads, HANDOVER_REQUEST, record);
-    handover_add_data(&m->held_reads, in, in->len);
-    m->held_reads_poll.expired = serve_held_reads;
-    if (!timer_runs(&m->held_reads_poll))
-        timer_start(&m->timers, &m->held_reads_poll, TIMER_10_MS);
+    handover_add(&m->connection.held_reads, HANDOVER_REQUEST, record);
+    handover_add_data(&m->connection.held_reads, in, in->len);
+    m->channel.held_reads_poll.expired = serve_held_reads;
+    if (!timer_runs(&m->channel.held_reads_poll))
+        timer_start(&m->timers, &m->channel.held_reads_poll, TIMER_10_MS);
 }
 
 /* False: it was answered or held, and must not be served. */
@@ -140,12 +140,12 @@ static bool admit(struct mount *m, struct fuse_in_header *in)
 
 static void serve_held_reads(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, held_reads_poll);
-    struct handover held = m->held_reads;
+    struct mount *m = map_entry(timer, struct mount, channel.held_reads_poll);
+    struct handover held = m->connection.held_reads;
     struct handover_request record;
-    m->held_reads = (struct handover){0};
+    m->connection.held_reads = (struct handover){0};
     handover_for_each (cursor, &held, HANDOVER_REQUEST, record)
-        if (m->channel.open && admit(m, (void *)cursor.data))
+        if (m->intake.open && admit(m, (void *)cursor.data))
             channel_serve(m, cursor.data, cursor.data_bytes);
     handover_free(&held);
 }
@@ -183,15 +183,15 @@ static ssize_t pass_write(int fd, struct iovec *iov, int count, void *userdata)
 {
     (void)fd;
     struct mount *m = userdata;
-    if (m->mutes_replies)
+    if (m->connection.mutes_replies)
         return 0;
-    if (m->ready && !m->answered && count == 2 &&
+    if (m->connection.ready && !m->connection.answered && count == 2 &&
         iov[1].iov_len >= offsetof(struct fuse_init_out, flags2) + sizeof(uint32_t)) {
         struct fuse_init_out *out = iov[1].iov_base;
         out->flags |= FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT;
         out->flags2 |= DIRECT_IO_ALLOW_MMAP;
         out->max_pages = REQUEST_PAGES;
-        m->answered = true;
+        m->connection.answered = true;
     }
     return replier_write(m, iov, count);
 }
@@ -276,7 +276,7 @@ static unsigned max_read(const char *user_options)
 /* libfuse mounts with nosuid unless told otherwise, and mount.raftfs lets no remount change it. */
 static void note_options(struct mount *m, const char *user_options)
 {
-    m->max_read = max_read(user_options);
+    m->connection.max_read = max_read(user_options);
     m->has_set_ids = connection_has_option(user_options, "suid");
 }
 
@@ -365,8 +365,8 @@ int connection_resume(struct mount *m, const char *user_options, int fd, const v
         return -EIO;
     replier_open(m);
     note_init(m, init);
-    m->mutes_replies = m->answered = true;
-    channel_serve(m, m->init_request.data, m->init_request.bytes);
-    m->mutes_replies = false;
-    return m->ready ? 0 : -EPROTO;
+    m->connection.mutes_replies = m->connection.answered = true;
+    channel_serve(m, m->connection.init_request.data, m->connection.init_request.bytes);
+    m->connection.mutes_replies = false;
+    return m->connection.ready ? 0 : -EPROTO;
 }

@@ -8,7 +8,20 @@
 #ifndef RAFTFS_FUSE_CONNECTION_H
 #define RAFTFS_FUSE_CONNECTION_H
 
+#include <semaphore.h>
+
+#include "formats/handover.h"
 #include "fuse/mount.h"
+
+struct connection {
+    struct array init_request;  /* the kernel's, for a successor */
+    struct handover held_reads; /* of request/replier.h and keeper/inherited.h */
+    unsigned max_read;          /* 0: as much as the kernel likes */
+    bool mutes_replies;         /* while INIT is replayed */
+    bool ready;                 /* INIT is being answered */
+    bool answered;              /* INIT was answered */
+    sem_t begun;                /* posted at INIT */
+};
 
 /* Sets m->session and mounts it. 0, or a negative errno with a line in `why`. */
 int connection_mount(struct mount *m, const char *user_options, char why[MOUNT_WHY_BYTES]);

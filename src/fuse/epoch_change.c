@@ -64,7 +64,7 @@ static bool cleans_up(const struct mount *m, const struct fuse_in_header *in)
 static bool may_block_draining(const struct mount *m, const struct fuse_in_header *in)
 {
     if (in->opcode == FUSE_GETATTR)
-        return in->pid && (pid_t)in->pid == m->sizes.asker;
+        return in->pid && (pid_t)in->pid == m->cache.sizes.asker;
     return (in->opcode == FUSE_READ || in->opcode == FUSE_WRITE) && !nodeid_is_own(in->nodeid);
 }
 
@@ -102,7 +102,7 @@ static void serve_held(struct mount *m)
     e->held = (struct handover){0};
     e->state = EPOCH_SERVING;
     handover_for_each (cursor, &held, HANDOVER_REQUEST, record)
-        if (m->channel.open && epoch_change_admit(m, (void *)cursor.data))
+        if (m->intake.open && epoch_change_admit(m, (void *)cursor.data))
             channel_serve(m, cursor.data, cursor.data_bytes);
     handover_free(&held);
 }
@@ -146,7 +146,7 @@ static void end_wait(struct request *r)
 
 static struct request *find_request(struct mount *m, bool waiting)
 {
-    list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog)
+    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog)
         if (epoch_change_concerns_tree(r->raw) && (!waiting || waits(r)))
             return r;
     return NULL;
@@ -154,7 +154,7 @@ static struct request *find_request(struct mount *m, bool waiting)
 
 static struct handle *find_closable(struct mount *m)
 {
-    list_for_each_entry (struct handle, h, &m->handles, of_mount)
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         if (!nodeid_is_own(h->inode->link.key) && !h->released &&
             !deferred_is_committing(h->deferred_state))
             return h;
@@ -176,7 +176,7 @@ static void revoke_handle(struct handle *handle)
 
 static bool uses_inodes(const struct mount *m)
 {
-    map_for_each (link, &m->inodes)
+    map_for_each (link, &m->files.inodes)
         if (!nodeid_is_own(link->key))
             return true;
     return false;
@@ -196,7 +196,7 @@ static bool drain(struct mount *m)
     if (uses_inodes(m))
         return false;
     kept_release_all(m);
-    return m->kept_releases == 0;
+    return m->files.kept_releases == 0;
 }
 
 /* A suspension has requests of this epoch, so it goes first. */
@@ -204,14 +204,14 @@ static void on_poll(struct timer *timer)
 {
     struct mount *m = map_entry(timer, struct mount, epoch.poll);
     struct epoch *e = &m->epoch;
-    if (e->state == EPOCH_ASKED && m->channel.open && !m->suspension.holds_back) {
+    if (e->state == EPOCH_ASKED && m->intake.open && !m->intake.holds_back) {
         e->state = EPOCH_DRAINING;
         m->running++;
         recording_note_progress(m); /* the numbering is void until the tree is replaced */
     }
     if (e->state == EPOCH_DRAINING && drain(m))
         e->state = EPOCH_DRAINED;
-    else if (e->state == EPOCH_DRAINING || m->channel.open)
+    else if (e->state == EPOCH_DRAINING || m->intake.open)
         timer_start(&m->timers, timer, TIMER_10_MS);
 }
 
@@ -219,7 +219,7 @@ static void on_asked(struct inbox_item *item)
 {
     struct mount *m = map_entry(item, struct mount, epoch.item);
     m->epoch.poll.expired = on_poll;
-    if (m->channel.open)
+    if (m->intake.open)
         on_poll(&m->epoch.poll);
 }
 
@@ -300,7 +300,7 @@ static void on_replaced(struct inbox_item *item)
 {
     struct mount *m = map_entry(item, struct mount, epoch.item);
     struct map *carried = m->epoch.directories;
-    for (struct map_link *alias; (alias = map_any(&m->aliases));)
+    for (struct map_link *alias; (alias = map_any(&m->files.aliases));)
         inode_remove_alias(m, alias->key);
     struct array stale = {0};
     notify_forget_all_but(m, carried, &stale);

@@ -85,7 +85,7 @@ static uint32_t count_opens(struct mount *m, uint64_t nodeid)
 
 static uint64_t lock_lease(const struct mount *m)
 {
-    return held_locks_lease(&m->locks);
+    return held_locks_lease(&m->locks.held);
 }
 
 static bool is_replayer(struct mount *m, pid_t thread)
@@ -98,6 +98,7 @@ static const struct hooks hooks = {.count_opens = count_opens,
                                    .lock_lease = lock_lease,
                                    .end_lock_lease = held_locks_end,
                                    .check_fence = fence_check,
+                                   .has_lost_locks = fence_has_losses,
                                    .supersede = retained_supersede,
                                    .is_replayer = is_replayer,
                                    .answer_replay = answers_change};
@@ -112,7 +113,7 @@ static void start_relay(struct mount *m, const char *fuse_options)
 /* From here on, the ledger follows the mount's state. */
 static void open_ledger(struct mount *m)
 {
-    m->ledger = m->notifier.cache.ledger = ledger_create();
+    m->ledger = m->cache.notifier.cache.ledger = ledger_create();
     if (!m->ledger) {
         degraded_set(FEATURE_LEDGER,
                      "cannot create the ledger in memory: %s. The mount would not outlive a "
@@ -121,7 +122,7 @@ static void open_ledger(struct mount *m)
         return;
     }
     degraded_clear(FEATURE_LEDGER);
-    m->pins.changed = handle_record_view;
+    m->files.pins.changed = handle_record_view;
     m->recording.changed_index = store_applied_index(m->store);
 }
 
@@ -133,7 +134,7 @@ static void close_ledger(struct mount *m)
         map_remove(&m->recording.requests, link);
     map_close(&m->recording.requests);
     ledger_close(m->ledger);
-    m->ledger = m->notifier.cache.ledger = NULL;
+    m->ledger = m->cache.notifier.cache.ledger = NULL;
 }
 
 /* Before the first request is served, so that no keeper is left with an outdated ledger. */
@@ -168,49 +169,25 @@ static struct mount *new_mount(const struct mount_options *options)
     m->hooks = &hooks;
     m->store = options->backend->store;
     m->history = options->backend->history;
-    m->special_hidden = options->special_hidden;
     m->loop = options->loop;
     m->inbox = options->inbox;
     m->owner_uid = geteuid();
     m->owner_gid = getegid();
     m->mounted_ns = (int64_t)clock_real_ns();
     m->mountpoint = memory_strdup(options->mountpoint);
-    m->on_unmounted = options->on_unmounted;
-    m->ctx = options->ctx;
-    pthread_mutex_init(&m->open_lock, NULL);
-    sem_init(&m->begun, 0, 0);
-    sem_init(&m->ended, 0, 0);
+    m->channel.on_unmounted = options->on_unmounted;
+    m->channel.ctx = options->ctx;
+    sem_init(&m->connection.begun, 0, 0);
+    sem_init(&m->steps.ended, 0, 0);
     epoch_init(&m->epoch);
-    pins_init(&m->pins);
-    held_locks_init(&m->locks);
-    fence_init(&m->fence);
-    retained_init(&m->retained);
-    list_init(&m->pause.held);
-    notify_init(m, options->cache_names);
-    event_file_init(m);
+    request_room_init(&m->requests, m->loop);
+    cache_room_init(&m->cache, m, options->cache_names);
+    file_room_init(&m->files);
+    lock_room_init(&m->locks);
     relay_init(m);
-    watchdog_init(&m->watchdog);
-    list_init(&m->handles);
-    list_init(&m->newly_paged);
-    list_init(&m->extent_changes);
-    list_init(&m->extent_writebacks);
-    list_init(&m->pending);
-    list_init(&m->rewriters);
-    list_init(&m->special_files);
-    allowances_init(&m->allowances);
-    query_lanes_init(&m->query_lanes, m->loop);
-    txn_admission_init(&m->admission);
-    map_init(&m->senders);
-    list_init(&m->executables.in_flight);
-    map_init(&m->handle_ids);
-    map_init(&m->inodes);
-    map_init(&m->kept);
-    map_init(&m->listings);
-    endings_init(&m->endings);
-    map_init(&m->aliases);
-    map_init(&m->creations);
+    special_room_init(&m->special, options->special_hidden);
     map_init(&m->recording.requests);
-    m->state_counter = 1;
+    m->counters.state = 1;
     if (options->linger_ms)
         open_ledger(m);
     return m;
@@ -218,46 +195,47 @@ static struct mount *new_mount(const struct mount_options *options)
 
 static void close_handles(struct mount *m)
 {
-    for (struct handle *h; (h = list_entry(list_first(&m->handles), struct handle, of_mount));) {
+    for (struct handle *h;
+         (h = list_entry(list_first(&m->files.handles), struct handle, of_mount));) {
         if (h->special)
             special_close(h);
         else
             deferred_abandon(h);
     }
     kept_release_all(m);
-    for (struct map_link *alias; (alias = map_any(&m->aliases));)
+    for (struct map_link *alias; (alias = map_any(&m->files.aliases));)
         inode_remove_alias(m, alias->key);
 }
 
 void mount_free(struct mount *m)
 {
     close_ledger(m);
-    fence_close(&m->fence);
+    fence_close(m);
     held_locks_free(m);
     ending_drop_failed(m);
     close_handles(m);
     if (m->session)
         fuse_session_destroy(m->session);
-    map_close(&m->creations);
-    map_close(&m->aliases);
-    map_close(&m->kept);
+    map_close(&m->files.creations);
+    map_close(&m->files.aliases);
+    map_close(&m->files.kept);
     listings_free(m);
-    map_close(&m->inodes);
-    map_close(&m->handle_ids);
-    map_close(&m->senders);
-    allowances_close(&m->allowances);
-    array_free(&m->init_request);
-    handover_free(&m->held_reads);
+    map_close(&m->files.inodes);
+    map_close(&m->files.handle_ids);
+    map_close(&m->requests.senders);
+    allowances_close(&m->requests.allowances);
+    array_free(&m->connection.init_request);
+    handover_free(&m->connection.held_reads);
     relay_free(m);
     notify_free(m);
     event_file_close(m);
-    txn_admission_close(&m->admission);
-    pins_close(&m->pins);
+    txn_admission_close(&m->special.admission);
+    pins_close(&m->files.pins);
     epoch_free(&m->epoch);
-    memory_free(m->spare_out);
-    sem_destroy(&m->ended);
-    sem_destroy(&m->begun);
-    pthread_mutex_destroy(&m->open_lock);
+    memory_free(m->requests.spare_out);
+    sem_destroy(&m->steps.ended);
+    sem_destroy(&m->connection.begun);
+    pthread_mutex_destroy(&m->files.open_lock);
     memory_free(m->mountpoint);
     history_files_free(m);
     memory_free(m);
@@ -265,7 +243,7 @@ void mount_free(struct mount *m)
 
 static void begin_serving(struct inbox_item *item)
 {
-    struct mount *m = map_entry(item, struct mount, begin);
+    struct mount *m = map_entry(item, struct mount, steps.begin);
     timers_init(&m->timers, m->loop, channel_read, m);
     fence_open(m);
     channel_open(m);
@@ -277,9 +255,9 @@ static bool begin(struct mount *m)
     struct timespec until;
     clock_gettime(CLOCK_MONOTONIC, &until);
     until.tv_sec += INIT_WAIT_S;
-    m->begin.deliver = begin_serving;
-    inbox_put(m->inbox, &m->begin);
-    return sem_clockwait(&m->begun, CLOCK_MONOTONIC, &until) == 0;
+    m->steps.begin.deliver = begin_serving;
+    inbox_put(m->inbox, &m->steps.begin);
+    return sem_clockwait(&m->connection.begun, CLOCK_MONOTONIC, &until) == 0;
 }
 
 static void find_device(struct mount *m)
@@ -322,7 +300,7 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
 
 static void detach(struct mount *m)
 {
-    int status = atomic_exchange(&m->gone, true) ? 0 : mountpoint_detach(m->mountpoint);
+    int status = atomic_exchange(&m->channel.gone, true) ? 0 : mountpoint_detach(m->mountpoint);
     if (status < 0)
         report_warn("%s cannot be detached: %s. Run umount -l on it", m->mountpoint,
                     strerror(-status));
@@ -347,12 +325,12 @@ static void leave(struct mount *m)
         return;
     m->leaving = false;
     timers_close(&m->timers);
-    sem_post(&m->ended);
+    sem_post(&m->steps.ended);
 }
 
 static void stop_serving(struct inbox_item *item)
 {
-    struct mount *m = map_entry(item, struct mount, end);
+    struct mount *m = map_entry(item, struct mount, steps.end);
     channel_close(m);
     held_locks_leave(m);
     event_file_leave(m);
@@ -364,27 +342,27 @@ static void stop_serving(struct inbox_item *item)
 
 static void end_notice(struct timer *notice)
 {
-    sem_post(&map_entry(notice, struct mount, notice)->ended);
+    sem_post(&map_entry(notice, struct mount, steps.notice)->steps.ended);
 }
 
 /* A holder that checks its lock, as raftfsctl does, gets a second to stop before another has it. */
 static void give_notice(struct inbox_item *item)
 {
-    struct mount *m = map_entry(item, struct mount, end);
-    m->locks.stopping = true;
-    m->notice.expired = end_notice;
-    if (m->locks.holders && m->locks.checked_us &&
-        clock_mono_us() < m->locks.checked_us + CHECKED_US)
-        timer_start(&m->timers, &m->notice, TIMER_1_S);
+    struct mount *m = map_entry(item, struct mount, steps.end);
+    m->locks.held.stopping = true;
+    m->steps.notice.expired = end_notice;
+    if (m->locks.held.holders && m->locks.held.checked_us &&
+        clock_mono_us() < m->locks.held.checked_us + CHECKED_US)
+        timer_start(&m->timers, &m->steps.notice, TIMER_1_S);
     else
-        end_notice(&m->notice);
+        end_notice(&m->steps.notice);
 }
 
 static void await_step(struct mount *m, void (*step)(struct inbox_item *item))
 {
-    m->end.deliver = step;
-    inbox_put(m->inbox, &m->end);
-    while (sem_wait(&m->ended) != 0)
+    m->steps.end.deliver = step;
+    inbox_put(m->inbox, &m->steps.end);
+    while (sem_wait(&m->steps.ended) != 0)
         continue; /* a signal */
 }
 
@@ -404,7 +382,7 @@ void mount_close(struct mount *m)
     const bool was_kept = m->tether;
     tether_stop(m->tether, TETHER_DISMISS);
     m->tether = NULL;
-    if (was_kept && !m->gone)
+    if (was_kept && !m->channel.gone)
         start_guard(m);
     detach(m);
     const bool has_replied = end_requests(m);
@@ -417,7 +395,7 @@ void mount_close(struct mount *m)
 
 void mount_leave(struct mount *m)
 {
-    if (!tether_holds(m->tether) || m->gone) {
+    if (!tether_holds(m->tether) || m->channel.gone) {
         mount_close(m);
         return;
     }
@@ -434,7 +412,7 @@ void mount_leave(struct mount *m)
 /* The replayer needs answers, and the guard would take exec for the daemon's death. */
 int mount_suspend(struct mount *m, char why[MOUNT_WHY_BYTES])
 {
-    if (m->gone) {
+    if (m->channel.gone) {
         snprintf(why, MOUNT_WHY_BYTES, "%s was unmounted", m->mountpoint);
         return -EBUSY;
     }
@@ -474,7 +452,7 @@ static void restore(struct mount *m, const struct mount_options *options, const 
 static void record_restored(struct mount *m, const struct mount_options *options)
 {
     recording_begin(m, options);
-    list_for_each_entry (struct handle, h, &m->handles, of_mount)
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         handle_record(h);
     recording_note_progress(m);
     start_tether(m, options);

@@ -11,8 +11,9 @@ enum { WALK_TABLES = 5 };
 
 static struct walk *walk_table(struct mount *m, uint64_t table)
 {
-    struct walk *tables[WALK_TABLES] = {&m->looked, &m->retried, &m->refused, &m->retried_at,
-                                        &m->rewalks};
+    struct walk *tables[WALK_TABLES] = {&m->requests.looked, &m->requests.retried,
+                                        &m->requests.refused, &m->requests.retried_at,
+                                        &m->requests.rewalks};
     return tables[table];
 }
 
@@ -42,33 +43,33 @@ void mount_set_handover_version(struct mount *m, struct handover *h)
 void mount_save(struct mount *m, struct handover *h)
 {
     mount_set_handover_version(m, h);
-    const struct revocations *revocations = &m->notifier.revocations;
+    const struct revocations *revocations = &m->cache.notifier.revocations;
     notify_save(m, h);
     uint64_t changes_lost_after = relay_save(m, h);
     const struct handover_mount record = {.fuse_fd = (uint64_t)fuse_session_fd(m->session),
                                           .mounted_ns = m->mounted_ns,
-                                          .handle_counter = m->handle_counter,
-                                          .inode_counter = m->inode_counter,
-                                          .claim_counter = m->claim_counter,
-                                          .state_counter = m->state_counter,
-                                          .txn_nodeid = m->txn_nodeid,
-                                          .lock_lease = m->locks.lease,
-                                          .lost_leases = m->locks.lost_leases,
-                                          .lock_ticket = m->locks.ticket,
-                                          .lock_checked_us = m->locks.checked_us,
-                                          .needs_survey = m->fence.surveys > 0,
+                                          .handle_counter = m->counters.handle,
+                                          .inode_counter = m->counters.inode,
+                                          .claim_counter = m->counters.claim,
+                                          .state_counter = m->counters.state,
+                                          .txn_nodeid = m->counters.txn_nodeid,
+                                          .lock_lease = m->locks.held.lease,
+                                          .lost_leases = m->locks.held.lost_leases,
+                                          .lock_ticket = m->locks.held.ticket,
+                                          .lock_checked_us = m->locks.held.checked_us,
+                                          .needs_survey = m->locks.fence.surveys > 0,
                                           .revocations_made = revocations->made,
                                           .revocations_invalidated = revocations->invalidated,
                                           .revocations_invalidated_us = revocations->invalidated_us,
-                                          .invalidate_everything = m->notifier.everything,
-                                          .caches_names = m->notifier.caches_names,
+                                          .invalidate_everything = m->cache.notifier.everything,
+                                          .caches_names = m->cache.notifier.caches_names,
                                           .epoch_base = m->epoch.base,
                                           .epoch_highest = m->epoch.highest,
                                           .last_inherited_handle = m->inherited.last_handle,
-                                          .inherited_index = m->inherited.index,
+                                          .inherited_index = m->recording.inherited_index,
                                           .changes_lost_after = changes_lost_after};
     handover_add(h, HANDOVER_MOUNT, record);
-    handover_add_data(h, m->init_request.data, m->init_request.bytes);
+    handover_add_data(h, m->connection.init_request.data, m->connection.init_request.bytes);
     epoch_save(&m->epoch, h);
     save_walks(m, h);
     handle_save_all(m, h);
@@ -84,25 +85,25 @@ void mount_save(struct mount *m, struct handover *h)
 static void restore_counters(struct mount *m, const struct handover_mount *record)
 {
     m->mounted_ns = record->mounted_ns;
-    m->handle_counter = record->handle_counter;
-    m->inode_counter = (uint32_t)record->inode_counter;
-    m->claim_counter = record->claim_counter;
-    m->state_counter = record->state_counter + 1; /* .status has changed */
-    m->txn_nodeid = record->txn_nodeid;
+    m->counters.handle = record->handle_counter;
+    m->counters.inode = (uint32_t)record->inode_counter;
+    m->counters.claim = record->claim_counter;
+    m->counters.state = record->state_counter + 1; /* .status has changed */
+    m->counters.txn_nodeid = record->txn_nodeid;
     m->inherited.last_handle = record->last_inherited_handle;
-    m->inherited.index = record->inherited_index;
+    m->recording.inherited_index = record->inherited_index;
     m->epoch.base = record->epoch_base;
     m->epoch.highest = record->epoch_highest;
-    m->locks.lease = record->lock_lease;
-    m->locks.lost_leases = (uint32_t)record->lost_leases;
-    m->locks.ticket = record->lock_ticket;
-    m->locks.checked_us = record->lock_checked_us;
-    m->notifier.revocations =
+    m->locks.held.lease = record->lock_lease;
+    m->locks.held.lost_leases = (uint32_t)record->lost_leases;
+    m->locks.held.ticket = record->lock_ticket;
+    m->locks.held.checked_us = record->lock_checked_us;
+    m->cache.notifier.revocations =
         (struct revocations){.made = record->revocations_made,
                              .queued = record->revocations_made,
                              .invalidated = record->revocations_invalidated,
                              .invalidated_us = record->revocations_invalidated_us};
-    m->notifier.everything = record->invalidate_everything;
+    m->cache.notifier.everything = record->invalidate_everything;
 }
 
 void mount_handover_restore(struct mount *m, const struct handover *h)

@@ -35,7 +35,8 @@ static bool is_paged(struct mount *m, uint64_t nodeid)
 
 static bool prolongs_queries(struct mount *m, const struct fuse_in_header *in)
 {
-    return !nodeid_is_special(in->nodeid) && query_lanes_are_busy(&m->query_lanes, clock_mono_us());
+    return !nodeid_is_special(in->nodeid) &&
+           query_lanes_are_busy(&m->requests.query_lanes, clock_mono_us());
 }
 
 /* Those that may wait for an invalidation. None holds a kernel lock that an invalidation needs. */
@@ -72,7 +73,7 @@ bool suspension_hold_back(struct mount *m, const struct fuse_in_header *in)
 {
     struct suspension *s = &m->suspension;
     const struct handover_request record = {0};
-    if (!s->holds_back || !must_hold_back(m, in))
+    if (!m->intake.holds_back || !must_hold_back(m, in))
         return false;
     handover_add(&s->held_back, HANDOVER_REQUEST, record);
     handover_add_data(&s->held_back, in, in->len);
@@ -81,7 +82,7 @@ bool suspension_hold_back(struct mount *m, const struct fuse_in_header *in)
 
 static void stop_holding_back(struct mount *m)
 {
-    m->suspension.holds_back = false;
+    m->intake.holds_back = false;
     notify_hold_back(m, false);
     suspension_restore(m, &m->suspension.held_back);
     handover_free(&m->suspension.held_back);
@@ -103,7 +104,7 @@ struct census {
 static struct census take_census(const struct mount *m)
 {
     struct census census = {0};
-    list_for_each_entry (const struct request, r, &m->watchdog.live, in_watchdog) {
+    list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog) {
         census.waiting += can_hand_over(r);
         census.orders += r->wait == REQUEST_ORDERS;
     }
@@ -113,7 +114,7 @@ static struct census take_census(const struct mount *m)
 /* Among many requests that poll, one would always be running. */
 static void postpone_polls(struct mount *m)
 {
-    list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog)
+    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog)
         if (r->wait == REQUEST_PARKED && timer_runs(&r->waiter.poll))
             waiter_poll(&r->waiter, &m->timers, TIMER_250_MS);
 }
@@ -140,9 +141,9 @@ static void hand_over(struct request *r)
     if (lock && r->wait == REQUEST_WAITS)
         held_locks_suspend_wait(lock);
     if (r->just_looked)
-        walk_note(&m->looked, r->caller, r->just_looked);
+        walk_note(&m->requests.looked, r->caller, r->just_looked);
     if (r->stale)
-        walk_note(&m->retried, request_walker(r), r->stale);
+        walk_note(&m->requests.retried, request_walker(r), r->stale);
     r->status = 0; /* its cleanup must see no failure */
     request_drop(r);
 }
@@ -150,27 +151,27 @@ static void hand_over(struct request *r)
 /* Parked requests leave their queues first, or one that is dropped would pass its turn on. */
 static void hand_over_all(struct mount *m)
 {
-    list_for_each_entry (struct request, parked, &m->watchdog.live, in_watchdog)
+    list_for_each_entry (struct request, parked, &m->requests.watchdog.live, in_watchdog)
         if (parked->wait == REQUEST_PARKED)
             waiter_remove(&parked->waiter);
     struct request *r;
-    while ((r = watchdog_newest(&m->watchdog)) && can_hand_over(r))
+    while ((r = watchdog_newest(&m->requests.watchdog)) && can_hand_over(r))
         hand_over(r);
 }
 
 static bool needs_requests(struct mount *m, const struct census *census, uint64_t now_us)
 {
-    uint64_t notifying_us = m->watchdog.notify_since_us;
-    return census->orders || m->writeback || m->flusher.state != FLUSHER_IDLE ||
-           coherence_is_invalidating(m) || m->sizes.settlings ||
+    uint64_t notifying_us = m->requests.watchdog.notify_since_us;
+    return census->orders || m->cache.writeback || m->cache.flusher.state != FLUSHER_IDLE ||
+           coherence_is_invalidating(m) || m->cache.sizes.settlings ||
            (notifying_us && now_us > notifying_us + BLOCKED_US) ||
            replier_is_blocked(m, now_us - BLOCKED_US) ||
-           query_lanes_are_busy(&m->query_lanes, now_us);
+           query_lanes_are_busy(&m->requests.query_lanes, now_us);
 }
 
 static bool has_unanswered_reads(struct mount *m)
 {
-    return !replier_is_idle(m) || timer_runs(&m->held_reads_poll);
+    return !replier_is_idle(m) || timer_runs(&m->channel.held_reads_poll);
 }
 
 static void finish(struct mount *m)
@@ -179,7 +180,7 @@ static void finish(struct mount *m)
     channel_close(m);
     ending_suspend(m);
     timers_close(&m->timers);
-    m->suspension.done = true;
+    m->intake.is_at_rest = true;
     sem_post(&m->suspension.ended);
 }
 
@@ -199,7 +200,7 @@ static void on_poll(struct timer *timer)
     if (census.orders) {
         stop_holding_back(m);
     } else {
-        s->holds_back = true;
+        m->intake.holds_back = true;
         notify_hold_back(m, true);
     }
     bool serves = !s->committed && needs_requests(m, &census, now_us);
@@ -234,7 +235,7 @@ bool suspension_wait(struct mount *m)
     while (sem_wait(&s->ended) != 0)
         continue; /* a signal */
     sem_destroy(&s->ended);
-    return s->done;
+    return m->intake.is_at_rest;
 }
 
 /* ---- The handover ---- */
@@ -271,9 +272,9 @@ void suspension_restore(struct mount *m, const struct handover *h)
 {
     struct handover_request record;
     handover_for_each (cursor, h, HANDOVER_REQUEST, record) {
-        m->suspension.lock_ticket = record.lock_ticket;
+        m->intake.lock_ticket = record.lock_ticket;
         restore_handle_flag((void *)cursor.data);
         channel_serve(m, cursor.data, cursor.data_bytes);
     }
-    m->suspension.lock_ticket = 0;
+    m->intake.lock_ticket = 0;
 }

@@ -38,14 +38,11 @@ struct suspension {
     struct inbox_item begin;
     sem_t ended;
     struct timer poll;
-    uint64_t until_us; /* when it gives up */
-    bool committed;    /* there is no way back */
-    bool done;         /* nothing runs, and nothing is sent any more */
-    bool holds_back;
+    uint64_t until_us;         /* when it gives up */
+    bool committed;            /* there is no way back */
     int writeback_error;       /* for which it has given up, or 0 */
     struct handover held_back; /* requests, oldest first */
     struct array requests;     /* that are handed over, newest first */
-    uint64_t lock_ticket; /* in the successor: of the request that is being served afresh, or 0 */
 };
 
 /* Returns true once the mount is at rest; false if it has given up, and serves as before. */

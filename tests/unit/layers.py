@@ -4,7 +4,7 @@
 
 Some headers include nearly all others, so the includes alone prove little: the symbols of TARGET's
 objects show the calls. Calls go up only through a table of hooks. ctl/ also has no cycle within a layer,
-and no other program compiles its files.
+and no other program compiles its files. In fuse/, no file uses the state of a layer above it.
 """
 import graphlib
 import json
@@ -66,6 +66,23 @@ def calls(sources: pathlib.Path, target: str) -> Iterator[Use]:
             yield path, defined[name], name
 
 
+def rooms(sources: pathlib.Path) -> Iterator[Use]:
+    """The uses of struct mount's rooms. Each belongs to the file that defines its type."""
+    texts = {path.relative_to(sources): re.sub(r"/\*.*?\*/", "", path.read_text(), flags=re.S)
+             for path in sources.rglob("*.[ch]")}
+    fields = texts.pop(pathlib.Path("mount_state.h")).split("\nstruct mount {")[1].split("\n};")[0]
+    assert len(re.findall(r"^    \S.*;", fields, re.M)) <= 40, "struct mount: put the field into a room"
+    types = {name: path for path, text in texts.items()
+             for name in re.findall(r"^struct (\w+) {", text, re.M)}
+    declared = re.findall(r"^    (?:const )?struct (\w+) \*?(\w+);", fields, re.M)
+    owners = {field: types[name] for name, field in declared if name in types}
+    owners |= {"steps": pathlib.Path("mount.c")}
+    for path, text in texts.items():
+        assert set(re.findall(r"struct mount \*(\w+)[ ,;)]", text)) <= {"m", "mount"}, f"{path}: name it m"
+        for field in set(re.findall(r"(?:\b(?:m|mount)\s*->|struct mount,)\s*(\w+)", text)) & set(owners):
+            yield path, owners[field], f"the mount's `{field}`"
+
+
 def check_no_cycle(uses: list[Use]) -> None:
     graph: graphlib.TopologicalSorter[pathlib.Path] = graphlib.TopologicalSorter()
     for user, used, _ in uses:
@@ -88,7 +105,10 @@ def main() -> int:
     if sources.name == "ctl":
         check_no_cycle([*includes(sources), *calls(sources, sys.argv[2])])
         faults += [f"{path}: move its source to access/" for path in other_builds(sources, sys.argv[2])]
-    for uses in includes(sources), calls(sources, sys.argv[2]):
+    kinds = [includes(sources), calls(sources, sys.argv[2])]
+    if sources.name == "fuse":
+        kinds.append(rooms(sources))
+    for uses in kinds:
         down = 0
         for user, used, what in uses:
             user_depth, used_depth = depth(sources.name, user), depth(sources.name, used)

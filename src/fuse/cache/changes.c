@@ -7,7 +7,7 @@
 
 static void take_back_root(struct mount *m)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     notify_take_back_attributes(m, STORE_ROOT_INO);
     pthread_mutex_unlock(&n->lock);
@@ -18,11 +18,11 @@ static bool outdates_pages(struct mount *m, const struct store_change *change)
 {
     if (!change->data)
         return false;
-    pthread_mutex_lock(&m->open_lock);
+    pthread_mutex_lock(&m->files.open_lock);
     struct inode *inode = inode_find(m, change->ino);
     bool is_covered = inode && change->local && coherence_take_credit(inode);
-    bool has_pages = m->notifier.caches_names || (inode && inode->paged);
-    pthread_mutex_unlock(&m->open_lock);
+    bool has_pages = m->cache.notifier.caches_names || (inode && inode->paged);
+    pthread_mutex_unlock(&m->files.open_lock);
     return has_pages && !is_covered;
 }
 
@@ -33,10 +33,10 @@ static void invalidate_inode(struct mount *m, const struct store_change *change)
     if (change->created && !change->data)
         return; /* the kernel has cached nothing of it */
     if (outdates_pages(m, change))
-        notify_enqueue(&m->notifier,
+        notify_enqueue(&m->cache.notifier,
                        (struct invalidation){.nodeid = change->ino, .pages = EXTENT_ALL});
-    else if (m->notifier.caches_names)
-        notify_enqueue(&m->notifier, (struct invalidation){.nodeid = change->ino});
+    else if (m->cache.notifier.caches_names)
+        notify_enqueue(&m->cache.notifier, (struct invalidation){.nodeid = change->ino});
 }
 
 /* Absence is not cached, so only names that stood for an inode matter. */
@@ -50,7 +50,7 @@ static void invalidate_names(struct notifier *n, const struct store_change *chan
 
 void notify_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     bool root = false;
     for (const struct store_change *change = items; change < items + count; change++) {
         if (change->ino == STORE_ROOT_INO)
@@ -70,7 +70,7 @@ void notify_changes(struct mount *m, const struct store_change *items, uint32_t 
 
 void notify_everything(struct mount *m)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     sizes_unsettle_all(m);
     pthread_mutex_lock(&n->lock);
     n->everything = true;

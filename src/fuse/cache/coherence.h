@@ -77,7 +77,7 @@ struct extent_io *coherence_end(struct extent_io *io, struct extent changed);
  */
 void coherence_await(struct extent_io *io, struct request *r, request_fn *then);
 
-/* Whether the rules cover a change by this node. Under mount->open_lock, any thread. */
+/* Whether the rules cover a change by this node. Under mount->files.open_lock, any thread. */
 bool coherence_take_credit(struct inode *inode);
 
 /* Whether a direct read of this file may miss stores to a mapping. `inode` may be NULL. */

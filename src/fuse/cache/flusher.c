@@ -55,7 +55,8 @@ static bool spawn_child(struct mount *m)
     posix_spawn_file_actions_adddup2(&actions, STDIN_FILENO, STDOUT_FILENO);
     posix_spawn_file_actions_adddup2(&actions, STDIN_FILENO, STDERR_FILENO);
     posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    int error = posix_spawn(&m->flusher.child, "/proc/self/exe", &actions, NULL, argv, environment);
+    int error =
+        posix_spawn(&m->cache.flusher.child, "/proc/self/exe", &actions, NULL, argv, environment);
     posix_spawn_file_actions_destroy(&actions);
     return error == 0;
 }
@@ -74,16 +75,16 @@ static void release_held(struct flusher *f)
 
 static void become_idle(struct mount *m)
 {
-    release_held(&m->flusher);
-    timer_stop(&m->flusher.poll);
-    m->flusher.state = FLUSHER_IDLE;
+    release_held(&m->cache.flusher);
+    timer_stop(&m->cache.flusher.poll);
+    m->cache.flusher.state = FLUSHER_IDLE;
     mount_ran(m);
 }
 
 static void on_poll(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, flusher.poll);
-    struct flusher *f = &m->flusher;
+    struct mount *m = map_entry(timer, struct mount, cache.flusher.poll);
+    struct flusher *f = &m->cache.flusher;
     if (waitpid(f->child, NULL, WNOHANG) != 0) {
         become_idle(m);
         return;
@@ -96,7 +97,7 @@ static void on_poll(struct timer *timer)
 static void hold(struct request *r, request_fn *then)
 {
     struct mount *m = r->mount;
-    struct flusher *f = &m->flusher;
+    struct flusher *f = &m->cache.flusher;
     request_keep_data(r);
     r->then = then;
     f->held = r;
@@ -109,16 +110,16 @@ static void hold(struct request *r, request_fn *then)
 
 void flusher_note_opendir(struct mount *m, pid_t thread)
 {
-    if (thread == m->flusher.child)
-        release_held(&m->flusher);
+    if (thread == m->cache.flusher.child)
+        release_held(&m->cache.flusher);
 }
 
 /* The child is not waited for: it may sleep until the connection is closed. */
 void flusher_leave(struct mount *m)
 {
-    if (m->flusher.state == FLUSHER_IDLE)
+    if (m->cache.flusher.state == FLUSHER_IDLE)
         return;
-    kill(m->flusher.child, SIGKILL);
+    kill(m->cache.flusher.child, SIGKILL);
     become_idle(m);
 }
 
@@ -126,8 +127,8 @@ void flusher_leave(struct mount *m)
 
 void flusher_note_answered(struct request *r)
 {
-    r->mount->flusher.writebacks--;
-    r->mount->flusher.answered++;
+    r->mount->cache.flusher.writebacks--;
+    r->mount->cache.flusher.answered++;
 }
 
 static void extend_run(struct flusher *f, const struct request *r)
@@ -141,7 +142,7 @@ static void extend_run(struct flusher *f, const struct request *r)
 
 void flusher_admit(struct request *r, request_fn *then)
 {
-    struct flusher *f = &r->mount->flusher;
+    struct flusher *f = &r->mount->cache.flusher;
     extend_run(f, r);
     if (++f->writebacks > f->peak)
         f->peak = f->writebacks;
@@ -155,7 +156,7 @@ void flusher_admit(struct request *r, request_fn *then)
 
 void flusher_note_fsync(struct mount *m)
 {
-    m->flusher.run_pages = 0;
+    m->cache.flusher.run_pages = 0;
 }
 
 /* ---- Waiting for writeback ---- */
@@ -164,9 +165,9 @@ void flusher_note_fsync(struct mount *m)
 static bool has_writeback(const struct flusher_wait *w)
 {
     const struct mount *m = w->mount;
-    if (m->flusher.writebacks == 0)
+    if (m->cache.flusher.writebacks == 0)
         return false;
-    list_for_each_entry (const struct request, r, &m->watchdog.live, in_watchdog)
+    list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog)
         if (r->fi.writepage && r->since_us <= w->read_us && (!w->nodeid || r->nodeid == w->nodeid))
             return true;
     return false;
@@ -175,8 +176,8 @@ static bool has_writeback(const struct flusher_wait *w)
 static void begin_round(struct flusher_wait *w, enum timer_delay delay)
 {
     struct mount *m = w->mount;
-    w->answered = m->flusher.answered;
-    w->ended = m->channel.requests - m->watchdog.live_count;
+    w->answered = m->cache.flusher.answered;
+    w->ended = m->intake.count - m->requests.watchdog.live_count;
     w->read_us = 0;
     timer_start(&m->timers, &w->timer, delay);
 }
@@ -184,9 +185,9 @@ static void begin_round(struct flusher_wait *w, enum timer_delay delay)
 /* Any request of the round may have had a slot. */
 static bool may_have_been_full(const struct flusher_wait *w)
 {
-    const struct flusher *f = &w->mount->flusher;
+    const struct flusher *f = &w->mount->cache.flusher;
     return f->answered - w->answered + f->writebacks >= FEWEST_SLOTS &&
-           w->mount->channel.requests - w->ended >= f->peak;
+           w->mount->intake.count - w->ended >= f->peak;
 }
 
 static void await_writes(struct timer *timer)

@@ -20,7 +20,7 @@ struct writeback {
 
 static void go_on(struct request *r)
 {
-    if (r->mount->has_left_pages)
+    if (r->mount->cache.has_left_pages)
         request_reply(r, -ENOTCONN);
     else
         r->then(r);
@@ -28,7 +28,7 @@ static void go_on(struct request *r)
 
 static void finish(struct writeback *w)
 {
-    struct writeback **at = &w->mount->writeback;
+    struct writeback **at = &w->mount->cache.writeback;
     while (*at && *at != w)
         at = &(*at)->earlier;
     if (*at)
@@ -51,11 +51,11 @@ static void on_written_back(void *ctx)
     struct mount *m = w->mount;
     if (--w->files > 0)
         return;
-    if (m->writeback != w && w->requests.bytes == 0) {
+    if (m->cache.writeback != w && w->requests.bytes == 0) {
         finish(w); /* it had no file */
         return;
     }
-    m->has_left_pages = m->notifier.closing;
+    m->cache.has_left_pages = m->cache.notifier.closing;
     flusher_await(m, &w->writes, 0, on_writes_answered);
 }
 
@@ -68,7 +68,7 @@ static void write_back(struct writeback *w, const struct inode *inode)
             continue;
         last = h->nodeid;
         w->files++;
-        w->mount->writeback = w;
+        w->mount->cache.writeback = w;
         notify_drop_pages(w->mount, h->nodeid, on_written_back, w);
     }
 }
@@ -76,9 +76,9 @@ static void write_back(struct writeback *w, const struct inode *inode)
 static void write_back_newly_paged(struct mount *m)
 {
     struct writeback *w = memory_alloc(sizeof(*w));
-    *w = (struct writeback){.mount = m, .earlier = m->writeback};
+    *w = (struct writeback){.mount = m, .earlier = m->cache.writeback};
     w->files = 1; /* so that it outlives this function */
-    for (struct list_link *link; (link = list_pop_front(&m->newly_paged));) {
+    for (struct list_link *link; (link = list_pop_front(&m->cache.newly_paged));) {
         const struct inode *inode = list_entry(link, struct inode, of_paged);
         if (!inode->shared_memory)
             write_back(w, inode);
@@ -94,11 +94,11 @@ void mappings_write_back(struct request *r, request_fn *then)
         then(r);
         return;
     }
-    if (!list_is_empty(&m->newly_paged))
+    if (!list_is_empty(&m->cache.newly_paged))
         write_back_newly_paged(m);
     r->then = then;
-    if (m->writeback)
-        array_append(&m->writeback->requests, (const void *)&r, sizeof(struct request *));
+    if (m->cache.writeback)
+        array_append(&m->cache.writeback->requests, (const void *)&r, sizeof(struct request *));
     else
         go_on(r);
 }
@@ -116,12 +116,12 @@ void mappings_refresh(struct request *r, const struct store_attr *attr, request_
 {
     struct mount *m = r->mount;
     const struct inode *inode = r->handle->inode;
-    bool caches_names = m->notifier.caches_names;
+    bool caches_names = m->cache.notifier.caches_names;
     r->result.attr = *attr;
     r->then = then;
     if ((inode->paged || caches_names) && attr->ino && attr->version != inode->locked_version)
         notify_drop_pages(m, r->nodeid, on_refreshed, r);
-    else if (m->paged_inodes || caches_names)
+    else if (m->cache.paged_inodes || caches_names)
         notify_drain(r, then);
     else
         then(r);

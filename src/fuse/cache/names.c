@@ -20,15 +20,16 @@ static bool is_dots(const char *name)
 
 double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name)
 {
-    return m->notifier.caches_names && !nodeid_is_local(parent) && !is_dots(name) ? CACHE_SECONDS
-                                                                                  : 0;
+    return m->cache.notifier.caches_names && !nodeid_is_local(parent) && !is_dots(name)
+               ? CACHE_SECONDS
+               : 0;
 }
 
 /* Under the lock: the cache had `before` inodes. */
 static void count_inodes(struct mount *m, size_t before)
 {
-    struct notifier *n = &m->notifier;
-    size_t count = m->op_stats.kernel_inodes = n->cache.inodes.count;
+    struct notifier *n = &m->cache.notifier;
+    size_t count = m->requests.op_stats.kernel_inodes = n->cache.inodes.count;
     if (count <= PRUNE_KEPT)
         n->prune_due = 0;
     else if (n->prunes && count > before)
@@ -42,7 +43,7 @@ static void count_inodes(struct mount *m, size_t before)
 bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t nodeid, bool is_dir,
                  bool unless_doomed)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     uint64_t ino = nodeid_ino(nodeid);
     bool named = *name && !is_dots(name);
     pthread_mutex_lock(&n->lock);
@@ -58,7 +59,7 @@ bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t no
 
 void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     size_t before = n->cache.inodes.count;
     kernel_cache_forget(&n->cache, nodeid, lookups);
@@ -68,7 +69,7 @@ void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
 
 void notify_unlinked(struct mount *m, struct kernel_name name)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     kernel_cache_unlink(&n->cache, name);
     pthread_mutex_unlock(&n->lock);
@@ -76,7 +77,7 @@ void notify_unlinked(struct mount *m, struct kernel_name name)
 
 void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name to, bool exchange)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     kernel_cache_rename(&n->cache, from, to, exchange);
     pthread_mutex_unlock(&n->lock);
@@ -84,7 +85,7 @@ void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name
 
 bool notify_holds(struct mount *m, uint64_t ino)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     bool holds =
         kernel_cache_has(&n->cache, ino) || kernel_cache_has(&n->cache, NODEID_LOCAL | ino);
@@ -107,8 +108,8 @@ static bool note_attributes(struct notifier *n, uint64_t nodeid, const struct st
 /* Not of what only this node has: a pending change, an alias, a private copy. */
 double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
 {
-    bool caches_names = m->notifier.caches_names;
-    if (caches_names && !note_attributes(&m->notifier, nodeid, attr))
+    bool caches_names = m->cache.notifier.caches_names;
+    if (caches_names && !note_attributes(&m->cache.notifier, nodeid, attr))
         return 0;
     if (nodeid == STORE_ROOT_INO)
         return CACHE_SECONDS;
@@ -127,7 +128,7 @@ static void drop_name(void *ctx, struct kernel_name name)
 
 void notify_drop_names(struct mount *m, uint64_t ino)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     if (!n->closing) {
         kernel_cache_take_names(&n->cache, ino, drop_name, n);
@@ -138,7 +139,7 @@ void notify_drop_names(struct mount *m, uint64_t ino)
 
 void mount_snapshot_removed(struct mount *m, const char *name)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     struct invalidation item = notify_of_name(NODEID_SNAPSHOTS, name);
     pthread_mutex_lock(&n->lock);
     notify_append(n, &item);
@@ -150,9 +151,9 @@ void mount_snapshot_removed(struct mount *m, const char *name)
 
 void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx)
 {
-    pthread_mutex_lock(&m->notifier.lock);
-    kernel_cache_list_directories(&m->notifier.cache, each, ctx);
-    pthread_mutex_unlock(&m->notifier.lock);
+    pthread_mutex_lock(&m->cache.notifier.lock);
+    kernel_cache_list_directories(&m->cache.notifier.cache, each, ctx);
+    pthread_mutex_unlock(&m->cache.notifier.lock);
 }
 
 struct forgetting {
@@ -165,7 +166,7 @@ struct forgetting {
 static void invalidate_stale(void *ctx, uint64_t nodeid, struct kernel_name name)
 {
     const struct forgetting *f = ctx;
-    struct notifier *n = &f->mount->notifier;
+    struct notifier *n = &f->mount->cache.notifier;
     if (!name.text) {
         const struct stale_inode inode = {nodeid, epoch_kernel_id(f->mount, nodeid),
                                           kernel_cache_type(&n->cache, nodeid)};
@@ -179,7 +180,7 @@ static void invalidate_stale(void *ctx, uint64_t nodeid, struct kernel_name name
 
 void notify_forget_all_but(struct mount *m, const struct map *carried, struct array *stale)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     size_t before = n->cache.inodes.count;
     kernel_cache_forget_all_but(&n->cache, carried, invalidate_stale,

@@ -49,7 +49,7 @@ struct notify_job {
 /* The lock keeps the session from being closed meanwhile. */
 void notify_take_back_attributes(struct mount *m, uint64_t ino)
 {
-    if (!m->notifier.closing)
+    if (!m->cache.notifier.closing)
         (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, ino), -1, 0);
 }
 
@@ -147,7 +147,7 @@ static void on_pages_dropped(struct inbox_item *item)
 /* With nodeid 0 the job only waits for its turn. */
 void notify_drop_pages(struct mount *m, uint64_t nodeid, void (*done)(void *ctx), void *ctx)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     bool waits = !n->closing && (nodeid || n->busy || has_work(n));
     if (waits) {
@@ -174,7 +174,7 @@ void notify_drain(struct request *r, request_fn *then)
 
 void notify_drop_pages_later(struct mount *m, uint64_t nodeid)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     if (!n->closing)
         add_job(n, &n->dropped, nodeid, "");
@@ -185,7 +185,7 @@ void notify_drop_pages_later(struct mount *m, uint64_t nodeid)
 
 void notify_run(struct mount *m, enum notify_lane_id lane, struct notify_task *task)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     bool runs = !n->closing && !n->suspended;
     if (runs) {
@@ -200,7 +200,7 @@ void notify_run(struct mount *m, enum notify_lane_id lane, struct notify_task *t
 static void *lane_thread(void *arg)
 {
     struct notify_lane *lane = arg;
-    struct notifier *n = &lane->mount->notifier;
+    struct notifier *n = &lane->mount->cache.notifier;
     pthread_mutex_lock(&n->lock);
     while (!list_is_empty(&lane->tasks) || !(n->closing || n->suspended)) {
         struct notify_task *task =
@@ -266,19 +266,19 @@ void notify_drop_range(struct mount *m, uint64_t nodeid, uint64_t start, uint64_
 /* What the kernel does not know (any more) is none to take back: -ENOENT. */
 static void notify(struct mount *m, const struct invalidation *item)
 {
-    watchdog_notify_begin(&m->watchdog);
+    watchdog_notify_begin(&m->requests.watchdog);
     if (item->name[0])
         (void)fuse_lowlevel_notify_inval_entry(m->session, epoch_kernel_id(m, item->nodeid),
                                                item->name, strlen(item->name));
     else
         invalidate_inode(m, item->nodeid, item->pages);
-    watchdog_notify_end(&m->watchdog);
+    watchdog_notify_end(&m->requests.watchdog);
 }
 
 /* Under the lock, which it drops meanwhile. False: there was none. */
 static bool run_job(struct mount *m, struct list *jobs)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     struct notify_job *job = list_entry(list_pop_front(jobs), struct notify_job, link);
     if (!job)
         return false;
@@ -306,14 +306,14 @@ static void append_known(void *ctx, uint64_t nodeid, struct kernel_name name)
 
 static void notify_open(struct mount *m)
 {
-    pthread_mutex_lock(&m->open_lock);
-    const struct map *maps[] = {&m->inodes, &m->aliases};
+    pthread_mutex_lock(&m->files.open_lock);
+    const struct map *maps[] = {&m->files.inodes, &m->files.aliases};
     uint64_t *numbers = memory_alloc((maps[0]->count + maps[1]->count + 1) * sizeof(*numbers));
     size_t count = 0;
     for (int k = 0; k < 2; k++)
         map_for_each (link, maps[k])
             numbers[count++] = link->key;
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
     for (size_t i = 0; i < count; i++)
         notify(m, &(struct invalidation){.nodeid = numbers[i], .pages = EXTENT_ALL});
     memory_free(numbers);
@@ -325,7 +325,7 @@ static void notify_open(struct mount *m)
  */
 static bool is_current_name(struct mount *m, const struct invalidation *item)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     struct store_attr attr;
     if (store_lookup(m->store, item->nodeid, item->name, strlen(item->name), &attr) < 0)
         return false;
@@ -339,7 +339,7 @@ static bool is_current_name(struct mount *m, const struct invalidation *item)
 /* Under the lock, which it drops meanwhile: takes back what has come together. */
 static void work_off(struct mount *m)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     bool everything = n->everything;
     uint32_t queued = n->count;
     if (everything && n->caches_names)
@@ -372,7 +372,7 @@ static void work_off(struct mount *m)
 /* Under the lock, which it drops meanwhile. False: no batch was due. */
 static bool prune(struct mount *m)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     uint64_t nodeids[PRUNE_BATCH];
     if (!n->prunes || n->prune_due < PRUNE_BATCH || n->closing)
         return false;
@@ -380,9 +380,9 @@ static bool prune(struct mount *m)
     for (int i = 0; i < PRUNE_BATCH; i++)
         nodeids[i] = epoch_kernel_id(m, kernel_cache_rotate(&n->cache));
     pthread_mutex_unlock(&n->lock);
-    watchdog_notify_begin(&m->watchdog);
+    watchdog_notify_begin(&m->requests.watchdog);
     int status = prune_send(fuse_session_fd(m->session), nodeids);
-    watchdog_notify_end(&m->watchdog);
+    watchdog_notify_end(&m->requests.watchdog);
     pthread_mutex_lock(&n->lock);
     n->prunes = status != -EINVAL;
     return true;
@@ -391,7 +391,7 @@ static bool prune(struct mount *m)
 static void *notifier_thread(void *arg)
 {
     struct mount *m = arg;
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     while (!n->suspended) {
         /* Some of each in turn, so that none starves; awaited jobs after what was queued before. */
@@ -420,7 +420,7 @@ static void *notifier_thread(void *arg)
 
 void notify_init(struct mount *m, bool caches_names)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     n->caches_names = caches_names;
     n->prunes = !caches_names;
     pthread_mutex_init(&n->lock, NULL);
@@ -438,7 +438,7 @@ void notify_init(struct mount *m, bool caches_names)
 void notify_start(struct mount *m)
 {
     static const char *const names[NOTIFY_LANES] = {"ranges", "sizes"};
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     thread_start(&n->thread, "notifier", notifier_thread, m);
     for (int i = 0; i < NOTIFY_LANES; i++)
         thread_start(&n->lanes[i].thread, names[i], lane_thread, &n->lanes[i]);
@@ -457,7 +457,7 @@ static void join_threads(struct notifier *n)
 
 void notify_stop(struct mount *m)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     n->closing = true;
     pthread_cond_signal(&n->added);
@@ -468,7 +468,7 @@ void notify_stop(struct mount *m)
 
 void notify_free(struct mount *m)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     kernel_cache_close(&n->cache);
     memory_free(n->queue);
     pthread_cond_destroy(&n->added);
@@ -481,7 +481,7 @@ void notify_free(struct mount *m)
 
 void notify_hold_back(struct mount *m, bool holds_back)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     if (n->holds_back && !holds_back)
         pthread_cond_signal(&n->added);
@@ -491,7 +491,7 @@ void notify_hold_back(struct mount *m, bool holds_back)
 
 bool notify_suspend(struct mount *m)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     bool suspended = n->suspended = n->suspended || n->sleeps;
     if (suspended)
@@ -509,7 +509,7 @@ static void save_invalidation(uint64_t nodeid, bool pages, const char *name, str
 
 void notify_save(struct mount *m, struct handover *h)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     join_threads(n);
     for (uint32_t i = 0; i < n->count; i++)
         save_invalidation(n->queue[i].nodeid, n->queue[i].pages.end > 0, n->queue[i].name, h);
@@ -526,10 +526,10 @@ void notify_restore(struct mount *m, const struct handover *h, bool cached_names
     handover_for_each (cursor, h, HANDOVER_INVALIDATION, record) {
         struct invalidation item = notify_of_name(record.nodeid, cursor.data);
         item.pages = record.pages ? EXTENT_ALL : (struct extent){0};
-        notify_append(&m->notifier, &item);
+        notify_append(&m->cache.notifier, &item);
     }
-    kernel_cache_restore(&m->notifier.cache, h);
-    if (cached_names && !m->notifier.caches_names) /* no change would invalidate them */
-        kernel_cache_list(&m->notifier.cache, append_known, &m->notifier);
-    m->op_stats.kernel_inodes = m->notifier.cache.inodes.count;
+    kernel_cache_restore(&m->cache.notifier.cache, h);
+    if (cached_names && !m->cache.notifier.caches_names) /* no change would invalidate them */
+        kernel_cache_list(&m->cache.notifier.cache, append_known, &m->cache.notifier);
+    m->requests.op_stats.kernel_inodes = m->cache.notifier.cache.inodes.count;
 }

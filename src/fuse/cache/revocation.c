@@ -11,7 +11,8 @@
 #include "fuse/request/request.h"
 #include "store/apply/permit.h"
 
-/* The stages of a record in mount->rewalks, above its index. With none, ESTALE was replied. */
+/* The stages of a record in mount->requests.rewalks, above its index. With none, ESTALE was
+ * replied. */
 #define REWALK_FOUND  (UINT64_C(1) << 62) /* a LOOKUP has found the inode since */
 #define REWALK_OPENED (UINT64_C(1) << 63) /* and it was opened */
 
@@ -19,8 +20,8 @@
 
 static void revoke_access(struct mount *m, uint64_t ino)
 {
-    m->notifier.revocations.made++;
-    m->notifier.revocations.after_index = store_applied_index(m->store);
+    m->cache.notifier.revocations.made++;
+    m->cache.notifier.revocations.after_index = store_applied_index(m->store);
     notify_take_back_attributes(m, ino);
 }
 
@@ -31,7 +32,7 @@ static bool grants_everybody(const struct store_attr *attr, unsigned want)
 
 static void note_new_permissions(struct mount *m, const struct store_change *change)
 {
-    struct kernel_cache *cache = &m->notifier.cache;
+    struct kernel_cache *cache = &m->cache.notifier.cache;
     struct kernel_permissions *p = kernel_cache_permissions(cache, change->ino);
     p->revoked_index = change->index;
     p->is_unknown = p->is_unknown || (!change->local && p->had_xattrs);
@@ -46,7 +47,7 @@ static void note_new_permissions(struct mount *m, const struct store_change *cha
 /* A directory that has moved may be beneath one that forbids access. */
 static void note_change(struct mount *m, const struct store_change *change)
 {
-    struct kernel_cache *cache = &m->notifier.cache;
+    struct kernel_cache *cache = &m->cache.notifier.cache;
     if (store_change_is_of_inode(change) && kernel_cache_is_outdated(cache, change))
         note_new_permissions(m, change);
     if (store_change_is_rename(change) && kernel_cache_has_dir_access(cache, change->ino))
@@ -57,7 +58,7 @@ static void note_change(struct mount *m, const struct store_change *change)
 
 void revocation_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     for (const struct store_change *change = items; change < items + count; change++) {
         if (store_change_is_of_inode(change))
@@ -76,7 +77,7 @@ static bool is_recent_time(uint64_t time_us)
 /* Whether a request may have taken a path that is closed by now. Any thread. */
 static bool is_recent(struct mount *m)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     const struct revocations *r = &n->revocations;
     if (!n->caches_names)
         return false;
@@ -90,19 +91,19 @@ static bool is_recent(struct mount *m)
 /* Whether the inode has got new permissions after this index. */
 static bool has_new_permissions(struct mount *m, uint64_t nodeid, uint64_t index)
 {
-    pthread_mutex_lock(&m->notifier.lock);
-    const struct kernel_permissions *p = kernel_cache_permissions(&m->notifier.cache, nodeid);
+    pthread_mutex_lock(&m->cache.notifier.lock);
+    const struct kernel_permissions *p = kernel_cache_permissions(&m->cache.notifier.cache, nodeid);
     const bool has_new = p && p->revoked_index > index;
-    pthread_mutex_unlock(&m->notifier.lock);
+    pthread_mutex_unlock(&m->cache.notifier.lock);
     return has_new;
 }
 
 static uint64_t made_until_now(struct mount *m)
 {
-    pthread_mutex_lock(&m->notifier.lock);
-    uint64_t made = m->notifier.revocations.made;
-    pthread_mutex_unlock(&m->notifier.lock);
-    return m->notifier.caches_names ? made : 0;
+    pthread_mutex_lock(&m->cache.notifier.lock);
+    uint64_t made = m->cache.notifier.revocations.made;
+    pthread_mutex_unlock(&m->cache.notifier.lock);
+    return m->cache.notifier.caches_names ? made : 0;
 }
 
 /* ---- LOOKUP, GETATTR ---- */
@@ -147,9 +148,9 @@ static uint64_t walker_to(const struct request *r, uint64_t nodeid)
 static void note_rewalk(const struct request *r)
 {
     uint64_t walker = request_user_walker(r, r->result.attr.ino);
-    uint64_t rewalk = walk_take(&r->mount->rewalks, walker);
+    uint64_t rewalk = walk_take(&r->mount->requests.rewalks, walker);
     if (rewalk)
-        walk_note(&r->mount->rewalks, walker, rewalk | REWALK_FOUND);
+        walk_note(&r->mount->requests.rewalks, walker, rewalk | REWALK_FOUND);
 }
 
 void revocation_looked_up(struct request *r)
@@ -157,18 +158,19 @@ void revocation_looked_up(struct request *r)
     struct mount *m = r->mount;
     if (!r->caller && !(r->result.number & LOOKUP_FORBIDDEN))
         note_rewalk(r);
-    walk_note(&m->looked, r->caller, r->result.attr.ino);
+    walk_note(&m->requests.looked, r->caller, r->result.attr.ino);
     if (r->result.number & LOOKUP_FORBIDDEN)
-        walk_note(&m->refused, walker_to(r, r->result.attr.ino), r->result.attr.ino);
+        walk_note(&m->requests.refused, walker_to(r, r->result.attr.ino), r->result.attr.ino);
     else /* no GETATTR may have followed an earlier one */
-        (void)walk_take(&m->refused, walker_to(r, r->result.attr.ino));
-    if ((r->result.number & LOOKUP_DEAD_END) && walk_take(&m->retried, request_walker(r)))
-        walk_note(&m->retried, request_walker(r), r->result.attr.ino | REQUEST_ONLY_ITSELF);
+        (void)walk_take(&m->requests.refused, walker_to(r, r->result.attr.ino));
+    if ((r->result.number & LOOKUP_DEAD_END) && walk_take(&m->requests.retried, request_walker(r)))
+        walk_note(&m->requests.retried, request_walker(r),
+                  r->result.attr.ino | REQUEST_ONLY_ITSELF);
 }
 
 bool revocation_refuses(struct request *r)
 {
-    return walk_take(&r->mount->refused, walker_to(r, r->nodeid)) == r->nodeid;
+    return walk_take(&r->mount->requests.refused, walker_to(r, r->nodeid)) == r->nodeid;
 }
 
 /*
@@ -178,7 +180,7 @@ bool revocation_refuses(struct request *r)
  */
 static void note_trespass(struct request *r)
 {
-    struct notifier *n = &r->mount->notifier;
+    struct notifier *n = &r->mount->cache.notifier;
     if (!recheck_is_due(r, r->nodeid, PERMIT_EXECUTE) ||
         caller_recheck(r->fuse, r->store, &r->result.attr, PERMIT_EXECUTE) == 0)
         return;
@@ -190,7 +192,7 @@ static void note_trespass(struct request *r)
 bool revocation_check_getattr(struct request *r)
 {
     struct mount *m = r->mount;
-    if (!m->notifier.caches_names || nodeid_is_local(r->nodeid))
+    if (!m->cache.notifier.caches_names || nodeid_is_local(r->nodeid))
         return true;
     if (S_ISDIR(r->result.attr.mode))
         note_trespass(r);
@@ -209,7 +211,7 @@ int revocation_check_open(const struct request *r, const struct store_attr *attr
 /* Whether a revocation may have come after the replica was at this index. */
 static bool is_revoked_since(struct mount *m, uint64_t index)
 {
-    struct notifier *n = &m->notifier;
+    struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     bool revoked = n->caches_names && n->revocations.made && n->revocations.after_index >= index;
     pthread_mutex_unlock(&n->lock);
@@ -220,12 +222,12 @@ static bool is_revoked_since(struct mount *m, uint64_t index)
 static uint64_t use_rewalk(const struct request *r)
 {
     uint64_t walker = r->caller ? 0 : request_user_walker(r, r->nodeid);
-    uint64_t rewalk = walk_take(&r->mount->rewalks, walker);
+    uint64_t rewalk = walk_take(&r->mount->requests.rewalks, walker);
     uint64_t index = rewalk & ~(REWALK_FOUND | REWALK_OPENED);
     bool counts =
         (rewalk & REWALK_FOUND) && !((rewalk & REWALK_OPENED) && is_revoked_since(r->mount, index));
     if (rewalk)
-        walk_note(&r->mount->rewalks, walker, counts ? rewalk | REWALK_OPENED : rewalk);
+        walk_note(&r->mount->requests.rewalks, walker, counts ? rewalk | REWALK_OPENED : rewalk);
     return counts ? index : 0;
 }
 
@@ -240,7 +242,7 @@ bool revocation_is_unchecked(struct request *r, uint64_t retried)
 /* A revocation that is only about to be visible has not been seen by any check of this OPEN. */
 void revocation_begin_open(struct request *r)
 {
-    struct notifier *n = &r->mount->notifier;
+    struct notifier *n = &r->mount->cache.notifier;
     r->handle->admission.index = store_applied_index(r->mount->store);
     pthread_mutex_lock(&n->lock);
     r->handle->admission.revocations = n->caches_names ? n->revocations.queued : 0;
@@ -250,7 +252,7 @@ void revocation_begin_open(struct request *r)
 int revocation_opened(struct request *r)
 {
     struct admission *a = &r->handle->admission;
-    uint64_t retried_at = walk_take(&r->mount->retried_at, request_walker(r));
+    uint64_t retried_at = walk_take(&r->mount->requests.retried_at, request_walker(r));
     retried_at = r->rewalked_at ? r->rewalked_at : r->stale ? retried_at : 0;
     a->version = r->result.attr.version;
     if (fuse_req_ctx(r->fuse)->uid == r->result.attr.uid)

@@ -87,7 +87,7 @@ static void note_change(struct mount *m, struct kernel_size *k, const struct sto
     const uint64_t bytes = change->attr.size_bytes;
     const bool shrinks_by_write = change->emptied && bytes > 0 && bytes < k->most_bytes;
     const bool is_followed = change->local && !shrinks_by_write && !k->is_unsettled &&
-                             !k->has_lost_change && m->aliases.count == 0;
+                             !k->has_lost_change && m->files.aliases.count == 0;
     if (shrinks_by_write ||
         (!is_followed && (k->attr.ino ? bytes != k->attr.size_bytes : change->data)))
         k->is_unsettled = true;
@@ -100,27 +100,27 @@ static void note_change(struct mount *m, struct kernel_size *k, const struct sto
 
 void sizes_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
-    pthread_mutex_lock(&m->open_lock);
+    pthread_mutex_lock(&m->files.open_lock);
     for (const struct store_change *change = items; change < items + count; change++) {
         bool has_size = store_change_is_of_inode(change) && change->attr.ino;
         struct inode *inode = has_size ? inode_find(m, change->ino) : NULL;
         if (inode)
             note_change(m, &inode->size, change);
     }
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
 }
 
 void sizes_unsettle_all(struct mount *m)
 {
-    pthread_mutex_lock(&m->open_lock);
-    map_for_each (link, &m->inodes) {
+    pthread_mutex_lock(&m->files.open_lock);
+    map_for_each (link, &m->files.inodes) {
         struct kernel_size *k = &map_entry(link, struct inode, link)->size;
         limit_store(k, 0);
         k->attr = (struct store_attr){0};
         unsettle(k, UINT64_MAX);
         k->settled_version = k->tried_version = 0;
     }
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
 }
 
 /* The file may have been resized between the check of the caller's permission and its OPEN. */
@@ -128,8 +128,8 @@ void sizes_note_open(const struct request *r, const struct store_attr *attr)
 {
     struct mount *m = r->mount;
     struct kernel_size *k = &r->handle->inode->size;
-    const uint64_t told = walk_take(&m->sizes.told, r->caller);
-    pthread_mutex_lock(&m->open_lock);
+    const uint64_t told = walk_take(&m->cache.sizes.told, r->caller);
+    pthread_mutex_lock(&m->files.open_lock);
     if (!k->attr.ino) {
         k->attr = *attr;
         k->most_bytes = max(k->most_bytes, attr->size_bytes);
@@ -140,14 +140,14 @@ void sizes_note_open(const struct request *r, const struct store_attr *attr)
     } else if (told && r->opcode == FUSE_OPEN && told - 1 != attr->size_bytes) {
         unsettle(k, told - 1);
     }
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
 }
 
 void sizes_note_hidden(struct inode *inode, uint64_t bytes)
 {
-    pthread_mutex_lock(&inode->mount->open_lock);
+    pthread_mutex_lock(&inode->mount->files.open_lock);
     unsettle(&inode->size, bytes);
-    pthread_mutex_unlock(&inode->mount->open_lock);
+    pthread_mutex_unlock(&inode->mount->files.open_lock);
 }
 
 void sizes_note_entry(struct mount *m, uint64_t nodeid, uint64_t bytes)
@@ -160,10 +160,10 @@ void sizes_note_entry(struct mount *m, uint64_t nodeid, uint64_t bytes)
 void sizes_note_lost_change(const struct request *r)
 {
     struct kernel_size *k = &r->handle->inode->size;
-    pthread_mutex_lock(&r->mount->open_lock);
+    pthread_mutex_lock(&r->mount->files.open_lock);
     k->has_lost_change = true;
     unsettle(k, UINT64_MAX); /* it may have been a truncation, and be applied already */
-    pthread_mutex_unlock(&r->mount->open_lock);
+    pthread_mutex_unlock(&r->mount->files.open_lock);
 }
 
 /* ---- The thread ---- */
@@ -189,9 +189,9 @@ static void grow(struct settling *s)
     struct mount *m = s->mount;
     if (s->invalidates)
         (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, s->nodeid), 0, 0);
-    pthread_mutex_lock(&m->open_lock);
+    pthread_mutex_lock(&m->files.open_lock);
     const uint64_t bytes = s->store_bytes;
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
     if (bytes > 0)
         store_size(m, s->nodeid, bytes);
 }
@@ -247,23 +247,23 @@ static void note_settled(struct kernel_size *k, const struct settling *s, bool w
 static void settle(struct settling *s)
 {
     struct mount *m = s->mount;
-    m->sizes.asker = gettid();
+    m->cache.sizes.asker = gettid();
     const bool was_taken = s->fd >= 0 && ask_until_taken(s->fd, &s->attr);
     if (!was_taken && s->may_store)
         grow(s);
-    pthread_mutex_lock(&m->open_lock);
+    pthread_mutex_lock(&m->files.open_lock);
     if (s->nodeid == s->inode->link.key && !s->is_outdated)
         note_settled(&s->inode->size, s, was_taken);
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
 }
 
 /* The work for an earlier request may have served this one. */
 static void run(struct notify_task *task)
 {
     struct settling *s = (struct settling *)task;
-    pthread_mutex_lock(&s->mount->open_lock);
+    pthread_mutex_lock(&s->mount->files.open_lock);
     const bool is_still_due = is_due(s->inode, s->nodeid, s->attr.version, s->has_handle);
-    pthread_mutex_unlock(&s->mount->open_lock);
+    pthread_mutex_unlock(&s->mount->files.open_lock);
     if (is_still_due)
         settle(s);
     close_file(s); /* not on the loop: the last reference waits for the file's pages */
@@ -276,10 +276,10 @@ static void on_settled(struct inbox_item *item)
     struct settling *s = (struct settling *)item;
     struct mount *m = s->mount;
     close_file(s); /* if the mount is stopping */
-    pthread_mutex_lock(&m->open_lock);
+    pthread_mutex_lock(&m->files.open_lock);
     list_remove(&s->of_inode);
-    pthread_mutex_unlock(&m->open_lock);
-    m->sizes.settlings--;
+    pthread_mutex_unlock(&m->files.open_lock);
+    m->cache.sizes.settlings--;
     waiters_resume(&s->reads, 0);
     inode_put(s->inode);
     s->request->then(s->request);
@@ -331,7 +331,7 @@ static void begin(struct settling *s)
     const struct request *r = s->request;
     const struct file_id file = {.device = m->device, .ino = s->attr.ino};
     inode_get(m, s->inode->link.key);
-    m->sizes.settlings++;
+    m->cache.sizes.settlings++;
     if (s->must_ask && r->caller && m->device)
         reopen_ask(m->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, file, on_reopened, s);
     else
@@ -344,7 +344,7 @@ static void begin(struct settling *s)
  */
 static bool must_settle(const struct request *r, const struct inode *inode)
 {
-    if (!r->handle && r->mount->notifier.caches_names && !inode->paged)
+    if (!r->handle && r->mount->cache.notifier.caches_names && !inode->paged)
         return false;
     return is_due(inode, r->nodeid, r->result.attr.version, r->handle);
 }
@@ -363,16 +363,16 @@ void sizes_settle(struct request *r, request_fn *then)
     struct mount *m = r->mount;
     const bool is_regular = S_ISREG(r->result.attr.mode);
     struct inode *inode = is_regular ? find_inode(r) : NULL;
-    if (is_regular && !r->handle && !m->notifier.caches_names)
-        walk_note(&m->sizes.told, r->caller, r->result.attr.size_bytes + 1);
+    if (is_regular && !r->handle && !m->cache.notifier.caches_names)
+        walk_note(&m->cache.sizes.told, r->caller, r->result.attr.size_bytes + 1);
     if (!inode) {
         then(r);
         return;
     }
     r->then = then;
-    pthread_mutex_lock(&m->open_lock);
+    pthread_mutex_lock(&m->files.open_lock);
     struct settling *s = must_settle(r, inode) ? new_settling(r, inode) : NULL;
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
     if (s)
         begin(s);
     else
@@ -381,7 +381,7 @@ void sizes_settle(struct request *r, request_fn *then)
 
 bool sizes_is_own(const struct request *r)
 {
-    return r->caller && r->caller == r->mount->sizes.asker;
+    return r->caller && r->caller == r->mount->cache.sizes.asker;
 }
 
 bool sizes_hold_read(struct request *r, request_fn *again)

@@ -423,7 +423,7 @@ uint16_t caller_suid_flag(fuse_req_t req, uint64_t ino)
 uint16_t caller_write_suid_flag(fuse_req_t req)
 {
     const struct mount *m = fuse_req_userdata(req);
-    const struct fuse_write_in *write = (const void *)(m->channel.request + 1);
+    const struct fuse_write_in *write = (const void *)(m->intake.request + 1);
     bool counts = fuse_req_ctx(req)->uid != 0 || level_of(req) >= LEVEL_ROOT_CAPABILITIES;
     return (write->write_flags & FUSE_WRITE_KILL_SUIDGID) && counts ? COMMAND_KILL_SUID : 0;
 }

@@ -67,7 +67,7 @@ struct deferred *deferred_add(struct handle *handle, const struct command_caller
     d->turn.resume = on_turn;
     list_init(&d->held);
     list_init(&d->needing);
-    list_push_back(&handle->mount->pending, &d->of_mount);
+    list_push_back(&handle->mount->files.pending, &d->of_mount);
     d->deadline = (struct timer){.expired = on_deadline, .behind_requests = true};
     timer_start(&handle->mount->timers, &d->deadline, deadline);
     d->next = handle->inode->pending;
@@ -93,7 +93,7 @@ static void remove_and_free(struct deferred *d)
     timer_stop(&d->deadline);
     list_remove(&d->of_mount);
     if (d->is_creation)
-        map_remove(&d->handle->mount->creations, &d->creation);
+        map_remove(&d->handle->mount->files.creations, &d->creation);
     caller_close(&d->caller);
     memory_free(d);
 }
@@ -121,7 +121,7 @@ void deferred_creation(struct handle *handle, uint64_t parent, const char *name,
     d->attr = *attr;
     d->mode = mode;
     memcpy(d->name, name, strlen(name) + 1);
-    map_insert(&handle->mount->creations, parent, &d->creation);
+    map_insert(&handle->mount->files.creations, parent, &d->creation);
 }
 
 /* ---- Commits ---- */
@@ -132,7 +132,7 @@ static bool is_cut_off(const struct deferred *d)
     const struct mount *m = d->handle->mount;
     if (!m->leaving || d->duty == DUTY_LEAVING)
         return false;
-    list_for_each_entry (const struct request, r, &m->watchdog.live, in_watchdog)
+    list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog)
         if (r->handle == d->handle)
             return false;
     return true;
@@ -173,7 +173,8 @@ static struct command truncation_command(const struct deferred *d)
  */
 bool deferred_is_overtaken(const struct deferred *d)
 {
-    bool can_tell = !d->handle->mount->notifier.caches_names || deferred_is_in_doubt(state_of(d));
+    bool can_tell =
+        !d->handle->mount->cache.notifier.caches_names || deferred_is_in_doubt(state_of(d));
     return state_of(d) == DEFERRED_OVERTAKEN ||
            (!d->is_creation && can_tell && d->handle->inode->emptied_version > d->version);
 }
@@ -269,7 +270,7 @@ void deferred_follow(struct handle *handle, int status, const struct store_resul
     struct deferred *d = handle->deferred;
     if (!is_found(d, status, result))
         return;
-    map_remove(&handle->mount->creations, &d->creation);
+    map_remove(&handle->mount->files.creations, &d->creation);
     d->is_creation = false;
     d->version = result->attr.version;
     unlink_from_inode(d);
@@ -460,7 +461,7 @@ static bool is_write_delayed(const struct deferred *d)
 /* After a failure: a mount that is coming to rest would never get there without a quorum. */
 static bool may_repeat(const struct mount *m)
 {
-    return !m->leaving && !m->channel.paused && m->backend->has_leader(m->backend->ctx);
+    return !m->leaving && !m->intake.paused && m->backend->has_leader(m->backend->ctx);
 }
 
 static void on_deadline(struct timer *timer)
@@ -542,7 +543,7 @@ void deferred_abandon(struct handle *handle)
 
 static struct deferred *any_waiting_creation(struct mount *m)
 {
-    list_for_each_entry (struct deferred, d, &m->pending, of_mount)
+    list_for_each_entry (struct deferred, d, &m->files.pending, of_mount)
         if (d->is_creation && deferred_is_waiting(state_of(d)))
             return d;
     return NULL;

@@ -35,7 +35,7 @@ struct deferred {
     bool precedes_unlocks;
 
     bool is_creation;
-    struct map_link creation; /* in mount->creations, by parent */
+    struct map_link creation; /* in mount->files.creations, by parent */
     struct store_attr attr;
     uint32_t mode;
     char name[NAME_MAX + 1];

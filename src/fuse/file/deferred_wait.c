@@ -98,7 +98,7 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
 bool deferred_hold_name(struct request *r, enum deferred_need need, uint64_t parent,
                         const char *name, request_fn *again)
 {
-    struct map_link *link = r->replays ? NULL : map_find(&r->mount->creations, parent);
+    struct map_link *link = r->replays ? NULL : map_find(&r->mount->files.creations, parent);
     for (; link; link = map_next(link)) {
         struct deferred *d = map_entry(link, struct deferred, creation);
         if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, r, need)) {
@@ -112,7 +112,7 @@ bool deferred_hold_name(struct request *r, enum deferred_need need, uint64_t par
 bool deferred_hold_paths(struct request *r, enum deferred_need need, deferred_may_name_fn *may_name,
                          request_fn *again)
 {
-    list_for_each_entry (struct deferred, d, &r->mount->pending, of_mount) {
+    list_for_each_entry (struct deferred, d, &r->mount->files.pending, of_mount) {
         if (must_wait(d, r, need) &&
             (d->duty == DUTY_LEAVING || may_name(r, d->is_creation ? d->name : NULL, d->handle))) {
             hold_for_name(d, r, need, again);
@@ -124,8 +124,8 @@ bool deferred_hold_paths(struct request *r, enum deferred_need need, deferred_ma
 
 struct handle *deferred_next(const struct mount *m, const struct handle *after)
 {
-    const struct list_link *link =
-        after ? list_next(&m->pending, &after->deferred->of_mount) : list_first(&m->pending);
+    const struct list_link *link = after ? list_next(&m->files.pending, &after->deferred->of_mount)
+                                         : list_first(&m->files.pending);
     return link ? list_entry(link, struct deferred, of_mount)->handle : NULL;
 }
 
@@ -136,7 +136,7 @@ void deferred_precede_unlocks(struct handle *handle)
 
 struct deferred_horizon deferred_horizon(const struct mount *m)
 {
-    return (struct deferred_horizon){.handle_id = m->handle_counter, .asked_us = clock_mono_us()};
+    return (struct deferred_horizon){.handle_id = m->counters.handle, .asked_us = clock_mono_us()};
 }
 
 static bool is_within(const struct deferred *d, struct deferred_horizon horizon)
@@ -146,7 +146,7 @@ static bool is_within(const struct deferred *d, struct deferred_horizon horizon)
 
 bool deferred_hold_creations(struct request *r, struct deferred_horizon horizon, request_fn *again)
 {
-    struct map_link *link = map_find(&r->mount->creations, r->nodeid);
+    struct map_link *link = map_find(&r->mount->files.creations, r->nodeid);
     for (; link; link = map_next(link)) {
         struct deferred *d = map_entry(link, struct deferred, creation);
         if (is_within(d, horizon)) {
@@ -159,7 +159,7 @@ bool deferred_hold_creations(struct request *r, struct deferred_horizon horizon,
 
 static struct deferred *first_within(const struct mount *m, struct deferred_horizon horizon)
 {
-    list_for_each_entry (struct deferred, d, &m->pending, of_mount)
+    list_for_each_entry (struct deferred, d, &m->files.pending, of_mount)
         if ((d->precedes_unlocks || d->duty == DUTY_LEAVING) && is_within(d, horizon))
             return d;
     return NULL;

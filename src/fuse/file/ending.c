@@ -17,7 +17,7 @@ enum { LINGER_US = 4000 };
 /* It counts as running while it lingers; afterwards its command does. */
 struct ending {
     enum ending_state state;
-    struct list_link link; /* in mount->endings, while it lingers or has failed */
+    struct list_link link; /* in mount->files.endings, while it lingers or has failed */
     struct list_link unconfirmed;
     uint64_t number; /* in that list */
     struct inode *inode;
@@ -52,8 +52,8 @@ static struct ending *new_ending(struct mount *m, uint64_t ino, uint64_t claim)
     struct ending *e = memory_alloc(sizeof(*e));
     *e = (struct ending){.inode = inode_get(m, ino), .claim = claim};
     if (claim) {
-        e->number = ++m->endings.begun;
-        list_push_back(&m->endings.unconfirmed, &e->unconfirmed);
+        e->number = ++m->files.endings.begun;
+        list_push_back(&m->files.endings.unconfirmed, &e->unconfirmed);
     }
     return e;
 }
@@ -62,9 +62,9 @@ static struct ending *new_ending(struct mount *m, uint64_t ino, uint64_t claim)
 static struct ending *load(struct mount *m, struct command *command, uint32_t most)
 {
     struct ending *chain = NULL, **last = &chain;
-    for (struct ending *e; most > 0 && (e = first_of(&m->endings.lingering)); most--) {
+    for (struct ending *e; most > 0 && (e = first_of(&m->files.endings.lingering)); most--) {
         command_add_end(command, (struct command_end){e->inode->link.key, e->claim},
-                        m->endings.encoded);
+                        m->files.endings.encoded);
         step(e, ENDING_ON_PIGGYBACK);
         *last = e;
         last = &e->next;
@@ -98,17 +98,17 @@ static void enter_state(struct ending *e, bool lingered)
     case ENDING_LINGERING:
         assert(!e->inode->ending);
         e->inode->ending = e;
-        m->endings.count++;
-        list_push_back(&m->endings.lingering, &e->link);
+        m->files.endings.count++;
+        list_push_back(&m->files.endings.lingering, &e->link);
         m->running++;
         break;
     case ENDING_SENT:
         send_alone(e, lingered);
         break;
     case ENDING_FAILED:
-        list_push_back(&m->endings.failed, &e->link);
-        if (!timer_runs(&m->endings.retry))
-            timer_start(&m->timers, &m->endings.retry, TIMER_1_S);
+        list_push_back(&m->files.endings.failed, &e->link);
+        if (!timer_runs(&m->files.endings.retry))
+            timer_start(&m->timers, &m->files.endings.retry, TIMER_1_S);
         break;
     default:
         break;
@@ -126,7 +126,7 @@ static void step(struct ending *e, enum ending_event event)
         list_remove(&e->link);
     if (lingered) {
         e->inode->ending = NULL;
-        m->endings.count--;
+        m->files.endings.count--;
     }
     ending_step(&e->state, event);
     enter_state(e, lingered);
@@ -143,30 +143,32 @@ static void on_sent(void *ctx, int status, const struct store_result *result)
 
 static void start_timer(struct mount *m)
 {
-    m->endings.requests = m->channel.requests;
-    timer_start(&m->timers, &m->endings.timer, rare(RARE_EARLY_TIMER) ? TIMER_NOW : TIMER_150_US);
+    m->files.endings.requests = m->intake.count;
+    timer_start(&m->timers, &m->files.endings.timer,
+                rare(RARE_EARLY_TIMER) ? TIMER_NOW : TIMER_150_US);
 }
 
 void ending_send_overdue(struct mount *m, uint64_t now_us)
 {
-    bool quiet = m->endings.requests == m->channel.requests && !m->changing;
+    bool quiet = m->files.endings.requests == m->intake.count && !m->files.changing;
     struct ending *e;
-    while ((e = first_of(&m->endings.lingering)) && (quiet || now_us >= e->since_us + LINGER_US))
+    while ((e = first_of(&m->files.endings.lingering)) &&
+           (quiet || now_us >= e->since_us + LINGER_US))
         step(e, ENDING_ON_TIMER);
 }
 
 static void on_timer(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, endings.timer);
+    struct mount *m = map_entry(timer, struct mount, files.endings.timer);
     ending_send_overdue(m, clock_mono_us());
-    if (m->endings.count)
+    if (m->files.endings.count)
         start_timer(m);
 }
 
 static void step_failed(struct mount *m, enum ending_event event)
 {
     struct list failed; /* one that fails at once waits for the next round */
-    waiters_move(&m->endings.failed, &failed);
+    waiters_move(&m->files.endings.failed, &failed);
     list_for_each (link, &failed)
         step(list_entry(link, struct ending, link), event);
 }
@@ -174,8 +176,8 @@ static void step_failed(struct mount *m, enum ending_event event)
 /* A mount that is coming to rest would never get there without a quorum. */
 static void on_retry(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, endings.retry);
-    if (m->leaving || m->channel.paused || !m->backend->has_leader(m->backend->ctx))
+    struct mount *m = map_entry(timer, struct mount, files.endings.retry);
+    if (m->leaving || m->intake.paused || !m->backend->has_leader(m->backend->ctx))
         timer_start(&m->timers, timer, TIMER_1_S);
     else
         step_failed(m, ENDING_ON_TIMER);
@@ -198,7 +200,7 @@ void ending_begin(struct inode *inode)
     }
     struct ending *e = new_ending(m, inode->link.key, stream_end_number(inode, 0));
     e->since_us = clock_mono_us();
-    if (!timer_runs(&m->endings.timer))
+    if (!timer_runs(&m->files.endings.timer))
         start_timer(m);
     step(e, ENDING_ON_BEGIN);
 }
@@ -217,8 +219,8 @@ struct ending *ending_piggyback(struct mount *m, struct command *command)
 {
     const uint32_t most = most_per_command(m);
     ending_resend_failed(m);
-    while (m->endings.count > most)
-        step(first_of(&m->endings.lingering), ENDING_ON_TIMER);
+    while (m->files.endings.count > most)
+        step(first_of(&m->files.endings.lingering), ENDING_ON_TIMER);
     return load(m, command, most);
 }
 
@@ -226,7 +228,7 @@ struct ending *ending_piggyback(struct mount *m, struct command *command)
 bool ending_precedes(const struct mount *m, uint64_t begun, const struct ending *carried)
 {
     const struct ending *oldest =
-        list_entry(list_first(&m->endings.unconfirmed), struct ending, unconfirmed);
+        list_entry(list_first(&m->files.endings.unconfirmed), struct ending, unconfirmed);
     return oldest && oldest != carried && oldest->number <= begun && has_many_ends(m);
 }
 
@@ -248,16 +250,16 @@ void ending_drop_failed(struct mount *m)
 
 void ending_suspend(struct mount *m)
 {
-    list_for_each_entry (const struct ending, e, &m->endings.failed, link) {
+    list_for_each_entry (const struct ending, e, &m->files.endings.failed, link) {
         const struct handover_ending record = {.ino = e->inode->link.key, .claim = e->claim};
-        array_append(&m->endings.suspended, &record, sizeof(record));
+        array_append(&m->files.endings.suspended, &record, sizeof(record));
     }
     ending_drop_failed(m);
 }
 
 void ending_save_all(struct mount *m, struct handover *h)
 {
-    struct array *suspended = &m->endings.suspended;
+    struct array *suspended = &m->files.endings.suspended;
     for (size_t at = 0; at < suspended->bytes; at += sizeof(struct handover_ending))
         handover_add_record(h, HANDOVER_ENDING, suspended->data + at,
                             sizeof(struct handover_ending));

@@ -21,7 +21,7 @@ static void detach(struct handle *handle)
     list_remove(&handle->of_inode);
     if (--inode->opens == 0 && inode->is_tmpfile) {
         inode->is_tmpfile = false;
-        if (inode->mount->channel.open) /* else the file goes with this node's session */
+        if (inode->mount->intake.open) /* else the file goes with this node's session */
             ending_discard(inode);
     }
     inode_put(inode);
@@ -33,20 +33,19 @@ static struct handle *add(struct mount *m, uint64_t id, uint64_t nodeid, uint64_
     handle->mount = m;
     handle->nodeid = nodeid;
     handle->flags = flags;
-    m->read_write_handles += (flags & O_ACCMODE) == O_RDWR;
+    m->requests.replier.read_write_handles += (flags & O_ACCMODE) == O_RDWR;
     attach(handle, ino);
-    map_insert(&m->handle_ids, id, &handle->id);
-    list_push_front(&m->handles, &handle->of_mount);
+    map_insert(&m->files.handle_ids, id, &handle->id);
+    list_push_front(&m->files.handles, &handle->of_mount);
     return handle;
 }
 
 struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t opener)
 {
     uint64_t ino = nodeid_is_in_snapshot(nodeid) ? nodeid : inode_resolve(m, nodeid);
-    struct handle *handle = add(m, ++m->handle_counter, nodeid, ino, flags);
+    struct handle *handle = add(m, ++m->counters.handle, nodeid, ino, flags);
     handle->opener = opener;
-    bool may_look_lost =
-        handle->inode->locks || !list_is_empty(&m->fence.lost) || m->fence.has_survivors;
+    bool may_look_lost = handle->inode->locks || m->hooks->has_lost_locks(m);
     if (handle_writes(handle) || may_look_lost) { /* the thread may exit before that is needed */
         handle->opening_process = process_id(opener);
         handle->opened_us = clock_boot_us();
@@ -71,11 +70,11 @@ void handle_close(struct handle *handle)
     struct mount *m = handle->mount;
     states_check(handle);
     assert(handle->deferred_state == DEFERRED_NONE && handle->rewriter.state == REWRITE_NONE);
-    pins_drop(&m->pins, &handle->view);
+    pins_drop(&m->files.pins, &handle->view);
     ledger_remove(m->ledger, LEDGER_HANDLES, handle->entry);
     detach(handle);
-    m->read_write_handles -= (handle->flags & O_ACCMODE) == O_RDWR;
-    map_remove(&m->handle_ids, &handle->id);
+    m->requests.replier.read_write_handles -= (handle->flags & O_ACCMODE) == O_RDWR;
+    map_remove(&m->files.handle_ids, &handle->id);
     list_remove(&handle->of_mount);
     memory_free(handle);
 }
@@ -104,18 +103,18 @@ void handle_note_change(struct mount *m, uint64_t ino, struct process process, b
         return;
     list_for_each_entry (struct handle, h, &inode->handles, of_inode)
         if (h->view.active && sees_change(&h->view.reader, &process, rewrite))
-            pins_drop(&m->pins, &h->view);
+            pins_drop(&m->files.pins, &h->view);
 }
 
 void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread)
 {
-    list_for_each (link, &m->pins.views) {
+    list_for_each (link, &m->files.pins.views) {
         struct view *view = list_entry(link, struct view, link);
         const struct inode *inode = map_entry(view, struct handle, view)->inode;
         /* An orphan counts its own versions, so one may equal the index by chance. */
         if (!inode->orphan && inode->emptied_version == index && view->version < index &&
             sees_change(&view->reader, &(struct process){.thread = thread}, true))
-            pins_drop(&m->pins, view);
+            pins_drop(&m->files.pins, view);
     }
 }
 
@@ -133,7 +132,7 @@ bool handle_may_map_writably(const struct inode *inode, uint64_t nodeid)
 
 void handle_save_all(struct mount *m, struct handover *h)
 {
-    list_for_each_entry (struct handle, handle, &m->handles, of_mount) {
+    list_for_each_entry (struct handle, handle, &m->files.handles, of_mount) {
         const struct handover_handle record = {
             .handle = handle->id.key,
             .nodeid = handle->nodeid,
@@ -179,10 +178,10 @@ void handle_restore_all(struct mount *m, const struct handover *h)
                                                .index = record.admitted_index};
         handle->lost = record.lost;
         if (handle->lost)
-            list_push_back(&m->fence.lost, &handle->of_lost);
+            list_push_back(&m->files.lost, &handle->of_lost);
     }
     handover_for_each (cursor, h, HANDOVER_VIEW, view)
-        pins_restore_view(&m->pins, &handle_find(m, view.handle)->view, &view, cursor.data,
+        pins_restore_view(&m->files.pins, &handle_find(m, view.handle)->view, &view, cursor.data,
                           cursor.data_bytes);
     inode_restore_all(m, h);
 }

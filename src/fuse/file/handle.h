@@ -47,7 +47,7 @@ struct special_file;
 struct txn_file;
 
 struct handle {
-    struct map_link id; /* in mount->handle_ids; never reused */
+    struct map_link id; /* in mount->files.handle_ids; never reused */
     struct mount *mount;
     struct list_link of_mount;
     uint64_t nodeid; /* as the kernel calls the file */
@@ -73,7 +73,7 @@ struct handle {
     bool owes_close;            /* stream.h */
     bool owes_pause;            /* at its close (request/pacing.h) */
     bool lost;                  /* its lock was (lock/fence.h) */
-    struct list_link of_lost;   /* in mount->fence.lost */
+    struct list_link of_lost;   /* in mount->files.lost */
     bool fenced;                /* its deferred change and its pages are refused (likewise) */
     bool has_unlocked_retained; /* lock/retained.h */
     bool is_locked;             /* or lost, as the lock record and the ledger say */
@@ -124,7 +124,7 @@ void handle_restore_all(struct mount *m, const struct handover *h);
 
 static inline struct handle *handle_find(const struct mount *m, uint64_t id)
 {
-    return map_entry(map_find(&m->handle_ids, id), struct handle, id);
+    return map_entry(map_find(&m->files.handle_ids, id), struct handle, id);
 }
 
 static inline struct handle *handle_of(fuse_req_t req, const struct fuse_file_info *fi)

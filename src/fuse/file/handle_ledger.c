@@ -6,7 +6,7 @@
 static uint32_t state_in_ledger(const struct handle *handle)
 {
     const struct inode *inode = handle->inode;
-    const bool is_removed = inode->orphan || map_find(&handle->mount->kept, inode->link.key);
+    const bool is_removed = inode->orphan || map_find(&handle->mount->files.kept, inode->link.key);
     const enum rewrite_state rewrite = handle->rewriter.state;
     const bool is_cut_short = /* a stop ends it, but its writer is not done */
         handle->mount->recording.leaves_mount && handle->entry->id &&
@@ -29,7 +29,7 @@ void handle_record(struct handle *handle)
         return;
     struct ledger_handle *entry = handle->entry;
     const struct view *view = &handle->view;
-    m->ledger->head->handle_counter = m->handle_counter;
+    m->ledger->head->handle_counter = m->counters.handle;
     entry->nodeid = handle->nodeid;
     entry->ino = handle->inode->link.key;
     entry->opened_by = handle->opened_by;

@@ -8,7 +8,7 @@
  * FORGET.
  *
  * Thread: the loop's. Other threads look the tables up, and use the atomic fields, under
- * mount->open_lock, under which the loop changes the tables.
+ * mount->files.open_lock, under which the loop changes the tables.
  */
 #ifndef RAFTFS_FUSE_INODE_H
 #define RAFTFS_FUSE_INODE_H
@@ -20,7 +20,7 @@
 #include "fuse/request/waiter.h"
 
 struct inode {
-    struct map_link link; /* in mount->inodes, by number; one in a snapshot by its nodeid */
+    struct map_link link; /* in mount->files.inodes, by number; one in a snapshot by its nodeid */
     struct mount *mount;
     uint32_t refs;
     atomic_uint opens;
@@ -33,12 +33,12 @@ struct inode {
     struct list orphan_changes; /* submit.c: of its handles; the first one runs */
 
     atomic_bool paged;         /* the kernel may have pages of it */
-    bool counted;              /* in mount->paged_inodes */
-    struct list_link of_paged; /* in mount->newly_paged */
+    bool counted;              /* in mount->cache.paged_inodes */
+    struct list_link of_paged; /* in mount->cache.newly_paged */
     bool shared_memory;        /* as its last lock has shown (cache/mappings.h) */
     uint64_t locked_version;   /* it had none older than this when a lock was last granted */
     uint32_t covered_writes;   /* in the log (cache/coherence.h) */
-    uint32_t credits;          /* of those; under mount->open_lock */
+    uint32_t credits;          /* of those; under mount->files.open_lock */
     struct kernel_size size;
 
     /* The last version since it was opened at which the content was changed, and emptied. */
@@ -87,7 +87,7 @@ struct inode {
 /* The inode of that number, or NULL. */
 static inline struct inode *inode_find(struct mount *m, uint64_t ino)
 {
-    return map_entry(map_find(&m->inodes, ino), struct inode, link);
+    return map_entry(map_find(&m->files.inodes, ino), struct inode, link);
 }
 
 /* A new reference; the inode is made if need be. */

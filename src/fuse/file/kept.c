@@ -11,7 +11,7 @@
 
 struct kept {
     struct inbox_item item; /* on its way to the loop */
-    struct map_link link;   /* in mount->kept, by number */
+    struct map_link link;   /* in mount->files.kept, by number */
     struct mount *mount;
     uint64_t ino;
     struct timer invalidation;
@@ -20,7 +20,7 @@ struct kept {
 
 static struct kept *find(struct mount *m, uint64_t ino)
 {
-    return map_entry(map_find(&m->kept, ino), struct kept, link);
+    return map_entry(map_find(&m->files.kept, ino), struct kept, link);
 }
 
 static struct kept *new_kept(struct mount *m, uint64_t ino)
@@ -60,26 +60,26 @@ static void on_released(uv_work_t *work, int status)
     struct kept *k = work->data;
     struct mount *m = k->mount;
     memory_free(k);
-    m->kept_releases--;
+    m->files.kept_releases--;
     mount_ran(m);
 }
 
 static void start_release(struct kept *k)
 {
     struct mount *m = k->mount;
-    if (!m->channel.open) { /* the loop may have ended */
+    if (!m->intake.open) { /* the loop may have ended */
         release(&k->release);
         memory_free(k);
         return;
     }
     m->running++;
-    m->kept_releases++;
+    m->files.kept_releases++;
     uv_queue_work(m->loop, &k->release, release, on_released);
 }
 
 static void remove_and_release(struct kept *k)
 {
-    map_remove(&k->mount->kept, &k->link);
+    map_remove(&k->mount->files.kept, &k->link);
     timer_stop(&k->invalidation);
     start_release(k);
 }
@@ -95,7 +95,7 @@ void kept_unused(struct mount *m, uint64_t ino)
 
 void kept_release_all(struct mount *m)
 {
-    for (struct map_link *link; (link = map_any(&m->kept));)
+    for (struct map_link *link; (link = map_any(&m->files.kept));)
         remove_and_release(map_entry(link, struct kept, link));
 }
 
@@ -124,7 +124,7 @@ static void on_kept(struct inbox_item *item)
         return;
     }
     k->invalidation.expired = invalidate;
-    map_insert(&m->kept, ino, &k->link);
+    map_insert(&m->files.kept, ino, &k->link);
     const struct inode *inode = inode_find(m, ino);
     if (inode)
         list_for_each_entry (struct handle, h, &inode->handles, of_inode)
@@ -159,9 +159,9 @@ bool kept_replace_queried(struct request *r)
 
 bool mount_has_descriptor(struct mount *m, uint64_t ino)
 {
-    pthread_mutex_lock(&m->open_lock);
+    pthread_mutex_lock(&m->files.open_lock);
     bool open = inode_find(m, ino);
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
     return open;
 }
 

@@ -5,7 +5,7 @@
 #include "fuse/mount_state.h"
 
 struct listing {
-    struct map_link link; /* in mount->listings, by key */
+    struct map_link link; /* in mount->files.listings, by key */
     uint64_t end_cookie;
 };
 
@@ -17,7 +17,7 @@ uint64_t listings_key(uint64_t nodeid, uint64_t handle)
 
 static struct listing *find(struct mount *m, uint64_t key)
 {
-    return map_entry(map_find(&m->listings, key), struct listing, link);
+    return map_entry(map_find(&m->files.listings, key), struct listing, link);
 }
 
 uint64_t listings_end(struct mount *m, uint64_t key)
@@ -31,7 +31,7 @@ void listings_set_end(struct mount *m, uint64_t key, uint64_t end_cookie)
     struct listing *listing = find(m, key);
     if (!listing) {
         listing = memory_zalloc(sizeof(*listing));
-        map_insert(&m->listings, key, &listing->link);
+        map_insert(&m->files.listings, key, &listing->link);
     }
     if (end_cookie > listing->end_cookie)
         listing->end_cookie = end_cookie;
@@ -42,20 +42,20 @@ void listings_forget(struct mount *m, uint64_t key)
     struct listing *listing = find(m, key);
     if (!listing)
         return;
-    map_remove(&m->listings, &listing->link);
+    map_remove(&m->files.listings, &listing->link);
     memory_free(listing);
 }
 
 void listings_free(struct mount *m)
 {
-    for (struct map_link *link; (link = map_any(&m->listings));)
+    for (struct map_link *link; (link = map_any(&m->files.listings));)
         listings_forget(m, link->key);
-    map_close(&m->listings);
+    map_close(&m->files.listings);
 }
 
 void listings_save(struct mount *m, struct handover *h)
 {
-    map_for_each (link, &m->listings) {
+    map_for_each (link, &m->files.listings) {
         const struct handover_listing record = {
             .key = link->key, .end_cookie = map_entry(link, struct listing, link)->end_cookie};
         handover_add(h, HANDOVER_LISTING, record);

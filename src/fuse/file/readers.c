@@ -38,10 +38,10 @@ void readers_leave(struct request *r, struct reader *reader)
 
 bool mount_has_readers(struct mount *m, uint64_t ino)
 {
-    pthread_mutex_lock(&m->open_lock);
+    pthread_mutex_lock(&m->files.open_lock);
     const struct inode *inode = inode_find(m, ino);
     bool has = inode && inode->reader_count > 0;
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
     return has;
 }
 
@@ -50,7 +50,7 @@ static bool local_read_gives_up(struct request *r)
 {
     const struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
-    if (!m->notifier.caches_names)
+    if (!m->cache.notifier.caches_names)
         return false;
     if (clock_mono_us() + POLL_US > r->since_us + stretched(LONGEST_LOCAL_WAIT_US))
         inode->overdue_version = r->result.attr.version;

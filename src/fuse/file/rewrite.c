@@ -44,7 +44,7 @@ static void take_turn(struct handle *handle)
         return;
     rewrite_step(&w->state, REWRITE_ON_TURN);
     list_push_front(&handle->inode->rewriters, &handle->rewriter.of_inode);
-    list_push_front(&m->rewriters, &handle->rewriter.of_mount);
+    list_push_front(&m->files.rewriters, &handle->rewriter.of_mount);
     w->tick.expired = on_tick;
     timer_start(&m->timers, &w->tick, TIMER_50_MS);
     handle_record(handle);
@@ -106,7 +106,7 @@ static bool is_at_rest(const struct rewriter *w)
 static void drop_copy(struct handle *handle)
 {
     struct rewriter *w = &handle->rewriter;
-    handle->mount->rewrite_copy_bytes -= w->copy_capacity;
+    handle->mount->files.rewrite_copy_bytes -= w->copy_capacity;
     memory_free(w->copy);
     w->copy = NULL;
     w->copy_bytes = w->copy_capacity = 0;
@@ -258,18 +258,18 @@ void rewrite_request_end(struct inode *inode)
 void rewrite_end_all(struct mount *m)
 {
     bool has_leader = m->backend->has_leader(m->backend->ctx);
-    list_for_each_entry (struct handle, handle, &m->handles, of_mount) {
+    list_for_each_entry (struct handle, handle, &m->files.handles, of_mount) {
         handle->owes_close = handle->owes_close && has_leader;
         if (stream_close(handle))
             rewrite_request_end(handle->inode);
     }
-    list_for_each (link, &m->rewriters)
+    list_for_each (link, &m->files.rewriters)
         rewrite_end(list_entry(link, struct handle, rewriter.of_mount));
 }
 
 void rewrite_age_all(struct mount *m)
 {
-    list_for_each_entry (struct handle, handle, &m->rewriters, rewriter.of_mount)
+    list_for_each_entry (struct handle, handle, &m->files.rewriters, rewriter.of_mount)
         handle->rewriter.age_ms = (uint32_t)stretched(LONGEST_MS);
 }
 
@@ -309,14 +309,14 @@ static void on_tick(struct timer *timer)
     struct rewriter *w = &handle->rewriter;
     timer_start(&m->timers, &w->tick, TIMER_50_MS);
     if (w->claiming || !handle->opened || !list_is_empty(&handle->inode->claims) ||
-        m->channel.paused)
+        m->intake.paused)
         return;
     w->idle_ms = is_idle(handle) ? w->idle_ms + TICK_MS : 0;
     w->age_ms += is_ageing(handle) ? TICK_MS : 0;
     uint32_t most_idle_ms = w->guessed && !w->written ? GUESSED_IDLE_MS : IDLE_MS;
     if (w->idle_ms < stretched(most_idle_ms) && w->age_ms < stretched(LONGEST_MS) && !m->leaving)
         return;
-    m->op_stats.rewrite_timeouts += w->state != REWRITE_TURN;
+    m->requests.op_stats.rewrite_timeouts += w->state != REWRITE_TURN;
     if (w->written)
         rewrite_end(handle);
     else
@@ -333,7 +333,7 @@ static void claim(struct handle *handle, struct command *command, bool displaces
     w->claiming++;
     w->turns = handle->inode->turns;
     w->displaces = displaces;
-    command->claim = ++handle->mount->claim_counter;
+    command->claim = ++handle->mount->counters.claim;
 }
 
 void rewrite_reserve(struct handle *handle, struct command *command)
@@ -527,10 +527,10 @@ static bool grow_copy(struct handle *handle, size_t bytes)
     enum { SMALL_COPY_BYTES = 16 * 1024, ALL_COPIES_BYTES = 128 * 1024 * 1024 };
     struct rewriter *w = &handle->rewriter;
     size_t capacity = bytes > 2 * w->copy_capacity ? bytes : 2 * w->copy_capacity;
-    size_t all = handle->mount->rewrite_copy_bytes - w->copy_capacity + capacity;
+    size_t all = handle->mount->files.rewrite_copy_bytes - w->copy_capacity + capacity;
     if (bytes > SMALL_COPY_BYTES && all > ALL_COPIES_BYTES)
         return false;
-    handle->mount->rewrite_copy_bytes = all;
+    handle->mount->files.rewrite_copy_bytes = all;
     w->copy_capacity = capacity;
     w->copy = memory_realloc(w->copy, capacity);
     return true;
@@ -624,7 +624,7 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
 
 void rewrite_save_all(struct mount *m, struct handover *h)
 {
-    list_for_each_entry (const struct handle, handle, &m->handles, of_mount) {
+    list_for_each_entry (const struct handle, handle, &m->files.handles, of_mount) {
         const struct rewriter *w = &handle->rewriter;
         const struct handover_rewrite record = {.handle = handle->id.key,
                                                 .is_rewrite = rewrite_is_active(w->state),
@@ -668,7 +668,7 @@ static bool owes_close(const struct handle *handle, const struct handover_rewrit
 {
     bool was_rewrite = record->is_rewrite || rewrite_by_flags(handle->flags, true);
     return record->owes_close || record->has_claim ||
-           (was_rewrite && record->written && handle->mount->claim_counter);
+           (was_rewrite && record->written && handle->mount->counters.claim);
 }
 
 void rewrite_restore_all(struct mount *m, const struct handover *h)

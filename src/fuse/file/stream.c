@@ -36,8 +36,8 @@ uint64_t stream_end_number(struct inode *inode, uint64_t lingering)
     bool closed = inode->has_unreported_close || (lingering && !(lingering & REWRITES_NOT_CLOSED));
     inode->has_unreported_close = false;
     if (!is_enabled(m) || !is_still_open(inode))
-        return m->claim_counter;
-    return m->claim_counter | (closed ? REWRITES_STILL_OPEN : REWRITES_EARLY);
+        return m->counters.claim;
+    return m->counters.claim | (closed ? REWRITES_STILL_OPEN : REWRITES_EARLY);
 }
 
 bool stream_close(struct handle *handle)

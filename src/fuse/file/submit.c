@@ -39,14 +39,6 @@ struct submission {
     };
 };
 
-static void supersede(const struct submission *s, const struct store_result *result)
-{
-    struct command change;
-    uint32_t groups[COMMAND_MAX_GROUPS];
-    if (command_decode(&change, groups, s->command->data, s->command->bytes))
-        s->mount->hooks->supersede(s->mount, &change, result);
-}
-
 /* The handle's claiming command goes to an orphan instead, which only this node's readers see. */
 static void mark_orphan(struct handle *handle)
 {
@@ -68,11 +60,11 @@ static void finish(struct submission *s, int status, const struct store_result *
 {
     struct mount *m = s->mount;
     const bool was_in_flight = s->is_pausable && s->command;
-    if (was_in_flight && status == 0 && m->retained.memory_bytes)
-        supersede(s, result);
+    if (was_in_flight && status == 0)
+        m->hooks->supersede(m, s->command, result);
     s->done(s->ctx, status, result);
     if (was_in_flight)
-        leave_flight(&m->pause);
+        leave_flight(&m->files.pause);
     buf_unref(s->command);
     memory_free(s);
     mount_ran(m);
@@ -206,7 +198,7 @@ static void on_applied(struct backend_change *change, int status, const struct s
     bool is_large = status == 0 && pacing_is_large(m, s->command->bytes);
     uint64_t charge_us = is_large ? pacing_charge(m, change->asked_us) : 0;
     if (s->options.request) {
-        m->changing--;
+        m->files.changing--;
         s->options.request->flight_charge_us = charge_us;
         s->options.request->wait = REQUEST_RUNS;
     }
@@ -242,7 +234,7 @@ static void send_unless_fenced(struct submission *s, int status)
     }
     s->change = (struct backend_change){.command = buf_ref(s->command), .done = on_applied};
     if (r) {
-        m->changing++;
+        m->files.changing++;
         r->change = &s->change;
         request_wait(r, REQUEST_CHANGES);
     }
@@ -285,7 +277,7 @@ static void ask_fence(struct submission *s)
 
 static void dispatch(struct submission *s)
 {
-    struct submit_pause *pause = &s->mount->pause;
+    struct submit_pause *pause = &s->mount->files.pause;
     if (s->is_pausable && pause->is_on) {
         waiters_add(&pause->held, &s->behind_pause);
         shed_ends(s);
@@ -310,15 +302,15 @@ static void on_pause_ended(struct waiter *waiter, int status)
 
 bool submit_pause(struct mount *m, struct waiter *waiter)
 {
-    m->pause.is_on = true;
-    m->pause.waiter = m->pause.in_flight ? waiter : NULL;
-    return m->pause.waiter != NULL;
+    m->files.pause.is_on = true;
+    m->files.pause.waiter = m->files.pause.in_flight ? waiter : NULL;
+    return m->files.pause.waiter != NULL;
 }
 
 void submit_resume(struct mount *m)
 {
-    m->pause.is_on = false;
-    waiters_resume(&m->pause.held, 0);
+    m->files.pause.is_on = false;
+    waiters_resume(&m->files.pause.held, 0);
 }
 
 static void start(struct submission *s, const struct command *command)
@@ -365,15 +357,15 @@ void submit_change(struct mount *m, const struct command *command,
     s->empties = empties(command);
     s->is_pausable = may_change_content(command) && !options->ignores_pause;
     s->behind_pause.resume = on_pause_ended;
-    if (m->next_fault != SUBMIT_FAULT_NO_SPACE || command->data_bytes > 0) {
-        s->fault = m->next_fault;
-        m->next_fault = SUBMIT_FAULT_NONE;
+    if (m->files.next_fault != SUBMIT_FAULT_NO_SPACE || command->data_bytes > 0) {
+        s->fault = m->files.next_fault;
+        m->files.next_fault = SUBMIT_FAULT_NONE;
     }
     change.lease = options->lease;
     stream_flag_change(options->origin.handle, &change);
     if (options->target != SUBMIT_ORPHAN) {
         s->ending = ending_piggyback(m, &change);
-        s->ends_begun = options->origin.locks ? 0 : m->endings.begun;
+        s->ends_begun = options->origin.locks ? 0 : m->files.endings.begun;
         change.flags |= order_flag(s);
     }
     start(s, &change);

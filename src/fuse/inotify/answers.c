@@ -90,19 +90,19 @@ bool answers_scratch(fuse_req_t req, uint64_t parent, const char *name)
 /* A file that was opened before `index` is open under another name, as a rotated log is. */
 bool answers_is_in_use(struct mount *m, const struct store_attr *attr, uint64_t index)
 {
-    pthread_mutex_lock(&m->notifier.lock);
-    bool used = S_ISDIR(attr->mode) && kernel_cache_has(&m->notifier.cache, attr->ino);
-    pthread_mutex_unlock(&m->notifier.lock);
-    pthread_mutex_lock(&m->open_lock);
+    pthread_mutex_lock(&m->cache.notifier.lock);
+    bool used = S_ISDIR(attr->mode) && kernel_cache_has(&m->cache.notifier.cache, attr->ino);
+    pthread_mutex_unlock(&m->cache.notifier.lock);
+    pthread_mutex_lock(&m->files.open_lock);
     const struct inode *inode = inode_find(m, attr->ino);
     used = used || (inode && inode->opens > 0 && inode->named_index && inode->named_index >= index);
-    pthread_mutex_unlock(&m->open_lock);
+    pthread_mutex_unlock(&m->files.open_lock);
     return used;
 }
 
 static bool is_cached_as(const struct request *r, uint64_t ino)
 {
-    struct notifier *n = &r->mount->notifier;
+    struct notifier *n = &r->mount->cache.notifier;
     pthread_mutex_lock(&n->lock);
     bool cached = kernel_cache_has_name(&n->cache, (struct kernel_name){r->nodeid, r->name}, ino);
     pthread_mutex_unlock(&n->lock);

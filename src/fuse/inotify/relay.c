@@ -194,7 +194,7 @@ static bool add_if_newer(void *ctx, const char *name, size_t name_bytes, uint64_
 {
     const struct search *search = ctx;
     (void)name, (void)name_bytes, (void)cookie;
-    search->mount->op_stats.inotify_names_read++;
+    search->mount->requests.op_stats.inotify_names_read++;
     if (attr->version > search->after)
         coalesced_add(&search->mount->relay.coalesced, attr->ino, STORE_CHANGE_WRITE);
     return true;
@@ -300,7 +300,7 @@ static void scan(struct mount *m, struct budget *budget)
     relay->scanned_index = store_applied_index(m->store);
     begin_probe(relay);
     watches_scan(&relay->watches);
-    m->op_stats.inotify_watches = relay->watches.inodes.count;
+    m->requests.op_stats.inotify_watches = relay->watches.inodes.count;
     if (has_watches(relay))
         relay->watched_us = relay->scanned_us;
     else if (relay->scanned_us - relay->watched_us > KEEP_PATHS_US)

@@ -193,7 +193,7 @@ static int find_path(struct mount *m, uint64_t dir, char path[REPLAYER_PATH_BYTE
     path[0] = '.';
     int status = store_dir_path(m->store, dir, path + 1);
     for (const char *at = path; status == 0 && (at = strchr(at + 1, '/'));)
-        m->op_stats.inotify_names_read++;
+        m->requests.op_stats.inotify_names_read++;
     return status;
 }
 
@@ -247,9 +247,9 @@ static int try_replay(struct mount *m, enum replay_call what, const struct repla
     if (status < 0)
         return status;
     set_replay(relay, now);
-    if (m->notifier.caches_names)
+    if (m->cache.notifier.caches_names)
         invalidate_names(m, change);
-    m->op_stats.inotify_replays++;
+    m->requests.op_stats.inotify_replays++;
     status = call(relay);
     return status == 0 && !has_reached(relay) && what != REPLAY_CLOSE ? -EEXIST : status;
 }
@@ -501,7 +501,7 @@ static void replay_unnamed(struct mount *m, struct store_change change)
     for (int i = 0;
          i < STORE_REPORTED_LINKS && store_next_name(m->store, change.ino, &change.name) == 0;
          i++) {
-        m->op_stats.inotify_names_read++;
+        m->requests.op_stats.inotify_names_read++;
         if (is_watched(m, change.name.dir)) {
             replay_named(m, &change);
             replayed = true;

@@ -11,15 +11,16 @@
 
 static bool is_behind(struct mount *m)
 {
-    if (m->inherited.index && store_applied_index(m->store) >= m->inherited.index)
-        m->inherited.index = 0;
-    return m->inherited.index != 0;
+    if (m->recording.inherited_index &&
+        store_applied_index(m->store) >= m->recording.inherited_index)
+        m->recording.inherited_index = 0;
+    return m->recording.inherited_index != 0;
 }
 
 /* A stop waits for the notifier, and that may wait for a lock of this request. */
 bool inherited_holds(struct mount *m, const struct fuse_in_header *in)
 {
-    return is_behind(m) && epoch_change_concerns_tree(in) && !m->notifier.closing &&
+    return is_behind(m) && epoch_change_concerns_tree(in) && !m->cache.notifier.closing &&
            clock_mono_us() < m->inherited.wait_until_us;
 }
 
@@ -73,8 +74,9 @@ static bool reads_content(const struct fuse_in_header *in)
 /* Its process ID may be another's by now. */
 static bool is_of_dead_replayer(const struct mount *m, const struct fuse_in_header *in)
 {
-    return in->pid && (pid_t)in->pid == m->inherited.replayer && in->opcode != FUSE_FLUSH &&
-           in->opcode != FUSE_RELEASE && caller_is_dying(m->inherited.replayer);
+    return in->pid && (pid_t)in->pid == m->recording.inherited_replayer &&
+           in->opcode != FUSE_FLUSH && in->opcode != FUSE_RELEASE &&
+           caller_is_dying(m->recording.inherited_replayer);
 }
 
 static bool refuse(struct mount *m, const struct fuse_in_header *in, int status)

@@ -18,7 +18,6 @@
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <sys/types.h>
 
 struct fuse_in_header;
 struct mount;
@@ -26,9 +25,7 @@ struct mount;
 /* A mount's; all zero unless it was taken over. */
 struct inherited {
     uint64_t last_handle;   /* constant; any thread */
-    uint64_t index;         /* that the store has to reach; 0: it has */
-    uint64_t wait_until_us; /* for that */
-    pid_t replayer;
+    uint64_t wait_until_us; /* for the store */
 };
 
 /* Whether the request must wait for the store. */

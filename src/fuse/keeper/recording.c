@@ -48,9 +48,9 @@ void recording_begin(struct mount *m, const struct mount_options *options)
     struct ledger_head *head = m->ledger->head;
     head->pid_namespace = recording_pid_namespace();
     head->options_hash = recording_options_hash(options);
-    head->caches_names = m->notifier.caches_names;
+    head->caches_names = options->cache_names;
     head->mounted_ns = m->mounted_ns;
-    head->replayer = (uint64_t)m->inherited.replayer;
+    head->replayer = (uint64_t)m->recording.inherited_replayer;
     snprintf(head->mountpoint, sizeof(head->mountpoint), "%s", m->mountpoint);
     for (unsigned tree = 0; tree < HISTORY_TREES; tree++)
         recording_note_snapshot(m, tree, 0);
@@ -73,9 +73,10 @@ void recording_note_progress(struct mount *m)
     struct ledger_head *head = m->ledger->head;
     const struct backend_numbering numbering = m->backend->numbering(m->backend->ctx);
     const uint64_t changed_index = m->recording.changed_index;
-    head->changed_index = changed_index > m->inherited.index ? changed_index : m->inherited.index;
-    head->handle_counter = m->handle_counter;
-    head->txn_nodeid = m->txn_nodeid;
+    head->changed_index =
+        changed_index > m->recording.inherited_index ? changed_index : m->recording.inherited_index;
+    head->handle_counter = m->counters.handle;
+    head->txn_nodeid = m->counters.txn_nodeid;
     pthread_mutex_lock(&m->epoch.lock);
     head->epoch_base = m->epoch.base;
     head->epoch_highest = m->epoch.highest;
@@ -90,7 +91,7 @@ void recording_note_progress(struct mount *m)
 void recording_note_epoch(struct mount *m)
 {
     m->recording.changed_index = store_applied_index(m->store);
-    m->inherited.index = 0;
+    m->recording.inherited_index = 0;
     if (m->ledger)
         record_carried(m);
 }
@@ -153,7 +154,7 @@ static struct ledger_request *find_request(struct mount *m, uint64_t unique)
 
 void recording_note_read(struct mount *m, const struct ledger_view *view)
 {
-    struct ledger_request *entry = find_request(m, m->channel.request->unique);
+    struct ledger_request *entry = find_request(m, m->intake.request->unique);
     if (entry)
         ledger_set_view(&entry->view, *view);
 }

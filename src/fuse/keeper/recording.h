@@ -31,6 +31,8 @@ struct recording {
     struct map requests;             /* unanswered, by FUSE's `unique` */
     _Atomic(uint64_t) changed_index; /* of the last change that may be visible; any thread */
     atomic_bool leaves_mount;        /* this daemon is stopping, and the mount will linger */
+    uint64_t inherited_index;        /* that the store has to reach (inherited.h); 0: it has */
+    pid_t inherited_replayer;
 };
 
 /* What a mount can only be taken over with. */

@@ -312,7 +312,7 @@ static void restore_view(struct handle *handle, const struct ledger_view *view)
                                          .size_bytes = view->size_bytes,
                                          .read_start = view->read_start,
                                          .read_end = view->read_end};
-    pins_restore_view(&handle->mount->pins, &handle->view, &record, NULL, 0);
+    pins_restore_view(&handle->mount->files.pins, &handle->view, &record, NULL, 0);
 }
 
 /* The kernel may have pages of any file that can be read, and may have missed any change. */
@@ -346,9 +346,9 @@ static void invalidate_names(struct mount *m, struct ledger_request request)
         !epoch_translate(&m->epoch, &request.in))
         return;
     const char *name = request.raw + sizeof(*in) + skipped;
-    notify_enqueue(&m->notifier, notify_of_name(in->nodeid, name));
+    notify_enqueue(&m->cache.notifier, notify_of_name(in->nodeid, name));
     if (skipped)
-        notify_enqueue(&m->notifier,
+        notify_enqueue(&m->cache.notifier,
                        notify_of_name(((const struct fuse_rename_in *)(in + 1))->newdir,
                                       name + strlen(name) + 1));
 }
@@ -356,12 +356,12 @@ static void invalidate_names(struct mount *m, struct ledger_request request)
 void takeover_restore(struct takeover *t, struct mount *m)
 {
     const struct ledger_head *head = t->ledger->head;
-    m->inherited.replayer = (pid_t)head->replayer;
+    m->recording.inherited_replayer = (pid_t)head->replayer;
     m->inherited.wait_until_us = clock_mono_us() + 2000ull * m->backend->timeout_ms;
-    map_for_each (link, &m->inodes)
+    map_for_each (link, &m->files.inodes)
         if (nodeid_is_in_snapshot(link->key)) /* a handover brings its own count */
             history_hold(m->history, nodeid_snapshot(link->key));
-    list_for_each_entry (struct handle, handle, &m->handles, of_mount)
+    list_for_each_entry (struct handle, handle, &m->files.handles, of_mount)
         restore_inode(handle);
     ledger_for_each (const struct ledger_handle, was, t->ledger, LEDGER_HANDLES) {
         restore_view(handle_find(m, was->id), &was->view);
@@ -410,7 +410,7 @@ void takeover_end(struct takeover *t, struct mount *m)
     }
     report_info("took over the lingering mount %s: %zu open files go on; of the requests in "
                 "flight, %zu are repeated and %zu have failed",
-                m->mountpoint, m->handle_ids.count, repeated, failed);
+                m->mountpoint, m->files.handle_ids.count, repeated, failed);
     memory_free(t->requests);
     handover_free(&t->handover);
     ledger_close(t->ledger);

@@ -42,13 +42,13 @@ static void free_delivery(struct delivery *d)
 static bool is_held_here(const struct delivery *d)
 {
     struct command held = d->command;
-    return local_locks_last(d->mount->locks.local, &held) && held.offset == d->command.offset &&
-           held.size == d->command.size;
+    return local_locks_last(d->mount->locks.held.local, &held) &&
+           held.offset == d->command.offset && held.size == d->command.size;
 }
 
 static bool is_needless(const struct delivery *d)
 {
-    const struct held_locks *locks = &d->mount->locks;
+    const struct held_locks *locks = &d->mount->locks.held;
     bool lease_ended = locks->lost_leases != d->lost_leases; /* and took the locks along */
     return locks->leaving || (d->command.op == COMMAND_UNLOCK && lease_ended) ||
            (d->command.op == COMMAND_LOCK && !is_held_here(d));
@@ -73,7 +73,7 @@ static void on_delivered(void *ctx, int status, const struct store_result *resul
         timer_start(&m->timers, &d->again, TIMER_1_S);
     if (r)
         request_reply(r, reply);
-    waiters_resume(&m->locks.tests, 0);
+    waiters_resume(&m->locks.held.tests, 0);
     lock_waiters_resume(m, ino);
 }
 
@@ -86,7 +86,7 @@ static void on_again(struct timer *timer)
         return;
     }
     free_delivery(d);
-    waiters_resume(&m->locks.tests, 0);
+    waiters_resume(&m->locks.held.tests, 0);
     lock_waiters_resume(m, STORE_ANY_INO);
 }
 
@@ -135,7 +135,7 @@ static void on_deferred_settled(struct waiter *waiter, int status)
 
 static void send_again(struct delivery *d)
 {
-    if (d->mount->suspension.done)
+    if (d->mount->intake.is_at_rest)
         return; /* the successor sends it */
     d->failed = false;
     d->behind.resume = on_deferred_settled;
@@ -152,11 +152,11 @@ static struct delivery *new_delivery(struct mount *m, const struct command *comm
     d->mount = m;
     d->command = *command;
     d->again.expired = on_again;
-    d->lost_leases = m->locks.lost_leases;
-    d->since_us = m->op_stats.woken_us;
+    d->lost_leases = m->locks.held.lost_leases;
+    d->since_us = m->requests.op_stats.woken_us;
     d->request = r;
     d->horizon = deferred_horizon(m);
-    list_push_back(&m->locks.sent, &d->link);
+    list_push_back(&m->locks.held.sent, &d->link);
     return d;
 }
 
@@ -201,7 +201,7 @@ static bool could_end(const struct delivery *d, const struct command *lock)
 enum unlock_state delivery_last_unlock(const struct lock_request *l)
 {
     enum unlock_state last = UNLOCK_LANDED;
-    list_for_each (link, &l->request.mount->locks.sent) {
+    list_for_each (link, &l->request.mount->locks.held.sent) {
         const struct delivery *d = list_entry(link, struct delivery, link);
         if (!could_end(d, &l->lock))
             continue;
@@ -214,7 +214,7 @@ enum unlock_state delivery_last_unlock(const struct lock_request *l)
 
 void delivery_retry_unlock(const struct lock_request *l)
 {
-    list_for_each (link, &l->request.mount->locks.sent) {
+    list_for_each (link, &l->request.mount->locks.held.sent) {
         struct delivery *d = list_entry(link, struct delivery, link);
         if (d->failed && could_end(d, &l->lock)) {
             d->failed = false;
@@ -225,11 +225,11 @@ void delivery_retry_unlock(const struct lock_request *l)
 
 bool delivery_hold_test(struct request *r, void (*again)(struct request *r))
 {
-    list_for_each_entry (const struct delivery, d, &r->mount->locks.sent, link) {
+    list_for_each_entry (const struct delivery, d, &r->mount->locks.held.sent, link) {
         const struct command *c = &d->command;
         if (c->op == COMMAND_UNLOCK && c->ino == r->handle->inode->link.key && !d->request &&
             !d->failed && d->since_us <= r->since_us) {
-            request_park(r, &r->mount->locks.tests, again);
+            request_park(r, &r->mount->locks.held.tests, again);
             return true;
         }
     }
@@ -241,13 +241,13 @@ bool delivery_hold_test(struct request *r, void (*again)(struct request *r))
 void delivery_list(const struct mount *m, void (*each)(const struct command *command, void *ctx),
                    void *ctx)
 {
-    list_for_each_entry (const struct delivery, d, &m->locks.sent, link)
+    list_for_each_entry (const struct delivery, d, &m->locks.held.sent, link)
         if (d->command.op != COMMAND_LOCK && !is_needless(d))
             each(&d->command, ctx);
 }
 
 void delivery_free_all(struct mount *m)
 {
-    list_for_each (link, &m->locks.sent)
+    list_for_each (link, &m->locks.held.sent)
         free_delivery(list_entry(link, struct delivery, link));
 }

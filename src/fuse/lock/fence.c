@@ -27,34 +27,38 @@ static uint64_t number_loss(void)
 void fence_init(struct fence *fence)
 {
     *fence = (struct fence){.loss = number_loss()};
-    list_init(&fence->lost);
     list_init(&fence->waiting);
 }
 
 void fence_open(struct mount *m)
 {
-    m->fence.record = lock_record_open(m->mountpoint, m->device);
-    m->fence.survivors = survivors_load(m->mountpoint);
-    m->fence.has_survivors = m->fence.survivors != NULL;
-    list_for_each_entry (struct handle, h, &m->handles, of_mount)
+    m->locks.fence.record = lock_record_open(m->mountpoint, m->device);
+    m->locks.fence.survivors = survivors_load(m->mountpoint);
+    m->locks.fence.has_survivors = m->locks.fence.survivors != NULL;
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         lock_owner_record(h);
 }
 
-void fence_close(struct fence *fence)
+void fence_close(struct mount *m)
 {
+    struct fence *fence = &m->locks.fence;
     lock_record_close(fence->record);
     survivors_free(fence->survivors);
-    while (list_pop_front(&fence->lost))
+    while (list_pop_front(&m->files.lost))
         continue;
     fence_init(fence);
 }
 
+bool fence_has_losses(const struct mount *m)
+{
+    return !list_is_empty(&m->files.lost) || m->locks.fence.has_survivors;
+}
+
 void fence_lose(struct handle *handle)
 {
-    struct fence *fence = &handle->mount->fence;
     if (!handle->lost)
-        list_push_back(&fence->lost, &handle->of_lost);
-    fence->loss = number_loss();
+        list_push_back(&handle->mount->files.lost, &handle->of_lost);
+    handle->mount->locks.fence.loss = number_loss();
     handle->lost = true;
 }
 
@@ -73,7 +77,7 @@ bool fence_file_is_lost(const struct handle *handle)
     list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
         if (h->lost)
             return true;
-    const struct fence *fence = &handle->mount->fence;
+    const struct fence *fence = &handle->mount->locks.fence;
     return fence->has_survivors && survivors_had_locked(fence->survivors, handle_ino(handle));
 }
 
@@ -119,22 +123,22 @@ static void on_swept(struct inquiry *inquiry, bool known)
     const struct sweep *s = (struct sweep *)inquiry;
     struct mount *m = s->mount;
     if (known)
-        note_survivor(&m->fence, s->survivor);
-    m->fence.next_sweep_us = clock_mono_us() + SWEEP_INTERVAL_US;
+        note_survivor(&m->locks.fence, s->survivor);
+    m->locks.fence.next_sweep_us = clock_mono_us() + SWEEP_INTERVAL_US;
     mount_ran(m);
 }
 
 static void sweep_if_due(struct mount *m)
 {
-    if (!m->fence.has_survivors || clock_mono_us() < m->fence.next_sweep_us)
+    if (!m->locks.fence.has_survivors || clock_mono_us() < m->locks.fence.next_sweep_us)
         return;
     struct sweep *s = memory_alloc(sizeof(*s));
     *s = (struct sweep){
         .inquiry = {.ask = find_survivor, .answered = on_swept, .destroy = destroy_sweep},
         .mount = m,
-        .survivors = survivors_copy(m->fence.survivors),
-        .survivor = m->fence.survivor};
-    m->fence.next_sweep_us = UINT64_MAX;
+        .survivors = survivors_copy(m->locks.fence.survivors),
+        .survivor = m->locks.fence.survivor};
+    m->locks.fence.next_sweep_us = UINT64_MAX;
     m->running++;
     inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
 }
@@ -181,7 +185,7 @@ static void start_examination(const struct check *check, bool with_mappings,
         .inquiry = {.ask = examine, .answered = answered, .destroy = destroy_examination},
         .check = *check,
         .with_mappings = with_mappings,
-        .loss = check->mount->fence.loss,
+        .loss = check->mount->locks.fence.loss,
         .lost = lost_descriptors_collect(check->mount),
         .verdict = LOST_NO};
     inquiry_start(&e->inquiry, check->mount->inbox, process_owner(check->origin.caller));
@@ -194,7 +198,7 @@ static void on_examined(struct inquiry *inquiry, bool known)
     const struct examination *e = (struct examination *)inquiry;
     if (!known && e->with_mappings)
         start_examination(&e->check, false, on_examined);
-    else if (e->loss != e->check.mount->fence.loss)
+    else if (e->loss != e->check.mount->locks.fence.loss)
         fence_check(e->check.mount, e->check.origin, e->check.done, e->check.ctx);
     else
         e->check.done(e->check.ctx, !known || e->verdict == LOST_YES ? -EIO : 0);
@@ -218,14 +222,14 @@ static void await_surveys(const struct check *check)
 {
     struct waiting_check *waiting = memory_alloc(sizeof(*waiting));
     *waiting = (struct waiting_check){.waiter.resume = on_surveys_done, .check = *check};
-    waiters_add(&check->mount->fence.waiting, &waiting->waiter);
+    waiters_add(&check->mount->locks.fence.waiting, &waiting->waiter);
 }
 
 bool fence_await_surveys(struct mount *m, struct waiter *waiter)
 {
-    if (m->fence.surveys)
-        waiters_add(&m->fence.waiting, waiter);
-    return m->fence.surveys > 0;
+    if (m->locks.fence.surveys)
+        waiters_add(&m->locks.fence.waiting, waiter);
+    return m->locks.fence.surveys > 0;
 }
 
 /* Mappings share their pages, and the kernel writes them through any one of the handles. */
@@ -244,12 +248,12 @@ void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void 
     const struct check check = {.mount = m, .origin = origin, .done = done, .ctx = ctx};
     if (handle && handle->lost) {
         done(ctx, -EIO);
-    } else if (origin.caller && (!list_is_empty(&m->fence.lost) || m->fence.has_survivors)) {
+    } else if (origin.caller && fence_has_losses(m)) {
         sweep_if_due(m);
         start_examination(&check, true, on_examined);
     } else if (origin.caller || !handle) {
         done(ctx, 0);
-    } else if (m->fence.surveys) {
+    } else if (m->locks.fence.surveys) {
         await_surveys(&check);
     } else {
         bool fenced = origin.writeback ? fence_refuses_pages(handle->inode) : handle->fenced;
@@ -289,14 +293,14 @@ static void on_surveyed(struct inquiry *inquiry, bool known)
     struct mount *m = e->check.mount;
     const enum lost_verdict verdict = known ? e->verdict : LOST_UNKNOWN;
     if (verdict != LOST_NO)
-        list_for_each_entry (struct handle, h, &m->handles, of_mount)
+        list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
             if (h->opener == e->check.origin.caller && is_surveyed(h) &&
                 (verdict == LOST_YES || h->inode->paged)) {
                 h->fenced = true;
                 handle_record(h);
             }
-    if (--m->fence.surveys == 0)
-        waiters_resume(&m->fence.waiting, 0);
+    if (--m->locks.fence.surveys == 0)
+        waiters_resume(&m->locks.fence.waiting, 0);
     mount_ran(m);
 }
 
@@ -309,7 +313,7 @@ static int compare_threads(const void *a, const void *b)
 void fence_survey(struct mount *m)
 {
     struct array all = {0};
-    list_for_each_entry (const struct handle, h, &m->handles, of_mount)
+    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
         if (is_surveyed(h))
             array_append(&all, &h->opener, sizeof(h->opener));
     pid_t *openers = (pid_t *)(void *)all.data;
@@ -319,7 +323,7 @@ void fence_survey(struct mount *m)
     for (size_t i = 0; i < count; i++) {
         if (i > 0 && openers[i] == openers[i - 1])
             continue;
-        m->fence.surveys++;
+        m->locks.fence.surveys++;
         m->running++;
         start_examination(&(struct check){.mount = m, .origin.caller = openers[i]}, false,
                           on_surveyed);

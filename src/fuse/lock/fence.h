@@ -42,7 +42,6 @@ struct survivors;
 
 /* A mount's. */
 struct fence {
-    struct list lost; /* handles that are still open */
     uint64_t loss;    /* numbers the last one, uniquely among this process's mounts */
     uint32_t surveys; /* of one opener each, that are running */
     struct list waiting;
@@ -59,7 +58,10 @@ void fence_init(struct fence *fence);
 void fence_open(struct mount *m);
 
 /* Before the handles are closed, so that their holders stay recorded for the next daemon. */
-void fence_close(struct fence *fence);
+void fence_close(struct mount *m);
+
+/* Whether any process may have lost a lock. */
+bool fence_has_losses(const struct mount *m);
 
 /* Calls `done`, at once or later, with 0 or -EIO. */
 void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),

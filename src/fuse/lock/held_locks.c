@@ -22,12 +22,12 @@ void held_locks_init(struct held_locks *locks)
 
 void held_locks_free(struct mount *m)
 {
-    list_for_each_entry (struct handle, h, &m->handles, of_mount)
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         while (h->inode->locks)
             lock_owner_clear(m, &h->inode->locks);
     delivery_free_all(m);
     interrupted_waits_free(m);
-    local_locks_close(m->locks.local);
+    local_locks_close(m->locks.held.local);
 }
 
 /* ---- Unlocking ---- */
@@ -38,7 +38,7 @@ static void unlock(struct mount *m, const struct command *command, const struct 
 {
     bool fewer = false;
     uint64_t ino = command->ino; /* the command may be the request's, and go with its reply */
-    int status = m->locks.local ? node_locks_apply(m, command, &fewer) : 0;
+    int status = m->locks.held.local ? node_locks_apply(m, command, &fewer) : 0;
     if (!node_locks_are_used(m, command->ino)) {
         delivery_send_unlock(m, command, o, r);
         return;
@@ -192,7 +192,7 @@ static void replicate(struct mount *m, const struct inode *inode, struct lock_ow
 {
     struct command lock = lock_owner_unlock_all(inode, o);
     o->replicating = true;
-    for (bool more = true; more && local_locks_last(m->locks.local, &lock);) {
+    for (bool more = true; more && local_locks_last(m->locks.held.local, &lock);) {
         delivery_send(m, &lock);
         more = lock.offset > 0;
         lock.size = lock.offset - 1;
@@ -201,9 +201,9 @@ static void replicate(struct mount *m, const struct inode *inode, struct lock_ow
 
 void held_locks_replicate(struct mount *m)
 {
-    if (!m->locks.local || store_level(m->store) < LEVEL_LOCKS)
+    if (!m->locks.held.local || store_level(m->store) < LEVEL_LOCKS)
         return;
-    list_for_each_entry (struct handle, h, &m->handles, of_mount) {
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
         bool shared = !node_locks_are_used(m, h->inode->link.key);
         for (struct lock_owner *o = shared ? h->inode->locks : NULL; o; o = o->next)
             if (o->local && !o->replicating)

@@ -57,7 +57,7 @@ static void save_owner(struct mount *m, const struct lock_owner *o, struct hando
     struct command lock = lock_owner_unlock_all(o->handle->inode, o);
     handover_add(h, HANDOVER_LOCK_OWNER, record);
     handover_add_data(h, o->bytes.items.data, o->bytes.items.bytes);
-    for (bool more = o->local; more && local_locks_last(m->locks.local, &lock);) {
+    for (bool more = o->local; more && local_locks_last(m->locks.held.local, &lock);) {
         save_command(&lock, h);
         more = lock.offset > 0;
         lock.size = lock.offset - 1;
@@ -66,7 +66,7 @@ static void save_owner(struct mount *m, const struct lock_owner *o, struct hando
 
 void held_locks_save(struct mount *m, struct handover *h)
 {
-    map_for_each (link, &m->inodes)
+    map_for_each (link, &m->files.inodes)
         for (const struct lock_owner *o = map_entry(link, struct inode, link)->locks; o;
              o = o->next)
             save_owner(m, o, h);
@@ -95,7 +95,7 @@ static void restore_owner(struct mount *m, const struct handover_lock_owner *rec
     if (ranges_are_empty(&o->bytes)) /* releases before 0.4.0 do not say */
         ranges_add(&o->bytes, (struct range){0, INT64_MAX});
     handle->inode->locks = o;
-    m->locks.holders += o->replicated;
+    m->locks.held.holders += o->replicated;
     if (o->local)
         node_locks_open(m); /* it may have unlocked all its ranges, so that no LOCK follows */
     lock_owner_check(m, o);

@@ -34,14 +34,14 @@ static void lose(struct mount *m, struct inode *inode)
 
 void held_locks_end(struct mount *m, uint64_t lease)
 {
-    if (lease == 0 || m->locks.lease != lease)
+    if (lease == 0 || m->locks.held.lease != lease)
         return;
-    uint32_t owners = m->locks.holders;
-    list_for_each_entry (struct handle, h, &m->handles, of_mount)
+    uint32_t owners = m->locks.held.holders;
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         lose(m, h->inode);
-    assert(m->locks.holders == 0);
-    m->locks.lease = 0;
-    m->locks.lost_leases++;
+    assert(m->locks.held.holders == 0);
+    m->locks.held.lease = 0;
+    m->locks.held.lost_leases++;
     retained_drop_all(m, "the lock lease has ended");
     if (owners) {
         report_warn("lock lease ended after a partition or pause: %u holders have lost their "
@@ -55,16 +55,17 @@ void held_locks_end(struct mount *m, uint64_t lease)
 static void end_lease(struct mount *m)
 {
     const struct backend *backend = m->backend;
-    struct command end = {
-        .op = COMMAND_END_LEASE, .owner = backend->session(backend->ctx), .ended = m->locks.lease};
-    if (held_locks_lease(&m->locks))
+    struct command end = {.op = COMMAND_END_LEASE,
+                          .owner = backend->session(backend->ctx),
+                          .ended = m->locks.held.lease};
+    if (held_locks_lease(&m->locks.held))
         delivery_send(m, &end);
 }
 
 void mount_doubt_lease(struct mount *m)
 {
     end_lease(m);
-    held_locks_end(m, held_locks_lease(&m->locks));
+    held_locks_end(m, held_locks_lease(&m->locks.held));
 }
 
 void mount_locks_changed(struct mount *m, const struct store_result *result)
@@ -90,12 +91,12 @@ void mount_locks_unknown(struct mount *m)
 
 void held_locks_leave(struct mount *m)
 {
-    m->locks.leaving = true;
+    m->locks.held.leaving = true;
     lock_waiters_resume_all(m);
 }
 
 void held_locks_end_all(struct mount *m)
 {
     end_lease(m);
-    m->locks.lease = 0;
+    m->locks.held.lease = 0;
 }

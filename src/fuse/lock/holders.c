@@ -46,7 +46,7 @@ static pid_t process_of(pid_t thread)
 struct holders holders_begin(const struct mount *m, pid_t thread)
 {
     const pid_t process = process_of(thread), session = thread ? getsid(thread) : 0;
-    return (struct holders){.since_handle = m->handle_counter,
+    return (struct holders){.since_handle = m->counters.handle,
                             .since_us = clock_boot_us(),
                             .locker = process,
                             .session = session > 0 ? session : 0,

@@ -26,8 +26,8 @@ void lock_owner_check(const struct mount *m, const struct lock_owner *o)
     assert(o->asking || lock_owner_holds(o) || o->unsure); /* or it would have been removed */
     assert(!lock_owner_holds(o) || o->handle);
     assert(!o->replicating || o->local);
-    assert(!o->replicated || m->locks.holders > 0);
-    assert(!o->local || m->locks.local);
+    assert(!o->replicated || m->locks.held.holders > 0);
+    assert(!o->local || m->locks.held.local);
 }
 
 void lock_owner_set_handle(struct lock_owner *o, struct handle *handle)
@@ -43,8 +43,8 @@ void lock_owner_set_handle(struct lock_owner *o, struct handle *handle)
 void lock_owner_clear(struct mount *m, struct lock_owner **at)
 {
     struct lock_owner *o = *at;
-    assert(m->locks.holders >= o->replicated);
-    m->locks.holders -= o->replicated;
+    assert(m->locks.held.holders >= o->replicated);
+    m->locks.held.holders -= o->replicated;
     o->replicated = o->local = o->replicating = o->unsure = false;
     ranges_clear(&o->bytes);
     lock_owner_set_handle(o, NULL);
@@ -56,9 +56,9 @@ void lock_owner_clear(struct mount *m, struct lock_owner **at)
 
 void lock_owner_set_replicated(struct mount *m, struct lock_owner *o, uint64_t lease)
 {
-    m->locks.holders += !o->replicated;
+    m->locks.held.holders += !o->replicated;
     o->replicated = true;
-    m->locks.lease = lease;
+    m->locks.held.lease = lease;
 }
 
 struct command lock_owner_unlock_all(const struct inode *inode, const struct lock_owner *o)
@@ -94,7 +94,7 @@ bool lock_owner_any_through(const struct handle *handle)
 
 void lock_owner_record(struct handle *handle)
 {
-    struct lock_record *record = handle->mount->fence.record;
+    struct lock_record *record = handle->mount->locks.fence.record;
     bool belongs =
         handle->lost || (lock_owner_any_through(handle) && !nodeid_is_own(handle->nodeid));
     handle->is_locked = belongs;

@@ -55,10 +55,11 @@ struct lost_descriptors *lost_descriptors_collect(struct mount *m)
     struct array files = {0};
     struct lost_descriptors *lost = memory_zalloc(sizeof(*lost));
     lost->device = m->device;
-    lost->loss = m->fence.loss;
-    lost->survivors = m->fence.has_survivors ? survivors_copy(m->fence.survivors) : NULL;
-    lost->any = !list_is_empty(&m->fence.lost);
-    list_for_each_entry (const struct handle, h, &m->fence.lost, of_lost)
+    lost->loss = m->locks.fence.loss;
+    lost->survivors =
+        m->locks.fence.has_survivors ? survivors_copy(m->locks.fence.survivors) : NULL;
+    lost->any = !list_is_empty(&m->files.lost);
+    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
         if (h == first_lost(h->inode))
             add_files(&files, h->inode);
     for (size_t i = 0; lost->survivors && i < survivors_count(lost->survivors); i++) {

@@ -40,16 +40,16 @@ static void make_due(struct retained_file *f)
 {
     struct mount *m = f->inode->mount;
     f->is_due = true;
-    if (m->retained.state != RETAINED_IDLE)
+    if (m->locks.retained.state != RETAINED_IDLE)
         return;
-    m->retained.state = RETAINED_DUE;
+    m->locks.retained.state = RETAINED_DUE;
     m->running++;
-    timer_start(&m->timers, &m->retained.timer, TIMER_NOW);
+    timer_start(&m->timers, &m->locks.retained.timer, TIMER_NOW);
 }
 
 static void remove_bytes(struct retained_file *f, uint64_t start, uint64_t end)
 {
-    struct retained *all = &f->inode->mount->retained;
+    struct retained *all = &f->inode->mount->locks.retained;
     if (start >= end || overlay_count(&f->bytes) == 0)
         return;
     all->memory_bytes -= f->bytes.memory_bytes;
@@ -129,7 +129,7 @@ void retained_drop(struct inode *inode, const char *why)
 
 void retained_drop_all(struct mount *m, const char *why)
 {
-    list_for_each_entry (const struct retained_file, f, &m->retained.files, link)
+    list_for_each_entry (const struct retained_file, f, &m->locks.retained.files, link)
         retained_drop(f->inode, why);
 }
 
@@ -150,7 +150,7 @@ static const char *find_obstacle(const struct inode *inode, uint64_t lease)
 {
     if (lease == 0)
         return "they cannot be written back";
-    if (lease != inode->mount->locks.lease)
+    if (lease != inode->mount->locks.held.lease)
         return "the lock lease has ended";
     return fence_refuses_pages(inode) ? "a process that has lost a lock has the file open" : NULL;
 }
@@ -176,7 +176,7 @@ static bool may_undo_stores_of_holder(const struct inode *inode)
 static struct retained_file *add_file(struct inode *inode)
 {
     struct mount *m = inode->mount;
-    struct retained *all = &m->retained;
+    struct retained *all = &m->locks.retained;
     struct retained_file *f = memory_alloc(sizeof(*f));
     *f = (struct retained_file){.inode = inode_get(m, inode->link.key)};
     list_init(&f->waiters);
@@ -196,7 +196,7 @@ static struct retained_file *add_file(struct inode *inode)
 /* Bytes that a later write has replaced are skipped, as by the writeback itself. */
 static void put_bytes(struct retained_file *f, const struct request *r)
 {
-    struct retained *all = &r->mount->retained;
+    struct retained *all = &r->mount->locks.retained;
     const uint64_t end = r->offset + r->bytes;
     follow_truncations(f);
     all->memory_bytes -= f->bytes.memory_bytes;
@@ -220,19 +220,19 @@ void retained_add(struct request *r)
         return;
     }
     const struct retained_file *earlier = find(inode);
-    uint64_t lease = r->lease ? r->lease : held_locks_lease(&m->locks);
-    if (earlier && earlier->lease != m->locks.lease) /* its end was not noticed */
+    uint64_t lease = r->lease ? r->lease : held_locks_lease(&m->locks.held);
+    if (earlier && earlier->lease != m->locks.held.lease) /* its end was not noticed */
         lease = earlier->lease;
     const char *obstacle = find_obstacle(inode, lease);
     if (obstacle) {
         drop(inode, obstacle);
         return;
     }
-    m->retained.error = r->status;
+    m->locks.retained.error = r->status;
     struct retained_file *f = inode->retained ? inode->retained : add_file(inode);
     f->lease = lease;
     put_bytes(f, r);
-    keep_bound(&m->retained);
+    keep_bound(&m->locks.retained);
 }
 
 /* ---- Reads and changes ---- */
@@ -246,7 +246,7 @@ bool retained_read(struct request *r, uint64_t removals)
 {
     if (r->status == 0 && retained_concerns(r))
         overlay_read(&r->handle->inode->retained->bytes, r->offset, r->out, r->result.bytes);
-    return r->status < 0 || removals == r->mount->retained.removals;
+    return r->status < 0 || removals == r->mount->locks.retained.removals;
 }
 
 static struct extent extent_changed(const struct command *change, uint64_t size_bytes)
@@ -271,15 +271,18 @@ static struct extent extent_changed(const struct command *change, uint64_t size_
 }
 
 /* A piece that is split costs more than before. */
-void retained_supersede(struct mount *m, const struct command *change,
+void retained_supersede(struct mount *m, const struct buf *command,
                         const struct store_result *result)
 {
-    struct retained_file *f = find(inode_find(m, result->attr.ino));
-    if (!f)
+    struct command change;
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    struct retained_file *f =
+        m->locks.retained.memory_bytes ? find(inode_find(m, result->attr.ino)) : NULL;
+    if (!f || !command_decode(&change, groups, command->data, command->bytes))
         return;
-    const struct extent changed = extent_changed(change, result->attr.size_bytes);
+    const struct extent changed = extent_changed(&change, result->attr.size_bytes);
     remove_bytes(f, changed.start, changed.end);
-    keep_bound(&m->retained);
+    keep_bound(&m->locks.retained);
 }
 
 /* ---- Rounds ---- */
@@ -319,7 +322,7 @@ static void note_outcome(struct retained *all, struct retained_file *f)
 /* The files take turns. */
 static void end_round(struct mount *m)
 {
-    struct retained *all = &m->retained;
+    struct retained *all = &m->locks.retained;
     struct retained_file *f = all->file;
     note_outcome(all, f);
     all->file = NULL;
@@ -345,7 +348,7 @@ static void end_round(struct mount *m)
 static void on_sent(void *ctx, int status, const struct store_result *result)
 {
     struct mount *m = ctx;
-    struct retained *all = &m->retained;
+    struct retained *all = &m->locks.retained;
     if (status < 0)
         all->status = result && retained_is_outage(status) ? -EIO : status;
     if (--all->unanswered == 0)
@@ -366,15 +369,15 @@ static void send_piece(struct mount *m, const struct retained_file *f,
                                            .lease = f->lease,
                                            .passed_fence = true,
                                            .ignores_pause = true};
-    m->retained.end = piece->end;
-    m->retained.unanswered++;
+    m->locks.retained.end = piece->end;
+    m->locks.retained.unanswered++;
     rewrite_note_plain_change(m, write.ino, NULL);
     submit_change(m, &write, &options, on_sent, m);
 }
 
 static void send_round(struct mount *m, struct retained_file *f)
 {
-    struct retained *all = &m->retained;
+    struct retained *all = &m->locks.retained;
     all->state = RETAINED_SENDING;
     all->unanswered = 1; /* so that the round outlives this loop */
     f->has_grown = false;
@@ -392,8 +395,8 @@ static void send_round(struct mount *m, struct retained_file *f)
 static void on_paused(struct waiter *waiter, int status)
 {
     (void)status;
-    struct mount *m = map_entry(waiter, struct mount, retained.pause);
-    struct retained_file *f = m->retained.file;
+    struct mount *m = map_entry(waiter, struct mount, locks.retained.pause);
+    struct retained_file *f = m->locks.retained.file;
     if (find(f->inode) && (fence_await_surveys(m, waiter) || submit_pause(m, waiter)))
         return;
     const char *obstacle = find_obstacle(f->inode, f->lease);
@@ -418,8 +421,8 @@ static void begin_round(struct retained *all)
 /* Without a leader a round would only hold other changes up. */
 static void on_timer(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, retained.timer);
-    struct retained *all = &m->retained;
+    struct mount *m = map_entry(timer, struct mount, locks.retained.timer);
+    struct retained *all = &m->locks.retained;
     if (all->state == RETAINED_DUE)
         begin_round(all);
     else if (++all->idle_s >= all->retry_s && m->backend->has_leader(m->backend->ctx))
@@ -432,7 +435,7 @@ static void on_timer(struct timer *timer)
 
 void retained_commit_all(struct mount *m)
 {
-    list_for_each_entry (struct retained_file, f, &m->retained.files, link)
+    list_for_each_entry (struct retained_file, f, &m->locks.retained.files, link)
         make_due(f);
 }
 
@@ -471,6 +474,6 @@ void retained_note_unlock(struct handle *handle)
 
 int retained_error(const struct mount *m)
 {
-    const struct retained *all = &m->retained;
+    const struct retained *all = &m->locks.retained;
     return all->state == RETAINED_IDLE && !list_is_empty(&all->files) ? all->error : 0;
 }

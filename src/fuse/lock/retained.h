@@ -39,7 +39,7 @@
 #include "fuse/request/timer.h"
 #include "fuse/request/waiter.h"
 
-struct command;
+struct buf;
 struct handle;
 struct inode;
 struct mount;
@@ -99,7 +99,7 @@ bool retained_concerns(const struct request *r);
 bool retained_read(struct request *r, uint64_t removals);
 
 /* A change of content has succeeded (request/hooks.h). */
-void retained_supersede(struct mount *m, const struct command *change,
+void retained_supersede(struct mount *m, const struct buf *command,
                         const struct store_result *result);
 
 /* ---- Rules 3 and 4 ---- */

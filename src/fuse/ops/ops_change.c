@@ -241,7 +241,7 @@ static void rmdir_found(struct request *r)
 void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct request *r = request_for_name(req, parent, name);
-    if (r && r->mount->creations.count)
+    if (r && r->mount->files.creations.count)
         request_ask(r, removed_query, rmdir_found);
     else if (r)
         rmdir_send(r);
@@ -328,7 +328,7 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
     op->new_parent = new_parent;
     memcpy(op->new_name, new_name, strlen(new_name) + 1);
     op->flags = flags;
-    if (r->mount->creations.count && !flags)
+    if (r->mount->files.creations.count && !flags)
         request_ask(r, replaced_query, rename_found);
     else
         rename_send(r);
@@ -413,7 +413,7 @@ static void reply_setattr(struct request *r, int status, const struct store_resu
     if (status == 0)
         r->result.attr = result->attr;
     if (status == 0 && r->nodeid == STORE_ROOT_INO)
-        r->mount->root_attr = result->attr;
+        r->mount->requests.root_attr = result->attr;
     if (status == 0 && (op->to_set & FUSE_SET_ATTR_SIZE))
         handle_note_change(r->mount, r->ino, (struct process){.thread = r->caller},
                            op->stat.st_size == 0);

@@ -92,7 +92,7 @@ static void add_retained(struct request *r)
 
 static void read_store(struct request *r, query_fn *query, request_fn *then)
 {
-    data_of(r)->removals = r->mount->retained.removals;
+    data_of(r)->removals = r->mount->locks.retained.removals;
     data_of(r)->after_query = then;
     request_ask(r, query, add_retained);
 }
@@ -125,7 +125,7 @@ static void reply_read(struct request *r)
     if (r->status == 0 && view_version && view_version != r->result.attr.version)
         r->status = -ESTALE;
     if (r->status == 0 && view_version)
-        pins_confirm_read(&r->mount->pins, &r->handle->view, view_version, r->offset);
+        pins_confirm_read(&r->mount->files.pins, &r->handle->view, view_version, r->offset);
     finish_read(r);
 }
 
@@ -162,11 +162,11 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
         return true;
     if (retained_concerns(r)) /* those bytes belong to no version */
         return true;
-    if (pins_look_at(&r->mount->pins, &r->handle->view, process_of(r), &r->result.attr, r->bytes,
-                     bytes == size ? data : NULL) ||
+    if (pins_look_at(&r->mount->files.pins, &r->handle->view, process_of(r), &r->result.attr,
+                     r->bytes, bytes == size ? data : NULL) ||
         bytes == size)
         return true;
-    pins_drop(&r->mount->pins, &r->handle->view);
+    pins_drop(&r->mount->files.pins, &r->handle->view);
     _Static_assert((int)PINS_VALUE_BYTES == (int)COMMAND_DATA_BYTES,
                    "a large r->out keeps its size");
     r->out = memory_realloc(r->out, PINS_VALUE_BYTES);
@@ -217,7 +217,8 @@ static void read_content(struct request *r)
     struct view *view = &r->handle->view;
     bool direct = !coherence_is_page_io(r);
     request_alloc_content(r);
-    if (direct && pins_read(&r->mount->pins, view, r->offset, r->bytes, r->out, &r->result.bytes)) {
+    if (direct &&
+        pins_read(&r->mount->files.pins, view, r->offset, r->bytes, r->out, &r->result.bytes)) {
         finish_read(r);
         return;
     }
@@ -282,7 +283,7 @@ static void reply_written(struct request *r)
         return;
     }
     struct handle *handle = r->handle;
-    pacing_add_debt(&r->mount->pacing, r->flight_charge_us);
+    pacing_add_debt(&r->mount->requests.pacing, r->flight_charge_us);
     handle->owes_pause = rewrite_is_active(handle->rewriter.state);
     pacing_hold(r, handle->owes_pause ? 0 : rewrite_spare_ms(handle), request_reply_written);
 }

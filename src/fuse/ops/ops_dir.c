@@ -66,7 +66,7 @@ void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *m = fuse_req_userdata(req);
     flusher_note_opendir(m, fuse_req_ctx(req)->pid);
-    fi->fh = ++m->handle_counter;
+    fi->fh = ++m->counters.handle;
     if (nodeid_is_special(nodeid)) {
         fuse_reply_open(req, fi);
         return;

@@ -105,16 +105,16 @@ static void granted(struct lock_request *l, const struct store_result *result)
     struct inode *inode = r->handle->inode;
     held_locks_grant(l, result->offset);
     inode->shared_memory = result->offset && result->attr.ino == 0;
-    pins_drop(&m->pins, &r->handle->view);
+    pins_drop(&m->files.pins, &r->handle->view);
     /* Without a thread id only the owner of a POSIX lock tells the process. */
-    pins_drop_all_of(&m->pins,
+    pins_drop_all_of(&m->files.pins,
                      (struct process){.thread = r->caller, .files = r->caller ? 0 : l->lock.owner});
     /* After `exec 9> lock; flock 9` it is the shell that holds the lock. */
     if (l->lock.mode & COMMAND_LOCK_WHOLE)
-        pins_drop_all_of(&m->pins, (struct process){.thread = handle_opener(r->handle)});
+        pins_drop_all_of(&m->files.pins, (struct process){.thread = handle_opener(r->handle)});
     if (!r->caller && (l->lock.mode & COMMAND_LOCK_WHOLE))
         list_for_each_entry (struct handle, h, &inode->handles, of_inode)
-            pins_drop(&m->pins, &h->view);
+            pins_drop(&m->files.pins, &h->view);
     mappings_refresh(r, &result->attr, settle_size);
 }
 
@@ -124,7 +124,7 @@ static void refused(struct lock_request *l, const struct store_result *result)
     l->recorded = true;
     if (l->request.interrupted)
         end_by_signal(l, place);
-    else if (result->replayed || l->request.mount->locks.leaving)
+    else if (result->replayed || l->request.mount->locks.held.leaving)
         ask(&l->request); /* its turn may have come since, unheard; or never will */
     else
         wait_for_others(l, place);
@@ -185,7 +185,7 @@ static void ask_all(struct request *r)
         lock_waiters_are_queued(m, l->lock.ino)) {
         l->lock.place = interrupted_waits_take(l);
         l->lock.op = l->lock.place ? COMMAND_RESUME_WAIT : COMMAND_AWAIT_LOCK;
-        l->lock.ticket = ++m->locks.ticket;
+        l->lock.ticket = ++m->locks.held.ticket;
     }
     struct submit_options options = propose_options(r);
     options.origin.locks = true;
@@ -201,7 +201,7 @@ static void ask_unless_fenced(struct request *r)
         delivery_retry_unlock(l);
     }
     enum unlock_state last = delivery_last_unlock(l);
-    if (r->mount->locks.leaving || (r->mount->locks.stopping && l->recorded))
+    if (r->mount->locks.held.leaving || (r->mount->locks.held.stopping && l->recorded))
         give_up(l, -ENOTCONN); /* without a signal, EINTR would reach the caller as ERESTARTSYS */
     else if (r->status < 0)
         fail(l, r->status, false);
@@ -215,7 +215,7 @@ static void ask_unless_fenced(struct request *r)
 
 static void ask(struct request *r)
 {
-    r->lease = held_locks_lease(&r->mount->locks);
+    r->lease = held_locks_lease(&r->mount->locks.held);
     fence_check_request(r, ask_unless_fenced);
 }
 
@@ -354,7 +354,7 @@ static void find_lock(struct request *r)
 
 static void check_lock(struct request *r)
 {
-    if (r->handle->lost || r->mount->locks.stopping)
+    if (r->handle->lost || r->mount->locks.held.stopping)
         request_reply(r, -EIO);
     else
         find_lock(r);
@@ -364,7 +364,7 @@ static void begin_check(struct request *r)
 {
     struct lock_request *l = lock_request_of(r);
     const struct backend *backend = r->mount->backend;
-    r->mount->locks.checked_us = clock_mono_us();
+    r->mount->locks.held.checked_us = clock_mono_us();
     l->lock.lease = r->lease;
     l->lock.ino = r->handle->inode->link.key;
     l->lock.session = backend->session(backend->ctx);
@@ -404,8 +404,8 @@ static void begin_lock(struct request *r, bool unlock, bool waits)
         l->lock.op = COMMAND_UNLOCK;
     else if (waits)
         l->lock.mode |= COMMAND_LOCK_WAITS;
-    if (r->mount->suspension.lock_ticket)
-        held_locks_resume_wait(l, r->mount->suspension.lock_ticket);
+    if (r->mount->intake.lock_ticket)
+        held_locks_resume_wait(l, r->mount->intake.lock_ticket);
     begin(r);
 }
 

@@ -65,7 +65,7 @@ static int lookup_query(const struct request *r, struct query_result *result)
 static void note_parent(struct request *r)
 {
     if (strcmp(r->name, "..") == 0 && r->result.attr.ino != STORE_ROOT_INO)
-        walk_note(&r->mount->retried, request_walker(r), r->result.attr.ino);
+        walk_note(&r->mount->requests.retried, request_walker(r), r->result.attr.ino);
 }
 
 static void reply_lookup(struct request *r)
@@ -240,7 +240,7 @@ static void reply_last_root(struct request *r)
     static const struct store_attr unknown = {
         .ino = STORE_ROOT_INO, .mode = S_IFDIR | S_IRWXU, .nlink = 2};
     r->status = 0;
-    r->result.attr = r->mount->root_attr.ino ? r->mount->root_attr : unknown;
+    r->result.attr = r->mount->requests.root_attr.ino ? r->mount->requests.root_attr : unknown;
     own_new_root(r->mount, &r->result.attr);
     request_reply_attr(r, 0);
 }
@@ -264,7 +264,7 @@ static void reply_getattr(struct request *r)
         return;
     }
     if (r->nodeid == STORE_ROOT_INO && r->status == 0)
-        r->mount->root_attr = r->result.attr;
+        r->mount->requests.root_attr = r->result.attr;
     if (r->status < 0) {
         request_reply(r, r->status);
         return;
@@ -284,7 +284,7 @@ static void getattr_ask(struct request *r)
 
 static void getattr_behind_barrier(struct request *r)
 {
-    walk_note(&r->mount->looked, r->caller, r->nodeid);
+    walk_note(&r->mount->requests.looked, r->caller, r->nodeid);
     getattr_ask(r);
 }
 

@@ -439,7 +439,7 @@ static void create_later(struct request *r)
         request_reply(r, r->status);
         return;
     }
-    if (r->mount->directory_txns) {
+    if (r->mount->files.directory_txns) {
         create_now(r);
         return;
     }
@@ -696,7 +696,7 @@ void op_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
     (void)nodeid;
     struct handle *handle = handle_of(req, fi);
     if (handle->special) {
-        handle->poller = ((const struct fuse_poll_in *)(handle->mount->channel.request + 1))->kh;
+        handle->poller = ((const struct fuse_poll_in *)(handle->mount->intake.request + 1))->kh;
         handle_record(handle);
         fuse_reply_poll(req, special_poll(handle, ph));
         return;

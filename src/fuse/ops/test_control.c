@@ -13,7 +13,8 @@ static void reply_state(struct request *r)
 {
     char text[32];
     unsigned parked = 0;
-    list_for_each_entry (const struct request, other, &r->mount->watchdog.live, in_watchdog)
+    list_for_each_entry (const struct request, other, &r->mount->requests.watchdog.live,
+                         in_watchdog)
         parked += other->wait == REQUEST_PARKED;
     int bytes = snprintf(text, sizeof(text), "%u %u", r->mount->running - 1, parked);
     r->result.value = buf_copy(text, (uint32_t)bytes);
@@ -41,13 +42,13 @@ static int obey(struct mount *m, const char *word)
     else if (strcmp(word, "deadline") == 0)
         pass_deadlines(m, true);
     else if (strcmp(word, "land") == 0)
-        m->next_fault = SUBMIT_FAULT_LANDS;
+        m->files.next_fault = SUBMIT_FAULT_LANDS;
     else if (strcmp(word, "lose") == 0)
-        m->next_fault = SUBMIT_FAULT_LOST;
+        m->files.next_fault = SUBMIT_FAULT_LOST;
     else if (strcmp(word, "refuse") == 0)
-        m->next_fault = SUBMIT_FAULT_NO_SPACE;
+        m->files.next_fault = SUBMIT_FAULT_NO_SPACE;
     else if (strcmp(word, "disarm") == 0)
-        m->next_fault = SUBMIT_FAULT_NONE;
+        m->files.next_fault = SUBMIT_FAULT_NONE;
     else if (strcmp(word, "state") != 0)
         return -ENODATA;
     return 0;

@@ -19,7 +19,7 @@ bool fallback_is_active(const struct mount *m)
 
 static void read_replica(struct request *r)
 {
-    r->mount->op_stats.fallback_reads++;
+    r->mount->requests.op_stats.fallback_reads++;
     r->unreached = NULL;
     r->after_fallback(r);
 }

@@ -13,6 +13,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+struct buf;
 struct command;
 struct handle;
 struct mount;
@@ -41,9 +42,10 @@ struct hooks {
     /* lock/fence.h: calls `done`, at once or later, with 0 or -EIO. */
     void (*check_fence)(struct mount *m, struct fence_origin origin,
                         void (*done)(void *ctx, int status), void *ctx);
+    bool (*has_lost_locks)(const struct mount *m);
 
-    /* lock/retained.h: a change of content has succeeded, while the mount retains bytes. */
-    void (*supersede)(struct mount *m, const struct command *change,
+    /* lock/retained.h: a change of content has succeeded. */
+    void (*supersede)(struct mount *m, const struct buf *command,
                       const struct store_result *result);
 
     /* inotify/answers.h: whether a thread only replays changes; answers its change. */

@@ -34,15 +34,15 @@ uint64_t pacing_charge(struct mount *m, uint64_t sent_us)
 {
     if (!m->backend->bulk_contention)
         return 0;
-    return bulk_meter_land(&m->pacing.meter, sent_us, contention_of(m), clock_mono_us());
+    return bulk_meter_land(&m->requests.pacing.meter, sent_us, contention_of(m), clock_mono_us());
 }
 
 static bool must_wait(const struct request *r, uint64_t until_us)
 {
     const struct mount *m = r->mount;
     uint64_t next_poll_us = clock_mono_us() + POLL_US;
-    return next_poll_us <= m->pacing.paid_us && next_poll_us <= until_us && !m->leaving &&
-           !m->channel.paused;
+    return next_poll_us <= m->requests.pacing.paid_us && next_poll_us <= until_us && !m->leaving &&
+           !m->intake.paused;
 }
 
 static void on_poll(struct timer *timer)

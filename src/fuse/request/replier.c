@@ -217,16 +217,16 @@ static bool is_direct_read(const struct fuse_in_header *in)
 
 void replier_note(struct mount *m, const struct fuse_in_header *in)
 {
-    if (!is_direct_read(in) || map_find(&m->replier.reads, in->unique))
+    if (!is_direct_read(in) || map_find(&m->requests.replier.reads, in->unique))
         return;
     struct direct_read *read = memory_alloc(sizeof(*read));
     *read = (struct direct_read){.uid = in->uid, .caller = in->pid};
-    map_insert(&m->replier.reads, in->unique, &read->link);
+    map_insert(&m->requests.replier.reads, in->unique, &read->link);
 }
 
 bool replier_is_full(struct mount *m, const struct fuse_in_header *in)
 {
-    struct reply_pool *pool = m->replier.pool;
+    struct reply_pool *pool = m->requests.replier.pool;
     if (!is_direct_read(in) || !pool->unwritten)
         return false;
     pthread_mutex_lock(&pool->lock);
@@ -240,14 +240,14 @@ bool replier_is_full(struct mount *m, const struct fuse_in_header *in)
 
 static void retry_soon(struct mount *m)
 {
-    if (!timer_runs(&m->replier.retry))
-        timer_start(&m->timers, &m->replier.retry, TIMER_10_MS);
+    if (!timer_runs(&m->requests.replier.retry))
+        timer_start(&m->timers, &m->requests.replier.retry, TIMER_10_MS);
 }
 
 static void on_retry(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, replier.retry);
-    struct reply_pool *pool = m->replier.pool;
+    struct mount *m = map_entry(timer, struct mount, requests.replier.retry);
+    struct reply_pool *pool = m->requests.replier.pool;
     pthread_mutex_lock(&pool->lock);
     map_for_each (link, &pool->users)
         if (!call_thread(map_entry(link, struct reply_user, link)))
@@ -265,7 +265,8 @@ static bool is_only_connection(int fusectl)
 /* The buffer was pinned before its READ was sent, so its mapping is older than this check. */
 static bool may_block(const struct mount *m)
 {
-    return m->read_write_handles || !is_only_connection(m->replier.fusectl);
+    return m->requests.replier.read_write_handles ||
+           !is_only_connection(m->requests.replier.fusectl);
 }
 
 static struct reply *copy_reply(const struct iovec *iov, int count, uint32_t caller,
@@ -283,7 +284,7 @@ static struct reply *copy_reply(const struct iovec *iov, int count, uint32_t cal
 
 static void enqueue(struct mount *m, uint32_t uid, struct reply *reply)
 {
-    struct reply_pool *pool = m->replier.pool;
+    struct reply_pool *pool = m->requests.replier.pool;
     pthread_mutex_lock(&pool->lock);
     struct reply_user *user = get_user(pool, uid);
     list_push_back(&user->queued, &reply->link);
@@ -297,14 +298,14 @@ static void enqueue(struct mount *m, uint32_t uid, struct reply *reply)
 static bool take(struct mount *m, const struct iovec *iov, int count, struct ledger_request *entry)
 {
     const struct fuse_out_header *out = iov[0].iov_base;
-    struct map_link *link = out->unique ? map_find(&m->replier.reads, out->unique) : NULL;
+    struct map_link *link = out->unique ? map_find(&m->requests.replier.reads, out->unique) : NULL;
     if (!link)
         return false;
     struct direct_read *read = map_entry(link, struct direct_read, link);
     const bool takes = may_block(m);
     if (takes)
         enqueue(m, read->uid, copy_reply(iov, count, read->caller, entry));
-    map_remove(&m->replier.reads, link);
+    map_remove(&m->requests.replier.reads, link);
     memory_free(read);
     return takes;
 }
@@ -332,12 +333,12 @@ void replier_answer(struct mount *m, const struct fuse_in_header *in, int status
 
 bool replier_is_idle(struct mount *m)
 {
-    return !m->replier.pool->unwritten;
+    return !m->requests.replier.pool->unwritten;
 }
 
 bool replier_is_blocked(struct mount *m, uint64_t since_us)
 {
-    struct reply_pool *pool = m->replier.pool;
+    struct reply_pool *pool = m->requests.replier.pool;
     bool blocked = false;
     pthread_mutex_lock(&pool->lock);
     map_for_each (link, &pool->users) {
@@ -362,9 +363,9 @@ void replier_open(struct mount *m)
     if (pool->fd < 0)
         report_fatal("cannot duplicate the descriptor of %s: %s; raise the limit of open files",
                      m->mountpoint, strerror(errno));
-    m->replier =
+    m->requests.replier =
         (struct replier){.pool = pool, .retry.expired = on_retry, .fusectl = guard_open_fusectl()};
-    map_init(&m->replier.reads);
+    map_init(&m->requests.replier.reads);
 }
 
 static bool close_pool(struct reply_pool *pool)
@@ -392,7 +393,7 @@ static bool close_pool(struct reply_pool *pool)
 
 bool replier_close(struct mount *m)
 {
-    struct replier *replier = &m->replier;
+    struct replier *replier = &m->requests.replier;
     for (struct map_link *link; (link = map_any(&replier->reads));) {
         map_remove(&replier->reads, link);
         memory_free(map_entry(link, struct direct_read, link));

@@ -32,10 +32,11 @@ struct mount;
 
 /* A mount's. */
 struct replier {
-    struct reply_pool *pool; /* shared with its threads, which may outlive the mount */
-    struct map reads;        /* direct READs that are unanswered, by FUSE's `unique` */
-    struct timer retry;      /* to start a thread that the system has refused */
-    int fusectl;             /* its root directory; -1: there is none */
+    struct reply_pool *pool;     /* shared with its threads, which may outlive the mount */
+    struct map reads;            /* direct READs that are unanswered, by FUSE's `unique` */
+    struct timer retry;          /* to start a thread that the system has refused */
+    int fusectl;                 /* its root directory; -1: there is none */
+    uint32_t read_write_handles; /* counted by file/handle.c */
 };
 
 /* Once the mount has a session. The thread that opens the mount. */

@@ -30,23 +30,23 @@ size_t request_raw_bytes(const struct fuse_in_header *in)
 void *request_new_sized(fuse_req_t fuse, uint64_t nodeid, size_t size)
 {
     struct mount *m = fuse_req_userdata(fuse);
-    size_t raw_bytes = request_raw_bytes(m->channel.request);
+    size_t raw_bytes = request_raw_bytes(m->intake.request);
     struct request *r = memory_zalloc(size + raw_bytes);
     r->size = (uint32_t)size;
     r->mount = m;
     r->store = m->store;
     r->fuse = fuse;
-    r->raw = memcpy((char *)r + size, m->channel.request, raw_bytes);
-    r->opcode = m->op_stats.opcode;
-    r->since_us = m->op_stats.woken_us;
+    r->raw = memcpy((char *)r + size, m->intake.request, raw_bytes);
+    r->opcode = m->requests.op_stats.opcode;
+    r->since_us = m->requests.op_stats.woken_us;
     r->caller = fuse_req_ctx(fuse)->pid;
     r->replays = m->hooks->is_replayer(m, r->caller);
     r->nodeid = nodeid;
     r->lease = m->hooks->lock_lease(m);
     r->interrupt.expired = on_interrupt_timer;
     r->deadline.tick.expired = on_deadline_tick;
-    r->just_looked = walk_take(&m->looked, r->caller);
-    watchdog_add(&m->watchdog, r);
+    r->just_looked = walk_take(&m->requests.looked, r->caller);
+    watchdog_add(&m->requests.watchdog, r);
     request_activity_of(m, r->caller)->outstanding++;
     m->running++;
     return r;
@@ -73,8 +73,8 @@ void request_alloc_content(struct request *r)
         return;
     }
     assert(r->bytes <= COMMAND_DATA_BYTES);
-    r->out = m->spare_out ? m->spare_out : memory_alloc(COMMAND_DATA_BYTES);
-    m->spare_out = NULL;
+    r->out = m->requests.spare_out ? m->requests.spare_out : memory_alloc(COMMAND_DATA_BYTES);
+    m->requests.spare_out = NULL;
 }
 
 void request_keep_data(struct request *r)
@@ -157,7 +157,7 @@ static void on_deadline_tick(struct timer *timer)
 {
     struct request *r = map_entry(timer, struct request, deadline.tick);
     struct request_deadline *d = &r->deadline;
-    d->waited_ms += r->mount->channel.paused ? 0 : DEADLINE_TICK_MS;
+    d->waited_ms += r->mount->intake.paused ? 0 : DEADLINE_TICK_MS;
     d->outlasts_mount = r->mount->leaving && d->in_line;
     if (r->wait != REQUEST_PARKED)
         return;
@@ -287,11 +287,11 @@ bool request_take_number(struct request *r, request_fn *again)
         request_barrier(r, (struct backend_barrier){.need_session = true}, again);
         return false;
     }
-    if (m->inode_counter == UINT32_MAX) {
+    if (m->counters.inode == UINT32_MAX) {
         request_reply(r, -ENOSPC); /* four thousand million files since this node was started */
         return false;
     }
-    r->ino = session << 32 | ++m->inode_counter;
+    r->ino = session << 32 | ++m->counters.inode;
     return true;
 }
 
@@ -333,10 +333,10 @@ static void finish(struct request *r)
         r->cleanup(r);
     share_leave(r);
     watchdog_remove(r);
-    op_stats_add(&m->op_stats, r->opcode, r->since_us);
+    op_stats_add(&m->requests.op_stats, r->opcode, r->since_us);
     buf_unref(r->result.value);
-    if (r->out_is_large && !m->spare_out)
-        m->spare_out = r->out;
+    if (r->out_is_large && !m->requests.spare_out)
+        m->requests.spare_out = r->out;
     else
         memory_free(r->out);
     memory_free(r->kept);
@@ -346,13 +346,13 @@ static void finish(struct request *r)
 
 void request_note_rewalk(struct mount *m, pid_t caller, uint64_t nodeid)
 {
-    walk_note(&m->retried, request_walker_of(caller), nodeid);
-    walk_note(&m->retried_at, request_walker_of(caller), store_applied_index(m->store));
+    walk_note(&m->requests.retried, request_walker_of(caller), nodeid);
+    walk_note(&m->requests.retried_at, request_walker_of(caller), store_applied_index(m->store));
 }
 
 uint64_t request_take_stale(struct request *r)
 {
-    uint64_t stale = walk_take(&r->mount->retried, request_walker(r));
+    uint64_t stale = walk_take(&r->mount->requests.retried, request_walker(r));
     if (stale & REQUEST_ONLY_ITSELF)
         return stale == (r->nodeid | REQUEST_ONLY_ITSELF) ? r->nodeid : 0;
     return stale;
@@ -363,7 +363,8 @@ static void note_stale(const struct request *r)
     struct mount *m = r->mount;
     request_note_rewalk(m, r->caller, r->nodeid);
     if (!r->caller)
-        walk_note(&m->rewalks, request_user_walker(r, r->nodeid), store_applied_index(m->store));
+        walk_note(&m->requests.rewalks, request_user_walker(r, r->nodeid),
+                  store_applied_index(m->store));
 }
 
 void request_reply(struct request *r, int status)
@@ -374,7 +375,7 @@ void request_reply(struct request *r, int status)
         note_stale(r);
     r->status = status;
     begin_end(r);
-    op_stats_status(&r->mount->op_stats, status);
+    op_stats_status(&r->mount->requests.op_stats, status);
     fuse_reply_err(r->fuse, -status);
     finish(r);
 }

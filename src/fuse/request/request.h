@@ -234,7 +234,7 @@ uint64_t request_deadline_ms(const struct mount *m);
 /* Threads that share a slot seem busier than they are. */
 static inline struct request_activity *request_activity_of(struct mount *m, pid_t thread)
 {
-    return &m->activity[thread % MOUNT_ACTIVITY_SLOTS];
+    return &m->requests.activity[thread % MOUNT_ACTIVITY_SLOTS];
 }
 
 /* For walk.h. Callers in other PID namespaces cannot be told apart: they count as one. */

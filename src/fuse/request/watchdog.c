@@ -28,7 +28,7 @@ void watchdog_add(struct watchdog *w, struct request *r)
 void watchdog_remove(struct request *r)
 {
     list_remove(&r->in_watchdog);
-    r->mount->watchdog.live_count--;
+    r->mount->requests.watchdog.live_count--;
 }
 
 struct request *watchdog_newest(struct watchdog *w)
@@ -73,8 +73,9 @@ static uint64_t stuck_ms(const struct mount *m, uint64_t since_us, uint64_t now_
 
 struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
 {
-    struct mount_stuck stuck = {.notifier_ms = stuck_ms(m, m->watchdog.notify_since_us, now_us)};
-    list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog) {
+    struct mount_stuck stuck = {.notifier_ms =
+                                    stuck_ms(m, m->requests.watchdog.notify_since_us, now_us)};
+    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog) {
         uint64_t age_ms = stuck_ms(m, r->since_us, now_us);
         if (age_ms == 0)
             break;
@@ -91,7 +92,7 @@ struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
 uint64_t mount_oldest_query(struct mount *m)
 {
     uint64_t oldest_us = 0;
-    list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog) {
+    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog) {
         if (!r->query.may_wait || has_no_deadline(r))
             continue;
         uint64_t since_us = query_lanes_still_since_us(&r->query.job);

@@ -35,7 +35,7 @@ static void read_events(struct request *r);
 
 static struct event_reader *new_reader(struct mount *m, uint64_t nodeid)
 {
-    const struct event_ring *ring = &m->events.ring;
+    const struct event_ring *ring = &m->special.events.ring;
     struct event_reader *reader = memory_zalloc(sizeof(*reader));
     uint64_t from = special_events_from(nodeid);
     reader->skips = special_is_updates(nodeid) ? EVENT_NOT_IN_UPDATES : EVENT_NOT_IN_EVENTS;
@@ -68,7 +68,7 @@ static int start_query(const struct request *r, struct query_result *result)
 /* An OPEN or a READ may have to wait until many names are read: a signal ends that. */
 static void started(struct request *r)
 {
-    struct events *events = &r->mount->events;
+    struct events *events = &r->mount->special.events;
     bool opens = !r->handle->events, more = r->status == 0 && r->result.number == 0;
     if (more && (events->ended || fuse_req_interrupted(r->fuse)))
         r->status = -EINTR;
@@ -97,13 +97,13 @@ void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
         request_reply(r, status);
         return;
     }
-    r->mount->events.readers++;
+    r->mount->special.events.readers++;
     request_ask(r, start_query, started);
 }
 
 void event_file_release(struct handle *handle)
 {
-    struct events *events = &handle->mount->events;
+    struct events *events = &handle->mount->special.events;
     events->readers--;
     events->left = events->ring.next;
     if (handle->events)
@@ -137,7 +137,7 @@ static bool is_for(const struct event_reader *reader, const struct event *event)
 
 static void take_events(struct request *r)
 {
-    const struct event_ring *ring = &r->mount->events.ring;
+    const struct event_ring *ring = &r->mount->special.events.ring;
     struct event_reader *reader = r->handle->events;
     const struct event *event;
     struct events_request *op = request_state(r, struct events_request);
@@ -275,7 +275,7 @@ static void interrupt(struct request *r)
 
 static void wait_for_more(struct request *r)
 {
-    struct events *events = &r->mount->events;
+    struct events *events = &r->mount->special.events;
     if (events->ended) {
         request_reply_data(r); /* nothing: the end of the file */
     } else if (!store_events_from(r->mount->store)) {
@@ -292,7 +292,7 @@ static void wait_for_more(struct request *r)
 /* Skips what is not for this reader, so that poll(2) does not promise a line. */
 static bool has_more(const struct mount *m, struct event_reader *reader)
 {
-    const struct event_ring *ring = &m->events.ring;
+    const struct event_ring *ring = &m->special.events.ring;
     while (reader->place >= ring->first && reader->place < ring->next &&
            !is_for(reader, event_ring_at(ring, reader->place)))
         reader->place++;
@@ -311,7 +311,7 @@ static void read_events(struct request *r)
         return;
     }
     /* A restored reader cannot be told from where the ring has all until events are started. */
-    if (r->mount->events.ring.from == 0 && !r->mount->events.ended) {
+    if (r->mount->special.events.ring.from == 0 && !r->mount->special.events.ended) {
         request_ask(r, start_query, started);
         return;
     }
@@ -349,7 +349,7 @@ static void read_on(struct mount *m)
 {
     struct list waiting;
     list_init(&waiting);
-    list_splice(&waiting, &m->events.waiting);
+    list_splice(&waiting, &m->special.events.waiting);
     for (struct list_link *link; (link = list_pop_front(&waiting));) {
         struct request *r = list_entry(link, struct request, waiter.link);
         r->wait = REQUEST_RUNS;
@@ -359,24 +359,24 @@ static void read_on(struct mount *m)
 
 static void on_wake(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, events.wake);
+    struct mount *m = map_entry(timer, struct mount, special.events.wake);
     read_on(m);
     special_wake_event_pollers(m);
 }
 
 static void wake_soon(struct mount *m)
 {
-    if (!timer_runs(&m->events.wake))
-        timer_start(&m->timers, &m->events.wake, TIMER_10_MS);
+    if (!timer_runs(&m->special.events.wake))
+        timer_start(&m->timers, &m->special.events.wake, TIMER_10_MS);
 }
 
 /* The store's tree may have been replaced while the last events of the old one are on their way. */
 void mount_event(struct mount *m, struct event *event)
 {
-    event_ring_miss(&m->events.ring, store_events_from(m->store));
-    event_ring_add(&m->events.ring, event);
+    event_ring_miss(&m->special.events.ring, store_events_from(m->store));
+    event_ring_add(&m->special.events.ring, event);
     wake_soon(m);
-    if (m->events.readers == 0 && m->events.left < m->events.ring.first)
+    if (m->special.events.readers == 0 && m->special.events.left < m->special.events.ring.first)
         store_end_events(m->store);
 }
 
@@ -387,27 +387,27 @@ void mount_events_missed(struct mount *m)
 
 void mount_events_rewound(struct mount *m)
 {
-    event_ring_miss(&m->events.ring, UINT64_MAX);
-    m->events.ring.from = 0;
+    event_ring_miss(&m->special.events.ring, UINT64_MAX);
+    m->special.events.ring.from = 0;
     wake_soon(m);
 }
 
 void event_file_leave(struct mount *m)
 {
-    m->events.ended = true;
+    m->special.events.ended = true;
     read_on(m);
 }
 
-void event_file_init(struct mount *m)
+void event_file_init(struct events *events)
 {
-    event_ring_init(&m->events.ring, RING_BYTES);
-    list_init(&m->events.waiting);
-    m->events.wake.expired = on_wake;
+    event_ring_init(&events->ring, RING_BYTES);
+    list_init(&events->waiting);
+    events->wake.expired = on_wake;
 }
 
 void event_file_close(struct mount *m)
 {
-    event_ring_close(&m->events.ring);
+    event_ring_close(&m->special.events.ring);
 }
 
 /* ---- A restart in place ---- */
@@ -432,6 +432,6 @@ void event_file_restore_all(struct mount *m, const struct handover *h)
         handle->events->place = 0;
         if (cursor.data_bytes)
             keep_rest(handle->events, cursor.data, cursor.data_bytes);
-        m->events.readers++;
+        m->special.events.readers++;
     }
 }

@@ -58,7 +58,7 @@ struct event_reader {
     size_t rest_start;
 };
 
-void event_file_init(struct mount *m);
+void event_file_init(struct events *events);
 void event_file_close(struct mount *m);
 
 void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi);

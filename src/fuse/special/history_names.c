@@ -70,7 +70,8 @@ bool history_name_parse(const char *file, struct history_query *query)
 
 struct history_name *history_name_find(const struct mount *m, uint64_t nodeid)
 {
-    struct history_name *name = m->history_names ? m->history_names[nodeid % SLOTS] : NULL;
+    struct history_name *name =
+        m->special.history_names ? m->special.history_names[nodeid % SLOTS] : NULL;
     return name && name->nodeid == nodeid ? name : NULL;
 }
 
@@ -83,10 +84,10 @@ static uint64_t remember(struct mount *m, const char *path, const char *file, ui
     name->nodeid =
         HISTORY_FILES_ROOT | flags |
         (XXH3_64bits(name->path, path_bytes + file_bytes) & (HISTORY_FILES_WRITABLE - 1));
-    if (!m->history_names)
-        m->history_names = memory_zalloc(SLOTS * sizeof(struct history_name *));
-    memory_free(m->history_names[name->nodeid % SLOTS]);
-    m->history_names[name->nodeid % SLOTS] = name;
+    if (!m->special.history_names)
+        m->special.history_names = memory_zalloc(SLOTS * sizeof(struct history_name *));
+    memory_free(m->special.history_names[name->nodeid % SLOTS]);
+    m->special.history_names[name->nodeid % SLOTS] = name;
     return name->nodeid;
 }
 
@@ -129,7 +130,7 @@ void history_files_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
 
 void history_files_free(struct mount *m)
 {
-    for (int i = 0; m->history_names && i < SLOTS; i++)
-        memory_free(m->history_names[i]);
-    memory_free(m->history_names);
+    for (int i = 0; m->special.history_names && i < SLOTS; i++)
+        memory_free(m->special.history_names[i]);
+    memory_free(m->special.history_names);
 }

@@ -39,7 +39,7 @@ static size_t print_text(const struct special_file *file, char *out, size_t out_
     if (file->nodeid == SPECIAL_SCRUB)
         return backend->scrub_text(backend->ctx, out, out_bytes);
     if (file->nodeid == SPECIAL_METRICS)
-        return backend->metrics_text(backend->ctx, &m->op_stats, out, out_bytes);
+        return backend->metrics_text(backend->ctx, &m->requests.op_stats, out, out_bytes);
     bool found =
         special_is_member(file->nodeid) && special_find_member(m, file->nodeid, name, text);
     return found ? (size_t)snprintf(out, out_bytes, "%s\n", text) : 0;
@@ -78,10 +78,10 @@ static struct special_file *add_file(struct handle *handle, uint32_t uid, const 
     file->mount = m;
     file->nodeid = handle->nodeid;
     file->opener.uid = uid;
-    allowance_open(&file->allowance, &m->allowances, uid, ALLOWANCE_TEXTS);
+    allowance_open(&file->allowance, &m->requests.allowances, uid, ALLOWANCE_TEXTS);
     snprintf(file->new_member, sizeof(file->new_member), "%s", new_member);
     handle->special = file;
-    list_push_front(&m->special_files, &file->link);
+    list_push_front(&m->special.files, &file->link);
     return file;
 }
 
@@ -154,8 +154,8 @@ void special_close(struct handle *handle)
         fuse_pollhandle_destroy(file->poll);
     if (special_is_events(file->nodeid))
         event_file_release(handle);
-    if (file->nodeid == m->txn_nodeid)
-        m->txn_nodeid_is_free = true;
+    if (file->nodeid == m->counters.txn_nodeid)
+        m->special.txn_nodeid_is_free = true;
     txn_file_close(handle->txn);
     caller_close(&file->opener);
     allowance_close(&file->allowance);
@@ -169,7 +169,7 @@ size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *
     struct special_file *file = handle->special;
     if (offset == 0 && !special_is_list(file->nodeid)) {
         format(file); /* which may call mount_health_changed() */
-        file->seen = handle->mount->state_counter;
+        file->seen = handle->mount->counters.state;
     }
     size_t got = 0;
     if (offset < file->text_bytes) {
@@ -190,7 +190,7 @@ void special_adjust_size(const struct handle *handle, struct stat *stat)
 
 void special_save_all(struct mount *m, struct handover *h)
 {
-    list_for_each_entry (const struct handle, handle, &m->handles, of_mount) {
+    list_for_each_entry (const struct handle, handle, &m->files.handles, of_mount) {
         const struct special_file *file = handle->special;
         if (!file)
             continue;
@@ -224,7 +224,8 @@ void special_restore_all(struct mount *m, const struct handover *h)
         struct special_file *file = handle_find(m, opener.handle)->special;
         caller_restore_opener(&file->opener, &opener, cursor.data, cursor.data_bytes);
         allowance_close(&file->allowance);
-        allowance_open(&file->allowance, &m->allowances, file->opener.uid, ALLOWANCE_TEXTS);
+        allowance_open(&file->allowance, &m->requests.allowances, file->opener.uid,
+                       ALLOWANCE_TEXTS);
         allowance_charge(&file->allowance, file->text_bytes);
     }
     event_file_restore_all(m, h);

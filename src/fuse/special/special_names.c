@@ -124,19 +124,19 @@ bool special_is_list(uint64_t nodeid)
  */
 static uint64_t take_txn_nodeid(struct mount *m)
 {
-    uint32_t uid = m->channel.request->uid;
-    if (!m->txn_nodeid_is_free || m->txn_nodeid_uid != uid)
-        m->txn_nodeid = TXN | ((m->txn_nodeid + 1) & (MEMBER_MARK - 1));
-    m->txn_nodeid_is_free = false;
-    m->txn_nodeid_uid = uid;
-    return m->txn_nodeid;
+    uint32_t uid = m->intake.request->uid;
+    if (!m->special.txn_nodeid_is_free || m->special.txn_nodeid_uid != uid)
+        m->counters.txn_nodeid = TXN | ((m->counters.txn_nodeid + 1) & (MEMBER_MARK - 1));
+    m->special.txn_nodeid_is_free = false;
+    m->special.txn_nodeid_uid = uid;
+    return m->counters.txn_nodeid;
 }
 
 void special_retire_txn_nodeid(struct mount *m, uint64_t nodeid)
 {
-    if (nodeid != m->txn_nodeid)
+    if (nodeid != m->counters.txn_nodeid)
         return;
-    m->txn_nodeid_is_free = false;
+    m->special.txn_nodeid_is_free = false;
     take_txn_nodeid(m);
 }
 
@@ -181,7 +181,7 @@ void special_fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
 /* Whether a caller has created it, and is about to write what it is. */
 static bool is_new_member(struct mount *m, uint64_t nodeid)
 {
-    list_for_each_entry (const struct special_file, file, &m->special_files, link)
+    list_for_each_entry (const struct special_file, file, &m->special.files, link)
         if (file->nodeid == nodeid && file->new_member[0])
             return true;
     return false;
@@ -267,7 +267,7 @@ bool special_entry(struct mount *m, uint64_t dir, unsigned k, char name[NAME_MAX
         entry->attr.st_ino = nodeid_snapshot_root(tree);
         return true;
     }
-    if (dir == STORE_ROOT_INO && m->special_hidden)
+    if (dir == STORE_ROOT_INO && m->special.hidden)
         return false;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         bool hidden = names[i].nodeid == SPECIAL_RAFT_DIR || special_is_events(names[i].nodeid) ||

@@ -14,7 +14,7 @@ unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph)
         file->poll = ph;
     if (handle->events)
         return event_file_is_ready(handle->mount, handle->events) ? POLLIN | POLLRDNORM : 0;
-    bool changed = file->seen != handle->mount->state_counter;
+    bool changed = file->seen != handle->mount->counters.state;
     return POLLIN | POLLOUT | POLLRDNORM | POLLWRNORM | (changed ? POLLPRI | POLLERR : 0);
 }
 
@@ -30,7 +30,7 @@ static void wake_poller(struct special_file *file)
 
 static void wake_pollers(struct mount *m, bool of_events)
 {
-    list_for_each_entry (struct special_file, file, &m->special_files, link) {
+    list_for_each_entry (struct special_file, file, &m->special.files, link) {
         if (special_is_events(file->nodeid) == of_events)
             wake_poller(file);
     }
@@ -38,7 +38,7 @@ static void wake_pollers(struct mount *m, bool of_events)
 
 void mount_health_changed(struct mount *m)
 {
-    list_for_each_entry (struct special_file, file, &m->special_files, link) {
+    list_for_each_entry (struct special_file, file, &m->special.files, link) {
         if (file->nodeid != SPECIAL_STATUS)
             continue;
         file->seen = 0;
@@ -48,7 +48,7 @@ void mount_health_changed(struct mount *m)
 
 void mount_state_changed(struct mount *m)
 {
-    m->state_counter++;
+    m->counters.state++;
     wake_pollers(m, false);
 }
 

@@ -12,11 +12,11 @@ enum { ASSUMED_US = 3 }; /* of work, for each unit of weight */
 /* A restart waits for running requests, so none starts meanwhile. */
 static void on_poll(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, admission.poll);
-    struct txn_admission *all = &m->admission;
+    struct mount *m = map_entry(timer, struct mount, special.admission.poll);
+    struct txn_admission *all = &m->special.admission;
     struct ticket *ticket;
     while (
-        !m->suspension.holds_back &&
+        !m->intake.holds_back &&
         (ticket = admission_next(&all->accounts, m->leaving ? UINT64_MAX / 2 : clock_mono_us()))) {
         struct request *r = map_entry(ticket, struct txn_ticket, ticket)->request;
         all->admitted++;
@@ -49,12 +49,12 @@ void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, ui
     t->request = r;
     t->sender = sender;
     r->wait_status = 0;
-    if (admission_ask(&m->admission.accounts, &t->ticket, t->sender, clock_mono_us())) {
+    if (admission_ask(&m->special.admission.accounts, &t->ticket, t->sender, clock_mono_us())) {
         then(r);
         return;
     }
-    request_park_in_line(r, NULL, &m->admission.admitted, then);
-    timer_start(&m->timers, &m->admission.poll, TIMER_NOW);
+    request_park_in_line(r, NULL, &m->special.admission.admitted, then);
+    timer_start(&m->timers, &m->special.admission.poll, TIMER_NOW);
 }
 
 /* The command of a caller that was killed is still in the log, but its work is never reported. */
@@ -63,7 +63,7 @@ void txn_admission_end(struct txn_ticket *t, int status, const struct store_resu
     if (t->ticket.state == TICKET_NONE)
         return;
     struct mount *m = t->request->mount;
-    struct admission_control *accounts = &m->admission.accounts;
+    struct admission_control *accounts = &m->special.admission.accounts;
     struct work work = result ? result->work : (struct work){0};
     if (!result && status == -EINTR)
         work.elapsed_us = t->ticket.weight * ASSUMED_US;
@@ -73,12 +73,12 @@ void txn_admission_end(struct txn_ticket *t, int status, const struct store_resu
         admission_charge(accounts, t->sender, work, clock_mono_us());
     admission_end(accounts, &t->ticket);
     if (admission_has_waiters(accounts))
-        timer_start(&m->timers, &m->admission.poll, TIMER_NOW);
+        timer_start(&m->timers, &m->special.admission.poll, TIMER_NOW);
 }
 
 bool mount_overloading_user(struct mount *m, uint64_t now_us, uint32_t *uid)
 {
-    uint64_t sender = admission_overloader(&m->admission.accounts, now_us);
+    uint64_t sender = admission_overloader(&m->special.admission.accounts, now_us);
     *uid = (uint32_t)sender;
     return sender != 0;
 }

@@ -32,7 +32,7 @@ struct txn_request {
     struct txn_flight flight;
     struct txn_ticket ticket;
     enum { ATTEMPT_NONE = 0, ATTEMPT_SHORT, ATTEMPT_FULL } attempt; /* the latest command's */
-    bool names_directory; /* it is counted in mount->directory_txns */
+    bool names_directory; /* it is counted in mount->files.directory_txns */
     struct array steps;   /* of a query: the text's, and the caller's rewrites */
     uint64_t session;     /* likewise */
     uint64_t must_show;   /* likewise: the index at its first barrier; 0: it may be stale */
@@ -393,15 +393,15 @@ static void on_directories_found(struct request *r)
         return;
     }
     op_of(r)->names_directory = r->result.number;
-    r->mount->directory_txns += op_of(r)->names_directory;
+    r->mount->files.directory_txns += op_of(r)->names_directory;
     await_deferred(r);
 }
 
 static void find_directories(struct request *r)
 {
     const struct txn_text *text = text_of(r);
-    if (txn_text_has(text, STEP_PUT) && !list_is_empty(&r->mount->pending))
-        op_of(r)->handle_counter = r->mount->handle_counter;
+    if (txn_text_has(text, STEP_PUT) && !list_is_empty(&r->mount->files.pending))
+        op_of(r)->handle_counter = r->mount->counters.handle;
     if ((text->kinds & TXN_DIRECTORY_STEPS) || op_of(r)->handle_counter)
         request_ask(r, directories_query, on_directories_found);
     else
@@ -468,7 +468,7 @@ void txn_commit_start(struct request *r, struct txn_text *text, txn_succeeded_fn
     op->text = text;
     op->succeeded = succeeded;
     op->failed = failed;
-    op->inode_counter = r->mount->inode_counter;
+    op->inode_counter = r->mount->counters.inode;
     if (!reads_only(r) && r->opcode == FUSE_IOCTL) {
         refuse(r, -EROFS, "the mount is read-only; nothing was changed");
     } else if (!reads_only(r) && (text_of(r)->kinds & TXN_TEXT_STALE)) {
@@ -487,6 +487,6 @@ void txn_commit_end(struct request *r)
     txn_admission_end(&op->ticket, 0, NULL);
     caller_close(&op->caller);
     array_free(&op->steps);
-    r->mount->directory_txns -= op->names_directory;
+    r->mount->files.directory_txns -= op->names_directory;
     txn_turns_free(&op->turns);
 }

@@ -23,19 +23,19 @@ void txn_executables_add(struct mount *m, struct txn_flight *flight, struct arra
     char inos[MOST_LISTED * sizeof(uint64_t)];
     size_t count = 0;
     struct bytes_writer list = bytes_writer(inos, sizeof(inos));
-    list_for_each_entry (const struct handle, h, &m->handles, of_mount) {
-        if (m->executables.none || count == MOST_LISTED)
+    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
+        if (m->special.executables.none || count == MOST_LISTED)
             break;
         if (is_listed(h)) {
             bytes_put_u64(&list, handle_ino(h));
             count++;
         }
     }
-    m->executables.none = count == 0;
+    m->special.executables.none = count == 0;
     if (count)
         steps_add(steps, &(struct step){.kind = STEP_EXECUTING,
                                         .argument = {inos, count * sizeof(uint64_t)}});
-    flight->queue = &m->executables.in_flight;
+    flight->queue = &m->special.executables.in_flight;
     list_init(&flight->executions);
     list_push_front(flight->queue, &flight->link);
 }
@@ -55,7 +55,7 @@ void txn_executables_answered(struct txn_flight *flight)
 
 void txn_executables_open(struct request *r, request_fn *then)
 {
-    struct txn_executables *executables = &r->mount->executables;
+    struct txn_executables *executables = &r->mount->special.executables;
     struct txn_flight *newest =
         list_entry(list_first(&executables->in_flight), struct txn_flight, link);
     executables->none = false;

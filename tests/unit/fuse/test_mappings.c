@@ -46,7 +46,7 @@ void __wrap_request_reply(struct request *r, int status)
 
 static void begin_write(struct request *r)
 {
-    watchdog_add(&m->watchdog, r);
+    watchdog_add(&m->requests.watchdog, r);
     unanswered++;
 }
 
@@ -57,7 +57,7 @@ static void read_requests(void *ctx)
         struct request *r = memory_alloc(sizeof(*r));
         *r = (struct request){.mount = m, .nodeid = handle.nodeid, .since_us = clock_mono_us()};
         r->fi.writepage = true;
-        m->channel.requests++;
+        m->intake.count++;
         flusher_admit(r, begin_write);
     }
     reads++;
@@ -66,7 +66,7 @@ static void read_requests(void *ctx)
 
 static void answer_writes(void)
 {
-    for (struct request *r; (r = watchdog_newest(&m->watchdog)); unanswered--) {
+    for (struct request *r; (r = watchdog_newest(&m->requests.watchdog)); unanswered--) {
         watchdog_remove(r);
         flusher_note_answered(r);
         memory_free(r);
@@ -91,7 +91,7 @@ static void unlock(struct request *r, unsigned dirty)
     *r = (struct request){.mount = m, .nodeid = handle.nodeid, .status = 1};
     unsent += dirty;
     if (dirty)
-        list_push_back(&m->newly_paged, &inode.of_paged);
+        list_push_back(&m->cache.newly_paged, &inode.of_paged);
     mappings_write_back(r, go_on);
 }
 
@@ -109,8 +109,8 @@ static int open_mount(void **state)
     (void)state;
     m = memory_zalloc(sizeof(*m));
     m->backend = &backend;
-    list_init(&m->newly_paged);
-    list_init(&m->watchdog.live);
+    list_init(&m->cache.newly_paged);
+    list_init(&m->requests.watchdog.live);
     handle = (struct handle){.flags = O_RDWR, .nodeid = UINT32_MAX + UINT64_C(2)};
     list_init(&inode.handles);
     list_push_back(&inode.handles, &handle.of_inode);
@@ -135,7 +135,7 @@ static void an_unlock_waits_for_writes_that_had_no_slot(void **state)
     struct request r;
     unlock(&r, 3 * SLOTS + 1);
     assert_int_equal(settle(&r), 0);
-    assert_null(m->writeback);
+    assert_null(m->cache.writeback);
 }
 
 /* A restart in place reads requests only as long as the mount has a writeback. */
@@ -146,19 +146,19 @@ static void an_earlier_writeback_is_tracked_until_it_ends(void **state)
     unlock(&first, SLOTS);
     turn();
     answer_writes();
-    list_push_back(&m->newly_paged, &inode.of_paged);
+    list_push_back(&m->cache.newly_paged, &inode.of_paged);
     unlock(&second, 0);
     assert_int_equal(settle(&second), 0);
-    assert_int_equal(m->writeback != NULL, first.status == 1);
+    assert_int_equal(m->cache.writeback != NULL, first.status == 1);
     assert_int_equal(settle(&first), 0);
-    assert_null(m->writeback);
+    assert_null(m->cache.writeback);
 }
 
 static void no_unlock_succeeds_after_a_skipped_writeback(void **state)
 {
     (void)state;
     struct request r;
-    m->notifier.closing = true;
+    m->cache.notifier.closing = true;
     unlock(&r, 0);
     assert_int_equal(r.status, 0);
     unlock(&r, 1);

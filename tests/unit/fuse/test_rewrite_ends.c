@@ -198,7 +198,7 @@ static struct {
 
 static void begin_ends(struct mount *m)
 {
-    m->claim_counter++;
+    m->counters.claim++;
     for (uint32_t i = 0; i < burst.ends; i++) {
         struct inode *inode = inode_get(m, 1000 + i);
         ending_begin(inode);
@@ -213,12 +213,12 @@ static void linger_in_a_burst(struct solo *s)
     uint64_t first_us = clock_mono_us();
     begin_ends(m);
     uint64_t last_us = clock_mono_us();
-    m->changing += burst.in_flight;
+    m->files.changing += burst.in_flight;
     ending_send_overdue(m, first_us + burst.limit_us - 1);
-    burst.before = m->endings.count;
+    burst.before = m->files.endings.count;
     ending_send_overdue(m, last_us + burst.limit_us);
-    burst.after = m->endings.count;
-    m->changing -= burst.in_flight;
+    burst.after = m->files.endings.count;
+    m->files.changing -= burst.in_flight;
 }
 
 static void overdue_ends_share_a_command(void **state)
@@ -243,7 +243,7 @@ static void change_after_a_burst(struct solo *s)
     begin_ends(s->fs);
     ending_note_carrier(ending_piggyback(s->fs, &change), 0);
     burst.carried = command_end_count(&change);
-    burst.after = s->fs->endings.count;
+    burst.after = s->fs->files.endings.count;
 }
 
 static void expect_carried(struct solo *s, uint32_t ends, uint32_t carried, uint64_t commands)

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: MIT */
+/* room.h - this folder's part of a mount (mount_state.h). */
+#ifndef RAFTFS_FUSE_LOCK_ROOM_H
+#define RAFTFS_FUSE_LOCK_ROOM_H
+
+#include "fuse/lock/fence.h"
+#include "fuse/lock/held_locks.h"
+#include "fuse/lock/retained.h"
+
+struct lock_room {
+    struct held_locks held;
+    struct fence fence;
+    struct retained retained;
+};
+
+static inline void lock_room_init(struct lock_room *room)
+{
+    held_locks_init(&room->held);
+    fence_init(&room->fence);
+    retained_init(&room->retained);
+}
+
+#endif
