@@ -57,7 +57,8 @@ storageClass:
   reclaimPolicy: Delete
 
 keeper:
-  # Default: image.repository with the tag 0.6.0, in later versions of the chart too.
+  # Default: image.repository with the tag 0.6.0, in later versions of the chart too. If your registry
+  # lacks that tag, name any later image here when you install, and keep it through upgrades.
   image: ""
 
 # The status page, /health and /metrics, without a login, on each host's own address.

@@ -2,13 +2,14 @@
 """The chart as Helm renders it, without a Kubernetes."""
 import hashlib
 import json
+import re
 import subprocess
 
 import pytest
 import yaml
 
 from kube import run
-from user import CHART, NEXT_VERSION, REPOSITORY, VERSION
+from user import CHART, GUIDE, NEXT_VERSION, REPOSITORY, VERSION, commands
 
 NEEDED = [f"image.repository={REPOSITORY}", "existingSecret=key"]
 
@@ -64,6 +65,11 @@ def test_the_keepers_template_is_that_of_the_first_release(chart):
     """A change makes `helm upgrade --wait` time out for every user: see templates/keepers.yaml."""
     template = json.dumps(chart["DaemonSet", "raftfs-keeper"]["spec"]["template"], sort_keys=True)
     assert hashlib.sha256(template.encode()).hexdigest()[:16] == "cb8c902d77642ace"
+
+
+def test_a_registry_of_ones_own_needs_only_this_version():
+    objects = render(*re.findall(r"--set (\S+)", commands(GUIDE, "Installing", 1)))
+    assert set(re.findall(rf'{REPOSITORY}:([^"]+)', json.dumps(list(objects.values())))) == {VERSION}
 
 
 def test_each_member_has_a_keeper():

@@ -8,6 +8,7 @@ tests/e2e/support/stored/COMMIT.tar.xz holds one that its founder's process left
 tree has Consul's keys, sessions and locks, and `expected.json` what raftfs-http answered about them.
 From 0.5.0 on the history has values in history.db-values, and `voter` and `standby` are the data
 directories of a second cluster, which has a voter limit of 1.
+From 0.6.0 on, COMMIT-loan.tar.xz holds a third cluster, with a lent vote and -o remove_after.
 A release's archive is made once, by its own daemon and raftfs-http, and never again:
 
     tests/e2e/support/stored.py COMMIT        # as root, after a build; one of the commits in released.py
@@ -29,12 +30,13 @@ import tarfile
 import tempfile
 
 from clients import Fleet
-from cluster import Cluster
+from cluster import Cluster, write_until_done
 from fleets import volumes
 from histories import index, shell, value_files, wait_written
 from locking import enqueue
-from released import FIFTH, FOURTH, HTTP_PROGRAM, LEVELS, SECOND, SIXTH, THIRD, released, since
+from released import FIFTH, FOURTH, HTTP_PROGRAM, LEVELS, SECOND, SEVENTH, SIXTH, THIRD, released, since
 from restarts import eventually
+from same_options import wait_voters
 from transactions import commit as commit_transaction
 from web import APP_WRITER, Server, operation
 
@@ -43,6 +45,8 @@ CHUNK = 64 * 1024
 VOLUME = "apps/web"
 ACCESSES = "ro", "rw"  # also the names of the credentials
 ROLES = "voter", "standby"  # of node1 and node2 in the second cluster
+LOAN_ROLES = "stayed", "stopped", "owner", "borrower", "removed"  # of node1 to node5 in the third
+REMOVE_AFTER_S = 3 * 24 * 3600
 LARGE_VALUES = [word * CHUNK for word in ("one", "two", "three")]  # each has a file in the history
 
 
@@ -86,6 +90,15 @@ def unpack(commit, top):
         tar.extractall(top)
     with open(f"{top}/expected.json") as f:
         return f"{top}/data", json.load(f)
+
+
+def unpack_loan(commit, cluster):
+    """Adds the nodes of LOAN_ROLES to the cluster."""
+    with tarfile.open(STORED / f"{commit}-loan.tar.xz") as tar:
+        tar.extractall(cluster.top)
+    cluster.add_namespaces(len(LOAN_ROLES))
+    for node, role in zip(cluster.nodes, LOAN_ROLES):
+        node.data = f"{cluster.top}/{role}"
 
 
 # ---- Making one ---------------------------------------------------------------------------------
@@ -217,6 +230,35 @@ def make_standby(top, commit):
     finally:
         cluster.close()
     return cluster.nodes
+
+
+def make_loan(top, commit):
+    """The third cluster. Returns the names in `top` that belong in its archive."""
+    cluster = Cluster(top)
+    try:
+        cluster.add_namespaces(len(LOAN_ROLES))
+        stayed, stopped, owner, borrower, removed = cluster.nodes
+        for count, (node, role) in enumerate(zip(cluster.nodes, LOAN_ROLES), 1):
+            node.program, node.data = released(commit), f"{top}/{role}"
+            node.start(stayed.address if count > 1 else None, ["-o", "voters=3,remove_after=5s"])
+            write_until_done(node, "key", node.name)
+            wait_voters(stayed, cluster.nodes[:min(count, 3)])
+        removed.kill()
+        stayed.wait("the removal", lambda s: f"member.{removed.name}" not in s)
+        stopped.stop()
+        stopped.start(options=["-o", f"remove_after={REMOVE_AFTER_S}s"])
+        stayed.wait("the new setting", lambda s: s["remove_after"] == str(REMOVE_AFTER_S))
+        stopped.stop()
+        owner.stop()
+        borrower.wait("the loan", lambda s: s.get("lent_votes") == f"{owner.name}={borrower.name}")
+        write_until_done(borrower, "key", "before the snapshot")
+        borrower.write(".raft/snapshot", "\n")
+        borrower.write("key", "with a lent vote")
+        stayed.kill()
+        borrower.kill()
+    finally:
+        cluster.close()
+    return LOAN_ROLES
 
 
 def fill_consul(server):
@@ -353,18 +395,22 @@ def make(top, commit):
     return [*directories, "expected.json"]
 
 
+def pack(maker, commit, path):
+    with tempfile.TemporaryDirectory() as top:
+        names = maker(top, commit)
+        with tarfile.open(path, "w:xz", preset=9) as tar:
+            for name in names:
+                tar.add(f"{top}/{name}", name)
+    print(path, path.stat().st_size, "bytes")
+
+
 def main():
     parser = argparse.ArgumentParser(description="Makes a release's data directory for the tests.")
     parser.add_argument("commit", choices=LEVELS)
     commit = parser.parse_args().commit
-    with tempfile.TemporaryDirectory() as top:
-        names = make(top, commit)
-        os.makedirs(STORED, exist_ok=True)
-        path = STORED / f"{commit}.tar.xz"
-        with tarfile.open(path, "w:xz", preset=9) as tar:
-            for name in names:
-                tar.add(f"{top}/{name}", name)
-        print(path, path.stat().st_size, "bytes")
+    pack(make, commit, STORED / f"{commit}.tar.xz")
+    if commit in since(SEVENTH):
+        pack(make_loan, commit, STORED / f"{commit}-loan.tar.xz")
 
 
 if __name__ == "__main__":

@@ -16,10 +16,11 @@ from corruption import scrub
 from fleets import volumes
 from histories import ctl, kinds, log, stored_bytes, value_files
 from locking import opened, wait_free
-from released import FIFTH, FOURTH, LEVELS, SIXTH, since
+from released import FIFTH, FOURTH, LEVELS, SEVENTH, SIXTH, since
 from restarts import eventually
 from same_options import wait_voters
-from stored import ACCESSES, LARGE_VALUES, ROLES, VOLUME, describe, describe_consul, look, unpack
+from stored import (ACCESSES, LARGE_VALUES, REMOVE_AFTER_S, ROLES, VOLUME, describe, describe_consul, look,
+                    unpack, unpack_loan)
 from web import APP_WRITER, Server, until
 
 
@@ -142,6 +143,27 @@ def test_the_voter_limit_and_a_standby_go_on(cluster, commit):
     assert wait_voters(voter, cluster.nodes)["standbys"] == "-"
     voter.wait_level()
     cluster.wait_equal()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("commit", since(SEVENTH))
+def test_a_lent_vote_and_remove_after_go_on(cluster, commit):
+    unpack_loan(commit, cluster)
+    stayed, stopped, owner, borrower, removed = cluster.nodes
+    stayed.start()
+    borrower.start()
+    for node in stayed, borrower:
+        assert until_done(lambda node=node: node.read("key")) == "with a lent vote"
+        status = node.status()
+        assert status["lent_votes"] == f"{owner.name}={borrower.name}"
+        assert status["remove_after"] == str(REMOVE_AFTER_S) and f"member.{removed.name}" not in status
+    stopped.start()
+    owner.start()
+    stayed.wait_level()
+    removed.spawn()  # only a member that the cluster has on record may return
+    removed.hear("were set aside")
+    removed.hear("is a member now")
+    stayed.wait("the return", lambda s: removed.name in s["standbys"])
 
 
 @pytest.mark.parametrize("commit", since(FOURTH))

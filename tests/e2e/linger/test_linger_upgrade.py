@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: MIT
+"""A released keeper and a released ledger work with this daemon: the Helm chart never replaces a keeper."""
+import contextlib
+import os
+
+import pytest
+
+from cluster import PATIENCE_S, RAFTFS
+from lingering import LINGER, crash, own_keepers, standalone_keeper, take_over, wait_keeper
+from locking import holder
+from released import LEVELS, SEVENTH, VERSIONS, released, since
+from restarts import install, restart
+
+pytestmark = [pytest.mark.long, pytest.mark.parametrize("commit", since(SEVENTH))]
+PATIENT = ["-o", f"timeout={PATIENCE_S},lock_lease={PATIENCE_S}"]
+NAMES = "short", "long" * 20  # the ledger has a table for each
+
+
+@contextlib.contextmanager
+def released_pair(cluster, commit, keeper):
+    """The first lingers, and its kernel caches names. The other holds the feature level."""
+    other, node = cluster.add(), cluster.add()
+    other.program, node.program = released(commit), f"{cluster.top}/raftfs"
+    install(node.program, released(commit))
+    other.start(options=PATIENT)
+    os.mkdir(other.path("app"))
+    for name in "wanted", *NAMES:
+        other.write(f"app/{name}", "one")
+    with standalone_keeper(node) if keeper == "standalone" else contextlib.nullcontext():
+        node.start(other.address, ["-nonvoter", *PATIENT, "-o", f"{LINGER},stop=linger,consistency=local"])
+        wait_keeper(node, keeper)
+        node.wait_level(LEVELS[commit])
+        cluster.wait_equal()
+        yield node, other
+
+
+@pytest.mark.parametrize("keeper, end", [("standalone", "stop"), ("own", "kill")])
+def test_a_mount_of_the_release_is_taken_over_and_given_back(cluster, program, commit, keeper, end):
+    with released_pair(cluster, commit, keeper) as (node, other):
+        keepers = own_keepers(node)
+        p = program(node.path("app"), "log = open('log', O_WRONLY | O_CREAT | O_APPEND); write(log, b'a')")
+        assert p(f"[cat(name) for name in {NAMES}]") == [b"one"] * 2
+        owner = program(node.mount, "fd = open('lock', O_RDWR | O_CREAT); fcntl.flock(fd, fcntl.LOCK_EX)")
+        waiter = program(node.mount, "fd = open('app/wanted', O_RDWR)")
+        with holder(other.path("app/wanted")):
+            waiter.put_in_flight(node, "fcntl.flock(fd, fcntl.LOCK_EX)")
+            getattr(node, end)()
+            for name in NAMES:
+                os.rename(other.path(f"app/{name}"), other.path(f"app/{name}.moved"))
+            p.block("write(log, b'b')")
+            install(node.program, RAFTFS)
+            take_over(node)
+            assert p.result() == 1
+        assert not node.status()["version"].startswith(VERSIONS[commit])
+        assert waiter.result() is None and owner("write(fd, b'late')") == "EIO"
+        node.wait("the renames", lambda _: not p(f"any(map(path.exists, {NAMES}))"))
+
+        for daemon in RAFTFS, released(commit):
+            getattr(node, end)()
+            p.block("write(log, b'c')")
+            install(node.program, daemon)
+            take_over(node)
+            assert p.result() == 1
+        assert node.status()["version"].startswith(VERSIONS[commit])
+        assert other.read("app/log") == "abcc" and p("cat('short.moved')") == b"one"
+        assert own_keepers(node) == keepers
+
+
+def test_the_keeper_stays_through_an_upgrade_in_place(cluster, program, commit):
+    with released_pair(cluster, commit, "own") as (node, other):
+        keepers = own_keepers(node)
+        p = program(node.path("app"), "log = open('log', O_WRONLY | O_CREAT | O_APPEND); write(log, b'a')")
+        crash(node)  # from now on, the handover has version 3
+        install(node.program, RAFTFS)
+        restart(node)
+        assert p("write(log, b'b')") == 1
+        crash(node)
+        assert p("write(log, b'c')") == 1 and other.read("app/log") == "abc"
+        assert own_keepers(node) == keepers != []
