@@ -2,20 +2,23 @@
 # SPDX-License-Identifier: MIT
 # quickstart.sh [down] - brings up three nodes and a client on this machine, and shows them at work.
 #
-# Installs the Debian packages that are missing (as root), builds, starts three nodes on
+# In the source tree it first installs the Debian packages that are missing (as root), and builds.
+# The copy in a package or tarball uses the programs that came with it. It starts three nodes on
 # 127.0.0.1:8021-8023 with their mounts under $RAFTFS_QUICKSTART (default: ./quickstart), and leaves
 # them running. They serve clients on ports 8121-8123, and their status pages on 8501-8503.
 # `quickstart.sh down` stops them; what they hold stays for the next time.
 set -euo pipefail
-top=$(cd "$(dirname "$0")/.." && pwd)
+self=$(realpath "$0")
+top=${self%/*/*}
 dir=$(realpath -m "${RAFTFS_QUICKSTART:-quickstart}")
 nodes=(1 2 3)
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
 quoted() { printf %q "$1"; }
 die() { echo "quickstart.sh: $*" >&2; exit 1; }
-raftfs() { "$top/build/use/src/raftfs" "$@"; }
-raftfsctl() { "$top/build/use/src/ctl/raftfsctl" "$@"; }
+has() { type -P "$1" >/dev/null; }
+raftfs() { "$daemon" "$@"; }
+raftfsctl() { "$ctl" "$@"; }
 run() { echo "\$ $*"; eval "$*"; }
 
 # wait_for SECONDS WHAT COMMAND...: polls until the command succeeds.
@@ -56,14 +59,51 @@ install_packages() {
     apt-get install -y -q --no-install-recommends "${missing[@]}"
 }
 
+check_dependencies() {
+    local absent='' need
+    for need in "${CC%% *}" meson ninja pkg-config; do
+        has "$need" || absent+=", $need"
+    done
+    for need in 'fuse3 >= 3.14' libuv sqlite3 libisal 'openssl >= 3.0' libxxhash \
+        'libmicrohttpd >= 0.9.71' 'gnutls >= 3.6.3' 'jansson >= 2.11'; do
+        pkg-config --exists "$need" 2>/dev/null || absent+=", $need"
+    done
+    [ -z "$absent" ] || die "the build cannot find ${absent#, }. Install them, the libraries with" \
+        "their headers: see $top/docs/reference/building.md"
+}
+
+show_progress() { # of ninja, in tenths
+    local percent shown=0
+    while read -r percent _; do
+        [[ $percent =~ ^([0-9]+)[0-9]%$ && ${BASH_REMATCH[1]} -gt $shown ]] || continue
+        shown=${BASH_REMATCH[1]}
+        printf '%s0%% ' "$shown"
+    done
+    echo
+}
+
 build() {
-    say "Building"
-    [ -f "$top/build/use/build.ninja" ] ||
-        meson setup "$top/build/use" "$top" -Dbuildtype=release >"$dir/build.log" 2>&1 ||
+    local out=$top/build/use
+    export CC=${CC:-cc} # or meson adds ccache, which slows a first build down
+    if has apt-get && has dpkg-query; then install_packages; fi
+    check_dependencies
+    say "Building without optimization, which is quicker: do not measure or install these programs"
+    [ -f "$out/build.ninja" ] ||
+        meson setup "$out" "$top" -Doptimization=0 -Ddebug=false >"$dir/build.log" 2>&1 ||
         die "meson failed; see $dir/build.log"
-    ninja -C "$top/build/use" src/raftfs src/ctl/raftfsctl src/http/raftfs-http \
-        >"$dir/build.log" 2>&1 ||
-        die "the build failed; see $dir/build.log"
+    NINJA_STATUS='%p ' ninja -C "$out" src/raftfs src/ctl/raftfsctl src/http/raftfs-http 2>&1 |
+        tee "$dir/build.log" | show_progress || die "the build failed; see $dir/build.log"
+    daemon=$out/src/raftfs ctl=$out/src/ctl/raftfsctl http=$out/src/http/raftfs-http
+}
+
+find_installed() {
+    local path=$PATH
+    [[ $top != */share/doc/raftfs ]] || path=${top%/share/doc/raftfs}/bin:$PATH
+    if ! daemon=$(PATH=$path type -P raftfs) || ! ctl=$(PATH=$path type -P raftfsctl); then
+        die "raftfs and raftfsctl are not installed: install them, or run this script in the source tree"
+    fi
+    http=$(PATH=$path type -P raftfs-http) || true # it has a package of its own
+    say "Using $daemon"
 }
 
 # start_daemon NAME DATA OPTION...: mounts at NAME.
@@ -73,7 +113,7 @@ start_daemon() {
     is_running "$name" && return 0
     mkdir -p "$name" 2>/dev/null || true # a killed node's mount point cannot even be looked at
     echo "\$ raftfs $* -data $data $name"
-    setsid "$top/build/use/src/raftfs" -f "$@" -data "$data" "$name" >>"$name.log" 2>&1 &
+    setsid "$daemon" -f "$@" -data "$data" "$name" >>"$name.log" 2>&1 &
     echo $! >"$name.pid"
     disown # it outlives this shell, which need not tell of its end
     wait_for 20 "serving of $name" served_or_dead "$name"
@@ -95,7 +135,7 @@ start_page() {
         (umask 077 && echo "$(od -An -N16 -tx1 /dev/urandom | tr -d ' ') ro" >"$dir/tokens")
     echo "\$ raftfs-http -m $dir/node$n -listen 127.0.0.1:850$n -tokens $dir/tokens"
     : >"$dir/http$n.log"
-    setsid "$top/build/use/src/http/raftfs-http" -m "$dir/node$n" -listen "127.0.0.1:850$n" \
+    setsid "$http" -m "$dir/node$n" -listen "127.0.0.1:850$n" \
         -tokens "$dir/tokens" >>"$dir/http$n.log" 2>&1 &
     echo $! >"$dir/http$n.pid"
     disown
@@ -111,19 +151,27 @@ stop() {
 }
 
 show_status() {
-    for n in "${nodes[@]}"; do
-        is_running "node$n" || continue
-        say "node$n/.status"
-        cat "$dir/node$n/.status"
-    done
+    say "The cluster's state, from the tool and as a file"
+    run "raftfsctl -m node1 status" || [ $? = 5 ] # a fault that it has named, such as a full disk
+    run "head -n 8 node2/.status"
+}
+
+show_link() {
+    local token
+    if [ -z "$http" ]; then
+        echo "To watch it in a browser, install raftfs-http and run this script again."
+        return
+    fi
+    read -r token _ <"$dir/tokens"
+    echo "Watch it in a browser; ports 8501 and 8503 show the other nodes' views:"
+    echo "    http://127.0.0.1:8502/#token=$token"
 }
 
 up() {
     [ -e /dev/fuse ] || die "/dev/fuse is missing; load it with: modprobe fuse"
-    mkdir -p "$dir"
+    mkdir -p "$dir" || die "run this in a directory that you can write to, or set RAFTFS_QUICKSTART"
     cd "$dir"
-    install_packages
-    build
+    if [ -f "$top/src/main.c" ]; then build; else find_installed; fi
     say "Starting three nodes"
     [ -s cluster.key ] || run "raftfs --new-key > cluster.key"
     for n in "${nodes[@]}"; do start_node "$n"; done
@@ -132,8 +180,10 @@ up() {
         wait_for 20 "a quorum of three for node$n" sees_quorum "$n" 3
     done
 
-    say "Starting their status pages"
-    for n in "${nodes[@]}"; do start_page "$n"; done
+    if [ -n "$http" ]; then
+        say "Starting their status pages"
+        for n in "${nodes[@]}"; do start_page "$n"; done
+    fi
 
     say "A write on one node is read on the others"
     run "echo value > node1/test-key"
@@ -155,7 +205,7 @@ up() {
     run "ls client; cat client/config"
     run "raftfsctl -m node2 client list"
 
-    local leader other token
+    local leader other
     leader=$(leader_seen_by 1)
     other=node$((${leader#node} % 3 + 1))
     say "Killing the leader, $leader"
@@ -175,18 +225,16 @@ up() {
     wait_for 20 "the return of $leader" sees_quorum "${leader#node}" 3
     run "cat $leader/test-key"
 
-    read -r token _ <"$dir/tokens"
     say "The cluster is up. Try"
     cat <<TEXT
     cd $(quoted "$dir")
     echo hello > node1/greeting; cat node3/greeting
     echo port=8080 > node1/web/config; sleep 0.1; cat client/config
-    $(quoted "$top")/build/use/src/ctl/raftfsctl -m node1 status
+    $(quoted "$ctl") -m node1 status
     watch -n 0.2 cat node2/.status
-Watch it in a browser; ports 8501 and 8503 show the other nodes' views:
-    http://127.0.0.1:8502/#token=$token
+$(show_link)
 Stop it with
-    ${RAFTFS_QUICKSTART:+RAFTFS_QUICKSTART=$(quoted "$dir") }$(quoted "$top")/examples/quickstart.sh down
+    RAFTFS_QUICKSTART=$(quoted "$dir") $(quoted "$self") down
 The logs are $dir/node1.log, node2.log, node3.log and client.log.
 TEXT
 }

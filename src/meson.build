@@ -40,13 +40,15 @@ daemon_dependencies = [uv, sqlite, fuse, isal, ssl, xxhash, threads]
 # The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries
 # are not, so that the many test programs link quickly; they are built only for what links them.
 # A test build has the libraries anyway, and makes the optimized daemon only on request.
+# Without optimization, as in the quickstart, that would only take longer.
 from_libraries = {'link_with': daemon_libraries}
 optimized = from_libraries
 if cc.has_link_argument('-flto=auto')
   optimized = {'sources': daemon_sources, 'c_args': ['-flto', '-fno-plt'], 'link_args': '-flto=auto'}
 endif
 
-raftfs = executable('raftfs', daemon_main, build_c, kwargs: test_build ? from_libraries : optimized,
+raftfs = executable('raftfs', daemon_main, build_c,
+  kwargs: test_build or get_option('optimization') == '0' ? from_libraries : optimized,
   include_directories: inc, dependencies: daemon_dependencies, install: true)
 if test_build and get_option('b_sanitize') == 'none'
   executable('raftfs-lto', daemon_main, build_c, kwargs: optimized,

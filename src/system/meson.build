@@ -26,7 +26,7 @@ docdir = get_option('datadir') / 'doc/raftfs'
 install_data('../../README.md', '../../CONTRIBUTING.md', install_dir: docdir)
 install_subdir('../../docs', install_dir: docdir)
 install_subdir('../../examples', install_dir: docdir,
-  exclude_files: ['poc-report.sh', 'quickstart.sh']) # these two build from the source tree
+  exclude_files: ['poc-report.sh']) # it builds from the source tree
 foreach alias : ['mount.raftfs.8', 'mount.fuse.raftfs.8']
   install_symlink(alias, pointing_to: 'raftfs.8', install_dir: get_option('mandir') / 'man8')
 endforeach

@@ -137,13 +137,13 @@ SCRIPTS = {
             mkdir "my clone" && cd "my clone"
             umask 077
             cp -r /run/examples .
-            mkdir -p build/use/src/{ctl,http}
+            mkdir -p src build/use/src/{ctl,http}
             # Its packages are installed, and it is built: tests/package.sh does both for real.
-            touch build/use/build.ninja
+            touch src/main.c build/use/build.ninja
             cp /run/bin/raftfs build/use/src
             cp /run/bin/raftfsctl build/use/src/ctl
             cp /run/bin/raftfs-http build/use/src/http
-            printf '#!/bin/sh\\necho "$*" | grep src/ctl/raftfsctl\\n' >/run/bin/ninja
+            printf '#!/bin/sh\\necho "100%% $*" | grep src/ctl/raftfsctl\\n' >/run/bin/ninja
             printf '#!/bin/sh\\necho installed\\n' >/run/bin/dpkg-query
             chmod +x /run/bin/{ninja,dpkg-query}
             git init -q .
@@ -156,12 +156,15 @@ SCRIPTS = {
             link=$(grep -o 'http://127.0.0.1:8502/#token=.*' said)
             curl -f -H "Authorization: Bearer ${link#*=}" "${link%#*}api/keys/other-key" | grep 'from node3'
             grep "connected from" said
+            grep -x '100% ' said
+            grep 'seen by: node1' said
+            test "$(grep -c '^id: ' said)" = 1
             grep -x port=443 quickstart/client/config
             test "$(git status --porcelain | grep -v said)" = "$before"
             # The next example's ports are free.
             for port in 8001 8002 8003; do if : </dev/tcp/127.0.0.1/$port; then false; fi; done
             (eval "$(grep '^    cd ' said)" && test -e node1/.status)
-            eval "$(grep 'quickstart.sh down' said)"
+            (cd quickstart && eval "$(grep 'quickstart.sh down' ../said)")
             if curl "${link%#*}"; then false; fi
             test -z "$(findmnt -t fuse.raftfs)"
             """,

@@ -23,6 +23,7 @@ def test_meson_install(top):
     assert os.listdir(f"{staged}/etc/needrestart/conf.d") == ["raftfs.conf"]
     examples = f"{staged}/usr/local/share/doc/raftfs/examples"
     assert os.path.exists(f"{examples}/prometheus-alerts.yml") and os.access(f"{examples}/cron.sh", os.X_OK)
+    assert os.access(f"{examples}/quickstart.sh", os.X_OK)
     run_on_machine("""
         sbin=$(readlink -f /sbin)
         umount "$sbin"

@@ -1,0 +1,40 @@
+# SPDX-License-Identifier: MIT
+"""examples/quickstart.sh as it is shipped, and where it cannot build. test_docs.py runs it as README does."""
+import pytest
+
+from machine import run_on_machine
+
+pytestmark = pytest.mark.long
+
+
+def test_a_shipped_copy_uses_the_programs_beside_it():
+    """As in an unpacked tarball, but without raftfs-http, which is a package of its own."""
+    run_on_machine("""
+        mkdir -p "un packed"/{bin,share/doc/raftfs}
+        cp -r /run/examples "un packed/share/doc/raftfs"
+        cp /run/bin/raftfs{,ctl} "un packed/bin"
+        rm /run/bin/raftfs-http
+        ln -s "un packed/share/doc/raftfs/examples/quickstart.sh" link
+        ./link >said
+        test "$(readlink "/proc/$(cat quickstart/node1.pid)/exe")" = "$PWD/un packed/bin/raftfs"
+        grep -x port=443 quickstart/client/config
+        test -e /usr/bin/raftfs-http || test -e /usr/local/bin/raftfs-http || grep 'install raftfs-http' said
+        ./link down
+        test -z "$(findmnt -t fuse.raftfs)"
+    """)
+
+
+def test_without_apt_it_names_what_is_missing():
+    run_on_machine("""
+        mkdir bin src
+        cp -r /run/examples .
+        for tool in bash realpath mkdir; do ln -s "$(type -P $tool)" bin; done
+        if PATH=$PWD/bin examples/quickstart.sh 2>said; then false; fi
+        grep 'raftfs and raftfsctl are not installed' said
+
+        touch src/main.c
+        echo '[ "$2" != libuv ]' | tee bin/{cc,ninja,pkg-config}
+        chmod +x bin/{cc,ninja,pkg-config}
+        if PATH=$PWD/bin examples/quickstart.sh 2>said; then false; fi
+        grep -F 'cannot find meson, libuv. Install' said
+    """)
