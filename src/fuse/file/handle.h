@@ -76,6 +76,7 @@ struct handle {
     struct list_link of_lost;   /* in mount->files.lost */
     bool fenced;                /* its deferred change and its pages are refused (likewise) */
     bool has_unlocked_retained; /* lock/retained.h */
+    int retained_files;         /* that its locks guard (lock/mappers.h) */
     bool is_locked;             /* or lost, as the lock record and the ledger say */
     uint32_t record_slot;       /* 0, or its entry in the lock record (lock/lock_record.h) */
     enum deferred_state deferred_state;

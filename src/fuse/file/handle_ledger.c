@@ -7,13 +7,14 @@ static uint32_t state_in_ledger(const struct handle *handle)
 {
     const struct inode *inode = handle->inode;
     const bool is_removed = inode->orphan || map_find(&handle->mount->files.kept, inode->link.key);
+    const bool has_retained = handle->has_unlocked_retained || handle->retained_files > 0;
     const enum rewrite_state rewrite = handle->rewriter.state;
     const bool is_cut_short = /* a stop ends it, but its writer is not done */
         handle->mount->recording.leaves_mount && handle->entry->id &&
         (handle->entry->state & LEDGER_HAS_TURN);
     return (rewrite_is_active(rewrite) ? LEDGER_REWRITE : 0) |
            (rewrite_has_turn(rewrite) || is_cut_short ? LEDGER_HAS_TURN : 0) |
-           (handle->is_locked || handle->has_unlocked_retained ? LEDGER_LOCKED : 0) |
+           (handle->is_locked || has_retained ? LEDGER_LOCKED : 0) |
            (handle->fenced ? LEDGER_FENCED : 0) | (is_removed ? LEDGER_REMOVED : 0) |
            (handle->deferred_state != DEFERRED_NONE ? LEDGER_DEFERRED : 0) |
            (inode->write_error ? LEDGER_WRITE_FAILED : 0);

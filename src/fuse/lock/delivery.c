@@ -23,6 +23,7 @@ struct delivery {
     bool is_marking;
     struct deferred_horizon horizon;
     struct waiter behind;
+    uint64_t retained_ino;
     int lost_status; /* for which retained bytes were dropped, or 0 */
 };
 
@@ -90,14 +91,6 @@ static void on_again(struct timer *timer)
     lock_waiters_resume(m, STORE_ANY_INO);
 }
 
-static bool keeps_shared_memory(const struct inode *inode)
-{
-    const struct lock_owner *o = inode->locks;
-    while (o && !o->replicated)
-        o = o->next;
-    return o && inode->shared_memory;
-}
-
 static void on_retained_settled(struct waiter *waiter, int status)
 {
     struct delivery *d = map_entry(waiter, struct delivery, behind);
@@ -107,7 +100,7 @@ static void on_retained_settled(struct waiter *waiter, int status)
     }
     if (status < 0) {
         d->lost_status = status;
-        retained_drop(inode_find(d->mount, d->command.ino),
+        retained_drop(inode_find(d->mount, d->retained_ino),
                       "they cannot be written back before an unlock");
     }
     send_again(d);
@@ -115,9 +108,8 @@ static void on_retained_settled(struct waiter *waiter, int status)
 
 static void send_behind_retained(struct delivery *d)
 {
-    struct inode *inode = inode_find(d->mount, d->command.ino);
     d->behind.resume = on_retained_settled;
-    if (!inode || keeps_shared_memory(inode) || !retained_await(inode, &d->behind))
+    if (!retained_await(d->mount, &d->command, &d->behind, &d->retained_ino))
         submit(d->mount, &d->command, on_delivered, d);
 }
 

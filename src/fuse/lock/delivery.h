@@ -7,7 +7,7 @@
  * does when the lock lease ends. Until then its owner gets no new lock on that file, because the
  * old UNLOCK could release it.
  *
- * An UNLOCK follows the deferred changes of its holders (holders.h), and its file's retained bytes
+ * An UNLOCK follows the deferred changes of its holders (holders.h), and their retained bytes
  * (retained.h).
  *
  * Thread: the loop's.

@@ -51,7 +51,8 @@ void fence_close(struct mount *m)
 
 bool fence_has_losses(const struct mount *m)
 {
-    return !list_is_empty(&m->files.lost) || m->locks.fence.has_survivors;
+    return !list_is_empty(&m->files.lost) || m->locks.fence.has_survivors ||
+           m->locks.fence.expects_loss;
 }
 
 void fence_lose(struct handle *handle)
@@ -248,13 +249,13 @@ void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void 
     const struct check check = {.mount = m, .origin = origin, .done = done, .ctx = ctx};
     if (handle && handle->lost) {
         done(ctx, -EIO);
+    } else if (origin.caller ? m->locks.fence.expects_loss : handle && m->locks.fence.surveys) {
+        await_surveys(&check);
     } else if (origin.caller && fence_has_losses(m)) {
         sweep_if_due(m);
         start_examination(&check, true, on_examined);
     } else if (origin.caller || !handle) {
         done(ctx, 0);
-    } else if (m->locks.fence.surveys) {
-        await_surveys(&check);
     } else {
         bool fenced = origin.writeback ? fence_refuses_pages(handle->inode) : handle->fenced;
         done(ctx, fenced ? -EIO : 0);
@@ -281,6 +282,21 @@ void fence_check_request(struct request *r, request_fn *then)
 
 /* ---- A survey ---- */
 
+void fence_begin_survey(struct mount *m)
+{
+    m->locks.fence.surveys++;
+    m->running++;
+}
+
+void fence_end_survey(struct mount *m)
+{
+    if (--m->locks.fence.surveys == 0) {
+        m->locks.fence.expects_loss = false;
+        waiters_resume(&m->locks.fence.waiting, 0);
+    }
+    mount_ran(m);
+}
+
 static bool is_surveyed(const struct handle *handle)
 {
     return may_be_mapped(handle) || handle->deferred;
@@ -299,9 +315,7 @@ static void on_surveyed(struct inquiry *inquiry, bool known)
                 h->fenced = true;
                 handle_record(h);
             }
-    if (--m->locks.fence.surveys == 0)
-        waiters_resume(&m->locks.fence.waiting, 0);
-    mount_ran(m);
+    fence_end_survey(m);
 }
 
 static int compare_threads(const void *a, const void *b)
@@ -323,8 +337,7 @@ void fence_survey(struct mount *m)
     for (size_t i = 0; i < count; i++) {
         if (i > 0 && openers[i] == openers[i - 1])
             continue;
-        m->locks.fence.surveys++;
-        m->running++;
+        fence_begin_survey(m);
         start_examination(&(struct check){.mount = m, .origin.caller = openers[i]}, false,
                           on_surveyed);
     }

@@ -42,8 +42,9 @@ struct survivors;
 
 /* A mount's. */
 struct fence {
-    uint64_t loss;    /* numbers the last one, uniquely among this process's mounts */
-    uint32_t surveys; /* of one opener each, that are running */
+    uint64_t loss;     /* numbers the last one, uniquely among this process's mounts */
+    uint32_t surveys;  /* of one opener each, that are running */
+    bool expects_loss; /* by one of those, so all changes wait for them */
     struct list waiting;
     struct lock_record *record;  /* NULL: the mount is not served */
     struct survivors *survivors; /* NULL: earlier mounts have left no lock */
@@ -73,6 +74,10 @@ void fence_check_request(struct request *r, void (*then)(struct request *r));
 /* The handle's lock is lost. After the last one, call fence_survey(). */
 void fence_lose(struct handle *handle);
 void fence_survey(struct mount *m);
+
+/* Around another inquiry for which writebacks must wait. */
+void fence_begin_survey(struct mount *m);
+void fence_end_survey(struct mount *m);
 
 /* True: `waiter` is resumed once the running surveys have ended. */
 bool fence_await_surveys(struct mount *m, struct waiter *waiter);

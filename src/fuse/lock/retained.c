@@ -10,6 +10,7 @@
 #include "fuse/cache/coherence.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
+#include "fuse/lock/mappers.h"
 #include "fuse/lock/overlay.h"
 
 enum { ROUND_COMMANDS = 32, LONGEST_RETRY_S = 16 };
@@ -19,6 +20,7 @@ struct retained_file {
     struct list_link link; /* in retained.files */
     struct inode *inode;   /* a reference */
     struct overlay bytes;
+    struct mappers mappers;
     uint64_t lease;      /* under which they were stored */
     bool is_due;         /* for a round */
     bool was_dropped;    /* and nothing was retained since */
@@ -62,6 +64,7 @@ static void remove_bytes(struct retained_file *f, uint64_t start, uint64_t end)
         h->has_unlocked_retained = false;
         handle_record(h);
     }
+    mappers_clear(&f->mappers);
     make_due(f);
 }
 
@@ -82,43 +85,61 @@ static struct retained_file *find(const struct inode *inode)
 
 /* ---- Dropping ---- */
 
-static bool may_have_mapping(const struct handle *h)
-{
-    return (h->flags & O_ACCMODE) == O_RDWR && !h->lost && !h->released;
-}
-
 /* A process that has opened shared memory may have seen the holder's lock, and trusts it for that.
  */
 static bool relies_on_bytes(const struct handle *h)
 {
     return (h->has_unlocked_retained && !h->released) || lock_owner_any_through(h) ||
-           (h->inode->shared_memory && may_have_mapping(h) && !h->flushed);
+           (h->inode->shared_memory && mappers_may_use(h) && !h->flushed);
+}
+
+static void release_lost_locks(struct retained_file *f)
+{
+    struct mount *m = f->inode->mount;
+    if (!f->mappers.has_lost_locks)
+        return;
+    f->mappers.has_lost_locks = false;
+    report_warn("the mapping of inode %" PRIu64 " has lost changes: its lock holders get EIO until "
+                "they close their locked files",
+                f->inode->link.key);
+    fence_survey(m);
+    retained_commit_all(m); /* which drops what the survey fences */
+    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+        held_locks_release_lost(h->inode);
+}
+
+/* Those that have locked since the writeback have seen the bytes, too. */
+static void fence_holders(struct retained_file *f)
+{
+    mappers_find(&f->mappers);
+    mappers_fence(&f->mappers);
+    list_for_each_entry (struct handle, h, &f->inode->handles, of_inode) {
+        if (relies_on_bytes(h)) {
+            fence_lose(h);
+            lock_owner_record(h);
+            f->mappers.has_lost_locks = true;
+        }
+    }
+}
+
+static void discard(struct retained_file *f)
+{
+    remove_bytes(f, 0, UINT64_MAX);
+    mappers_clear(&f->mappers);
+    make_due(f);
+    notify_drop_pages_later(f->inode->mount, f->inode->link.key);
 }
 
 static void drop(struct inode *inode, const char *why)
 {
-    struct mount *m = inode->mount;
-    uint32_t fenced = 0;
-    list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
-        if (!m->leaving && relies_on_bytes(h)) { /* else the next daemon fences them */
-            fence_lose(h);
-            lock_owner_record(h);
-            fenced++;
-        }
-    }
-    report_warn("changes to the mapping of inode %" PRIu64 " are lost because %s%s",
-                inode->link.key, why,
-                fenced ? ". Its lock holders get EIO until they close the file" : "");
-    if (inode->retained) {
-        inode->retained->was_dropped = true;
-        remove_bytes(inode->retained, 0, UINT64_MAX);
-    }
-    notify_drop_pages_later(m, inode->link.key);
-    if (fenced) {
-        fence_survey(m);
-        retained_commit_all(m); /* which drops what the survey fences */
-        held_locks_release_lost(inode);
-    }
+    struct retained_file *f = inode->retained;
+    report_warn("changes to the mapping of inode %" PRIu64 " are lost because %s", inode->link.key,
+                why);
+    if (!inode->mount->leaving) /* else the next daemon fences them */
+        fence_holders(f);
+    f->was_dropped = true;
+    discard(f);
+    release_lost_locks(f);
 }
 
 void retained_drop(struct inode *inode, const char *why)
@@ -159,18 +180,32 @@ static const char *find_obstacle(const struct inode *inode, uint64_t lease)
 
 void retained_watch(struct request *r)
 {
-    if (r->handle->inode->locks)
+    const struct held_locks *held = &r->mount->locks.held;
+    if (r->handle->inode->locks || held->holders || held->local)
         request_keep_data(r);
 }
 
-static bool may_undo_stores_of_holder(const struct inode *inode)
+static bool may_be_mapped(const struct inode *inode)
 {
-    bool is_locked = false, is_mapped = false;
-    list_for_each_entry (const struct handle, h, &inode->handles, of_inode) {
-        is_locked = is_locked || lock_owner_any_through(h);
-        is_mapped = is_mapped || may_have_mapping(h);
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if (mappers_may_use(h))
+            return true;
+    return false;
+}
+
+static void on_mappers_decided(struct mappers *mappers)
+{
+    struct retained_file *f = map_entry(mappers, struct retained_file, mappers);
+    struct retained *all = &f->inode->mount->locks.retained;
+    if (mappers->locks.count == 0 || !find(f->inode)) {
+        discard(f);
+    } else if (!all->has_warned) {
+        all->has_warned = true;
+        report_warn("mapped pages of inode %" PRIu64 " cannot be written back: %s. They are kept "
+                    "in memory while their lock is held, and written as soon as possible",
+                    f->inode->link.key, strerror(-all->error));
     }
-    return is_locked && is_mapped;
+    release_lost_locks(f);
 }
 
 static struct retained_file *add_file(struct inode *inode)
@@ -178,12 +213,12 @@ static struct retained_file *add_file(struct inode *inode)
     struct mount *m = inode->mount;
     struct retained *all = &m->locks.retained;
     struct retained_file *f = memory_alloc(sizeof(*f));
-    *f = (struct retained_file){.inode = inode_get(m, inode->link.key)};
+    *f = (struct retained_file){.inode = inode_get(m, inode->link.key),
+                                .mappers = {.inode = inode, .decided = on_mappers_decided}};
+    map_init(&f->mappers.locks);
     list_init(&f->waiters);
     if (list_is_empty(&all->files)) {
-        report_warn("mapped pages of inode %" PRIu64 " cannot be written back: %s. They are kept "
-                    "in memory while the file is locked, and written as soon as possible",
-                    inode->link.key, strerror(-all->error));
+        all->has_warned = false;
         all->retry_s = 1;
         all->idle_s = 0;
         if (all->state == RETAINED_IDLE)
@@ -215,7 +250,7 @@ void retained_add(struct request *r)
 {
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
-    if (!r->kept || !may_undo_stores_of_holder(inode)) {
+    if (!r->kept || !may_be_mapped(inode)) {
         notify_drop_pages_later(m, r->nodeid); /* they hold what was never written */
         return;
     }
@@ -224,14 +259,15 @@ void retained_add(struct request *r)
     if (earlier && earlier->lease != m->locks.held.lease) /* its end was not noticed */
         lease = earlier->lease;
     const char *obstacle = find_obstacle(inode, lease);
-    if (obstacle) {
-        drop(inode, obstacle);
-        return;
-    }
     m->locks.retained.error = r->status;
     struct retained_file *f = inode->retained ? inode->retained : add_file(inode);
     f->lease = lease;
     put_bytes(f, r);
+    mappers_find(&f->mappers);
+    if (obstacle && f->mappers.locks.count)
+        drop(inode, obstacle);
+    else if (f->mappers.inquiries == 0)
+        on_mappers_decided(&f->mappers);
     keep_bound(&m->locks.retained);
 }
 
@@ -301,6 +337,8 @@ static void free_file(struct retained_file *f, struct list *waiters)
     list_remove(&f->link);
     f->inode->retained = NULL;
     inode_put(f->inode);
+    assert(f->mappers.locks.count == 0);
+    map_close(&f->mappers.locks);
     memory_free(f);
 }
 
@@ -329,7 +367,7 @@ static void end_round(struct mount *m)
     list_remove(&f->link);
     list_push_back(&all->files, &f->link);
     const int status = f->was_dropped ? -EIO : all->status;
-    if (!find(f->inode))
+    if (!find(f->inode) && f->mappers.inquiries == 0)
         free_file(f, &all->waiters);
     waiters_resume(&all->waiters, status);
     submit_resume(m);
@@ -439,14 +477,40 @@ void retained_commit_all(struct mount *m)
         make_due(f);
 }
 
-bool retained_await(struct inode *inode, struct waiter *waiter)
+static bool keeps_shared_memory(const struct inode *inode)
 {
-    struct retained_file *f = find(inode);
-    if (!f)
-        return false;
-    waiters_add(&f->waiters, waiter);
-    make_due(f);
-    return true;
+    const struct lock_owner *o = inode ? inode->locks : NULL;
+    while (o && !o->replicated)
+        o = o->next;
+    return o && inode->shared_memory;
+}
+
+/* Where the release of this lock has to wait, or NULL. *ino: for which file. */
+static struct list *queue_of_release(struct mount *m, const struct command *lock, uint64_t *ino)
+{
+    if (m->locks.retained.memory_bytes == 0 || keeps_shared_memory(inode_find(m, lock->ino)))
+        return NULL;
+    list_for_each_entry (struct retained_file, f, &m->locks.retained.files, link) {
+        *ino = f->inode->link.key;
+        const enum mapper_verdict verdict =
+            *ino == lock->ino ? MAPPER_CONFIRMED : mappers_verdict(&f->mappers, lock);
+        if (verdict == MAPPER_STRANGER || !find(f->inode))
+            continue;
+        if (verdict == MAPPER_UNDECIDED)
+            return &m->locks.fence.waiting;
+        make_due(f);
+        return &f->waiters;
+    }
+    return NULL;
+}
+
+bool retained_await(struct mount *m, const struct command *unlock, struct waiter *waiter,
+                    uint64_t *ino)
+{
+    struct list *queue = queue_of_release(m, unlock, ino);
+    if (queue)
+        waiters_add(queue, waiter);
+    return queue != NULL;
 }
 
 bool retained_is_outage(int status)
@@ -454,15 +518,27 @@ bool retained_is_outage(int status)
     return status == -EROFS || status == -ETIMEDOUT || status == -EINTR;
 }
 
+static bool hold_in(struct list *queue, struct request *r, request_fn *again)
+{
+    if (!queue)
+        return false;
+    request_park(r, queue, again);
+    r->fails_with_wait = true;
+    return true;
+}
+
+bool retained_hold_lock(struct request *r, const struct command *lock, request_fn *again)
+{
+    uint64_t ino;
+    return hold_in(queue_of_release(r->mount, lock, &ino), r, again);
+}
+
 bool retained_hold(struct request *r, request_fn *again)
 {
     if (!retained_concerns(r))
         return false;
-    struct retained_file *f = r->handle->inode->retained;
-    request_park(r, &f->waiters, again);
-    r->fails_with_wait = true;
-    make_due(f);
-    return true;
+    make_due(r->handle->inode->retained);
+    return hold_in(&r->handle->inode->retained->waiters, r, again);
 }
 
 void retained_note_unlock(struct handle *handle)
@@ -475,5 +551,6 @@ void retained_note_unlock(struct handle *handle)
 int retained_error(const struct mount *m)
 {
     const struct retained *all = &m->locks.retained;
-    return all->state == RETAINED_IDLE && !list_is_empty(&all->files) ? all->error : 0;
+    const bool is_settled = all->state == RETAINED_IDLE && m->locks.fence.surveys == 0;
+    return is_settled && !list_is_empty(&all->files) ? all->error : 0;
 }

@@ -5,14 +5,14 @@
  * The kernel marks a page clean whether or not its WRITE succeeds, and may drop it at any time. The
  * mapping would then show older bytes, and a program that keeps shared state there, as SQLite and
  * LMDB do, would overwrite its own commits. The WRITE must still fail, or msync(2) would lie. So
- * while this node holds a lock on the file, its bytes are *retained*, and count as a dirty page:
+ * if a holder may map the file (mappers.h), the bytes are *retained*, and count as a dirty page:
  *
  *  1. This node's READs get them, except in .raft/local.
  *  2. A later change on this node supersedes them, and so does a truncation on any node.
  *  3. They are committed as soon as the cluster accepts them. FSYNC waits for that, and so does a
- *     call that releases or weakens a lock of the file. Shared memory (cache/mappings.h) is no
+ *     call that releases or weakens such a lock. Shared memory (cache/mappings.h) is no
  *     other node's concern until its last lock is released.
- *  4. Otherwise they are *dropped*, and the file's holders lose their locks and are fenced
+ *  4. Otherwise they are *dropped*, and those holders lose their locks and are fenced
  *     (fence.h) before they can see the older bytes. The node's other locks stay.
  *
  * Bytes are dropped if the cluster refuses them at an unlock, which must work on a full disk; in an
@@ -40,6 +40,7 @@
 #include "fuse/request/waiter.h"
 
 struct buf;
+struct command;
 struct handle;
 struct inode;
 struct mount;
@@ -66,7 +67,8 @@ struct retained {
     struct timer timer;
     uint32_t retry_s; /* from a failed round to the next */
     uint32_t idle_s;
-    int error; /* of the last writeback or round that has failed */
+    bool has_warned; /* since there are files */
+    int error;       /* of the last writeback or round that has failed */
 
     /* The round. */
     struct waiter pause;
@@ -105,15 +107,18 @@ void retained_supersede(struct mount *m, const struct buf *command,
 /* ---- Rules 3 and 4 ---- */
 
 /*
- * True: the file has retained bytes. `waiter` is resumed later, with 0 to ask again or with the
- * error of a commit.
+ * True: retained bytes of the file *ino may have to precede this UNLOCK. `waiter` is resumed later,
+ * with 0 to ask again or with the error of their commit.
  */
-bool retained_await(struct inode *inode, struct waiter *waiter);
+bool retained_await(struct mount *m, const struct command *unlock, struct waiter *waiter,
+                    uint64_t *ino);
 
 /* Whether that error means an outage, and not that the cluster has refused the bytes. */
 bool retained_is_outage(int status);
 
-/* The same for a request, which resumes at `again` or fails with that error. */
+/* The same for a LOCK and for FSYNC. The request resumes at `again` or fails with that error. */
+bool retained_hold_lock(struct request *r, const struct command *lock,
+                        void (*again)(struct request *r));
 bool retained_hold(struct request *r, void (*again)(struct request *r));
 
 /* The handle releases a lock and stays open. It is fenced if the bytes of now are dropped. */

@@ -239,7 +239,7 @@ static void lock_or_unlock(struct request *r)
     struct lock_request *l = lock_request_of(r);
     if (l->lock.op == COMMAND_UNLOCK)
         held_locks_unlock(l);
-    else if (!follows_retained(l) || !retained_hold(r, lock_or_unlock))
+    else if (!follows_retained(l) || !retained_hold_lock(r, &l->lock, lock_or_unlock))
         ask(r);
 }
 

@@ -342,6 +342,68 @@ def test_a_new_holder_is_fenced_if_its_pages_are(node):
         assert is_fenced(new) and stored(node) == "old"
 
 
+# ---- A lock on another file -------------------------------------------------------------------
+
+LOCK = "lock = os.open('lock', os.O_RDWR | os.O_CREAT); flock(lock, LOCK_EX)"
+MAP = "fd = os.open('f', os.O_RDWR); m = mmap.mmap(fd, 0)"
+STORE = "m[:3] = b'new'; 0"
+FORK = "os.fork() and (os.wait(), os._exit(0))"  # the child reads the next line
+DAEMONIZE = "os.fork() and os._exit(0)"
+CLOSE = "os.closerange(fd, fd + 2)"  # mmap has a duplicate
+HOLDERS = {"the opener": [LOCK, MAP],
+           "its parent": [LOCK, FORK, MAP],
+           "its parent, which has exited": [LOCK, DAEMONIZE, MAP],
+           "an heir of the descriptor": [MAP, FORK, LOCK],
+           "an heir of the mapping": [MAP, CLOSE, FORK, LOCK],
+           "an orphan with the mapping": [MAP, CLOSE, DAEMONIZE, LOCK]}
+
+
+@pytest.mark.long
+@pytest.mark.on_clients
+def test_a_lock_on_another_file_keeps_the_bytes_until_its_release(node):
+    for holder, steps in HOLDERS.items():
+        for release in "LOCK_UN", "LOCK_SH":
+            node.write("f", "old")
+            with program(node) as ask:
+                assert ask("; ".join([*steps, "0"])) == 0
+                fail_writeback(node, ask, store=STORE)
+                drop_pages(node, "f")
+                assert (ask("m[:3]"), stored(node)) == ("new", "old"), holder
+                assert ask(f"flock(lock, {release})") is None
+                assert (stored(node), is_fenced(ask)) == ("new", False), holder
+
+
+@pytest.mark.long
+def test_lost_bytes_fence_each_holder_that_maps_the_file(node):
+    with program(node) as ask, program(node) as earlier, program(node) as later, program(node) as stranger:
+        def lock(name):
+            return LOCK.replace("'lock'", repr(name))
+
+        earlier(f"{MAP}; {lock('earlier')}")
+        stranger(f"fd = os.open('f', os.O_RDONLY); {lock('stranger')}")
+        ask(f"{MAP}; {LOCK}")
+        fail_writeback(node, ask, store=STORE)
+        later(f"{MAP}; {FORK}; {lock('later')}")
+        hook(node, "refuse")
+        assert ask("flock(lock, LOCK_UN)") is None
+        assert [is_fenced(p) for p in (later, ask, earlier, stranger)] == [True, True, True, False]
+        for name in "lock", "earlier", "later":
+            with opened(node.path(name)) as fd:
+                wait_free(fd)
+        assert is_locked(node, "stranger", fcntl.flock) and node.read("f") == "old"
+
+
+@pytest.mark.long
+def test_a_strangers_lock_keeps_no_bytes(node):
+    with program(node) as ask, program(node) as stranger:
+        stranger(LOCK)
+        ask(f"{MAP}; 0")
+        fail_writeback(node, ask, store=STORE)
+        eventually("the invalidation", lambda: ask("m[:]") == "old")
+        assert stranger("flock(lock, LOCK_UN)") is None
+        assert (stored(node), is_fenced(ask), is_fenced(stranger)) == ("old", False, False)
+
+
 # ---- Stopping and restarting ------------------------------------------------------------------
 
 
@@ -415,12 +477,13 @@ for line in map(json.loads, sys.stdin):
     print(json.dumps(done), flush=True)
 """
 
-DATABASES = {"sqlite": SQLITE, "sqlite-checkpoint": SQLITE, "lmdb": LMDB}
+DATABASES = {"sqlite": SQLITE, "sqlite-checkpoint": SQLITE, "lmdb": LMDB,
+             "lmdb-writemap": LMDB.replace("1 << 22", "1 << 22, writemap=True, sync=False")}
 
 
 def commit_through(node, database, trouble):
     """Returns whether the program could go on. `trouble` gets the function that forces a writeback."""
-    shared = "db/lock.mdb" if database == "lmdb" else "db-shm"
+    shared = {"lmdb": "db/lock.mdb", "lmdb-writemap": "db/data.mdb"}.get(database, "db-shm")
     with opened(node.mount, os.O_RDONLY) as root, program(node, DATABASES[database]) as ask:
         assert ask(5) == 5
         drop_pages(node, shared)
@@ -480,6 +543,25 @@ def test_a_database_keeps_its_commits_through_a_full_disk(small, database):
             write_back()
 
     assert commit_through(node, database, trouble)
+
+
+@pytest.mark.long
+def test_another_users_locks_neither_await_nor_drop_the_bytes(small):
+    """Each of its unlocks has the holder's pages written back."""
+    node, full = small
+    node.write("f", "old")
+    with program(node) as ask, program(node) as stranger:
+        ask(f"{LOCK}; {FORK}; {MAP}; 0")
+        stranger("locks = [os.open(str(i), os.O_RDWR | os.O_CREAT) for i in range(20)]; os.setuid(1000)")
+        assert stranger("[flock(fd, LOCK_EX) for fd in locks]") == [None] * 20
+        with full():
+            for i in range(20):
+                ask(f"m[:] = b'{i:03}'; 0")
+                assert stranger(f"flock(locks[{i}], LOCK_UN)") is None
+                assert (ask("m[:]"), stored(node)) == (f"{i:03}", "old")
+        assert stranger("flock(locks[0], LOCK_EX); os.write(locks[0], b'x')") == 1
+        assert ask("flock(lock, LOCK_UN)") is None
+        assert (stored(node), is_fenced(ask)) == ("019", False)
 
 
 @pytest.mark.parametrize("database, outage_s", [
