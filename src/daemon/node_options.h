@@ -43,6 +43,7 @@ struct node_options {
     const char *mountpoint;                  /* absolute; NULL: it only votes and stores */
     const char *fuse_options;                /* what -o holds for FUSE itself */
     uint8_t voter_limit;                     /* -o voters; 0: not given */
+    uint8_t max_level;                       /* -o max_level; 0: off */
     bool sets_remove_after;                  /* -o remove_after was given, */
     uint32_t remove_after_s;                 /* as this; 0: off */
     bool nonvoter;

@@ -146,10 +146,25 @@ static void forget_reread(void)
     handover_free(&next.records);
 }
 
+/*
+ * In the old arguments, 0.6.0 would take -o max_level for a mount option, and refuse to drop it.
+ * So it is handed over under a name that every release ignores.
+ */
+static const char max_level[] = "max_level=", masked_max_level[sizeof(max_level)] = "x-max-lvl=";
+
+static void rename_max_level(struct array *words, const char *from, const char *to)
+{
+    const size_t bytes = strlen(max_level);
+    for (char *at; (at = memmem(words->data, words->bytes, from, bytes));)
+        memcpy(at, to, bytes);
+}
+
 static bool prepare_reread(const struct handover_reread *record, char why[SUCCESSOR_TEXT_BYTES])
 {
     handover_add(&next.records, HANDOVER_REREAD, *record);
+    rename_max_level(&arguments, max_level, masked_max_level);
     handover_add_data(&next.records, arguments.data, arguments.bytes);
+    rename_max_level(&arguments, masked_max_level, max_level);
     return unit_conf_reread(&arguments, &next.arguments, &next.records, why, SUCCESSOR_TEXT_BYTES);
 }
 
@@ -161,6 +176,7 @@ static bool copy_old_arguments(const struct handover *h, struct array *words)
         return false;
     words->bytes = 0;
     array_append(words, cursor.data, cursor.data_bytes);
+    rename_max_level(words, masked_max_level, max_level);
     return true;
 }
 

@@ -17,6 +17,10 @@
  * force where it is applied:
  *
  *     if (t->level >= LEVEL_LOCKS)
+ *
+ * -o max_level *holds* the level, so that the release of that level can return. The level therefore
+ * also limits what a node keeps for itself: that release must be able to use, or safely ignore, all
+ * that is in the data directory, the handover and the keeper's ledger.
  */
 #ifndef RAFTFS_FORMATS_LEVEL_H
 #define RAFTFS_FORMATS_LEVEL_H
@@ -78,6 +82,12 @@ enum {
 
     LEVEL_HIGHEST = 7, /* that this program understands */
 };
+
+/* The level up to which a node lets its cluster rise. `max_level` is the option, or 0. */
+static inline unsigned level_ceiling(unsigned max_level)
+{
+    return max_level ? max_level : LEVEL_HIGHEST;
+}
 
 /*
  * The level does not wait for clients, so the feed stays at this one, whatever the cluster's is.

@@ -119,6 +119,7 @@ static int init_driver(struct node *n)
     identity.boot_id = n->dir.start;
     identity.build = build_text;
     identity.keyring = n->options->keyring;
+    identity.max_level = n->options->max_level;
     int status = listen_on(n, identity, &callbacks);
     if (status < 0)
         return status;

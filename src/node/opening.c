@@ -134,7 +134,9 @@ static int make_directory(struct node *n)
                  strerror(-status));
         return status;
     }
-    status = founding ? raft_driver_found(path, &n->dir.identity, n->why)
+    struct raft_net_identity founder = n->dir.identity;
+    founder.max_level = n->options->max_level;
+    status = founding ? raft_driver_found(path, &founder, n->why)
                       : raft_driver_make_log(path, n->dir.identity.id, n->why);
     if (status == 0)
         status = open_store(n, true);

@@ -34,6 +34,7 @@ static const struct option_row rows[] = {
     {"lease", FORM_O, true, FOR_MEMBERS, options_set_lease, change_freely},
     {"voters", FORM_O, true, FOR_MEMBERS, options_set_voters, change_freely},
     {"remove_after", FORM_O, true, FOR_MEMBERS, options_set_remove_after, change_freely},
+    {"max_level", FORM_O, true, FOR_MEMBERS, options_set_max_level, change_freely},
     {"snapshot", FORM_O, true, FOR_MEMBERS, options_set_snapshot, change_freely},
     {"keep", FORM_O, true, FOR_MEMBERS, options_set_retention, change_freely},
     {"history", FORM_O, true, FOR_MEMBERS, options_set_history, change_freely},

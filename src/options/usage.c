@@ -66,6 +66,8 @@ const char options_usage[] =
     "  -o remove_after=DURATION\n"
     "                      remove a member that does not vote once it has been silent for so\n"
     "                      long; it joins again if it returns (default off)\n"
+    "  -o max_level=N      keep the cluster's feature level from rising above N, so that an\n"
+    "                      upgrade can be taken back (default off)\n"
     "  -o snapshot=ENTRIES changes between snapshots (default 10000; 0: only on request)\n"
     "  -o keep=24h+7d+4w   snapshot retention: keep the first snapshot of each of the last 24\n"
     "                      hours, 7 days and 4 weeks with changes, in .raft/snapshots. Each is\n"

@@ -13,6 +13,7 @@
 #include "base/build.h"
 #include "base/duration.h"
 #include "base/size.h"
+#include "formats/level.h"
 #include "options/message.h"
 #include "raft/net/net.h"
 
@@ -97,6 +98,19 @@ int options_set_voters(struct options *o, const char *value)
                             "-o voters=%s: give a number from 1 to %d, such as 3 or 5", value,
                             RAFT_MAX_VOTERS);
     o->node.voter_limit = (uint8_t)(value[0] - '0');
+    return OPTIONS_RUN;
+}
+
+int options_set_max_level(struct options *o, const char *value)
+{
+    char *end;
+    long level = strtol(value, &end, 10);
+    if (strcmp(value, "off") != 0 && (*end || level < 1 || level > LEVEL_HIGHEST))
+        return options_fail(OPTIONS_USAGE,
+                            "-o max_level=%s: give a number from 1 to %d, such as the "
+                            "feature_level: in .status; or off",
+                            value, LEVEL_HIGHEST);
+    o->node.max_level = (uint8_t)level;
     return OPTIONS_RUN;
 }
 

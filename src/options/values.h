@@ -12,6 +12,7 @@ int options_set_key_file(struct options *o, const char *path);
 int options_print_new_key(struct options *o, const char *value);
 int options_set_snapshot(struct options *o, const char *value);
 int options_set_voters(struct options *o, const char *value);
+int options_set_max_level(struct options *o, const char *value);
 int options_set_remove_after(struct options *o, const char *value);
 int options_set_bootstrap_expect(struct options *o, const char *value);
 int options_set_scrub(struct options *o, const char *value);

@@ -144,6 +144,13 @@ def test_other_directories_and_names_replace_the_defaults():
     assert not any(old in text for old in ("/var/lib/kubelet", "raftfs-kubernetes", "raftfs.csi"))
 
 
+def test_the_level_is_held_only_on_request(chart):
+    held = render("maxLevel=6")
+    usual = containers(pod(chart, "raftfs"))["member"]["args"]
+    assert containers(pod(held, "raftfs"))["member"]["args"] == [*usual, "-o", "max_level=6"]
+    assert held["DaemonSet", "raftfs-keeper"] == chart["DaemonSet", "raftfs-keeper"]
+
+
 def test_the_page_and_the_class_are_options():
     objects = render("storageClass.name=")
     assert "page" not in containers(pod(objects, "raftfs"))
@@ -156,6 +163,7 @@ def test_the_page_and_the_class_are_options():
     ("existingSecret=", "--set existingSecret=NAME"),
     ("voter=3", "voter"),
     ("voters=10", "voters"),
+    ("maxLevel=0.6.0", "maxLevel"),
     ("linger=off", "linger"),
     ("removeAfter=soon", "removeAfter"),
     ("hostDirectory=/", "hostDirectory"),

@@ -52,6 +52,11 @@ void raft_net_expel_removed(struct raft_net *net)
     (void)net;
 }
 
+int64_t raft_net_allowed_level(const struct raft_net *net, raft_id peer)
+{
+    return raft_net_peer_level(net, peer);
+}
+
 int64_t raft_net_peer_level(const struct raft_net *net, raft_id peer)
 {
     (void)peer;

@@ -93,6 +93,10 @@ spec:
             {{- end }}
             - -o
             - voters={{ .Values.voters }},remove_after={{ .Values.removeAfter }},linger={{ .Values.linger }},stop=linger
+            {{- if .Values.maxLevel }}
+            - -o
+            - max_level={{ .Values.maxLevel }}
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}

@@ -108,8 +108,8 @@ void bootstrap_answer(void *ctx, struct raft_net_newcomer *self)
     struct node *n = ctx;
     if (!takes_part(n))
         return;
-    *self =
-        (struct raft_net_newcomer){.member.promote = !n->options->nonvoter, .level = LEVEL_HIGHEST};
+    *self = (struct raft_net_newcomer){.member.promote = !n->options->nonvoter,
+                                       .level = level_ceiling(n->options->max_level)};
     memcpy(self->member.name, n->dir.identity.name, sizeof(self->member.name));
     memcpy(self->member.address, n->options->advertise, sizeof(self->member.address));
     bootstrap_describe(&n->identity->bootstrap.self, self);
@@ -135,7 +135,7 @@ static void start_cluster(struct node *n, const struct raft_net_round *round, st
         return;
     }
     struct raft_config *config = memory_zalloc(sizeof(*config));
-    config->level = LEVEL_HIGHEST;
+    config->level = level_ceiling(n->options->max_level);
     config->voter_limit = n->options->voter_limit;
     bootstrap_members(n->dir.identity.id, round, config);
     report_info("all addresses of -join are empty: bootstrapping a cluster of %u", config->count);

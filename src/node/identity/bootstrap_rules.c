@@ -359,7 +359,9 @@ void bootstrap_members(raft_id founder, const struct raft_net_round *round,
         if (!is_node(round, &round->answers[k]) || c->member.id == founder)
             continue;
         config->members[config->count++] = c->member;
-        if (c->level >= LEVEL_VOTER_LIMIT && c->level < config->level)
+        if (c->level > 0 && c->level < config->level)
             config->level = c->level;
     }
+    if (config->level < LEVEL_VOTER_LIMIT)
+        config->voter_limit = 0;
 }

@@ -143,11 +143,11 @@ static void add_option(struct text *t, const char *option, const char *value)
     text_add(t, "'");
 }
 
-void offline_report_next_steps(const struct datadir *dir, const char *listen, bool advertise_given,
-                               const char *key_file)
+void offline_report_next_steps(const struct datadir *dir, const struct node_options *o,
+                               const char *listen, const char *key_file)
 {
     /* -advertise would keep the node from correcting it (node/advertising.h). */
-    bool is_guess = !advertise_given && raft_net_is_wildcard(listen);
+    bool is_guess = !o->advertise_given && raft_net_is_wildcard(listen);
     char own[NODE_WHY_BYTES], others[NODE_WHY_BYTES];
     struct text t = {.out = own, .bytes = sizeof(own)};
     struct text u = {.out = others, .bytes = sizeof(others)};
@@ -160,6 +160,10 @@ void offline_report_next_steps(const struct datadir *dir, const char *listen, bo
     if (key_file) {
         add_option(&t, "-key", key_file);
         add_option(&u, "-key", key_file);
+    }
+    if (o->max_level) {
+        text_add(&t, " -o max_level=%u", o->max_level);
+        text_add(&u, " -o max_level=%u", o->max_level);
     }
     report_info("start this node with:%s", own);
     report_info("start the other nodes with empty -data directories and:%s", others);

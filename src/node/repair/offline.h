@@ -34,8 +34,8 @@ int offline_salvage_log(const struct datadir *dir, uint64_t applied_index,
  * Logs the options with which to start this node and its future members, quoted for a shell.
  * `listen` is its -addr; `key_file` may be NULL.
  */
-void offline_report_next_steps(const struct datadir *dir, const char *listen, bool advertise_given,
-                               const char *key_file);
+void offline_report_next_steps(const struct datadir *dir, const struct node_options *o,
+                               const char *listen, const char *key_file);
 
 /* datadir_save(), with a line in `why` when it fails. */
 int offline_save(const struct datadir *dir, char why[NODE_WHY_BYTES]);

@@ -189,8 +189,7 @@ int node_recover(const struct node_options *o, const struct recover_options *how
         report_warn("node %s is now a cluster of its own; any write that only the lost members "
                     "acknowledged is gone",
                     dir.identity.name);
-        offline_report_next_steps(&dir, given ? o->address : dir.identity.address,
-                                  o->advertise_given, key_file);
+        offline_report_next_steps(&dir, o, given ? o->address : dir.identity.address, key_file);
         if (!given)
             report_info("if this node ran with -advertise %s, keep that option and its -addr",
                         dir.identity.address);

@@ -33,7 +33,7 @@ int node_restore(const char *snapshot_path, const struct node_options *o, char w
         keyed_record(dir.path, o->keyring);
         report_info("restored %s into %s: node %s is the only member of a new cluster",
                     snapshot_path, o->data_dir, o->name);
-        offline_report_next_steps(&dir, o->address, o->advertise_given, keyring_path(o->keyring));
+        offline_report_next_steps(&dir, o, o->address, keyring_path(o->keyring));
     }
     datadir_close(&dir);
     return status;

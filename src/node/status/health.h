@@ -40,6 +40,7 @@ struct health_facts {
     const char *former_member_at; /* a running member from before --recover; or NULL */
     const char *other_cluster_at; /* in the -join of a cluster's only member; or NULL */
     bool key_dropped;             /* the directory has run with -key, and now runs without */
+    uint8_t max_level;            /* the option, or 0 */
     bool directory_lost;          /* it was deleted, moved or replaced */
     bool log_lost;                /* only segments of the log were */
     bool bad_page;                /* met outside a scrub */

@@ -328,7 +328,7 @@ bool health_wrong_clock(const struct health_facts *f, struct text *t)
 /* An unreachable member also holds up the upgrade, but an earlier row reports it. */
 bool health_upgrade_not_over(const struct health_facts *f, struct text *t)
 {
-    if (f->raft->level >= LEVEL_HIGHEST || !add_members(t, f->raft, is_outdated))
+    if (f->raft->level >= level_ceiling(f->max_level) || !add_members(t, f->raft, is_outdated))
         return false;
     text_add(t, ": runs an older release of raftfs, upgrade it");
     return true;

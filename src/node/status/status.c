@@ -8,6 +8,7 @@
 
 #include "base/build.h"
 #include "daemon/exposition.h"
+#include "formats/level.h"
 
 const char *status_role(const struct raft_driver_status *raft)
 {
@@ -74,6 +75,21 @@ static void add_standbys(struct text *t, const struct raft_driver_status *raft)
             text_add(t, " %s", raft->members[i].member.name);
     text_add(t, "%s\n", t->used > before ? "" : " -");
     add_loans(t, raft);
+}
+
+static void add_level_holders(struct text *t, const struct status_source *source)
+{
+    const struct raft_driver_status *raft = source->raft;
+    size_t before = t->used;
+    for (uint32_t i = 0; i < raft->member_count && raft->level < LEVEL_HIGHEST; i++) {
+        const struct raft_driver_member_status *m = &raft->members[i];
+        int64_t allowed = source->details[i].allowed_level;
+        const char *why = allowed < 0 ? "down" : allowed < m->level ? "max_level" : "version";
+        if (allowed <= raft->level)
+            text_add(t, "%s %s=%s", t->used > before ? "" : "level_held_by:", m->member.name, why);
+    }
+    if (t->used > before)
+        text_add(t, "\n");
 }
 
 /* Behind which entry a member's tree had which fingerprint, and whether this node had the same. */
@@ -209,6 +225,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     status_add_stalls(&t, source->stalls);
     status_add_timeouts(&t, source->timing_out);
     add_standbys(&t, raft);
+    add_level_holders(&t, source);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
             add_member(&t, source, i);

@@ -93,6 +93,7 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .other_cluster_at =
                 *other_cluster_at && raft->member_count == 1 ? other_cluster_at : NULL,
             .key_dropped = n->identity->directory.key_dropped,
+            .max_level = n->options->max_level,
             .directory_lost = n->identity->directory.loss == LOST_DIRECTORY,
             .log_lost = n->identity->directory.loss == LOST_LOG,
             .repairing = store_repair_is_running(n),

@@ -170,7 +170,7 @@ int raft_driver_start(struct raft_driver *driver, struct raft_driver_start *star
 
 /*
  * Makes the log of a new cluster: one configuration entry, of term 1, with this one voter and the
- * highest feature level. Synchronous; any thread; the log must not exist.
+ * highest feature level that it allows. Synchronous; any thread; the log must not exist.
  */
 int raft_driver_found(const char *log_dir, const struct raft_net_identity *founder,
                       char why[RAFT_DRIVER_WHY_BYTES]);

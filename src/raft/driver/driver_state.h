@@ -129,7 +129,8 @@ struct raft_driver {
     uv_timer_t wake;
 
     bool closing;
-    unsigned open_parts; /* the driver's handles, and the net */
+    bool warned_of_level; /* beyond -o max_level */
+    unsigned open_parts;  /* the driver's handles, and the net */
     void (*on_closed)(void *ctx);
     void *closed_ctx;
 };
@@ -210,6 +211,9 @@ void raft_driver_note_broken(struct raft_driver *driver, raft_id peer);
 
 /* Notes what members understand; the leader raises the feature level once all do. Cheap after. */
 void raft_driver_watch_level(struct raft_driver *driver);
+
+/* As raft_net_allowed_level(), also of this node. */
+int64_t raft_driver_allowed_level(const struct raft_driver *driver, raft_id member);
 
 /* ---- settings.c ---- */
 

@@ -88,6 +88,7 @@ void raft_driver_member_details(struct raft_driver *d, const struct raft_driver_
             .keys = m->up && details && details->keys.count ? &details->keys : NULL,
             .lag = status->role == RAFT_LEADER ? (int64_t)lag_on_leader(status, m) : -1,
             .disk = m->disk,
+            .allowed_level = raft_driver_allowed_level(d, m->member.id),
             .stalls = m->stalls,
             .troubles = m->up && details ? details->troubles : 0,
             .client_address = details ? details->client_address : "",

@@ -18,6 +18,7 @@ struct member_details {
     const char *version;         /* NULL: unknown */
     const struct key_ids *keys;  /* NULL: unknown */
     int64_t lag;                 /* in entries; -1: unknown */
+    int64_t allowed_level;       /* up to which it lets the cluster rise; -1: unknown */
     struct raft_disk_state disk; /* no fault if it is unknown */
     uint8_t stalls;              /* likewise; of RAFT_STALLS */
     uint8_t troubles;            /* likewise; enum member_trouble, from its own report */

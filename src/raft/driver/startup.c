@@ -161,7 +161,7 @@ int raft_driver_found(const char *log_dir, const struct raft_net_identity *found
     int status = open_log(log_dir, founder->id, true, &f, &log, &recovered, why);
     if (status < 0)
         return status;
-    append_alone(log, &f, founder, 0, 0, LEVEL_HIGHEST);
+    append_alone(log, &f, founder, 0, 0, level_ceiling(founder->max_level));
     raft_log_close(log);
     return 0;
 }

@@ -83,7 +83,7 @@ bool net_is_outdated(const struct raft_net *net, const struct raft_net_run *run,
     if (run->level >= net->level)
         return false;
     snprintf(why, RAFT_NET_WHY_BYTES,
-             "it runs raftfs %s, which is too old for this cluster: upgrade it to %s",
+             "it runs raftfs %s, which is " NET_TOO_OLD ": upgrade it to %s",
              run->build[0] ? run->build : "0.1.0", net->run.build);
     return true;
 }
@@ -150,6 +150,9 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
         return false;
     if (!understands(c, h.version))
         return refuse_protocol(c);
+    c->allowed_level = h.run.level;
+    if (h.understood_level)
+        h.run.level = h.understood_level;
     if (hear_claim(net, &h) == RAFT_CLAIM_NOTED)
         return answer_refused(c, "it bootstrapped a cluster of its own");
     if (net->identity.cluster == 0)

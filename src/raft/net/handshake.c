@@ -11,6 +11,8 @@
  *                  JOIN_REPLY with the answer. Earlier releases skip them
  *                  From 0.6.0 on, both may go on: with the addresses of the name that was asked,
  *                  and with which of them are the host's and the fields of -bootstrap-expect
+ *                  From 0.7.0 on, -o max_level lowers the level in HELLO, which a leader of any
+ *                  release obeys. HELLO then ends with the level that its sender understands
  *     later ones   may append fields, which are skipped here
  *
  * A handshake starts in the newest protocol. A REFUSED in reply comes from a node that speaks only
@@ -96,6 +98,8 @@ size_t wire_put_hello(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct wire_he
     put_run(&w, h->version, &h->run);
     if (h->version > RAFT_NET_PROTOCOL_OLDEST)
         bytes_put_u64(&w, h->known_boot_id);
+    if (h->version > RAFT_NET_PROTOCOL_OLDEST && h->understood_level)
+        bytes_put_u32(&w, h->understood_level);
     return finish(&w);
 }
 
@@ -116,6 +120,8 @@ bool wire_get_hello(struct wire_hello *h, const uint8_t *body, size_t bytes)
     get_run(&r, h->version, &h->run);
     if (h->version > RAFT_NET_PROTOCOL_OLDEST)
         h->known_boot_id = bytes_get_u64(&r);
+    if (h->version > RAFT_NET_PROTOCOL_OLDEST && bytes_left(&r) >= sizeof(uint32_t))
+        h->understood_level = bytes_get_u32(&r);
     return ends(&r, h->version) && h->from != 0 && h->cluster != 0 && h->lane < WIRE_LANES;
 }
 

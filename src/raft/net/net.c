@@ -258,6 +258,7 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
     net->identity = *identity;
     net->callbacks = *callbacks;
     net->run = (struct raft_net_run){.boot_id = identity->boot_id, .level = LEVEL_HIGHEST};
+    net->allowed_level = level_ceiling(identity->max_level);
     snprintf(net->run.build, sizeof(net->run.build), "%s",
              identity->build ? identity->build : RAFTFS_VERSION);
     net->keys.count = net->details.keys.count = 1; /* `none`, unless there are others */
@@ -489,6 +490,12 @@ int64_t raft_net_peer_level(const struct raft_net *net, raft_id peer)
 {
     const struct raft_net_run *run = raft_net_peer_run(net, peer);
     return run ? (int64_t)run->level : -1;
+}
+
+int64_t raft_net_allowed_level(const struct raft_net *net, raft_id peer)
+{
+    const struct net_peer *p = net_peer_find(net, peer);
+    return p && p->accepted[WIRE_CONTROL] ? (int64_t)p->accepted[WIRE_CONTROL]->allowed_level : -1;
 }
 
 uint64_t raft_net_bad_inputs(const struct raft_net *net)

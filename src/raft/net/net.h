@@ -53,6 +53,7 @@ struct raft_net_identity {
     char client_address[RAFT_ADDRESS_BYTES]; /* which it tells its peers; empty: it has none */
     unsigned lookup_ms;      /* UV_ETIMEDOUT if its own name takes longer; 0: no limit */
     bool dials_only;         /* it does not listen */
+    uint8_t max_level;       /* -o max_level; 0: off */
     uint64_t boot_id;        /* numbers the starts of this node */
     const char *build;       /* what others are told of its release; NULL: the version */
     struct keyring *keyring; /* outlives the net; NULL: all peers are admitted */
@@ -91,7 +92,7 @@ struct raft_net_newcomer {
     struct raft_member member; /* as a learner; id 0: there is no such answer */
     uint32_t list;             /* a hash of its -join */
     raft_id first;             /* the newcomer that it takes for the founder, or 0 */
-    uint32_t level;            /* the highest feature level that it understands */
+    uint32_t level;            /* the highest feature level that it allows */
     bool bootstraps;           /* it runs with -bootstrap */
     bool claimed;              /* a cluster has a member of its name or address */
     /* All 0 from 0.5.0. Its net fills in the first two. */
@@ -391,6 +392,9 @@ void raft_net_set_level(struct raft_net *net, uint32_t level);
 
 /* The highest feature level that a peer's last greeting named; -1: it has not greeted yet. */
 int64_t raft_net_peer_level(const struct raft_net *net, raft_id peer);
+
+/* The level up to which a peer lets the cluster rise; -1: it is not connected, and may change. */
+int64_t raft_net_allowed_level(const struct raft_net *net, raft_id peer);
 
 /* What a peer's last greeting said of it; NULL: it has not greeted yet. */
 const struct raft_net_run *raft_net_peer_run(const struct raft_net *net, raft_id peer);

@@ -152,6 +152,7 @@ struct raft_net {
     uint64_t keys_version;   /* at that time */
     struct raft_net_run run; /* this one */
     uint32_t level;          /* in force */
+    uint32_t allowed_level;  /* by this node, unless `level` is higher */
     struct raft_net_callbacks callbacks;
     uv_tcp_t listener;
     uv_timer_t tick;
@@ -284,6 +285,8 @@ void net_describe_host(const struct net_conn *c, const struct raft_net_join *joi
                        struct raft_net_newcomer *self);
 
 /* ---- accept.c ---- */
+
+#define NET_TOO_OLD "too old for this cluster" /* in that reason, in every release */
 
 /* Whether a node lacks the level in force; `why` then says what to do. */
 bool net_is_outdated(const struct raft_net *net, const struct raft_net_run *run,

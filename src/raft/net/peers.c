@@ -139,6 +139,12 @@ static void say_hello(struct net_conn *c)
         .config_index = c->net->config_index,
         .run = c->net->run,
         .known_boot_id = c->net->callbacks.known_boot_id(c->net->callbacks.ctx, c->peer->id)};
+    c->allowed_level =
+        c->net->level > c->net->allowed_level ? c->net->level : c->net->allowed_level;
+    if (c->allowed_level < hello.run.level) {
+        hello.understood_level = hello.run.level;
+        hello.run.level = c->allowed_level;
+    }
     memcpy(hello.name, self->name, sizeof(hello.name));
     memcpy(hello.address, self->address, sizeof(hello.address));
     memcpy(hello.expected_name, c->peer->name, sizeof(hello.expected_name));
@@ -214,6 +220,13 @@ static void on_refused(struct net_conn *c, const struct wire_denial *denial)
     struct net_peer *peer = c->peer;
     if (denial->reason == WIRE_BY_KEY) {
         net_conn_close(c, UV_EACCES);
+        return;
+    }
+    /* The cluster is beyond -o max_level, and releases before 0.7.0 see only the lowered level. */
+    if (c->allowed_level < c->net->run.level && strstr(denial->why, NET_TOO_OLD)) {
+        if (c->net->allowed_level <= c->allowed_level)
+            c->net->allowed_level = c->allowed_level + 1;
+        net_conn_close(c, 0);
         return;
     }
     if (denial->reason == WIRE_BY_DUPLICATE)

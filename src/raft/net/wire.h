@@ -71,6 +71,7 @@ struct wire_hello {
     struct raft_net_run run;
     uint64_t
         known_boot_id; /* the last one of the expected node that the cluster knows of; 0: none */
+    uint32_t understood_level; /* if -o max_level has lowered run.level; else 0 */
 };
 
 /* Why a greeting is refused, where that is more than a text. Unknown ones are read as texts. */

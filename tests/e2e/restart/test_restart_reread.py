@@ -197,8 +197,9 @@ def test_each_wrong_value_is_corrected(cluster, top):
         correct(right.replace(join, f"-join {closed}"))
         correct(right.replace(keyed, f"-key {other_key}"), "key")
         correct(right.replace(CALM, "-o timeout=0.1,lock_lease=3600"))
-        for more in (f"-advertise {closed}", f"-advertise {first.address}", "-bootstrap", "-bootstrap-expect 3",
-                     "-nonvoter", "-client-addr 127.0.0.1:8100", "-o voters=5,remove_after=1h",
+        for more in (f"-advertise {closed}", f"-advertise {first.address}", "-nonvoter", "-bootstrap",
+                     "-bootstrap-expect 3", "-client-addr 127.0.0.1:8100",
+                     "-o voters=5,remove_after=1h,max_level=1",
                      "-o consistency=fallback,lease=off,special=visible,spin=off,log=debug",
                      "-o snapshot=1,keep=1h,history=off,scrub=off", f"-o {LINGER},stop=linger"):
             correct(f"{right} {more}")

@@ -3,15 +3,19 @@
 import errno
 import fcntl
 import os
+import random
 import struct
 import sys
 
 import pytest
 
-from cluster import PATIENCE_S, RAFTFS
+import stored
+from cluster import PATIENCE_S, RAFTFS, run
+from histories import change, ctl, log
 from listings import Stream
 from locking import enqueue, is_free, release
-from released import LEVELS, RECENT, THIRD, VERSIONS, released
+from released import LEVELS, PREVIOUS, RECENT, THIRD, VERSIONS, released
+from rereads import CALM, Unit
 from restarts import await_request, eventually, install, restart
 from transactions import read_text, write_text
 
@@ -247,6 +251,75 @@ def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
     for check in reversed(checks):
         check()
     cluster.wait_equal()
+
+
+def use_every_feature(fleet):
+    """Also try here what the highest level adds: it must be refused or off. Returns two clients."""
+    (node,) = fleet.nodes
+    for fill in stored.fill, stored.fill_level_1, stored.fill_level_2, stored.go_on, stored.go_on_level_2:
+        fill(node.mount)
+    stored.fill_level_5(node)
+    clients = stored.go_on_level_3(fleet, stored.fill_level_3(fleet), RAFTFS)
+    os.mkdir(node.path("random"))
+    rng = random.Random(1)
+    assert sum(change(rng, node, "random", appends=True) for _ in range(200)) > 20
+    ctl(node, "undo", node.path("deleted"))
+    return clients
+
+
+def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top):
+    """The previous release must be able to use all that this one stores, logs and hands over meanwhile."""
+    old, level = released(PREVIOUS), LEVELS[PREVIOUS]
+    options = f"{CALM} -o voters=3,remove_after=1h"
+    holding = f"{options},max_level={level}"
+
+    def add(program, more, join=None):
+        node = fleet.add()
+        node.program = f"{top}/{node.name}.raftfs"
+        install(node.program, program)
+        unit = Unit(node, more, join)
+        fleet.wait_whole()
+        return unit
+
+    units = [add(old, options)]
+    first = units[0].node
+    first.write("from before", "the upgrade")
+    install(first.program, RAFTFS)
+    units[0].reread(holding)
+    reader, writer = use_every_feature(fleet)
+    units.append(add(RAFTFS, holding, first.address))
+    for node in fleet.nodes:
+        node.wait("health", lambda s: (s["health"], s.get("level_held_by"), s["feature_level"]) == (
+            "ok", "node1=max_level node2=max_level", str(level)))
+    backed_up = stored.describe(first.mount)
+    ctl(first, "backup", f"{top}/backup.db")
+
+    for unit in units:
+        node, (other,) = unit.node, fleet.others(unit.node)
+        history = log(node, "-n", "1000", node.path("random"))
+        checks = [hold(held, node, other) for hold in (hold_locks, hold_listing, hold_view, hold_orphan,
+                                                       hold_transactions, hold_events, hold_changes)]
+        install(node.program, old)
+        assert unit.reread(options)["version"].startswith(VERSIONS[PREVIOUS])
+        for check in reversed(checks):
+            check()
+        assert history and log(node, "-n", "1000", node.path("random")) == history
+        assert stored.describe(node.mount).items() >= {k: v for k, v in backed_up.items() if k != "."}.items()
+        other.wait("health", lambda s: s["health"] == "ok")
+    ctl(first, "undo", first.path("large-edited"))
+    assert first.read("large-edited") == stored.LARGE_VALUES[-2]
+    writer.write("after", "the return")
+    reader.wait_value("after", "the return")
+
+    add(old, options, first.address)  # it applies the log by the old rules
+    fleet.wait_equal()
+    ctl(first, "verify", "--deep")
+    restored = fleet.add()
+    restored.program = old
+    run(old, "--restore", f"{top}/backup.db", "-data", restored.data, "-id", restored.name,
+        "-addr", restored.address)
+    restored.start(options=CALM.split())
+    assert stored.describe(restored.mount) == backed_up
 
 
 @pytest.mark.parametrize("commit, ends", [(THIRD, "upgrade-kill"), *((c, "kill") for c in VERSIONS)])

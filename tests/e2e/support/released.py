@@ -24,6 +24,7 @@ LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3, FIFTH: 4, SIXTH: 5, SEVENTH:
 VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0", FIFTH: "0.4.0", SIXTH: "0.5.0", SEVENTH: "0.6.0"}
 # For tests that CI does not repeat with each release. At least one has a lower level than this version.
 RECENT = list(LEVELS)[-2:]
+PREVIOUS = SEVENTH  # the newest with a lower level than this version: -o max_level leads back to it
 HTTP_PROGRAM = "http/raftfs-http"
 SHORT = "RAFTFS_SHORT_TEST"  # set during a test that is part of the short run
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]

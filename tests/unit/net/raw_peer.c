@@ -184,8 +184,8 @@ size_t hello(uint8_t version, uint8_t level, char out[WIRE_MAX_GREETING_BYTES])
         bytes += 8;
     }
     if (version >= 7) {
-        memcpy(out + bytes, "more", 4);
-        bytes += 4;
+        memcpy(out + bytes, "\0\0\0\0more", 8); /* it does not hold the level */
+        bytes += 8;
     }
     return bytes;
 }

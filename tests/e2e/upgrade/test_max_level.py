@@ -1,0 +1,177 @@
+# SPDX-License-Identifier: MIT
+"""-o max_level holds the feature level. The way back in place is in restart/test_restart_upgrade.py."""
+import os
+import shlex
+import shutil
+
+import pytest
+
+from cluster import LEVEL_HIGHEST, PATIENCE_S, RAFTFS, run, write_until_done
+from commands import fails
+from histories import ctl, log
+from key_files import new_key, put_keys
+from lingering import LINGER, Programs, take_over, wait_keeper
+from released import LEVELS, PREVIOUS, VERSIONS, released
+from rereads import CALM, Unit
+
+HELD = LEVELS[PREVIOUS]
+
+
+def holding(level=HELD):
+    return ["-o", f"max_level={level},timeout={PATIENCE_S}"]
+
+
+def assert_held(node, holders, level=HELD):
+    """A rise would be in the log before the write."""
+    node.wait(holders, lambda s: sorted(s.get("level_held_by", "").split()) == holders.split())
+    write_until_done(node, "key", holders)
+    assert node.status()["feature_level"] == str(level)
+
+
+def test_the_level_rises_when_the_last_hold_ends(cluster):
+    first, second = cluster.add(), cluster.add()
+    units = [Unit(first, shlex.join(holding())), Unit(second, shlex.join(holding()), first.address)]
+    cluster.wait_whole()
+    assert_held(first, "node1=max_level node2=max_level")
+    units[0].reread(f"{CALM} -o max_level=off")
+    for node in cluster.nodes:
+        assert_held(node, "node2=max_level")
+        node.wait("health", lambda s: s["health"] == "ok")
+    units[1].reread()
+    for node in cluster.nodes:
+        assert "level_held_by" not in node.wait_level()
+
+
+def test_what_is_no_level_is_refused(cluster):
+    node = cluster.add()
+    for value in "", "0", "-1", "0.6.0", "6x", LEVEL_HIGHEST + 1, 256 + HELD:
+        fails(node.argv(options=holding(value)), 2, f"give a number from 1 to {LEVEL_HIGHEST}")
+
+
+@pytest.mark.long
+def test_a_failed_reread_keeps_the_hold(cluster):
+    node = cluster.add()
+    unit = Unit(node, shlex.join(holding()))
+    busy = node.address.replace("127.0.0.1", "0.0.0.0")
+    unit.edit(f"{shlex.join(put_keys(node, new_key()))} -client-addr {busy}")
+    unit.fails("returned to its old options", restarts=1)
+    assert_held(node, "node1=max_level")
+
+
+@pytest.mark.long
+def test_a_member_that_is_down_may_return_with_the_option(cluster):
+    first, second, third = (cluster.add() for _ in range(3))
+    unit = Unit(first, shlex.join(holding()))
+    for node in second, third:
+        node.start(first.address, CALM.split())
+    cluster.wait_whole()
+    assert_held(second, "node1=max_level")
+    third.stop()
+    assert_held(second, "node1=max_level node3=down")
+    unit.reread()
+    write_until_done(second, "key", "")
+    ctl(second, "lead", second.name)  # it has met the third without the option
+    assert_held(second, "node3=down")
+    third.start(options=holding())
+    assert_held(second, "node3=max_level")
+
+
+@pytest.mark.long
+@pytest.mark.repeats(f"2-{HELD}", "0-3")
+@pytest.mark.parametrize("holder, level", [(2, HELD), (0, 3), (0, HELD), (1, 1), (1, 2), (2, 4), (2, 5)])
+def test_any_node_holds_the_level_of_a_bootstrap(cluster, holder, level):
+    nodes = [cluster.add() for _ in range(3)]
+    for node in nodes:
+        node.spawn(",".join(n.address for n in nodes),
+                   ["-bootstrap", "-o", "voters=3", *holding(level if node is nodes[holder] else "off")])
+    for node in nodes:
+        node.hear("serves")
+    cluster.wait_whole()
+    for node in nodes:
+        assert_held(node, f"{nodes[holder].name}=max_level", level)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("founder", ["this release", "the previous"])
+def test_in_a_cluster_beyond_it_a_node_joins_and_warns(cluster, founder):
+    first, second = cluster.add(), cluster.add()
+    if founder == "the previous":
+        first.program = released(PREVIOUS)
+    else:
+        first.never_said.append("too old")
+    first.start()
+    write_until_done(first, "key", "value")
+    level = first.status()["feature_level"]
+    second.never_said.append("too old")
+    for _ in "joins", "returns":
+        second.start(first.address, holding(HELD - 2))
+        second.hear(f"lowers nothing: the cluster already has feature level {level}")
+        cluster.wait_whole()
+        assert second.read("key") == "value"
+        second.wait("health", lambda s: (s["health"], s["feature_level"]) == ("ok", level))
+        second.stop()
+
+
+@pytest.mark.long
+def test_a_leader_of_the_previous_release_obeys(cluster):
+    new, old = cluster.add(), cluster.add()
+    old.program = released(PREVIOUS)
+    unit = Unit(new, shlex.join(holding(HELD - 1)))
+    old.start(new.address)
+    cluster.wait_whole()
+    ctl(new, "lead", old.name)
+    assert_held(new, "node1=max_level", HELD - 1)
+    unit.reread()
+    new.wait_level(HELD)
+    assert_held(new, "node2=version")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("command", ["--restore", "--recover"])
+def test_a_repair_keeps_the_way_back(cluster, top, command):
+    node = cluster.add()
+    node.start(options=holding())
+    node.write("kept", "value")
+    ctl(node, "backup", f"{top}/backup.db")
+    node.stop()
+    backup = [f"{top}/backup.db"] if command == "--restore" else []
+    if backup:
+        shutil.rmtree(node.data)
+    advice = run(RAFTFS, command, *backup, "-data", node.data, "-id", node.name, "-addr", node.address,
+                 *holding()).stderr
+    assert advice.count(f" -o max_level={HELD}\n") == 2
+    node.restart()
+    assert_held(node, "node1=max_level")
+    node.stop()
+    node.program = released(PREVIOUS)
+    node.start(options=CALM.split())
+    assert node.read("kept") == "value"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("ending", ["stop", "kill"])
+def test_the_previous_release_takes_a_lingering_mount_back(cluster, ending):
+    """As in helm upgrade and helm rollback, where the keeper stays that of the previous release."""
+    node, programs = cluster.add(), Programs()
+    options = ["-o", f"{LINGER},stop=linger,timeout={PATIENCE_S}"]
+    new = node.argv(options=[*options, "-o", f"max_level={HELD}"])
+    node.program = released(PREVIOUS)
+    old = node.argv(options=options)
+    node.start(options=options)
+    os.mkdir(node.path("app"))
+    try:
+        program = programs(node.path("app"), "fd = open('log', O_WRONLY | O_CREAT | O_APPEND)")
+        for count, node.start_argv in enumerate([new, old, new, old], 1):
+            assert program("write(fd, b'x')") == 1
+            node.write("key", str(count))
+            history = log(node, node.path("key"))
+            wait_keeper(node, "own")
+            getattr(node, ending)()
+            take_over(node)
+            assert program("cat('log')") == b"x" * count
+            assert log(node, node.path("key")) == history
+        status = node.wait("health", lambda s: s["health"] == "ok")
+        assert status["version"].startswith(VERSIONS[PREVIOUS])
+        node.stop()
+    finally:
+        programs.close([node])
