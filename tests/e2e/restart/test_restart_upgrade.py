@@ -10,7 +10,7 @@ import sys
 import pytest
 
 import stored
-from cluster import PATIENCE_S, RAFTFS, run
+from cluster import PATIENCE_S, RAFTFS, run, write_until_done
 from histories import change, ctl, log
 from listings import Stream
 from locking import enqueue, is_free, release
@@ -308,7 +308,7 @@ def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top):
         other.wait("health", lambda s: s["health"] == "ok")
     ctl(first, "undo", first.path("large-edited"))
     assert first.read("large-edited") == stored.LARGE_VALUES[-2]
-    writer.write("after", "the return")
+    write_until_done(writer, "after", "the return")
     reader.wait_value("after", "the return")
 
     add(old, options, first.address)  # it applies the log by the old rules

@@ -13,6 +13,7 @@ from key_files import new_key, put_keys
 from lingering import LINGER, Programs, take_over, wait_keeper
 from released import LEVELS, PREVIOUS, VERSIONS, released
 from rereads import CALM, Unit
+from restarts import eventually
 
 HELD = LEVELS[PREVIOUS]
 
@@ -124,6 +125,26 @@ def test_a_leader_of_the_previous_release_obeys(cluster):
     unit.reread()
     new.wait_level(HELD)
     assert_held(new, "node2=version")
+
+
+@pytest.mark.long
+def test_locks_expire_by_the_rules_of_the_held_level(cluster):
+    first, silent, old = (cluster.add() for _ in range(3))
+    options, programs = [*holding(), "-o", "lock_lease=3"], Programs()
+    first.start(options=options)
+    silent.start(first.address, [*options, "-nonvoter"])
+    try:
+        holder = programs(silent.mount, "fd = open('lock', O_RDWR | O_CREAT); lockf(fd, F_LOCK, 0)")
+        onlooker = programs(first.mount, "fd = open('lock', O_RDWR)")
+        silent.pause()
+        eventually("the lease's end", lambda: onlooker("lockf(fd, F_TEST, 0)") is None)
+        silent.resume()
+        assert holder("write(fd, b'late')") == "EIO"
+        old.program = released(PREVIOUS)
+        old.start(first.address, CALM.split())
+        cluster.wait_equal()
+    finally:
+        programs.close(cluster.nodes)
 
 
 @pytest.mark.long
