@@ -5,11 +5,11 @@ import os
 
 import pytest
 
-from cluster import PATIENCE_S, RAFTFS
+from cluster import PATIENCE_S, RAFTFS, run
 from lingering import LINGER, crash, own_keepers, standalone_keeper, take_over, wait_keeper
 from locking import holder
 from released import LEVELS, SEVENTH, VERSIONS, released, since
-from restarts import install, restart
+from restarts import eventually, install, restart
 
 pytestmark = [pytest.mark.long, pytest.mark.parametrize("commit", since(SEVENTH))]
 PATIENT = ["-o", f"timeout={PATIENCE_S},lock_lease={PATIENCE_S}"]
@@ -32,6 +32,9 @@ def released_pair(cluster, commit, keeper):
         node.wait_level(LEVELS[commit])
         cluster.wait_equal()
         yield node, other
+        run("umount", "--lazy", "--force", node.mount)
+        assert node.reap() == 0
+        eventually("the keeper's exit", lambda: not own_keepers(node))
 
 
 @pytest.mark.parametrize("keeper, end", [("standalone", "stop"), ("own", "kill")])
