@@ -6,12 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { LONGEST_NAME = 16 };
+#include "base/number.h"
 
-static size_t min(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
+enum { LONGEST_NAME = 16 };
 
 static bool same(char typed, char lower)
 {
@@ -29,11 +26,11 @@ static size_t distance(const char *typed, const char *word)
                 d[i][j] = i + j;
                 continue;
             }
-            d[i][j] = min(min(d[i - 1][j], d[i][j - 1]) + 1,
-                          d[i - 1][j - 1] + !same(typed[i - 1], word[j - 1]));
+            d[i][j] = min_of(min_of(d[i - 1][j], d[i][j - 1]) + 1,
+                             d[i - 1][j - 1] + !same(typed[i - 1], word[j - 1]));
             if (i > 1 && j > 1 && same(typed[i - 1], word[j - 2]) &&
                 same(typed[i - 2], word[j - 1]))
-                d[i][j] = min(d[i][j], d[i - 2][j - 2] + 1);
+                d[i][j] = min_of(d[i][j], d[i - 2][j - 2] + 1);
         }
     }
     return d[rows][columns];

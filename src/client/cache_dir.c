@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
+#include "base/number.h"
 #include "base/report.h"
 #include "daemon/directory_lock.h"
 #include "disk/file.h"
@@ -132,11 +133,6 @@ int cache_dir_open_store(struct store_options options, bool discard, struct stor
 
 enum { FRAME_SHARE = 32 }; /* the headers in the write-ahead log add at most this part */
 
-static uint64_t excess(uint64_t bytes, uint64_t limit_bytes)
-{
-    return bytes > limit_bytes ? bytes - limit_bytes : 0;
-}
-
 static uint64_t allocated_bytes(const char *dir, const char *name)
 {
     char path[PATH_MAX];
@@ -161,16 +157,16 @@ static struct copy_space copy_space(const char *dir)
     if (disk.total_bytes == 0)
         return (struct copy_space){UINT64_MAX, UINT64_MAX};
     uint64_t ballast = allocated_bytes(dir, "ballast");
-    return (struct copy_space){.file_bytes = disk.free_bytes + excess(ballast, STORE_SPARE_BYTES),
-                               .both_bytes = disk.free_bytes + ballast +
-                                             allocated_bytes(dir, "store.db-wal")};
+    return (struct copy_space){
+        .file_bytes = disk.free_bytes + excess_of(ballast, STORE_SPARE_BYTES),
+        .both_bytes = disk.free_bytes + ballast + allocated_bytes(dir, "store.db-wal")};
 }
 
 uint64_t cache_dir_missing_bytes(const char *dir, uint64_t copy_bytes)
 {
     struct copy_space space = copy_space(dir);
-    uint64_t for_file = excess(copy_bytes, space.file_bytes);
-    uint64_t for_both = excess(2 * copy_bytes + copy_bytes / FRAME_SHARE, space.both_bytes);
+    uint64_t for_file = excess_of(copy_bytes, space.file_bytes);
+    uint64_t for_both = excess_of(2 * copy_bytes + copy_bytes / FRAME_SHARE, space.both_bytes);
     return for_file > for_both ? for_file : for_both;
 }
 

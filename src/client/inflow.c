@@ -16,7 +16,6 @@
  * A member disconnects a client whose record it has dropped, so this outlasts a reconnection.
  */
 #include <assert.h>
-#include <stdio.h>
 
 #include "base/clock.h"
 #include "base/report.h"

@@ -4,7 +4,6 @@
  * their names, so raftfsctl and alerts work on both.
  */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/build.h"
 #include "base/clock.h"

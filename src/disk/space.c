@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "disk/space.h"
 
+#include "base/number.h"
+
 enum {
     STORE_RESERVE_BYTES = 4 * SPACE_MIB, /* for deletes, and for writes that are no change */
     INSTALL_COPIES = 2,                  /* the snapshot's file and the WAL (snapshot/install.c) */
@@ -10,21 +12,6 @@ enum {
     RECORDING_LEAD_BYTES = 8 * SPACE_MIB, /* before the next threshold; also the hysteresis */
     RECORDING_GROWTH_BYTES = 64 * SPACE_MIB,
 };
-
-static uint64_t min_of(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max_of(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static uint64_t minus(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
 
 static uint64_t eighth_of(uint64_t disk_bytes, uint64_t least_bytes)
 {
@@ -147,7 +134,7 @@ static uint64_t copies_reserve(uint64_t bytes)
 uint64_t space_missing_to_copy(struct disk_space disk, uint64_t bytes, uint64_t other_bytes)
 {
     uint64_t needed_bytes = bytes + copies_reserve(bytes + other_bytes);
-    return disk.total_bytes ? minus(needed_bytes, disk.free_bytes) : 0;
+    return disk.total_bytes ? excess_of(needed_bytes, disk.free_bytes) : 0;
 }
 
 bool space_allows_copies(struct disk_space disk, uint64_t bytes)
@@ -157,7 +144,7 @@ bool space_allows_copies(struct disk_space disk, uint64_t bytes)
 
 uint64_t space_missing_to_install(uint64_t free_bytes, uint64_t snapshot_bytes)
 {
-    return minus(INSTALL_COPIES * snapshot_bytes + 8 * SPACE_MIB, free_bytes);
+    return excess_of(INSTALL_COPIES * snapshot_bytes + 8 * SPACE_MIB, free_bytes);
 }
 
 bool space_could_install(uint64_t disk_bytes, uint64_t snapshot_bytes)
@@ -180,5 +167,6 @@ bool space_allows_orphan(struct disk_space disk, uint64_t bytes)
 /* Less the reserves of log and store, and at most what Debian 12's SQLite puts into one file. */
 uint64_t space_writable(uint64_t free_bytes, uint64_t stored_bytes)
 {
-    return min_of(minus(free_bytes, 36 * SPACE_MIB), minus((uint64_t)4 << 40, stored_bytes));
+    return min_of(excess_of(free_bytes, 36 * SPACE_MIB),
+                  excess_of((uint64_t)4 << 40, stored_bytes));
 }

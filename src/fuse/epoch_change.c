@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/epoch_change.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <linux/fuse.h>
 #include <xxhash.h>

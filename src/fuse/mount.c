@@ -223,13 +223,13 @@ void mount_free(struct mount *m)
     map_close(&m->files.inodes);
     map_close(&m->files.handle_ids);
     map_close(&m->requests.senders);
-    allowances_close(&m->requests.allowances);
+    map_close(&m->requests.allowances.users);
     array_free(&m->connection.init_request);
     handover_free(&m->connection.held_reads);
     relay_free(m);
     notify_free(m);
-    event_file_close(m);
-    txn_admission_close(&m->special.admission);
+    event_ring_close(&m->special.events.ring);
+    admission_close(&m->special.admission.accounts);
     pins_close(&m->files.pins);
     epoch_free(&m->epoch);
     memory_free(m->requests.spare_out);

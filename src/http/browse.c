@@ -113,7 +113,7 @@ static int describe_consul_key(const struct tree_file *file, const char *path, u
     readout_note_freed(&item, text, (size_t)bytes);
     bool has_session = session_id_is_valid(text, (size_t)bytes);
     *(char *)mempcpy(key, path, scope_key_bytes(path)) = '\0';
-    json_t *name = *key && !scope_is_hidden(path) ? reply_string(key) : json_null();
+    json_t *name = *key && !consul_is_session_path(path) ? reply_string(key) : json_null();
     json_object_set_new(result, "consul",
                         json_pack("{s:o, s:o, s:o, s:b}", "key", name, "index",
                                   number_text(readout_modify_index(&item)), "flags",

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/clock.h"
+#include "base/number.h"
 #include "base/report.h"
 #include "base/thread.h"
 #include "host/service.h"
@@ -96,11 +97,6 @@ static void arm_housekeeping(struct node *n, uint64_t now_us, uint64_t again_us)
     alarm_within(&n->loop_state->housekeeping, on_housekeeping, in_ms);
 }
 
-static uint64_t earlier(uint64_t a_us, uint64_t b_us)
-{
-    return a_us < b_us ? a_us : b_us;
-}
-
 /* Advances every request that is runnable. */
 static void settle(struct node *n, uint64_t now_us)
 {
@@ -111,23 +107,23 @@ static void settle(struct node *n, uint64_t now_us)
     /* These four call changes_submit() themselves, so they come before changes_pump(). */
     progress_watch_pump(n, now_us);
     uint64_t again_us = leases_pump(&r->leases, n->driver, &r->contact, n->mount, now_us);
-    again_us = earlier(again_us, expiring_pump(&r->expiring, raft_driver_leads(n->driver), now_us));
-    again_us = earlier(again_us, overdue_pump(&r->overdue, raft_driver_leads(n->driver), now_us));
+    again_us = min_of(again_us, expiring_pump(&r->expiring, raft_driver_leads(n->driver), now_us));
+    again_us = min_of(again_us, overdue_pump(&r->overdue, raft_driver_leads(n->driver), now_us));
     uint64_t changes_us = UINT64_MAX;
     if (node_record_boot_id(n, now_us, &changes_us))
         changes_us = changes_pump(r->changes, n->driver, now_us);
-    again_us = earlier(again_us, changes_us);
-    again_us = earlier(again_us, barriers_pump(r->barriers, n->driver, now_us));
-    again_us = earlier(again_us, lock_checks_pump(&r->lock_checks, n->driver, now_us));
-    again_us = earlier(again_us,
-                       leader_transfer_pump(&r->leader_transfer, n->driver, &r->freshness, now_us));
-    again_us = earlier(again_us, members_pump(r->members, n->driver, &r->freshness, now_us));
-    again_us = earlier(again_us, survey_pump(n, now_us));
-    again_us = earlier(again_us, clock_watch_pump(n, now_us));
+    again_us = min_of(again_us, changes_us);
+    again_us = min_of(again_us, barriers_pump(r->barriers, n->driver, now_us));
+    again_us = min_of(again_us, lock_checks_pump(&r->lock_checks, n->driver, now_us));
+    again_us = min_of(again_us,
+                      leader_transfer_pump(&r->leader_transfer, n->driver, &r->freshness, now_us));
+    again_us = min_of(again_us, members_pump(r->members, n->driver, &r->freshness, now_us));
+    again_us = min_of(again_us, survey_pump(n, now_us));
+    again_us = min_of(again_us, clock_watch_pump(n, now_us));
     store_repair_check(n);
-    again_us = earlier(again_us, node_pump_catchup(n, store_repair_is_running(n), now_us));
-    again_us = earlier(again_us, node_pump_fallback(n, now_us));
-    again_us = earlier(again_us, quorum_watch_pump(n, now_us));
+    again_us = min_of(again_us, node_pump_catchup(n, store_repair_is_running(n), now_us));
+    again_us = min_of(again_us, node_pump_fallback(n, now_us));
+    again_us = min_of(again_us, quorum_watch_pump(n, now_us));
     health_watch_pump(n, now_us);
     status_files_pump(n);
     arm_housekeeping(n, now_us, again_us);

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/fleet.h"
 
-#include <string.h>
-
 #include "formats/level.h"
 #include "store/apply/confine.h"
 #include "store/inode_paths.h"

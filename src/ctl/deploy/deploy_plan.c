@@ -52,18 +52,12 @@ static const char *join(struct deploy *d, const char *dir, const char *name)
     return path;
 }
 
-static const char *name_of(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    return slash ? slash + 1 : path;
-}
-
 /* ---- What is wanted ---- */
 
 /* Compares the directory of `path` with the first bytes of `dir`. */
 static int compare_dir(const char *path, const char *dir, size_t dir_bytes)
 {
-    size_t bytes = (size_t)(name_of(path) - path);
+    size_t bytes = (size_t)(basename(path) - path);
     bytes -= bytes > 0;
     int order = memcmp(path, dir, bytes < dir_bytes ? bytes : dir_bytes);
     return order ? order : (bytes > dir_bytes) - (bytes < dir_bytes);
@@ -73,9 +67,9 @@ static int compare_entries(const void *left, const void *right)
 {
     const char *a = (*(const struct deploy_entry *const *)left)->path;
     const char *b = (*(const struct deploy_entry *const *)right)->path;
-    size_t dir_bytes = (size_t)(name_of(b) - b);
+    size_t dir_bytes = (size_t)(basename(b) - b);
     int order = compare_dir(a, b, dir_bytes - (dir_bytes > 0));
-    return order ? order : strcmp(name_of(a), name_of(b));
+    return order ? order : strcmp(basename(a), basename(b));
 }
 
 /* The position of the first entry in that directory. The root's own entry is at 0. */
@@ -376,9 +370,9 @@ static struct pair *make_pairs(const struct planner *p, const char *dir, const s
     struct array pairs = {0};
     size_t at = dir ? first_wanted(p, dir) : 0, k = 0;
     for (const struct deploy_entry *w; (w = wanted_at(p, dir, at)) || k < found_count;) {
-        const char *name = k < found_count ? name_of(found[k].entry.path) : NULL;
-        int order = !name ? -1 : !w ? 1 : strcmp(name_of(w->path), name);
-        const struct pair pair = {.name = order <= 0 ? name_of(w->path) : name,
+        const char *name = k < found_count ? basename(found[k].entry.path) : NULL;
+        int order = !name ? -1 : !w ? 1 : strcmp(basename(w->path), name);
+        const struct pair pair = {.name = order <= 0 ? basename(w->path) : name,
                                   .wanted = order <= 0 ? w : NULL,
                                   .found = order >= 0 ? &found[k] : NULL};
         array_append(&pairs, &pair, sizeof(pair));

@@ -11,6 +11,7 @@
 
 #include "access/facts.h"
 #include "base/escape.h"
+#include "base/number.h"
 #include "ctl/paths.h"
 #include "ctl/question.h"
 
@@ -26,11 +27,6 @@ enum {
     NAMED_LOSSES = 20,
     TEXT_BYTES = ESCAPE_BYTES * CTL_PATH_BYTES + 256,
 };
-
-static uint64_t min_of(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 bool unkept_has_history(const struct ctl *ctl)
 {

@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "fuse/file/handle.h"
 
 struct extent_io {
@@ -27,11 +28,6 @@ struct extent_io {
 static bool overlap(struct extent a, struct extent b)
 {
     return a.start < b.end && b.start < a.end;
-}
-
-static uint64_t min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 static bool concerns(const struct extent_io *io, const struct request *r, struct extent extent)
@@ -100,7 +96,7 @@ static void end_credit(struct extent_io *io, struct extent changed)
     inode->covered_writes--;
     pthread_mutex_lock(&io->mount->files.open_lock);
     const bool was_used = has_failed && !coherence_take_credit(inode);
-    inode->credits = (uint32_t)min(inode->credits, inode->covered_writes);
+    inode->credits = (uint32_t)min_of(inode->credits, inode->covered_writes);
     pthread_mutex_unlock(&io->mount->files.open_lock);
     if (was_used)
         invalidate_later(io, EXTENT_ALL);
@@ -166,7 +162,7 @@ static bool is_stale(const struct request *r, uint64_t offset, uint64_t *until)
         if (!io->applied || !concerns(io, r, rest) || is_reread(io, rest))
             continue;
         const bool covers = io->extent.start <= offset;
-        rest.end = min(rest.end, covers ? io->extent.end : io->extent.start);
+        rest.end = min_of(rest.end, covers ? io->extent.end : io->extent.start);
         stale = stale || covers;
     }
     *until = rest.end;
@@ -181,7 +177,7 @@ struct extent coherence_next_part(const struct request *r, struct extent extent)
     uint64_t end = start;
     while (end < extent.end && !is_stale(r, end, &next))
         end = next;
-    return (struct extent){min(start, extent.end), min(end, extent.end)};
+    return (struct extent){min_of(start, extent.end), min_of(end, extent.end)};
 }
 
 /* ---- Invalidating ---- */

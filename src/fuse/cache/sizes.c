@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "base/number.h"
 #include "fuse/caller/reopen.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
@@ -37,29 +38,19 @@ struct settling {
     int fd;           /* with O_PATH, or -1 */
 };
 
-static uint64_t min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* ---- What the kernel may have (under open_lock) ---- */
 
 /* A STORE that is under way must not undo a truncation. */
 static void limit_store(struct kernel_size *k, uint64_t bytes)
 {
     list_for_each_entry (struct settling, s, &k->settlings, of_inode)
-        s->store_bytes = min(s->store_bytes, bytes);
+        s->store_bytes = min_of(s->store_bytes, bytes);
 }
 
 static void unsettle(struct kernel_size *k, uint64_t most_bytes)
 {
     k->is_unsettled = true;
-    k->most_bytes = max(k->most_bytes, most_bytes);
+    k->most_bytes = max_of(k->most_bytes, most_bytes);
     list_for_each_entry (struct settling, s, &k->settlings, of_inode)
         s->is_outdated = true;
 }
@@ -93,7 +84,7 @@ static void note_change(struct mount *m, struct kernel_size *k, const struct sto
         k->is_unsettled = true;
     if (!change->local && k->attr.ino && !has_same_access(&k->attr, &change->attr))
         k->has_other_access = true;
-    k->most_bytes = is_followed ? bytes : max(k->most_bytes, max(k->attr.size_bytes, bytes));
+    k->most_bytes = is_followed ? bytes : max_of(k->most_bytes, max_of(k->attr.size_bytes, bytes));
     k->attr = change->attr;
     limit_store(k, bytes);
 }
@@ -132,7 +123,7 @@ void sizes_note_open(const struct request *r, const struct store_attr *attr)
     pthread_mutex_lock(&m->files.open_lock);
     if (!k->attr.ino) {
         k->attr = *attr;
-        k->most_bytes = max(k->most_bytes, attr->size_bytes);
+        k->most_bytes = max_of(k->most_bytes, attr->size_bytes);
     }
     if (r->fi.flags & O_TRUNC) {
         limit_store(k, 0);
@@ -233,10 +224,10 @@ static void close_file(struct settling *s)
 /* Under open_lock. */
 static void note_settled(struct kernel_size *k, const struct settling *s, bool was_taken)
 {
-    k->tried_version = max(k->tried_version, s->attr.version);
+    k->tried_version = max_of(k->tried_version, s->attr.version);
     if (s->must_ask && !was_taken && !s->has_handle)
         return;
-    k->settled_version = max(k->settled_version, s->attr.version);
+    k->settled_version = max_of(k->settled_version, s->attr.version);
     if (k->attr.version > s->attr.version || (k->attr.ino && !has_same_access(&k->attr, &s->attr)))
         return;
     k->attr = s->attr;

@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/stretch.h"
-#include "formats/level.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/thread.h"
 #include "fuse/inotify/replay.h"
 #include "fuse/inotify/replayer.h"
@@ -32,11 +33,6 @@ enum {
 #define FOREVER   UINT64_MAX
 #define NONE_LOST UINT64_MAX
 
-static uint64_t lower(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 /* ---- The queue (any thread) ---- */
 
 /* Adds to a backlog that does not coalesce, and notes the loss if it overflows. */
@@ -48,8 +44,8 @@ static void add_or_lose(struct backlog *backlog, const struct store_change *chan
         return;
     /* A client reports a rewrite at its end, which is later than the file's version. */
     bool writes = dropped.kind == STORE_CHANGE_WRITE && dropped.attr.version;
-    *lost_after = lower(*lost_after,
-                        (writes ? lower(dropped.attr.version, dropped.index) : dropped.index) - 1);
+    *lost_after = min_of(
+        *lost_after, (writes ? min_of(dropped.attr.version, dropped.index) : dropped.index) - 1);
 }
 
 /* The kernel has raised the events of local changes. */
@@ -76,7 +72,7 @@ void relay_changes(struct relay *relay, const struct store_change *changes, uint
 void relay_note_snapshot(struct relay *relay, bool any_version)
 {
     pthread_mutex_lock(&relay->lock);
-    relay->lost_after = any_version ? 0 : lower(relay->lost_after, relay->index);
+    relay->lost_after = any_version ? 0 : min_of(relay->lost_after, relay->index);
     pthread_cond_signal(&relay->added);
     pthread_mutex_unlock(&relay->lock);
 }
@@ -179,7 +175,7 @@ static void sort(struct mount *m, struct backlog *changes, uint64_t lost_after)
         else
             add_or_lose(&relay->missed, &change, &relay->missed_after);
     }
-    relay->all_missed_after = lower(relay->all_missed_after, lost_after);
+    relay->all_missed_after = min_of(relay->all_missed_after, lost_after);
 }
 
 /* ---- Lost changes ---- */
@@ -243,7 +239,7 @@ static void coalesce_lost(struct mount *m)
     struct relay *relay = &m->relay;
     map_for_each (link, &relay->watches.inodes) {
         bool is_new = map_entry(link, struct watch, link)->is_new;
-        uint64_t after = lower(relay->all_missed_after, is_new ? relay->missed_after : NONE_LOST);
+        uint64_t after = min_of(relay->all_missed_after, is_new ? relay->missed_after : NONE_LOST);
         if (after != NONE_LOST)
             search_watched(m, link->key, after);
     }
@@ -256,7 +252,7 @@ static void coalesce_lost(struct mount *m)
 
 static bool has_missed(const struct relay *relay)
 {
-    return relay->missed.count || lower(relay->missed_after, relay->all_missed_after) != NONE_LOST;
+    return relay->missed.count || min_of(relay->missed_after, relay->all_missed_after) != NONE_LOST;
 }
 
 /* No change reaches a stale inode any more, so its watchers must watch the path again. */
@@ -360,7 +356,7 @@ static bool has_due(const struct relay *relay)
 static uint64_t replay_wait_us(struct relay *relay)
 {
     uint64_t since_us = clock_mono_us() - relay->sorted_us;
-    return since_us < QUIET_US ? lower(budget_wait_us(&relay->replaying), QUIET_US - since_us) : 0;
+    return since_us < QUIET_US ? min_of(budget_wait_us(&relay->replaying), QUIET_US - since_us) : 0;
 }
 
 /* Builds a piece of the index if it is incomplete. */
@@ -398,10 +394,10 @@ static uint64_t idle_us(struct relay *relay)
     bool news = relay->queue.count || relay->lost_after != NONE_LOST;
     uint64_t since_us = clock_mono_us() - relay->sorted_us;
     if (has_missed(relay) || (news && !has_watches(relay)))
-        us = lower(us, budget_wait_us(&relay->scanning));
+        us = min_of(us, budget_wait_us(&relay->scanning));
     if (news && has_watches(relay))
-        us = lower(us, since_us < SORTING_US ? SORTING_US - since_us : 0);
-    return lower(us, probe_wait_us(relay));
+        us = min_of(us, since_us < SORTING_US ? SORTING_US - since_us : 0);
+    return min_of(us, probe_wait_us(relay));
 }
 
 /* Takes over the queue; false if the thread is to exit. */
@@ -569,7 +565,7 @@ uint64_t relay_save(struct mount *m, struct handover *h)
     while (backlog_take(&relay->due, &change) || backlog_take(&relay->missed, &change) ||
            backlog_take(&relay->queue, &change))
         save_change(&change, false, h);
-    return lower(relay->lost_after, relay->all_missed_after);
+    return min_of(relay->lost_after, relay->all_missed_after);
 }
 
 void relay_restore(struct mount *m, const struct handover *h, uint64_t lost_after)

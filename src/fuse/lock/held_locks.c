@@ -12,14 +12,6 @@
 #include "fuse/lock/node_locks.h"
 #include "store/locks/local_locks.h"
 
-void held_locks_init(struct held_locks *locks)
-{
-    list_init(&locks->waiting);
-    list_init(&locks->sent);
-    list_init(&locks->tests);
-    map_init(&locks->interrupted);
-}
-
 void held_locks_free(struct mount *m)
 {
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount)

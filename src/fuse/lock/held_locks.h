@@ -50,8 +50,6 @@ struct held_locks {
     bool leaving;
 };
 
-void held_locks_init(struct held_locks *locks);
-
 /* The lease that a change which arrives now has to name. */
 static inline uint64_t held_locks_lease(const struct held_locks *locks)
 {

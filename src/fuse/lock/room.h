@@ -15,7 +15,10 @@ struct lock_room {
 
 static inline void lock_room_init(struct lock_room *room)
 {
-    held_locks_init(&room->held);
+    list_init(&room->held.waiting);
+    list_init(&room->held.sent);
+    list_init(&room->held.tests);
+    map_init(&room->held.interrupted);
     fence_init(&room->fence);
     retained_init(&room->retained);
 }

@@ -37,17 +37,6 @@ struct allowance_user {
     size_t held[ALLOWANCE_KINDS];
 };
 
-void allowances_init(struct allowances *all)
-{
-    *all = (struct allowances){0};
-    map_init(&all->users);
-}
-
-void allowances_close(struct allowances *all)
-{
-    map_close(&all->users);
-}
-
 static bool is_root(const struct allowance_user *user)
 {
     return user->link.key == 0;

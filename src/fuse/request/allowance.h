@@ -43,9 +43,6 @@ struct allowance {
     size_t amount;
 };
 
-void allowances_init(struct allowances *all);
-void allowances_close(struct allowances *all);
-
 void allowance_open(struct allowance *a, struct allowances *all, uint32_t uid,
                     enum allowance_kind kind);
 void allowance_close(struct allowance *a);

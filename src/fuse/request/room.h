@@ -42,8 +42,8 @@ struct request_room {
 
 static inline void request_room_init(struct request_room *room, uv_loop_t *loop)
 {
-    watchdog_init(&room->watchdog);
-    allowances_init(&room->allowances);
+    list_init(&room->watchdog.live);
+    map_init(&room->allowances.users);
     query_lanes_init(&room->query_lanes, loop);
     map_init(&room->senders);
 }

@@ -12,13 +12,6 @@ enum {
     STUCK_LEAST_MS = 10 * 1000, /* a short timeout does not make the disk faster */
 };
 
-void watchdog_init(struct watchdog *w)
-{
-    list_init(&w->live);
-    w->live_count = 0;
-    w->notify_since_us = 0;
-}
-
 void watchdog_add(struct watchdog *w, struct request *r)
 {
     list_push_back(&w->live, &r->in_watchdog);

@@ -27,8 +27,6 @@ struct watchdog {
     _Atomic uint64_t notify_since_us; /* 0: no invalidation is in progress */
 };
 
-void watchdog_init(struct watchdog *watchdog);
-
 void watchdog_add(struct watchdog *watchdog, struct request *r);
 void watchdog_remove(struct request *r);
 

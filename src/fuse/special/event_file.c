@@ -405,11 +405,6 @@ void event_file_init(struct events *events)
     events->wake.expired = on_wake;
 }
 
-void event_file_close(struct mount *m)
-{
-    event_ring_close(&m->special.events.ring);
-}
-
 /* ---- A restart in place ---- */
 
 void event_file_save(const struct handle *handle, struct handover *h)

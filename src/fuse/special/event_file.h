@@ -59,7 +59,6 @@ struct event_reader {
 };
 
 void event_file_init(struct events *events);
-void event_file_close(struct mount *m);
 
 void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi);
 void event_file_release(struct handle *handle);

@@ -32,11 +32,6 @@ void txn_admission_init(struct txn_admission *all)
     all->poll.expired = on_poll;
 }
 
-void txn_admission_close(struct txn_admission *all)
-{
-    admission_close(&all->accounts);
-}
-
 void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, uint64_t weight,
                        enum txn_kind kind, request_fn *then)
 {

@@ -38,7 +38,6 @@ struct txn_ticket {
 enum txn_kind { TXN_CHANGE, TXN_LARGE_CHANGE, TXN_QUERY };
 
 void txn_admission_init(struct txn_admission *all);
-void txn_admission_close(struct txn_admission *all);
 
 /* `then` runs once it is admitted, perhaps at once; or with r->wait_status < 0 at unmount. */
 void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, uint64_t weight,

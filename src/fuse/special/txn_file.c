@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/propose.h"
 #include "fuse/request/share.h"
 #include "fuse/special/special.h"
 #include "fuse/special/txn_commit.h"

@@ -2,6 +2,7 @@
 #include "http/consul/change_tree.h"
 
 #include "base/array.h"
+#include "base/number.h"
 
 /* Its name is the labels from the root down to it. Siblings differ in their first byte. */
 struct change_node {
@@ -14,12 +15,6 @@ struct change_node {
     bool entered; /* by a lookup */
     char label[];
 };
-
-static void raise_to(uint64_t *index, uint64_t least)
-{
-    if (*index < least)
-        *index = least;
-}
 
 static struct change_node *new_node(struct change_tree *tree, const char *label, size_t bytes)
 {

@@ -466,7 +466,7 @@ static void remove_around(struct draft *draft, const struct removal *removal,
             remove_unless_spared(draft, removal, note->path);
     for (size_t i = 0; i < tree->count && txn_fits(&draft->readout->script); i++) {
         const struct item *item = &tree->items[i];
-        if (scope_is_hidden(item->path))
+        if (consul_is_session_path(item->path))
             continue;
         if ((i == 0 || !remove_unless_spared(draft, removal, item->path)) && S_ISDIR(item->mode))
             require_tag(draft, item); /* a new name in it might have no line */
@@ -476,7 +476,8 @@ static void remove_around(struct draft *draft, const struct removal *removal,
 static bool is_sessions_directory(const char *path)
 {
     char parent[PATH_BYTES];
-    return scope_is_hidden(path) && !scope_is_hidden(cut(parent, path, scope_parent_bytes(path)));
+    return consul_is_session_path(path) &&
+           !consul_is_session_path(cut(parent, path, scope_parent_bytes(path)));
 }
 
 /* False: one transaction cannot delete the rest. */
@@ -484,7 +485,7 @@ static bool spare_sessions(struct removal *removal, const struct section *tree)
 {
     size_t names = 0;
     for (size_t i = 1; i < tree->count && removal->count < TXN_LINES; i++) {
-        names += !scope_is_hidden(tree->items[i].path);
+        names += !consul_is_session_path(tree->items[i].path);
         if (is_sessions_directory(tree->items[i].path))
             removal->spared[removal->count++] = tree->items[i].path;
     }

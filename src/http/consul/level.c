@@ -75,7 +75,7 @@ static char *search(int replica, const char *directory, struct array *stack)
             continue;
         if (entry->d_type == DT_REG && !swap_has_name(name))
             return memory_strdup(path);
-        if (entry->d_type == DT_DIR && !scope_is_hidden(path)) {
+        if (entry->d_type == DT_DIR && !consul_is_session_path(path)) {
             array_append(stack, "", 1);
             array_append(stack, path, strlen(path));
         }
@@ -121,7 +121,8 @@ static const char *end_of_name(const struct scope *scope, const char *path)
 
 static bool is_subdirectory(const struct scope *scope, const struct item *item)
 {
-    return S_ISDIR(item->mode) && !*end_of_name(scope, item->key) && !scope_is_hidden(item->key);
+    return S_ISDIR(item->mode) && !*end_of_name(scope, item->key) &&
+           !consul_is_session_path(item->key);
 }
 
 /* NULL if there are too many. */

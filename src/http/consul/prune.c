@@ -148,7 +148,7 @@ static bool read_names(int root, struct contents *contents, size_t which, size_t
         snprintf(path, sizeof(path), "%s/%s", contents->directories[which], entry->d_name);
         if (which == 0 && entry->d_type == DT_REG && strcmp(entry->d_name, VALUE_FILE) == 0)
             contents->has_value = true;
-        else if (entry->d_type == DT_DIR && contents->count < most && !scope_is_hidden(path))
+        else if (entry->d_type == DT_DIR && contents->count < most && !consul_is_session_path(path))
             contents->directories[contents->count++] = memory_strdup(path);
         else
             removable = false;

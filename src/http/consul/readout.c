@@ -217,7 +217,7 @@ const struct item *readout_find(const struct section *section, const char *path)
 static bool is_key_of(const struct item *item, const struct scope *scope)
 {
     return S_ISREG(item->mode) && *item->key && scope_contains(scope, item->key) &&
-           (scope->kind == SCOPE_KEY || !(item->is_swap || scope_is_hidden(item->path)));
+           (scope->kind == SCOPE_KEY || !(item->is_swap || consul_is_session_path(item->path)));
 }
 
 const struct item *readout_next_key(const struct section *section, const struct scope *scope,
@@ -252,7 +252,7 @@ struct reply readout_check(const struct section *section, const struct scope *sc
         return reply_line(403, "\"%s\" is no key, but a FIFO, socket or device", scope->key);
     for (size_t i = 0; i < (scope->kind == SCOPE_KEY ? 1 : section->count); i++)
         if (S_ISDIR(section->items[i].mode) && section->items[i].denied &&
-            !scope_is_hidden(section->items[i].path))
+            !consul_is_session_path(section->items[i].path))
             return deny(&section->items[i]);
     if (detail == READOUT_NAMES || detail == READOUT_PARENT)
         return (struct reply){0};

@@ -11,12 +11,6 @@ static bool begins_with(const char *text, const char *start)
     return strncmp(text, start, strlen(start)) == 0;
 }
 
-static const char *last_name(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    return slash ? slash + 1 : path;
-}
-
 /* No key may have that name. `in_part`: nor may a prefix match the file as if it were a key. */
 static bool has_name(const char *path, const char *reserved, bool in_part)
 {
@@ -40,11 +34,6 @@ const char *scope_sessions(void)
     return sessions;
 }
 
-bool scope_is_hidden(const char *path)
-{
-    return consul_is_session_path(path);
-}
-
 static const char *parse(struct scope *scope, const char *key, size_t bytes)
 {
     const char *why = key_from_path(key, bytes, scope->path);
@@ -62,7 +51,8 @@ static const char *parse(struct scope *scope, const char *key, size_t bytes)
         scope->path[scope_parent_bytes(scope->key)] = '\0';
     else if (is_folder)
         memcpy(mempcpy(scope->path, key, bytes), folder_file, sizeof(folder_file));
-    return scope_is_hidden(scope->key) ? "that directory is reserved: it holds the sessions" : NULL;
+    return consul_is_session_path(scope->key) ? "that directory is reserved: it holds the sessions"
+                                              : NULL;
 }
 
 /* The prefix `app` also matches `apple`, which a token for `app` must not reach. */
@@ -95,7 +85,7 @@ struct reply scope_init(struct scope *scope, const char *key, size_t bytes, bool
 
 const char *scope_name_prefix(const struct scope *scope)
 {
-    return last_name(scope->key);
+    return basename(scope->key);
 }
 
 bool scope_contains(const struct scope *scope, const char *key)
@@ -108,7 +98,7 @@ bool scope_contains(const struct scope *scope, const char *key)
 
 size_t scope_key_bytes(const char *path)
 {
-    const char *name = last_name(path);
+    const char *name = basename(path);
     if (strcmp(name, VALUE_FILE) == 0)
         return scope_parent_bytes(path);
     return strcmp(name, folder_file) == 0 ? (size_t)(name - path) : strlen(path);

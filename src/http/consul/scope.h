@@ -51,7 +51,4 @@ size_t scope_parent_bytes(const char *path);
 void scope_set_sessions(const char *path);
 const char *scope_sessions(void);
 
-/* Whether the path is in a sessions' directory, this server's or another's. */
-bool scope_is_hidden(const char *path);
-
 #endif

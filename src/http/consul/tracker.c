@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/number.h"
 #include "http/consul/batch.h"
 #include "http/consul/holders.h"
 #include "http/mount.h"
@@ -28,12 +29,6 @@ static struct {
 
 /* ---- What is known ---- */
 
-static void raise_to(uint64_t *index, uint64_t least)
-{
-    if (*index < least)
-        *index = least;
-}
-
 /*
  * Events in a directory are hidden once it is removed, and while its permissions deny listing it.
  * So both count as changes of all beneath it.
@@ -48,7 +43,7 @@ static enum change_kind kind_of_directory(const struct event *event)
 static void store_change(const struct event *event)
 {
     char name[KEY_BYTES + 1];
-    if (scope_is_hidden(event->path)) { /* it changes no key or prefix */
+    if (consul_is_session_path(event->path)) { /* it changes no key or prefix */
         holders_note_event(event->kind, event->path);
         if (scope_parent_bytes(event->path) == strlen(scope_sessions()))
             raise_to(&known.sessions, event->index);
@@ -71,7 +66,7 @@ struct change_marks tracker_marks(const struct scope *scope)
     pthread_mutex_lock(&lock);
     struct change_marks marks = {.changed = known.missed};
     change_tree_find(&known.tree, scope->key, scope->kind == SCOPE_PREFIX, &marks);
-    if (scope_is_hidden(scope->key)) {
+    if (consul_is_session_path(scope->key)) {
         raise_to(&marks.changed, known.sessions);
         raise_to(&marks.affected, known.sessions);
     }

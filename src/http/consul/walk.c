@@ -93,7 +93,7 @@ static enum entry take_entry(struct walk *walk, DIR *dir, const char *parent, co
     if (!entry || walk->error)
         return ENTRY_END;
     const char *name = entry->d_name;
-    if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || scope_is_hidden(name) ||
+    if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || consul_is_session_path(name) ||
         strncmp(name, start, strlen(start)) != 0)
         return ENTRY_OTHER;
     if (snprintf(path, sizeof(path), "%s%s%s", parent, *parent ? "/" : "", name) >= KEY_BYTES)

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/report.h"
 #include "base/thread.h"
 #include "feed/socket.h"
 #include "node/clients/clients_state.h"

@@ -9,7 +9,6 @@
  * is empty or behind does not know every valid key. So the alert of a failed handshake is *held*
  * until a barrier has passed. If none can, the member closes the connection as if it were down.
  */
-#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <unistd.h>

@@ -3,7 +3,6 @@
 #include "node/clients/server.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <sys/resource.h>
 #include <unistd.h>
 

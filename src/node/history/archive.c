@@ -12,7 +12,6 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/stretch.h"
-#include "disk/file.h"
 #include "node/history/value_files.h"
 #include "store/sqlite/vfs.h"
 #include "store/sqlite/wal.h"

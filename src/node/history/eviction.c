@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/number.h"
 #include "formats/editor_files.h"
 #include "node/history/aliases.h"
 #include "node/history/bulk.h"
@@ -44,11 +45,6 @@ static struct items collect(struct archive *a, sqlite3_stmt *s)
 static const struct item *item_at(const struct items *items, size_t i)
 {
     return (const struct item *)items->array.data + i;
-}
-
-static uint64_t min_of(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 /* ---- The steps. Each returns about how much it has freed ---- */

@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/escape.h"
+#include "base/number.h"
 #include "base/stretch.h"
 #include "node/history/traces.h"
 
@@ -229,11 +230,6 @@ void timeline_print(struct archive *a, const struct history_query *query, struct
 }
 
 /* ---- Moments ---- */
-
-static uint64_t max_of(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* All changes recorded after `index` are later than the moment. Only one of them rules a gap out.
  */

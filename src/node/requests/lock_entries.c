@@ -1,11 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/requests/lock_entries.h"
 
-static void raise_to(uint64_t *highest, uint64_t index)
-{
-    if (index > *highest)
-        *highest = index;
-}
+#include "base/number.h"
 
 static bool locks_range(const struct command *c)
 {

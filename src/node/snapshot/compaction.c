@@ -2,6 +2,7 @@
 #include "node/snapshot/compaction.h"
 
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/stretch.h"
 #include "disk/space.h"
 #include "raft/driver/member_details.h"
@@ -43,16 +44,6 @@ struct compaction {
     struct position positions[RAFT_MAX_MEMBERS]; /* in the order of the configuration */
 };
 
-static uint64_t min_of(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max_of(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 struct compaction *compaction_init(raft_id self, uint64_t entries, uint64_t disk_bytes)
 {
     struct compaction *c = memory_zalloc(sizeof(*c));
@@ -79,12 +70,6 @@ void compaction_applied(struct compaction *c, uint64_t index, uint64_t log_bytes
     }
 }
 
-/* The last index that is `entries` behind what is applied. */
-static uint64_t behind(uint64_t applied_index, uint64_t entries)
-{
-    return applied_index > entries ? applied_index - entries : 0;
-}
-
 /* What the leader must keep of a log that is small enough: up to here it may go. */
 static uint64_t members_allow(struct compaction *c, struct raft_driver *driver, uint64_t applied,
                               uint64_t now_us)
@@ -97,7 +82,7 @@ static uint64_t members_allow(struct compaction *c, struct raft_driver *driver, 
     uint64_t led_us = now_us - c->led_since_us;
     uint64_t there = raft_driver_least_match(driver, ANSWERS_US, led_us < ANSWERS_US);
     uint64_t gone = raft_driver_least_match(driver, RESTARTS_US, led_us < RESTARTS_US);
-    return min_of(there, max_of(gone, behind(applied, RESTARTS_SNAPSHOTS * c->kept_entries)));
+    return min_of(there, max_of(gone, excess_of(applied, RESTARTS_SNAPSHOTS * c->kept_entries)));
 }
 
 /* The least index reported by another follower that is behind and makes progress, or UINT64_MAX. */
@@ -170,7 +155,7 @@ static uint64_t last_old(struct compaction *c, uint64_t applied)
 {
     uint32_t marks = (uint32_t)min_of(c->share_bytes / 2 / MARK_BYTES, MARKS);
     uint64_t mark = c->marks[(c->next_mark + MARKS - marks) % MARKS];
-    return max_of(behind(applied, c->kept_entries), mark);
+    return max_of(excess_of(applied, c->kept_entries), mark);
 }
 
 uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/apply/tmpfile.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/bytes.h"
 #include "store/apply/apply.h"
 #include "store/apply/permit.h"
 #include "store/tables/dentry.h"
