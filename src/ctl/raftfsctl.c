@@ -41,7 +41,7 @@ static const char usage[] =
     "  undo PATH [--to WHEN | --last] [--dry-run] [--delete] [--skip-missing] [--exclude "
     "PATTERN]…\n"
     "                      put that value back; a directory needs --to, or --last for the\n"
-    "                      latest change in it, such as a sync\n"
+    "                      latest change in it, such as a sync or an rm -r\n"
     "  forget PATH [--dry-run]\n"
     "                      remove a path, such as a deleted secret, from every member's history\n"
     "  status              show the cluster's health and its nodes\n"

@@ -14,7 +14,12 @@ enum history_kind {
     HISTORY_FORGET,  /* no query: it is written to */
 };
 
-enum history_when { HISTORY_AT_INDEX, HISTORY_AT_TIME, HISTORY_PREVIOUS };
+enum history_when {
+    HISTORY_AT_INDEX,
+    HISTORY_AT_TIME,
+    HISTORY_PREVIOUS,
+    HISTORY_DIFFERENT, /* as HISTORY_PREVIOUS, but past saves that changed nothing */
+};
 
 struct history_query {
     enum history_kind kind;

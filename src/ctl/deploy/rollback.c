@@ -86,7 +86,10 @@ void rollback_print_undo(const struct ctl *ctl, const struct deploy *d, const ch
         print_mount(ctl);
     fputs(*path ? "/" : "", stderr);
     print_quoted(path);
-    fprintf(stderr, " --to %" PRIu64 "%s", index, deletes ? " --delete" : "");
+    if (index == ROLLBACK_LAST)
+        fputs(" --last", stderr);
+    else
+        fprintf(stderr, " --to %" PRIu64 "%s", index, deletes ? " --delete" : "");
     for (const char *const *pattern = d->excludes; pattern && *pattern; pattern++) {
         fputs(" --exclude=", stderr);
         print_quoted(*pattern);

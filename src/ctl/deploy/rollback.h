@@ -23,6 +23,8 @@ enum rollback_record { ROLLBACK_UNKNOWN, ROLLBACK_WHOLE, ROLLBACK_PARTIAL };
 /* After a run that has changed something: the command that takes it back, or why there is none. */
 void rollback_print(const struct ctl *ctl, const struct deploy *d, enum rollback_record record);
 
+#define ROLLBACK_LAST UINT64_MAX /* as an index: --last */
+
 /* Prints "COMMAND: to PURPOSE: raftfsctl undo ...", with the excludes of the running command. */
 void rollback_print_undo(const struct ctl *ctl, const struct deploy *d, const char *purpose,
                          const char *key, uint64_t index, bool deletes);

@@ -323,6 +323,8 @@ static int read_changes(const struct history_path *h, const char *name, struct p
 {
     struct array text = {0};
     int error = read_all(history_open_file(h, name, O_RDONLY), &text);
+    if (error == ENOENT && strcmp(name, "changes.different") == 0) /* a daemon before 0.7.0 */
+        error = read_all(history_open_file(h, "changes.previous", O_RDONLY), &text);
     past_own(past, text.data);
     if (error)
         return fail_read(h, error);
@@ -347,7 +349,7 @@ int past_read_previous(const struct history_path *h, struct past *past)
 
 int past_read(const struct history_path *h, struct past *past)
 {
-    char name[NAME_BYTES] = "changes.previous";
+    char name[NAME_BYTES] = "changes.different";
     struct moment moment;
     const char *to = h->ctl->to, *wrong = to ? moment_parse(to, clock_real_ns(), &moment) : NULL;
     *past = (struct past){0};

@@ -84,7 +84,7 @@ struct past {
     struct array owned; /* blocks */
 };
 
-/* As of --to, or else before its own last change. Without content. */
+/* As of --to, or else its last version that differs from the present one. Without content. */
 int past_read(const struct history_path *h, struct past *past);
 int past_read_previous(const struct history_path *h, struct past *past);
 int past_read_at(const struct history_path *h, uint64_t index, struct past *past);

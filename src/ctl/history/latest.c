@@ -3,7 +3,8 @@
  * latest.c - finds the latest change below a path in its log.
  *
  * A step is one index. The latest change is the newest step that changed more than swap files. If
- * that is of one file, it is the file's whole save, which may span several steps.
+ * that is of one file, it is the file's whole save, which may span several steps. If it only
+ * deletes, it is the whole run of such steps that one author made in quick succession.
  *
  * A rename is taken back with its source, or its content would vanish from the tree. The exception
  * is a temporary file, which a program creates and renames at once. That is a guess, so it errs
@@ -11,13 +12,15 @@
  *
  * Nothing in the log marks the batches of one sync. They are steps of one author in quick
  * succession that change no file twice, rename only staged files, and are too much for one
- * transaction. That is a guess too, so it only makes undo name the index before them.
+ * transaction. That is a guess too, so it only makes undo name the index before them. So
+ * does a burst: any steps of one author without a pause, as by chmod -R, rsync or git.
  */
 #include "ctl/history/latest.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
@@ -61,15 +64,24 @@ static void start_step(struct step *step, const struct history_path *h, struct h
                     consul_replaces_directory(step->source.path, line->path);
 }
 
+static bool is_soon_after(const struct step *later, const struct step *earlier, uint64_t ms)
+{
+    return later->time_ns < earlier->time_ns + stretched(ms) * 1000000;
+}
+
 static bool follows(const struct step *later, const struct step *earlier, uint64_t ms)
 {
-    return strcmp(later->author, earlier->author) == 0 &&
-           later->time_ns < earlier->time_ns + stretched(ms) * 1000000;
+    return strcmp(later->author, earlier->author) == 0 && is_soon_after(later, earlier, ms);
+}
+
+static bool is_of_one_path(const struct step *step)
+{
+    return step->lines == 1 || (step->lines == 2 && step->source.path[0]);
 }
 
 static bool is_of_one_file(const struct step *step)
 {
-    return step->is_file && (step->lines == 1 || (step->lines == 2 && step->source.path[0]));
+    return step->is_file && is_of_one_path(step);
 }
 
 static const char *name_of(const struct history_path *h)
@@ -164,7 +176,9 @@ static int read_before_save(const struct history_path *h, const struct step *las
 {
     const struct history_path *file = &last->file;
     struct past own;
-    int status = past_read_previous(file, &own);
+    /* In a directory, the unchanged last file of a copy must not go back to an older value. */
+    int status =
+        strcmp(file->path, h->path) == 0 ? past_read(file, &own) : past_read_previous(file, &own);
     struct rename_search search = {.of = file, .after = own.index};
     const struct history_path *source = &search.rename.source;
     bool replaces = status == CTL_DONE && own.entries->kind != PAST_ABSENT;
@@ -201,26 +215,63 @@ static int read_before_save(const struct history_path *h, const struct step *las
     return status;
 }
 
-/* ---- A series of deletions, as by rm -r ---- */
+/* ---- A run of deletions, as by rm -r ---- */
 
-struct series {
-    struct step oldest;
-    struct latest *latest;
+struct deletions {
+    struct step oldest; /* it may still turn out to do more than delete */
+    uint64_t steps;     /* the later ones, as for the rest */
+    uint64_t lines;
+    uint64_t before;
+    bool is_cut;
 };
+
+static bool is_unrecorded(const struct history_line *line)
+{
+    return strcmp(line->kind, "gap") == 0 || strcmp(line->kind, "dropped") == 0;
+}
+
+static void accept_deletion(struct deletions *run)
+{
+    if (run->oldest.lines == 0)
+        return;
+    run->steps++;
+    run->lines += run->oldest.lines;
+    run->before = run->oldest.index - 1;
+}
 
 static bool count_deletion(void *ctx, struct history_line *line)
 {
-    struct series *series = ctx;
+    struct deletions *run = ctx;
     struct step step;
-    if (line->index >= series->oldest.index)
+    if (line->index > run->oldest.index)
         return true;
-    start_step(&step, &series->oldest.file, line);
-    if (!step.deletes || !follows(&series->oldest, &step, AT_ONCE_MS))
-        return false;
-    series->oldest = step;
-    series->latest->deletions++;
-    series->latest->before_deletions = step.index - 1;
-    return true;
+    start_step(&step, &run->oldest.file, line);
+    if (step.index < run->oldest.index) {
+        run->is_cut = is_unrecorded(line) && is_soon_after(&run->oldest, &step, AT_ONCE_MS);
+        if (!step.deletes || !follows(&run->oldest, &step, AT_ONCE_MS))
+            return false;
+        accept_deletion(run);
+        run->oldest = step;
+    }
+    bool belongs = step.deletes || consul_is_moving(line->path) ||
+                   (line->other && consul_is_moving(line->other));
+    run->oldest.lines = belongs ? run->oldest.lines + 1 : 0;
+    return belongs;
+}
+
+static int extend_to_run(const struct history_path *h, const struct step *last,
+                         struct latest *latest, struct past *past)
+{
+    struct deletions run = {.oldest = *last};
+    run.oldest.lines = 0;
+    int status = history_read_log(h, FIRST_LINES, count_deletion, &run);
+    accept_deletion(&run);
+    latest->is_cut = run.is_cut;
+    if (status != CTL_DONE || run.steps < 2 || (latest->batches && run.lines > run.steps))
+        return status;
+    latest->batches = 0;
+    past_free(past);
+    return past_read_at(h, run.before, past);
 }
 
 /* ---- A series of batches, as by sync ---- */
@@ -248,21 +299,36 @@ struct batches {
     uint64_t before;
 };
 
+static const struct changed_file *find_file(struct map *files, const char *path)
+{
+    uint64_t hash = XXH3_64bits(path, strlen(path));
+    for (struct map_link *link = map_find(files, hash); link; link = map_next(link))
+        if (strcmp(map_entry(link, struct changed_file, link)->path, path) == 0)
+            return map_entry(link, struct changed_file, link);
+    return NULL;
+}
+
+static void free_files(struct map *files)
+{
+    map_for_each (link, files) {
+        map_remove(files, link);
+        memory_free(map_entry(link, struct changed_file, link));
+    }
+    map_close(files);
+}
+
 /* False: a later step has changed it. Under a quota, sync deletes a file before it stages it. */
-static bool add_file(struct batches *b, const char *path, const struct step *step)
+static bool add_file(struct map *files, const char *path, const struct step *step)
 {
     size_t bytes = strlen(path) + 1;
-    uint64_t hash = XXH3_64bits(path, bytes);
-    for (struct map_link *link = map_find(&b->files, hash); link; link = map_next(link)) {
-        const struct changed_file *file = map_entry(link, struct changed_file, link);
-        if (strcmp(file->path, path) == 0)
-            return file->index == step->index || (file->is_staged && step->deletes);
-    }
+    const struct changed_file *later = find_file(files, path);
+    if (later)
+        return later->index == step->index || (later->is_staged && step->deletes);
     struct changed_file *file = memory_zalloc(sizeof(*file) + bytes);
     file->index = step->index;
     file->is_staged = deploy_is_staging(step->source.path);
     memcpy(file->path, path, bytes);
-    map_insert(&b->files, hash, &file->link);
+    map_insert(files, XXH3_64bits(path, bytes - 1), &file->link);
     return true;
 }
 
@@ -285,8 +351,7 @@ static bool count_batch(void *ctx, struct history_line *line)
         return true;
     start_step(&step, &b->oldest.file, line);
     if (step.index < b->oldest.index) {
-        if (b->oldest.time_ns >= step.time_ns + stretched(b->pause_ms) * 1000000 ||
-            strcmp(line->kind, "gap") == 0)
+        if (!is_soon_after(&b->oldest, &step, b->pause_ms) || strcmp(line->kind, "gap") == 0)
             return false;
         if (strcmp(step.author, b->oldest.author) != 0)
             return true;
@@ -294,7 +359,7 @@ static bool count_batch(void *ctx, struct history_line *line)
         b->oldest = step;
     }
     bool renames = step.source.path[0] && !deploy_is_staging(step.source.path);
-    if (renames || (step.is_file && !add_file(b, line->path, &step))) {
+    if (renames || (step.is_file && !add_file(&b->files, line->path, &step))) {
         b->weight = 0;
         return false;
     }
@@ -315,11 +380,86 @@ static int find_batches(const struct history_path *h, const struct step *last, u
         latest->batches = b.count;
         latest->before_batches = b.before;
     }
-    map_for_each (link, &b.files) {
-        map_remove(&b.files, link);
-        memory_free(map_entry(link, struct changed_file, link));
+    free_files(&b.files);
+    return status;
+}
+
+/* ---- A burst, as by chmod -R ---- */
+
+struct burst {
+    struct step oldest;
+    struct step alike; /* the oldest up to which all lines are of one kind */
+    char kind[16];
+    bool is_mixed;
+    struct map others; /* the files that other authors have changed since */
+};
+
+static bool extend_burst(void *ctx, struct history_line *line)
+{
+    struct burst *b = ctx;
+    struct step step;
+    if (line->index > b->oldest.index)
+        return true;
+    start_step(&step, &b->oldest.file, line);
+    uint64_t pause_ms = step.deletes && b->oldest.deletes ? SAVE_MS : AT_ONCE_MS;
+    if (is_unrecorded(line) || !is_soon_after(&b->oldest, &step, pause_ms))
+        return false;
+    if (strcmp(step.author, b->oldest.author) != 0) {
+        add_file(&b->others, line->path, &step);
+        return true;
     }
-    map_close(&b.files);
+    if (find_file(&b->others, line->path))
+        return false;
+    if (!b->kind[0])
+        snprintf(b->kind, sizeof(b->kind), "%s", line->kind);
+    b->is_mixed |= strcmp(b->kind, line->kind) != 0;
+    b->oldest = step;
+    if (!b->is_mixed)
+        b->alike = step;
+    return true;
+}
+
+/* Temporary files, which existed neither then nor now, do not count. */
+static size_t count_changed(const struct history_path *h, const struct past *past)
+{
+    char full[2 * CTL_PATH_BYTES];
+    struct stat st;
+    size_t count = 0;
+    for (const struct past_entry *e = past->entries; e < past->entries + past->count; e++) {
+        const struct deploy_entry *v = &e->version;
+        snprintf(full, sizeof(full), "%s%s", h->ctl->mount, e->path);
+        if (e == past->entries) /* it is always listed */
+            count += lstat(full, &st) < 0 || st.st_mode != v->mode || st.st_uid != v->uid ||
+                     st.st_gid != v->gid;
+        else if (!editor_file_is_swap(e->path))
+            count += e->kind != PAST_ABSENT || lstat(full, &st) == 0;
+    }
+    return count;
+}
+
+/* If the burst has created the directory, only its last steps of one kind can be the mistake. */
+static int find_burst(const struct history_path *h, const struct step *last,
+                      const struct past *taken_back, struct latest *latest)
+{
+    struct burst b = {.oldest = *last, .alike = *last};
+    map_init(&b.others);
+    int status = history_read_log(h, FIRST_LINES, extend_burst, &b);
+    free_files(&b.others);
+    const struct step *starts[] = {&b.oldest, &b.alike};
+    uint64_t named = latest->batches ? latest->before_batches : taken_back->index;
+    for (size_t i = 0;
+         i < 2 && status == CTL_DONE && !latest->before_burst && starts[i]->index <= named; i++) {
+        struct past past;
+        status = past_read_at(h, starts[i]->index - 1, &past);
+        if (status == CTL_DONE && S_ISDIR(past.entries->version.mode) &&
+            count_changed(h, &past) > count_changed(h, taken_back)) {
+            latest->before_burst = past.index;
+            latest->burst_ms = last->time_ns > starts[i]->time_ns
+                                   ? (last->time_ns - starts[i]->time_ns) / 1000000
+                                   : 0;
+        }
+        past_free(&past);
+    }
     return status;
 }
 
@@ -353,27 +493,23 @@ int latest_read(const struct history_path *h, struct latest *latest, struct past
         note_source(latest, h, &step->source, false);
         status = past_read_at(h, step->index - 1, past);
     }
-    past->through = step->index; /* a later change was not meant */
     if (status == CTL_DONE && is_inner_rename(h, step) && past->index == step->index - 1 &&
         latest->source_is == SOURCE_RESTORED && latest->source[0])
         snprintf(latest->target, sizeof(latest->target), "%s", step->file.path);
     if (status == CTL_DONE)
         status = find_batches(h, step, past->index, latest);
-    if (status != CTL_DONE || !step->deletes)
-        return status;
-    latest->deletions = 1;
-    return history_read_log(h, FIRST_LINES, count_deletion, &(struct series){*step, latest});
+    if (status == CTL_DONE && step->deletes)
+        status = extend_to_run(h, step, latest, past);
+    past->through = step->index; /* a later change was not meant */
+    return status == CTL_DONE && is_of_one_path(step) ? find_burst(h, step, past, latest) : status;
 }
 
 int latest_confirm(const struct history_path *h, const struct latest *latest)
 {
-    if (latest->deletions > 1)
-        ctl_fail(CTL_DONE,
-                 "undo: --last takes back only the last of %" PRIu64 " deletions in a row; for "
-                 "all of them, give --to %" PRIu64,
-                 latest->deletions, latest->before_deletions);
-    if (latest->batches &&
-        (latest->deletions < 2 || latest->before_batches < latest->before_deletions))
+    if (latest->is_cut)
+        ctl_fail(CTL_DONE, "undo: this node's history lacks the changes just before these "
+                           "deletions; if more was deleted, use --to on another member");
+    if (latest->batches)
         ctl_fail(CTL_DONE,
                  "undo: --last takes back only the last of %" PRIu64
                  " steps in a row, which may be "

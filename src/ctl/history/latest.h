@@ -11,8 +11,9 @@ enum latest_source { SOURCE_RESTORED, SOURCE_TEMPORARY, SOURCE_OUTSIDE };
 struct latest {
     enum latest_source source_is; /* of a rename in the change */
     char source[CTL_PATH_BYTES];
-    uint64_t deletions; /* indexes in the series of deletions that the change ends */
-    uint64_t before_deletions;
+    bool is_cut;           /* it is a run of deletions, whose start the history may lack */
+    uint64_t before_burst; /* if it ends a burst that has changed further paths */
+    uint64_t burst_ms;
     uint64_t batches; /* indexes in the series that it ends, if that may be one sync or undo */
     uint64_t before_batches;
     char target[CTL_PATH_BYTES]; /* if the change is only a rename within the path, from `source` */

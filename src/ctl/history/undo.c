@@ -404,13 +404,35 @@ static int report_outcome(const struct undo *u)
                  u->left == 1 ? "" : "s");
     else if (u->deploy.change_count == 0 && !u->missing && is_absent)
         ctl_fail(CTL_DONE,
-                 "undo %s: nothing was restored: it did not exist at index %" PRIu64 " either. "
-                 "Check the name; if it was created later, give --to an index from raftfsctl log",
-                 history_shown(u->history.path), u->past.index);
+                 "undo %s: nothing was restored: it did not exist at index %" PRIu64 " either%s",
+                 history_shown(u->history.path), u->past.index,
+                 history_is_unrecorded(&u->history) ? ". Check the name" : "");
     else if (u->deploy.change_count == 0 && !u->missing)
-        ctl_fail(CTL_DONE, "undo %s: nothing to do: it is as it was at index %" PRIu64,
-                 history_shown(u->history.path), u->past.index);
+        ctl_fail(CTL_DONE, "undo %s: nothing to do: it is as it was at index %" PRIu64 "%s",
+                 history_shown(u->history.path), u->past.index,
+                 u->ctl->last ? ". To go further back, use --to, or undo FILE without --last" : "");
     return CTL_DONE;
+}
+
+/* Names another command if this one has probably not done what was meant. */
+static void suggest_command(const struct undo *u)
+{
+    const struct ctl *ctl = u->ctl;
+    char purpose[128];
+    bool is_too_early = u->past.entries->kind == PAST_ABSENT || u->past.gap_first == 1;
+    if (u->latest.before_burst) {
+        snprintf(purpose, sizeof(purpose),
+                 "take back the changes of the %" PRIu64
+                 " s before it too, which may be one command's",
+                 u->latest.burst_ms / 1000 + 1);
+        ctl_fail(CTL_DONE, "undo: --last covers only the last of several changes in a row");
+        rollback_print_undo(ctl, &u->deploy, purpose, u->history.path, u->latest.before_burst,
+                            true);
+    } else if (ctl->to && !ctl->delete_extra && is_too_early && u->deploy.change_count == 0 &&
+               !history_is_unrecorded(&u->history)) {
+        rollback_print_undo(ctl, &u->deploy, "take back its latest change", u->history.path,
+                            ROLLBACK_LAST, false);
+    }
 }
 
 /* ---- Renaming back ---- */
@@ -510,7 +532,6 @@ static int restore(struct undo *u)
     d->entry_count = u->entries.bytes / sizeof(*d->entries);
     d->replaces_directories = u->ctl->delete_extra || u->ctl->last;
     d->keeps_modes = true; /* of directories that have not changed, with their ACLs */
-    d->excludes = u->ctl->excludes;
     d->applied = print_changes;
     d->stops = rollback_stops;
     d->ctx = u;
@@ -551,6 +572,7 @@ int ctl_undo(const struct ctl *ctl)
     static struct undo undo;
     struct undo *u = &undo;
     *u = (struct undo){.ctl = ctl, .root = u->history.path, .deploy.mount_fd = -1};
+    u->deploy.excludes = ctl->excludes;
     if (!ctl->dry_run)
         streams_survive_failure(); /* `| head` must not leave half a rollback */
     int status = history_open(&u->history, ctl, "undo", ctl->args[0]);
@@ -559,11 +581,13 @@ int ctl_undo(const struct ctl *ctl)
     if (status == CTL_DONE)
         status = ctl->last ? latest_read(&u->history, &u->latest, &u->past)
                            : past_read(&u->history, &u->past);
-    bool renames = status == CTL_DONE && can_rename(u) && lacks_copy(u);
-    if (status == CTL_DONE && !renames)
-        status = want_all(u);
-    if (status == CTL_DONE)
-        status = renames ? rename_back(u) : restore(u);
+    if (status == CTL_DONE) {
+        bool renames = can_rename(u) && lacks_copy(u);
+        status = renames ? rename_back(u) : want_all(u);
+        if (status == CTL_DONE && !renames)
+            status = restore(u);
+        suggest_command(u);
+    }
     if (u->deploy.mount_fd >= 0)
         close(u->deploy.mount_fd);
     deploy_free(&u->deploy);

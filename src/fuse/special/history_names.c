@@ -30,10 +30,11 @@ static bool take_number(const char **text, uint64_t *number)
 
 static bool take_when(const char **text, struct history_query *query)
 {
-    query->when = skip(text, "previous") ? HISTORY_PREVIOUS
-                  : skip(text, "ns")     ? HISTORY_AT_TIME
-                                         : HISTORY_AT_INDEX;
-    return query->when == HISTORY_PREVIOUS ||
+    query->when = skip(text, "previous")    ? HISTORY_PREVIOUS
+                  : skip(text, "different") ? HISTORY_DIFFERENT
+                  : skip(text, "ns")        ? HISTORY_AT_TIME
+                                            : HISTORY_AT_INDEX;
+    return query->when == HISTORY_PREVIOUS || query->when == HISTORY_DIFFERENT ||
            take_number(text, query->when == HISTORY_AT_TIME ? &query->time_ns : &query->index);
 }
 

@@ -334,6 +334,57 @@ static bool is_same_version(const struct record_version *a, const struct record_
            a->uid == b->uid && a->gid == b->gid && a->xattr_bytes == b->xattr_bytes;
 }
 
+static int read_content(const struct past_source *source, uint64_t run, uint64_t ino,
+                        uint64_t revision, struct array *out);
+
+struct comparison {
+    struct past *past;
+    struct array present; /* its content, once that is needed */
+    uint64_t run;
+    struct array records; /* of that run */
+};
+
+/* Content that was not kept equals only itself. */
+static bool had_present_content(struct comparison *c, const struct record *r)
+{
+    const struct past_source *source = c->past->source;
+    const struct record_version *old = &r->head.before, *now = &c->past->now.version;
+    struct array value = {0};
+    if (now->size_bytes == 0 || (old->ino == now->ino && old->revision == now->revision))
+        return true;
+    if (!c->present.bytes && read_content(source, 0, now->ino, now->revision, &c->present) != 0)
+        return false;
+    array_append(&value, r->before.data, old->data_bytes);
+    bool is_same = (record_has_data(old) ||
+                    read_content(source, c->run, old->ino, old->revision, &value) == 0) &&
+                   value.bytes == c->present.bytes &&
+                   memcmp(value.data, c->present.data, value.bytes) == 0;
+    array_free(&value);
+    return is_same;
+}
+
+static bool repeats_present(void *ctx, uint64_t run, uint64_t seq)
+{
+    struct comparison *c = ctx;
+    const struct past *p = c->past;
+    struct record r;
+    if (!p->archive->db || (run != c->run && !archive_get(p->archive, run, &c->records)))
+        return false;
+    c->run = run;
+    const struct record_version *old = &r.head.before, *now = &p->now.version;
+    for (struct bytes_reader in = bytes_reader(c->records.data, c->records.bytes);
+         record_next(&in, &r);)
+        if (r.head.seq == seq)
+            return old->mode == now->mode && old->uid == now->uid && old->gid == now->gid &&
+                   old->size_bytes == now->size_bytes && !old->lacks_xattrs &&
+                   old->xattr_bytes == now->xattr_bytes &&
+                   (!now->xattr_bytes ||
+                    memcmp(r.before.xattrs, p->tree.xattrs.data + p->now.xattrs,
+                           now->xattr_bytes) == 0) &&
+                   had_present_content(c, &r);
+    return false;
+}
+
 /* Sets p->index. A gap after the last recorded change may hide a later one. */
 static void find_previous(struct past *p)
 {
@@ -343,6 +394,18 @@ static void find_previous(struct past *p)
     p->is_lacking = last.first == 0 || hidden;
     p->index = last.first ? last.first - 1 : 0;
     p->gap = last.later_gap;
+    if (p->query->when != HISTORY_DIFFERENT || p->is_lacking || !p->now.version.mode)
+        return;
+    struct comparison c = {.past = p};
+    uint64_t index =
+        timeline_skip_repeats(p->archive, p->query->path, last.index, repeats_present, &c);
+    if (index < p->index && p->archive->db) {
+        p->gap = archive_gap_after(p->archive, index);
+        p->is_lacking = p->gap.first && p->gap.first <= p->index;
+        p->index = index;
+    }
+    array_free(&c.present);
+    array_free(&c.records);
 }
 
 static void settle_gap(struct past *p)
@@ -369,11 +432,13 @@ static int reconstruct(struct past *p)
     if (!p->archive->db)
         return -EIO;
     uint64_t through = p->archive->through;
-    if (query->when == HISTORY_PREVIOUS)
+    if (query->when == HISTORY_PREVIOUS || query->when == HISTORY_DIFFERENT)
         find_previous(p);
     else
         p->index = query->when == HISTORY_AT_TIME ? timeline_index_at(p->archive, query->time_ns)
                                                   : query->index;
+    if (!p->archive->db)
+        return -EIO;
     if (p->index > through)
         return -ERANGE;
     if (p->is_lacking) {

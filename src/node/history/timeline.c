@@ -395,7 +395,6 @@ struct last_change timeline_last_change(struct archive *a, const char *path)
 {
     struct lines lines = {.archive = a, .wanted = SAVE_LINES, .newest = INT64_MAX};
     struct last_change last = {0};
-    uint64_t index = 0;
     collect(&lines, path, SCOPE_PATH);
     if (lines.count) {
         const struct line *newest = line_at(&lines, 0),
@@ -403,11 +402,46 @@ struct last_change timeline_last_change(struct archive *a, const char *path)
         last.first = start->head.first ? start->head.first : start->head.index;
         last.is_own = !newest->is_above;
         last.after = newest->head.after;
-        index = newest->head.index;
+        last.index = newest->head.index;
     }
-    last.later_gap = archive_gap_after(a, index);
+    last.later_gap = archive_gap_after(a, last.index);
     free_lines(&lines);
     return last;
+}
+
+/* Removes the lines of the last change from a view of them. NULL: it hides other versions. */
+static const struct line *take_change(struct lines *rest, uint64_t *before)
+{
+    size_t start = find_start(rest);
+    const struct record_head *h = head_at(rest, start);
+    *before = (h->first && h->kind != RECORD_GAP ? h->first : h->index) - 1;
+    while (start + 1 < rest->count && head_at(rest, start + 1)->index > *before)
+        start++; /* of the same transaction */
+    const struct line *line = line_at(rest, start);
+    bool is_merged = h->kind == RECORD_IN_PLACE && (h->flags & RECORD_TORN);
+    rest->array.data += (start + 1) * sizeof(*line);
+    rest->count -= start + 1;
+    return line->is_above || line->head.kind >= RECORD_FORGET || is_merged ? NULL : line;
+}
+
+uint64_t timeline_skip_repeats(struct archive *a, const char *path, uint64_t newest,
+                               timeline_repeats_fn *repeats, void *ctx)
+{
+    bool goes_on = true;
+    /* Each page reads the newer ones again, so they grow. */
+    for (uint64_t wanted = 2ULL * SAVE_LINES; goes_on && a->db; wanted *= 2) {
+        struct lines lines = {.archive = a, .wanted = wanted, .newest = newest};
+        add_gaps(&lines);
+        collect(&lines, path, SCOPE_PATH);
+        bool is_full = lines.count >= wanted;
+        for (struct lines rest = lines; goes_on && rest.count > (is_full ? SAVE_LINES : 0);) {
+            const struct line *start = take_change(&rest, &newest);
+            goes_on = start && repeats(ctx, start->run, start->head.seq);
+        }
+        goes_on = goes_on && is_full;
+        free_lines(&lines);
+    }
+    return newest;
 }
 
 uint64_t timeline_find_before(struct archive *a, const char *path, uint64_t index, uint64_t *seq)

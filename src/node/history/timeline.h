@@ -25,11 +25,22 @@ uint64_t timeline_index_at(struct archive *a, uint64_t time_ns);
  */
 struct last_change {
     uint64_t first;              /* its first index; 0: none is recorded */
+    uint64_t index;              /* and its last */
     bool is_own;                 /* not a rename above the path */
     struct record_version after; /* if it is */
     struct gap later_gap;
 };
 struct last_change timeline_last_change(struct archive *a, const char *path);
+
+/* Whether the record `seq` of that run has replaced a version that equals the present one. */
+typedef bool timeline_repeats_fn(void *ctx, uint64_t run, uint64_t seq);
+
+/*
+ * The index before the last change up to `newest` that is not known to repeat the present version.
+ * A gap counts as such a change, of its last index.
+ */
+uint64_t timeline_skip_repeats(struct archive *a, const char *path, uint64_t newest,
+                               timeline_repeats_fn *repeats, void *ctx);
 
 /*
  * The run with the record that has left the path as it was at `index`, and that record's seq. 0: a

@@ -559,8 +559,6 @@ SCRIPTS = {
         "Undo": IN_MOUNT + """
             await "feature_level: [3-9]"
             mkdir app && echo port=5432 >app/config
-            then=$(date +@%s.%N)
-            raftfsctl() { command raftfsctl "${@/#5m/$then}"; }
             BLOCK 0
             grep -x port=5432 app/config
             """,

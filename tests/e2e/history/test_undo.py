@@ -89,11 +89,10 @@ def test_a_moment_before_the_deleted_directory_was_created(pair):
     a, b = pair
     too_early = index(a)
     shell(a, "mkdir young; echo 1 >young/f")
-    then = index(a)
     shell(a, "rm -r young")
     r = ctl(b, "undo", "young", "--to", too_early)
     assert r.stdout == "" and "nothing was restored: it did not exist" in r.stderr
-    ctl(b, "undo", "young", "--to", then)
+    ctl(b, *r.stderr.split(": raftfsctl ")[1].split())
     assert a.read("young/f") == "1\n"
 
 

@@ -63,15 +63,39 @@ def test_it_asks_before_removing_what_was_moved_in(pair, name, moved):
     assert describe(a.path(name)) == before
 
 
-def test_it_names_the_index_before_a_series_of_deletions(pair):
+def test_it_takes_back_a_run_of_deletions(pair):
     a, b = pair
-    shell(a, "mkdir -p series/d; echo 1 >series/f; echo 2 >series/d/g")
+    shell(a, "mkdir -p series/d; echo 1 >series/f; echo 2 >series/d/g; touch series/old")
+    shell(b, "rm series/old")
     before = describe(a.path("series"))
     shell(a, "rm -r series")
-    advice = re.search(r"4 deletions.* --to (\d+)", ctl(b, "undo", "series", "--last").stderr)
-    assert advice
-    ctl(b, "undo", "series", "--to", advice[1])
-    assert describe(a.path("series")) == before
+    assert ctl(b, "undo", "series", "--last").stderr == "" and describe(a.path("series")) == before
+    ctl(b, "undo", "series", "--last")
+    assert describe(a.path("series")) is None
+
+
+@pytest.mark.long
+def test_a_run_of_deletions_ends_at_a_transaction_that_does_more(pair):
+    a, b = pair
+    shell(b, "mkdir mixed; cd mixed; touch 1 2 3 f")
+    commit(a.mount, "put mixed/f new", "delete mixed/1")
+    before = describe(a.path("mixed"))
+    shell(a, "rm mixed/2 mixed/3")
+    ctl(b, "undo", "mixed", "--last")
+    assert describe(a.path("mixed")) == before
+
+
+@pytest.mark.long
+def test_it_names_the_index_before_deletions_that_another_writer_interrupts(pair):
+    a, b = pair
+    shell(b, "mkdir busy; touch busy/1 busy/2")
+    shell(a, "rm busy/1")
+    b.write("busy/beat", "1")
+    shell(a, "rm busy/2")
+    r = ctl(b, "undo", "busy", "--last")
+    assert r.stdout == "create /busy/2\n"
+    ctl(b, "undo", "busy", "--to", re.findall(r"--to (\d+)", r.stderr)[0])
+    assert sorted(os.listdir(a.path("busy"))) == ["1", "2", "beat"]
 
 
 @pytest.mark.each_parameter

@@ -2,7 +2,6 @@
 """Keys that are also prefixes, and the directories that PUT makes."""
 import concurrent.futures
 import os
-import re
 from typing import Any
 
 import pytest
@@ -34,14 +33,13 @@ def test_a_key_may_be_a_prefix(node: Node, server: Any) -> None:
     assert os.listdir(node.mount) == ["tf"] and node.read("tf") == "above"
 
 
-def test_undo_last_names_the_index_before_the_last_key_of_a_prefix(node: Node, server: Any) -> None:
+def test_undo_last_restores_the_last_key_of_a_prefix(node: Node, server: Any) -> None:
     assert server.put("app/db", b"above").json and server.put("app/db/port", b"5432").json
     assert server.delete("app/db/port").json and node.read("app/db") == "above"
     for path in "app/db", "app":
-        said = histories.ctl(node, "undo", node.path(path), "--last", "--dry-run").stderr
-        advice = re.search(r"2 deletions.* --to (\d+)", said)
-        assert advice and ".#moving" not in said
-    histories.ctl(node, "undo", node.path("app"), "--to", advice[1])
+        r = histories.ctl(node, "undo", node.path(path), "--last", "--dry-run")
+        assert "create /app/db/port" in r.stdout and ".#moving" not in r.stdout + r.stderr
+    histories.ctl(node, "undo", node.path("app"), "--last")
     assert server.get("?recurse").values == {"app/db": b"above", "app/db/port": b"5432"}
 
 

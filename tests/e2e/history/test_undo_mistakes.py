@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: MIT
+"""After an everyday mistake, the guide's first command restores all, or names the one that does."""
+import os
+import re
+import shlex
+
+import pytest
+
+from histories import ctl, describe, shell
+from transactions import commit
+
+pytestmark = pytest.mark.long
+
+APP = """mkdir db; echo port=5432 >conf; echo port=1 >draft; echo port=2 >db/conf; echo secret >db/key
+chmod 600 db/key; ln -s db current"""
+REPOSITORY = """git init -q --template=; git add .; git -c user.name=t -c user.email=t@localhost commit -qm t
+echo edited | tee conf >db/conf"""
+
+# The mistake, the file to undo (or else the directory), and whether undo names a second command.
+MISTAKES = {
+    "mv over a file": ("mv draft conf", "conf", False),
+    "redirection": ("sort conf >conf", "conf", False),
+    "ln -sfn": ("ln -sfn nowhere current", "current", False),
+    "rm *": ("rm -rf *", "", False),
+    "find -delete": ("find . -name conf -delete", "", False),
+    "chmod -R": ("chmod -R 777 .", "", True),
+    "chown -R": ("chown -R 7:7 .", "", True),
+    "sed -i": ("sed -i s/port/prot/ conf draft db/conf", "", True),
+    "mv into a directory": ("mv conf draft db", "", True),
+    "rsync --delete": ("rsync -a --delete $WRONG/ .", "", True),
+    "tar -x": ("tar -C $WRONG -c . | tar -x", "", True),
+    "git checkout": ("git checkout -q .", "", True),
+}
+
+
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_a_mistake_is_taken_back(pair, top, mistake):
+    a, b = pair
+    command, file, needs_second = MISTAKES[mistake]
+    name = os.path.basename(top)
+    path = a.path(f"{name}/{file}" if file else name)
+    shell(b, f"mkdir -p {top}/wrong/docs; cd {top}/wrong; echo other | tee conf notes >docs/a")
+    shell(b, f"mkdir {name}; cd {name}; {APP}; {REPOSITORY if 'git' in command else ':'}")
+    before = describe(path)
+    shell(a, f"cd {name}; WRONG={top}/wrong; {command}")
+    assert describe(path) != before
+    said = ctl(a, "undo", path, *([] if file else ["--last"])).stderr
+    named = re.findall(r": raftfsctl (undo .*)", said)
+    assert len(named) == needs_second, said
+    if named:
+        ctl(a, *shlex.split(named[0]))
+    assert describe(path) == before
+
+
+@pytest.mark.parametrize("times, save", [
+    (400, "echo evil >f"),
+    (3, "seq 2000 >f"),
+    (2, ": >f"),
+    (2, "sed -i s/good/evil/ f"),
+    (2, "echo evil | install -m 600 /dev/stdin f"),
+    (2, "ln -sf nowhere f"),
+    (2, "echo good >f; chmod 600 f"),
+    (2, "echo good >f; chown 7 f"),
+    (2, "echo good >f; setfattr -n user.a -v 2 f"),
+])
+def test_a_repeated_save_is_taken_back(pair, top, times, save):
+    a, b = pair
+    name = os.path.basename(top)
+    path = b.path(f"{name}/f")
+    shell(b, f"mkdir {name}; echo old >{path}; echo good >{path}; setfattr -n user.a -v 1 {path}")
+    good = describe(path)
+    shell(a, f"cd {name}; for i in $(seq {times}); do {save}; done")
+    bad = describe(path)
+    assert b.read(f".raft/history/{name}/f/@previous") == os.fsdecode(bad[-1])
+    assert ctl(b, "diff", path).stdout
+    for expected in good, bad:
+        ctl(b, "undo", path)
+        assert describe(path) == expected
+
+
+def test_a_repeated_transaction_is_taken_back(pair):
+    a, b = pair
+    a.write("twice", "good")
+    for _ in range(2):
+        commit(a.mount, "delete twice", "put twice evil")
+    assert "undo FILE" in ctl(b, "undo", "/", "--last").stderr
+    ctl(b, "undo", "twice")
+    assert a.read("twice") == "good"
+
+
+def test_repeats_lead_past_no_version_that_was_not_kept(pair):
+    a, b = pair
+    shell(a, "echo good >unkept; truncate -s 2M unkept; echo evil >unkept; echo evil >unkept")
+    assert "not kept" in ctl(b, "undo", "unkept", status=1).stderr
+    ctl(a, "forget", "unkept")
+    shell(a, "echo evil >unkept")
+    assert "not in this node's history" in ctl(a, "undo", "unkept", status=1).stderr
+    assert a.read("unkept") == "evil\n"
+
+
+def test_repeats_lead_past_no_gap(cluster):
+    node = cluster.add()
+    node.start()
+    node.wait_level()
+    shell(node, "echo good >f; echo evil >f; touch 0; for i in $(seq 70); do ln 0 $i; done")
+    shell(node, "echo gap >0; echo evil >f")  # a change of so many links is not recorded
+    assert "has a gap" in ctl(node, "undo", "f", status=1).stderr
+    assert node.read("f") == "evil\n"
