@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/capability.h>
-#include <linux/fs.h>
 #include <linux/kcmp.h>
 #include <linux/openat2.h>
 #include <mntent.h>
@@ -23,6 +22,9 @@
 #include "host/degraded.h"
 #include "host/mount_calls.h"
 #include "host/privileges.h"
+
+/* After <sys/mount.h>: before glibc 2.36, the kernel's MS_* macros break its enums. */
+#include <linux/fs.h>
 
 /* ---- The data disk ---- */
 
