@@ -33,7 +33,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Cluster {{ $labels.cluster }} has no quorum, so nothing can be written
+          summary: Cluster {{ $labels.cluster }} has no quorum, so reads and writes fail
 
       - alert: RaftfsMemberDown
         expr: >

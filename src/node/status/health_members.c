@@ -174,7 +174,7 @@ bool health_no_quorum(const struct health_facts *f, struct text *t)
     health_add_time(t, f->no_leader_ms);
     text_add(t, ": ");
     health_add_confined(f, t);
-    text_add(t, "nothing can be written. ");
+    text_add(t, "linearizable reads fail, and nothing can be written. ");
     if (add_members(t, f->raft, has_lost_data))
         add_lost_data_remedy(f, t);
     else if (f->log_error.name) /* so it cannot vote */

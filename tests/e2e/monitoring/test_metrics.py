@@ -147,7 +147,7 @@ def test_alerts(top):
     down = {"exp_labels": {"severity": "warning", "cluster": "c", "member": "node1"},
             "exp_annotations": {"summary": "node1 cannot be reached by the leader"}}
     lost = {"exp_labels": {"severity": "critical", "cluster": "c"}, "exp_annotations": {
-        "summary": "Cluster c has no quorum, so nothing can be written"}}
+        "summary": "Cluster c has no quorum, so reads and writes fail"}}
     slow = {"exp_labels": {"severity": "critical", "cluster": "c", "node": "node3", "instance": "i"},
             "exp_annotations": {"summary": "Requests on node3 only time out: the health line of its .status "
                                            "says what is slow"}}

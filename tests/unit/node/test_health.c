@@ -77,7 +77,7 @@ static void the_most_urgent_fault_is_reported(void **state)
     expect("has evicted large files");
     raft.quorum = false;
     facts.no_leader_ms = 7000;
-    expect("no quorum for 7 s");
+    expect("no quorum for 7 s: linearizable reads fail");
     expect("node3 at h:3 cannot be reached: start the stopped members");
     facts.claimed_at = "h:9";
     expect("-join h:9");
