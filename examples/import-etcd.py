@@ -7,6 +7,9 @@
 The key /config/db/port becomes the file config/db/port, with the mode that the umask gives. All keys
 are of one revision of etcd; leases are not copied. OPTIONs go to `raftfsctl sync`, so a second run
 changes only what differs. If a key cannot be a file, it is named and nothing is changed.
+
+As in raftfs-http's Consul API, the key db beside db/port becomes db/.#value, and a value of the key
+db/ becomes db/.#folder.
 """
 import base64
 import json
@@ -29,15 +32,18 @@ def read_keys(prefix: str) -> dict[bytes, bytes]:
 def write_key(top: bytes, key: bytes, value: bytes) -> str | None:
     """Returns why it cannot be a file. An empty value whose key ends with a slash is a directory."""
     *directories, name = key.split(b"/")
-    if {b"", b".", b".."} & {*directories} or name in (b".", b"..") or b"\0" in key or (value and not name):
+    if {b"", b".", b".."} & {*directories} or name in (b".", b"..") or b"\0" in key:
         return "it is no path"
+    if {b".#value", b".#folder", b".#sessions"} & {*directories, name}:
+        return "its name is reserved"
+    path = os.path.join(top, key)
     try:
         os.makedirs(os.path.join(top, *directories), exist_ok=True)
-        if name:
-            with open(os.path.join(top, key), "xb") as f:
+        if os.path.isdir(path):
+            path = os.path.join(path, b".#value" if name else b".#folder")
+        if name or value:
+            with open(path, "xb") as f:
                 f.write(value)
-    except (FileExistsError, NotADirectoryError):
-        return "another key is the start of its path"
     except OSError as e:
         return e.strerror
     return None
@@ -50,8 +56,9 @@ def main(mount: str, prefix: str, dest: str, *options: str) -> int:
         sys.exit(f"import-etcd.py: etcd has no key below {prefix!r}; nothing was changed")
     with tempfile.TemporaryDirectory() as private:
         top = os.fsencode(f"{private}/tree")
+        # In reverse order, a key comes after those below it.
         refused = [f"import-etcd.py: {prefix + os.fsdecode(key)!r}: {why}"
-                   for key in sorted(keys) if (why := write_key(top, key, keys[key]))]
+                   for key in sorted(keys, reverse=True) if (why := write_key(top, key, keys[key]))]
         if refused:
             sys.exit("\n".join([*refused, "import-etcd.py: nothing was changed"]))
         return subprocess.run(["raftfsctl", "-m", mount, "sync", *options, "--", top, dest]).returncode

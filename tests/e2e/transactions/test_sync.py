@@ -351,10 +351,15 @@ def test_importing_from_etcd(one, top):
                     {"a b": (0o100644, bytes(range(256))), "db": (0o40755, {"port": (0o100644, b"5432")})})
         assert tree(one.path("config")) == imported and run_import("/app/", 0).stdout == ""
         assert "no key below" in run_import("/typo", 1).stderr
-        for key in "/app/db", "/app/../x":
+        for key in "/app/db", "/app/db/":
+            until_done(lambda key=key: put(key, key.encode()))
+        run_import("/app", 0)
+        imported[1]["db"][1].update({".#value": (0o100644, b"/app/db"), ".#folder": (0o100644, b"/app/db/")})
+        assert tree(one.path("config")) == imported
+        for key in "/app/db/.#value", "/app/../x":
             until_done(lambda key=key: put(key, b"v"))
         errors = run_import("/app", 1).stderr
-        assert "'/app/db/port': another key" in errors and "'/app/../x': it is no path" in errors
+        assert "'/app/db/.#value': its name is reserved" in errors and "'/app/../x': it is no path" in errors
         assert tree(one.path("config")) == imported
     finally:
         etcd.kill()
