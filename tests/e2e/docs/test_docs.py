@@ -4,15 +4,17 @@
 SCRIPTS has a script for each section that has commands, with what a reader would have done before:
 BLOCK 0 is the section's first block, and so on. A section that is in no table fails the test.
 """
+import contextlib
 import glob
 import os
 import re
 import shutil
+import subprocess
 import textwrap
 
 import pytest
 
-from commands import SOURCE
+from commands import CTL, SOURCE
 from machine import run_on_machine
 from prometheus import promtool
 
@@ -304,6 +306,7 @@ SCRIPTS = {
         "Changing the cluster key": THREE_UNITS + RELOADS + """
             BLOCK 0
             new=$(cat /etc/raftfs/key.new)
+            truncate -s -1 /etc/raftfs/key /etc/raftfs/key.new # no last newline
             BLOCK 1
             reload_others
             BLOCK 2
@@ -878,10 +881,61 @@ def test_every_command(page, title):
     for k, block in enumerate(sections(page)[title]):
         assert f"BLOCK {k}\n" in f"{script}\n"
         script = script.replace(f"BLOCK {k}", textwrap.dedent(block).strip())
+    script = re.sub(r"\$\{EDITOR:-vi\} (\S+) +# add (.*) to OPTIONS=", r"sed -i 's|^OPTIONS=|&\2 |' \1",
+                    script)
     copied = [f"{SOURCE}/.gitignore"]
     if "/run/nginx" in script:
         copied.append(shutil.which("nginx") or pytest.skip("no nginx: tests/run.sh fetches it"))
     run_on_machine(script, copied=copied)
+
+
+# What must hold after two nodes have followed a recipe. Each has files and values of its own: 0 or 1.
+# $FIRST is the node on which the first block has succeeded, and $LAST likewise.
+ON_TWO_NODES = {
+    "Reading and writing keys": "rmdir app/db",
+    "Permissions": "getfacl web | grep -x user:www-data:r-x",
+    "Compare-and-set": 'grep -x "600$FIRST" app/config; grep -x "600[01]" port; grep -x "$LAST" owner',
+    "Changing several files at once": 'cmp proxy/*.pem; test "$FIRST $(ls -A proxy | wc -l)" = "01 2"',
+    "Deploying a directory": "cmp app/conf/cert.pem app/conf/key.pem",
+    "Files that expire": "grep -x value key; getfattr -n user.raftfs.ttl key",
+    "Service discovery": "getfattr -n user.raftfs.lease services/web/0 services/web/1",
+}
+# These write only outside the mount.
+OF_ONE_MACHINE = ["Running a cron job on one node", "Reloading a service when a file changes"]
+
+
+def run_in_step(shells, nodes, block):
+    """Each command runs in all shells at once. Returns the numbers of those in which the last succeeded."""
+    for command in re.findall(r".*<<EOF\n(?:.*\n)*?EOF\n|(?:.*\|\n)*.*\n", textwrap.dedent(block)):
+        for k, (shell, node) in enumerate(zip(shells, nodes)):
+            own = command.replace("5433", f"600{k}").replace("/mnt/raft", node.mount)
+            print(f"{{ {own} }} >&2 </dev/null; echo $?", file=shell.stdin, flush=True)
+        statuses = [int(shell.stdout.readline()) for shell in shells]
+        assert 0 in statuses, command
+    return "".join(str(k) for k, status in enumerate(statuses) if status == 0)
+
+
+@pytest.mark.long
+def test_the_recipes_on_two_nodes_at_once(cluster, top):
+    recipes = sections("docs/recipes.md")
+    assert sorted(recipes) == sorted([*ON_TWO_NODES, *OF_ONE_MACHINE])
+    cluster.start(2, ["-o", "allow_other"])
+    nodes = cluster.nodes
+    assert nodes[0].shell("mkdir app proxy web && echo 5432 >app/config").returncode == 0
+    with contextlib.ExitStack() as stack:
+        shells = []
+        for k, node in enumerate(nodes):
+            node.wait_level()
+            shells.append(stack.enter_context(subprocess.Popen(
+                ["bash"], cwd=node.mount, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+                env={**os.environ, "HOME": f"{top}/home{k}", "K": str(k),
+                     "PATH": f"{os.path.dirname(CTL)}:{os.environ['PATH']}:/usr/sbin"})))
+        run_in_step(shells, nodes, "hostname() { echo $K; }\n"
+                                   "mkdir -p ~/conf; echo $K | tee ~/{,conf/}{cert,key}.pem\n")
+        for title, check in ON_TWO_NODES.items():
+            winners = [run_in_step(shells, nodes, block) for block in recipes[title]]
+            r = nodes[0].shell(f"set -ex; FIRST={winners[0]} LAST={winners[-1]}; {check}")
+            assert r.returncode == 0, (title, r)
 
 
 @pytest.mark.needs_no_mount
