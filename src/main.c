@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* main.c - command line -> configuration -> node. */
 #include <errno.h>
-#include <linux/magic.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +24,7 @@
 #include "host/absolute.h"
 #include "host/degraded.h"
 #include "host/host.h"
+#include "host/mountinfo.h"
 #include "host/privileges.h"
 #include "host/service.h"
 #include "host/unit_conf.h"

@@ -6,7 +6,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +16,7 @@
 #include "base/overdue.h"
 #include "base/text.h"
 #include "ctl/ctl.h"
+#include "host/mountinfo.h"
 
 enum { LIST_BYTES = 8192 };
 

@@ -16,6 +16,10 @@
 #include "fuse/ops/ops.h"
 #include "fuse/special/txn_file.h"
 
+#if FUSE_KERNEL_MINOR_VERSION < 37 /* headers before Linux 6.1 */
+#define FUSE_TMPFILE 51
+#endif
+
 enum {
     OPTIONS_BYTES = 4096,
     /*

@@ -6,9 +6,14 @@
 #ifndef RAFTFS_HOST_MOUNTINFO_H
 #define RAFTFS_HOST_MOUNTINFO_H
 
+#include <linux/magic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <sys/types.h>
+
+#ifndef FUSE_SUPER_MAGIC /* the headers of Linux 5.14 lack it */
+#define FUSE_SUPER_MAGIC 0x65735546
+#endif
 
 #define MOUNTINFO_PATH "/proc/self/mountinfo"
 

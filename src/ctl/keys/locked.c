@@ -6,7 +6,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
@@ -26,6 +25,7 @@
 #include "ctl/paths.h"
 #include "ctl/status_file.h"
 #include "formats/level.h"
+#include "host/mountinfo.h"
 
 /* The default of releases whose .status does not say. */
 enum { DEFAULT_LEASE_MS = 10000 };
