@@ -73,26 +73,25 @@ static void save_settings(const struct options *options, struct handover *h)
         handover_add_text(h, HANDOVER_TEXT_UNPROTECTED, reason);
 }
 
-static int run_node(struct options *options, struct node_handovers *handovers,
-                    char why[NODE_WHY_BYTES])
+static int run_node(struct options *options, struct mount_life *life, char why[NODE_WHY_BYTES])
 {
     int status = privileges_drop(privileges_of_daemon);
     report_start_writer();
-    save_settings(options, &handovers->successor);
+    save_settings(options, &life->successor);
+    mount_life_init(life, &options->node);
     options->node.check_conf_file = unit_conf_check;
     if (status < 0)
         snprintf(why, NODE_WHY_BYTES, "%s", strerror(-status));
     else if (options->node.connect)
-        status = client_run(&options->node, handovers, on_serving, NULL, why);
+        status = client_run(&options->node, life, on_serving, NULL, why);
     else
-        status = node_run(&options->node, handovers, on_serving, NULL, why);
-    if (status == NODE_RESTARTS)
-        successor_exec(&handovers->successor);
-    handover_free(&handovers->successor);
-    keyring_close(options->node.keyring);
+        status = node_run(&options->node, life, on_serving, NULL, why);
     /* A removed member stays removed, and this is the status that the unit does not restart. */
     bool is_final = status == -EIDRM && unit_conf_is_used();
-    return status < 0 ? fail(why, is_final ? OPTIONS_USAGE : OPTIONS_FAILED) : 0;
+    status = status < 0 ? fail(why, is_final ? OPTIONS_USAGE : OPTIONS_FAILED) : 0;
+    mount_life_finish(life, status);
+    keyring_close(options->node.keyring);
+    return status;
 }
 
 static bool has_run(const struct node_options *node)
@@ -166,7 +165,7 @@ static int run(struct options *options, enum unit_conf_verdict conf, char why[NO
         keyring_close(options->node.keyring);
         return fail(strerror(-status), OPTIONS_FAILED);
     }
-    return run_node(options, &(struct node_handovers){0}, why);
+    return run_node(options, &(struct mount_life){0}, why);
 }
 
 /* Fills in `old` only in a reread. False: one line on standard error has said why. */
@@ -182,14 +181,13 @@ static bool parse_again(struct options *options, struct options *old, int argc, 
 }
 
 /* The process is set up already. Nothing here may touch the mount, which is not served yet. */
-static int run_successor(int argc, char **argv, struct node_handovers *handovers,
-                         char why[NODE_WHY_BYTES])
+static int run_successor(int argc, char **argv, struct mount_life *life, char why[NODE_WHY_BYTES])
 {
     struct options options, old;
-    unit_conf_resume(argv, &handovers->predecessor);
-    const char *unprotected = handover_text(&handovers->predecessor, HANDOVER_TEXT_UNPROTECTED);
-    if (!parse_again(&options, &old, argc, argv, &handovers->predecessor)) {
-        successor_go_back(&handovers->predecessor, "they are refused; see the log");
+    unit_conf_resume(argv, &life->predecessor);
+    const char *unprotected = handover_text(&life->predecessor, HANDOVER_TEXT_UNPROTECTED);
+    if (!parse_again(&options, &old, argc, argv, &life->predecessor)) {
+        successor_go_back(&life->predecessor, "they are refused; see the log");
         return OPTIONS_FAILED;
     }
     if (options.is_reread && options.debug_log != old.debug_log) /* or SIGUSR1 has the last word */
@@ -199,14 +197,14 @@ static int run_successor(int argc, char **argv, struct node_handovers *handovers
         report_to_syslog();
     report_start_writer(); /* the predecessor has dropped the privileges */
     if (keyring_open(&options.node.keyring, options.key_file, why) < 0) {
-        successor_go_back(&handovers->predecessor, why);
+        successor_go_back(&life->predecessor, why);
         return fail(why, OPTIONS_FAILED);
     }
     if (options.node.mountpoint)
         host_check_sandbox();
     if (unprotected)
         degraded_set(FEATURE_MOUNTPOINT_PROTECTION, "%s", unprotected);
-    return run_node(&options, handovers, why);
+    return run_node(&options, life, why);
 }
 
 /* statfs(2) comes first, since a look at the mount point may wait for a quorum. */
@@ -329,9 +327,9 @@ int main(int argc, char **argv)
                      strcmp(argv[1], SUCCESSOR_PREFLIGHT_REREAD) == 0))
         return run_preflight(argc - 1, argv + 1, why);
     successor_init(argc, argv);
-    struct node_handovers handovers = {0};
-    if (successor_take_over(&handovers.predecessor))
-        return run_successor(argc, argv, &handovers, why);
+    struct mount_life life = {0};
+    if (successor_take_over(&life.predecessor))
+        return run_successor(argc, argv, &life, why);
     enum unit_conf_verdict conf = unit_conf_open(argv);
     if (conf == UNIT_CONF_UNUSABLE)
         return OPTIONS_USAGE;

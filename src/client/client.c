@@ -20,7 +20,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/build.h"
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/thread.h"
@@ -39,7 +38,7 @@ enum { FUSE_OPTIONS_BYTES = 4096 + 4, START_POLL_MS = 10 };
 /* State that is kept when the start is retried because the credential's access (ro, rw) differs. */
 struct run {
     const struct node_options *options;
-    struct node_handovers *handovers;
+    struct mount_life *life;
     void (*on_serving)(void *ctx); /* NULL: it was called */
     void *ctx;
     char *why;
@@ -47,7 +46,7 @@ struct run {
     bool has_asked_about_key;
 };
 
-enum ending { ENDING_NONE = 0, ENDING_STOP, ENDING_RESTART, ENDING_START_OVER };
+enum ending { ENDING_NONE = 0, ENDING_STOP, ENDING_START_OVER };
 
 enum { RESTART_RETRY_US = 30 * 1000 * 1000 };
 
@@ -180,23 +179,10 @@ static void close_loop(struct client *c)
 
 /* ---- Signals: the main thread ---- */
 
-static bool prepare_restart(struct client *c, const struct handover *settings, bool rereads)
+static bool prepare_restart(struct client *c, struct mount_life *life, bool rereads)
 {
-    char answer[SUCCESSOR_TEXT_BYTES];
-    struct handover h = {0};
     const struct handover_reread reread = {.is_read_only_client = !c->writes};
-    array_append(&h.records, settings->records.data, settings->records.bytes);
-    mount_set_handover_version(c->mount, &h);
-    int status = successor_ask(&h, rereads ? &reread : NULL, answer);
-    handover_free(&h);
-    if (status == 0) {
-        report_info("restarting in place: raftfs %s to %s", build_text, answer);
-        store_prepare_handover(c->store);
-        status = mount_suspend(c->mount, answer);
-    }
-    if (status < 0)
-        successor_note_failure(answer);
-    return status == 0;
+    return mount_life_restart(life, c->mount, c->store, NULL, rereads ? &reread : NULL);
 }
 
 static uint64_t store_inode(const struct client *c)
@@ -229,7 +215,18 @@ static bool needs_restart(struct client *c)
     return c->discards_store || c->switches_access;
 }
 
-static enum ending serve(struct client *c, struct run *run, uint64_t inode)
+/* A displaced client is stopped and started to get a new session. */
+static void stop_mount(struct client *c, struct mount_life *life)
+{
+    const bool is_unsound =
+        c->discards_store || c->access_differs || c->switches_access || c->session.displaced;
+    directory_lock_announce_exit(c->options->data_dir);
+    stop_deadline_start();
+    report_info("stopping");
+    mount_life_stop(life, c->mount, is_unsound ? LIFE_STOP_UNSOUND : LIFE_STOP_SOUND);
+}
+
+static void serve(struct client *c, struct run *run, uint64_t inode)
 {
     if (run->on_serving)
         run->on_serving(run->ctx);
@@ -238,18 +235,19 @@ static enum ending serve(struct client *c, struct run *run, uint64_t inode)
     for (uint64_t retry_us = 0;;) {
         enum signals_event event = signals_next(c->options);
         uint64_t found = store_inode(c);
-        if (event == SIGNALS_STOP)
-            return ENDING_STOP;
         if (found != inode && found != UINT64_MAX)
             c->discards_store = true;
+        if (event == SIGNALS_STOP) {
+            stop_mount(c, run->life);
+            return;
+        }
         if (event == SIGNALS_KEYS_RELOADED)
             report_info("keys reloaded");
-        if (event == SIGNALS_REREAD && prepare_restart(c, &run->handovers->successor, true))
-            return ENDING_RESTART;
+        if (event == SIGNALS_REREAD && prepare_restart(c, run->life, true))
+            return;
         bool due = (event == SIGNALS_RESTART || clock_mono_us() >= retry_us) && needs_restart(c);
-        if ((due || event == SIGNALS_RESTART) &&
-            prepare_restart(c, &run->handovers->successor, false))
-            return ENDING_RESTART;
+        if ((due || event == SIGNALS_RESTART) && prepare_restart(c, run->life, false))
+            return;
         if (due)
             retry_us = clock_mono_us() + RESTART_RETRY_US;
     }
@@ -266,14 +264,14 @@ static enum ending await_members(const struct client *c)
     return c->starts_over ? ENDING_START_OVER : ENDING_NONE;
 }
 
-/* The mount is restored before the loop runs, and with it before anything is applied. */
-static void resume_mount(struct client *c, const struct mount_options *options)
+static void resume_mount(struct client *c, struct mount_life *life,
+                         const struct mount_options *options)
 {
     c->may_mount = true;
     if (!client_has_replica(c))
         mount_tree_replaced(c->mount);
     thread_start(&c->loop_thread, "loop", run_loop, c);
-    mount_resume(c->mount, options);
+    mount_life_resume(life, c->mount, options);
 }
 
 static enum ending ask_about_key(struct client *c, struct run *run)
@@ -282,13 +280,6 @@ static enum ending ask_about_key(struct client *c, struct run *run)
     c->asks_about_key = run->has_asked_about_key = true;
     thread_start(&c->loop_thread, "loop", run_loop, c);
     return await_members(c) == ENDING_STOP ? ENDING_STOP : ENDING_START_OVER;
-}
-
-static bool take_over_mount(struct client *c, const struct mount_options *options)
-{
-    struct mount *mount = mount_take_over(options);
-    c->mount = mount;
-    return mount != NULL;
 }
 
 /* Until a member has answered the credential may be rw, and a user could not clear the flag. */
@@ -309,50 +300,30 @@ static void format_fuse_options(const struct client *c, bool read_only,
 static int run_mount(struct client *c, struct run *run)
 {
     char fuse_options[FUSE_OPTIONS_BYTES], intended_options[FUSE_OPTIONS_BYTES];
-    const struct mount_options options = {.mountpoint = c->options->mountpoint,
-                                          .fuse_options = fuse_options,
-                                          .intended_options = intended_options,
-                                          .cache_names = c->local_reads,
-                                          .special_hidden = c->options->special_hidden,
-                                          .data_dir = c->options->data_dir,
-                                          .linger_ms = c->options->linger_ms,
-                                          .loop = &c->loop,
-                                          .inbox = &c->inbox,
-                                          .backend = &c->backend,
-                                          .on_unmounted = signals_request_stop};
+    struct mount_options options = mount_life_options(run->life, &c->loop, &c->inbox, &c->backend);
+    options.fuse_options = fuse_options;
+    options.intended_options = intended_options;
     uint64_t inode = store_inode(c);
     int status = 0;
     format_fuse_options(c, !c->writes, intended_options);
     format_fuse_options(c, mounts_read_only(c), fuse_options);
-    if (run->handovers->predecessor.records.bytes) {
-        c->mount = mount_restore(&options, &run->handovers->predecessor);
-        handover_free(&run->handovers->predecessor);
-        resume_mount(c, &options);
-        report_info("restarted in place");
-    } else if (!run->has_asked_about_key && mount_was_kept_with_other_key(&options)) {
+    if (run->life->state == LIFE_NONE && !run->has_asked_about_key &&
+        mount_was_kept_with_other_key(&options)) {
         status = (int)ask_about_key(c, run);
-    } else if (take_over_mount(c, &options)) {
-        resume_mount(c, &options);
+    } else if (mount_life_restore(run->life, &c->mount, &options)) {
+        resume_mount(c, run->life, &options);
     } else {
         thread_start(&c->loop_thread, "loop", run_loop, c);
         status = (int)await_members(c);
         format_fuse_options(c, mounts_read_only(c), fuse_options);
         if (status == ENDING_NONE) {
             replica_begin_mounting(c->replica);
-            status = mount_slot_open(&c->mount, &options, c->why);
+            status = mount_life_open(run->life, &c->mount, &options, c->why);
             replica_end_mounting(c->replica);
         }
     }
-    if (status == 0) {
-        status = (int)serve(c, run, inode);
-        if (status == ENDING_STOP) {
-            directory_lock_announce_exit(c->options->data_dir);
-            stop_deadline_start();
-            report_info("stopping");
-        }
-        if (status != ENDING_RESTART)
-            (c->options->stop_lingers ? mount_leave : mount_close)(c->mount);
-    }
+    if (status == 0)
+        serve(c, run, inode);
     stop_loop(c);
     return status;
 }
@@ -384,10 +355,9 @@ static int run_store(struct client *c, struct run *run, const struct handover_no
     c->key_id = uplink_first_key_id(c);
     c->is_key_confirmed = run->welcome.cluster && run->welcome.cluster == c->notes.cluster &&
                           run->welcome.volume == c->notes.volume;
-    c->writes = run->handovers->predecessor.records.bytes ? predecessor->boot != 0
-                                                          : c->notes.welcome.writes;
-    c->local_reads = c->options->consistency == CONSISTENCY_LOCAL ||
-                     (c->options->consistency == CONSISTENCY_DEFAULT && !c->writes);
+    c->writes =
+        mount_life_predecessor(run->life) ? predecessor->boot != 0 : c->notes.welcome.writes;
+    c->local_reads = consistency_is_local(c->options->consistency, !c->writes);
     client_session_open(c, predecessor);
     c->history = history_open(dir, dir); /* always empty */
     c->backend = client_backend(c);
@@ -395,11 +365,11 @@ static int run_store(struct client *c, struct run *run, const struct handover_no
     init_loop(c);
     inflow_open(c, predecessor->cluster);
     int status = run_mount(c, run);
-    if (status == ENDING_RESTART)
+    if (mount_life_is_suspended(run->life))
         store_begin_handover(c->store);
     inflow_close(c);
-    if (status == ENDING_RESTART)
-        save(c, &run->handovers->successor);
+    if (mount_life_is_suspended(run->life))
+        save(c, &run->life->successor);
     else if (c->mount)
         mount_free(c->mount);
     c->mount = NULL;
@@ -412,50 +382,48 @@ static int run_store(struct client *c, struct run *run, const struct handover_no
 
 static int run_once(struct run *run)
 {
-    struct handover *predecessor = &run->handovers->predecessor;
+    struct handover *predecessor = &run->life->predecessor;
     struct handover_node record = {0};
     struct client *c = memory_zalloc(sizeof(*c));
     bool resumes = handover_get(predecessor, HANDOVER_NODE, record);
     c->options = run->options;
     c->why = run->why;
     c->started_us = clock_mono_us();
-    bool keeps_store = resumes && !record.discards_store;
+    bool keeps_lock = resumes && !record.discards_store;
     if (record.discards_store) /* DIR/lock may have been deleted too */
         close((int)record.lock_fd);
-    c->lock_fd = keeps_store ? (int)record.lock_fd : cache_dir_lock(c->options->data_dir, c->why);
+    c->lock_fd = keeps_lock ? (int)record.lock_fd : cache_dir_lock(c->options->data_dir, c->why);
     int status = c->lock_fd;
-    if (status >= 0)
-        status = open_store(c, keeps_store ? predecessor : NULL, record.discards_store);
+    if (status >= 0) {
+        mount_life_withdraw(run->life, uplink_first_key_id(c));
+        resumes = handover_get(predecessor, HANDOVER_NODE, record) && !record.discards_store;
+        status = open_store(c, resumes ? predecessor : NULL, record.discards_store);
+    }
     if (status == 0)
         status = run_store(c, run, &record);
     if (c->starts_over)
         run->welcome = c->notes.welcome;
-    if (c->lock_fd >= 0 && status != ENDING_RESTART)
+    if (c->lock_fd >= 0 && !mount_life_is_suspended(run->life))
         close(c->lock_fd);
     memory_free(c);
     return status;
 }
 
-int client_run(const struct node_options *options, struct node_handovers *handovers,
+int client_run(const struct node_options *options, struct mount_life *life,
                void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES])
 {
-    struct run run = {.options = options,
-                      .handovers = handovers,
-                      .on_serving = on_serving,
-                      .ctx = ctx,
-                      .why = why};
+    struct run run = {
+        .options = options, .life = life, .on_serving = on_serving, .ctx = ctx, .why = why};
     signals_block();
     stop_deadline_init(options->timeout_ms);
     int status = signals_check_keys(options, why);
-    if (status < 0)
-        successor_go_back(&handovers->predecessor, why);
-    while (status == 0 && (status = run_once(&run)) == ENDING_START_OVER)
-        status = 0;
-    if (handovers->predecessor.records.bytes) {
-        mount_abandon(options->data_dir, options->mountpoint, &handovers->predecessor);
-        handover_free(&handovers->predecessor);
+    if (status < 0) {
+        successor_go_back(&life->predecessor, why);
+        return status;
     }
-    return status == ENDING_RESTART ? NODE_RESTARTS : status < 0 ? status : 0;
+    while ((status = run_once(&run)) == ENDING_START_OVER)
+        continue;
+    return status < 0 ? status : 0;
 }
 
 /* The store needs no check: one that this release cannot open is replaced. */

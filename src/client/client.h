@@ -14,10 +14,10 @@
 #ifndef RAFTFS_CLIENT_CLIENT_H
 #define RAFTFS_CLIENT_CLIENT_H
 
-#include "daemon/node_options.h"
+#include "daemon/mount_life.h"
 
 /* As node_run() and node_preflight(), for options with `connect`. */
-int client_run(const struct node_options *options, struct node_handovers *handovers,
+int client_run(const struct node_options *options, struct mount_life *life,
                void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES]);
 int client_preflight(const struct node_options *options, const struct handover *h,
                      char why[NODE_WHY_BYTES]);

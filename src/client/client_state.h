@@ -137,10 +137,10 @@ struct client_session {
     bool logged_stall;
     struct timeouts timeouts;
     uint64_t boot;
-    bool attached;      /* to the connection */
-    bool renewed;       /* its lock lease, since then */
-    bool displaced;     /* by another client with the same credential */
-    uint64_t first_seq; /* that was sealed on this connection */
+    bool attached;         /* to the connection */
+    bool renewed;          /* its lock lease, since then */
+    atomic_bool displaced; /* by another client with the same credential */
+    uint64_t first_seq;    /* that was sealed on this connection */
     uint32_t open_ms_ago;
     uint64_t renewed_us; /* when the last confirmed heartbeat was sent; CLOCK_BOOTTIME */
     uint64_t lease_us;

@@ -64,14 +64,3 @@ void mount_slot_connect(struct mount *_Atomic *slot, struct store_options *optio
     options->changes_visible = on_changes_visible;
     options->tree_replaced = mount_slot_tree_replaced;
 }
-
-int mount_slot_open(struct mount *_Atomic *slot, const struct mount_options *options,
-                    char why[MOUNT_WHY_BYTES])
-{
-    struct mount *mount = NULL;
-    int status = mount_open(options, &mount, why);
-    *slot = mount;
-    if (mount)
-        mount_tree_replaced(mount); /* it was not told of what changed meanwhile */
-    return status;
-}

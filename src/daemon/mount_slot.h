@@ -17,8 +17,4 @@ void mount_slot_connect(struct mount *_Atomic *slot, struct store_options *optio
 /* That of `tree_replaced`, for a caller that wraps it. */
 void mount_slot_tree_replaced(void *slot);
 
-/* As mount_open(), while the store is in use. */
-int mount_slot_open(struct mount *_Atomic *slot, const struct mount_options *options,
-                    char why[MOUNT_WHY_BYTES]);
-
 #endif

@@ -28,6 +28,12 @@ static inline const char *consistency_name(enum consistency consistency)
                                                  : "linearizable";
 }
 
+static inline bool consistency_is_local(enum consistency consistency, bool is_read_only_client)
+{
+    return consistency == CONSISTENCY_LOCAL ||
+           (consistency == CONSISTENCY_DEFAULT && is_read_only_client);
+}
+
 struct node_options {
     char name[RAFT_NAME_BYTES];
     bool named_by_host;                      /* not by -id */
@@ -61,14 +67,6 @@ struct node_options {
     uint64_t scrub_interval_ms;    /* 0: only on request */
     void (*check_conf_file)(void); /* the main thread calls it every second; or NULL */
     uint64_t history_bytes;        /* 0: off */
-};
-
-enum { NODE_RESTARTS = 1 };
-
-/* Both sides of a restart in place (daemon/successor.h). */
-struct node_handovers {
-    struct handover predecessor; /* empty at an ordinary start; freed once it is restored */
-    struct handover successor;   /* the caller's own records at first */
 };
 
 #endif

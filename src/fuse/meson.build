@@ -18,7 +18,7 @@ sources = files(
   'inotify/evict.c', 'inotify/removals.c',
   'inotify/relay.c', 'inotify/replay.c', 'inotify/replayer.c', 'inotify/watches.c',
   'keeper/inherited.c', 'keeper/keeper.c', 'keeper/ledger.c', 'keeper/protocol.c',
-  'keeper/recording.c', 'keeper/takeover.c', 'keeper/tether.c',
+  'keeper/deposit.c', 'keeper/recording.c', 'keeper/takeover.c', 'keeper/tether.c',
   'lock/delivery.c', 'lock/fence.c', 'lock/findings.c',
   'lock/held_locks_handover.c', 'lock/held_locks_lease.c', 'lock/lock_owner.c', 'lock/node_locks.c',
   'lock/held_locks.c', 'lock/holders.c', 'lock/interrupted_waits.c',

@@ -29,7 +29,6 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/listings.h"
-#include "fuse/guard.h"
 #include "fuse/inotify/answers.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/takeover.h"
@@ -140,26 +139,12 @@ static void close_ledger(struct mount *m)
 /* Before the first request is served, so that no keeper is left with an outdated ledger. */
 static void start_tether(struct mount *m, const struct mount_options *options)
 {
-    if (m->ledger) {
-        m->tether = tether_start(&(struct tether_options){.dir = options->data_dir,
-                                                          .mountpoint = m->mountpoint,
-                                                          .device = m->device,
-                                                          .linger_ms = options->linger_ms,
-                                                          .fuse_fd = fuse_session_fd(m->session),
-                                                          .ledger_fd = m->ledger->fd});
-    }
-    if (m->ledger && !m->tether)
-        degraded_set(FEATURE_KEEPER,
-                     "cannot prepare for a keeper: %s. The mount would not outlive a crash. Run "
-                     "raftfsctl restart to try again",
-                     strerror(errno));
-    if (!m->tether && options->data_dir)
-        tether_dismiss(options->data_dir);
-}
-
-static void start_guard(struct mount *m)
-{
-    m->guard = m->tether ? NULL : guard_start(m->mountpoint);
+    m->tether = tether_start(&(struct tether_options){.dir = options->data_dir,
+                                                      .mountpoint = m->mountpoint,
+                                                      .device = m->device,
+                                                      .linger_ms = options->linger_ms,
+                                                      .fuse_fd = fuse_session_fd(m->session),
+                                                      .ledger_fd = m->ledger ? m->ledger->fd : -1});
 }
 
 static struct mount *new_mount(const struct mount_options *options)
@@ -285,7 +270,6 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
     start_tether(m, options);
     if (!begin(m))
         status = -EPROTO;
-    start_guard(m);
     notify_start(m);
     *out = m;
     if (status == 0) {
@@ -376,33 +360,26 @@ static bool end_requests(struct mount *m)
     return replier_close(m);
 }
 
-/* A keeper that is frozen has not closed its descriptor, so the guard aborts the connection. */
 void mount_close(struct mount *m)
 {
-    const bool was_kept = m->tether;
-    tether_stop(m->tether, TETHER_DISMISS);
-    m->tether = NULL;
-    if (was_kept && !m->channel.gone)
-        start_guard(m);
+    tether_release(m->tether, !m->channel.gone);
     detach(m);
     const bool has_replied = end_requests(m);
     connection_close(m);
-    if (has_replied && !was_kept)
-        guard_stop(m->guard);
-    else
-        guard_abort(m->guard);
+    tether_stop(m->tether, !has_replied);
+}
+
+bool mount_can_linger(struct mount *m)
+{
+    return tether_holds(m->tether) && !m->channel.gone;
 }
 
 void mount_leave(struct mount *m)
 {
-    if (!tether_holds(m->tether) || m->channel.gone) {
-        mount_close(m);
-        return;
-    }
     m->recording.leaves_mount = true;
     const bool has_replied = end_requests(m);
     recording_note_left(m);
-    tether_stop(m->tether, has_replied ? TETHER_LEAVE : TETHER_LEAVE_STUCK);
+    tether_stop(m->tether, !has_replied);
     connection_close(m);
     report_info("left %s to its keeper", m->mountpoint);
 }
@@ -410,27 +387,26 @@ void mount_leave(struct mount *m)
 /* ---- A restart in place ---- */
 
 /* The replayer needs answers, and the guard would take exec for the daemon's death. */
-int mount_suspend(struct mount *m, char why[MOUNT_WHY_BYTES])
+int mount_suspend(struct mount *m, bool is_stopping, char why[MOUNT_WHY_BYTES])
 {
     if (m->channel.gone) {
         snprintf(why, MOUNT_WHY_BYTES, "%s was unmounted", m->mountpoint);
         return -EBUSY;
     }
     relay_suspend(m);
-    if (suspension_wait(m)) {
-        tether_stop(m->tether, TETHER_LEAVE);
-        guard_stop(m->guard);
+    if (suspension_wait(m, is_stopping)) {
+        tether_stop(m->tether, false);
         return 0;
     }
     relay_resume(m);
+    const char *advice = is_stopping ? "" : "; try again later";
     if (m->suspension.writeback_error)
-        snprintf(why, MOUNT_WHY_BYTES,
-                 "mapped pages of a locked file cannot be written back: %s; try again later",
-                 strerror(-m->suspension.writeback_error));
+        snprintf(why, MOUNT_WHY_BYTES, "mapped pages of a locked file cannot be written back: %s%s",
+                 strerror(-m->suspension.writeback_error), advice);
     else
         snprintf(why, MOUNT_WHY_BYTES,
-                 "requests were still in progress after %d s, such as a snapshot; try again later",
-                 SUSPENSION_LIMIT_S);
+                 "requests were still in progress after %u s, such as a snapshot%s",
+                 m->suspension.limit_s, advice);
     return -EBUSY;
 }
 
@@ -491,7 +467,6 @@ struct mount *mount_take_over(const struct mount_options *options)
 
 void mount_resume(struct mount *m, const struct mount_options *options)
 {
-    start_guard(m);
     notify_start(m);
     start_relay(m, options->fuse_options);
 }

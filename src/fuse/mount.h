@@ -154,7 +154,8 @@ struct mount *mount_take_over(const struct mount_options *options);
 /* Whether a mount lingers that only a member's word on the key can save. Before the loop runs. */
 bool mount_was_kept_with_other_key(const struct mount_options *options);
 
-/* As mount_close(), but the mount lingers if a keeper holds it. */
+/* Whether a keeper holds the mount. Then mount_leave() is as mount_close(), but it lingers. */
+bool mount_can_linger(struct mount *mount);
 void mount_leave(struct mount *mount);
 
 /* backend->numbering() may have another result. The loop. */
@@ -167,9 +168,10 @@ const char *mount_keeper_kind(void);
 
 /*
  * Instead of mount_close(): finishes the running requests, and leaves new ones waiting in the
- * kernel. 0; or -EBUSY with a line in `why`, and the mount serves as before.
+ * kernel. 0; or -EBUSY with a line in `why`, and the mount serves as before. `is_stopping`: the
+ * successor comes later, or never.
  */
-int mount_suspend(struct mount *mount, char why[MOUNT_WHY_BYTES]);
+int mount_suspend(struct mount *mount, bool is_stopping, char why[MOUNT_WHY_BYTES]);
 
 /* Gives `h` the version that mount_save() will need. Any thread. */
 void mount_set_handover_version(struct mount *mount, struct handover *h);

@@ -35,9 +35,10 @@ struct intake {
     uint64_t lock_ticket;                 /* which that had before a handover, or 0 */
     uint64_t count;                       /* of requests, so far */
     bool open;
-    bool paused;     /* requests wait in the kernel, and their callers are not idle */
-    bool holds_back; /* those that would prevent a suspension */
-    bool is_at_rest; /* nothing runs, and nothing is sent any more */
+    bool paused;      /* requests wait in the kernel, and their callers are not idle */
+    bool holds_back;  /* those that would prevent a suspension */
+    bool is_stopping; /* that suspension is for a planned stop */
+    bool is_at_rest;  /* nothing runs, and nothing is sent any more */
 };
 
 /* The last numbers that were given out. They go on after a handover. */
@@ -78,7 +79,7 @@ struct mount {
     } steps;
     struct connection connection;
     struct inherited inherited;
-    struct tether *tether; /* instead of a guard */
+    struct tether *tether;
     struct suspension suspension;
     struct channel channel;
     struct special_room special;
@@ -91,7 +92,6 @@ struct mount {
     struct recording recording;
     struct ledger *ledger; /* NULL without -o linger */
     struct epoch epoch;
-    struct guard *guard;
     struct timers timers;
 };
 

@@ -3,13 +3,19 @@
 
 #include "base/clock.h"
 #include "fuse/cache/coherence.h"
+#include "fuse/file/deferred.h"
 #include "fuse/file/inode.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_request.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 
-enum { BLOCKED_US = 2 * 1000 }; /* an invalidation or reply that takes so long is waiting */
+enum {
+    BLOCKED_US = 2 * 1000,      /* an invalidation or reply that takes so long is waiting */
+    GRACE_US = 2 * 1000 * 1000, /* of a stop, for values that are being written */
+    RESTART_LIMIT_S = 30,
+    STOP_MARGIN_S = 20, /* beyond two timeouts; daemon/stop_deadline.c allows for both */
+};
 
 struct waiting_request {
     struct handover_request record;
@@ -39,10 +45,34 @@ static bool prolongs_queries(struct mount *m, const struct fuse_in_header *in)
            query_lanes_are_busy(&m->requests.query_lanes, clock_mono_us());
 }
 
+static bool is_in_grace(const struct mount *m)
+{
+    return m->intake.is_stopping && clock_mono_us() < m->suspension.began_us + GRACE_US;
+}
+
+/* CREATE and SETATTR hold kernel locks, which an invalidation or a running rewrite may need. */
+static bool delays_stop(struct mount *m, const struct fuse_in_header *in, const struct inode *inode)
+{
+    const struct fuse_setattr_in *setattr = (const void *)(in + 1);
+    switch (in->opcode) {
+    case FUSE_OPEN:
+        return ((const struct fuse_open_in *)(in + 1))->flags & O_TRUNC;
+    case FUSE_CREATE:
+        return !m->suspension.needs_requests;
+    case FUSE_SETATTR:
+        return !m->suspension.needs_requests && (setattr->valid & FATTR_SIZE) &&
+               setattr->size == 0 && inode && list_is_empty(&inode->rewriters);
+    default:
+        return false;
+    }
+}
+
 /* Those that may wait for an invalidation. None holds a kernel lock that an invalidation needs. */
 static bool must_hold_back(struct mount *m, const struct fuse_in_header *in)
 {
     const struct inode *inode = inode_find(m, inode_resolve(m, in->nodeid));
+    if (is_in_grace(m) && in->pid && rewrite_is_in_progress(m, (pid_t)in->pid))
+        return false;
     switch (in->opcode) {
     case FUSE_SETLK:
     case FUSE_SETLKW:
@@ -65,7 +95,7 @@ static bool must_hold_back(struct mount *m, const struct fuse_in_header *in)
     case FUSE_INTERRUPT:
         return is_held_back(&m->suspension, ((const struct fuse_interrupt_in *)(in + 1))->unique);
     default:
-        return false;
+        return m->intake.is_stopping && delays_stop(m, in, inode);
     }
 }
 
@@ -80,12 +110,23 @@ bool suspension_hold_back(struct mount *m, const struct fuse_in_header *in)
     return true;
 }
 
+/* Serves those that need not be held back any more. */
+static void review_held_back(struct mount *m)
+{
+    struct handover held = m->suspension.held_back;
+    struct handover_request record;
+    m->suspension.held_back = (struct handover){0};
+    handover_for_each (cursor, &held, HANDOVER_REQUEST, record)
+        if (!suspension_hold_back(m, (const void *)cursor.data))
+            channel_serve(m, cursor.data, cursor.data_bytes);
+    handover_free(&held);
+}
+
 static void stop_holding_back(struct mount *m)
 {
     m->intake.holds_back = false;
     notify_hold_back(m, false);
-    suspension_restore(m, &m->suspension.held_back);
-    handover_free(&m->suspension.held_back);
+    review_held_back(m);
 }
 
 /* ---- Coming to rest ---- */
@@ -169,6 +210,12 @@ static bool needs_requests(struct mount *m, const struct census *census, uint64_
            query_lanes_are_busy(&m->requests.query_lanes, now_us);
 }
 
+static bool awaits_values(struct mount *m)
+{
+    return (m->intake.is_stopping && rewrite_is_in_progress(m, 0)) ||
+           (is_in_grace(m) && m->files.creations.count > 0);
+}
+
 static bool has_unanswered_reads(struct mount *m)
 {
     return !replier_is_idle(m) || timer_runs(&m->channel.held_reads_poll);
@@ -180,6 +227,8 @@ static void finish(struct mount *m)
     channel_close(m);
     ending_suspend(m);
     timers_close(&m->timers);
+    if (m->intake.is_stopping)
+        recording_note_left(m);
     m->intake.is_at_rest = true;
     sem_post(&m->suspension.ended);
 }
@@ -191,7 +240,8 @@ static void on_poll(struct timer *timer)
     uint64_t now_us = clock_mono_us();
     const struct census census = take_census(m);
     s->writeback_error = retained_error(m);
-    if (!s->committed && (now_us > s->until_us || s->writeback_error)) {
+    if (!s->committed && (now_us > s->began_us + s->limit_s * 1000000ull || s->writeback_error)) {
+        m->intake.is_stopping = false;
         stop_holding_back(m);
         channel_set_paused(m, false);
         sem_post(&s->ended);
@@ -203,11 +253,16 @@ static void on_poll(struct timer *timer)
         m->intake.holds_back = true;
         notify_hold_back(m, true);
     }
-    bool serves = !s->committed && needs_requests(m, &census, now_us);
+    s->needs_requests = !s->committed && needs_requests(m, &census, now_us);
+    if (s->needs_requests && s->is_for_stop)
+        review_held_back(m);
+    const bool serves = s->needs_requests || (!s->committed && awaits_values(m));
     timer_start(&m->timers, timer, serves ? TIMER_10_MS : TIMER_150_US);
     channel_set_paused(m, !serves);
     if (!serves)
         postpone_polls(m);
+    if (!serves && s->is_for_stop)
+        deferred_commit_creations(m);
     if (serves || m->running > census.waiting || has_unanswered_reads(m) || !notify_suspend(m))
         return;
     s->committed = true;
@@ -220,15 +275,19 @@ static void begin(struct inbox_item *item)
 {
     struct mount *m = map_entry(item, struct mount, suspension.begin);
     struct suspension *s = &m->suspension;
-    s->until_us = clock_mono_us() + SUSPENSION_LIMIT_S * 1000000ull;
+    s->began_us = clock_mono_us();
+    m->intake.is_stopping = s->is_for_stop;
     s->poll.expired = on_poll;
     retained_commit_all(m);
     timer_start(&m->timers, &s->poll, TIMER_NOW);
 }
 
-bool suspension_wait(struct mount *m)
+bool suspension_wait(struct mount *m, bool is_for_stop)
 {
     struct suspension *s = &m->suspension;
+    s->is_for_stop = is_for_stop;
+    s->limit_s =
+        is_for_stop ? STOP_MARGIN_S + 2 * (m->backend->timeout_ms / 1000) : RESTART_LIMIT_S;
     sem_init(&s->ended, 0, 0);
     s->begin.deliver = begin;
     inbox_put(m->inbox, &s->begin);

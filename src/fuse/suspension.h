@@ -17,6 +17,10 @@
  * It also serves while queries wait long for the disk, since lock checks must not wait for those.
  * Further reads are held back meanwhile.
  *
+ * A planned stop cannot be refused, so it outwaits the timeouts of its requests. Its successor may
+ * come after the leader has ended this node's claims, or never. So it serves until the rewrites in
+ * progress have ended, holds back the requests that would begin more, and commits creations.
+ *
  * Thread: the loop's, except suspension_wait().
  */
 #ifndef RAFTFS_FUSE_SUSPENSION_H
@@ -31,14 +35,15 @@
 struct fuse_in_header;
 struct mount;
 
-enum { SUSPENSION_LIMIT_S = 30 };
-
 /* A mount's. */
 struct suspension {
     struct inbox_item begin;
     sem_t ended;
     struct timer poll;
-    uint64_t until_us;         /* when it gives up */
+    uint64_t began_us;
+    unsigned limit_s; /* after which it gives up */
+    bool is_for_stop;
+    bool needs_requests;       /* at the last poll */
     bool committed;            /* there is no way back */
     int writeback_error;       /* for which it has given up, or 0 */
     struct handover held_back; /* requests, oldest first */
@@ -46,7 +51,7 @@ struct suspension {
 };
 
 /* Returns true once the mount is at rest; false if it has given up, and serves as before. */
-bool suspension_wait(struct mount *m);
+bool suspension_wait(struct mount *m, bool is_for_stop);
 
 /* Of each request that is read. True: it is kept, and must not be served. */
 bool suspension_hold_back(struct mount *m, const struct fuse_in_header *in);

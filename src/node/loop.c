@@ -54,8 +54,8 @@ static bool is_lending(struct node *n, uint64_t now_us)
 {
     struct loop_state *s = n->loop_state;
     if (s->lend_until_us == 0) {
-        bool clean =
-            !n->restart->is_due && n->fault == FAULT_NONE && n->dir.state == DATADIR_MEMBER;
+        bool clean = n->restart->life->state != LIFE_RESTARTING && n->fault == FAULT_NONE &&
+                     n->dir.state == DATADIR_MEMBER;
         s->lend_until_us = clean ? now_us + LEND_MS * 1000 : now_us;
     }
     return now_us < s->lend_until_us && !raft_driver_prepare_stop(n->driver);

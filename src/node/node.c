@@ -23,7 +23,6 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "daemon/directory_lock.h"
-#include "daemon/mount_slot.h"
 #include "daemon/signals.h"
 #include "daemon/stop_deadline.h"
 #include "daemon/successor.h"
@@ -72,6 +71,16 @@ struct readiness {
     bool announced;
 };
 
+static bool is_in_place(const struct node *n)
+{
+    return n->restart->life->state == LIFE_INHERITED;
+}
+
+static bool hands_over(const struct node *n)
+{
+    return mount_life_is_suspended(n->restart->life);
+}
+
 /*
  * If its name is slow to resolve, the node listens where it did before. After a restart in place it
  * does so whatever has failed: the name passed the preflight, and giving up would end the mount.
@@ -80,9 +89,8 @@ static int listen_on(struct node *n, struct raft_net_identity identity,
                      const struct raft_driver_callbacks *callbacks)
 {
     struct raft_net_identity before = identity;
-    const char *bound = n->restart->predecessor
-                            ? handover_text(n->restart->predecessor, HANDOVER_TEXT_BOUND)
-                            : NULL;
+    const char *bound =
+        is_in_place(n) ? handover_text(&n->restart->life->predecessor, HANDOVER_TEXT_BOUND) : NULL;
     if (bound && n->options->moves)
         bound = identity.listen; /* if that fails, it goes back to the old options */
     if (bound)
@@ -154,20 +162,6 @@ static void init_requests(struct node *n)
     node_open_catchup(n, &dispatch_catchup);
 }
 
-static struct mount_options mount_options_of(struct node *n, const struct backend *backend)
-{
-    return (struct mount_options){.mountpoint = n->options->mountpoint,
-                                  .fuse_options = n->options->fuse_options,
-                                  .cache_names = n->options->consistency == CONSISTENCY_LOCAL,
-                                  .special_hidden = n->options->special_hidden,
-                                  .data_dir = n->options->data_dir,
-                                  .linger_ms = n->options->linger_ms,
-                                  .loop = &n->loop,
-                                  .inbox = &n->inbox,
-                                  .backend = backend,
-                                  .on_unmounted = signals_request_stop};
-}
-
 static void note_reloaded_keys(struct node *n)
 {
     char access[KEYRING_TEXT_BYTES];
@@ -193,18 +187,18 @@ static void serve(struct node *n, struct readiness *readiness)
     report_info("serves %s", mountpoint ? mountpoint : "the other members, without a mount");
     keyring_describe(n->options->keyring, access);
     report_info("access: %s", access);
-    while (event != SIGNALS_STOP && !n->restart->is_due) {
+    while (event != SIGNALS_STOP && !hands_over(n)) {
         recorder_check_disk(n->recorder, snapshots_is_taking(n->catchup->snapshots));
         fleet_watch_check(&n->status->fleet, n->store);
         event = signals_next(n->options);
         if (event == SIGNALS_KEYS_RELOADED)
             note_reloaded_keys(n);
         else if (event == SIGNALS_RESTART || event == SIGNALS_REREAD)
-            n->restart->is_due = node_prepare_restart(n, event == SIGNALS_REREAD);
+            node_prepare_restart(n, event == SIGNALS_REREAD);
         else if (event == SIGNALS_NONE)
             node_check_directory(n);
     }
-    if (n->restart->is_due)
+    if (hands_over(n))
         return;
     if (!starts_over((enum node_fault)n->fault)) {
         directory_lock_announce_exit(n->dir.path);
@@ -216,37 +210,17 @@ static void serve(struct node *n, struct readiness *readiness)
 static int start_serving(struct node *n, const struct mount_options *mount, bool asks_to_join)
 {
     bool joins = n->dir.state == DATADIR_JOINING;
-    n->mount = mount_take_over(mount);
+    node_restore_session(n);
+    const bool is_restored = mount_life_restore(n->restart->life, &n->mount, mount);
     node_start_loop(n);
-    if (n->mount) {
-        mount_resume(n->mount, mount);
+    if (is_restored) {
+        mount_life_resume(n->restart->life, n->mount, mount);
         return 0;
     }
     if (asks_to_join && joins)
         joining_await_answer(&n->identity->joining);
     int status = joining_check_refusal(&n->identity->joining, n->why);
-    return status == 0 && mount->mountpoint ? mount_slot_open(&n->mount, mount, n->why) : status;
-}
-
-/* Everything is restored before the loop runs, and with it before anything is applied. */
-static void resume_serving(struct node *n, const struct mount_options *mount)
-{
-    node_restore_session(n);
-    if (mount->mountpoint)
-        node_restore_mount(n, mount);
-    handover_free(n->restart->predecessor);
-    n->restart->predecessor = NULL;
-    node_start_loop(n);
-    if (mount->mountpoint)
-        mount_resume(n->mount, mount);
-    report_info("restarted in place");
-}
-
-/* A fault ends this run as a crash would, and the next may follow. */
-static bool leaves_mount(const struct node *n)
-{
-    const enum node_fault fault = (enum node_fault)n->fault;
-    return n->options->stop_lingers || fault != FAULT_NONE;
+    return status == 0 ? mount_life_open(n->restart->life, &n->mount, mount, n->why) : status;
 }
 
 /* From the loop's thread on up: everything that may run only while it does. */
@@ -254,25 +228,22 @@ static int run_threads(struct life *life, struct readiness *readiness)
 {
     struct node *n = &life->node;
     life->backend = node_backend(n);
-    const struct mount_options mount = mount_options_of(n, &life->backend);
-    int status = 0;
+    const struct mount_options mount =
+        mount_life_options(n->restart->life, &n->loop, &n->inbox, &life->backend);
     keyed_record(n->dir.path, n->options->keyring);
     node_check_directory(n);
-    bool asks = joining_start(&n->identity->joining, n, n->restart->predecessor != NULL);
+    bool asks = joining_start(&n->identity->joining, n, is_in_place(n));
     node_check_join_option(n);
     if (!n->options->mountpoint)
         status_files_start(n);
     if (n->clients)
         clients_start(n->clients);
-    if (n->restart->predecessor)
-        resume_serving(n, &mount);
-    else
-        status = start_serving(n, &mount, asks);
+    int status = start_serving(n, &mount, asks);
     if (status == 0) {
         serve(n, readiness);
         snapshots_stop(n->catchup->snapshots); /* no request may wait for one any more */
-        if (n->mount && !n->restart->is_due)
-            (leaves_mount(n) ? mount_leave : mount_close)(n->mount);
+        if (!hands_over(n))
+            node_stop_mount(n);
     }
     if (n->clients)
         clients_stop(n->clients);
@@ -280,7 +251,8 @@ static int run_threads(struct life *life, struct readiness *readiness)
     bool ended = n->fault == FAULT_FAILED || n->dir.state == DATADIR_REMOVED;
     if (status == 0 && ended)
         status = n->dir.state == DATADIR_REMOVED ? -EIDRM : -ENOTCONN;
-    if (status == 0 && !n->restart->is_due && !n->identity->joining.outlives_refusal)
+    if (status == 0 && n->restart->life->state != LIFE_RESTARTING &&
+        !n->identity->joining.outlives_refusal)
         status = joining_check_refusal(&n->identity->joining, n->why);
     return status;
 }
@@ -289,18 +261,18 @@ static void close_requests(struct node *n)
 {
     struct requests *r = n->requests;
     assert(n->phase != NODE_RUNNING);
-    if (n->restart->is_due)
+    if (hands_over(n))
         store_begin_handover(n->store);
     applier_close(n->applier);
     inbox_deliver(&n->inbox);
     applier_free(n->applier);
     scrubber_close(n->integrity->scrubber);
     /* A successor reads all else that follows from an installed snapshot from the store. */
-    if (n->restart->is_due && n->mount && fetching_is_installing(n->catchup->fetching))
+    if (hands_over(n) && n->mount && fetching_is_installing(n->catchup->fetching))
         mount_snapshot_installed(n->mount);
     node_close_catchup(n);
     inbox_deliver(&n->inbox); /* the intake thread asks the mount what is open, too */
-    if (n->restart->is_due)
+    if (hands_over(n))
         node_save(n);
     else if (n->mount)
         mount_free(n->mount); /* now that no other thread calls it */
@@ -321,14 +293,14 @@ static void close_requests(struct node *n)
 static uint64_t history_patience_us(const struct node *n)
 {
     uint64_t restart_us = n->options->lock_lease_ms * 1000ull / 4;
-    return n->restart->is_due && restart_us < RECORDER_STOP_US ? restart_us : RECORDER_STOP_US;
+    return hands_over(n) && restart_us < RECORDER_STOP_US ? restart_us : RECORDER_STOP_US;
 }
 
 static int run(struct life *life, struct readiness *readiness)
 {
     struct node *n = &life->node;
     int status = init_driver(n);
-    if (status == 0 && !n->restart->predecessor)
+    if (status == 0 && !is_in_place(n))
         status = node_find_duplicate(n);
     if (status == 0 && n->options->client_address[0])
         status = clients_open(n);
@@ -337,9 +309,9 @@ static int run(struct life *life, struct readiness *readiness)
     if (status == 0)
         status = verdict_load(&n->integrity->verdict, n);
     if (status == 0)
-        status = node_open_snapshots(n, n->restart->predecessor);
-    if (status < 0 && n->restart->predecessor)
-        successor_go_back(n->restart->predecessor, n->why);
+        status = node_open_snapshots(n, mount_life_predecessor(n->restart->life));
+    if (status < 0 && is_in_place(n))
+        successor_go_back(&n->restart->life->predecessor, n->why);
     if (status == 0) {
         init_requests(n);
         status = node_start_driver(n);
@@ -355,7 +327,7 @@ static int run(struct life *life, struct readiness *readiness)
         clients_close(n->clients);
     node_close_loop(n);
     if (!n->options->mountpoint)
-        status_files_stop(n, n->restart->is_due);
+        status_files_stop(n, hands_over(n));
     recorder_close(n->recorder, history_patience_us(n));
     if (n->store)
         store_close(n->store);
@@ -363,7 +335,7 @@ static int run(struct life *life, struct readiness *readiness)
 }
 
 /* One life of the node on its directory, whose state it hands back, and the fault that ended it. */
-static int live(struct datadir *dir, struct node_options *options, struct node_handovers *handovers,
+static int live(struct datadir *dir, struct node_options *options, struct mount_life *mount_life,
                 struct readiness *readiness, enum node_fault *fault, char why[NODE_WHY_BYTES])
 {
     struct life *life = memory_zalloc(sizeof(*life));
@@ -381,18 +353,18 @@ static int live(struct datadir *dir, struct node_options *options, struct node_h
                        .catchup = &life->catchup,
                        .identity = &life->identity,
                        .requests = &life->requests};
-    n->restart->predecessor = handovers->predecessor.records.bytes ? &handovers->predecessor : NULL;
-    n->restart->successor = &handovers->successor;
+    n->restart->life = mount_life;
     n->identity->persisting.copy = *dir;
     joining_init(&n->identity->joining);
     boot_ids_init(&n->identity->rollback.boot_ids);
     fleet_watch_init(&n->status->fleet);
-    size_t own_bytes = n->restart->successor->records.bytes;
     int status = run(life, readiness);
-    if (n->restart->is_due && status == 0 && n->fault == FAULT_NONE)
-        status = NODE_RESTARTS;
-    else
-        node_abandon_handovers(n, own_bytes);
+    const bool restarts = mount_life->state == LIFE_RESTARTING;
+    const bool has_failed = n->fault != FAULT_NONE || (restarts && status < 0);
+    if (has_failed)
+        mount_life_abandon(mount_life);
+    if (has_failed && restarts)
+        signals_await_stop(0); /* node_ends() has asked for one, which would end the next run */
     *dir = n->dir;
     *fault = dir->state == DATADIR_REMOVED ? FAULT_NONE : (enum node_fault)n->fault;
     fleet_watch_close(&n->status->fleet);
@@ -404,18 +376,23 @@ static int live(struct datadir *dir, struct node_options *options, struct node_h
 }
 
 static int open_directory(struct datadir *dir, const struct node_options *o,
-                          const struct handover *predecessor, char why[NODE_WHY_BYTES])
+                          struct mount_life *life, char why[NODE_WHY_BYTES])
 {
     struct handover_node record;
-    if (handover_get(predecessor, HANDOVER_NODE, record))
+    if (handover_get(&life->predecessor, HANDOVER_NODE, record))
         return datadir_continue(dir, o->data_dir, o->name, (int)record.lock_fd, record.boot, why);
     if (o->named_by_host && renamed_check(o->data_dir, o->name, why) < 0)
         return -EEXIST;
-    return datadir_open(dir, o->data_dir, o->name, o->advertise, o->join != NULL, why);
+    int status = datadir_open(dir, o->data_dir, o->name, o->advertise, o->join != NULL, why);
+    if (status == 0)
+        mount_life_withdraw(life, 0);
+    if (handover_get(&life->predecessor, HANDOVER_NODE, record))
+        dir->start = record.boot;
+    return status;
 }
 
-int node_run(struct node_options *options, struct node_handovers *handovers,
-             void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES])
+int node_run(struct node_options *options, struct mount_life *life, void (*on_serving)(void *ctx),
+             void *ctx, char why[NODE_WHY_BYTES])
 {
     signals_block();
     stop_deadline_init(options->timeout_ms);
@@ -425,14 +402,13 @@ int node_run(struct node_options *options, struct node_handovers *handovers,
     bool over;
     enum node_fault fault;
     why[0] = '\0';
-    int status = open_directory(&dir, options, &handovers->predecessor, why);
+    int status = open_directory(&dir, options, life, why);
     if (status < 0)
         return status;
-    if (handovers->predecessor.records.bytes == 0 ||
-        handover_get(&handovers->predecessor, HANDOVER_REREAD, reread))
+    if (life->state != LIFE_INHERITED || handover_get(&life->predecessor, HANDOVER_REREAD, reread))
         advertising_resume(options, dir.identity.address);
     do {
-        status = live(&dir, options, handovers, &readiness, &fault, why);
+        status = live(&dir, options, life, &readiness, &fault, why);
         over = starts_over(fault);
         if (over && status < 0)
             report_error("%s", why);
@@ -441,7 +417,7 @@ int node_run(struct node_options *options, struct node_handovers *handovers,
         else if (over)
             status = damage_start_over(&dir, options, fault == FAULT_ROLLED_BACK, why);
     } while (over && status == 0);
-    if (status == NODE_RESTARTS)
+    if (mount_life_is_suspended(life))
         return status; /* with the directory locked */
     datadir_close(&dir);
     return status == -EINTR ? 0 : status;

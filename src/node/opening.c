@@ -77,7 +77,7 @@ static int open_store(struct node *n, bool create)
     struct store_options options = {.dir = n->dir.path,
                                     .incarnation = n->dir.identity.id,
                                     .create = create,
-                                    .handover = n->restart->predecessor,
+                                    .handover = mount_life_predecessor(n->restart->life),
                                     .on_damage = on_damaged_query,
                                     .on_wal_corruption = on_wal_corruption};
     mount_slot_connect(&n->mount, &options);
@@ -264,7 +264,7 @@ int node_start_driver(struct node *n)
                                       .sets_remove_after = n->options->sets_remove_after,
                                       .remove_after_s = n->options->remove_after_s};
     standing.start.lease = !n->options->no_lease;
-    standing.start.predecessor = n->restart->predecessor;
+    standing.start.predecessor = mount_life_predecessor(n->restart->life);
     standing.start.log_summary = &n->restart->log_summary;
     int status = node_load_boot_ids(n);
     barriers_applied(barriers, standing.start.applied_index);

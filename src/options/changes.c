@@ -83,8 +83,7 @@ int change_key(const struct options *o, const struct options *old)
 /* Whether the kernel caches names and attributes of this node's mount at that consistency. */
 static bool is_local(const struct options *o, enum consistency consistency)
 {
-    return !o->no_mount && (consistency == CONSISTENCY_LOCAL ||
-                            (consistency == CONSISTENCY_DEFAULT && o->is_read_only_client));
+    return !o->no_mount && consistency_is_local(consistency, o->is_read_only_client);
 }
 
 /* What the kernel holds cannot be dropped at one moment, from which reads would be linearizable. */

@@ -130,7 +130,8 @@ void deferred_creation(struct handle *handle, uint64_t parent, const char *name,
 static bool is_cut_off(const struct deferred *d)
 {
     const struct mount *m = d->handle->mount;
-    if (!m->leaving || d->duty == DUTY_LEAVING)
+    const bool has_stopped = m->leaving || (m->intake.is_stopping && m->intake.paused);
+    if (!has_stopped || d->duty == DUTY_LEAVING)
         return false;
     list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog)
         if (r->handle == d->handle)
@@ -445,7 +446,7 @@ void deferred_commit_alone(struct deferred *d)
 /*
  * Whether the handle's write may have been called, and cannot reach us: the kernel sends one WRITE
  * of an inode at a time, and asks questions first that wait for a leader. A mount that is leaving
- * reads no requests.
+ * reads no requests, and one that is stopping may hold its writer back.
  */
 static bool is_write_delayed(const struct deferred *d)
 {
@@ -454,14 +455,15 @@ static bool is_write_delayed(const struct deferred *d)
     list_for_each_entry (struct handle, h, &inode->handles, of_inode)
         if (h->rewriter.writing || deferred_is_committing(h->deferred_state))
             return true;
-    return d->handle->mount->leaving || !list_is_empty(&inode->claims) ||
-           !backend->has_leader(backend->ctx);
+    return d->handle->mount->leaving || d->handle->mount->intake.is_stopping ||
+           !list_is_empty(&inode->claims) || !backend->has_leader(backend->ctx);
 }
 
 /* After a failure: a mount that is coming to rest would never get there without a quorum. */
 static bool may_repeat(const struct mount *m)
 {
-    return !m->leaving && !m->intake.paused && m->backend->has_leader(m->backend->ctx);
+    return !m->leaving && !m->intake.is_stopping && !m->intake.paused &&
+           m->backend->has_leader(m->backend->ctx);
 }
 
 static void on_deadline(struct timer *timer)

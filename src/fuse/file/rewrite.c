@@ -266,6 +266,15 @@ void rewrite_end_all(struct mount *m)
         rewrite_end(list_entry(link, struct handle, rewriter.of_mount));
 }
 
+bool rewrite_is_in_progress(const struct mount *m, pid_t thread)
+{
+    list_for_each_entry (const struct rewriter, w, &m->files.rewriters, of_mount)
+        if ((w->state != REWRITE_TURN || w->claiming || w->written) &&
+            (!thread || w->thread == thread))
+            return true;
+    return false;
+}
+
 void rewrite_age_all(struct mount *m)
 {
     list_for_each_entry (struct handle, handle, &m->files.rewriters, rewriter.of_mount)

@@ -135,6 +135,13 @@ void ledger_remove(struct ledger *l, enum ledger_table table, void *entry)
     pthread_mutex_unlock(&l->lock);
 }
 
+void *ledger_spare_room(const struct ledger *l, size_t bytes)
+{
+    const enum ledger_table last = LEDGER_TABLES - 1;
+    const size_t spare = (shapes[last].entries - l->head->used[last]) * shapes[last].entry_bytes;
+    return bytes <= spare ? (char *)l->head + offset_of(LEDGER_TABLES) - bytes : NULL;
+}
+
 void *ledger_next(const struct ledger *l, enum ledger_table table, const void *after)
 {
     const size_t entry_bytes = shapes[table].entry_bytes;

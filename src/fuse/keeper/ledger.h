@@ -69,6 +69,8 @@ struct ledger_head {
     char mountpoint[PATH_MAX];
     struct ledger_snapshot snapshots[LEDGER_SNAPSHOTS];
     uint64_t key; /* struct backend_numbering */
+
+    uint64_t deposit_seal, deposit_bytes, deposit_version; /* deposit.h; seal 0: there is none */
 };
 
 /* file/pins.h, without the value. Version 0: there is none. */
@@ -161,6 +163,9 @@ void ledger_set_view(struct ledger_view *to, struct ledger_view view);
 
 /* Either pointer may be NULL. */
 void ledger_remove(struct ledger *ledger, enum ledger_table table, void *entry);
+
+/* The last `bytes` of the last table, or NULL if entries have reached them. */
+void *ledger_spare_room(const struct ledger *ledger, size_t bytes);
 
 /* The next entry that counts, or the first after NULL. */
 void *ledger_next(const struct ledger *ledger, enum ledger_table table, const void *after);

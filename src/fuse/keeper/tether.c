@@ -35,6 +35,7 @@ struct tether {
     int stop_fd;
     char unit[SERVICE_NAME_BYTES]; /* the instance of raftfs@.service, or "" */
     pthread_t thread;
+    enum { TETHER_GUARDS, TETHER_WATCHES, TETHER_RELEASED } state;
 
     /* The thread's, while it runs. */
     int link; /* -1: the mount is to be offered */
@@ -206,62 +207,87 @@ static void *watch(void *tether)
 
 /* ---- The whole ---- */
 
-static void free_tether(struct tether *t)
+static int start_watching(struct tether *t)
 {
-    const int error = errno;
-    if (t->lifeline_fd >= 0)
-        close(t->lifeline_fd);
-    if (t->stop_fd >= 0)
-        close(t->stop_fd);
-    memory_free(t);
-    errno = error;
-}
-
-struct tether *tether_start(const struct tether_options *options)
-{
-    int ends[2] = {-1, -1};
-    struct tether *t = memory_alloc(sizeof(*t));
-    *t = (struct tether){.options = *options, .link = -1, .stop_fd = eventfd(0, EFD_CLOEXEC)};
-    int status = t->stop_fd < 0 || pipe2(ends, O_CLOEXEC) < 0 ? -errno : 0;
+    int ends[2];
+    t->stop_fd = eventfd(0, EFD_CLOEXEC);
+    if (t->stop_fd < 0 || pipe2(ends, O_CLOEXEC) < 0)
+        return -errno;
     t->lifeline_fd = ends[0];
-    if (status == 0) {
-        status = lifeline_hold(&t->lifeline, "lifeline", ends[1]);
-        close(ends[1]);
-    }
-    if (status < 0) {
-        errno = -status;
-        free_tether(t);
-        return NULL;
-    }
+    int status = lifeline_hold(&t->lifeline, "lifeline", ends[1]);
+    close(ends[1]);
+    if (status < 0)
+        return status;
+    t->state = TETHER_WATCHES;
     holder = NO_KEEPER;
     service_instance(t->unit);
     step(t, false);
     if (needs_unit_keeper(t))
         step(t, false);
     thread_start(&t->thread, "tether", watch, t);
+    return 0;
+}
+
+struct tether *tether_start(const struct tether_options *options)
+{
+    struct tether *t = memory_alloc(sizeof(*t));
+    *t = (struct tether){.options = *options, .link = -1, .stop_fd = -1, .lifeline_fd = -1};
+    int status = options->ledger_fd >= 0 ? start_watching(t) : 0;
+    if (status < 0)
+        degraded_set(FEATURE_KEEPER,
+                     "cannot prepare for a keeper: %s. The mount would not outlive a crash. Run "
+                     "raftfsctl restart to try again",
+                     strerror(-status));
+    if (t->state == TETHER_GUARDS && options->dir)
+        tether_dismiss(options->dir);
+    if (t->state == TETHER_GUARDS)
+        t->guard = guard_start(options->mountpoint);
     return t;
 }
 
 bool tether_holds(const struct tether *t)
 {
-    return t && holder != NO_KEEPER;
+    return t->state == TETHER_WATCHES && holder != NO_KEEPER;
 }
 
-void tether_stop(struct tether *t, enum tether_end end)
+static void stop_watching(struct tether *t)
 {
-    if (!t)
-        return;
     eventfd_write(t->stop_fd, 1);
     pthread_join(t->thread, NULL);
-    guard_stop(t->guard);
     degraded_clear(FEATURE_KEEPER);
     holder = NO_TETHER;
-    if (end == TETHER_DISMISS)
-        tether_dismiss(t->options.dir);
-    if (t->link >= 0 && end != TETHER_LEAVE_STUCK)
+}
+
+void tether_release(struct tether *t, bool is_mounted)
+{
+    if (t->state != TETHER_WATCHES)
+        return;
+    stop_watching(t);
+    t->state = TETHER_RELEASED;
+    tether_dismiss(t->options.dir);
+    if (is_mounted && !t->guard)
+        t->guard = guard_start(t->options.mountpoint);
+}
+
+/* A released keeper that is frozen has not closed its descriptor, so the guard aborts then too. */
+void tether_stop(struct tether *t, bool is_stuck)
+{
+    const bool lingers = t->state == TETHER_WATCHES;
+    if (lingers)
+        stop_watching(t);
+    if (t->state == TETHER_RELEASED || (is_stuck && !lingers))
+        guard_abort(t->guard);
+    else
+        guard_stop(t->guard);
+    if (t->link >= 0 && !(is_stuck && lingers))
         close(t->link);
-    lifeline_release(&t->lifeline);
-    free_tether(t);
+    if (t->state != TETHER_GUARDS)
+        lifeline_release(&t->lifeline);
+    if (t->lifeline_fd >= 0)
+        close(t->lifeline_fd);
+    if (t->stop_fd >= 0)
+        close(t->stop_fd);
+    memory_free(t);
 }
 
 void tether_dismiss(const char *dir)

@@ -4,13 +4,11 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/build.h"
-#include "base/report.h"
+#include "base/clock.h"
 #include "daemon/successor.h"
 #include "feed/socket.h"
 #include "formats/level.h"
@@ -118,18 +116,6 @@ int node_preflight_ports(const struct node_options *options, const struct node_o
     return status;
 }
 
-static int ask_successor(struct node *n, bool rereads, char answer[SUCCESSOR_TEXT_BYTES])
-{
-    struct handover h = {0};
-    const struct handover_formats formats = formats_at(store_level(n->store));
-    array_append(&h.records, n->restart->successor->records.data,
-                 n->restart->successor->records.bytes);
-    handover_add(&h, HANDOVER_FORMATS, formats);
-    int status = successor_ask(&h, rereads ? &(struct handover_reread){0} : NULL, answer);
-    handover_free(&h);
-    return status;
-}
-
 struct failure {
     struct inbox_item item;
     struct node *node;
@@ -142,27 +128,38 @@ static void announce_failure(struct inbox_item *item)
     node_announce_status(n);
 }
 
-_Static_assert((int)MOUNT_WHY_BYTES <= (int)SUCCESSOR_TEXT_BYTES, "one buffer takes either reason");
-
-bool node_prepare_restart(struct node *n, bool rereads)
+static bool has_lost_files(struct node *n)
 {
-    char answer[SUCCESSOR_TEXT_BYTES];
     node_check_directory(n);
-    if (n->identity->directory.missing_file || raft_driver_log_is_lost(n->driver)) {
+    return n->identity->directory.missing_file || raft_driver_log_is_lost(n->driver);
+}
+
+void node_prepare_restart(struct node *n, bool rereads)
+{
+    char why[SUCCESSOR_TEXT_BYTES];
+    const struct handover_formats formats = formats_at(store_level(n->store));
+    if (has_lost_files(n)) {
         snprintf(
-            answer, sizeof(answer),
+            why, sizeof(why),
             "files in %.300s are lost, and a successor would need them: see health:", n->dir.path);
-    } else if (ask_successor(n, rereads, answer) == 0) {
-        report_info("restarting in place: raftfs %s to %s", build_text, answer);
-        store_prepare_handover(n->store);
-        if (!n->mount || mount_suspend(n->mount, answer) == 0)
-            return true;
+        successor_note_failure(why);
+    } else if (mount_life_restart(n->restart->life, n->mount, n->store, &formats,
+                                  rereads ? &(struct handover_reread){0} : NULL)) {
+        return;
     }
-    successor_note_failure(answer);
     struct failure *failure = memory_alloc(sizeof(*failure));
     *failure = (struct failure){.item.deliver = announce_failure, .node = n};
     inbox_put(&n->inbox, &failure->item);
-    return false;
+}
+
+void node_stop_mount(struct node *n)
+{
+    enum life_stop stop = LIFE_STOP_SOUND;
+    if (n->fault != FAULT_NONE)
+        stop = LIFE_STOP_FAULT;
+    else if (n->options->stop_lingers && has_lost_files(n))
+        stop = LIFE_STOP_UNSOUND;
+    mount_life_stop(n->restart->life, n->mount, stop);
 }
 
 /* ---- The handover ---- */
@@ -170,7 +167,8 @@ bool node_prepare_restart(struct node *n, bool rereads)
 void node_save(struct node *n)
 {
     struct restart *restart = n->restart;
-    assert(restart->is_due && n->phase == NODE_CLOSING);
+    struct handover *h = &restart->life->successor;
+    assert(mount_life_is_suspended(restart->life) && n->phase == NODE_CLOSING);
     uint64_t leaderless_us = n->requests->contact.no_leader_since_us;
     const struct handover_node record = {
         .lock_fd = (uint64_t)n->dir.lock_fd,
@@ -179,51 +177,28 @@ void node_save(struct node *n)
         .next_seq = changes_next_seq(n->requests->changes),
         .covers_install = true,
         .heard_us = leaderless_us ? leaderless_us : n->requests->leases.iteration_us};
-    handover_add(restart->successor, HANDOVER_NODE, record);
-    handover_add_text(restart->successor, HANDOVER_TEXT_ADVERTISE, n->options->advertise);
-    handover_add_text(restart->successor, HANDOVER_TEXT_BOUND, restart->bound_address);
-    array_append(&restart->successor->records, restart->log_summary.records.data,
+    handover_add(h, HANDOVER_NODE, record);
+    handover_add_text(h, HANDOVER_TEXT_ADVERTISE, n->options->advertise);
+    handover_add_text(h, HANDOVER_TEXT_BOUND, restart->bound_address);
+    array_append(&h->records, restart->log_summary.records.data,
                  restart->log_summary.records.bytes);
-    store_save_orphans(n->store, restart->successor);
-    history_save(snapshots_history(n->catchup->snapshots), restart->successor);
+    store_save_orphans(n->store, h);
+    history_save(snapshots_history(n->catchup->snapshots), h);
     if (n->mount)
-        mount_save(n->mount, restart->successor);
+        mount_save(n->mount, h);
 }
 
 void node_restore_session(struct node *n)
 {
-    assert(n->restart->predecessor && n->phase == NODE_STARTING);
+    assert(n->phase == NODE_STARTING);
     struct handover_node record;
-    handover_get(n->restart->predecessor, HANDOVER_NODE, record);
+    if (!handover_get(&n->restart->life->predecessor, HANDOVER_NODE, record))
+        return;
     changes_continue(n->requests->changes, record.session, record.next_seq);
     if (record.session)
         barriers_session_open(n->requests->barriers);
     n->identity->persisting.boot_id_recorded = n->dir.boot == n->dir.start;
     n->requests->contact.no_leader_since_us = record.heard_us;
-}
-
-void node_restore_mount(struct node *n, const struct mount_options *options)
-{
-    struct handover_node record;
-    handover_get(n->restart->predecessor, HANDOVER_NODE, record);
-    n->mount = mount_restore(options, n->restart->predecessor);
-    if (!record.covers_install)
-        mount_tree_replaced(n->mount);
-}
-
-void node_abandon_handovers(struct node *n, size_t own_bytes)
-{
-    struct restart *restart = n->restart;
-    sigset_t sigterm;
-    if (restart->predecessor) {
-        mount_abandon(n->options->data_dir, n->options->mountpoint, restart->predecessor);
-        handover_free(restart->predecessor);
-    }
-    if (!restart->is_due)
-        return;
-    mount_abandon(n->options->data_dir, n->options->mountpoint, restart->successor);
-    restart->successor->records.bytes = own_bytes;
-    sigemptyset(&sigterm);
-    sigaddset(&sigterm, SIGTERM); /* node_ends() has sent it, and it would stop the next run */
-    sigtimedwait(&sigterm, NULL, &(struct timespec){0});
+    if (n->restart->life->state == LIFE_WITHDRAWN) /* the gap counts for locks, not for requests */
+        n->requests->contact.back_us = clock_mono_us();
 }

@@ -57,8 +57,10 @@ uint64_t quorum_watch_pump(struct node *n, uint64_t now_us)
                     (uintmax_t)(now_us - w->lost_since_us) / 1000000);
         w->lost_since_us = 0;
     } else if (w->lost_since_us == 0) {
-        if (now_us < since_us + LOST_AFTER_US)
-            return since_us + LOST_AFTER_US;
+        /* The gap of a planned stop says nothing about the quorum. */
+        uint64_t due_us = (since_us > n->started_us ? since_us : n->started_us) + LOST_AFTER_US;
+        if (now_us < due_us)
+            return due_us;
         if (!log_quorum_lost(n))
             return now_us + LOST_AFTER_US;
         w->lost_since_us = since_us;

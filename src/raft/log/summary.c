@@ -5,7 +5,7 @@
  * A node is silent while it opens its log, and replaying a long one can outlast its lock lease. So
  * a log that closes with everything durable writes down what a replay would find: the place of each
  * entry, the segments, the configurations and the hard state. That *summary* is part of the
- * handover (formats/handover.h). It never reaches a disk, and the directory stays locked meanwhile.
+ * handover (formats/handover.h). It never reaches a disk, and the directory is unchanged meanwhile.
  *
  * The successor uses it if the list of files is the same and the newest segment ends as it says;
  * otherwise it replays the log. Older entries are checked whenever they are read (reader.c).
