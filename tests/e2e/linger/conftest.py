@@ -24,10 +24,10 @@ def lone(cluster):
 @pytest.fixture
 def start_pair(cluster):
     """The first of the two lingers, and follows. With `needed`, the other has no quorum alone."""
-    def start(options=f"timeout={PATIENCE_S}", needed=True):
+    def start(options=f"timeout={PATIENCE_S}", needed=True, both=()):
         other, node = cluster.add(), cluster.add()
-        other.start(options=["-o", f"timeout={PATIENCE_S}"])
-        node.start(other.address, ["-o", f"{LINGER},{options}"])
+        other.start(options=["-o", f"timeout={PATIENCE_S}", *both])
+        node.start(other.address, ["-o", f"{LINGER},{options}", *both])
         if not needed and other.member is other:
             cluster.add().start(other.address)
         cluster.wait_whole()

@@ -13,7 +13,7 @@ from cluster import PATIENCE_S, PLAIN, STRETCH, run
 from commands import CTL
 from inotify import is_guard
 from key_files import put_keys
-from lingering import LINGER, crash, own_keepers, standalone_keeper, take_over, wait_keeper
+from lingering import LINGER, crash, own_keepers, resume, standalone_keeper, take_over, wait_keeper
 from locking import holder, opened, wait_free
 from machine import run_on_machine
 from restarts import children, eventually, restart
@@ -226,20 +226,22 @@ def test_a_clients_mount_is_given_up_if_no_member_accepts_its_new_key(fleet, pro
 
 @pytest.mark.on_clients
 def test_stop_linger_commits_and_leaves_the_mount(cluster, start_pair, program):
-    node, other = start_pair(f"stop=linger,timeout={PATIENCE_S}")
+    node, other = start_pair(f"stop=linger,timeout={PATIENCE_S}", both=["-o", "lock_lease=60"])
     other.write("lock", "")
     p = program(node.mount, OPEN_LOG)
     owner, waiter = (program(node.mount, "fd = open('lock', O_RDWR)") for _ in range(2))
     owner.do("fcntl.flock(fd, fcntl.LOCK_EX)")
     waiter.put_in_flight(node, "fcntl.flock(fd, fcntl.LOCK_EX)")
     p.do("new = open('new', O_WRONLY | O_CREAT)")
-    for i in range(3):  # each daemon has its own session, so no write passes for a duplicate
+    for i in range(3):  # the session goes on, and no write passes for a duplicate
         node.stop()
         p.block(f"write(log, b'{i}')")
-        take_over(node)
+        resume(node)
         assert p.result() == 1
-        if i == 0:
-            assert waiter.result() is None and owner("write(fd, b'late')") == "EIO"
+    assert owner("write(fd, b'held')") == 4 and waiter.waits()
+    owner.do("close(fd)")
+    assert waiter.result() is None
+    waiter.do("close(fd)")
     assert p("write(new, b'value')") == 5
     assert (other.read("log"), other.read("new")) == ("a012", "value")
     with opened(other.path("lock")) as fd:
@@ -259,16 +261,18 @@ def test_a_wait_for_a_lock_outlasts_any_number_of_stops(start_pair, program):
         for _ in range(10):  # some stops come before the daemon has served the repeated request
             node.stop()
             node.respawn()
-            node.hear("1 are repeated and 0 have failed")
+            node.hear("after a planned stop")
         for _ in range(2):
             node.stop()
+            os.utime(f"{node.data}/identity")  # so the stop counts as a crash
             take_over(node)
             node.hear("1 are repeated and 0 have failed")
     assert waiter.result() is None
 
 
 @pytest.mark.long
-def test_a_creation_that_a_stop_cuts_off_reaches_no_other_file(start_pair, program, monkeypatch):
+@pytest.mark.parametrize("as_crash", [False, True])
+def test_a_creation_that_a_stop_cuts_off_reaches_no_other_file(start_pair, program, monkeypatch, as_crash):
     """The stop does not empty the file that it finds, nor check the opener's right to write it."""
     monkeypatch.setenv(STRETCH, "1000")
     node, other = start_pair(f"stop=linger,timeout={PATIENCE_S}")
@@ -277,9 +281,12 @@ def test_a_creation_that_a_stop_cuts_off_reaches_no_other_file(start_pair, progr
     other.write("key", "another's")
     other.write("log", "a")
     node.stop()
+    if as_crash:
+        os.utime(f"{node.data}/identity")
     take_over(node)
-    assert (p("write(key, b'mine')"), p("write(log, b'b')")) == ("ESTALE", 1)
-    assert (node.read("key"), node.read("log")) == ("another's", "ab")
+    assert other.read("key") == "another's"
+    assert (p("write(key, b'mine')"), p("write(log, b'b')")) == ("ESTALE" if as_crash else 4, 1)
+    assert (p("cat('key')"), node.read("log")) == (b"another's" if as_crash else b"mine", "ab")
 
 
 @pytest.mark.on_clients

@@ -224,15 +224,12 @@ def test_what_only_the_dead_daemon_knew_is_stale(cluster, lone, program):
 
 @pytest.mark.long
 @pytest.mark.on_clients
-@pytest.mark.each_parameter
-@pytest.mark.parametrize("end", ["kill", "stop"])
-def test_a_rewrite_fails_rather_than_mix_with_another(cluster, start_pair, program, end):
-    node, other = start_pair(f"stop=linger,{PATIENT}")
+def test_a_rewrite_fails_rather_than_mix_with_another(cluster, start_pair, program):
+    node, other = start_pair()
     sh(node, "touch cut ended")
     p = program(node.mount, "cut, ended = (open(f, O_WRONLY | O_TRUNC) for f in ('cut', 'ended'))")
     p.do("write(ended, b'aaaa'); fsync(ended); write(cut, b'aaaa')")
-    getattr(node, end)()
-    take_over(node)
+    crash(node)
     other.write("cut", "bbbbbbbb")
     assert [p("write(cut, b'aaaa')"), p("close(cut)"), p("write(ended, b'aaaa')")] == ["ESTALE", "ESTALE", 4]
     assert (other.read("cut"), other.read("ended")) == ("bbbbbbbb", "aaaaaaaa")

@@ -140,3 +140,9 @@ def crash(node: Node) -> None:
 def take_over(node: Node) -> None:
     node.restart()
     node.hear("took over the lingering mount")
+
+
+def resume(node: Node) -> None:
+    """The start after a planned stop, which must not count as a crash."""
+    take_over(node)
+    assert any("after a planned stop" in line for line in node.lines), node.lines

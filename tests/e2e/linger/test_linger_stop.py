@@ -1,0 +1,184 @@
+# SPDX-License-Identifier: MIT
+"""-o stop=linger: a planned stop is a restart in place whose successor comes later."""
+import os
+import shutil
+import socket
+
+import pytest
+
+from cluster import PATIENCE_S
+from lingering import LINGER, crash, resume, take_over
+from locking import is_free, opened, wait_free
+from released import SEVENTH, released
+from restarts import eventually
+
+pytestmark = pytest.mark.long
+
+PLANNED = f"stop=linger,timeout={PATIENCE_S},lock_lease=60"
+HOLD = "fd = open('lock', O_WRONLY | O_CREAT | O_APPEND); fcntl.flock(fd, fcntl.LOCK_EX)"
+WRITE = "write(fd, b'x')"
+
+SAVE = """
+count = 0
+while not select.select([0], [], [], 0)[0]:
+    count += 1
+    fd = open(f'{name}{count}' if flags & O_EXCL else name, O_WRONLY | O_CREAT | flags)
+    if not flags:
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        ftruncate(fd, 0)
+    for _ in range(8):
+        write(fd, b'v')
+    close(fd)
+"""
+
+
+@pytest.fixture
+def node(cluster):
+    cluster.start(1, ["-o", f"{LINGER},{PLANNED}"])
+    cluster.nodes[0].wait_level()
+    return cluster.nodes[0]
+
+
+@pytest.fixture
+def pair(cluster):
+    """A node, and one that has a quorum without it."""
+    def start(options=PLANNED):
+        cluster.start(3, ["-o", f"{LINGER},{options}"])
+        for node in cluster.nodes:
+            node.wait_level()
+        return cluster.nodes[:2]
+    return start
+
+
+@pytest.mark.on_clients
+def test_all_that_programs_hold_goes_on(cluster, pair, program):
+    node, other = pair()
+    other.write("conf", "one")
+    p = program(node.mount, HOLD)
+    p.do("gone = open('gone', O_RDWR | O_CREAT); unlink('gone'); write(gone, b'g' * 300000)")
+    p.do("mknod('alive'); setxattr('alive', 'user.raftfs.lease', b'')")
+    p.do("conf = open('conf', O_RDONLY); read(conf, 1)")
+    other.write("key", "old")
+    p.do("key = open('key', O_WRONLY | O_TRUNC)")
+    with opened(other.path("lock")) as fd:
+        node.stop()
+        assert not is_free(fd) and other.read("key") == "old"
+        other.write("conf", "two")
+        p.block(WRITE)
+        resume(node)
+        assert p.result() == 1 and not is_free(fd) and os.path.exists(other.path("alive"))
+        assert p("pread(gone, 9, 299999), read(conf, 9), write(key, b'n')") == (b"g", b"ne", 1)
+        p.do("close(key); close(fd)")
+        wait_free(fd)
+    assert (other.read("lock"), other.read("key")) == ("x", "n")
+
+
+@pytest.mark.on_clients
+def test_other_nodes_find_whole_values_in_the_gap(cluster, pair, program):
+    node, other = pair()
+    saves = [("a", "O_TRUNC"), ("a", "O_TRUNC"), ("b", "O_TRUNC"), ("c", "O_EXCL"), ("d", "0")]
+    savers = [program(node.mount, f"name, flags = {name!r}, {flags}") for name, flags in saves]
+    for saver in savers:
+        saver.start(f"exec({SAVE!r})")
+    eventually("the first values", lambda: {"a", "b", "c2", "d"} <= set(os.listdir(other.mount))
+               and other.read("d"))
+    for _ in range(3):
+        node.stop()
+        values = {name: other.read(name) for name in os.listdir(other.mount)}
+        assert set(values.values()) == {"v" * 8}, values
+        resume(node)
+        eventually("further values", lambda: len(os.listdir(other.mount)) > len(values) + 1)
+    assert [saver("pass") for saver in savers] == [None] * len(savers)
+
+
+def test_a_stop_waits_for_a_value_that_is_being_written(node, program):
+    p = program(node.mount, f"fd = open('key', O_WRONLY | O_CREAT | O_TRUNC); {WRITE}")
+    node.process.terminate()
+    node.hear("stopping")
+    assert [p(WRITE) for _ in range(20)] == [1] * 20
+    p.do("close(fd)")
+    assert node.reap() == 0
+    resume(node)
+    assert node.read("key") == "x" * 21
+
+
+def test_a_contender_in_the_gap_costs_only_the_locks(pair, program):
+    node, other = pair(f"{PLANNED},lock_lease=3")
+    holder = program(node.mount, HOLD)
+    p = program(node.mount, "fd = open('gone', O_RDWR | O_CREAT); unlink('gone')")
+    node.stop()
+    holder.block(WRITE)
+    with opened(other.path("lock")) as fd:
+        wait_free(fd)
+        resume(node)
+        assert (holder.result(), p(WRITE), other.read("lock")) == ("EIO", 1, "")
+
+
+def test_a_failed_start_other_files_and_other_options_cost_nothing(node, program):
+    p = program(node.mount, HOLD)
+    node.stop()
+    with open(f"{node.data}/raftfs.log", "w") as f:
+        f.write("a line")
+    host, port = node.address.rsplit(":", 1)
+    with socket.create_server((host, int(port))):
+        node.respawn()
+        assert node.reap() == 1
+    for options in f"{LINGER},{PLANNED},consistency=fallback,history=off,special=visible", "linger=off":
+        node.start_argv = node.argv(options=["-o", f"timeout={PATIENCE_S},{options}"])
+        resume(node)
+        assert p(WRITE) == 1
+        node.stop()
+    assert os.listdir(node.mount) == []
+
+
+def test_what_counts_as_a_crash(node, program):
+    def put_back():
+        node.stop()
+        os.rename(shutil.copy2(f"{node.data}/store.db", f"{node.data}/copy"), f"{node.data}/store.db")
+        take_over(node)
+        node.hear("counts as a crash, so locks are lost: the data directory")
+
+    def read_locally():
+        node.stop()
+        node.start_argv = node.argv(options=["-o", f"{LINGER},{PLANNED},consistency=local"])
+        take_over(node)
+        node.hear("counts as a crash, so locks are lost: -o consistency")
+
+    for fault in lambda: crash(node), put_back, read_locally:
+        p = program(node.mount, HOLD)
+        node.stop()
+        resume(node)
+        assert p(WRITE) == 1
+        fault()
+        assert p(WRITE) == "EIO"
+    assert node.read("lock") == "xxx"
+
+
+def test_to_and_from_the_release_without_deposits(cluster, program):
+    """Its keeper stays throughout, and so does its feature level, since the other node runs it."""
+    other, node = cluster.add(), cluster.add()
+    new, options = node.program, ["-o", f"{LINGER},{PLANNED}"]
+    other.program = node.program = old = released(SEVENTH)
+    cluster.start_all(options)
+    node.wait_level(6)
+    for node.program, result in (new, "EIO"), (new, 1), (old, "EIO"), (new, "EIO"):
+        p = program(node.mount, f"{HOLD}; {WRITE}")
+        node.stop()
+        node.start_argv = node.argv(options=options)
+        take_over(node)
+        assert p(WRITE) == result
+        p("close(fd)")
+    assert other.read("lock") == "x" * 5
+
+
+def test_a_stop_without_a_quorum_outwaits_its_requests(start_pair, program):
+    node, other = start_pair("stop=linger,timeout=3")
+    p = program(node.mount)
+    eventually("a file", lambda: p("fd = open('log', O_RDWR | O_CREAT | O_APPEND)") is None)
+    other.kill()
+    p.put_in_flight(node, WRITE)
+    node.stop()
+    assert p.result() in ("ETIMEDOUT", "EROFS")
+    other.restart()
+    resume(node)
+    eventually("a write", lambda: p(WRITE) == 1)
