@@ -19,7 +19,7 @@
  *
  * A planned stop cannot be refused, so it outwaits the timeouts of its requests. Its successor may
  * come after the leader has ended this node's claims, or never. So it serves until the rewrites in
- * progress have ended, holds back the requests that would begin more, and commits creations.
+ * progress have ended or are idle, holds back what would begin more, and commits creations.
  *
  * Thread: the loop's, except suspension_wait().
  */

@@ -266,11 +266,17 @@ void rewrite_end_all(struct mount *m)
         rewrite_end(list_entry(link, struct handle, rewriter.of_mount));
 }
 
+/* A planned stop does not wait for an idle writer, but its gap must not let values mix either. */
+static bool is_left_to_successor(const struct mount *m, const struct rewriter *w)
+{
+    return m->intake.is_stopping && w->written && w->idle_ms >= stretched(IDLE_MS);
+}
+
 bool rewrite_is_in_progress(const struct mount *m, pid_t thread)
 {
     list_for_each_entry (const struct rewriter, w, &m->files.rewriters, of_mount)
         if ((w->state != REWRITE_TURN || w->claiming || w->written) &&
-            (!thread || w->thread == thread))
+            !is_left_to_successor(m, w) && (!thread || w->thread == thread))
             return true;
     return false;
 }
@@ -320,6 +326,8 @@ static void on_tick(struct timer *timer)
         m->intake.paused)
         return;
     w->idle_ms = is_idle(handle) ? w->idle_ms + TICK_MS : 0;
+    if (is_left_to_successor(m, w))
+        return;
     w->age_ms += is_ageing(handle) ? TICK_MS : 0;
     uint32_t most_idle_ms = w->guessed && !w->written ? GUESSED_IDLE_MS : IDLE_MS;
     if (w->idle_ms < stretched(most_idle_ms) && w->age_ms < stretched(LONGEST_MS) && !m->leaving)
@@ -634,12 +642,14 @@ void rewrite_save_all(struct mount *m, struct handover *h)
 {
     list_for_each_entry (const struct handle, handle, &m->files.handles, of_mount) {
         const struct rewriter *w = &handle->rewriter;
+        /* The leader may end its claim in the gap of a stop, so it has to restore its value. */
+        const bool is_displaced = rewrite_is_displaced(w->state) || is_left_to_successor(m, w);
         const struct handover_rewrite record = {.handle = handle->id.key,
                                                 .is_rewrite = rewrite_is_active(w->state),
                                                 .written = w->written,
                                                 .has_turn = rewrite_has_turn(w->state),
                                                 .has_claim = rewrite_has_claim(w->state),
-                                                .displaced = rewrite_is_displaced(w->state),
+                                                .displaced = is_displaced,
                                                 .base_version = w->base_version,
                                                 .base_plain_changes = w->base_plain_changes,
                                                 .truncated_another = w->truncated_another,

@@ -160,7 +160,7 @@ void rewrite_end(struct handle *handle);
 /* Has an end sent although there may be no claim: at once, or when the running rewrite ends. */
 void rewrite_request_end(struct inode *inode);
 
-/* Whether a rewrite of this thread, or with 0 of any, has a claim or a partly written value. */
+/* Whether a planned stop has to wait for a rewrite of this thread, or with 0 of any. */
 bool rewrite_is_in_progress(const struct mount *m, pid_t thread);
 
 /* Called at unmount. Also closes the streams (stream.h). */

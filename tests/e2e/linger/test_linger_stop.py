@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, STRETCH
 from lingering import LINGER, crash, resume, take_over
 from locking import is_free, opened, wait_free
 from released import SEVENTH, released
@@ -100,6 +100,18 @@ def test_a_stop_waits_for_a_value_that_is_being_written(node, program):
     assert node.reap() == 0
     resume(node)
     assert node.read("key") == "x" * 21
+
+
+def test_the_value_of_an_idle_writer_does_not_mix_with_another(pair, program, monkeypatch):
+    monkeypatch.setenv(STRETCH, "8")
+    node, other = pair()
+    p = program(node.mount)
+    p.do(f"fd = open('key', O_WRONLY | O_CREAT | O_TRUNC); {WRITE}; kill({node.process.pid}, 15)")
+    assert node.reap() == 0
+    p.block(f"{WRITE}, close(fd)")
+    other.write("key", "another's")
+    resume(node)
+    assert (p.result(), other.read("key")) == ((1, None), "xx")
 
 
 def test_a_contender_in_the_gap_costs_only_the_locks(pair, program):
