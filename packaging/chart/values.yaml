@@ -22,7 +22,8 @@ maxLevel: 0
 # How long a host's mount waits for its next daemon. It must cover pulling a new image, and the
 # kubelet's delay of up to 5 minutes after repeated crashes.
 linger: 15min
-# Further arguments of raftfs(8), such as ["-o", "history=1G"].
+# Further arguments of raftfs(8), such as ["-o", "history=1G"]. The chart sets timeout=30, since
+# databases abort at a failed write. The pod's grace period allows for up to 40.
 extraArgs: []
 
 # The members' TCP port, on each host's own address.

@@ -93,6 +93,12 @@ def test_a_rollout_stops_one_member_at_a_time_and_that_last_in_its_pod(chart):
     assert "readinessProbe" in containers(pod(chart, "raftfs"))["driver"]
 
 
+def test_the_grace_period_outlasts_the_deadline_of_a_stop(chart):
+    spec = pod(chart, "raftfs")
+    (timeout,) = re.findall(r"\btimeout=(\d+)", " ".join(containers(spec)["member"]["args"]))
+    assert int(timeout) == 30 and spec["terminationGracePeriodSeconds"] > 60 + 4 * int(timeout)
+
+
 @pytest.mark.parametrize("release, name", [("raftfs", "raftfs"), ("files", "files-raftfs")])
 def test_members_find_each_other_by_a_headless_service(release, name):
     objects = render("port=9001", release=release)

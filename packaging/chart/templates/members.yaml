@@ -64,7 +64,8 @@ spec:
       # For inotify, and to fence the holders of lost locks (docs/reference/nodes.md).
       hostPID: true
       hostIPC: true
-      terminationGracePeriodSeconds: 120
+      # The member ends its own stop after 60 s and four timeouts; the other containers stop first.
+      terminationGracePeriodSeconds: 240
       initContainers:
         - name: member
           restartPolicy: Always
@@ -92,7 +93,7 @@ spec:
             - -bootstrap-expect={{ .Values.bootstrapExpect }}
             {{- end }}
             - -o
-            - voters={{ .Values.voters }},remove_after={{ .Values.removeAfter }},linger={{ .Values.linger }},stop=linger
+            - voters={{ .Values.voters }},remove_after={{ .Values.removeAfter }},linger={{ .Values.linger }},stop=linger,timeout=30
             {{- if .Values.maxLevel }}
             - -o
             - max_level={{ .Values.maxLevel }}
