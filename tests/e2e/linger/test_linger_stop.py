@@ -7,6 +7,7 @@ import socket
 import pytest
 
 from cluster import PATIENCE_S, STRETCH
+from key_files import put_keys
 from lingering import LINGER, crash, resume, take_over
 from locking import is_free, opened, wait_free
 from released import SEVENTH, released
@@ -164,6 +165,29 @@ def test_what_counts_as_a_crash(node, program):
         fault()
         assert p(WRITE) == "EIO"
     assert node.read("lock") == "xxx"
+
+
+def test_clients_that_are_read_only_displaced_or_given_another_volume(fleet, program):
+    fleet.start(1)
+    key, options = fleet.volume("v", "rw"), ["-o", f"{LINGER},stop=linger,timeout={PATIENCE_S}"]
+    writer = fleet.client(key, options=options)
+    fleet.client(key).stop()
+    writer.wait_health("another client has started")
+    writer.stop()
+    take_over(writer)
+    writer.write("key", "value")
+
+    reader = fleet.client(fleet.credential("reader", "v"), options=options)
+    reader.wait_value("key", "value")
+    p = program(reader.mount, "fd = open('key', O_RDONLY)")
+    reader.stop()
+    resume(reader)
+    assert p("read(fd, 9)") == b"value"
+    reader.stop()
+    put_keys(reader, fleet.volume("w"))
+    reader.restart()
+    reader.hear("the key is for another volume")
+    assert p("listdir()") == "ENOTCONN"
 
 
 def test_to_and_from_the_release_without_deposits(cluster, program):
