@@ -185,6 +185,8 @@ def test_the_previous_release_takes_a_lingering_mount_back(cluster, ending):
         for count, node.start_argv in enumerate([new, old, new, old], 1):
             assert program("write(fd, b'x')") == 1
             node.write("key", str(count))
+            assert node.read("key") == str(count)
+            os.utime(node.path("app"))  # carries the rewrite's end, which a kill would leave as a gap
             history = log(node, node.path("key"))
             wait_keeper(node, "own")
             getattr(node, ending)()
