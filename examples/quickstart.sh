@@ -10,7 +10,9 @@
 set -euo pipefail
 self=$(realpath "$0")
 top=${self%/*/*}
-dir=$(realpath -m "${RAFTFS_QUICKSTART:-quickstart}")
+dir=quickstart
+[ ! -e node1.pid ] || [ ! -d data1 ] || dir=. # after the cd that it suggests
+dir=$(realpath -m "${RAFTFS_QUICKSTART:-$dir}")
 nodes=(1 2 3)
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
@@ -32,9 +34,21 @@ wait_for() {
     done
 }
 
-is_running() { # and is no zombie whose parent does not care
-    [ -s "$dir/$1.pid" ] &&
-        grep -q '^State:.[^ZX]' "/proc/$(cat "$dir/$1.pid")/status" 2>/dev/null
+# Tells a process from a later one with its ID, as after a reboot. Fails for a zombie.
+start_of() {
+    local stat fields
+    { read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 1
+    read -ra fields <<<"${stat##*) }"
+    [[ ${fields[0]} != [ZX] ]] && echo "${fields[19]}"
+}
+record() {
+    echo "$2" >"$dir/$1.pid"
+    start_of "$2" >"$dir/$1.start" || true
+}
+is_running() {
+    local start
+    [ -s "$dir/$1.pid" ] && start=$(start_of "$(<"$dir/$1.pid")") || return 1
+    [ ! -e "$dir/$1.start" ] || [ "$start" = "$(<"$dir/$1.start")" ] # 0.6.0 recorded none
 }
 is_stopped() { ! is_running "$1"; }
 sees_leader() { [ -n "$(leader_seen_by "$1")" ]; }
@@ -114,7 +128,7 @@ start_daemon() {
     mkdir -p "$name" 2>/dev/null || true # a killed node's mount point cannot even be looked at
     echo "\$ raftfs $* -data $data $name"
     setsid "$daemon" -f "$@" -data "$data" "$name" >>"$name.log" 2>&1 &
-    echo $! >"$name.pid"
+    record "$name" $!
     disown # it outlives this shell, which need not tell of its end
     wait_for 20 "serving of $name" served_or_dead "$name"
     is_running "$name" || die "$name did not start: $(tail -n 1 "$name.log")"
@@ -137,7 +151,7 @@ start_page() {
     : >"$dir/http$n.log"
     setsid "$http" -m "$dir/node$n" -listen "127.0.0.1:850$n" \
         -tokens "$dir/tokens" >>"$dir/http$n.log" 2>&1 &
-    echo $! >"$dir/http$n.pid"
+    record "http$n" $!
     disown
     wait_for 20 "the start of node$n's page" listens_or_dead "http$n"
     is_running "http$n" || die "node$n's page did not start: $(tail -n 1 "$dir/http$n.log")"
@@ -242,6 +256,10 @@ TEXT
 case ${1:-up} in
 up) up ;;
 down)
+    if [ ! -e "$dir/node1.pid" ]; then
+        echo "Nothing was started in $dir. Run this where you started it, or set RAFTFS_QUICKSTART."
+        exit
+    fi
     stop client
     for n in 3 2 1; do
         stop "http$n"

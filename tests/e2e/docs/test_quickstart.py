@@ -19,8 +19,15 @@ def test_a_shipped_copy_uses_the_programs_beside_it():
         test "$(readlink "/proc/$(cat quickstart/node1.pid)/exe")" = "$PWD/un packed/bin/raftfs"
         grep -x port=443 quickstart/client/config
         test -e /usr/bin/raftfs-http || test -e /usr/local/bin/raftfs-http || grep 'install raftfs-http' said
-        ./link down
+        (cd "un packed" && ../link down) | grep 'Nothing was started'
+        (cd quickstart && ../link down)
         test -z "$(findmnt -t fuse.raftfs)"
+
+        sleep 600 &
+        echo $! >quickstart/node1.pid  # another process has got the node's ID
+        ./link down
+        kill -9 $!
+        wait $! || test $? = 137
     """)
 
 
