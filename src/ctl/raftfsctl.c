@@ -347,6 +347,16 @@ static int catch_up(const struct ctl *ctl, ctl_command_fn *run)
     return CTL_DONE;
 }
 
+/* If its own barrier has failed, a log is still read. catch_up() has warned a local reader. */
+static void warn_of_stale_log(const struct ctl *ctl)
+{
+    static struct status_file file;
+    file.ctl = ctl;
+    if (status_file_read(&file) == CTL_DONE && !facts_has_quorum(&file.facts) &&
+        strcmp(facts_get(&file.facts, "consistency"), "local") != 0)
+        ctl_warn_if_stale(ctl, -ETIMEDOUT);
+}
+
 static int run_on_mount(const struct ctl *ctl, const struct command *command)
 {
     ctl_command_fn *run = command->run;
@@ -358,6 +368,8 @@ static int run_on_mount(const struct ctl *ctl, const struct command *command)
     int status = catch_up(ctl, run);
     if (status == CTL_DONE)
         status = run(ctl);
+    if (status == CTL_DONE && run == ctl_log)
+        warn_of_stale_log(ctl);
     bool of_keys =
         run == ctl_get || run == ctl_put || run == ctl_rm || run == ctl_txn || run == ctl_sync;
     return status == CTL_NO_QUORUM && of_keys ? status_file_explain_outage(ctl) : status;

@@ -81,6 +81,19 @@ def test_without_a_barrier_they_warn_and_use_the_replica(cluster):
         assert text in done.stdout and done.stderr.count(WARNING) == 1
 
 
+def test_a_log_without_a_quorum_warns_in_the_default_mode(cluster):
+    leader, follower = start(cluster, PATIENCE_S)
+    leader.write("early", "value")
+    follower.stop()
+    follower.start(leader.address, ["-nonvoter", "-o", "timeout=1"])
+    follower.wait("the leader's state", lambda s: s["applied_index"] == leader.status()["commit_index"])
+    assert WARNING not in ctl(leader, "log").stderr
+    leader.kill()
+    follower.wait("no quorum", lambda s: s["quorum"].startswith("no"))
+    done = ctl(follower, "log")
+    assert "early" in done.stdout and done.stderr.count(WARNING) == 1
+
+
 def test_new_members_are_found(cluster):
     cluster.add_namespaces(2)
     link = SlowLink(cluster.nodes[1])
