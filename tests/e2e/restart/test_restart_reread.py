@@ -254,6 +254,32 @@ def test_a_node_without_a_mount(cluster):
 
 
 @pytest.mark.long
+def test_a_client_corrects_its_address_and_key(fleet, top):
+    member = fleet.add()
+    Unit(member)
+    member.wait_level()
+    client = fleet.new_client(fleet.volume("app", "rw"))
+    patient = f"-o timeout={PATIENCE_S}"
+    unit = Unit(client, patient)
+    client.wait_healthy()
+    words = shlex.split(unit.options)
+    key = words[words.index("-key") + 1]
+    other_key = shutil.copy(key, f"{top}/other.key")
+    with open(other_key, "w") as f:
+        f.write(new_key())
+    with open(client.path("log"), "ab", buffering=0) as log:
+        for right, wrong in (member.client_address, member.address), (key, other_key):
+            unit.replace(right, wrong)
+            unit.reread(patient)
+            client.wait("the refusal", lambda s: "has refused the key" in s["health"])
+            unit.replace(wrong, right)
+            unit.reread(patient)
+            client.wait_healthy()
+            log.write(b"x")
+    assert member.read("app/log") == "xx"
+
+
+@pytest.mark.long
 def test_clients(fleet):
     member = fleet.add()
     member.own_options = member.own_options[:2]
