@@ -75,7 +75,7 @@ static const char *describe_undoer(const struct ctl *ctl, const struct deploy *d
 }
 
 void rollback_print_undo(const struct ctl *ctl, const struct deploy *d, const char *purpose,
-                         const char *key, uint64_t index, bool deletes)
+                         const char *key, uint64_t index, const char *options)
 {
     char *path = deploy_normalize(key);
     fprintf(stderr, "raftfsctl: %s: to %s%s: raftfsctl undo ", ctl->command, purpose,
@@ -89,7 +89,7 @@ void rollback_print_undo(const struct ctl *ctl, const struct deploy *d, const ch
     if (index == ROLLBACK_LAST)
         fputs(" --last", stderr);
     else
-        fprintf(stderr, " --to %" PRIu64 "%s", index, deletes ? " --delete" : "");
+        fprintf(stderr, " --to %" PRIu64 "%s", index, options);
     for (const char *const *pattern = d->excludes; pattern && *pattern; pattern++) {
         fputs(" --exclude=", stderr);
         print_quoted(*pattern);
@@ -119,5 +119,5 @@ void rollback_print(const struct ctl *ctl, const struct deploy *d, enum rollback
     }
     if (record == ROLLBACK_UNKNOWN && loss.text)
         purpose = "take it back, if the history has kept all of it";
-    rollback_print_undo(ctl, d, purpose, d->root, d->first_index - 1, true);
+    rollback_print_undo(ctl, d, purpose, d->root, d->first_index - 1, " --delete");
 }

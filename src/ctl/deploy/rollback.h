@@ -27,6 +27,6 @@ void rollback_print(const struct ctl *ctl, const struct deploy *d, enum rollback
 
 /* Prints "COMMAND: to PURPOSE: raftfsctl undo ...", with the excludes of the running command. */
 void rollback_print_undo(const struct ctl *ctl, const struct deploy *d, const char *purpose,
-                         const char *key, uint64_t index, bool deletes);
+                         const char *key, uint64_t index, const char *options);
 
 #endif

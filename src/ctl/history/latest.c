@@ -420,21 +420,31 @@ static bool extend_burst(void *ctx, struct history_line *line)
 }
 
 /* Temporary files, which existed neither then nor now, do not count. */
-static size_t count_changed(const struct history_path *h, const struct past *past)
+static bool has_changed(const struct history_path *h, const struct past_entry *e)
 {
+    const struct deploy_entry *v = &e->version;
     char full[2 * CTL_PATH_BYTES];
     struct stat st;
-    size_t count = 0;
-    for (const struct past_entry *e = past->entries; e < past->entries + past->count; e++) {
-        const struct deploy_entry *v = &e->version;
-        snprintf(full, sizeof(full), "%s%s", h->ctl->mount, e->path);
-        if (e == past->entries) /* it is always listed */
-            count += lstat(full, &st) < 0 || st.st_mode != v->mode || st.st_uid != v->uid ||
-                     st.st_gid != v->gid;
-        else if (!editor_file_is_swap(e->path))
-            count += e->kind != PAST_ABSENT || lstat(full, &st) == 0;
-    }
-    return count;
+    snprintf(full, sizeof(full), "%s%s", h->ctl->mount, e->path);
+    bool exists = lstat(full, &st) == 0;
+    if (strcmp(e->path, h->path) == 0) /* it is always listed */
+        return !exists || st.st_mode != v->mode || st.st_uid != v->uid || st.st_gid != v->gid;
+    return !editor_file_is_swap(e->path) && (e->kind != PAST_ABSENT || exists);
+}
+
+static bool changes_more(const struct step *last, const struct history_path *h,
+                         const struct past *past, const struct past *taken_back)
+{
+    struct map files;
+    bool found = false;
+    map_init(&files);
+    for (size_t i = 0; i < taken_back->count; i++)
+        if (has_changed(h, &taken_back->entries[i]))
+            add_file(&files, taken_back->entries[i].path, last);
+    for (size_t i = 0; i < past->count && !found; i++)
+        found = !find_file(&files, past->entries[i].path) && has_changed(h, &past->entries[i]);
+    free_files(&files);
+    return found;
 }
 
 /* If the burst has created the directory, only its last steps of one kind can be the mistake. */
@@ -452,8 +462,10 @@ static int find_burst(const struct history_path *h, const struct step *last,
         struct past past;
         status = past_read_at(h, starts[i]->index - 1, &past);
         if (status == CTL_DONE && S_ISDIR(past.entries->version.mode) &&
-            count_changed(h, &past) > count_changed(h, taken_back)) {
+            changes_more(last, h, &past, taken_back)) {
             latest->before_burst = past.index;
+            for (size_t k = 0; k < past.count; k++)
+                latest->burst_lacks += past.entries[k].kind == PAST_MISSING;
             latest->burst_ms = last->time_ns > starts[i]->time_ns
                                    ? (last->time_ns - starts[i]->time_ns) / 1000000
                                    : 0;
@@ -463,7 +475,61 @@ static int find_burst(const struct history_path *h, const struct step *last,
     return status;
 }
 
+/* ---- Saves that changed nothing ---- */
+
+struct repeats {
+    struct step oldest; /* after `before` */
+    struct history_path file;
+    uint64_t before; /* the latest index at which a file is known to have differed */
+    struct map files;
+    int status;
+};
+
+/* Asks once for each path. A rename within the directory counts under its new name. */
+static bool skip_repeat(void *ctx, struct history_line *line)
+{
+    struct repeats *r = ctx;
+    if (line->index <= r->before)
+        return false;
+    if (is_unrecorded(line)) {
+        r->before = 0;
+        return false;
+    }
+    if (deploy_is_of_sessions(line->path))
+        return true;
+    start_step(&r->oldest, &r->file, line);
+    const char *path = history_decode_path(line->path);
+    if (editor_file_is_swap(path) || find_file(&r->files, path))
+        return true;
+    add_file(&r->files, path, &r->oldest);
+    if (strcmp(line->kind, "moved_from") == 0 && line->other &&
+        find_file(&r->files, history_decode_path(line->other)))
+        return true;
+    struct past own;
+    snprintf(r->file.path, sizeof(r->file.path), "%s", path);
+    r->status = past_read(&r->file, &own);
+    if (own.index > r->before)
+        r->before = own.index;
+    past_free(&own);
+    return r->status == CTL_DONE;
+}
+
 /* ---- The interface ---- */
+
+int latest_skip_repeats(const struct history_path *h, struct latest *latest)
+{
+    struct repeats r = {.file = *h};
+    *latest = (struct latest){0};
+    map_init(&r.files);
+    int status = history_read_log(h, FIRST_LINES, skip_repeat, &r);
+    free_files(&r.files);
+    if (status != CTL_DONE || r.status != CTL_DONE || !r.before)
+        return status != CTL_DONE ? status : r.status;
+    status = find_burst(h, &r.oldest, &(struct past){.index = r.before}, latest);
+    if (!latest->before_burst)
+        latest->before_burst = r.before;
+    return status;
+}
 
 static bool is_inner_rename(const struct history_path *h, const struct step *step)
 {

@@ -14,13 +14,17 @@ struct latest {
     bool is_cut;           /* it is a run of deletions, whose start the history may lack */
     uint64_t before_burst; /* if it ends a burst that has changed further paths */
     uint64_t burst_ms;
-    uint64_t batches; /* indexes in the series that it ends, if that may be one sync or undo */
+    size_t burst_lacks; /* paths whose state before it was not kept */
+    uint64_t batches;   /* indexes in the series that it ends, if that may be one sync or undo */
     uint64_t before_batches;
     char target[CTL_PATH_BYTES]; /* if the change is only a rename within the path, from `source` */
 };
 
-/* Both return an exit status, and have reported a failure. */
+/* All return an exit status, and have reported a failure. */
 int latest_read(const struct history_path *h, struct latest *latest, struct past *past);
+
+/* If that state is the present one: finds the last burst that made a difference, if it is known. */
+int latest_skip_repeats(const struct history_path *h, struct latest *latest);
 
 /* For undo: prints the changes that are not undone, and asks if that removes a file's only name. */
 int latest_confirm(const struct history_path *h, const struct latest *latest);

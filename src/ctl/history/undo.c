@@ -376,7 +376,7 @@ static void print_rest(const struct undo *u)
                  u->past.index, ctl->last ? " --delete in place of --last" : "");
     else
         rollback_print_undo(ctl, &u->deploy, "make the rest", u->history.path, u->past.index,
-                            deletes);
+                            deletes ? " --delete" : "");
 }
 
 static int report_error(const struct undo *u, int error)
@@ -415,23 +415,34 @@ static int report_outcome(const struct undo *u)
 }
 
 /* Names another command if this one has probably not done what was meant. */
-static void suggest_command(const struct undo *u)
+static void suggest_command(struct undo *u, int status)
 {
     const struct ctl *ctl = u->ctl;
-    char purpose[128];
+    const struct latest *latest = &u->latest;
+    char purpose[128] = "take back the last changes that made a difference";
     bool is_too_early = u->past.entries->kind == PAST_ABSENT || u->past.gap_first == 1;
-    if (u->latest.before_burst) {
+    if (ctl->last && status == CTL_DONE && u->deploy.change_count == 0 && !u->missing) {
+        if (latest_skip_repeats(&u->history, &u->latest) != CTL_DONE)
+            return;
+    } else if (latest->before_burst) {
         snprintf(purpose, sizeof(purpose),
                  "take back the changes of the %" PRIu64
                  " s before it too, which may be one command's",
-                 u->latest.burst_ms / 1000 + 1);
+                 latest->burst_ms / 1000 + 1);
         ctl_fail(CTL_DONE, "undo: --last covers only the last of several changes in a row");
-        rollback_print_undo(ctl, &u->deploy, purpose, u->history.path, u->latest.before_burst,
-                            true);
+    }
+    if (latest->before_burst) {
+        if (latest->burst_lacks)
+            ctl_fail(CTL_DONE,
+                     "undo: this node's history lacks the earlier state of %zu of the files; "
+                     "--skip-missing names them, and leaves them as they are",
+                     latest->burst_lacks);
+        rollback_print_undo(ctl, &u->deploy, purpose, u->history.path, latest->before_burst,
+                            latest->burst_lacks ? " --delete --skip-missing" : " --delete");
     } else if (ctl->to && !ctl->delete_extra && is_too_early && u->deploy.change_count == 0 &&
                !history_is_unrecorded(&u->history)) {
         rollback_print_undo(ctl, &u->deploy, "take back its latest change", u->history.path,
-                            ROLLBACK_LAST, false);
+                            ROLLBACK_LAST, "");
     }
 }
 
@@ -586,7 +597,7 @@ int ctl_undo(const struct ctl *ctl)
         status = renames ? rename_back(u) : want_all(u);
         if (status == CTL_DONE && !renames)
             status = restore(u);
-        suggest_command(u);
+        suggest_command(u, status);
     }
     if (u->deploy.mount_fd >= 0)
         close(u->deploy.mount_fd);

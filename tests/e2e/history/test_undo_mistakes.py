@@ -30,6 +30,7 @@ MISTAKES = {
     "rsync --delete": ("rsync -a --delete $WRONG/ .", "", True),
     "tar -x": ("tar -C $WRONG -c . | tar -x", "", True),
     "git checkout": ("git checkout -q .", "", True),
+    "a change under a lock file": ("touch lock; echo bad >conf; rm lock", "", True),
 }
 
 
@@ -50,6 +51,33 @@ def test_a_mistake_is_taken_back(pair, top, mistake):
     if named:
         ctl(a, *shlex.split(named[0]))
     assert describe(path) == before
+
+
+def run_named(node, said):
+    (command,) = re.findall(r": raftfsctl (undo .*)", said)
+    return ctl(node, *shlex.split(command))
+
+
+@pytest.mark.parametrize("script", ["echo bad >conf", "sed -i s/port/prot/ conf draft db/key",
+                                    "rm -f draft; echo port=5432 >conf"])
+def test_a_script_that_ran_again_is_taken_back(pair, top, script):
+    a, b = pair
+    name = os.path.basename(top)
+    shell(b, f"mkdir {name}; cd {name}; {APP}")
+    before = describe(a.path(name))
+    for node in a, b:
+        shell(node, f"cd {name}; {script}")
+    run_named(a, ctl(a, "undo", name, "--last").stderr)
+    assert describe(a.path(name)) == before
+
+
+def test_the_named_command_works_if_a_version_was_not_kept(pair):
+    a, b = pair
+    shell(b, "mkdir partly; cd partly; truncate -s 2M large; echo good | tee f >g")
+    shell(a, "cd partly; for file in large f g; do echo bad >$file; done")
+    said = ctl(a, "undo", "partly", "--last").stderr
+    assert "1 of the files" in said and "/partly/large" in run_named(a, said).stderr
+    assert [a.read(f"partly/{name}") for name in ("f", "g", "large")] == ["good\n", "good\n", "bad\n"]
 
 
 @pytest.mark.parametrize("times, save", [
