@@ -238,7 +238,7 @@ shipped=build/package/bookworm/src/raftfs # it has no hooks, and is built with D
 
 short_unit() {
     phase build build none
-    phase unit meson_test none --suite unit --no-suite slow
+    phase unit meson_test none --suite unit --no-suite slow --no-suite repeat
 }
 
 short_sim() {

@@ -56,11 +56,12 @@ def includes(sources: pathlib.Path) -> Iterator[Use]:
 
 
 def calls(sources: pathlib.Path, target: str) -> Iterator[Use]:
-    symbols = []
-    for path in (source.relative_to(sources) for source in sources.rglob("*.c")):
-        listing = subprocess.run(["nm", "--extern-only", f"{target}.p/{'_'.join(path.parts)}.o"],
-                                 check=True, stdout=subprocess.PIPE, text=True).stdout
-        symbols += [(path, kind, name) for kind, name in re.findall(r" (\w) (\S+)$", listing, re.M)]
+    paths = [source.relative_to(sources) for source in sources.rglob("*.c")]
+    objects = {f"{'_'.join(path.parts)}.o": path for path in paths}
+    listing = subprocess.run(["nm", "--extern-only", "--print-file-name", *objects], cwd=f"{target}.p",
+                             check=True, stdout=subprocess.PIPE, text=True).stdout
+    symbols = [(objects[file], kind, name)
+               for file, kind, name in re.findall(r"^(.+):.* (\w) (\S+)$", listing, re.M)]
     defined = {name: path for path, kind, name in symbols if kind in "TDRB"}
     for path, kind, name in symbols:
         if kind == "U" and name in defined and name not in HOOKS:

@@ -5,7 +5,7 @@ if get_option('b_sanitize') == 'none'
 endif
 
 foreach name : ['config', 'disk', 'grant', 'holder', 'hostile', 'lease', 'logview', 'membership', 'patience', 'progress', 'quorum', 'rollback', 'snapshot', 'stalled']
-  exe = executable('test-core-' + name, 'test_' + name + '.c',
+  exe = executable('test-core-' + name, 'test_' + name + '.c', override_options: unoptimized,
     include_directories: inc, link_with: [raft_core, common], dependencies: cmocka)
   test('core-' + name, exe, suite: 'unit')
 endforeach

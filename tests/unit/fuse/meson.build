@@ -3,7 +3,7 @@ solo = static_library('solo', 'solo.c', 'solo_apply.c', 'solo_backend.c', 'solo_
   'rewrite_fixture.c', include_directories: inc, dependencies: [cmocka, fuse, uv, threads])
 foreach name : ['cache', 'deferred', 'loop', 'read', 'rewrite_ends', 'rewrite_readers',
                 'rewrite_writers', 'special', 'watchdog']
-  exe = executable('test-fuse-' + name, 'test_' + name + '.c',
+  exe = executable('test-fuse-' + name, 'test_' + name + '.c', override_options: unoptimized,
     include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
     link_args: name == 'loop' ? '-Wl,--wrap=store_read' : [],
     dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])

@@ -1,9 +1,9 @@
 # These parts need neither libmicrohttpd nor Jansson.
-parts_of_http = files('../../../src/http/key.c', '../../../src/http/rates.c',
+parts_of_http = static_library('parts', '../../../src/http/key.c', '../../../src/http/rates.c',
   '../../../src/http/token_text.c', '../../../src/http/tokens.c',
-  '../../../src/http/consul/change_tree.c')
+  '../../../src/http/consul/change_tree.c', include_directories: inc)
 foreach name : ['change_tree', 'rates', 'tokens']
-  exe = executable('test-http-' + name, 'test_' + name + '.c', parts_of_http,
-    include_directories: inc, link_with: common, dependencies: [cmocka, threads])
+  exe = executable('test-http-' + name, 'test_' + name + '.c',
+    include_directories: inc, link_with: [parts_of_http, common], dependencies: [cmocka, threads])
   test('http-' + name, exe, suite: 'unit')
 endforeach

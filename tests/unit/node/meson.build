@@ -19,7 +19,7 @@ foreach name, units : node_tests
     sources += meson.project_source_root() / 'src' / unit + '.c'
   endforeach
   sources += name == 'fetching' ? ['fetching_world.c'] : []
-  exe = executable('test-node-' + name, 'test_' + name + '.c', sources,
+  exe = executable('test-node-' + name, 'test_' + name + '.c', sources, override_options: unoptimized,
     include_directories: inc, link_with: [store_lib, raft_core, common],
     dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
   test('node-' + name, exe, suite: 'unit')
@@ -43,17 +43,12 @@ exe = executable('test-node-expiring', 'test_expiring.c',
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-expiring', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 120)
 
-sources = []
-foreach unit : ['aliases', 'archive', 'bulk', 'eviction', 'past', 'path_tree', 'recorder', 'renames', 'runs',
-  'survey', 'timeline', 'traces', 'value_files']
-  sources += files('../../../src/node/history' / unit + '.c')
-endforeach
-exe = executable('test-node-gentle', 'test_gentle.c', sources, link_args: '-Wl,--wrap=nanosleep',
-  include_directories: inc, link_with: [store_harness, store_lib, raft_log, common],
+exe = executable('test-node-gentle', 'test_gentle.c', link_args: '-Wl,--wrap=nanosleep',
+  include_directories: inc, link_with: [store_harness, node_lib, store_lib, raft_log, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-gentle', exe, suite: 'unit', timeout: 120)
 
-exe = executable('test-node-history-cost', 'test_history_cost.c', sources, link_args: '-Wl,--wrap=strncmp',
-  include_directories: inc, link_with: [store_lib, common],
+exe = executable('test-node-history-cost', 'test_history_cost.c', link_args: '-Wl,--wrap=strncmp',
+  include_directories: inc, link_with: [node_lib, store_lib, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-history-cost', exe, suite: 'unit', timeout: 120)

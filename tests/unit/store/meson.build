@@ -43,6 +43,7 @@ foreach group : groups
       continue
     endif
     exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c', group[0],
+      override_options: name in slow ? [] : unoptimized,
       include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, common],
       dependencies: [cmocka, isal, sqlite, xxhash, threads])
     suites = ['unit'] + (name in slow ? ['slow'] : []) + (name in threaded ? [] : ['sequential'])
@@ -51,7 +52,7 @@ foreach group : groups
     endif
     test('store-' + name, exe, suite: suites, timeout: 120)
     if name in also_unsaved
-      test('store-' + name + '-unsaved', exe, suite: suites, timeout: 120,
+      test('store-' + name + '-unsaved', exe, suite: suites + 'repeat', timeout: 120,
         env: {'RAFTFS_TEST_UNSAVED': '1'})
     endif
   endforeach
