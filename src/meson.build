@@ -51,7 +51,7 @@ raftfs = executable('raftfs', daemon_main, build_c,
   kwargs: test_build or get_option('optimization') == '0' ? from_libraries : optimized,
   include_directories: inc, dependencies: daemon_dependencies, install: true)
 if test_build and get_option('b_sanitize') == 'none'
-  executable('raftfs-lto', daemon_main, build_c, kwargs: optimized,
+  executable('raftfs-lto', daemon_main, build_c, kwargs: optimized, override_options: 'optimization=2',
     include_directories: inc, dependencies: daemon_dependencies, build_by_default: false)
 endif
 

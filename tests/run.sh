@@ -94,11 +94,10 @@ finish_background() {
 }
 
 # configure SANITIZER: each has a build directory of its own, and all have the tests' hooks.
-# Reports need only line numbers, and with less optimization a sanitizer's build takes two thirds of
-# the time. A directory that a developer has set up keeps its other options.
+# Reports need only line numbers, and with less optimization a build takes two thirds of the
+# time. A directory that a developer has set up keeps its other options.
 configure() {
     local options=(-Doptimization=1 -Ddebug=false -Dc_args=-g1)
-    [ "$1" != none ] || options[0]=-Doptimization=2
     if [ ! -f "build/$1/build.ninja" ]; then
         meson setup "build/$1" --werror -Dhooks=true -Db_sanitize="$1" -Db_lundef=false "${options[@]}"
     elif ! grep -qix 'hooks = true' "build/$1/meson-private/cmd_line.txt"; then
@@ -231,6 +230,12 @@ e2e() {
         -p xdist.plugin --numprocesses "$at_once" --durations 20 --junitxml="$report.xml"
 }
 
+# compile_tests: into Python's cache, once. Otherwise each worker does it. Errors show when the tests run.
+compile_tests() {
+    PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 PYTHONDONTWRITEBYTECODE='' /usr/bin/python3 -m pytest tests/e2e \
+        --collect-only >/dev/null || true
+}
+
 # ---- Runs ----
 
 plain=build/none/src/raftfs
@@ -328,6 +333,7 @@ run_kernel() {
 
 run_short() {
     phase build build none
+    in_background compile_tests
     when_idle short_sim
     short_unit
     at_once=$light_at_once phase e2e e2e $plain $plain tests/e2e -m 'not long'

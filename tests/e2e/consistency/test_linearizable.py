@@ -195,6 +195,7 @@ def transfer(cluster, node, dice):
     until_done(lambda: node.write(".leader", successor.name))
 
 
+@pytest.mark.long
 @pytest.mark.repeats
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_histories_are_linearizable(cluster, seed):

@@ -65,6 +65,7 @@ def test_they_keep_it_with_more_seeds(phase, first, count, options):
     check_seeds(phase, first, count, *options.split())
 
 
+@pytest.mark.long
 def test_clients_keep_it_too():
     check_seeds("turns", 1, 2, program=ON_CLIENTS)
 

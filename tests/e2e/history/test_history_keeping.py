@@ -34,6 +34,7 @@ def restart_with(node, option):
     node.wait_quorum(1)
 
 
+@pytest.mark.long
 def test_rm_rf_of_1000_files_is_undone_after_any_restart(cluster):
     node = start_alone(cluster)
     for d in range(10):

@@ -130,7 +130,6 @@ def interrupt(node, args, batches, how, **options):
     return process.returncode, listed.decode().strip().splitlines(), said.decode()
 
 
-@pytest.mark.each_parameter
 @pytest.mark.parametrize("command", ["sync", "undo"])
 @pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.release) for n in range(1, 16))])
 def test_an_interrupted_run_finishes_or_prints_commands_that_work(node, top, command, seed):

@@ -26,6 +26,7 @@ def test_local_readers_get_whole_values_while_their_node_has_a_leader():
                    "--workload", "values")
 
 
+@pytest.mark.long
 def test_no_program_in_turns_notices_restarts():
     check_restarts(20, "--phase", "restarted-turns", "--seed", "2", "--count", "2")
 

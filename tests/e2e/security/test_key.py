@@ -59,6 +59,7 @@ def test_only_nodes_with_the_key_are_admitted(cluster):
     cluster.wait_whole()
 
 
+@pytest.mark.long
 def test_another_key_under_load(cluster):
     old, new = new_key(), new_key()
     start(cluster, old)

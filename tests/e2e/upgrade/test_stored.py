@@ -40,8 +40,7 @@ def wait_released(node):
         time.sleep(0.01)
 
 
-@pytest.mark.each_parameter
-@pytest.mark.parametrize("commit", LEVELS)
+@pytest.mark.parametrize("commit", list(reversed(LEVELS)))
 def test_a_data_directory_goes_on(cluster, commit):
     node = cluster.add("node1")
     node.data, expected = unpack(commit, cluster.top)
@@ -71,8 +70,7 @@ def test_a_data_directory_goes_on(cluster, commit):
         assert found == expected["data"]
 
 
-@pytest.mark.each_parameter
-@pytest.mark.parametrize("commit", LEVELS)
+@pytest.mark.parametrize("commit", list(reversed(LEVELS)))
 def test_a_snapshot_is_restored(cluster, commit):
     data, expected = unpack(commit, cluster.top)
     (snapshot,) = glob.glob(f"{data}/snapshots/*.db")
