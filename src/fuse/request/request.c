@@ -7,6 +7,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "base/stretch.h"
 #include "fuse/caller/caller.h"
@@ -206,6 +207,8 @@ static void on_barrier(struct backend_barrier *barrier, int status)
 {
     struct request *r = map_entry(barrier, struct request, barrier);
     r->wait = REQUEST_RUNS;
+    if (barrier->need_quorum)
+        r->mount->requests.unconfirmed_us = status == -ETIMEDOUT ? clock_mono_us() : 0;
     if (status == -ETIMEDOUT && barrier->may_fall_back && fallback_continue(r))
         return;
     request_fn *unreached = r->unreached;

@@ -31,6 +31,7 @@ struct request_room {
     char *spare_out;             /* of the last large read (request_alloc_content()); NULL: none */
     struct store_attr root_attr; /* as GETATTR has read them last; ino 0: never */
     struct request_activity activity[MOUNT_ACTIVITY_SLOTS]; /* by thread id */
+    uint64_t unconfirmed_us; /* when the last barrier with need_quorum timed out; 0: it did not */
 
     /* cache/revocation.h: by thread, the nodeid that */
     struct walk looked;     /* it was told of last */

@@ -9,7 +9,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/report.h"
+#include "base/stretch.h"
 #include "fuse/request/request.h"
 #include "fuse/special/fleet_file.h"
 #include "fuse/special/history_files.h"
@@ -136,10 +138,21 @@ static void reply_member(struct request *r)
         request_reply(r, status);
 }
 
+/*
+ * One command must not wait twice: raftfsctl has tried a barrier before its lookup, and the kernel
+ * repeats the lookup of a name that it knew.
+ */
+static bool has_just_timed_out(const struct mount *m)
+{
+    enum { SAME_COMMAND_US = 250000 };
+    const uint64_t at_us = m->requests.unconfirmed_us;
+    return at_us && clock_mono_us() < at_us + stretched(SAME_COMMAND_US);
+}
+
 void special_fail_lookup(fuse_req_t req, uint64_t dir, const char *name, int status)
 {
     const struct mount *m = fuse_req_userdata(req);
-    if (dir != SPECIAL_MEMBERS_DIR || m->backend->is_client) {
+    if (dir != SPECIAL_MEMBERS_DIR || m->backend->is_client || has_just_timed_out(m)) {
         fuse_reply_err(req, -status);
         return;
     }

@@ -30,6 +30,22 @@ static void they_are_read_without_a_quorum(void **state)
     assert_string_equal(s->out, "");
 }
 
+static void an_unknown_member_costs_one_timeout(void **state)
+{
+    NEEDS_MOUNT(s);
+    assert_int_equal(solo_bash(s, "test -e .raft/members/node1"), 0);
+    solo_fail_barriers(s, -ETIMEDOUT);
+    struct solo_child *child = solo_start(s, "bash",
+                                          "echo ready; read; test -e .raft/members/x; "
+                                          "test -e .raft/members/x; echo $?");
+    assert_string_equal(solo_hear(child), "ready");
+    const unsigned before = solo_barriers(s);
+    solo_say(child, "");
+    assert_string_equal(solo_hear(child), "1");
+    assert_int_equal(solo_barriers(s), before + 1);
+    solo_wait(child);
+}
+
 static void they_answer_while_the_root_is_locked(void **state)
 {
     NEEDS_MOUNT(s);
@@ -238,6 +254,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         ON_A_MOUNT(they_are_read_without_a_quorum),
+        ON_A_MOUNT(an_unknown_member_costs_one_timeout),
         ON_A_MOUNT(they_answer_while_the_root_is_locked),
         ON_A_MOUNT(listing),
         ON_A_MOUNT(nobody_changes_them),
