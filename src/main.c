@@ -183,10 +183,12 @@ static bool parse_again(struct options *options, struct options *old, int argc, 
 /* The process is set up already. Nothing here may touch the mount, which is not served yet. */
 static int run_successor(int argc, char **argv, struct mount_life *life, char why[NODE_WHY_BYTES])
 {
-    struct options options, old;
+    struct options options = {0}, old;
     unit_conf_resume(argv, &life->predecessor);
     const char *unprotected = handover_text(&life->predecessor, HANDOVER_TEXT_UNPROTECTED);
-    if (!parse_again(&options, &old, argc, argv, &life->predecessor)) {
+    const bool is_parsed = parse_again(&options, &old, argc, argv, &life->predecessor);
+    options.node.max_level = successor_hold_level(options.node.max_level);
+    if (!is_parsed) {
         successor_go_back(&life->predecessor, "they are refused; see the log");
         return OPTIONS_FAILED;
     }

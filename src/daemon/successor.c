@@ -29,6 +29,7 @@ static char binary[2 * PATH_MAX];
 
 static struct array arguments; /* argv, each word with its NUL */
 static char options[1024];
+static uint8_t held_level;
 
 /* Both are empty unless the next restart is a reread. */
 static struct {
@@ -146,25 +147,39 @@ static void forget_reread(void)
     handover_free(&next.records);
 }
 
+uint8_t successor_hold_level(uint8_t level)
+{
+    if (level && (!held_level || level < held_level))
+        held_level = level;
+    return held_level;
+}
+
 /*
  * In the old arguments, 0.6.0 would take -o max_level for a mount option, and refuse to drop it.
- * So it is handed over under a name that every release ignores.
+ * So it is handed over under a name that every release ignores. The old settings must match: if
+ * 0.6.0 goes back, its next reread looks for them among those arguments.
  */
 static const char max_level[] = "max_level=", masked_max_level[sizeof(max_level)] = "x-max-lvl=";
 
-static void rename_max_level(struct array *words, const char *from, const char *to)
+static void rename_option(char *text, size_t bytes, const char *from, const char *to)
 {
-    const size_t bytes = strlen(max_level);
-    for (char *at; (at = memmem(words->data, words->bytes, from, bytes));)
-        memcpy(at, to, bytes);
+    for (char *at; (at = memmem(text, bytes, from, sizeof(max_level) - 1));)
+        memcpy(at, to, sizeof(max_level) - 1);
+}
+
+static void rename_setting(struct handover *h, const char *from, const char *to)
+{
+    const char *text = handover_text(h, HANDOVER_TEXT_UNIT_SETTINGS);
+    if (text)
+        rename_option(h->records.data + (text - h->records.data), strlen(text), from, to);
 }
 
 static bool prepare_reread(const struct handover_reread *record, char why[SUCCESSOR_TEXT_BYTES])
 {
+    const struct array *records = &next.records.records;
     handover_add(&next.records, HANDOVER_REREAD, *record);
-    rename_max_level(&arguments, max_level, masked_max_level);
     handover_add_data(&next.records, arguments.data, arguments.bytes);
-    rename_max_level(&arguments, masked_max_level, max_level);
+    rename_option(records->data, records->bytes, max_level, masked_max_level);
     return unit_conf_reread(&arguments, &next.arguments, &next.records, why, SUCCESSOR_TEXT_BYTES);
 }
 
@@ -176,7 +191,7 @@ static bool copy_old_arguments(const struct handover *h, struct array *words)
         return false;
     words->bytes = 0;
     array_append(words, cursor.data, cursor.data_bytes);
-    rename_max_level(words, masked_max_level, max_level);
+    rename_option(words->data, words->bytes, masked_max_level, max_level);
     return true;
 }
 
@@ -205,7 +220,8 @@ static int write_handover(struct handover *h, bool succeeds, uint64_t dropped_li
                                             .failures = history.failures,
                                             .debug_log = report_debugging(),
                                             .dropped_lines = dropped_lines,
-                                            .rereads = history.rereads};
+                                            .rereads = history.rereads,
+                                            .held_level = held_level};
     handover_add(h, HANDOVER_PROCESS, record);
     array_append(&h->records, next.records.records.data, next.records.records.bytes);
     handover_add_text(h, HANDOVER_TEXT_BINARY, binary);
@@ -267,7 +283,9 @@ bool successor_take_over(struct handover *h)
     handover_get(h, HANDOVER_PROCESS, record);
     history.restarts = record.restarts;
     history.failures = record.failures;
-    history.rereads = record.rereads + handover_get(h, HANDOVER_REREAD, reread);
+    const bool is_reread = handover_get(h, HANDOVER_REREAD, reread);
+    history.rereads = record.rereads + is_reread;
+    held_level = is_reread ? 0 : (uint8_t)record.held_level;
     snprintf(history.error, sizeof(history.error), "%s",
              handover_text(h, HANDOVER_TEXT_RESTART_ERROR));
     snprintf(binary, sizeof(binary), "%s", handover_text(h, HANDOVER_TEXT_BINARY));
@@ -401,6 +419,8 @@ static int execute(const char *path, struct handover *h, bool succeeds)
 static _Noreturn void execute_itself(struct handover *h, const char *why)
 {
     forget_reread();
+    rename_option(arguments.data, arguments.bytes, masked_max_level, max_level);
+    rename_setting(h, masked_max_level, max_level);
     successor_note_failure(why);
     int status = execute("/proc/self/exe", h, false);
     report_fatal("the running binary cannot be executed either: %s; start the node again",
@@ -411,6 +431,8 @@ void successor_exec(struct handover *h)
 {
     char why[SUCCESSOR_TEXT_BYTES];
     set_descriptor_flags(h, 0);
+    if (rereads())
+        rename_setting(h, max_level, masked_max_level);
     int status = execute(binary, h, true);
     snprintf(why, sizeof(why), "%.300s cannot be run: %s", binary, strerror(-status));
     execute_itself(h, why);
@@ -425,6 +447,7 @@ void successor_go_back(struct handover *h, const char *why)
     handover_get(h, HANDOVER_PROCESS, record);
     h->version = record.version;
     history.rereads = record.rereads;
+    successor_hold_level((uint8_t)record.held_level);
     report_set_debug(record.debug_log);
     handover_cut(h, HANDOVER_PROCESS); /* to what write_handover() was given */
     set_descriptor_flags(h, 0);

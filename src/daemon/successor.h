@@ -62,6 +62,12 @@ char **successor_old_arguments(const struct handover *h, int *argc);
  */
 void successor_go_back(struct handover *predecessor, const char *why);
 
+/*
+ * Takes a successor's -o max_level, or 0, and returns the one to obey. A rise is final, so a reread
+ * that goes back keeps the lower of its old and new holds, until another reread succeeds.
+ */
+uint8_t successor_hold_level(uint8_t level);
+
 /* Logs and counts a restart that did not happen. */
 void successor_note_failure(const char *why);
 

@@ -82,6 +82,7 @@ struct handover_process {
     uint64_t debug_log;
     uint64_t dropped_lines; /* of the log, and not reported yet */
     uint64_t rereads;       /* as in .status */
+    uint64_t held_level;    /* successor_hold_level() */
 };
 
 /* Only with new options (daemon/successor.h). Data: the old arguments, each with its NUL. */

@@ -13,7 +13,7 @@ from key_files import new_key, put_keys
 from lingering import LINGER, Programs, take_over, wait_keeper
 from released import LEVELS, PREVIOUS, VERSIONS, released
 from rereads import CALM, Unit
-from restarts import eventually
+from restarts import eventually, install, restart, try_restart
 
 HELD = LEVELS[PREVIOUS]
 
@@ -49,14 +49,51 @@ def test_what_is_no_level_is_refused(cluster):
         fails(node.argv(options=holding(value)), 2, f"give a number from 1 to {LEVEL_HIGHEST}")
 
 
+def failing_late(node):
+    """Options that pass the preflight, and with which the successor cannot start."""
+    busy = node.address.replace("127.0.0.1", "0.0.0.0")
+    return f"{shlex.join(put_keys(node, new_key()))} -client-addr {busy}"
+
+
 @pytest.mark.long
 def test_a_failed_reread_keeps_the_hold(cluster):
     node = cluster.add()
     unit = Unit(node, shlex.join(holding()))
-    busy = node.address.replace("127.0.0.1", "0.0.0.0")
-    unit.edit(f"{shlex.join(put_keys(node, new_key()))} -client-addr {busy}")
+    unit.edit(failing_late(node))
     unit.fails("returned to its old options", restarts=1)
     assert_held(node, "node1=max_level")
+    unit.reread()
+    node.wait_level()
+
+
+@pytest.mark.long
+def test_a_failed_upgrade_holds_the_level(cluster, top):
+    node = cluster.add()
+    node.program = f"{top}/installed"
+    install(node.program, released(PREVIOUS))
+    unit = Unit(node)
+    install(node.program, RAFTFS)
+    for hold in holding(), []:
+        unit.edit(f"{failing_late(node)} {shlex.join(hold)}")
+        unit.fails("returned to its old options", restarts=1)
+        assert_held(node, "node1=max_level")
+    unit.edit(CALM)
+    restart(node)
+    assert_held(node, "node1=max_level")
+    unit.reread()
+    node.wait_level()
+
+
+@pytest.mark.long
+def test_a_failed_downgrade_is_corrected_in_place(cluster, top):
+    node = cluster.add()
+    node.program = f"{top}/installed"
+    install(node.program, RAFTFS)
+    unit = Unit(node, shlex.join(holding()))
+    install(node.program, released(PREVIOUS))
+    unit.edit(failing_late(node))
+    assert "returned to its old options" in try_restart(node.mount, "--reread").stderr
+    assert unit.reread()["version"].startswith(VERSIONS[PREVIOUS])
 
 
 @pytest.mark.long
