@@ -180,6 +180,7 @@ def hold_listing(held, node, other):
 def hold_locks(held, node, other):
     """A holder here, and waiters on both nodes."""
     lockers = {}
+    lists_locks = int(node.status()["feature_level"]) >= 6
     for how in "flock", "lockf":
         name = f"{node.name}.{how}"
         node.write(name, "")
@@ -190,6 +191,9 @@ def hold_locks(held, node, other):
         assert lockers[how][0].stdout.readline() == "locked\n"
         for letter, where in zip("bcd", (node, other, node)):
             lockers[how].append(enqueue(where, lambda: start(where, letter)))
+            if lists_locks:  # enqueue() takes any entry for the waiter's
+                eventually("its place",
+                           lambda: where.read(".raft/locks").count(f"/{name} ") == len(lockers[how]))
 
     def check():
         for how, processes in lockers.items():
