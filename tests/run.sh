@@ -419,6 +419,7 @@ release_model() {
     phase model sanitized seeded tests/model/run.py --seconds 1200
     phase model-local sanitized seeded tests/model/run.py --seconds 600 --local
     phase model-clients sanitized seeded tests/model/on_clients.py --seconds 600
+    phase model-bugs tests/model/planted_bugs.py build/none
 }
 
 release_sequences() {

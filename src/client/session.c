@@ -28,6 +28,7 @@ struct lock_query {
     struct client *client;
     struct buf *lock;
     uint64_t asked_us;
+    bool is_check; /* by a holder */
     struct feed_lock_found found;
     sem_t answered;
 };
@@ -81,7 +82,7 @@ static void give_up(struct client *c)
                  "it is stopped and started again. Give each machine an rw credential of its own",
                  c->notes.welcome.name);
     if (c->mount) {
-        mount_doubt_lease(c->mount);
+        mount_end_lease(c->mount);
         mount_snapshot_installed(c->mount);
         mount_locks_unknown(c->mount);
     }
@@ -90,7 +91,7 @@ static void give_up(struct client *c)
 void session_abandon_changes(struct client *c)
 {
     if (c->mount)
-        mount_doubt_lease(c->mount);
+        mount_end_lease(c->mount);
     changes_abandon(c->session.changes);
 }
 
@@ -218,11 +219,29 @@ static bool take_declined(struct client *c, struct bytes_reader *body)
 
 /* ---- Locks ---- */
 
+static void answer_query(struct lock_query *q, int status)
+{
+    list_remove(&q->link);
+    q->found.status = status;
+    sem_post(&q->answered);
+}
+
 void session_check_lease(struct client *c)
 {
     const struct client_session *s = &c->session;
-    if (c->mount && clock_boot_us() >= s->renewed_us + s->lease_us - s->lease_us / 4)
-        mount_doubt_lease(c->mount);
+    const uint64_t trusted_us = s->lease_us - s->lease_us / 4;
+    const uint64_t age_us = clock_boot_us() - s->renewed_us;
+    if (c->mount)
+        mount_trust_lease(c->mount,
+                          age_us < trusted_us ? clock_mono_us() + trusted_us - age_us : 0);
+    if (!c->mount || age_us + MOUNT_LOCK_CHECKS_US < trusted_us)
+        return;
+    mount_expire_lock_checks(c->mount, s->lease_us);
+    list_for_each (link, &c->session.lock_queries) { /* checks that have passed their barrier */
+        struct lock_query *q = list_entry(link, struct lock_query, link);
+        if (q->is_check && clock_mono_us() + MOUNT_LOCK_CHECKS_US >= q->asked_us + trusted_us)
+            answer_query(q, -ETIMEDOUT);
+    }
 }
 
 static bool take_renewed(struct client *c, struct bytes_reader *body)
@@ -230,7 +249,7 @@ static bool take_renewed(struct client *c, struct bytes_reader *body)
     uint64_t sent_us;
     if (!feed_get_number(body, &sent_us) || sent_us > c->barriers.sent)
         return false;
-    session_check_lease(c); /* a lease that has run out is not revived */
+    session_check_lease(c); /* only the log revives a lease that has run out */
     if (sent_us > c->session.renewed_us)
         c->session.renewed_us = sent_us;
     if (c->session.attached && !c->session.renewed) {
@@ -251,13 +270,6 @@ static bool take_lock_news(struct client *c, struct bytes_reader *body)
                                           .ended_session = news.ended_lease ? session_number(c) : 0,
                                           .ended_lease = news.ended_lease});
     return true;
-}
-
-static void answer_query(struct lock_query *q, int status)
-{
-    list_remove(&q->link);
-    q->found.status = status;
-    sem_post(&q->answered);
 }
 
 static bool take_lock_found(struct client *c, struct bytes_reader *body)
@@ -298,6 +310,7 @@ int session_find_lock(void *ctx, const struct command *lock, struct store_lock *
     struct lock_query q = {.item.deliver = send_query, .client = c, .lock = command_encode(&asked)};
     if (!q.lock)
         return -EINVAL;
+    q.is_check = lock->lease != 0;
     sem_init(&q.answered, 0, 0);
     inbox_put(&c->inbox, &q.item);
     while (sem_wait(&q.answered) != 0)

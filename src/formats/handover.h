@@ -250,6 +250,7 @@ struct handover_handle {
     uint64_t admitted_us, admitted_revocations, admitted_version;
     uint64_t opening_process;
     uint64_t admitted_index;
+    uint64_t doubted;
 };
 
 /* Of some handle. */

@@ -24,6 +24,7 @@ static void process(struct mount *m, const struct fuse_buf *buf)
     share_note_sender(m, (pid_t)m->intake.request->pid);
     m->requests.op_stats.opcode = m->intake.request->opcode;
     m->intake.count++;
+    held_locks_check_trust(m);
     if (m->requests.op_stats.opcode == FUSE_GETATTR)
         relay_note_caller(&m->relay, (pid_t)m->intake.request->pid, m->requests.op_stats.woken_us);
     fuse_session_process_buf(m->session, buf);

@@ -33,6 +33,7 @@
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/takeover.h"
 #include "fuse/keeper/tether.h"
+#include "fuse/lock/doubt.h"
 #include "fuse/mount_handover.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
@@ -82,6 +83,11 @@ static uint32_t count_opens(struct mount *m, uint64_t nodeid)
     return inode ? inode->opens : 0;
 }
 
+static uint64_t doubt_mark(const struct mount *m)
+{
+    return m->locks.held.in_doubt ? m->locks.held.doubt_mark : 0;
+}
+
 static uint64_t lock_lease(const struct mount *m)
 {
     return held_locks_lease(&m->locks.held);
@@ -95,8 +101,9 @@ static bool is_replayer(struct mount *m, pid_t thread)
 static const struct hooks hooks = {.count_opens = count_opens,
                                    .replace_queried = kept_replace_queried,
                                    .lock_lease = lock_lease,
+                                   .doubt_mark = doubt_mark,
                                    .end_lock_lease = held_locks_end,
-                                   .check_fence = fence_check,
+                                   .check_fence = doubt_check_fence,
                                    .has_lost_locks = fence_has_losses,
                                    .supersede = retained_supersede,
                                    .is_replayer = is_replayer,

@@ -103,8 +103,21 @@ void mount_locks_changed(struct mount *mount, const struct store_result *result)
 /* A snapshot was installed. The loop. */
 void mount_locks_unknown(struct mount *mount);
 
-/* The lease of this node's locks may have ended, and is to end now. The loop. */
+/* The lease of this node's locks may have lapsed or ended (lock/doubt.h). The loop. */
 void mount_doubt_lease(struct mount *mount);
+
+/* That holds from this clock_mono_us() on, unless a later call comes in time. The loop. */
+void mount_trust_lease(struct mount *mount, uint64_t until_us);
+
+/* It is to end now. The loop. */
+void mount_end_lease(struct mount *mount);
+
+/*
+ * There is no quorum: fails the checks of flock(2) locks before they have waited for 3/4 of a
+ * lease. True: others still wait, so call again within MOUNT_LOCK_CHECKS_US. The loop.
+ */
+enum { MOUNT_LOCK_CHECKS_US = 100 * 1000 };
+bool mount_expire_lock_checks(struct mount *mount, uint64_t lease_us);
 
 /* What is stuck at now_us (fuse/request/watchdog.h); all 0 if nothing is. The loop. */
 struct mount_stuck {

@@ -60,6 +60,7 @@ static struct store_listed_lock describe(struct sql *sql, const struct item *ite
                                        .path = path,
                                        .whole = row->kind == LOCK_WHOLE,
                                        .waiting = item->waiting,
+                                       .lapsed = lock_table_is_lapsed(sql, row->session),
                                        .of_client = store_is_credential(node)};
     if (listed.of_client)
         credentials_name(sql, node, listed.client);

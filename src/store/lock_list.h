@@ -16,6 +16,7 @@ struct store_listed_lock {
     const char *path; /* without a leading slash; NULL: it has none, or none within PATH_MAX */
     bool whole;       /* flock(2)'s */
     bool waiting;
+    bool lapsed;
     uint64_t writer; /* the member, as store_writer() names it; 0 for a client */
     char client[STORE_CREDENTIAL_NAME_BYTES + 1]; /* "" for a member, and after its revocation */
     bool of_client;

@@ -9,7 +9,7 @@ sources = files(
   'cache/cache.c', 'cache/unsaved.c',
   'capture/capture.c', 'capture/effects.c', 'capture/record.c',
   'locks/conflicts.c', 'locks/local_locks.c', 'locks/lock_leases.c', 'locks/lock_queue.c',
-  'locks/locks.c', 'locks/shm_names.c', 'locks/tombstones.c',
+  'locks/lapses.c', 'locks/locks.c', 'locks/shm_names.c', 'locks/tombstones.c',
   'orphans/orphan_data.c', 'orphans/orphan_xattrs.c', 'orphans/orphans.c',
   'replica/redo.c', 'replica/redo_effect.c', 'replica/staged_copy.c', 'replica/volume_copy.c',
   'replica/withhold.c',

@@ -33,6 +33,7 @@
 #include "store/tables/inode.h"
 #include "store/tables/inode_names.h"
 #include "store/tables/lease.h"
+#include "store/tables/lock.h"
 #include "store/tables/progress.h"
 #include "store/tables/rewrite.h"
 #include "store/tables/tick.h"
@@ -449,6 +450,8 @@ int store_find_lock(struct store *s, const struct command *lock, struct store_lo
         return error;
     if (!lock_leases_allow(&(struct txn){.sql = sql}, lock))
         return query_end(s, sql, -EOWNERDEAD);
+    if (lock->lease && lock_table_is_lapsed(sql, lock->session))
+        return query_end(s, sql, -ETIMEDOUT);
     return query_end(s, sql, locks_find(sql, lock, found) ? 0 : -ENOENT);
 }
 
@@ -462,8 +465,11 @@ int store_lock_holders(struct store *s, struct store_holder *holders, uint32_t r
         return error;
     sqlite3_stmt *q = lease_table_list_holders(sql);
     while (*count < room && sql_step(sql, q))
-        holders[(*count)++] = (struct store_holder){
-            .node = sql_u64(q, 0), .session = sql_u64(q, 1), .lease = sql_u64(q, 2)};
+        holders[(*count)++] =
+            (struct store_holder){.node = sql_u64(q, 0),
+                                  .session = sql_u64(q, 1),
+                                  .lease = sql_u64(q, 2),
+                                  .has_lapsed = lock_table_is_lapsed(sql, sql_u64(q, 1))};
     sql_done(q);
     return query_end(s, sql, 0);
 }

@@ -241,7 +241,7 @@ int store_read_transaction(struct store *store, const struct command *command, u
 
 /*
  * 0 or -ENOENT: the first lock that keeps LOCK from being applied for this session now.
- * -EOWNERDEAD: the command names a lease that has ended.
+ * -EOWNERDEAD: the command names a lease that has ended. -ETIMEDOUT: one that has lapsed.
  */
 int store_find_lock(struct store *store, const struct command *lock, struct store_lock *found);
 
@@ -250,6 +250,7 @@ struct store_holder {
     uint64_t node; /* an incarnation */
     uint64_t session;
     uint64_t lease;
+    bool has_lapsed;
 };
 int store_lock_holders(struct store *store, struct store_holder *holders, uint32_t room,
                        uint32_t *count);

@@ -256,6 +256,9 @@ struct store_grant {
 };
 
 /* A command's result; meaningful on the node whose session it is. */
+/* No lease has this number, so clients before 0.7.0 only make their waiters ask again. */
+#define STORE_LAPSED UINT64_MAX
+
 struct store_result {
     uint64_t session; /* COMMAND_SESSION: the number that was granted */
     uint64_t seq;
@@ -275,7 +278,7 @@ struct store_result {
     uint64_t unlocked; /* the inode that has fewer locks now, or STORE_ANY_INO */
     struct store_turns turns;
     uint64_t ended_session; /* whose lease has ended; 0: none has */
-    uint64_t ended_lease;
+    uint64_t ended_lease;   /* or STORE_LAPSED */
     struct store_grant grant;
     struct store_event *events; /* for store_free_events(); see store_start_events() */
 };

@@ -4,7 +4,7 @@
 on_clients.py [run.py's options] - the model test on three rw clients of one volume.
 
 Faults hit their three members, which are also partitioned; in the phase `lingering`, the clients are
-killed instead. The phases with fencing and restarts are left out: they need the mounts to be members.
+killed instead. The phases with fencing, lapses and restarts are left out: they need the mounts to be members.
 """
 import collections
 import itertools
@@ -79,7 +79,7 @@ def inject(fault: Fault, mounts: Mounts, rng: random.Random) -> None:
 
 if __name__ == "__main__":
     ACTIONS[:] = "kill", "pause", "partition"
-    del run.PHASES["fencing"], run.PHASES["restarts"], run.PHASES["restarted-turns"]
+    del run.PHASES["fencing"], run.PHASES["lapses"], run.PHASES["restarts"], run.PHASES["restarted-turns"]
     setattr(Fault, "inject", inject)
     setattr(run, "Rig", ClientRig)
     sys.exit(run.main())

@@ -8,6 +8,7 @@ Phases:
   faults           the same while nodes are killed and paused
   lingering        the same with -o linger: the mounts outlive each kill -9
   fencing          a holder loses its lock with its node, and then tries every kind of change
+  lapses           a holder's node is paused or stopped, and keeps its locks unless it has a successor
   watchers         one node changes names and files; inotify on another must report the same
   restarts         concurrent, while the nodes restart in place: 10 times for each workload
   restarted-turns  turns, while they restart 10 times
@@ -39,6 +40,7 @@ import async_io  # noqa: E402
 import cluster  # noqa: E402
 import concurrent_phase  # noqa: E402
 import fencing_phase  # noqa: E402
+import lapse_phase  # noqa: E402
 import restart_phase  # noqa: E402
 import sequential_phase  # noqa: E402
 import watcher_phase  # noqa: E402
@@ -64,6 +66,7 @@ PHASES = {
     "lingering": Phase(concurrent_phase.run_seed_with_faults,
                        "timeout=2,lock_lease=3,snapshot=300,linger=1h", stretched=True),
     "fencing": Phase(fencing_phase.run_seed, "timeout=2,lock_lease=3", stretched=False),
+    "lapses": Phase(lapse_phase.run_seed, "timeout=60,lock_lease=3,linger=1h,stop=linger", stretched=False),
     "watchers": Phase(watcher_phase.run_seed, CALM, stretched=True),
     "restarts": Phase(restart_phase.run_seed, CALM, stretched=True),
     "restarted-turns": Phase(restart_phase.run_seed_in_turns, CALM, stretched=False),

@@ -64,6 +64,7 @@ struct deferred *deferred_add(struct handle *handle, const struct command_caller
     d->handle = handle;
     d->caller = *caller;
     d->lease = handle->mount->hooks->lock_lease(handle->mount);
+    d->doubt_mark = handle->mount->hooks->doubt_mark(handle->mount);
     d->turn.resume = on_turn;
     list_init(&d->held);
     list_init(&d->needing);
@@ -360,6 +361,8 @@ static void send_unless_fenced(void *ctx, int status)
 {
     struct deferred *d = ctx;
     struct mount *m = d->handle->mount;
+    const bool is_bystander = status == FENCE_BYSTANDER;
+    status = is_bystander ? 0 : status;
     if (status < 0 || deferred_is_overtaken(d)) {
         deferred_finish_commit(d, event_of(status), status);
         return;
@@ -373,7 +376,7 @@ static void send_unless_fenced(void *ctx, int status)
     struct command command = d->is_creation ? deferred_creation_command(d) : truncation_command(d);
     const struct submit_options options = {.target =
                                                d->is_creation ? SUBMIT_TREE : SUBMIT_TREE_OR_ORPHAN,
-                                           .lease = d->lease,
+                                           .lease = is_bystander ? 0 : d->lease,
                                            .origin.handle = d->handle,
                                            .passed_fence = true};
     if (!only_creates(d))
@@ -386,7 +389,9 @@ static void send_unless_fenced(void *ctx, int status)
 static void send_alone(struct deferred *d)
 {
     struct mount *m = d->handle->mount;
-    m->hooks->check_fence(m, (struct fence_origin){.handle = d->handle}, send_unless_fenced, d);
+    const struct fence_origin origin = {
+        .handle = d->handle, .deferred = true, .doubt_mark = d->doubt_mark};
+    m->hooks->check_fence(m, origin, send_unless_fenced, d);
 }
 
 /* It has the deadline of a request that waits in line, which it may outlive. */

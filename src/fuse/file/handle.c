@@ -141,6 +141,7 @@ void handle_save_all(struct mount *m, struct handover *h)
             .opener = (uint32_t)handle->opener,
             .flushed = handle->flushed,
             .copied = handle->copied,
+            .doubted = handle->doubted,
             .lost = handle->lost,
             .fenced = handle->fenced,
             .admitted_us = handle->admission.at_us,
@@ -176,6 +177,7 @@ void handle_restore_all(struct mount *m, const struct handover *h)
                                                .revocations = record.admitted_revocations,
                                                .version = record.admitted_version,
                                                .index = record.admitted_index};
+        handle->doubted = record.doubted;
         handle->lost = record.lost;
         if (handle->lost)
             list_push_back(&m->files.lost, &handle->of_lost);

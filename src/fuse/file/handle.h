@@ -72,6 +72,7 @@ struct handle {
     struct rewriter rewriter;   /* rewrite.h */
     bool owes_close;            /* stream.h */
     bool owes_pause;            /* at its close (request/pacing.h) */
+    bool doubted;               /* lock/doubt.h */
     bool lost;                  /* its lock was (lock/fence.h) */
     struct list_link of_lost;   /* in mount->files.lost */
     bool fenced;                /* its deferred change and its pages are refused (likewise) */

@@ -21,7 +21,8 @@ struct submit_options propose_options(struct request *r)
     return (struct submit_options){.lease = r->lease,
                                    .origin = {.handle = r->handle,
                                               .caller = r->fi.writepage ? 0 : r->caller,
-                                              .writeback = r->fi.writepage},
+                                              .writeback = r->fi.writepage,
+                                              .doubt_mark = r->doubt_mark},
                                    .request = r};
 }
 

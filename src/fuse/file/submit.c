@@ -162,7 +162,7 @@ static uint16_t order_flag(const struct submission *s)
     return ending_precedes(s->mount, s->ends_begun, s->ending) ? COMMAND_FOLLOWS : 0;
 }
 
-/* Encodes the command again without its ends. */
+/* Encodes the command again without its ends, and with the lease of its options. */
 static void drop_ends(struct submission *s)
 {
     struct command bare;
@@ -171,6 +171,7 @@ static void drop_ends(struct submission *s)
     s->ending = NULL;
     if (!command_decode(&bare, groups, old->data, old->bytes))
         return; /* the leader does not append it either */
+    bare.lease = s->options.lease;
     bare.ends_claim = 0;
     bare.more_end_count = 0;
     bare.flags = (uint16_t)(bare.flags & ~COMMAND_FOLLOWS) | order_flag(s);
@@ -250,6 +251,10 @@ static void on_fence(void *ctx, int status)
         return;
     }
     ending_resend_failed(s->mount);
+    if (status == FENCE_BYSTANDER) { /* that is never known at once, so it has shed its ends */
+        s->options.lease = 0;
+        drop_ends(s);
+    }
     send_unless_fenced(s, status);
 }
 
@@ -330,6 +335,7 @@ void submit(struct mount *m, const struct command *command, submit_fn *done, voi
 {
     struct submission *s = memory_alloc(sizeof(*s));
     *s = (struct submission){.mount = m, .options.passed_fence = true, .done = done, .ctx = ctx};
+    s->options.lease = command->lease;
     start(s, command);
 }
 

@@ -7,6 +7,7 @@
 #include "formats/level.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/delivery.h"
+#include "fuse/lock/doubt.h"
 #include "fuse/lock/interrupted_waits.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/lock/node_locks.h"
@@ -100,6 +101,8 @@ void held_locks_release(struct handle *handle)
         give_up(handle->mount, handle->inode, at, NULL);
         at = &handle->inode->locks; /* waiters may have changed the list */
     }
+    doubt_note_close(handle);
+    handle->doubted = false;
     fence_release(handle);
 }
 

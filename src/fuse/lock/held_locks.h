@@ -48,12 +48,22 @@ struct held_locks {
     uint64_t checked_us;       /* when a holder last checked its lock */
     bool stopping;             /* such checks fail */
     bool leaving;
+
+    /* doubt.h */
+    uint64_t trusted_until_us;
+    bool in_doubt;
+    bool has_lapsed;           /* as far as this mount has heard */
+    uint64_t doubt_mark;       /* grows when /proc may cease to show a holder */
+    uint64_t first_doubt_mark; /* when the doubt began */
+    uint64_t probed_mark;      /* that, of the probe in flight; or 0 */
+    struct timer probe;
+    struct list checks; /* holders' GETLKs that wait for its answer */
 };
 
 /* The lease that a change which arrives now has to name. */
 static inline uint64_t held_locks_lease(const struct held_locks *locks)
 {
-    return locks->holders ? locks->lease : 0;
+    return locks->holders || locks->in_doubt ? locks->lease : 0;
 }
 
 /* ---- Locking ---- */
@@ -88,6 +98,12 @@ void held_locks_release(struct handle *handle);
 
 /* Releases the file's locks whose handles are lost (fence.h). The lease goes on. */
 void held_locks_release_lost(struct inode *inode);
+
+/* Begins a doubt (doubt.h), also if all holders have unlocked in an earlier one. */
+void held_locks_doubt(struct mount *m);
+
+/* Before each request, since the process may just have woken from a pause. */
+void held_locks_check_trust(struct mount *m);
 
 /* That lease has ended. */
 void held_locks_end(struct mount *m, uint64_t lease);

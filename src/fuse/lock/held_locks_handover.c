@@ -132,5 +132,8 @@ void held_locks_restore(struct mount *m, const struct handover *h)
         else
             delivery_send(m, &command);
     }
+    list_for_each_entry (const struct handle, handle, &m->files.handles, of_mount)
+        if (handle->doubted || lock_owner_through(handle))
+            held_locks_doubt(m);
     held_locks_replicate(m);
 }

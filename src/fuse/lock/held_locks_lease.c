@@ -2,13 +2,15 @@
 /*
  * held_locks_lease.c - the end of the lock lease, and other news of the cluster's locks.
  *
- * The lease ends if this node was silent for long, has had no leader for nearly as long, or stops.
- * Its holders are then fenced (fence.h).
+ * The log decides when the lease ends, and a mount that may have missed that asks it (doubt.h). The
+ * holders are then fenced (fence.h).
  */
 #include <assert.h>
 
+#include "base/clock.h"
 #include "base/report.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/submit.h"
 #include "fuse/lock/delivery.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_waiters.h"
@@ -32,6 +34,19 @@ static void lose(struct mount *m, struct inode *inode)
     }
 }
 
+static void end_doubt(struct mount *m)
+{
+    struct held_locks *locks = &m->locks.held;
+    locks->in_doubt = locks->has_lapsed = false;
+    timer_stop(&locks->probe);
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
+        if (h->doubted) {
+            h->doubted = false;
+            lock_owner_record(h);
+        }
+    }
+}
+
 void held_locks_end(struct mount *m, uint64_t lease)
 {
     if (lease == 0 || m->locks.held.lease != lease)
@@ -40,6 +55,13 @@ void held_locks_end(struct mount *m, uint64_t lease)
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         lose(m, h->inode);
     assert(m->locks.held.holders == 0);
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
+        if (h->doubted && !h->lost) {
+            fence_lose(h);
+            owners++;
+        }
+    }
+    end_doubt(m);
     m->locks.held.lease = 0;
     m->locks.held.lost_leases++;
     retained_drop_all(m, "the lock lease has ended");
@@ -49,6 +71,7 @@ void held_locks_end(struct mount *m, uint64_t lease)
                     owners);
         fence_survey(m);
     }
+    waiters_resume(&m->locks.held.checks, 0);
     lock_waiters_resume(m, STORE_ANY_INO);
 }
 
@@ -62,17 +85,132 @@ static void end_lease(struct mount *m)
         delivery_send(m, &end);
 }
 
-void mount_doubt_lease(struct mount *m)
+void mount_end_lease(struct mount *m)
 {
     end_lease(m);
     held_locks_end(m, held_locks_lease(&m->locks.held));
 }
 
+/* ---- Doubt ---- */
+
+static void keep_lease(struct mount *m)
+{
+    if (m->locks.held.has_lapsed) {
+        report_info("lock lease resumed: this node has kept all its locks");
+        m->requests.op_stats.lease_resumptions++;
+    }
+    m->locks.held.doubt_mark++;
+    end_doubt(m);
+    waiters_resume(&m->locks.held.checks, 0);
+}
+
+/* If the lease has ended, submit.c has called held_locks_end(). A replayed answer may be old. */
+static void on_probed(void *ctx, int status, const struct store_result *result)
+{
+    struct mount *m = ctx;
+    struct held_locks *locks = &m->locks.held;
+    const bool is_of_this_doubt = locks->probed_mark == locks->first_doubt_mark;
+    locks->probed_mark = 0;
+    if (!locks->in_doubt)
+        return;
+    if (!result || result->replayed || !is_of_this_doubt)
+        timer_start(&m->timers, &locks->probe, result ? TIMER_NOW : TIMER_250_MS);
+    else if (status < 0) /* the session has ended */
+        mount_end_lease(m);
+    else
+        keep_lease(m);
+}
+
+/* A probe that waited for a leader would hold up a stop or a restart. */
+static void probe(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, locks.held.probe);
+    struct held_locks *locks = &m->locks.held;
+    if (locks->leaving || locks->probed_mark)
+        return;
+    if (m->intake.holds_back || !m->backend->has_leader(m->backend->ctx)) {
+        timer_start(&m->timers, timer, TIMER_20_MS);
+        return;
+    }
+    locks->probed_mark = locks->first_doubt_mark;
+    submit(m, &(struct command){.op = COMMAND_UNLOCK, .lease = locks->lease}, on_probed, m);
+}
+
+void held_locks_doubt(struct mount *m)
+{
+    struct held_locks *locks = &m->locks.held;
+    if (locks->in_doubt)
+        return;
+    locks->in_doubt = true;
+    locks->first_doubt_mark = ++locks->doubt_mark;
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
+        h->doubted = h->doubted || lock_owner_through(h);
+    locks->probe.expired = probe;
+    /* A client that gets no renewal doubts again after each answer. */
+    timer_start(&m->timers, &locks->probe, locks->trusted_until_us ? TIMER_NOW : TIMER_250_MS);
+}
+
+void mount_doubt_lease(struct mount *m)
+{
+    if (held_locks_lease(&m->locks.held))
+        held_locks_doubt(m);
+}
+
+void held_locks_check_trust(struct mount *m)
+{
+    if (m->locks.held.holders && clock_mono_us() >= m->locks.held.trusted_until_us)
+        mount_doubt_lease(m);
+}
+
+void mount_trust_lease(struct mount *m, uint64_t until_us)
+{
+    if (until_us < m->locks.held.trusted_until_us)
+        m->locks.held.trusted_until_us = until_us;
+    held_locks_check_trust(m);
+    m->locks.held.trusted_until_us = until_us;
+}
+
+static void note_lapse(struct mount *m)
+{
+    mount_doubt_lease(m);
+    if (!m->locks.held.in_doubt || m->locks.held.has_lapsed)
+        return;
+    report_info("lock lease lapsed while this node was silent: others could take its locks");
+    m->locks.held.has_lapsed = true;
+    m->requests.op_stats.lease_lapses++;
+}
+
+static struct request *find_oldest_check(struct mount *m)
+{
+    struct request *oldest = NULL;
+    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog)
+        if (r->opcode == FUSE_GETLK && lock_request_of(r)->checks_flock && !r->is_expired &&
+            (r->wait == REQUEST_LOOKS || r->wait == REQUEST_PARKED) &&
+            (!oldest || r->since_us < oldest->since_us))
+            oldest = r;
+    return oldest;
+}
+
+bool mount_expire_lock_checks(struct mount *m, uint64_t lease_us)
+{
+    const uint64_t next_us = clock_mono_us() + MOUNT_LOCK_CHECKS_US;
+    struct request *r = NULL;
+    while (m->locks.held.checked_us && (r = find_oldest_check(m)) &&
+           r->since_us + lease_us - lease_us / 4 <= next_us)
+        request_expire(r);
+    return r != NULL;
+}
+
+/* ---- News ---- */
+
 void mount_locks_changed(struct mount *m, const struct store_result *result)
 {
     const struct backend *backend = m->backend;
     if (result->ended_session && result->ended_session == backend->session(backend->ctx)) {
-        held_locks_end(m, result->ended_lease);
+        if (result->ended_lease == STORE_LAPSED)
+            note_lapse(m);
+        else
+            held_locks_end(m, result->ended_lease);
         lock_waiters_resume_all(m); /* their places are gone */
     }
     if (result->unlocked == STORE_ANY_INO)
@@ -85,6 +223,7 @@ void mount_locks_changed(struct mount *m, const struct store_result *result)
 
 void mount_locks_unknown(struct mount *m)
 {
+    mount_doubt_lease(m);
     held_locks_replicate(m);
     lock_waiters_resume_all(m);
 }

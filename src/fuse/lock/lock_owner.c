@@ -95,8 +95,10 @@ bool lock_owner_any_through(const struct handle *handle)
 void lock_owner_record(struct handle *handle)
 {
     struct lock_record *record = handle->mount->locks.fence.record;
-    bool belongs =
-        handle->lost || (lock_owner_any_through(handle) && !nodeid_is_own(handle->nodeid));
+    if (handle->mount->locks.held.in_doubt && lock_owner_through(handle))
+        handle->doubted = true;
+    bool belongs = handle->lost || handle->doubted ||
+                   (lock_owner_any_through(handle) && !nodeid_is_own(handle->nodeid));
     handle->is_locked = belongs;
     handle_record(handle);
     if (!record || belongs == (handle->record_slot != 0))

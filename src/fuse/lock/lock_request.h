@@ -17,8 +17,9 @@ struct lock_request {
     struct request request;
     struct command lock; /* LOCK, AWAIT_LOCK, RESUME_WAIT or UNLOCK */
     bool expected;       /* counted by its owner (held_locks.h) */
-    bool retried;        /* it has had a failed UNLOCK sent again */
+    bool retried;        /* it has had a failed UNLOCK sent again, or has awaited a probe */
     bool recorded;       /* a lock table knows that it waits */
+    bool checks_flock;   /* it is a GETLK by the holder of such a lock */
     enum lock_owner_kind owner_kind;
 
     /* While it waits (lock_waiters.h). */

@@ -22,14 +22,14 @@ struct open_file {
 
 struct lost_descriptors {
     dev_t device;
-    uint64_t loss;
+    uint64_t loss;               /* 0: no finding is kept */
     struct survivors *survivors; /* or NULL */
     bool any;                    /* of the files is lost */
     size_t count;
     struct open_file *files;
 };
 
-static void add_files(struct array *files, const struct inode *inode)
+static void add_files(struct array *files, const struct inode *inode, bool in_doubt)
 {
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
         if (h->opened && !h->released)
@@ -38,8 +38,8 @@ static void add_files(struct array *files, const struct inode *inode)
                                    .ino = nodeid_tree(h->nodeid) | handle_ino(h),
                                    .access = h->flags & O_ACCMODE,
                                    .opener = handle_opener(h),
-                                   .lost = h->lost,
-                                   .locked = lock_owner_through(h)};
+                                   .lost = h->lost || (in_doubt && h->doubted),
+                                   .locked = !in_doubt && lock_owner_through(h)};
 }
 
 static const struct handle *first_lost(const struct inode *inode)
@@ -61,14 +61,36 @@ struct lost_descriptors *lost_descriptors_collect(struct mount *m)
     lost->any = !list_is_empty(&m->files.lost);
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
         if (h == first_lost(h->inode))
-            add_files(&files, h->inode);
+            add_files(&files, h->inode, false);
     for (size_t i = 0; lost->survivors && i < survivors_count(lost->survivors); i++) {
         const struct inode *inode = inode_find(m, survivors_ino(lost->survivors, i));
         if (inode && !first_lost(inode)) /* a repetition is harmless: none of them is traced */
-            add_files(&files, inode);
+            add_files(&files, inode, false);
     }
     lost->files = (struct open_file *)(void *)files.data;
     lost->count = files.bytes / sizeof(struct open_file);
+    return lost;
+}
+
+static bool has_doubted(const struct inode *inode)
+{
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if (h->doubted || h->lost)
+            return true;
+    return false;
+}
+
+struct lost_descriptors *lost_descriptors_collect_doubted(struct mount *m)
+{
+    struct array files = {0};
+    map_for_each (link, &m->files.inodes)
+        if (has_doubted(map_entry(link, struct inode, link)))
+            add_files(&files, map_entry(link, struct inode, link), true);
+    struct lost_descriptors *lost = memory_alloc(sizeof(*lost));
+    *lost = (struct lost_descriptors){.device = m->device,
+                                      .any = files.bytes > 0,
+                                      .count = files.bytes / sizeof(struct open_file),
+                                      .files = (struct open_file *)(void *)files.data};
     return lost;
 }
 
@@ -348,7 +370,7 @@ static struct search search_once(const struct lost_descriptors *lost, pid_t thre
 {
     struct finding_key key;
     struct search s = {0};
-    bool has_key = make_key(lost, thread, &key);
+    bool has_key = lost->loss && make_key(lost, thread, &key);
     if (has_key && findings_get(&key, &s.evidence) && still_holds(lost, thread, &s))
         return s;
     array_free(&s.evidence);
@@ -414,6 +436,13 @@ bool lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread, bool
 {
     struct lineage below = {.lost = lost, .with_mappings = true};
     return examine_lineage(&below, thread, ancestors) == LOST_YES;
+}
+
+bool lost_descriptors_rule_out(const struct lost_descriptors *lost, pid_t thread,
+                               bool with_mappings)
+{
+    return thread && lost_descriptors_at_loss(lost, thread, true) == LOST_NO &&
+           !(with_mappings && lost_descriptors_in(lost, thread, true));
 }
 
 enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread,

@@ -30,6 +30,7 @@ struct mount;
 
 /* A copy of what the mount knows now of the files that have lost handles. */
 struct lost_descriptors *lost_descriptors_collect(struct mount *m);
+struct lost_descriptors *lost_descriptors_collect_doubted(struct mount *m); /* as if lost too */
 void lost_descriptors_free(struct lost_descriptors *lost);
 
 /*
@@ -48,5 +49,9 @@ enum lost_verdict { LOST_NO, LOST_YES, LOST_UNKNOWN };
  */
 enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread,
                                            bool ancestors);
+
+/* Whether it is certain that neither the process nor an ancestor has one, or has opened one. */
+bool lost_descriptors_rule_out(const struct lost_descriptors *lost, pid_t thread,
+                               bool with_mappings);
 
 #endif

@@ -18,6 +18,8 @@ static inline void lock_room_init(struct lock_room *room)
     list_init(&room->held.waiting);
     list_init(&room->held.sent);
     list_init(&room->held.tests);
+    list_init(&room->held.checks);
+    room->held.trusted_until_us = UINT64_MAX;
     map_init(&room->held.interrupted);
     fence_init(&room->fence);
     retained_init(&room->retained);

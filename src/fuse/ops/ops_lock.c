@@ -21,6 +21,7 @@
  * lock is lost or the node is stopping. Otherwise a quorum has heard this node during the call, so
  * the lock lease lasts at least from then. A check that finds nothing in the way does not wait for
  * the apply backlog (backend.h); any other result is taken only after an ordinary barrier.
+ * A check never passes on a lapsed lease, but waits until that is resumed (lock/doubt.h).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -103,7 +104,11 @@ static void granted(struct lock_request *l, const struct store_result *result)
     struct request *r = &l->request;
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
+    if (result->offset > m->locks.held.lease) /* that has ended unnoticed */
+        held_locks_end(m, held_locks_lease(&m->locks.held));
     held_locks_grant(l, result->offset);
+    if (result->replayed)
+        mount_doubt_lease(m);
     inode->shared_memory = result->offset && result->attr.ino == 0;
     pins_drop(&m->files.pins, &r->handle->view);
     /* Without a thread id only the owner of a POSIX lock tells the process. */
@@ -325,6 +330,13 @@ static void reply_found(struct request *r)
         request_confirm(r, check_lock);
         return;
     }
+    if (r->status == -ETIMEDOUT && l->lock.lease && !l->retried && lock_owner_through(r->handle)) {
+        l->retried = true; /* the lease has lapsed */
+        r->status = 0;
+        held_locks_doubt(r->mount);
+        request_park(r, &r->mount->locks.held.checks, check_lock);
+        return;
+    }
     if (r->status == -EOWNERDEAD) {
         held_locks_end(r->mount, l->lock.lease);
         r->status = -EIO;
@@ -365,6 +377,8 @@ static void begin_check(struct request *r)
     struct lock_request *l = lock_request_of(r);
     const struct backend *backend = r->mount->backend;
     r->mount->locks.held.checked_us = clock_mono_us();
+    for (const struct lock_owner *o = r->handle->inode->locks; o; o = o->next)
+        l->checks_flock = l->checks_flock || (o->whole && o->handle == r->handle);
     l->lock.lease = r->lease;
     l->lock.ino = r->handle->inode->link.key;
     l->lock.session = backend->session(backend->ctx);

@@ -27,6 +27,7 @@
 #include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
 #include "fuse/file/readers.h"
+#include "fuse/lock/doubt.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
@@ -644,6 +645,7 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct handle *handle = handle_of(req, fi);
     holder_note_close(handle, fuse_req_ctx(req)->pid);
+    doubt_note_close(handle);
     bool pauses = handle->owes_pause && holder_may_be_opener(handle, fuse_req_ctx(req)->pid);
     if (!handle->inode->locks && !handle->deferred && !pauses) {
         fuse_reply_err(req, 0);

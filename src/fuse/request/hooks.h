@@ -25,8 +25,13 @@ struct fence_origin {
     struct handle *handle; /* or NULL; stays open until `done` */
     pid_t caller;          /* thread id; 0: there is none, or it is in another PID namespace */
     bool writeback;
-    bool locks; /* it is a request for a lock */
+    bool deferred;
+    bool locks;          /* it is a request for a lock */
+    uint64_t doubt_mark; /* when it arrived */
 };
+
+/* The change may pass, and needs to name no lease (lock/doubt.h). */
+enum { FENCE_BYSTANDER = 1 };
 
 struct hooks {
     /* file/inode.h: how many handles the inode has. */
@@ -39,7 +44,10 @@ struct hooks {
     uint64_t (*lock_lease)(const struct mount *m);
     void (*end_lock_lease)(struct mount *m, uint64_t lease);
 
-    /* lock/fence.h: calls `done`, at once or later, with 0 or -EIO. */
+    /* lock/doubt.h: held_locks.doubt_mark, or 0 if the lease is not in doubt. */
+    uint64_t (*doubt_mark)(const struct mount *m);
+
+    /* lock/fence.h: calls `done`, at once or later, with 0, FENCE_BYSTANDER or -EIO. */
     void (*check_fence)(struct mount *m, struct fence_origin origin,
                         void (*done)(void *ctx, int status), void *ctx);
     bool (*has_lost_locks)(const struct mount *m);

@@ -37,6 +37,8 @@ struct op_stats {
     uint64_t kernel_inodes;    /* that the kernel has cached (cache/kernel_cache.h) */
     uint64_t fallback_reads;   /* requests that were answered without a quorum (fallback.h) */
     uint64_t rewrite_timeouts; /* rewrites that this mount has ended by time (file/rewrite.h) */
+    uint64_t lease_lapses;     /* of its lock lease, that it has heard of (lock/doubt.h) */
+    uint64_t lease_resumptions;
 };
 
 void op_stats_add(struct op_stats *op_stats, uint32_t opcode, uint64_t since_us);

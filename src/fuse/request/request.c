@@ -44,6 +44,7 @@ void *request_new_sized(fuse_req_t fuse, uint64_t nodeid, size_t size)
     r->replays = m->hooks->is_replayer(m, r->caller);
     r->nodeid = nodeid;
     r->lease = m->hooks->lock_lease(m);
+    r->doubt_mark = r->lease ? m->hooks->doubt_mark(m) : 0;
     r->interrupt.expired = on_interrupt_timer;
     r->deadline.tick.expired = on_deadline_tick;
     r->just_looked = walk_take(&m->requests.looked, r->caller);
@@ -109,6 +110,15 @@ static void cancel(struct request *r)
         backend->cancel_order(backend->ctx, r->order);
     else if (r->wait == REQUEST_PARKED)
         request_reply(r, -EINTR);
+}
+
+void request_expire(struct request *r)
+{
+    r->is_expired = true;
+    if (r->wait == REQUEST_PARKED)
+        request_reply(r, -ETIMEDOUT);
+    else
+        cancel(r);
 }
 
 static void on_interrupt_timer(struct timer *timer)
@@ -207,6 +217,7 @@ static void on_barrier(struct backend_barrier *barrier, int status)
 {
     struct request *r = map_entry(barrier, struct request, barrier);
     r->wait = REQUEST_RUNS;
+    status = r->is_expired ? -ETIMEDOUT : status;
     if (barrier->need_quorum)
         r->mount->requests.unconfirmed_us = status == -ETIMEDOUT ? clock_mono_us() : 0;
     if (status == -ETIMEDOUT && barrier->may_fall_back && fallback_continue(r))

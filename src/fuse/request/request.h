@@ -87,6 +87,7 @@ struct request {
     uint64_t stale;       /* the nodeid for which it was told ESTALE, once that is asked */
     uint64_t rewalked_at; /* the index since which its user has walked to it again, if known */
     uint64_t lease;       /* of this node's locks, when it arrived (held_locks.h) */
+    uint64_t doubt_mark;  /* likewise */
 
     struct allowance slot; /* share.h */
     struct allowance memory;
@@ -124,6 +125,7 @@ struct request {
     struct waiter waiter; /* REQUEST_PARKED; its link also for REQUEST_WAITS */
     int wait_status;      /* with which it was resumed */
     bool fails_with_wait; /* if that is an error, it is the reply */
+    bool is_expired;      /* request_expire() */
     struct request_deadline deadline;
     request_fn *then;            /* the barrier is passed, or it is resumed */
     request_fn *unreached;       /* no quorum answers the barrier; NULL: it fails */
@@ -182,6 +184,9 @@ void request_look(struct request *r, request_fn *then);
 
 /* The same, but a quorum confirms it also with consistency=local. */
 void request_confirm(struct request *r, request_fn *then);
+
+/* One that is parked or waits for a barrier fails with ETIMEDOUT, now or soon. */
+void request_expire(struct request *r);
 
 /* For what needs no quorum: `otherwise` runs if that times out, and at once without a leader. */
 void request_try_confirm(struct request *r, request_fn *then, request_fn *otherwise);

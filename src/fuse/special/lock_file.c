@@ -33,12 +33,13 @@ static bool draft_lock(void *ctx, const struct store_listed_lock *l)
     struct array *draft = ctx;
     char end[24] = "EOF", words[256];
     const char *path = l->path ? l->path : "";
+    const char *held = l->lapsed ? "lapsed" : "held";
     if (l->lock.last < INT64_MAX)
         snprintf(end, sizeof(end), "%" PRIu64, l->lock.last);
     snprintf(words, sizeof(words),
              " inode=%" PRIu64 " state=%s kind=%s mode=%s start=%" PRIu64 " end=%s pid=%" PRIu32
              " %s=%s",
-             l->ino, l->waiting ? "waiting" : "held", l->whole ? "flock" : "fcntl",
+             l->ino, l->waiting ? "waiting" : held, l->whole ? "flock" : "fcntl",
              l->lock.exclusive ? "exclusive" : "shared", l->lock.first, end, l->lock.pid,
              l->of_client ? "client" : "node", l->client);
     size_t path_bytes = escape_length(path, strlen(path));

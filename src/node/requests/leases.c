@@ -6,9 +6,11 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "formats/level.h"
 #include "fuse/mount.h"
 
 enum { LOOK_US = 1000 * 1000, FIRST_HOLDERS = 64 };
+enum { LAPSE_US = 15 * 60 * 1000 * 1000 };
 
 /* A note: u8 kind, u64 token, and after NOTE_RENEW the sessions. */
 enum { NOTE_RENEW = 1, NOTE_RENEWED, NOTE_HEAD_BYTES = 9 };
@@ -18,12 +20,13 @@ struct lease_contact {
     struct map_link link;
     uint64_t heard_us;
     uint64_t confirmed_us; /* to a holder that checked its lock */
+    uint64_t applied_us;   /* its last command */
     uint64_t used_us;
     bool member; /* when it was examined last */
     bool ending;
 };
 
-/* An END_LEASE on its way. */
+/* A LAPSE or END_LEASE on its way. */
 struct lease_ending {
     struct list_link link;
     struct lease_contact *contact;
@@ -84,8 +87,13 @@ static void on_ended(struct backend_change *change, int status, const struct sto
 
 static void end_lease(struct leases *l, struct lease_contact *c, const struct store_holder *holder)
 {
-    struct command end = {
-        .op = COMMAND_END_LEASE, .owner = holder->session, .ended = holder->lease};
+    bool lapses = !holder->has_lapsed && store_level(l->store) >= LEVEL_LAPSES;
+    uint64_t heard_us = c->heard_us > c->applied_us ? c->heard_us : c->applied_us;
+    uint64_t silent_ns = (clock_mono_us() - heard_us) * 1000;
+    struct command end = {.op = lapses ? COMMAND_LAPSE : COMMAND_END_LEASE,
+                          .owner = holder->session,
+                          .ended = holder->lease,
+                          .mtime_ns = (int64_t)(clock_real_ns() - silent_ns)};
     struct lease_ending *e = memory_alloc(sizeof(*e));
     *e = (struct lease_ending){.contact = c,
                                .change = {.command = command_encode(&end), .done = on_ended}};
@@ -140,7 +148,8 @@ static void check_holders(struct leases *l, struct raft_driver *driver, uint64_t
     for (size_t i = 0; i < l->holders.bytes / sizeof(*all); i++) {
         struct lease_contact *c = contact_of(l, all[i].session, now_us);
         if (all[i].node != l->self && !c->ending &&
-            silence_us(l, status, c, all[i].node, now_us) >= l->length_us)
+            silence_us(l, status, c, all[i].node, now_us) >=
+                l->length_us + (all[i].has_lapsed ? LAPSE_US : 0))
             end_lease(l, c, &all[i]);
     }
     l->holders.bytes = 0;
@@ -186,6 +195,13 @@ static uint64_t lead(struct leases *l, struct raft_driver *driver, uint64_t now_
         uv_queue_work(l->loop, &l->query, ask_for_holders, on_holders);
     }
     return l->check_us > now_us ? l->check_us : now_us + LOOK_US;
+}
+
+void leases_note_applied(struct leases *l, uint64_t session)
+{
+    struct map_link *link = l->closing ? NULL : map_find(&l->contacts, session);
+    if (link)
+        map_entry(link, struct lease_contact, link)->applied_us = clock_mono_us();
 }
 
 bool leases_confirm(struct leases *l, uint64_t session)
@@ -245,22 +261,7 @@ bool leases_take_note(struct leases *l, struct raft_driver *driver, raft_id from
     return false;
 }
 
-/* ---- This node's own lease ---- */
-
-static bool is_alone(struct raft_driver *driver)
-{
-    struct raft_driver_status *status = raft_driver_status(driver);
-    bool alone = status->member_count <= 1;
-    memory_free(status);
-    return alone;
-}
-
-static bool is_doubtful(const struct leases *l, const struct contact *contact, uint64_t now_us)
-{
-    uint64_t trusted_us = l->length_us - l->length_us / 4, since_us = contact->no_leader_since_us;
-    return (l->iteration_us && now_us >= l->iteration_us + trusted_us) ||
-           (since_us && now_us >= since_us + trusted_us);
-}
+/* ---- The loop ---- */
 
 struct stall_sample leases_progress(const struct leases *l)
 {
@@ -270,8 +271,11 @@ struct stall_sample leases_progress(const struct leases *l)
 uint64_t leases_pump(struct leases *l, struct raft_driver *driver, const struct contact *contact,
                      struct mount *mount, uint64_t now_us)
 {
-    if (mount && is_doubtful(l, contact, now_us) && !is_alone(driver))
-        mount_doubt_lease(mount);
+    uint64_t heard_us = contact->no_leader_since_us ? contact->no_leader_since_us : now_us;
+    if (mount)
+        mount_trust_lease(mount, heard_us + l->length_us - l->length_us / 4);
+    bool has_checks =
+        mount && contact->no_leader_since_us && mount_expire_lock_checks(mount, l->length_us);
     if (now_us > l->iteration_us + 2 * LOOK_US)
         l->led_from_us = 0; /* this node was paused, which is no silence of the others */
     l->iteration_us = now_us;
@@ -281,5 +285,5 @@ uint64_t leases_pump(struct leases *l, struct raft_driver *driver, const struct 
     l->led_from_us = 0;
     if (!l->asking)
         l->holders.bytes = 0;
-    return UINT64_MAX;
+    return has_checks ? now_us + MOUNT_LOCK_CHECKS_US : UINT64_MAX;
 }

@@ -5,12 +5,11 @@
  *
  * Any message to the leader renews a node's lease, so renewal costs no extra messages or writes.
  * The leader measures the silence of each node that holds something, at most from when it became
- * leader or woke up from a pause, and proposes END_LEASE once that is as long as a lease. It does
- * not forward that command once it is deposed.
+ * leader or woke up from a pause, and proposes LAPSE once that is as long as a lease, and END_LEASE
+ * 15 minutes later; below level 7, END_LEASE at once. It forwards neither once it is deposed.
  *
  * The node itself trusts its lease for a quarter less: if it has had no leader or was paused for
- * that long, it treats its locks as lost. A single node has no peer that could end the lease, so a
- * pause does not matter there.
+ * that long, it is in doubt (fuse/lock/doubt.h).
  *
  * A client's lease is its session's, and is renewed by the member that serves it, in a note to the
  * leader. That member has got a read index for the client first, so any later leader started to
@@ -64,8 +63,11 @@ struct stall_sample leases_progress(const struct leases *leases);
 uint64_t leases_pump(struct leases *leases, struct raft_driver *driver,
                      const struct contact *contact, struct mount *mount, uint64_t now_us);
 
+/* A command of the session: no change up to it counts as made during its silence. */
+void leases_note_applied(struct leases *leases, uint64_t session);
+
 /*
- * The leader promises to propose no END_LEASE for this session for a whole lease. False: it is
+ * The leader promises to propose neither command for this session for a whole lease. False: it is
  * proposing one already, or has not begun to count.
  */
 bool leases_confirm(struct leases *leases, uint64_t session);

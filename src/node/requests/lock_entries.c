@@ -22,7 +22,7 @@ void lock_entries_note(struct lock_entries *all, uint64_t index, const struct co
     raise_to(&all->seen_index, index);
     if (!c)
         return;
-    if (c->op == COMMAND_END_LEASE)
+    if (c->op == COMMAND_END_LEASE || c->op == COMMAND_LAPSE)
         raise_to(&all->by_session[c->owner % LOCK_ENTRIES_SLOTS], index);
     else if (c->op == COMMAND_SESSION)
         raise_to(&all->by_node[c->incarnation % LOCK_ENTRIES_SLOTS], index);

@@ -10,6 +10,7 @@
 #include "store/apply/rewrites.h"
 #include "store/apply/session.h"
 #include "store/apply/work.h"
+#include "store/locks/lapses.h"
 #include "store/locks/lock_leases.h"
 #include "store/tables/credentials.h"
 #include "store/tables/downtimes.h"
@@ -96,6 +97,8 @@ static int apply_admitted(struct txn *t, const struct command *c, struct store_r
 
 static void apply_in_session(struct txn *t, const struct command *c, struct store_result *r)
 {
+    t->succeeded = (struct txn_lease){0};
+    lapses_note_command(t);
     if (!session_admit(t, c, r))
         return;
     r->author = t->node;
@@ -106,8 +109,12 @@ static void apply_in_session(struct txn *t, const struct command *c, struct stor
     if (measures)
         r->work = work_end(c, begun);
     session_record(t, r);
-    if (r->ended_session)
+    if (r->ended_session) {
         events_add_session_end(t, session_table_node(t->sessions, r->ended_session));
+    } else { /* its lapse was the event */
+        r->ended_session = t->succeeded.session;
+        r->ended_lease = t->succeeded.number;
+    }
 }
 
 void apply_command(struct txn *t, const struct command *c, struct store_result *r)

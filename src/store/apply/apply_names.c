@@ -19,6 +19,7 @@
 #include "store/apply/rewrites.h"
 #include "store/apply/tmpfile.h"
 #include "store/capture/effects.h"
+#include "store/locks/lapses.h"
 #include "store/locks/tombstones.h"
 #include "store/orphans/orphans.h"
 #include "store/tables/content.h"
@@ -278,6 +279,7 @@ void apply_delete_inode(struct txn *t, const struct inode *inode)
         if (!t->is_open(t->is_open_ctx, ino))
             orphans_release(t->orphans, ino);
     }
+    lapses_note_removal(t, ino);
     tombstones_add(t, inode);
     tree_remove(t, inode);
 }
@@ -499,8 +501,10 @@ static int check_replace(struct txn *t, const struct command *c, const struct re
 static void set_dotdot(struct txn *t, struct inode *inode, uint64_t dir)
 {
     struct inode before = *inode;
-    if (S_ISDIR(inode->attr.mode))
+    if (S_ISDIR(inode->attr.mode)) {
         inode->dotdot = dir;
+        lapses_note_rename(t, inode->attr.ino);
+    }
     inode->attr.ctime_ns = t->stamp;
     tree_update(t, &before, inode);
 }

@@ -73,6 +73,7 @@ enum command_op {
     COMMAND_ADD_CREDENTIAL,
     COMMAND_REMOVE_CREDENTIAL,
     COMMAND_FORGET_HISTORY, /* capture.h */
+    COMMAND_LAPSE,          /* lock_leases.h */
 };
 
 /*
@@ -89,7 +90,7 @@ enum command_op {
 #define COMMANDS_OF_NO_FILE                                                                  \
     COMMAND_SESSION: case COMMAND_LOCK: case COMMAND_UNLOCK: case COMMAND_AWAIT_LOCK:        \
     case COMMAND_RESUME_WAIT: case COMMAND_CANCEL_WAIT: case COMMAND_END_LEASE:              \
-    case COMMAND_RENEW: case COMMAND_END_REWRITE: case COMMAND_TICK:                         \
+    case COMMAND_RENEW: case COMMAND_END_REWRITE: case COMMAND_TICK: case COMMAND_LAPSE:     \
     case COMMAND_CREATE_VOLUME: case COMMAND_SET_VOLUME: case COMMAND_REMOVE_VOLUME:         \
     case COMMAND_ADD_CREDENTIAL: case COMMAND_REMOVE_CREDENTIAL: case COMMAND_FORGET_HISTORY
 /* clang-format on */

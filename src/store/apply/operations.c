@@ -166,6 +166,12 @@ static const struct operation operations[] = {
                            .refused_before = ENOLCK,
                            .frees_space = true},
 
+    [COMMAND_LAPSE] = {.fields = {FIELD_OWNER, FIELD_ENDED, FIELD_MTIME_NS},
+                       .apply = lock_leases_end,
+                       .level = LEVEL_LAPSES,
+                       .refused_before = ENOLCK,
+                       .frees_space = true},
+
     [COMMAND_EXPIRE] = {.fields = {FIELD_INO, FIELD_IF_VERSION},
                         .apply = expiry_expire,
                         .level = LEVEL_EXPIRY,

@@ -155,12 +155,12 @@ static void replay(struct txn *t, const struct session_result *known, struct sto
         result->attr = inode.attr;
 }
 
-/* A client that was disconnected has missed the end of its lease, and would take the lock for held.
- */
+/* After a reconnection or a snapshot, a node may have missed the end of its lease. */
 static bool is_lost_lock(struct txn *t, const struct command *c, const struct session_result *known)
 {
-    return t->client.volume && operation_find(c->op)->clients == CLIENTS_LOCK &&
-           known->status == 0 && !lock_leases_run(t, c->session, known->offset);
+    return (t->client.volume || t->level >= LEVEL_LAPSES) &&
+           operation_find(c->op)->clients == CLIENTS_LOCK && known->status == 0 &&
+           !lock_leases_run(t, c->session, known->offset);
 }
 
 static void move_mark(struct txn *t, struct session *session, uint64_t lowest)

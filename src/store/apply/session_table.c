@@ -223,6 +223,7 @@ void session_table_drop(struct session_table *t)
     t->first_free_word = 0;
     if (t->used)
         memset(t->used, 0, t->used_words * sizeof(*t->used));
+    t->hints = (struct lapse_hints){0};
     t->filled = false;
 }
 

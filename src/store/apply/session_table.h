@@ -22,6 +22,14 @@ struct session_fresh {
     uint64_t seq;
 };
 
+/* They only save queries (locks/lapses.h). All 0: nothing is known. */
+enum { LAPSE_HINT_SLOTS = 4093 };
+struct lapse_hints {
+    bool has_no_lapses;
+    uint32_t spare_slots;             /* 0: is_locked is to be filled */
+    bool is_locked[LAPSE_HINT_SLOTS]; /* by inode number: it may be */
+};
+
 struct session_table {
     bool filled;
     struct session *items; /* in order of id, which only grows */
@@ -33,6 +41,7 @@ struct session_table {
     struct session_fresh *fresh; /* results of this batch */
     uint32_t fresh_count;
     uint32_t fresh_capacity;
+    struct lapse_hints hints;
 };
 
 void session_table_free(struct session_table *table);

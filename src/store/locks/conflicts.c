@@ -18,14 +18,31 @@ bool conflicts_between(const struct lock_row *other, const struct lock_row *want
            (shared_memory && other->session != wanted->session);
 }
 
-bool conflicts_find_holder(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)
+static bool find(struct sql *sql, const struct lock_row *wanted, bool lapsed, struct lock_row *held)
 {
     bool found = false, shared_memory = shm_names_guards(sql, wanted);
     sqlite3_stmt *s = lock_table_list(sql, wanted->ino, wanted->kind, wanted->first, wanted->last);
     while (!found && lock_table_next(sql, s, held))
-        found = conflicts_between(held, wanted, shared_memory);
+        found = conflicts_between(held, wanted, shared_memory) &&
+                lock_table_is_lapsed(sql, held->session) == lapsed;
     sql_done(s);
-    return found || (wanted->kind == LOCK_RANGE && lock_table_find_shm_user(sql, wanted, held));
+    if (found || wanted->kind != LOCK_RANGE)
+        return found;
+    s = lock_table_list_shm_users(sql, wanted);
+    while (!found && lock_table_next(sql, s, held))
+        found = lock_table_is_lapsed(sql, held->session) == lapsed;
+    sql_done(s);
+    return found;
+}
+
+bool conflicts_find_holder(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)
+{
+    return find(sql, wanted, false, held);
+}
+
+bool conflicts_find_lapsed(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)
+{
+    return find(sql, wanted, true, held);
 }
 
 /* ---- Deadlocks ---- */

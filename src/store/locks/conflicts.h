@@ -21,6 +21,9 @@ bool conflicts_between(const struct lock_row *other, const struct lock_row *want
 /* Finds a held lock that excludes `wanted`. */
 bool conflicts_find_holder(struct sql *sql, const struct lock_row *wanted, struct lock_row *held);
 
+/* Finds one that would, if its lease had not lapsed (lapses.h). */
+bool conflicts_find_lapsed(struct sql *sql, const struct lock_row *wanted, struct lock_row *held);
+
 /* Whether the owner of `wanted` would wait for itself, through whatever the holders wait for. */
 bool conflicts_would_deadlock(struct sql *sql, const struct lock_row *wanted);
 

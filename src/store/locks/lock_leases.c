@@ -4,7 +4,9 @@
 #include "store/apply/expiry.h"
 #include "store/apply/rewrites.h"
 #include "store/apply/session_table.h"
+#include "store/locks/lapses.h"
 #include "store/locks/lock_queue.h"
+#include "store/tables/expiry.h"
 #include "store/tables/lease.h"
 #include "store/tables/lock.h"
 
@@ -36,7 +38,7 @@ static bool remove_all(struct txn *t, uint64_t session)
     bool held = lock_queue_end_session(t, session);
     while (t->sql->error == 0 && lock_table_find_session(t->sql, session, &l)) {
         lock_table_remove(t, &l);
-        held = held || l.kind != LOCK_WAIT;
+        held = held || l.kind < LOCK_WAIT;
     }
     return held;
 }
@@ -48,7 +50,7 @@ bool lock_leases_is_holder(struct txn *t, uint64_t session)
     while (!found && sql_step(t->sql, s))
         found = sql_u64(s, 1) == session;
     sql_done(s);
-    return found;
+    return found && !lock_table_is_lapsed(t->sql, session);
 }
 
 void lock_leases_end_session(struct txn *t, uint64_t session)
@@ -67,22 +69,47 @@ void lock_leases_drop_unused(struct txn *t, uint64_t credential)
         lock_leases_end_session(t, session);
 }
 
+static bool lapse(struct txn *t, const struct command *c, const struct lease_row *lease)
+{
+    if (c->op != COMMAND_LAPSE || !session_table_find(t->sessions, c->owner) ||
+        expiry_table_any_held(t->sql, c->owner, c->ended) || !lapses_begin(t, lease, c->mtime_ns))
+        return false;
+    lock_queue_end_session(t, c->owner);
+    lock_table_remove_kind(t, c->owner, LOCK_WAIT);
+    return true;
+}
+
+/* False: it has held nothing, and goes on. */
+static bool end(struct txn *t, const struct lease_row *before)
+{
+    struct lease_row after = *before;
+    bool held_locks = remove_all(t, before->session);
+    if (!expiry_end_lease(t, before->session, before->number) && !held_locks)
+        return false;
+    after.number++;
+    lease_table_put(t, before, &after);
+    if (!session_table_find(t->sessions, before->session)) /* its node was removed */
+        lock_leases_end_session(t, before->session);
+    return true;
+}
+
 int lock_leases_end(struct txn *t, const struct command *c, struct store_result *r)
 {
-    struct lease_row before = lease_table_get(t, c->owner), after = before;
+    const struct lease_row before = lease_table_get(t, c->owner);
     if (before.number == 0 || before.number != c->ended)
         return 0;
-    rewrites_close_streams(t, c->owner); /* that fences nothing, so the lease may go on */
-    bool held_locks = remove_all(t, c->owner), held_files = expiry_end_lease(t, c->owner, c->ended);
-    if (!held_locks && !held_files)
+    if (lock_table_is_lapsed(t->sql, c->owner)) {
+        if (c->op == COMMAND_END_LEASE)
+            lapses_end(t, c->owner);
         return 0;
-    after.number++;
-    lease_table_put(t, &before, &after);
-    if (!session_table_find(t->sessions, c->owner)) /* its node was removed */
-        lock_leases_end_session(t, c->owner);
+    }
+    rewrites_close_streams(t, c->owner); /* that fences nothing, so the lease may go on */
+    bool has_lapsed = lapse(t, c, &before);
+    if (!has_lapsed && !end(t, &before))
+        return 0;
     r->unlocked = STORE_ANY_INO;
     lock_queue_advance(t, STORE_ANY_INO, r);
     r->ended_session = c->owner;
-    r->ended_lease = c->ended;
+    r->ended_lease = has_lapsed ? STORE_LAPSED : c->ended;
     return 0;
 }

@@ -7,6 +7,9 @@
  * its exactly-once results continue. Each change names the lease under which its node received it,
  * and fails with -EOWNERDEAD if that has ended. This is the fencing: a node that has lost its locks
  * cannot overwrite their new holder's data.
+ *
+ * LAPSE is END_LEASE, except that a lease with locks and no ephemeral file may only lapse
+ * (lapses.h). Its `mtime_ns` is when the node fell silent, by the leader's clock.
  */
 #ifndef RAFTFS_STORE_APPLY_LOCK_LEASES_H
 #define RAFTFS_STORE_APPLY_LOCK_LEASES_H
@@ -23,10 +26,10 @@ bool lock_leases_run(struct txn *t, uint64_t session, uint64_t lease);
 /* Whether the change names the session's current lease, or none. */
 bool lock_leases_allow(struct txn *t, const struct command *c);
 
-/* The rule of END_LEASE (apply.h): releases everything that the session holds. */
+/* The rule of END_LEASE and LAPSE (apply.h). */
 int lock_leases_end(struct txn *t, const struct command *c, struct store_result *r);
 
-/* Whether the leader will end the session's lease if its node falls silent. */
+/* Whether the session holds something, under a lease that has not lapsed. */
 bool lock_leases_is_holder(struct txn *t, uint64_t session);
 
 /* Releases everything that a session holds, at its end. */

@@ -5,6 +5,7 @@
 
 #include "store/apply/confine.h"
 #include "store/locks/conflicts.h"
+#include "store/locks/lapses.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/lock_queue.h"
 #include "store/locks/shm_names.h"
@@ -146,6 +147,7 @@ static int take(struct txn *t, const struct command *c, uint64_t place, struct s
         note_unlocked(t, c->ino, r);
     if (is_excluded(t->sql, &wanted, place, &held))
         return waits ? begin_wait(t, c) : -EAGAIN;
+    lapses_note_grant(t, &wanted);
     if (lock_table_is_full(t->sql, &wanted))
         return -ENOLCK;
     if (release(t, &wanted))

@@ -12,8 +12,8 @@
  *     CANCEL_WAIT  leaves the queue
  *     RESUME_WAIT  AWAIT_LOCK by a waiter that a signal has made leave: it returns to its place
  *     UNLOCK       releases the range
- *     END_LEASE    ends all locks and waits of a session that has been silent, or that doubts its
- *                  own lease (lock_leases.h)
+ *     END_LEASE    ends all locks and waits of a session (lock_leases.h)
+ *     LAPSE        ends the waits of a silent one, and lets others take its locks (lapses.h)
  *
  * Below feature level 2 there is no queue. A waiter sends LOCK with COMMAND_LOCK_WAITS, and repeats
  * it whenever the file has fewer locks (store_result.unlocked).

@@ -137,7 +137,7 @@ bool shm_names_refuses(struct sql *sql, const struct lock_row *wanted)
         return false;
     sqlite3_stmt *s = lock_table_list(sql, wanted->ino, LOCK_RANGE, 0, 0);
     while (!found && lock_table_next(sql, s, &held))
-        found = held.session != wanted->session;
+        found = held.session != wanted->session && !lock_table_is_lapsed(sql, held.session);
     sql_done(s);
     return found;
 }

@@ -23,6 +23,9 @@ SQL_STATEMENT(SQL_LEASE_NEXT_UNUSED,
               .scans = "rewrite");
 SQL_STATEMENT(SQL_LOCK_HOLDERS, "SELECT node, session, number FROM lease l WHERE " LEASE_HOLDS,
               .scans = "l rewrite");
+SQL_STATEMENT(SQL_LEASE_LOCKED,
+              "SELECT ino FROM lease l CROSS JOIN lock USING(session) WHERE " LOCK_IS_HELD,
+              .scans = "l");
 SQL_STATEMENT(SQL_LOCK_OF_VOLUME,
               "SELECT 1 FROM lease l JOIN credential c ON c.id=l.node "
               "WHERE c.volume=?2 AND l.session IN (SELECT session FROM lock WHERE ino=?1 "
@@ -72,6 +75,11 @@ void lease_table_remove(struct txn *t, const struct lease_row *l)
 sqlite3_stmt *lease_table_list_holders(struct sql *sql)
 {
     return sql_get(sql, SQL_LOCK_HOLDERS);
+}
+
+sqlite3_stmt *lease_table_list_locked(struct sql *sql)
+{
+    return sql_get(sql, SQL_LEASE_LOCKED);
 }
 
 uint64_t lease_table_next_unused(struct sql *sql, uint64_t node, uint64_t session)

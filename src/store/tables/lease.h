@@ -27,6 +27,9 @@ void lease_table_remove(struct txn *t, const struct lease_row *l);
  */
 sqlite3_stmt *lease_table_list_holders(struct sql *sql);
 
+/* One that gives the inode of each lock. */
+sqlite3_stmt *lease_table_list_locked(struct sql *sql);
+
 /* The node's next session after this one whose lease is no holder; 0: there is none. */
 uint64_t lease_table_next_unused(struct sql *sql, uint64_t node, uint64_t session);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/tables/lock.h"
 
+#include "base/array.h"
 #include "store/tables/table.h"
 
 static const char schema[] =
@@ -13,6 +14,8 @@ static const char schema[] =
 #define IS_RANGE        "kind=" SQL_NUMBER(LOCK_RANGE)
 #define IS_SHM_DATABASE "kind=" SQL_NUMBER(LOCK_SHM_DATABASE)
 #define IS_TOMBSTONE    "kind=" SQL_NUMBER(LOCK_TOMBSTONE)
+
+#define LOCKED_FILES "SELECT ino FROM lock WHERE session=?1 AND ino<>0 AND " LOCK_IS_HELD
 
 /* In ranges, since tombstones make the table large. Its primary key is the table itself. */
 #define LOCK_KEYS_IN(index, key, other)                                               \
@@ -29,7 +32,13 @@ SQL_STATEMENT(SQL_LOCK_LIST_HELD, "SELECT " LOCK_COLUMNS " FROM lock WHERE " LOC
               .scans = "lock");
 SQL_STATEMENT(SQL_LOCK_LIST_OWNER,
               "SELECT " LOCK_COLUMNS " FROM lock WHERE session=?1 AND owner=?2 AND kind=?3");
-SQL_STATEMENT(SQL_LOCK_OF_SESSION, "SELECT " LOCK_COLUMNS " FROM lock WHERE session=?1 LIMIT 1");
+SQL_STATEMENT(SQL_LOCK_OF_SESSION, "SELECT " LOCK_COLUMNS " FROM lock WHERE session=?1");
+SQL_STATEMENT(SQL_LOCK_FILES, LOCKED_FILES);
+SQL_STATEMENT(SQL_LOCK_PARENTS, "SELECT parent FROM names WHERE ino IN (" LOCKED_FILES ")");
+SQL_STATEMENT(SQL_LOCK_PARENTS_BY_SCAN, "SELECT parent FROM dentry WHERE ino IN (" LOCKED_FILES ")",
+              .scans = "dentry");
+SQL_STATEMENT(SQL_LOCK_NEXT_SESSION, "SELECT session FROM lock WHERE ino=?1 AND kind=?2 AND "
+                                     "session>?3 ORDER BY session LIMIT 1");
 SQL_STATEMENT(SQL_LOCK_NTH_OF_FILE,
               "SELECT 1 FROM lock WHERE ino=?1 AND kind=?2 LIMIT 1 OFFSET ?3");
 SQL_STATEMENT(SQL_LOCK_NTH_OF_OWNER, "SELECT 1 FROM lock INDEXED BY lock_owner "
@@ -42,7 +51,7 @@ SQL_STATEMENT(SQL_TOMBSTONE_FIND,
 SQL_STATEMENT(SQL_LOCK_SHM_USER,
               "SELECT u.ino, u.kind, u.session, u.owner, u.first, u.last, u.exclusive, u.pid "
               "FROM lock d CROSS JOIN lock u ON u.ino=d.owner AND u." IS_RANGE
-              " AND u.session<>?2 WHERE d.ino=?1 AND d." IS_SHM_DATABASE " LIMIT 1");
+              " AND u.session<>?2 WHERE d.ino=?1 AND d." IS_SHM_DATABASE);
 SQL_STATEMENT(SQL_LOCK_PUT, "INSERT INTO lock(" LOCK_COLUMNS ") VALUES(?1,?2,?3,?4,?5,?6,?7,?8)");
 SQL_STATEMENT(SQL_LOCK_DELETE,
               "DELETE FROM lock WHERE ino=?1 AND kind=?2 AND session=?3 AND owner=?4 AND first=?5");
@@ -119,6 +128,11 @@ sqlite3_stmt *lock_table_list_owner(struct sql *sql, uint64_t session, uint64_t 
     return s;
 }
 
+sqlite3_stmt *lock_table_list_session(struct sql *sql, uint64_t session)
+{
+    return SQL_BOUND(sql, SQL_LOCK_OF_SESSION, session);
+}
+
 sqlite3_stmt *lock_table_list_held(struct sql *sql)
 {
     return sql_get(sql, SQL_LOCK_LIST_HELD);
@@ -157,9 +171,20 @@ bool lock_table_find(struct sql *sql, const struct lock_row *like, uint64_t firs
 
 bool lock_table_find_session(struct sql *sql, uint64_t session, struct lock_row *found)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_OF_SESSION);
-    sql_bind_u64(sql, s, 1, session);
-    return get_one(sql, s, found);
+    return get_one(sql, lock_table_list_session(sql, session), found);
+}
+
+void lock_table_remove_kind(struct txn *t, uint64_t session, uint64_t kind)
+{
+    struct array rows = {0};
+    sqlite3_stmt *s = lock_table_list_session(t->sql, session);
+    for (struct lock_row l; lock_table_next(t->sql, s, &l);)
+        if (l.kind == kind)
+            array_append(&rows, &l, sizeof(l));
+    sql_done(s);
+    for (size_t at = 0; at < rows.bytes; at += sizeof(struct lock_row))
+        lock_table_remove(t, (const void *)(rows.data + at));
+    array_free(&rows);
 }
 
 static bool has_rows(struct sql *sql, const struct sql_statement *of, uint64_t a, uint64_t b,
@@ -189,9 +214,33 @@ bool lock_table_has_tombstone(struct sql *sql, uint64_t ino, uint64_t session)
     return sql_number(sql, SQL_TOMBSTONE_FIND, ino, session);
 }
 
-bool lock_table_find_shm_user(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)
+sqlite3_stmt *lock_table_list_shm_users(struct sql *sql, const struct lock_row *wanted)
 {
-    return get_one(sql, SQL_BOUND(sql, SQL_LOCK_SHM_USER, wanted->ino, wanted->session), held);
+    return SQL_BOUND(sql, SQL_LOCK_SHM_USER, wanted->ino, wanted->session);
+}
+
+bool lock_table_holds_any(struct sql *sql, uint64_t session)
+{
+    return sql_finds(sql, SQL_BOUND(sql, SQL_LOCK_FILES, session));
+}
+
+bool lock_table_is_lapsed(struct sql *sql, uint64_t session)
+{
+    struct lock_row mark = {.ino = STORE_ROOT_INO, .kind = LOCK_LAPSED, .session = session};
+    return lock_table_find(sql, &mark, 0, 0, &mark);
+}
+
+uint64_t lock_table_next_session(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t session)
+{
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_LOCK_NEXT_SESSION, ino, kind, session);
+    uint64_t next = sql_step(sql, s) ? sql_u64(s, 0) : 0;
+    sql_done(s);
+    return next;
+}
+
+sqlite3_stmt *lock_table_list_parents(struct sql *sql, uint64_t session, bool indexed)
+{
+    return SQL_BOUND(sql, indexed ? SQL_LOCK_PARENTS : SQL_LOCK_PARENTS_BY_SCAN, session);
 }
 
 const struct table lock_table = {

@@ -10,6 +10,8 @@
  *     LOCK_SHM_DATABASE  the inode is the database to which such a file, `owner`, belongs
  *     LOCK_LMDB_NAME     the inode has the name of an LMDB lock file
  *     LOCK_TOMBSTONE     the inode was deleted from a volume (locks/tombstones.h)
+ *     LOCK_LAPSED        the directory is above a file of this lapsed session (locks/lapses.h)
+ *     LOCK_REMOVAL       at the stamp `last`, a locked file of this session was removed (likewise)
  *
  * The ranges of one owner, inode and kind never overlap.
  *
@@ -31,6 +33,8 @@
 #define LOCK_SHM_DATABASE 4
 #define LOCK_LMDB_NAME    5
 #define LOCK_TOMBSTONE    6
+#define LOCK_LAPSED       7
+#define LOCK_REMOVAL      8
 
 /* The kinds that are locks come first. */
 #define LOCK_IS_HELD "kind<" SQL_NUMBER(LOCK_WAIT)
@@ -51,12 +55,14 @@ struct lock_row {
 
 void lock_table_add(struct txn *t, const struct lock_row *l);
 void lock_table_remove(struct txn *t, const struct lock_row *l);
+void lock_table_remove_kind(struct txn *t, uint64_t session, uint64_t kind);
 
 /* Statements that give rows to lock_table_next(); then comes sql_done(). */
 sqlite3_stmt *lock_table_list(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t first,
                               uint64_t last); /* those that share a byte with the range */
 sqlite3_stmt *lock_table_list_owner(struct sql *sql, uint64_t session, uint64_t owner,
                                     uint64_t kind);
+sqlite3_stmt *lock_table_list_session(struct sql *sql, uint64_t session);
 sqlite3_stmt *lock_table_list_held(struct sql *sql); /* all locks; reads the whole table */
 bool lock_table_next(struct sql *sql, sqlite3_stmt *s, struct lock_row *l);
 
@@ -79,8 +85,19 @@ uint64_t lock_table_last_owner(struct sql *sql, uint64_t session);
 
 bool lock_table_has_tombstone(struct sql *sql, uint64_t ino, uint64_t session);
 
-/* Finds another session's lock on a -shm file of the database `wanted->ino`. */
-bool lock_table_find_shm_user(struct sql *sql, const struct lock_row *wanted,
-                              struct lock_row *held);
+/* For lock_table_next(): other sessions' locks on a -shm file of the database `wanted->ino`. */
+sqlite3_stmt *lock_table_list_shm_users(struct sql *sql, const struct lock_row *wanted);
+
+bool lock_table_holds_any(struct sql *sql, uint64_t session);
+bool lock_table_is_lapsed(struct sql *sql, uint64_t session);
+
+/* The next session after this one that has such a row; 0: there is none. */
+uint64_t lock_table_next_session(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t session);
+
+/*
+ * A statement that gives the directories of the session's locked files, in any order. `indexed` is
+ * as for inode_names_query().
+ */
+sqlite3_stmt *lock_table_list_parents(struct sql *sql, uint64_t session, bool indexed);
 
 #endif

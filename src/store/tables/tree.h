@@ -58,6 +58,11 @@ struct txn_client {
     uint64_t visited; /* names and directories, by the command's checks of setters */
 };
 
+struct txn_lease {
+    uint64_t session;
+    uint64_t number;
+};
+
 /* One batch being applied. */
 struct txn {
     struct sql *sql;
@@ -86,6 +91,7 @@ struct txn {
     bool garbage;           /* some was made, or names are to be added: store_reclaim() */
     struct store_volume volume; /* the row that was used last (volumes.h) */
     bool volume_is_dirty;
+    struct txn_lease succeeded; /* the last lapsed one that the entry has ended (locks/lapses.h) */
     struct txn_client client;
     bool is_replica;        /* it changes a replica (replica/redo.h), which has only the tree */
     bool effect_is_partial; /* EFFECT_PARTIAL of the current effect */

@@ -58,6 +58,10 @@ def in_release(*parameters):
     in_release("lingering", 3, 7, ""),
     in_release("lingering", 101, 9, "--local"),
     ("fencing", 3, 1, ""),
+    ("lapses", 0, 5, ""),
+    in_release("lapses", 5, 14, ""),
+    ("lapses", 19, 2, ""),  # planned stops
+    in_release("lapses", 21, 17, ""),
     ("watchers", 3, 1, ""),
     in_release("watchers", 101, 2, "--local"),
 ])

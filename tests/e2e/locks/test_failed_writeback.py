@@ -570,7 +570,6 @@ def test_another_users_locks_neither_await_nor_drop_the_bytes(small):
     for outage_s in (1, 3, 6, 10, 20) for database in DATABASES])
 @pytest.mark.real_deadlines
 def test_a_database_keeps_its_commits_through_an_outage(cluster, database, outage_s):
-    """The program goes on, unless the outage has cost it its locks."""
     cluster.start(3, ("-o", "timeout=1"))
     node = cluster.others(cluster.leader())[0]
     node.wait_level()
@@ -588,8 +587,8 @@ def test_a_database_keeps_its_commits_through_an_outage(cluster, database, outag
         cluster.wait_whole()
         write_until_done(node, "probe", "")
 
-    went_on = commit_through(node, database, trouble)
-    assert went_on != any("lock lease ended" in line for line in node.lines)
+    assert commit_through(node, database, trouble), "an outage costs no lock"
+    assert not any("lock lease ended" in line for line in node.lines)
 
 
 @pytest.mark.long

@@ -40,11 +40,10 @@ static void only_its_own_lease_and_file_count(void **state)
         {.op = COMMAND_LOCK, .ino = OTHER},
         {.op = COMMAND_AWAIT_LOCK, .ino = INO, .mode = COMMAND_LOCK_WHOLE},
         {.op = COMMAND_WRITE, .ino = INO, .session = SESSION}};
-    const struct command related[] = {{.op = COMMAND_END_LEASE, .owner = SESSION},
-                                      {.op = COMMAND_SESSION, .incarnation = NODE},
-                                      {.op = COMMAND_LOCK, .ino = INO},
-                                      {.op = COMMAND_AWAIT_LOCK, .ino = INO},
-                                      {.op = COMMAND_RESUME_WAIT, .ino = INO}};
+    const struct command related[] = {
+        {.op = COMMAND_END_LEASE, .owner = SESSION},  {.op = COMMAND_LAPSE, .owner = SESSION},
+        {.op = COMMAND_SESSION, .incarnation = NODE}, {.op = COMMAND_LOCK, .ino = INO},
+        {.op = COMMAND_AWAIT_LOCK, .ino = INO},       {.op = COMMAND_RESUME_WAIT, .ino = INO}};
     for (uint64_t i = 0; i < 5; i++) {
         assert_int_equal(last_after(2 * i + 1, unrelated[i]), 2 * i);
         assert_int_equal(last_after(2 * i + 2, related[i]), 2 * i + 2);

@@ -26,11 +26,11 @@ slow = ['cache', 'cache-races', 'confine', 'content', 'events', 'evict', 'expiry
 races = ['cache-races', 'unsaved-races']
 # These run a second time, with commands applied ahead of the database.
 also_unsaved = ['apply', 'cache-races', 'content', 'ephemeral', 'events', 'evict', 'expiry', 'full',
-  'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'setter', 'transaction', 'xattrs']
+  'lapses', 'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'setter', 'transaction', 'xattrs']
 
 groups = [ # the fixtures, and the tests that use them
   [[], ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'checkpoint', 'content',
-    'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'listings',
+    'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'lapses', 'links', 'listings',
     'lock-queue', 'locks', 'long-query', 'lost-files', 'open', 'orphans', 'retention', 'rewrites', 'rot',
     'saved-later', 'scrub', 'session', 'shadow', 'snapshot', 'transaction', 'transfer', 'unsavable',
     'unsaved-races', 'vfs', 'waiting', 'wal-buffer', 'wal-reset', 'xattrs']],

@@ -145,6 +145,30 @@ static void a_lost_lock_is_not_granted_again(void **state)
     assert_int_equal(lock(&client, COMMAND_AWAIT_LOCK, file), 0);
 }
 
+static uint64_t lapse_client(void)
+{
+    assert_int_equal(
+        MEMBER(.op = COMMAND_LAPSE, .owner = client.session, .ended = 1, .mtime_ns = INT64_MAX), 0);
+    return result.ended_lease;
+}
+
+static void a_lapse_ends_with_the_session_and_has_bounded_rows(void **state)
+{
+    (void)state;
+    uint64_t dir = feed.root;
+    assert_int_equal(lock(&client, COMMAND_AWAIT_LOCK, new_file(dir, "file", 0644)), 0);
+    assert_int_equal(CLIENT(.op = COMMAND_LAPSE, .owner = client.session, .ended = 1), -EPERM);
+    assert_int_equal(lapse_client(), STORE_LAPSED);
+    client = open_sender(feed.credential, 6);
+    check_fingerprint();
+    assert_int_equal(ask_store(top, "SELECT count(*) FROM lock"), 0);
+    harness_count_steps(); /* which saves the checks after each command */
+    for (int depth = 0; depth < 4096; depth++, dir = result.attr.ino)
+        assert_int_equal(do_mkdir(dir, "d", root_user, 0755), 0);
+    assert_int_equal(lock(&client, COMMAND_AWAIT_LOCK, new_file(dir, "file", 0644)), 0);
+    assert_int_equal(lapse_client(), 1);
+}
+
 static void a_restarted_client_takes_its_ephemeral_file_over(void **state)
 {
     (void)state;
@@ -708,6 +732,7 @@ int main(void)
         TEST(only_a_credential_that_writes_has_a_session),
         TEST(locks_outlast_the_session_by_a_lease),
         TEST(a_lost_lock_is_not_granted_again),
+        TEST(a_lapse_ends_with_the_session_and_has_bounded_rows),
         TEST(a_restarted_client_takes_its_ephemeral_file_over),
         TEST(restarts_leave_no_leases_behind),
         TEST(its_root_is_the_volume),

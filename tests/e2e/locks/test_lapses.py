@@ -1,0 +1,120 @@
+# SPDX-License-Identifier: MIT
+"""Silence alone costs no lock. The model's phase `lapses` has the rules on successors."""
+import pytest
+
+from cluster import PATIENCE_S, RAFTFS, until_done
+from commands import ctl_json
+from lingering import Programs
+from locking import is_free, opened, wait_free
+from released import SEVENTH, released
+from restarts import eventually, restart
+
+pytestmark = pytest.mark.long
+
+PATIENT = f"timeout={10 * PATIENCE_S}"
+HOLD = "fd = open('lock', O_RDWR | O_CREAT); fcntl.flock(fd, fcntl.LOCK_EX)"
+CHECK = "len(fcntl.fcntl(fd, fcntl.F_GETLK, bytes(32)))"
+WRITE = "write(fd, b'x')"
+
+
+@pytest.fixture
+def programs(fleet):
+    started = Programs()
+    yield started
+    started.close([*fleet.nodes, *fleet.clients])
+
+
+def states(node):
+    return [lock["state"] for lock in ctl_json(node.mount, "locks")]
+
+
+def lapse(node, other):
+    node.pause()
+    eventually("the lapse", lambda: set(states(other)) == {"lapsed"})
+
+
+def test_an_outage_fails_checks_before_the_timeout_and_costs_no_lock(fleet, programs):
+    fleet.start(2, ["-o", f"lock_lease=3,{PATIENT}"])
+    other = fleet.leader()
+    (node,) = fleet.others(other)
+    client = fleet.client(fleet.volume("v", "rw"), [node], ["-o", PATIENT])
+    holders = [programs(mount.mount, HOLD) for mount in (node, client)]
+    other.pause()
+    node.wait("the loss of the leader", lambda s: s["leader"] == "-")
+    for holder in holders:
+        holder.start(CHECK)
+    for holder in holders:
+        assert holder.result() == "ETIMEDOUT"
+        holder.block(WRITE)
+    other.resume()
+    assert [(holder.result(), holder(CHECK)) for holder in holders] == [(1, 32)] * 2
+    assert states(other) == ["held"] * 2
+
+
+def test_an_idle_holder_gets_its_lock_back_and_the_node_says_so(fleet, programs):
+    fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
+    node, other = fleet.others(fleet.leader())
+    node.wait_level()
+    holder = programs(node.mount, HOLD)
+    lapse(node, other)
+    node.resume()
+    node.hear("lock lease resumed")
+    assert node.metric("lock_lease_lapses_total") == node.metric("lock_lease_resumptions_total") > 0
+    with opened(other.path("lock")) as fd:
+        assert not is_free(fd)
+    assert holder(CHECK) == 32 and holder(WRITE) == 1
+
+
+@pytest.mark.parametrize("version", ["this", "0.6.0"])
+def test_a_paused_client(fleet, programs, version):
+    """One of 0.6.0 gives its locks up, and leaves none behind."""
+    fleet.start(1, ["-o", "lock_lease=3"])
+    (member,) = fleet.nodes
+    client = fleet.new_client(fleet.volume("v", "rw"))
+    client.program = RAFTFS if version == "this" else released(SEVENTH)
+    client.start(options=["-o", PATIENT])
+    client.wait_healthy()
+    member.write("v/lock", "a change just before the silence")
+    holder = programs(client.mount, HOLD)
+    lapse(client, member)
+    client.resume()
+    eventually("the lapse's end", lambda: states(member) == ["held"] * (version == "this"))
+    assert holder(WRITE) == (1 if version == "this" else "EIO")
+
+
+def test_pages_in_doubt_are_written_only_for_a_bystander(fleet, programs):
+    fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
+    node, other = fleet.others(fleet.leader())
+    node.wait_level()
+    started = {}
+    for name, first in ("holder", HOLD), ("bystander", "pass"):
+        node.write(name, "old")
+        started[name] = programs(node.mount, f"{first}; m = mmap.mmap(open({name!r}, O_RDWR), 0)")
+    for program in started.values():
+        program.do("m[:] = b'new'")
+    node.pause()
+    for program in started.values():
+        program.start("m.flush()")
+    with opened(other.path("lock")) as fd:
+        wait_free(fd)
+    node.resume()
+    assert [program.result() for program in started.values()] == ["EIO", None]
+    assert [other.read(name) for name in started] == ["old", "new"]
+
+
+def test_a_holder_that_has_unlocked_in_doubt_is_fenced_after_a_restart_in_place(fleet, programs):
+    fleet.add_namespaces(3)
+    fleet.start_all(["-o", "lock_lease=3,timeout=2"])
+    node, other = fleet.others(fleet.leader())
+    node.wait_level()
+    holder = programs(node.mount, HOLD)
+    fleet.cut(node)
+    with opened(other.path("lock")) as fd:
+        wait_free(fd)
+    restart(node)  # it begins in doubt
+    holder.do("fcntl.flock(fd, fcntl.LOCK_UN)")
+    restart(node)
+    fleet.mend(node)
+    node.hear("lock lease ended")
+    until_done(lambda: node.write("unrelated", "this process has lost nothing"))
+    assert holder("mkdir('conclusion')") == "EIO"

@@ -1,0 +1,390 @@
+/* SPDX-License-Identifier: MIT */
+/* Lapsed lock leases: what resumes one, and what ends it. Session 1 is the leader and contender. */
+#include "harness.h"
+
+#include "formats/level.h"
+#include "store/apply/expiry.h"
+#include "store/tables/lock.h"
+#include "store/transaction/steps.h"
+
+enum { ROOT = STORE_ROOT_INO, SHARED = 0, EXCLUSIVE = COMMAND_LOCK_EXCLUSIVE };
+
+/* The silent node has locked byte 0 of outer/inner/lock, shared. */
+static uint64_t session, seq, lease, outer, inner, file;
+static int64_t silent_since_ns;
+
+static int as_holder(struct command c)
+{
+    c.session = session;
+    c.seq = c.lowest_awaited = ++seq;
+    c.caller = root_user;
+    return apply_as_is(&c);
+}
+
+static struct command byte(uint64_t ino, uint64_t at, uint32_t mode)
+{
+    return (struct command){.op = COMMAND_LOCK, .ino = ino, .offset = at, .size = at, .mode = mode};
+}
+
+static uint64_t put(uint64_t dir, const char *name)
+{
+    assert_int_equal(do_put(dir, name, "x"), 0);
+    return result.attr.ino;
+}
+
+static void fall_silent(void)
+{
+    silent_since_ns = attr_of(put(ROOT, "clock")).ctime_ns;
+}
+
+static void hold(struct command lock)
+{
+    assert_int_equal(as_holder(lock), 0);
+    lease = result.offset;
+    fall_silent();
+}
+
+static void make_tree(void)
+{
+    assert_int_equal(do_mkdir(ROOT, "outer", root_user, 0755), 0);
+    outer = result.attr.ino;
+    assert_int_equal(do_mkdir(outer, "inner", root_user, 0755), 0);
+    inner = result.attr.ino;
+    file = put(inner, "lock");
+    hold(byte(file, 0, SHARED));
+}
+
+static void open_session(uint64_t boot)
+{
+    const struct command open = {.op = COMMAND_SESSION, .incarnation = 1ull << 40, .boot = boot};
+    assert_int_equal(apply_as_is(&open), 0);
+    session = result.session;
+    seq = 0;
+}
+
+static int setup(void **state)
+{
+    if (harness_setup(state) || apply_config("members", LEVEL_LAPSES))
+        return -1;
+    open_session(1);
+    make_tree();
+    return 0;
+}
+
+static void as_leader(enum command_op op)
+{
+    struct command c = {.op = op, .owner = session, .ended = lease, .mtime_ns = silent_since_ns};
+    assert_int_equal(apply(c), 0);
+}
+
+enum { RUNS = -ENOENT, LAPSED = -ETIMEDOUT, ENDED = -EOWNERDEAD };
+
+/* As a holder's F_GETLK finds it. */
+static int lease_state(void)
+{
+    struct store_lock found;
+    const struct command query = {.op = COMMAND_LOCK, .session = session, .lease = lease};
+    check_fingerprint();
+    return store_find_lock(store, &query, &found);
+}
+
+static void lapse(void)
+{
+    as_leader(COMMAND_LAPSE);
+    assert_true(result.ended_session == session && result.ended_lease == STORE_LAPSED);
+    assert_int_equal(lease_state(), LAPSED);
+}
+
+static int probe(void)
+{
+    return as_holder((struct command){.op = COMMAND_UNLOCK, .lease = lease});
+}
+
+static uint32_t count_holders(void)
+{
+    uint32_t count;
+    struct store_holder holders[2];
+    check_fingerprint();
+    assert_int_equal(store_lock_holders(store, holders, 2, &count), 0);
+    for (uint32_t i = 0; i < count; i++)
+        assert_int_equal(holders[i].has_lapsed, lease_state() == LAPSED);
+    return count;
+}
+
+static void a_lapsed_lock_is_free_until_its_node_returns(void **state)
+{
+    (void)state;
+    struct store_lock found;
+    const struct command wanted = byte(file, 0, EXCLUSIVE);
+    for (int round = 0; round < 2; round++) {
+        lapse();
+        as_leader(COMMAND_LAPSE); /* by a leader that had not seen the first */
+        assert_int_equal(count_holders(), 1);
+        assert_int_equal(store_find_lock(store, &wanted, &found), -ENOENT);
+        harness_reopen();
+        assert_int_equal(probe(), 0);
+        assert_int_equal(lease_state(), RUNS);
+        assert_int_equal(apply(wanted), -EAGAIN);
+    }
+    assert_int_equal(do_rename(ROOT, "outer", ROOT, "moved", 0, root_user), 0);
+    assert_int_equal(lease_state(), RUNS);
+}
+
+static int delete_in_transaction(const char *then)
+{
+    struct array steps = {0};
+    steps_add(&steps,
+              &(struct step){STEP_PUT, 1, .path = {"outer/inner/lock", 16}, .argument = {"y", 1}});
+    steps_add(&steps, &(struct step){STEP_DELETE, 2, .path = {then, strlen(then)}});
+    int status = apply((struct command){.op = COMMAND_TRANSACTION,
+                                        .caller = root_user,
+                                        .data = steps.data,
+                                        .data_bytes = (uint32_t)steps.bytes});
+    array_free(&steps);
+    return status;
+}
+
+static void unrelated_and_failed_commands_end_nothing(void **state)
+{
+    (void)state;
+    lapse();
+    assert_int_equal(apply(byte(file, 0, SHARED)), 0);
+    assert_int_equal(apply(byte(file, 1, EXCLUSIVE)), 0);
+    assert_int_equal(apply(byte(file, 0, EXCLUSIVE | COMMAND_LOCK_WHOLE)), 0);
+    struct command refused = byte(file, 0, EXCLUSIVE);
+    refused.owner = 9;
+    assert_int_equal(apply(refused), -EAGAIN);
+    put(inner, "neighbour");
+    assert_int_equal(do_unlink(inner, "neighbour", root_user), 0);
+    assert_int_equal(do_mkdir(inner, "a", root_user, 0755), 0);
+    assert_int_equal(do_rename(inner, "a", outer, "b", 0, root_user), 0);
+    assert_int_equal(do_unlink(inner, "lock", alice), -EACCES);
+    assert_int_equal(delete_in_transaction("outer"), -ENOTEMPTY);
+    assert_int_equal(result.ended_session, 0);
+    assert_int_equal(lease_state(), LAPSED);
+    put(inner, "lock"); /* the rollback has not hidden the lapse */
+    assert_int_equal(lease_state(), ENDED);
+}
+
+enum act { WRITE, CHMOD, REMOVE, REPLACE, RENAME, TRANSACT, MOVE_PARENT, MOVE_AND_BACK, ACTS };
+
+static int succeed(enum act act)
+{
+    switch (act) {
+    case WRITE:
+        return do_write(file, 0, "y", 1, 0);
+    case CHMOD:
+        return apply((struct command){
+            .op = COMMAND_SETATTR, .ino = file, .set = COMMAND_SET_MODE, .caller = root_user});
+    case REMOVE:
+        return do_unlink(inner, "lock", root_user);
+    case REPLACE:
+        return do_rename(ROOT, "clock", inner, "lock", 0, root_user);
+    case RENAME:
+        return do_rename(inner, "lock", inner, "stale", 0, root_user);
+    case TRANSACT:
+        return delete_in_transaction("outer/inner/lock");
+    case MOVE_PARENT:
+        return do_rename(ROOT, "clock", outer, "inner", COMMAND_EXCHANGE, root_user);
+    default:
+        return do_rename(ROOT, "outer", ROOT, "away", 0, root_user) ||
+               do_rename(ROOT, "away", ROOT, "outer", 0, root_user);
+    }
+}
+
+static void start_over(void **state)
+{
+    assert_int_equal(harness_teardown(state), 0);
+    assert_int_equal(setup(state), 0);
+}
+
+static void a_change_after_the_lapse_ends_the_lease(void **state)
+{
+    for (enum act act = 0; act < ACTS; act++, start_over(state)) {
+        lapse();
+        assert_int_equal(succeed(act), 0);
+        assert_int_equal(probe(), -EOWNERDEAD);
+        assert_int_equal(count_holders(), 0);
+    }
+}
+
+static void so_does_one_in_the_silence_before(void **state)
+{
+    for (enum act act = 0; act < ACTS; act++, start_over(state)) {
+        assert_int_equal(succeed(act), 0);
+        assert_int_equal(lease_state(), RUNS);
+        as_leader(COMMAND_LAPSE);
+        assert_int_equal(result.ended_lease, lease);
+        assert_int_equal(probe(), -EOWNERDEAD);
+        assert_int_equal(count_holders(), 0);
+    }
+}
+
+static void one_before_the_silence_does_not(void **state)
+{
+    for (enum act act = 0; act < ACTS; act++, start_over(state)) {
+        assert_int_equal(succeed(act), 0);
+        silent_since_ns = attr_of(put(ROOT, "later")).ctime_ns;
+        lapse();
+        assert_int_equal(probe(), 0);
+    }
+}
+
+static void nor_does_a_late_one_of_its_own(void **state)
+{
+    (void)state;
+    const struct command write = {.op = COMMAND_WRITE, .ino = file, .data = "y", .data_bytes = 1};
+    assert_int_equal(as_holder(write), 0);
+    lapse();
+    assert_int_equal(as_holder(write), 0);
+    assert_int_equal(lease_state(), RUNS);
+}
+
+static void a_file_that_is_locked_after_other_removals_is_noticed(void **state)
+{
+    (void)state;
+    assert_int_equal(do_unlink(ROOT, "clock", root_user), 0);
+    hold(byte(put(ROOT, "second"), 0, COMMAND_LOCK_WHOLE));
+    lapse();
+    assert_int_equal(do_unlink(ROOT, "second", root_user), 0);
+    assert_int_equal(lease_state(), ENDED);
+}
+
+static void a_conflicting_grant_ends_all_its_locks(void **state)
+{
+    (void)state;
+    const struct command last = byte(put(ROOT, "second"), 0, EXCLUSIVE);
+    hold(last);
+    lapse();
+    assert_int_equal(apply(byte(file, 0, EXCLUSIVE)), 0);
+    assert_true(result.ended_session == session && result.ended_lease == lease);
+    seq--; /* its grant is replayed */
+    assert_int_equal(as_holder(last), -EOWNERDEAD);
+    assert_int_equal(apply(last), 0);
+}
+
+static void a_waiter_gets_its_turn_and_waits_again_if_the_holder_is_first(void **state)
+{
+    (void)state;
+    struct command wait = byte(file, 0, EXCLUSIVE | COMMAND_LOCK_WAITS);
+    wait.op = COMMAND_AWAIT_LOCK;
+    wait.ticket = 1;
+    for (int round = 0; round < 2; round++) {
+        assert_int_equal(probe(), 0);
+        assert_int_equal(apply(wait), LOCKS_QUEUED);
+        lapse();
+        assert_int_equal(result.turns.ino, file);
+    }
+    assert_int_equal(apply(wait), 0);
+    assert_int_equal(lease_state(), ENDED);
+}
+
+static void a_user_of_its_shared_memory_is_a_successor(void **state)
+{
+    (void)state;
+    uint64_t database = put(ROOT, "db");
+    hold(byte(put(ROOT, "db-shm"), 128, SHARED));
+    lapse();
+    assert_int_equal(apply(byte(database, 0, SHARED)), 0);
+    assert_int_equal(lease_state(), ENDED);
+
+    struct command lmdb = byte(put(ROOT, "lock.mdb"), 0, SHARED | COMMAND_LOCK_WAITS);
+    lmdb.op = COMMAND_AWAIT_LOCK;
+    lmdb.ticket = 1;
+    hold(lmdb);
+    lapse();
+    assert_int_equal(apply(lmdb), 0);
+    assert_int_equal(lease_state(), ENDED);
+}
+
+static void lapsed_locks_do_not_fill_a_file(void **state)
+{
+    (void)state;
+    for (uint64_t i = 1; i < LOCK_TABLE_PER_FILE; i++)
+        assert_int_equal(as_holder(byte(file, 2 * i, SHARED)), 0);
+    assert_int_equal(apply(byte(file, 1, SHARED)), -ENOLCK);
+    lapse();
+    assert_int_equal(apply(byte(file, 1, SHARED)), 0);
+    assert_int_equal(lease_state(), ENDED);
+}
+
+static void an_ephemeral_file_takes_the_locks_along(void **state)
+{
+    (void)state;
+    assert_int_equal(as_holder((struct command){.op = COMMAND_SETXATTR,
+                                                .ino = put(ROOT, "registration"),
+                                                .attribute = EXPIRY_LEASE,
+                                                .attribute_bytes = strlen(EXPIRY_LEASE)}),
+                     0);
+    as_leader(COMMAND_LAPSE);
+    assert_int_equal(ino_of(ROOT, "registration"), 0);
+    assert_int_equal(lease_state(), ENDED);
+
+    while (store_has_garbage(store)) /* that has asked for the index of names */
+        assert_int_equal(store_reclaim(store), 0);
+    hold(byte(file, 0, SHARED));
+    lapse();
+    assert_int_equal(succeed(MOVE_AND_BACK), 0);
+    assert_int_equal(lease_state(), ENDED);
+}
+
+static void the_leader_and_the_next_session_end_a_lapse(void **state)
+{
+    (void)state;
+    lapse();
+    as_leader(COMMAND_END_LEASE);
+    assert_int_equal(probe(), -EOWNERDEAD);
+    hold(byte(file, 0, SHARED));
+    lapse();
+    open_session(2);
+    assert_int_equal(count_holders(), 0);
+    assert_int_equal(command_refusal(COMMAND_LAPSE, LEVEL_LAPSES - 1), -ENOLCK);
+}
+
+/* Of the second round, when all statements are prepared and the hints are filled. */
+static uint64_t count_steps(void **state, uint32_t level)
+{
+    uint64_t before = 0;
+    assert_int_equal(harness_teardown(state) || harness_setup(state), 0);
+    assert_int_equal(apply_config("members", level), 0);
+    open_session(1);
+    make_tree();
+    harness_count_steps();
+    for (int round = 0; round < 2; round++) {
+        before = harness_steps();
+        assert_int_equal(apply(byte(file, 1, EXCLUSIVE)), 0);
+        assert_int_equal(succeed(WRITE) || succeed(MOVE_AND_BACK), 0);
+        put(inner, "other");
+        assert_int_equal(do_unlink(inner, "other", root_user), 0);
+    }
+    return harness_steps() - before;
+}
+
+static void without_a_lapse_locks_and_changes_cost_no_query(void **state)
+{
+    uint64_t earlier = count_steps(state, LEVEL_LAPSES - 1);
+    assert_int_equal(count_steps(state, LEVEL_LAPSES), earlier);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_lapsed_lock_is_free_until_its_node_returns),
+        TEST(unrelated_and_failed_commands_end_nothing),
+        TEST(a_change_after_the_lapse_ends_the_lease),
+        TEST(so_does_one_in_the_silence_before),
+        TEST(one_before_the_silence_does_not),
+        TEST(nor_does_a_late_one_of_its_own),
+        TEST(a_file_that_is_locked_after_other_removals_is_noticed),
+        TEST(a_conflicting_grant_ends_all_its_locks),
+        TEST(a_waiter_gets_its_turn_and_waits_again_if_the_holder_is_first),
+        TEST(a_user_of_its_shared_memory_is_a_successor),
+        TEST(lapsed_locks_do_not_fill_a_file),
+        TEST(an_ephemeral_file_takes_the_locks_along),
+        TEST(the_leader_and_the_next_session_end_a_lapse),
+        TEST(without_a_lapse_locks_and_changes_cost_no_query),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
