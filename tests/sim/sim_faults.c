@@ -520,7 +520,7 @@ static void give_notice(struct sim_world *w, struct sim_slot *leader, struct sim
     const struct raft_member *m = raft_config_find(config, s->node.id);
     /* The leader is never silent, so no swap in the same step can have taken its vote. */
     bool lent = !accepted && after != before && m && m->voter_out && m->promote;
-    if (lent && s == leader && !sim_owners_are_majority(config))
+    if (lent && s == leader && !config->remove_after_s && !sim_owners_are_majority(config))
         sim_world_fail(w, "9: the loan at %" PRIu64 " leaves the owners no majority", after);
     if (accepted)
         sim_fault_crash(w, s);

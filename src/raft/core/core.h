@@ -255,6 +255,8 @@ enum standby_loan standby_lend(struct raft *r, struct raft_config *c, int slot);
 bool standby_swap(struct raft *r, struct raft_config *c);
 bool standby_return(struct raft *r, struct raft_config *c);
 bool standby_drop(struct raft *r, struct raft_config *c);
+void standby_make_room(const struct raft *r, struct raft_config *c, raft_id joiner);
+bool standby_is_passed_over(const struct raft *r, const struct progress *p);
 
 /* ---- quorum.c: pure ---- */
 uint64_t quorum_commit(const struct raft_config *config, const uint64_t *match);

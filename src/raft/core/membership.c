@@ -329,6 +329,8 @@ void membership_change(struct raft *r, const struct raft_change *change)
         return;
     }
     r->scratch = r->config;
+    if (change->kind == RAFT_CHANGE_ADD)
+        standby_make_room(r, &r->scratch, change->member.id);
     if (!apply_change(&r->scratch, change)) {
         r->out->refusal = RAFT_INVALID;
         return;
@@ -372,6 +374,7 @@ static bool promote_one(struct raft *r, struct raft_config *c)
     for (uint32_t i = 0; i < c->count; i++) {
         struct raft_member *m = &c->members[i];
         if (m->promote && !m->voter && membership_is_ready(r, &r->peers[i]) &&
+            !standby_is_passed_over(r, &r->peers[i]) &&
             (!best || votes_rank(m, NULL) > votes_rank(best, NULL)))
             best = m;
     }

@@ -15,7 +15,8 @@
  * even if the silent one returns.
  *
  * With -o remove_after, a member that does not vote is *dropped* after that much silence: removed,
- * and recorded as one that may join again (driver/admission.c).
+ * and recorded as one that may join again (driver/admission.c). In a full cluster, a joiner cuts
+ * that time short.
  */
 #include <string.h>
 
@@ -31,10 +32,15 @@ enum {
 /* ---- What the leader knows of a member ---- */
 
 /* A new leader counts from its election: it knows nothing of the time before. */
-static bool is_silent(const struct raft *r, const struct progress *p, uint64_t for_us)
+static uint64_t silence_us(const struct raft *r, const struct progress *p)
 {
     uint64_t heard_us = p->contact_us ? p->contact_us : p->since_us;
-    return !peer_is_self(r, p->id) && election_silence_us(r, heard_us, r->now_us) >= for_us;
+    return election_silence_us(r, heard_us, r->now_us);
+}
+
+static bool is_silent(const struct raft *r, const struct progress *p, uint64_t for_us)
+{
+    return !peer_is_self(r, p->id) && silence_us(r, p) >= for_us;
 }
 
 static bool is_stopping(const struct raft *r, const struct progress *p)
@@ -102,6 +108,20 @@ static bool can_take_vote(const struct raft *r, const struct progress *p)
     return keeps_pace(r, p) && !is_stopping(r, p);
 }
 
+/* An unsound standby yields to a sound one, even if that has not stored the last change yet. */
+bool standby_is_passed_over(const struct raft *r, const struct progress *p)
+{
+    for (uint32_t i = 0; r->config.voter_limit && !is_sound(p) && i < r->config.count; i++)
+        if (r->config.members[i].promote && is_present(r, &r->peers[i]))
+            return true;
+    return false;
+}
+
+static bool can_swap(const struct raft *r, const struct progress *p)
+{
+    return can_take_vote(r, p) && !standby_is_passed_over(r, p);
+}
+
 /* Of the standbys that are `fit`, the one that should get the vote of `from`; or NULL. */
 static struct raft_member *choose(const struct raft *r, struct raft_config *c,
                                   const struct raft_member *from,
@@ -125,7 +145,7 @@ bool standby_swap(struct raft *r, struct raft_config *c)
     for (uint32_t i = 0; c->voter_limit && i < c->count; i++)
         if (c->members[i].voter && is_silent(r, &r->peers[i], r->options.swap_us))
             silent = &c->members[i];
-    struct raft_member *standby = silent ? choose(r, c, silent, can_take_vote) : NULL;
+    struct raft_member *standby = silent ? choose(r, c, silent, can_swap) : NULL;
     if (!standby)
         return false;
     /* Above a limit that was lowered, the vote ends instead. */
@@ -198,6 +218,7 @@ static bool is_quorum(const struct raft *r, const struct raft_config *c,
 /*
  * The owners must keep a majority. Otherwise, as a cluster is shut down machine by machine, its
  * votes would move to the last ones, and the machines that were its voters could not start it.
+ * With -o remove_after, machines are disposable: those that stop may never return.
  *
  * The lender waits for members that only lag: right after another change, the standby usually does.
  *
@@ -223,7 +244,7 @@ enum standby_loan standby_lend(struct raft *r, struct raft_config *c, int slot)
         votes_move(c, lender, standby);
         all_ready = all_ready && ready;
     }
-    if (!votes_owners_have_majority(c) || !is_quorum(r, c, may_stay))
+    if ((!c->remove_after_s && !votes_owners_have_majority(c)) || !is_quorum(r, c, may_stay))
         return LOAN_NONE;
     return all_ready && quorum_keeps_pace(r, c) ? LOAN_MADE : LOAN_UNDECIDED;
 }
@@ -250,4 +271,22 @@ bool standby_drop(struct raft *r, struct raft_config *c)
         return membership_remove(c, m->id);
     }
     return false;
+}
+
+void standby_make_room(const struct raft *r, struct raft_config *c, raft_id joiner)
+{
+    if (c->count < RAFT_MAX_MEMBERS || !c->remove_after_s || raft_config_find(c, joiner))
+        return;
+    const struct raft_member *longest = NULL;
+    uint64_t longest_us = r->options.swap_us;
+    for (uint32_t i = 0; i < c->count; i++) {
+        if (!c->members[i].voter && is_silent(r, &r->peers[i], longest_us)) {
+            longest = &c->members[i];
+            longest_us = silence_us(r, &r->peers[i]) + 1;
+        }
+    }
+    if (longest && quorum_keeps_pace(r, c)) {
+        record_dropped(c, longest);
+        membership_remove(c, longest->id);
+    }
 }

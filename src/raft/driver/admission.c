@@ -41,13 +41,16 @@ static enum raft_net_join_status change_members(struct raft_driver *d, enum raft
     struct raft_event event = {.kind = RAFT_CHANGE,
                                .change = {.kind = kind, .member = *member, .replaces = replaces}};
     raft_driver_step(d, &event);
+    const struct raft_config *config = raft_config(d->core, NULL);
     switch (d->out->refusal) {
     case RAFT_ACCEPTED:
         return RAFT_JOIN_PENDING;
     case RAFT_INVALID:
         snprintf(reply->why, sizeof(reply->why), "the cluster is full (%d members)",
                  RAFT_MAX_MEMBERS);
-        return RAFT_JOIN_REFUSED;
+        /* A silent member may soon be dropped for it. */
+        return config->remove_after_s && config->count == RAFT_MAX_MEMBERS ? RAFT_JOIN_RETRY
+                                                                           : RAFT_JOIN_REFUSED;
     default:
         snprintf(reply->why, sizeof(reply->why), "the leader is busy with another change");
         return RAFT_JOIN_RETRY;

@@ -242,6 +242,48 @@ static void it_is_encoded(void **state)
     assert_false(raft_config_decode(&back, bytes, length));
 }
 
+/* Voter 3 and the learners from `silent` to 20 do not answer. */
+static void pass_heartbeats(struct rig *g, int count, raft_id silent)
+{
+    while (count-- > 0) {
+        rig_tick(g, RIG_HEARTBEAT_US);
+        catch_up(g, 2);
+        for (raft_id id = 2; id <= RAFT_MAX_MEMBERS; id++)
+            if (id != 3 && (id < silent || id > 20))
+                rig_echo(g, id);
+    }
+}
+
+static void a_joiner_displaces_the_longest_silent_learner(void **state)
+{
+    (void)state;
+    for (uint32_t remove_after_s = 0; remove_after_s <= 3600; remove_after_s += 3600) {
+        struct rig g;
+        struct raft_config full = {.level = LEVEL_REMOVE_AFTER,
+                                   .count = RAFT_MAX_MEMBERS,
+                                   .remove_after_s = remove_after_s};
+        for (uint32_t i = 0; i < full.count; i++) {
+            full.members[i] = (struct raft_member){.id = i + 1, .voter = i < 3, .address = "h:1"};
+            snprintf(full.members[i].name, RAFT_NAME_BYTES, "n%u", i);
+        }
+        rig_start_with(&g, (struct raft_options){.id = 1, .swap_us = 30 * RIG_HEARTBEAT_US}, 0, 10,
+                       10, &full);
+        rig_lead(&g);
+        pass_heartbeats(&g, 5, 20);
+        pass_heartbeats(&g, 20, 19);
+        change(&g, RAFT_CHANGE_ADD, 100, 0);
+        assert_int_equal(g.out->refusal, RAFT_INVALID);
+        pass_heartbeats(&g, 20, 19);
+        change(&g, RAFT_CHANGE_ADD, 100, 0);
+        const struct raft_config *c = raft_config(g.core, NULL);
+        assert_int_equal(c->count, RAFT_MAX_MEMBERS);
+        assert_int_equal(raft_config_find(c, 100) != NULL, remove_after_s != 0);
+        assert_int_equal(raft_config_find(c, 20) == NULL, remove_after_s != 0);
+        assert_int_equal(raft_config_find_dropped(c, 20) != NULL, remove_after_s != 0);
+        rig_stop(&g);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -254,6 +296,7 @@ int main(void)
         cmocka_unit_test(nonsense_is_refused),
         cmocka_unit_test(what_was_known_in_an_earlier_office_is_forgotten),
         cmocka_unit_test(it_is_encoded),
+        cmocka_unit_test(a_joiner_displaces_the_longest_silent_learner),
     };
     return cmocka_run_group_tests_name("membership", tests, NULL, NULL);
 }
