@@ -13,7 +13,7 @@ static void *keep_time(void *arg)
     const uint64_t began_us = clock_mono_us();
     uint64_t due_ms = 0;
     pthread_mutex_lock(&o->lock);
-    for (uint64_t more_ms = stretched(OVERDUE_MS); more_ms;) {
+    for (uint64_t more_ms = o->first_ms; more_ms;) {
         due_ms += more_ms;
         while (!o->has_ended && thread_wait_until(&o->ended, &o->lock, began_us + due_ms * 1000))
             continue;
@@ -25,7 +25,13 @@ static void *keep_time(void *arg)
 
 void overdue_begin(struct overdue *o, overdue_fn *late, const void *arg)
 {
-    *o = (struct overdue){.late = late,
+    overdue_begin_after(o, stretched(OVERDUE_MS), late, arg);
+}
+
+void overdue_begin_after(struct overdue *o, uint64_t first_ms, overdue_fn *late, const void *arg)
+{
+    *o = (struct overdue){.first_ms = first_ms,
+                          .late = late,
                           .arg = arg,
                           .lock = PTHREAD_MUTEX_INITIALIZER,
                           .ended = PTHREAD_COND_INITIALIZER};

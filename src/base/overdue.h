@@ -20,6 +20,7 @@ typedef uint64_t overdue_fn(const void *arg, uint64_t waited_ms);
 enum { OVERDUE_MS = 5000 }; /* before the first run */
 
 struct overdue {
+    uint64_t first_ms;
     overdue_fn *late;
     const void *arg;
     bool has_thread, has_ended;
@@ -30,6 +31,9 @@ struct overdue {
 
 /* If no thread can be started, `late` never runs. */
 void overdue_begin(struct overdue *o, overdue_fn *late, const void *arg);
+
+/* The same with another time before the first run; 0: never. */
+void overdue_begin_after(struct overdue *o, uint64_t first_ms, overdue_fn *late, const void *arg);
 
 /* The thread is gone afterwards. errno is kept. */
 void overdue_end(struct overdue *o);

@@ -63,7 +63,7 @@ static const char usage[] =
     "  watch PATH [--exec COMMAND]\n"
     "                      print changes to a file or directory tree, made on any node; or\n"
     "                      run COMMAND once at the start and again after changes\n"
-    "  wait                wait until there is a quorum\n"
+    "  wait                wait until this node has a quorum and has caught up\n"
     "  lead NAME           transfer leadership to the node NAME\n"
     "  restart [--reread]  replace this node's daemon by the installed binary; programs keep\n"
     "                      their open files and locks. --reread also applies the options that\n"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* show.c - the cluster as one of its nodes sees it: a table for people, JSON for programs. */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +8,7 @@
 #include <unistd.h>
 
 #include "access/json.h"
+#include "base/overdue.h"
 #include "ctl/ctl.h"
 #include "ctl/status_file.h"
 
@@ -312,19 +314,48 @@ static bool is_ready(const struct facts *f)
     static const char joining[] = "not a member yet";
     return facts_has_quorum(f) && !is_stalled(f) && !is_timing_out(f) &&
            strcmp(facts_get(f, "fallback"), "yes") != 0 &&
+           strcmp(facts_get(f, "catching_up"), "yes") != 0 &&
            strncmp(facts_get(f, "health"), joining, strlen(joining)) != 0;
+}
+
+static const char no_read[] = "a read has not completed: this node lags, or is losing its quorum";
+
+static uint64_t give_up(const void *arg, uint64_t waited_ms)
+{
+    (void)arg, (void)waited_ms;
+    _exit(ctl_fail(CTL_NO_QUORUM, "%s", no_read));
+}
+
+/* It gets a second beyond the time limit, so that -t 0 can succeed. */
+static int try_barrier(const struct ctl *ctl, double left_s)
+{
+    struct overdue overdue;
+    uint64_t limit_ms = 1000 + (left_s > 0 ? (uint64_t)(left_s * 1000) : 0);
+    overdue_begin_after(&overdue, ctl->timeout_s < 0 ? 0 : limit_ms, give_up, NULL);
+    int status = ctl->is_data_dir ? 0 : ctl_barrier(ctl);
+    overdue_end(&overdue);
+    return status == -EACCES ? 0 : status; /* a user who may read only .status */
 }
 
 int ctl_wait(const struct ctl *ctl)
 {
     double end_s = now_s() + ctl->timeout_s;
     int status;
-    while ((status = read_status(ctl)) == CTL_DONE && !is_ready(&file.facts) &&
-           !serves_its_replica(&file.facts)) {
+    while ((status = read_status(ctl)) == CTL_DONE && !serves_its_replica(&file.facts)) {
+        int barrier = 0;
+        if (is_ready(&file.facts)) {
+            barrier = try_barrier(ctl, end_s - now_s());
+            status = read_status(ctl);
+            if (status != CTL_DONE || (barrier == 0 && is_ready(&file.facts)))
+                break;
+        }
+        const char *why = facts_get(&file.facts, "health");
+        if (barrier < 0 && strcmp(why, "ok") == 0)
+            why = barrier == -ETIMEDOUT ? no_read : strerror(-barrier);
         double left_s = end_s - now_s();
         if (ctl->timeout_s >= 0 && left_s <= 0)
-            return ctl_fail(CTL_NO_QUORUM, "%s", facts_get(&file.facts, "health"));
-        ctl_progress("%s", facts_get(&file.facts, "health"));
+            return ctl_fail(CTL_NO_QUORUM, "%s", why);
+        ctl_progress("%s", why);
         status_file_await(&file, ctl->timeout_s >= 0 && left_s < 1 ? (int)(left_s * 1000) + 1
                                                                    : REFRESH_MS);
     }
