@@ -365,7 +365,7 @@ static void watch_progress(struct client *c, uint64_t now_us)
 
 bool session_add_timeouts(const struct client *c, struct text *t)
 {
-    if (!timing_out_describe(timeouts_found(&c->session.timeouts), t))
+    if (!timing_out_describe(timeouts_worst(&c->session.timeouts), t))
         return false;
     text_add(t,
              "The line to %s at %s, that member or this client's disk is too slow: check them, or "
@@ -389,8 +389,9 @@ static void watch_timeouts(struct client *c, uint64_t now_us)
         timeouts_excuse(&s->timeouts);
     if (client_fallback(c) == BACKEND_FALLBACK_ACTIVE) /* it answers them after all */
         stall_excuse(&s->timeouts.reads);
+    bool time_out = timing_out_any(timeouts_found(&s->timeouts));
     if (!s->logged_stall)
-        timeouts_log(&s->timeouts, session_add_timeouts(c, &t) ? line : NULL);
+        timeouts_log(&s->timeouts, time_out && session_add_timeouts(c, &t) ? line : NULL);
 }
 
 void session_tick(struct client *c)

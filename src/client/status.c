@@ -51,6 +51,13 @@ static bool falls_back(const struct client *c)
     return client_fallback(c) == BACKEND_FALLBACK_ACTIVE;
 }
 
+/* One that has become read-only waits for no session. */
+static bool is_catching_up(const struct client *c)
+{
+    return c->uplink.state != UPLINK_CONFIRMED ||
+           (c->writes && !c->session.renewed && !c->session.displaced && !c->access_differs);
+}
+
 /* ---- Health ---- */
 
 /*
@@ -245,6 +252,7 @@ size_t client_status_text(struct client *c, char *out, size_t out_bytes)
     text_add(&t, "fallback: %s\n", falls_back(c) ? "yes" : "no");
     status_add_stalls(&t, stalls_of(c));
     status_add_timeouts(&t, timeouts_found(&c->session.timeouts));
+    text_add(&t, "catching_up: %s\n", is_catching_up(c) ? "yes" : "no");
     add_members(&t, c);
     return t.used;
 }

@@ -11,6 +11,11 @@
  * Timeouts end with the first success, or STALL_PAUSE_S after both the requests and the backlog
  * that they have met.
  *
+ * Requests time out *partly* if a quarter of them, and at least five, have failed within
+ * TIMEOUTS_WINDOW_S, with successes in between. One unbroken run of failures is an outage, which
+ * is over with the first success. This ends after half a window without a failure, and only
+ * `health:` shows it.
+ *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_DAEMON_TIMEOUTS_H
@@ -19,9 +24,19 @@
 #include "base/text.h"
 #include "daemon/stall.h"
 
+enum { TIMEOUTS_WINDOW_S = 30 };
+
+/* The requests of one kind that have ended in each of the last seconds, the current one first. */
+struct outcomes {
+    struct {
+        uint64_t passed, failed;
+    } ago[TIMEOUTS_WINDOW_S];
+};
+
 /* All zero at first. */
 struct timeouts {
     struct stall changes, reads;
+    struct outcomes recent_changes, recent_reads;
     bool logged;
 };
 
@@ -38,8 +53,12 @@ void timeouts_excuse(struct timeouts *timeouts);
 
 struct timing_out {
     bool changes, reads;
+    bool partly;
 };
 struct timing_out timeouts_found(const struct timeouts *timeouts);
+
+/* For `health:`: those, or if there are none, the kinds that time out partly. */
+struct timing_out timeouts_worst(const struct timeouts *timeouts);
 
 static inline bool timing_out_any(struct timing_out kinds)
 {

@@ -181,7 +181,8 @@ class Trial:
 
     def is_healthy(self, node: Node) -> bool:
         """The host may withhold a feature, which is the least urgent message."""
-        return re.match("ok$|degraded: ", self.status(node)["health"]) is not None
+        harmless = r"ok$|degraded: |\S+ resolves to a loopback"  # as the trials' names do
+        return re.match(harmless, self.status(node)["health"]) is not None
 
     def recalls_fault(self, node: Node) -> bool:
         """A failed read is reported for a minute."""

@@ -63,6 +63,12 @@ int64_t raft_net_peer_level(const struct raft_net *net, raft_id peer)
     return node_of(net)->peer_level;
 }
 
+const struct raft_net_run *raft_net_peer_run(const struct raft_net *net, raft_id peer)
+{
+    (void)net, (void)peer;
+    return NULL;
+}
+
 const char *raft_net_reached_at(const struct raft_net *net, raft_id peer)
 {
     struct sim_node *n = node_of(net);

@@ -461,6 +461,22 @@ static int make_aside(const struct datadir *dir, const char *label, char aside[P
     }
 }
 
+/* The highest first, so that an interruption leaves no gap in the numbers. */
+int datadir_remove_asides(const struct datadir *dir, const char *label)
+{
+    char path[PATH_BYTES];
+    unsigned n = 0;
+    do
+        snprintf(path, sizeof(path), "%s/%s-%u", dir->path, label, ++n);
+    while (access(path, F_OK) == 0);
+    while (--n > 0) {
+        snprintf(path, sizeof(path), "%s/%s-%u", dir->path, label, n);
+        if (nftw(path, remove_one, 8, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) < 0)
+            return -errno;
+    }
+    return 0;
+}
+
 static int set_aside(const struct datadir *dir, const char *aside)
 {
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {

@@ -116,6 +116,9 @@ uint64_t datadir_draw(void);
 int datadir_start_over(struct datadir *dir, uint64_t incarnation, uint64_t cluster,
                        const char *label, char aside[DATADIR_PATH_BYTES]);
 
+/* Removes DIR/LABEL-1, -2 and so on, up to the first that is missing. 0 or a negative errno. */
+int datadir_remove_asides(const struct datadir *dir, const char *label);
+
 /* Whether log and store are yet to be made: this incarnation has never used any. */
 bool datadir_is_unmade(const struct datadir *dir);
 

@@ -25,6 +25,10 @@ int returning_rejoin(struct datadir *dir, const struct node_options *o, char why
                  dir->path);
         return -EIDRM;
     }
+    status = datadir_remove_asides(dir, "removed");
+    if (status < 0)
+        report_warn("cannot delete an older copy in %s/removed-N: %s", dir->path,
+                    strerror(-status));
     status = datadir_start_over(dir, join.id, reply.cluster, "removed", aside);
     if (status < 0) {
         snprintf(why, NODE_WHY_BYTES, "cannot set the log and store in %s aside: %s", dir->path,
@@ -32,7 +36,7 @@ int returning_rejoin(struct datadir *dir, const struct node_options *o, char why
         return status;
     }
     report_warn("log and store were set aside in %s; fetching the data from the other members. "
-                "Delete that directory when you no longer need it",
+                "Delete that directory when you no longer need it; the next return replaces it",
                 aside);
     return 0;
 }

@@ -6,7 +6,7 @@
  * when such a node dials or asks to join. The node ends its run, and asks to be admitted under a
  * new incarnation, since one that has left never comes back. Only when a leader has committed that
  * are log and store set aside. Until then the directory is unchanged, and the next start does the
- * same.
+ * same. They replace the copies of earlier returns, which would pile up without an operator.
  *
  * The directory keeps its cluster and its peers throughout, so the node neither joins another
  * cluster nor founds one.

@@ -26,7 +26,7 @@
  * commands (load/bulk.h) while a pinned log has over half of its share, and while it keeps more
  * than its share for a member that replays. It never stops them: a member that is too slow even so
  * loses its pin at the limit, and starts again with the next snapshot. Nor does it throttle for a
- * member whose disk is full, or which reports that its installation keeps failing: that one only
+ * member whose disk is full, or which keeps failing or dying before it has installed: that one only
  * keeps its pin, since slower writers would not help it.
  *
  * Where a snapshot might find no space, the log is that member's only way back, and leadership may

@@ -209,6 +209,25 @@ static bool falls_back(const struct health_facts *f, struct text *t)
     return f->falls_back || f->fallback_suspended;
 }
 
+static bool catching_up(const struct health_facts *f, struct text *t)
+{
+    if (f->catching_up)
+        text_add(t, "catching up with the leader: requests on this node may wait or time out%s",
+                 f->raft->voter ? ". Stop no other voter meanwhile" : "");
+    return f->catching_up;
+}
+
+/* Once another node has joined, the cluster is evidently meant for one host. */
+static bool loopback_name(const struct health_facts *f, struct text *t)
+{
+    if (!f->loopback_name || f->raft->member_count > 1)
+        return false;
+    const char *port = strrchr(f->loopback_name, ':');
+    text_add(t, RAFT_NET_LOOPBACK_NAME ". If no other host is to join, give -addr localhost%s",
+             f->loopback_name, port, f->loopback_name, port);
+    return true;
+}
+
 static bool overloaded(const struct health_facts *f, struct text *t)
 {
     if (f->overloading_client)
@@ -366,6 +385,7 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     own_work_stalled,
     falls_back,
     requests_time_out,
+    catching_up,
 
     /* This node serves, but perhaps the wrong cluster. */
     ignored_join,
@@ -377,6 +397,7 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     health_member_disk,
     member_work_stalled,
     health_member_times_out,
+    health_voter_catching_up,
 
     /* This node's disk is failing, although no request has yet. */
     scrub_failed,
@@ -394,6 +415,7 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     health_upgrade_not_over,
     history_lacks_space,
     feature_off,
+    loopback_name,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

@@ -35,6 +35,7 @@ struct health_facts {
     const char *cannot_join;      /* why joining fails; empty for a member */
     const char *refusal;          /* of its new address; or NULL */
     const char *confined_to;      /* -addr, if raft_net_is_confined(); or NULL */
+    const char *loopback_name;    /* -addr, if raft_net_name_is_loopback(); or NULL */
     const char *open_key_file;    /* that admits nodes without a key; or NULL */
     const char *ignored_join;     /* -join of a node that is its cluster's only member; or NULL */
     const char *former_member_at; /* a running member from before --recover; or NULL */
@@ -49,6 +50,7 @@ struct health_facts {
     bool cannot_apply;            /* a change needs a bad page */
     bool has_repair_source;       /* another member is reachable and reports no corruption */
     bool needs_snapshot;          /* this node, to catch up */
+    bool catching_up;             /* progress_watch.h */
     bool falls_back;              /* node/fallback.h */
     bool fallback_suspended;      /* likewise */
     bool snapshot_failed;         /* the last one that this node has tried to take */

@@ -36,6 +36,11 @@ void health_add_log_error(const struct health_facts *f, struct text *t)
 
 typedef bool is_so_fn(const struct raft_driver_member_status *member);
 
+static bool is_up(const struct raft_driver_member_status *m)
+{
+    return m->up;
+}
+
 /* While a member is replaced, only the one that still counts. */
 static bool is_down(const struct raft_driver_member_status *m)
 {
@@ -143,7 +148,37 @@ static bool add_known_cause(const struct health_facts *f, struct text *t, is_so_
     return false;
 }
 
+/* Whether that holds of a node of this name: the member, or its replacement. */
+static bool any_named(const struct raft_driver_status *raft, const char *name, is_so_fn *is_so)
+{
+    for (uint32_t i = 0; i < raft->member_count; i++)
+        if (is_so(&raft->members[i]) && strcmp(raft->members[i].member.name, name) == 0)
+            return true;
+    return false;
+}
+
 /* ---- Faults ---- */
+
+/* If the votes moved after this node had stopped, its own list of voters would mislead. */
+static bool add_newer_voters(const struct health_facts *f, struct text *t)
+{
+    const struct voter_names *newest = NULL;
+    for (uint32_t i = 0; f->details && i < f->raft->member_count; i++) {
+        const struct voter_names *voters = f->details[i].voters;
+        if (voters && (!newest || voters->config_index > newest->config_index))
+            newest = voters;
+    }
+    bool is_news = false;
+    for (uint32_t i = 0; newest && i < newest->count; i++)
+        is_news |= !any_named(f->raft, newest->names[i], is_up) &&
+                   !any_named(f->raft, newest->names[i], votes);
+    for (uint32_t i = 0, named = 0; is_news && i < newest->count; i++)
+        if (!any_named(f->raft, newest->names[i], is_up))
+            text_add(t, "%s%s",
+                     named++ ? ", " : "Votes have moved while this node was away: start ",
+                     newest->names[i]);
+    return is_news;
+}
 
 /* Only one of two voters is sure to have every acknowledged write. */
 static void add_lost_data_remedy(const struct health_facts *f, struct text *t)
@@ -175,6 +210,8 @@ bool health_no_quorum(const struct health_facts *f, struct text *t)
     text_add(t, ": ");
     health_add_confined(f, t);
     text_add(t, "linearizable reads fail, and nothing can be written. ");
+    if (add_newer_voters(f, t))
+        return true;
     if (add_members(t, f->raft, has_lost_data))
         add_lost_data_remedy(f, t);
     else if (f->log_error.name) /* so it cannot vote */
@@ -211,7 +248,9 @@ static bool add_down(const struct health_facts *f, struct text *t, is_so_fn *is_
     for (uint32_t i = 0; i < f->raft->member_count; i++) {
         const struct raft_driver_member_status *m = &f->raft->members[i];
         down += is_so(m);
-        if (is_so(m) && (!longest || m->down_ms > longest->down_ms))
+        /* The advice to remove a member by its name would hit its replacement too. */
+        if (is_so(m) && !any_named(f->raft, m->member.name, is_up) &&
+            (!longest || m->down_ms > longest->down_ms))
             longest = m;
     }
     if (!longest)
@@ -282,6 +321,24 @@ bool health_member_times_out(const struct health_facts *f, struct text *t)
         return false;
     text_add(t, ": requests time out, see health: there");
     return true;
+}
+
+bool health_voter_catching_up(const struct health_facts *f, struct text *t)
+{
+    for (uint32_t i = 0; i < f->raft->member_count; i++) {
+        const struct raft_driver_member_status *m = &f->raft->members[i];
+        bool behind =
+            needs_snapshot(m) || (f->details && (f->details[i].troubles & TROUBLE_BEHIND));
+        if (is_down(m) && any_named(f->raft, m->member.name, is_up))
+            text_add(t, "%s is being replaced, and the new node", m->member.name);
+        else if (votes(m) && behind)
+            text_add(t, "%s", m->member.name);
+        else
+            continue;
+        text_add(t, " is catching up: stop no other voter meanwhile");
+        return true;
+    }
+    return false;
 }
 
 bool health_majority_cannot_write(const struct health_facts *f, struct text *t)

@@ -103,6 +103,16 @@ static uint8_t own_stalls(const struct node *n)
     return stalls;
 }
 
+static bool has_caught_up(struct node *n, uint64_t now_us)
+{
+    if (fetching_is_needed(n->catchup->fetching, now_us))
+        return false;
+    if (n->status->progress.caught_up || raft_driver_leads(n->driver))
+        return true;
+    return changes_session(n->requests->changes) &&
+           store_applied_index(n->store) >= raft_driver_leader_applied_index(n->driver);
+}
+
 /* ---- The probe ---- */
 
 static void on_probed(struct backend_change *change, int status, const struct store_result *result)
@@ -141,7 +151,7 @@ struct stall_facts progress_watch_facts(struct node *n, const struct raft_driver
                                 .details = details,
                                 .data_dir = n->dir.path,
                                 .apply_error = applier_error(n->applier),
-                                .timing_out = timeouts_found(&n->status->timeouts.timeouts),
+                                .timing_out = timeouts_worst(&n->status->timeouts.timeouts),
                                 .bottleneck = timeout_watch_bottleneck(&n->status->timeouts),
                                 .resigned = w->resigned_us &&
                                             clock_mono_us() < w->resigned_us + RESIGNED_US};
@@ -179,7 +189,8 @@ static void log_timeouts(struct node *n)
     struct text t = {.out = line, .bytes = sizeof(line)};
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     struct stall_facts facts = progress_watch_facts(n, raft, NULL);
-    timeouts_log(&n->status->timeouts.timeouts, stall_add_timeouts(&facts, &t) ? line : NULL);
+    bool time_out = !facts.timing_out.partly && stall_add_timeouts(&facts, &t);
+    timeouts_log(&n->status->timeouts.timeouts, time_out ? line : NULL);
     memory_free(raft);
 }
 
@@ -190,13 +201,14 @@ static void announce_troubles(struct node *n)
     bool log_error = raft_driver_log_error(n->driver).name != NULL;
     bool lost_files = n->identity->directory.loss != LOST_NOTHING;
     bool install = fetching_keeps_failing(n->catchup->fetching, clock_mono_us());
+    bool behind = !n->status->progress.caught_up;
     /* A stall has a line that says more. */
     if (time_out != timeouts->logged && !(time_out && own_stalls(n)))
         log_timeouts(n);
-    raft_net_set_troubles(raft_driver_net(n->driver), (time_out ? TROUBLE_TIMEOUTS : 0) |
-                                                          (log_error ? TROUBLE_LOG_ERROR : 0) |
-                                                          (lost_files ? TROUBLE_LOST_FILES : 0) |
-                                                          (install ? TROUBLE_INSTALL : 0));
+    raft_net_set_troubles(raft_driver_net(n->driver),
+                          (time_out ? TROUBLE_TIMEOUTS : 0) | (log_error ? TROUBLE_LOG_ERROR : 0) |
+                              (lost_files ? TROUBLE_LOST_FILES : 0) |
+                              (install ? TROUBLE_INSTALL : 0) | (behind ? TROUBLE_BEHIND : 0));
 }
 
 static void log_resignation(struct node *n, struct raft_resignation last, uint64_t now_us)
@@ -229,6 +241,11 @@ static void announce(struct node *n, uint8_t members)
 void progress_watch_pump(struct node *n, uint64_t now_us)
 {
     struct progress_watch *w = &n->status->progress;
+    if (w->caught_up != has_caught_up(n, now_us)) {
+        w->caught_up = !w->caught_up;
+        announce_troubles(n);
+        node_announce_status(n);
+    }
     if (now_us < w->sampled_us + SAMPLE_US)
         return;
     w->sampled_us = now_us;

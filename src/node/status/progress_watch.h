@@ -12,6 +12,10 @@
  * applied. They are not judged while the node lacks a leader or needs a snapshot, since `health:`
  * has lines for those. Requests that time out although their work advances are timeout_watch.h's.
  *
+ * A follower is *catching up* after a start, and from when it needs a snapshot, until it has a
+ * session and has applied what the leader last reported as applied. Later lag does not count. The
+ * other members hear of it at once, since it may not be safe to stop one of them meanwhile.
+ *
  * An idle cluster writes nothing for this. Only if a member says that a large proposal was lost
  * does the leader propose a *probe*, a large command without effect: if that does not commit, or
  * does not reach that member, the core knows whose link is at fault.
@@ -34,6 +38,7 @@ struct progress_watch {
     uint64_t commit_index; /* at that time */
     uint64_t cpu_us;       /* applier_cpu_us() when applying last advanced */
 
+    bool caught_up;
     uint8_t members;       /* raft_driver_progress.stalls, as last announced */
     uint64_t resignations; /* that are logged */
     uint64_t resigned_us;  /* when it last stepped down for its link; 0: never */

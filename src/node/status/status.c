@@ -148,8 +148,11 @@ static void add_member_scrub(struct text *t, const struct status_source *source,
 static void add_member(struct text *t, const struct status_source *source, uint32_t k)
 {
     const struct raft_driver_member_status *m = &source->raft->members[k];
+    /* Only the leader knows how far another log goes, but it has what that member has applied. */
+    bool follows = source->raft->role != RAFT_LEADER;
+    uint64_t match = follows && m->match == 0 && m->up ? m->report.index : m->match;
     text_add(t, "member.%s: %s %s match=%" PRIu64 " lag=%" PRId64 " contact_ms=%" PRId64 "\n",
-             m->member.name, m->member.address, m->member.voter ? "voter" : "nonvoter", m->match,
+             m->member.name, m->member.address, m->member.voter ? "voter" : "nonvoter", match,
              source->details[k].lag, m->contact_ms);
 }
 
@@ -224,6 +227,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "fallback: %s\n", source->falls_back ? "yes" : "no");
     status_add_stalls(&t, source->stalls);
     status_add_timeouts(&t, source->timing_out);
+    text_add(&t, "catching_up: %s\n", source->catching_up ? "yes" : "no");
     add_standbys(&t, raft);
     add_level_holders(&t, source);
     for (uint32_t i = 0; i < raft->member_count; i++)

@@ -31,8 +31,9 @@ struct status_source {
     const char *history; /* recorder_state() */
     const char *access;  /* which peers are admitted (raft/net/keyring.h) */
     const char *consistency;
-    bool falls_back; /* reads are answered without a quorum */
-    uint8_t stalls;  /* enum raft_stall */
+    bool falls_back;  /* reads are answered without a quorum */
+    bool catching_up; /* progress_watch.h */
+    uint8_t stalls;   /* enum raft_stall */
     struct timing_out timing_out;
     struct scrub_state scrub;
     uint64_t scrub_round; /* the last that was requested on this node; 0: none */

@@ -54,6 +54,7 @@ size_t texts_status(void *ctx, char *out, size_t out_bytes)
                                    .history = recorder_state(n->recorder),
                                    .consistency = consistency_name(n->options->consistency),
                                    .falls_back = node_fallback(n) == BACKEND_FALLBACK_ACTIVE,
+                                   .catching_up = !n->status->progress.caught_up,
                                    .access = access};
     size_t used = status_format(&source, out, out_bytes);
     memory_free(raft);

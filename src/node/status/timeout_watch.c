@@ -21,9 +21,10 @@ static enum bottleneck busy_with(const struct raft_driver_progress *raft, bool u
 
 static void count(struct timeout_watch *w, enum bottleneck found)
 {
-    if (!w->timeouts.changes.has_work && !w->timeouts.reads.has_work)
+    bool has_work = w->timeouts.changes.has_work || w->timeouts.reads.has_work;
+    if (!has_work && !timeouts_worst(&w->timeouts).partly)
         memset(w->samples, 0, sizeof(w->samples));
-    else if (++w->samples[found] == MOST_SAMPLES)
+    else if (has_work && ++w->samples[found] == MOST_SAMPLES)
         for (int i = 0; i < BOTTLENECKS; i++)
             w->samples[i] /= 2;
 }

@@ -18,7 +18,7 @@
 #include "node/requests/requests.h"
 #include "node/snapshot/catchup.h"
 #include "node/status/clock_watch.h"
-#include "node/status/progress_watch.h"
+#include "node/status/status_state.h"
 #include "store/sqlite/vfs.h"
 
 enum {
@@ -85,6 +85,8 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .refusal = joining_check_refusal(&n->identity->joining, refusal) < 0 ? refusal : NULL,
             .confined_to =
                 raft_net_is_confined(raft_driver_net(n->driver)) ? n->options->address : NULL,
+            .loopback_name =
+                raft_net_name_is_loopback(raft_driver_net(n->driver)) ? n->options->address : NULL,
             .open_key_file = keyring_left_open(n->options->keyring),
             .ignored_join = n->identity->belonging.join_ignored && raft->member_count == 1
                                 ? n->options->join
@@ -105,6 +107,7 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .falls_back = node_fallback(n) == BACKEND_FALLBACK_ACTIVE,
             .fallback_suspended = node_fallback_is_suspended(n),
             .needs_snapshot = fetching_is_needed(n->catchup->fetching, now_us),
+            .catching_up = !n->status->progress.caught_up,
             .snapshot_failed = snapshots_have_failed(n->catchup->snapshots),
             .history = recorder_usage(n->recorder),
             .bad_snapshot = snapshots_fault(n->catchup->snapshots),

@@ -336,6 +336,9 @@ struct raft_driver_progress {
 };
 struct raft_driver_progress raft_driver_progress(const struct raft_driver *driver);
 
+/* By the leader's last report; UINT64_MAX: this node knows no leader. */
+uint64_t raft_driver_leader_applied_index(struct raft_driver *driver);
+
 /* What keeps the log from being written or from growing, unless it is a lack of space. */
 struct disk_error raft_driver_log_error(const struct raft_driver *driver);
 

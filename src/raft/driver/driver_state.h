@@ -39,8 +39,10 @@ struct member_heard {
     uint64_t refused_us; /* when it last refused this node a pre-vote; 0: never */
     uint32_t fetches;    /* appends for it whose entries are being read from the log */
     struct raft_net_report report;
-    uint64_t report_us; /* when it came; 0: none has */
-    int64_t level;      /* upgrading.c: the highest that it understands; -1: not known */
+    uint64_t report_us;      /* when it came; 0: none has */
+    int64_t level;           /* upgrading.c: the highest that it understands; -1: not known */
+    uint32_t failed_runs;    /* that ended while it needed a snapshot, since it last advanced */
+    uint64_t failed_boot_id; /* of the last of them */
 };
 
 /* Who has left lately. */

@@ -25,6 +25,13 @@ bool raft_driver_leads(const struct raft_driver *d)
     return raft_role(d->core) == RAFT_LEADER;
 }
 
+uint64_t raft_driver_leader_applied_index(struct raft_driver *d)
+{
+    raft_id leader = raft_leader(d->core);
+    const struct member_heard *heard = leader ? raft_driver_heard(d, leader) : NULL;
+    return heard ? heard->report.index : UINT64_MAX;
+}
+
 uint64_t raft_driver_settled_last_index(const struct raft_driver *d)
 {
     bool settled = raft_driver_leads(d) &&

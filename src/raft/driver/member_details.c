@@ -1,8 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 #include "raft/driver/member_details.h"
 
+#include <string.h>
+
 #include "base/memory.h"
 #include "raft/driver/driver_state.h"
+
+enum {
+    LASTING_FAILED_RUNS = 3,
+    RESTARTS_MS = 60 * 1000, /* a member that is down for longer has stopped trying */
+};
 
 static uint64_t lag_on_leader(const struct raft_driver_status *status,
                               const struct raft_driver_member_status *m)
@@ -10,11 +17,8 @@ static uint64_t lag_on_leader(const struct raft_driver_status *status,
     return status->last_index > m->match ? status->last_index - m->match : 0;
 }
 
-void raft_driver_fill_lags(void *ctx, struct member_lags *lags)
+static void fill_lags(struct raft_driver *d, struct member_lags *lags)
 {
-    struct raft_driver *d = ctx;
-    if (!d->core || d->closing || !raft_driver_leads(d))
-        return;
     struct raft_driver_status *status = raft_driver_status(d);
     lags->term = status->term;
     lags->throttles = d->throttles;
@@ -29,6 +33,25 @@ void raft_driver_fill_lags(void *ctx, struct member_lags *lags)
         lags->entries[lags->count++] = lag < UINT32_MAX ? (uint32_t)lag : UINT32_MAX;
     }
     memory_free(status);
+}
+
+static void fill_voters(const struct raft_driver *d, struct voter_names *voters)
+{
+    const struct raft_config *config = raft_config(d->core, &voters->config_index);
+    for (uint32_t i = 0; i < config->count && voters->count < RAFT_MAX_VOTERS; i++)
+        if (config->members[i].voter)
+            memcpy(voters->names[voters->count++], config->members[i].name, RAFT_NAME_BYTES);
+}
+
+void raft_driver_fill_details(void *ctx, struct details *details)
+{
+    struct raft_driver *d = ctx;
+    if (!d->core || d->closing)
+        return;
+    if (raft_driver_leads(d))
+        fill_lags(d, &details->lags);
+    else if (raft_leader(d->core) == 0)
+        fill_voters(d, &details->voters);
 }
 
 void raft_driver_throttle(struct raft_driver *d, bool throttles)
@@ -94,6 +117,12 @@ void raft_driver_member_details(struct raft_driver *d, const struct raft_driver_
             .client_address = details ? details->client_address : "",
             .lookup_error = m->up ? NULL : raft_net_peer_lookup_error(d->net, m->member.id),
             .refusal = m->up ? NULL : raft_net_peer_refusal(d->net, m->member.id)};
+        if (m->up && details && details->voters.config_index > d->config_index)
+            out[i].voters = &details->voters;
+        const struct member_heard *heard = raft_driver_heard(d, m->member.id);
+        if (m->needs_snapshot && heard && heard->failed_runs >= LASTING_FAILED_RUNS &&
+            m->down_ms < RESTARTS_MS)
+            out[i].troubles |= TROUBLE_INSTALL;
         if (status->role != RAFT_LEADER)
             add_leaders_report(d, status, m->member.id, &out[i]);
     }

@@ -21,17 +21,18 @@ struct member_details {
     int64_t allowed_level;       /* up to which it lets the cluster rise; -1: unknown */
     struct raft_disk_state disk; /* no fault if it is unknown */
     uint8_t stalls;              /* likewise; of RAFT_STALLS */
-    uint8_t troubles;            /* likewise; enum member_trouble, from its own report */
+    uint8_t troubles;            /* likewise; enum member_trouble */
     const char *refusal;         /* why a member that is down refuses this node; or NULL */
     const char *lookup_error;    /* why its host name does not resolve, if it is down; or NULL */
     const char *client_address;  /* "": it has none, or that is unknown */
+    const struct voter_names *voters; /* if it has no leader, and a newer configuration; or NULL */
 };
 
 /* Fills in one for each member of `status`. */
 void raft_driver_member_details(struct raft_driver *driver, const struct raft_driver_status *status,
                                 struct member_details out[RAFT_MAX_MEMBERS]);
 
-/* As raft_net_callbacks.fill_lags. */
-void raft_driver_fill_lags(void *ctx, struct member_lags *lags);
+/* As raft_net_callbacks.fill_details. */
+void raft_driver_fill_details(void *ctx, struct details *details);
 
 #endif

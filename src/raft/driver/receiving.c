@@ -84,6 +84,18 @@ static void on_peer_up(void *ctx, raft_id peer)
     d->callbacks.peer_changed(d->callbacks.ctx, peer);
 }
 
+/* A member that is killed while it installs a snapshot cannot report that it keeps failing. */
+static void count_failed_run(struct raft_driver *d, raft_id peer)
+{
+    struct member_heard *heard = raft_driver_heard(d, peer);
+    struct raft_peer_status status = raft_peer_status(d->core, peer, clock_boot_us());
+    const struct raft_net_run *run = raft_net_peer_run(d->net, peer);
+    if (!heard || !status.snapshot || !run || run->boot_id == heard->failed_boot_id)
+        return;
+    heard->failed_runs++;
+    heard->failed_boot_id = run->boot_id;
+}
+
 /* May be called during a send, so it must do nothing else. */
 static void on_peer_down(void *ctx, raft_id peer)
 {
@@ -91,6 +103,7 @@ static void on_peer_down(void *ctx, raft_id peer)
     if (!runs(d))
         return;
     set_up(d, peer, false);
+    count_failed_run(d, peer);
     raft_driver_note_broken(d, peer);
 }
 
@@ -138,6 +151,8 @@ static void note_report(struct raft_driver *d, raft_id from, const struct raft_n
     /* A member that restarts keeps its scrub's result, but forgets which round that answered. */
     uint64_t answered =
         report->scrub_result == heard->report.scrub_result ? heard->report.scrub_answered : 0;
+    if (report->index > heard->report.index)
+        heard->failed_runs = 0;
     heard->report = *report;
     if (answered > report->scrub_answered)
         heard->report.scrub_answered = answered;
@@ -249,7 +264,7 @@ struct raft_net_callbacks raft_driver_net_callbacks(struct raft_driver *d)
                                        .report = report,
                                        .on_report = on_report,
                                        .on_note = on_note,
-                                       .fill_lags = raft_driver_fill_lags,
+                                       .fill_details = raft_driver_fill_details,
                                        .is_removed = raft_driver_is_removed,
                                        .known_boot_id = known_boot_id,
                                        .on_known_boot_id = raft_driver_on_known_boot_id,

@@ -71,3 +71,8 @@ bool raft_net_is_confined(const struct raft_net *net)
 {
     return net->is_confined;
 }
+
+bool raft_net_name_is_loopback(const struct raft_net *net)
+{
+    return net->name_is_loopback && strcmp(net->identity.address, net->identity.listen) == 0;
+}

@@ -9,6 +9,26 @@
 
 enum { DISK_FULL = 1, DISK_STALLED = 2, STALLS_SHIFT = 2 };
 
+static void put_voters(struct bytes_writer *w, const struct voter_names *v)
+{
+    bytes_put_u64(w, v->config_index);
+    bytes_put_u8(w, (uint8_t)v->count);
+    for (uint32_t i = 0; i < v->count; i++)
+        bytes_put_string(w, v->names[i]);
+}
+
+static bool get_voters(struct bytes_reader *r, struct voter_names *v)
+{
+    v->config_index = bytes_get_u64(r);
+    v->count = bytes_get_u8(r);
+    bool valid = v->count > 0 && v->count <= RAFT_MAX_VOTERS;
+    for (uint32_t i = 0; valid && i < v->count; i++) {
+        bytes_get_string(r, v->names[i], RAFT_NAME_BYTES);
+        valid = !r->bad && raft_net_is_name(v->names[i]);
+    }
+    return valid;
+}
+
 size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
 {
     struct bytes_writer w = bytes_writer(out, DETAILS_MAX_BYTES);
@@ -23,12 +43,14 @@ size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
         bytes_put_u8(&w, (uint8_t)(disk.full * DISK_FULL | disk.stalled * DISK_STALLED |
                                    d->lags.stalls[i] << STALLS_SHIFT));
     }
-    if (d->client_address[0] || d->lags.throttles || d->troubles)
+    if (d->client_address[0] || d->lags.throttles || d->troubles || d->voters.count)
         bytes_put_string(&w, d->client_address);
-    if (d->lags.throttles || d->troubles)
+    if (d->lags.throttles || d->troubles || d->voters.count)
         bytes_put_u8(&w, d->lags.throttles);
-    if (d->troubles)
+    if (d->troubles || d->voters.count)
         bytes_put_u8(&w, d->troubles);
+    if (d->voters.count)
+        put_voters(&w, &d->voters);
     assert(!w.bad);
     return bytes_written(&w);
 }
@@ -68,6 +90,8 @@ void details_get(struct details *details, const uint8_t *data, size_t bytes)
         details->client_address[0] = '\0';
     details->lags.throttles = bytes_get_u8(&r) == 1;
     details->troubles = bytes_get_u8(&r);
+    if (!get_voters(&r, &details->voters))
+        details->voters = (struct voter_names){0};
 }
 
 bool details_equal(const struct details *a, const struct details *b)

@@ -2,17 +2,19 @@
 /*
  * details.h - what a node tells its peers beside its report: its key IDs, where clients reach it,
  * its troubles and, if it leads, each member's lag and disk state, and whether it throttles large
- * commands. All of it is advisory: no guarantee depends on it.
+ * commands. If it has no leader, it names the voters, for peers that have missed a change of them.
+ * All of it is advisory: no guarantee depends on it.
  *
  * They follow the fields of a report (wire.h), where releases before 0.3.0 skip them:
  *
  *     u8 count   count * key ID   u64 term   u8 count   count * (u64 member, u32 lag, u8 disk)
  *     u16 length   -client-addr   u8 throttles   u8 troubles
+ *     u64 index of the configuration   u8 count   count * (u16 length, name)
  *
- * The fields of the second line are left out from the end, as far as they are empty.
+ * The fields after the first line are left out from the end, as far as they are empty.
  *
  * The upper six bits of `disk` are the member's stalls. Releases before 0.5.0 ignore those, and
- * `throttles`. Those before 0.6.0 ignore `troubles`.
+ * `throttles`. Those before 0.6.0 ignore `troubles`, and those before 0.7.0 the voters.
  *
  * Pure; any thread.
  */
@@ -23,8 +25,9 @@
 #include "raft/raft.h"
 
 enum {
-    DETAILS_MAX_BYTES =
-        1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 13 + 1 + RAFT_ADDRESS_BYTES + 2
+    DETAILS_VOTERS_BYTES = 8 + 1 + RAFT_MAX_VOTERS * (1 + RAFT_NAME_BYTES),
+    DETAILS_MAX_BYTES = 1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 13 + 1 +
+                        RAFT_ADDRESS_BYTES + 2 + DETAILS_VOTERS_BYTES
 };
 
 /* In the order of the key file; all zeroes is `none`. */
@@ -43,12 +46,19 @@ struct member_lags {
     bool throttles;
 };
 
+struct voter_names {
+    uint64_t config_index;
+    uint32_t count; /* 0: unknown */
+    char names[RAFT_MAX_VOTERS][RAFT_NAME_BYTES];
+};
+
 /* What a node's own `health:` has the particulars of. */
 enum member_trouble {
     TROUBLE_TIMEOUTS = 1,  /* daemon/timeouts.h */
     TROUBLE_LOG_ERROR = 2, /* its disk counts as full or stalled for an error (disk/disk_error.h) */
     TROUBLE_LOST_FILES = 4, /* node/identity/directory_check.h */
     TROUBLE_INSTALL = 8,    /* it keeps failing to store or install a snapshot that it needs */
+    TROUBLE_BEHIND = 16,    /* it is catching up (node/status/progress_watch.h) */
 };
 
 struct details {
@@ -56,6 +66,7 @@ struct details {
     struct member_lags lags;
     char client_address[RAFT_ADDRESS_BYTES]; /* empty: it serves no clients */
     uint8_t troubles;                        /* enum member_trouble */
+    struct voter_names voters;
 };
 
 size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *details);

@@ -98,9 +98,10 @@ void raft_net_report_soon(struct raft_net *net)
 
 void raft_net_set_troubles(struct raft_net *net, uint8_t troubles)
 {
-    if (troubles != net->troubles)
-        raft_net_report_soon(net);
+    if (troubles == net->troubles)
+        return;
     net->troubles = troubles;
+    raft_net_report_now(net);
 }
 
 static void report_tick(struct raft_net *net, uint64_t now_ms)
@@ -112,8 +113,8 @@ static void report_tick(struct raft_net *net, uint64_t now_ms)
     net->callbacks.report(net->callbacks.ctx, &report);
     struct details details = {.keys = net->details.keys, .troubles = net->troubles};
     memcpy(details.client_address, net->identity.client_address, RAFT_ADDRESS_BYTES);
-    if (net->callbacks.fill_lags)
-        net->callbacks.fill_lags(net->callbacks.ctx, &details.lags);
+    if (net->callbacks.fill_details)
+        net->callbacks.fill_details(net->callbacks.ctx, &details);
     if (!is_news(&net->report, &report) && details_equal(&net->details, &details))
         return;
     net->report = report;
@@ -209,10 +210,10 @@ static int listen_on(struct raft_net *net, const char *address)
     int rc = net_find_own(address, net->identity.lookup_ms, &own);
     if (rc == 0)
         rc = uv_tcp_bind(&net->listener, (struct sockaddr *)&own, 0);
-    if (rc == 0 && !net_is_loopback(address) && net_is_bound_to_loopback(&net->listener))
-        report_warn("%s resolves to a loopback address, so other hosts cannot connect. To "
-                    "keep the name, give -addr 0.0.0.0%s -advertise %s",
-                    address, strrchr(address, ':'), address);
+    net->name_is_loopback =
+        rc == 0 && !net_is_loopback(address) && net_is_bound_to_loopback(&net->listener);
+    if (net->name_is_loopback)
+        report_warn(RAFT_NET_LOOPBACK_NAME, address, strrchr(address, ':'), address);
     return rc ? rc : uv_listen((uv_stream_t *)&net->listener, 128, net_on_connection);
 }
 

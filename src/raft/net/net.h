@@ -268,8 +268,8 @@ struct raft_net_callbacks {
     /* What a peer has given to raft_net_note(). May be NULL. */
     void (*on_note)(void *ctx, raft_id from, const uint8_t *data, size_t bytes);
 
-    /* Asked with `report`: a leader fills in its members' lags. May be NULL. */
-    void (*fill_lags)(void *ctx, struct member_lags *lags);
+    /* Asked with `report`: fills in `lags` and `voters`. May be NULL. */
+    void (*fill_details)(void *ctx, struct details *details);
 
     /* A node asks to join; fill the reply. */
     void (*on_join)(void *ctx, const struct raft_net_join *join, struct raft_net_join_reply *reply);
@@ -355,6 +355,14 @@ bool raft_net_is_confined(const struct raft_net *net);
     "this node listens on %s, a loopback address that other hosts cannot reach: give -addr " \
     "another address of this host, or 0.0.0.0%s"
 
+/* Whether it listens on a host name, which it also advertises, and that has led to loopback. */
+bool raft_net_name_is_loopback(const struct raft_net *net);
+
+/* Takes that address, its ":PORT", and the address again. */
+#define RAFT_NET_LOOPBACK_NAME                                                             \
+    "%s resolves to a loopback address, so other hosts cannot connect. To keep the name, " \
+    "give -addr 0.0.0.0%s -advertise %s"
+
 /* Whether that resolves to an address of this host: 0, or an error with `why`. Waits; any thread.
  */
 int raft_net_check_listen(const char *listen, char why[RAFT_NET_WHY_BYTES]);
@@ -408,7 +416,7 @@ bool raft_net_bulk_note(struct raft_net *net, raft_id to, const void *data, size
 /* Those of a peer's last report, or this node's own; NULL: there is no such peer. */
 const struct details *raft_net_details(const struct raft_net *net, raft_id id);
 
-/* Sets details.troubles of this node. A change is reported soon. */
+/* Sets details.troubles of this node. A change is reported at once. */
 void raft_net_set_troubles(struct raft_net *net, uint8_t troubles);
 
 /* Why the last attempt to connect to a peer was refused, with the remedy; NULL: it was not. */

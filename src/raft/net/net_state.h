@@ -173,6 +173,7 @@ struct raft_net {
     struct net_invite invite;
     struct net_choice choice;
     bool is_confined;
+    bool name_is_loopback;
     struct net_search self;     /* another start of this node */
     struct net_lookup *lookups; /* of names, in progress */
     atomic_uint_fast64_t bad_inputs;

@@ -176,6 +176,8 @@ SCRIPTS = {
             until grep "quorum: yes 3/3" mnt/node1/.status; do sleep 0.1; done
             grep value mnt/node3/key
             grep "access: nodes with a key" mnt/node1/.status
+            for k in 2 3; do raftfsctl -m mnt/node$k wait; done
+            until raftfsctl -m mnt/node1 status; do sleep 0.1; done
             BLOCK 1
             test -s backup.db
             """,

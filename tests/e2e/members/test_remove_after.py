@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """-o remove_after: a silent member that does not vote is removed, and joins again if it returns."""
 import os
+import shutil
 import signal
 
 import pytest
@@ -8,7 +9,7 @@ import pytest
 from cluster import PATIENCE_S, free_port, run, until_done, write_until_done
 from commands import CTL
 from links import Links
-from same_options import join_list, swap_soon, voters
+from same_options import join_list, swap_soon, voters, wait_health
 
 
 def wait_removed(node, name):
@@ -24,9 +25,9 @@ def start_pair(cluster):
     return voter, standby
 
 
-def hear_serves_after(node, what):
+def hear_serves_after(node, what, times=1):
     def said():
-        return "serves" in "\n".join(node.lines).partition(what)[2]
+        return "serves" in "".join("\n".join(node.lines).split(what)[times:])
 
     with node.heard:
         assert node.heard.wait_for(said, PATIENCE_S), node.lines
@@ -46,6 +47,8 @@ def test_a_dead_standby_is_removed_and_returns(cluster, absence):
     standby.pause() if absence == "paused" else standby.kill()
     wait_removed(voter, standby.name)
     voter.write("k", "after")
+    for name in "removed-1", "removed-2", "removed-1.saved":  # of earlier returns
+        os.makedirs(f"{standby.data}/{name}/log")
     if absence == "moved":
         standby.address = f"127.0.0.1:{free_port()}"
     standby.resume() if absence == "paused" else standby.spawn()  # its peers are on file
@@ -54,7 +57,7 @@ def test_a_dead_standby_is_removed_and_returns(cluster, absence):
     standby.wait("its mount", lambda s: s["health"] == "ok")
     assert until_done(lambda: standby.read("k")) == "after"
     assert voter.status()["standbys"] == ("-" if absence == "demoted" else standby.name)
-    assert kept(standby) == ["removed-1"]
+    assert kept(standby) == ["removed-1", "removed-1.saved"]
     assert {"log", "store.db", "identity"} <= set(os.listdir(f"{standby.data}/removed-1"))
 
 
@@ -69,7 +72,7 @@ def test_a_node_that_is_removed_before_it_has_a_configuration_returns(cluster):
         standby = cluster.nodes[-1]
         links.process.send_signal(signal.SIGSTOP)
         standby.start(voter.address)
-        hear_serves_after(standby, "removed-2")
+        hear_serves_after(standby, "were set aside", times=2)
         links.process.send_signal(signal.SIGCONT)
         standby.hear("this node is a member now")
         voter.wait("the return", lambda s: s["standbys"] == standby.name and s["health"] == "ok")
@@ -151,3 +154,42 @@ def test_five_machines_are_replaced_twice_over_without_an_operator(cluster):
     assert "lent_votes" not in nodes[-1].wait("five sound members", is_whole)
     for node in cluster.nodes:
         assert until_done(lambda node=node: nodes[-1].read(node.name)) == node.name
+
+
+@pytest.mark.long
+def test_new_machines_take_over_and_the_old_ones_name_them(cluster):
+    options = ["-o", "voters=3,remove_after=1h"]
+    cluster.start(3, options)
+    old, new = cluster.nodes[:], [cluster.add() for _ in range(3)]
+    for node in new:
+        node.start(old[0].address, options)
+        write_until_done(node, "k", "before")
+    for node in old:
+        node.stop()
+        write_until_done(new[0], "k", node.name)
+    for node in new:
+        node.kill()
+    for node in old:
+        node.restart()
+    borrowers = voters(old[-1].status()) - {node.name for node in old}
+    assert len(borrowers) >= 2
+    for node in old:
+        assert "--recover" not in wait_health(node, "no quorum", *borrowers)["health"]
+    for node in new:
+        node.restart()
+    assert until_done(lambda: old[0].read("k")) == old[-1].name
+
+
+@pytest.mark.release
+def test_deleted_machines_make_room_for_new_ones(cluster):
+    cluster.start(1, ["-o", "voters=1,remove_after=1h"])
+    first = cluster.nodes[0]
+    for _ in range(65):
+        node = cluster.add()
+        node.start_argv = node.argv(first.address, ["-nomount"])[:-1]
+        node.restart()
+        node.hear("this node is a member now")
+        node.kill()
+        shutil.rmtree(node.data)
+    status = first.status()
+    assert [node for node in cluster.nodes if f"member.{node.name}" not in status] == cluster.nodes[1:3]

@@ -122,6 +122,7 @@ def test_the_advice_for_a_machines_own_name_works(site):
     first.start(options=["-addr", by_name(first)])
     first.hear("resolves to a loopback address")
     advice = re.search("give (-addr .*)", "\n".join(first.lines))[1]
+    wait_health(first, "resolves to a loopback address", advice)
     second.start(by_name(first), [*ANY, "-advertise", by_name(second)])
     wait_health(second, "not a member yet", "check its -addr")
     first.stop()

@@ -42,6 +42,7 @@ def test_a_rotation_and_a_failure_seen_from_any_node(cluster):
     assert re.search(rf"node1 .* yes +\S+ +{re.escape(version)} +{before[0]}\n", table), table
     assert ",".join(key_ids(two)) in table
 
+    three.wait("each member's progress", lambda s: not any(" match=0 " in line for line in s.values()))
     two.kill()
     one.write("key", "that node2 lacks")
     wait_members(three, "lag", [0, None, 0])
@@ -49,7 +50,7 @@ def test_a_rotation_and_a_failure_seen_from_any_node(cluster):
     assert ctl_json(three.mount, "members")[1]["version"] is None
     three.wait("an unknown lag", lambda s: " lag=-1 " in s["member.node2"])
     one.kill()
-    three.wait("no quorum", lambda s: s["leader"] == "-")
+    three.wait("no quorum", lambda s: s["leader"] == "-" and "up=no" in s["replica.node1"])
     status = ctl_json(three.mount, "status", statuses=[5])
     assert status["leader"] is None and status["restart_error"] is None
     assert [m["lag"] for m in status["members"]] == [None] * 3

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S, write_until_done
+from cluster import PATIENCE_S, run, until_done, write_until_done
 from commands import CTL, fails
 from locking import enqueue, opened
 from same_options import wait_health
@@ -70,6 +70,32 @@ def test_a_follower_behind_a_slow_link(cluster):
     wait_recovered(cluster.nodes)
     slow.hear("requests no longer time out")
     assert leader.status()["term"] == term
+
+
+def test_a_follower_on_which_many_reads_time_out(cluster):
+    cluster.add_namespaces(3)
+    links = {node: SlowLink(node) for node in cluster.nodes}
+    for node in cluster.nodes[1:]:
+        node.own_options = ["-o", "timeout=1"]
+    start(cluster, ["-o", "lease=off"])
+    leader, slow, _ = cluster.nodes
+    write_until_done(leader, ".leader", leader.name)
+    links[slow].set(True)
+
+    def read():
+        return subprocess.Popen([CTL, "-m", slow.mount, "get", "small"], stderr=subprocess.DEVNULL)
+
+    def says_so(status):
+        if "reads time out: a quarter or more" in status["health"]:
+            return True
+        until_done(lambda: slow.read("small"))
+        write_until_done(leader, "large", "x" * 450_000)
+        for reader in [read() for _ in range(20)]:
+            reader.wait(PATIENCE_S)
+        return False
+    assert slow.wait("partial timeouts", says_so)["timing_out"] == "-"
+    links[slow].set(False)
+    run(CTL, "-m", slow.mount, "-t", str(PATIENCE_S), "wait")
 
 
 def test_a_leader_behind_a_slow_link(cluster):

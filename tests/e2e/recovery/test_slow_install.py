@@ -87,3 +87,25 @@ def test_the_leader_names_a_new_member_that_cannot_install(cluster, fault):
     new.hear("serves")
     cluster.wait_whole()
     leader.wait("health", lambda s: s["health"] == "ok")
+
+
+@pytest.mark.long
+def test_the_leader_names_a_new_member_that_dies_at_each_attempt(cluster):
+    leader, new = cluster.add(), cluster.add()
+    disk = FaultyDisk(leader, "snapshots/")
+    leader.start(options=["-o", "snapshot=4"])
+    while first_index(leader) < 10:
+        write_until_done(leader, "filler", "x" * 500000)
+    with disk.stall("stall-read"):
+        for attempt in range(3):
+            assert "keeps failing" not in leader.status()["health"], attempt
+            new.start(join=leader.address)
+            disk.wait_stalled()
+            new.wait("a leader", lambda s: s["health"].endswith("catching up with the leader"))
+            leader.wait("its start", lambda s: "up=yes" in s[f"replica.{new.name}"])
+            new.kill()
+            leader.wait("its end", lambda s: "up=no" in s[f"replica.{new.name}"])
+        leader.wait("its name", lambda s: f"{new.name}: far behind, and keeps failing" in s["health"])
+    new.restart()
+    cluster.wait_whole()
+    leader.wait("its recovery", lambda s: new.name not in s["health"])

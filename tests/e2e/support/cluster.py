@@ -361,6 +361,9 @@ class Cluster:
         for node in self.nodes[1:]:
             node.start(join=first.address, options=options)
         self.wait_whole()
+        for words in "catching up with the leader", "is catching up":  # itself, then the others
+            for node in self.nodes:
+                node.wait("catching up", lambda s, words=words: words not in s.get("health", ""))
 
     def wait_whole(self):
         for node in self.nodes:

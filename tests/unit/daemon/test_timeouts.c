@@ -65,12 +65,50 @@ static void they_last_as_long_as_the_backlog_that_they_met(void **state)
     assert_false(after(STALL_PAUSE_S).reads);
 }
 
+/* With so many reads in each of these seconds. */
+static bool partly_after(unsigned seconds, unsigned passed, unsigned failed)
+{
+    while (seconds-- > 0) {
+        sample.reads.advanced += passed;
+        sample.reads.failed += failed;
+        after(1);
+    }
+    struct timing_out worst = timeouts_worst(&timeouts);
+    assert_false(worst.changes);
+    return worst.reads && worst.partly;
+}
+
+static void a_quarter_and_at_least_five_are_reported(void **state)
+{
+    (void)state;
+    assert_false(partly_after(4, 1, 1));
+    assert_true(partly_after(1, 1, 1));
+    assert_false(partly_after(60, 4, 1));
+    assert_true(partly_after(60, 3, 1));
+    assert_false(timing_out_any(timeouts_found(&timeouts)));
+    assert_true(partly_after(TIMEOUTS_WINDOW_S / 2 - 1, 0, 0));
+    assert_false(partly_after(1, 0, 0));
+}
+
+static void an_outage_that_is_over_is_forgotten(void **state)
+{
+    (void)state;
+    assert_false(partly_after(20, 0, 100));
+    assert_false(partly_after(1, 1, 100));
+    assert_false(partly_after(2, 1, 0));
+    assert_true(partly_after(1, 0, 1));
+    timeouts_excuse(&timeouts);
+    assert_false(partly_after(1, 1, 1));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_long_wait_counts_only_once_it_fails, setup),
         cmocka_unit_test_setup(reads_that_succeed_excuse_no_changes, setup),
         cmocka_unit_test_setup(they_last_as_long_as_the_backlog_that_they_met, setup),
+        cmocka_unit_test_setup(a_quarter_and_at_least_five_are_reported, setup),
+        cmocka_unit_test_setup(an_outage_that_is_over_is_forgotten, setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -468,13 +468,24 @@ static void details_come_back_or_are_unknown(void **state)
     memset(most.lags.entries, 5, sizeof(most.lags.entries));
     most.lags.disks[0].full = most.lags.disks[1].stalled = most.lags.throttles = true;
     most.troubles = TROUBLE_TIMEOUTS;
+    most.voters.config_index = 9;
+    while (most.voters.count < RAFT_MAX_VOTERS)
+        memset(most.voters.names[most.voters.count++], 'n', RAFT_NAME_BYTES - 1);
     snprintf(most.client_address, sizeof(most.client_address), "%0*d:1", RAFT_ADDRESS_BYTES - 3, 0);
     assert_int_equal(details_put(out, &most), DETAILS_MAX_BYTES);
     details_get(&back, out, sizeof(out)); /* with a later version's field */
     assert_true(details_equal(&back, &most));
     assert_memory_equal(back.lags.disks, most.lags.disks, sizeof(most.lags.disks));
     assert_false(details_equal(&back, &unknown));
-    for (size_t n = 0; n < DETAILS_MAX_BYTES - 3 - RAFT_ADDRESS_BYTES; n++) {
+    for (size_t n = DETAILS_MAX_BYTES - DETAILS_VOTERS_BYTES; n < DETAILS_MAX_BYTES; n++) {
+        details_get(&back, out, n);
+        assert_int_equal(back.troubles, most.troubles);
+        assert_int_equal(back.voters.config_index, 0);
+    }
+    out[DETAILS_MAX_BYTES - 1] = '\n';
+    details_get(&back, out, sizeof(out));
+    assert_int_equal(back.voters.count, 0);
+    for (size_t n = 0; n < DETAILS_MAX_BYTES - DETAILS_VOTERS_BYTES - 3 - RAFT_ADDRESS_BYTES; n++) {
         details_get(&back, out, n);
         assert_true(details_equal(&back, &unknown));
     }

@@ -301,6 +301,50 @@ static void the_error_that_occurred_is_named(void **state)
     expect("nothing can be written. log unwritable: /d/log: Read-only file system");
 }
 
+static void a_voter_that_catches_up_is_named(void **state)
+{
+    (void)state;
+    with_details()[2].troubles = TROUBLE_BEHIND;
+    expect("node3 is catching up: stop no other voter");
+    raft.members[2].member.voter = false;
+    expect("ok");
+    raft.members[1].needs_snapshot = true; /* an earlier release does not say so */
+    expect("node2 is catching up");
+    facts.catching_up = true;
+    expect("catching up with the leader");
+}
+
+static void no_advice_removes_a_replacement(void **state)
+{
+    (void)state;
+    raft.members[raft.member_count++] =
+        (struct raft_driver_member_status){.member = {.id = 4, .replaces = 3, .name = "node3"}};
+    raft.members[2].up = false;
+    raft.members[2].down_ms = 9000;
+    expect("members remove node3");
+    raft.members[3].up = true;
+    expect("node3 is being replaced");
+    raft.members[1].up = false;
+    expect("members remove node2");
+}
+
+static void the_voters_of_the_newest_configuration_are_named(void **state)
+{
+    (void)state;
+    static const struct voter_names same = {7, 3, {"node1", "node2", "node3"}};
+    static const struct voter_names newer = {8, 3, {"node1", "node3", "node4"}};
+    static const struct voter_names newest = {9, 3, {"node1", "node4", "node5"}};
+    struct member_details *details = with_details();
+    raft.quorum = raft.members[2].up = false;
+    details[1].voters = &same;
+    expect("node3 at h:3 cannot be reached");
+    details[1].voters = &newer;
+    expect("away: start node3, node4");
+    raft.members[2].up = true;
+    details[2].voters = &newest;
+    expect("away: start node4, node5");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -318,6 +362,9 @@ int main(void)
         cmocka_unit_test_setup(timeouts_name_what_is_slow, setup),
         cmocka_unit_test_setup(the_error_that_occurred_is_named, setup),
         cmocka_unit_test_setup(a_shrunk_history_is_no_lasting_problem, setup),
+        cmocka_unit_test_setup(a_voter_that_catches_up_is_named, setup),
+        cmocka_unit_test_setup(no_advice_removes_a_replacement, setup),
+        cmocka_unit_test_setup(the_voters_of_the_newest_configuration_are_named, setup),
     };
     return cmocka_run_group_tests_name("health", tests, NULL, NULL);
 }
