@@ -183,6 +183,7 @@ struct backend {
 
     /* The name of the member that store_writer() tells of; false if it is none any more. */
     bool (*writer)(void *ctx, uint64_t writer, char *name, size_t name_bytes);
+    uint64_t (*own_writer)(void *ctx); /* a member's */
 
     /*
      * Appends the text of a file below .raft/history. 0 or a negative errno. On a thread that may

@@ -168,7 +168,7 @@ static void add_problem(const struct client *c, struct text *t)
         text_add(t, "reads stalled: no progress for over %d s. Check the disk of %s", STALL_S,
                  c->options->data_dir);
     else if (!session_add_timeouts(c, t) && !disk_watch_describe(t, clock_mono_us()) &&
-             degraded_describe(degraded))
+             !mount_describe_fenced(c->mount, t) && degraded_describe(degraded))
         text_add(t, "%s", degraded);
 }
 

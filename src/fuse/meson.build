@@ -24,7 +24,7 @@ sources = files(
   'lock/held_locks_handover.c', 'lock/held_locks_lease.c', 'lock/lock_owner.c', 'lock/node_locks.c',
   'lock/held_locks.c', 'lock/holders.c', 'lock/interrupted_waits.c',
   'lock/overlay.c', 'lock/retained.c', 'lock/lock_waiters.c', 'lock/lost_descriptors.c',
-  'lock/lock_record.c', 'lock/mappers.c', 'lock/ranges.c', 'lock/survivors.c',
+  'lock/lock_record.c', 'lock/mappers.c', 'lock/ranges.c', 'lock/refused.c', 'lock/survivors.c',
   'ops/changed.c', 'ops/ops_change.c', 'ops/ops_data.c', 'ops/ops_dir.c', 'ops/ops_lock.c',
   'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c', 'ops/test_control.c',
   'request/allowance.c', 'request/fallback.c', 'request/pacing.c', 'request/share.c',

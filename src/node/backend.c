@@ -194,6 +194,11 @@ static bool backend_writer(void *ctx, uint64_t writer, char *name, size_t name_b
     return found;
 }
 
+static uint64_t backend_own_writer(void *ctx)
+{
+    return tree_writer(((struct node *)ctx)->dir.identity.id);
+}
+
 static int backend_read_history(void *ctx, const struct history_query *query, struct array *text)
 {
     struct node *n = ctx;
@@ -230,6 +235,7 @@ struct backend node_backend(struct node *n)
                             .metrics_text = texts_metrics,
                             .member = backend_member,
                             .writer = backend_writer,
+                            .own_writer = backend_own_writer,
                             .read_history = n->recorder ? backend_read_history : NULL,
                             .free_bytes = texts_free_bytes,
                             .timeout_ms = n->options->timeout_ms};

@@ -72,6 +72,8 @@ static struct store_listed_lock describe(struct sql *sql, const struct item *ite
 struct listing {
     store_listed_lock_fn *each;
     void *ctx;
+    const struct store_listed_lock *lost;
+    size_t lost_count;
 };
 
 static int list(struct sql *sql, void *ctx)
@@ -87,24 +89,31 @@ static int list(struct sql *sql, void *ctx)
     inode_paths_init(&paths, sql);
     for (size_t i = 0; i < count; i++)
         inode_paths_add(&paths, items[i].row.ino);
+    for (size_t i = 0; i < listing->lost_count; i++)
+        inode_paths_add(&paths, listing->lost[i].ino);
     inode_paths_scan(&paths);
     const char *path = NULL;
-    bool is_sound = long_query_commit(sql);
-    for (size_t i = 0; is_sound && i < count; i++) {
+    bool goes_on = long_query_commit(sql);
+    for (size_t i = 0; goes_on && i < count; i++) {
         if (i == 0 || items[i].row.ino != items[i - 1].row.ino)
             path = inode_paths_get(&paths, items[i].row.ino, PATH_MAX);
         const struct store_listed_lock listed = describe(sql, &items[i], path);
-        if (!listing->each(listing->ctx, &listed))
-            break;
+        goes_on = listing->each(listing->ctx, &listed);
+    }
+    for (size_t i = 0; goes_on && i < listing->lost_count; i++) {
+        struct store_listed_lock listed = listing->lost[i];
+        listed.path = inode_paths_get(&paths, listed.ino, PATH_MAX);
+        goes_on = listing->each(listing->ctx, &listed);
     }
     inode_paths_close(&paths);
     array_free(&all);
     return 0;
 }
 
-int store_list_locks(struct store *s, store_listed_lock_fn *each, void *ctx)
+int store_list_locks(struct store *s, const struct store_listed_lock *lost, size_t lost_count,
+                     store_listed_lock_fn *each, void *ctx)
 {
     if (store_level(s) < LEVEL_LOCK_QUEUES)
         return -EOPNOTSUPP;
-    return long_query_run(s, list, &(struct listing){each, ctx});
+    return long_query_run(s, list, &(struct listing){each, ctx, lost, lost_count});
 }

@@ -20,6 +20,7 @@ struct store_listed_lock {
     uint64_t writer; /* the member, as store_writer() names it; 0 for a client */
     char client[STORE_CREDENTIAL_NAME_BYTES + 1]; /* "" for a member, and after its revocation */
     bool of_client;
+    bool lost; /* only its file, process and node are known */
 };
 
 /* False ends the list. */
@@ -27,8 +28,10 @@ typedef bool store_listed_lock_fn(void *ctx, const struct store_listed_lock *loc
 
 /*
  * File by file: the holders, then the waiters of each kind in order. -EOPNOTSUPP below
- * LEVEL_LOCK_QUEUES, where the store does not know them all.
+ * LEVEL_LOCK_QUEUES, where the store does not know them all. The caller's `lost` locks follow,
+ * with their paths.
  */
-int store_list_locks(struct store *store, store_listed_lock_fn *each, void *ctx);
+int store_list_locks(struct store *store, const struct store_listed_lock *lost, size_t lost_count,
+                     store_listed_lock_fn *each, void *ctx);
 
 #endif

@@ -13,6 +13,7 @@
 #include "fuse/lock/lock_owner.h"
 #include "fuse/lock/lock_record.h"
 #include "fuse/lock/lost_descriptors.h"
+#include "fuse/lock/refused.h"
 #include "fuse/lock/survivors.h"
 #include "fuse/request/request.h"
 
@@ -44,6 +45,7 @@ void fence_close(struct mount *m)
     struct fence *fence = &m->locks.fence;
     lock_record_close(fence->record);
     survivors_free(fence->survivors);
+    refused_free_all(m);
     while (list_pop_front(&m->files.lost))
         continue;
     fence_init(fence);
@@ -161,15 +163,18 @@ struct examination {
     uint64_t loss; /* the last one that it knows of */
     struct lost_descriptors *lost;
     enum lost_verdict verdict;
+    struct lost_holder holder;
 };
 
 static void examine(struct inquiry *inquiry)
 {
     struct examination *e = (struct examination *)inquiry;
     const struct fence_origin *origin = &e->check.origin;
-    if (!e->with_mappings)
+    if (e->with_mappings)
+        e->holder = lost_descriptors_in(e->lost, origin->caller, !origin->locks);
+    else
         e->verdict = lost_descriptors_at_loss(e->lost, origin->caller, !origin->locks);
-    else if (lost_descriptors_in(e->lost, origin->caller, !origin->locks))
+    if (e->holder.process)
         e->verdict = LOST_YES;
 }
 
@@ -197,6 +202,8 @@ static void start_examination(const struct check *check, bool with_mappings,
 static void on_examined(struct inquiry *inquiry, bool known)
 {
     const struct examination *e = (struct examination *)inquiry;
+    if (known && e->holder.process)
+        refused_note(e->check.mount, e->holder);
     if (!known && e->with_mappings)
         start_examination(&e->check, false, on_examined);
     else if (e->loss != e->check.mount->locks.fence.loss)
@@ -242,12 +249,23 @@ bool fence_refuses_pages(const struct inode *inode)
     return false;
 }
 
+/* The opener may have left the descriptor to the caller, or share it with short-lived children. */
+static void note_refused_handle(const struct handle *handle, pid_t caller)
+{
+    const pid_t opener = process_id(handle_opener(handle)), process = process_id(caller);
+    if (opener || handle->opener == 0)
+        refused_note(handle->mount, (struct lost_holder){opener, handle->nodeid});
+    if (process && process != opener)
+        refused_note(handle->mount, (struct lost_holder){process, handle->nodeid});
+}
+
 void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),
                  void *ctx)
 {
     const struct handle *handle = origin.handle;
     const struct check check = {.mount = m, .origin = origin, .done = done, .ctx = ctx};
     if (handle && handle->lost) {
+        note_refused_handle(handle, origin.caller);
         done(ctx, -EIO);
     } else if (origin.caller ? m->locks.fence.expects_loss : handle && m->locks.fence.surveys) {
         await_surveys(&check);

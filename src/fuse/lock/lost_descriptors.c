@@ -120,8 +120,9 @@ static bool has_lost_handle(const void *ctx, struct file_id id)
     return false;
 }
 
-/* Whether the process has opened a lost handle; or with !is_lost, a sound one of such a file. */
-static bool has_opened_any(const struct lost_descriptors *lost, pid_t thread, bool is_lost)
+/* A lost handle that the process has opened; or with !is_lost, a sound one of such a file. */
+static const struct open_file *find_opened(const struct lost_descriptors *lost, pid_t thread,
+                                           bool is_lost)
 {
     pid_t process = process_id(thread), last = 0;
     for (size_t i = 0; process && i < lost->count; i++) {
@@ -130,9 +131,9 @@ static bool has_opened_any(const struct lost_descriptors *lost, pid_t thread, bo
             continue;
         last = file->opener;
         if (process_id(last) == process)
-            return true;
+            return file;
     }
-    return false;
+    return NULL;
 }
 
 /* ---- A process's descriptors that look like lost ones ---- */
@@ -353,7 +354,7 @@ static bool make_key(const struct lost_descriptors *lost, pid_t thread, struct f
  */
 static bool still_holds(const struct lost_descriptors *lost, pid_t thread, const struct search *s)
 {
-    bool holds = count_evidence(s) == 0 || !has_opened_any(lost, thread, false);
+    bool holds = count_evidence(s) == 0 || !find_opened(lost, thread, false);
     for (size_t i = 0; holds && i < count_evidence(s); i++) {
         const struct evidence e = evidence_at(s, i);
         if (e.number == EVIDENCE_MAPPING)
@@ -375,8 +376,7 @@ static struct search search_once(const struct lost_descriptors *lost, pid_t thre
         return s;
     array_free(&s.evidence);
     s = search_process(lost, thread, true);
-    bool may_mix_up =
-        count_evidence(&s) > 0 && (s.has_sound || has_opened_any(lost, thread, false));
+    bool may_mix_up = count_evidence(&s) > 0 && (s.has_sound || find_opened(lost, thread, false));
     if (has_key && !s.hidden && !s.executes && !may_mix_up)
         findings_put(&key, &s.evidence);
     return s;
@@ -388,6 +388,7 @@ static struct search search_once(const struct lost_descriptors *lost, pid_t thre
 struct lineage {
     const struct lost_descriptors *lost;
     bool with_mappings;
+    struct lost_holder found;
     int count;
     pid_t processes[256];
 };
@@ -406,15 +407,22 @@ static bool is_locked_again(const struct lineage *below, uint64_t ino)
     return false;
 }
 
-static enum lost_verdict examine(const struct lineage *below, pid_t thread)
+static enum lost_verdict examine(struct lineage *below, pid_t thread)
 {
     const struct lost_descriptors *lost = below->lost;
     struct search s =
         below->with_mappings ? search_once(lost, thread) : search_process(lost, thread, false);
-    bool found = (s.hidden || !below->with_mappings) && has_opened_any(lost, thread, true);
+    const struct open_file *opened =
+        s.hidden || !below->with_mappings ? find_opened(lost, thread, true) : NULL;
+    uint64_t found = opened ? opened->nodeid : 0;
     for (size_t i = 0; !found && i < count_evidence(&s); i++)
-        found = !is_locked_again(below, evidence_at(&s, i).ino);
+        if (!is_locked_again(below, evidence_at(&s, i).ino))
+            found = evidence_at(&s, i).ino;
     array_free(&s.evidence);
+    if (found) {
+        const pid_t process = process_id(thread);
+        below->found = (struct lost_holder){process ? process : thread, found};
+    }
     return found ? LOST_YES : s.hidden ? LOST_UNKNOWN : LOST_NO;
 }
 
@@ -432,17 +440,23 @@ static enum lost_verdict examine_lineage(struct lineage *below, pid_t thread, bo
     return verdict;
 }
 
-bool lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread, bool ancestors)
+struct lost_holder lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread,
+                                       bool ancestors)
 {
     struct lineage below = {.lost = lost, .with_mappings = true};
-    return examine_lineage(&below, thread, ancestors) == LOST_YES;
+    bool goes_on = examine_lineage(&below, thread, ancestors) == LOST_YES && ancestors;
+    for (int i = 0; goes_on && i < PROCESS_MAX_GENERATIONS; i++) {
+        const pid_t parent = process_parent(below.found.process);
+        goes_on = parent && examine(&below, parent) == LOST_YES;
+    }
+    return below.found;
 }
 
 bool lost_descriptors_rule_out(const struct lost_descriptors *lost, pid_t thread,
                                bool with_mappings)
 {
     return thread && lost_descriptors_at_loss(lost, thread, true) == LOST_NO &&
-           !(with_mappings && lost_descriptors_in(lost, thread, true));
+           !(with_mappings && lost_descriptors_in(lost, thread, true).process);
 }
 
 enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread,

@@ -23,6 +23,7 @@
 #define RAFTFS_FUSE_LOCK_LOST_DESCRIPTORS_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 struct lost_descriptors;
@@ -33,12 +34,19 @@ struct lost_descriptors *lost_descriptors_collect(struct mount *m);
 struct lost_descriptors *lost_descriptors_collect_doubted(struct mount *m); /* as if lost too */
 void lost_descriptors_free(struct lost_descriptors *lost);
 
+struct lost_holder {
+    pid_t process; /* 0: none */
+    uint64_t ino;  /* of one of its lost descriptors */
+};
+
 /*
  * Whether the thread's process has one, here or on an earlier mount (survivors.h); or with
  * `ancestors` one of those, unless a process below it holds a lock on the same file now. Where
- * /proc is closed, only an opener is known to.
+ * /proc is closed, only an opener is known to. Of several such ancestors in a row, gives the
+ * highest.
  */
-bool lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread, bool ancestors);
+struct lost_holder lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread,
+                                       bool ancestors);
 
 enum lost_verdict { LOST_NO, LOST_YES, LOST_UNKNOWN };
 

@@ -11,6 +11,7 @@ struct lock_room {
     struct held_locks held;
     struct fence fence;
     struct retained retained;
+    struct map refused; /* refused.h */
 };
 
 static inline void lock_room_init(struct lock_room *room)
@@ -23,6 +24,7 @@ static inline void lock_room_init(struct lock_room *room)
     map_init(&room->held.interrupted);
     fence_init(&room->fence);
     retained_init(&room->retained);
+    map_init(&room->refused);
 }
 
 #endif

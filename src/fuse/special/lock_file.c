@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/escape.h"
+#include "fuse/lock/refused.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 #include "store/lock_list.h"
@@ -42,6 +43,11 @@ static bool draft_lock(void *ctx, const struct store_listed_lock *l)
              l->ino, l->waiting ? "waiting" : held, l->whole ? "flock" : "fcntl",
              l->lock.exclusive ? "exclusive" : "shared", l->lock.first, end, l->lock.pid,
              l->of_client ? "client" : "node", l->client);
+    if (l->lost)
+        snprintf(words, sizeof(words),
+                 " inode=%" PRIu64 " state=lost kind=- mode=- start=0 end=EOF pid=%" PRIu32
+                 " node=",
+                 l->ino, l->lock.pid);
     size_t path_bytes = escape_length(path, strlen(path));
     const struct draft_line line = {l->writer, !l->of_client, 1 + path_bytes + strlen(words)};
     array_append(draft, &line, sizeof(line));
@@ -56,7 +62,8 @@ static int list_query(const struct request *r, struct query_result *result)
     struct array draft = {0};
     if (!r->query.may_wait)
         return -EAGAIN;
-    int status = store_list_locks(r->store, draft_lock, &draft);
+    int status = store_list_locks(r->store, r->kept, r->bytes / sizeof(struct store_listed_lock),
+                                  draft_lock, &draft);
     if (status == 0 && draft.bytes > MOST_BYTES)
         status = -EFBIG;
     if (status == 0)
@@ -94,6 +101,18 @@ static void on_listed(struct request *r)
 
 static void list(struct request *r)
 {
+    const struct backend *backend = r->mount->backend;
+    struct array lost = {0};
+    map_for_each (link, &r->mount->locks.refused) {
+        const struct lost_holder holder = map_entry(link, struct refused, link)->holder;
+        const struct store_listed_lock lock = {.lock.pid = (uint32_t)holder.process,
+                                               .ino = holder.ino,
+                                               .writer = backend->own_writer(backend->ctx),
+                                               .lost = true};
+        array_append(&lost, &lock, sizeof(lock));
+    }
+    r->kept = lost.data;
+    r->bytes = lost.bytes;
     request_ask(r, list_query, on_listed);
 }
 

@@ -349,6 +349,13 @@ static bool other_file(const struct health_facts *f, struct text *t)
     return f->disk_trouble;
 }
 
+static bool process_fenced(const struct health_facts *f, struct text *t)
+{
+    if (f->fenced)
+        text_add(t, "%s", f->fenced);
+    return f->fenced;
+}
+
 static bool feature_off(const struct health_facts *f, struct text *t)
 {
     if (f->degraded)
@@ -404,6 +411,9 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     bad_snapshot,
     history_failed,
     other_file,
+
+    /* The requests of one program fail. */
+    process_fenced,
 
     /* Requests succeed, but with wrong times, slowly, or without protection. */
     health_wrong_clock,

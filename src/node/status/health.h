@@ -68,6 +68,7 @@ struct health_facts {
     struct stall_facts stalls;
     const char *overloading_client;   /* load/admission.h; or NULL */
     const uint32_t *overloading_user; /* likewise */
+    const char *fenced;               /* mount_describe_fenced(); or NULL */
     const char *degraded;             /* the line of host/degraded.h; or NULL */
     const char *conf_file, *key_file; /* the lines of host/misconfig.h; or NULL */
 };

@@ -57,6 +57,8 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
     char client[STORE_CREDENTIAL_NAME_BYTES + 1];
     char disk[HEALTH_BYTES];
     struct text disk_text = {.out = disk, .bytes = sizeof(disk)};
+    char fenced[HEALTH_BYTES];
+    struct text fenced_text = {.out = fenced, .bytes = sizeof(fenced)};
     uint32_t uid;
     struct evidence evidence = node_evidence(n);
     struct replicas replicas = node_replicas(n, raft);
@@ -119,6 +121,7 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .outvoted = evidence.outvoted,
             .scrub = scrubber_state(n->integrity->scrubber),
             .no_leader_ms = no_leader_ms(n, now_us),
+            .fenced = mount_describe_fenced(mount, &fenced_text) ? fenced : NULL,
             .degraded = degraded_describe(degraded) ? degraded : NULL,
             .conf_file = misconfig_get(MISCONFIG_CONF_FILE, conf_file) ? conf_file : NULL,
             .key_file = misconfig_get(MISCONFIG_KEY_FILE, key_file) ? key_file : NULL,
