@@ -68,11 +68,13 @@ static void disown_if_replaced(struct client *c)
 /*
  * A cluster that is new or has gone back gives out the same inode numbers again. Members of 0.3.0
  * do not say that a replica has diverged, nor can others if it is corrupt.
+ * Another volume counts too: open files would seem removed, and their writes stay on this machine.
  */
 static bool copy_renumbers(const struct client *c, uint64_t index)
 {
     const struct inflow *in = &c->inflow;
     return in->diverged || in->cluster != c->notes.welcome.cluster ||
+           (c->notes.volume && c->notes.volume != c->notes.welcome.volume) ||
            index < store_applied_index(c->store);
 }
 

@@ -207,6 +207,21 @@ def test_a_clients_mount_goes_on_with_another_key_only_of_its_volume(fleet, prog
 
 
 @pytest.mark.long
+def test_another_volumes_key_makes_a_running_clients_files_stale(fleet, program):
+    fleet.start(1)
+    member = fleet.nodes[0]
+    client = fleet.client(fleet.volume("v", "rw"))
+    p = program(client.mount, OPEN_LOG)
+    put_keys(client, fleet.volume("w", "rw"))
+    member.write("w/name", "w")
+    client.process.send_signal(signal.SIGHUP)
+    client.wait_value("name", "w")
+    assert (p("write(log, b'b')"), member.read("v/dir/log")) == ("ESTALE", "a")
+    eventually("a change", lambda: p(f"mkdir({client.path('new')!r})") in (None, "EEXIST"))
+    assert os.path.isdir(member.path("w/new"))
+
+
+@pytest.mark.long
 def test_a_clients_mount_is_given_up_if_no_member_accepts_its_new_key(fleet, program):
     fleet.start(1)
     key, other = fleet.volume("v"), fleet.volume("w")
