@@ -24,6 +24,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "fuse/cache/changes.h"
+#include "fuse/cache/names.h"
 #include "fuse/connection.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
@@ -47,6 +48,8 @@ void mount_changes_pending(struct mount *m, const struct store_change *items, ui
 {
     if (count)
         m->recording.changed_index = items[count - 1].index;
+    for (uint32_t i = 0; m->ledger && i < count; i++)
+        notify_record_index(m, items[i].ino, items[count - 1].index, true);
     inode_note_changes(m, items, count);
     sizes_note_changes(m, items, count);
     revocation_note_changes(m, items, count);

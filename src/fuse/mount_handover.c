@@ -61,7 +61,9 @@ void mount_save(struct mount *m, struct handover *h)
                                           .revocations_made = revocations->made,
                                           .revocations_invalidated = revocations->invalidated,
                                           .revocations_invalidated_us = revocations->invalidated_us,
-                                          .invalidate_everything = m->cache.notifier.everything,
+                                          .invalidate_everything =
+                                              m->cache.notifier.everything ||
+                                              m->cache.notifier.has_unchecked_names,
                                           .caches_names = m->cache.notifier.caches_names,
                                           .epoch_base = m->epoch.base,
                                           .epoch_highest = m->epoch.highest,
@@ -91,7 +93,7 @@ static void restore_counters(struct mount *m, const struct handover_mount *recor
     m->counters.state = record->state_counter + 1; /* .status has changed */
     m->counters.txn_nodeid = record->txn_nodeid;
     m->inherited.last_handle = record->last_inherited_handle;
-    m->recording.inherited_index = record->inherited_index;
+    m->recording.inherited_index = m->cache.notifier.inherited_index = record->inherited_index;
     m->epoch.base = record->epoch_base;
     m->epoch.highest = record->epoch_highest;
     m->locks.held.lease = record->lock_lease;

@@ -48,6 +48,10 @@ static void invalidate_names(struct notifier *n, const struct store_change *chan
         notify_enqueue(n, notify_of_name(change->from.dir, change->from.text));
 }
 
+/*
+ * After a crash the store repeats changes that the kernel has seen. Invalidating their names would
+ * detach newer directories from their users, so all names are checked once it has caught up.
+ */
 void notify_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     struct notifier *n = &m->cache.notifier;
@@ -57,10 +61,12 @@ void notify_changes(struct mount *m, const struct store_change *items, uint32_t 
             root = true;
         else if (store_change_is_of_inode(change))
             invalidate_inode(m, change);
-        else if (n->caches_names)
+        else if (n->caches_names && change->index > n->inherited_index)
             invalidate_names(n, change);
     }
     pthread_mutex_lock(&n->lock);
+    if (n->has_unchecked_names && store_applied_index(m->store) >= n->inherited_index)
+        n->everything = true;
     n->revocations.queued = n->revocations.made;
     notify_wake(n);
     pthread_mutex_unlock(&n->lock);

@@ -48,13 +48,22 @@ uint32_t kernel_cache_type(const struct kernel_cache *cache, uint64_t nodeid)
 
 static void record_inode(struct kernel_cache *cache, struct known_inode *inode)
 {
-    if (cache->ledger && !inode->entry)
-        inode->entry = ledger_add(cache->ledger, LEDGER_INODES);
+    if (cache->ledger && !inode->entry && (inode->entry = ledger_add(cache->ledger, LEDGER_INODES)))
+        inode->entry->changed_index = 0;
     if (!cache->ledger || !inode->entry)
         return;
     inode->entry->lookups = inode->lookups;
     inode->entry->is_dir = inode->is_dir;
     ledger_publish(&inode->entry->nodeid, inode->link.key);
+}
+
+void kernel_cache_record_index(struct kernel_cache *cache, uint64_t ino, uint64_t index,
+                               bool replaces)
+{
+    const struct known_inode *inode = cache->ledger ? find(cache, ino) : NULL;
+    struct ledger_inode *entry = inode ? inode->entry : NULL;
+    if (entry && (entry->changed_index == 0 || (replaces && index > entry->changed_index)))
+        entry->changed_index = index;
 }
 
 static enum ledger_table table_of(const struct known_name *name)

@@ -72,6 +72,10 @@ bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name 
 bool kernel_cache_is_sure_of(const struct kernel_cache *cache, struct kernel_name name,
                              uint64_t nodeid);
 
+/* No reply has shown a later change of the file. Unless it `replaces`, an earlier index stays. */
+void kernel_cache_record_index(struct kernel_cache *cache, uint64_t ino, uint64_t index,
+                               bool replaces);
+
 /* The least recently used inode, which becomes the most recent. There must be one. */
 uint64_t kernel_cache_rotate(struct kernel_cache *cache);
 

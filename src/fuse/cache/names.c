@@ -67,6 +67,13 @@ void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
     pthread_mutex_unlock(&n->lock);
 }
 
+void notify_record_index(struct mount *m, uint64_t ino, uint64_t index, bool replaces)
+{
+    pthread_mutex_lock(&m->cache.notifier.lock);
+    kernel_cache_record_index(&m->cache.notifier.cache, ino, index, replaces);
+    pthread_mutex_unlock(&m->cache.notifier.lock);
+}
+
 void notify_unlinked(struct mount *m, struct kernel_name name)
 {
     struct notifier *n = &m->cache.notifier;
@@ -182,6 +189,7 @@ void notify_forget_all_but(struct mount *m, const struct map *carried, struct ar
 {
     struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
+    n->inherited_index = 0;
     size_t before = n->cache.inodes.count;
     kernel_cache_forget_all_but(&n->cache, carried, invalidate_stale,
                                 &(struct forgetting){m, carried, stale});

@@ -45,6 +45,9 @@ bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t no
                  bool unless_doomed);
 void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups);
 
+/* kernel_cache_record_index(). Any thread. */
+void notify_record_index(struct mount *m, uint64_t ino, uint64_t index, bool replaces);
+
 /* An answer makes the kernel drop or move a name. */
 void notify_unlinked(struct mount *m, struct kernel_name name);
 void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name to, bool exchange);

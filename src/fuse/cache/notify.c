@@ -342,8 +342,11 @@ static void work_off(struct mount *m)
     struct notifier *n = &m->cache.notifier;
     bool everything = n->everything;
     uint32_t queued = n->count;
-    if (everything && n->caches_names)
+    const bool is_behind = everything && store_applied_index(m->store) < n->inherited_index;
+    if (everything && n->caches_names) {
         kernel_cache_list(&n->cache, append_known, n);
+        n->has_unchecked_names = is_behind;
+    }
     struct invalidation *items = n->queue;
     uint32_t count = n->count;
     uint64_t revoked = n->revocations.queued;
@@ -358,7 +361,7 @@ static void work_off(struct mount *m)
     if (everything)
         notify_open(m);
     /* Last, since the check may wait for the disk. */
-    for (uint32_t i = queued; i < count && !n->closing; i++)
+    for (uint32_t i = queued; i < count && !n->closing && !is_behind; i++)
         if (items[i].name[0] && !is_current_name(m, &items[i]))
             notify(m, &items[i]);
     memory_free(items);

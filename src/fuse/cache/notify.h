@@ -72,10 +72,12 @@ struct notifier {
     struct invalidation *queue;
     uint32_t count;
     uint32_t capacity;
-    bool everything;                /* the tree was replaced, or the queue ran over */
-    bool busy;                      /* with what was queued */
-    struct list awaited;            /* pages, for which a request waits */
-    struct list dropped;            /* names of removed files */
+    bool everything;                   /* the tree was replaced, or the queue ran over */
+    _Atomic(uint64_t) inherited_index; /* the kernel may have names from up to here (changes.c) */
+    bool has_unchecked_names;          /* since the store was behind that */
+    bool busy;                         /* with what was queued */
+    struct list awaited;               /* pages, for which a request waits */
+    struct list dropped;               /* names of removed files */
     uint64_t doomed[NOTIFY_DOOMED]; /* inodes that leave the tree without being kept, by number */
     bool prunes;                    /* prune.h */
     uint64_t prune_due;             /* inodes */

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /* handle_ledger.c - keeps an open file's entry in the ledger current (keeper/ledger.h). */
+#include <sys/param.h>
+
+#include "fuse/cache/names.h"
 #include "fuse/file/handle.h"
 #include "fuse/keeper/ledger.h"
 
@@ -26,6 +29,11 @@ void handle_record(struct handle *handle)
     struct mount *m = handle->mount;
     if (!m->ledger || !(handle->opened || handle->poller))
         return;
+    if (!handle->entry) {
+        const uint64_t shown = MAX(m->recording.changed_index, m->recording.inherited_index);
+        notify_record_index(m, handle->inode->link.key, MAX(shown, handle->admission.version),
+                            false);
+    }
     if (!handle->entry && !(handle->entry = ledger_add(m->ledger, LEDGER_HANDLES)))
         return;
     struct ledger_handle *entry = handle->entry;

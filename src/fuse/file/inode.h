@@ -49,6 +49,8 @@ struct inode {
     int write_error;                     /* of its last WRITE, or 0 (failed_write.h) */
     uint64_t write_end;                  /* of its last WRITE; 0: unknown */
 
+    uint64_t inherited_index; /* at which its replica is current (keeper/inherited.h); 0: unknown */
+
     /* lock/retained.h */
     struct retained_file *retained;
     _Atomic(uint64_t) least_size; /* that a change has left, since that module last asked */

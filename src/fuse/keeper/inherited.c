@@ -17,11 +17,26 @@ static bool is_behind(struct mount *m)
     return m->recording.inherited_index != 0;
 }
 
+static bool reads_content(const struct fuse_in_header *in)
+{
+    return in->opcode == FUSE_READ || in->opcode == FUSE_COPY_FILE_RANGE ||
+           in->opcode == FUSE_LSEEK || in->opcode == FUSE_GETATTR;
+}
+
+/* A failed read of a page raises SIGBUS, so a file that has not changed lately goes on. */
+static bool reads_current_file(struct mount *m, const struct fuse_in_header *in)
+{
+    const struct handle *handle = handle_find(m, inherited_handle_of(in));
+    const uint64_t index = handle ? handle->inode->inherited_index : 0;
+    return index && index <= store_applied_index(m->store) && reads_content(in) &&
+           in->opcode != FUSE_COPY_FILE_RANGE;
+}
+
 /* A stop waits for the notifier, and that may wait for a lock of this request. */
 bool inherited_holds(struct mount *m, const struct fuse_in_header *in)
 {
     return is_behind(m) && epoch_change_concerns_tree(in) && !m->cache.notifier.closing &&
-           clock_mono_us() < m->inherited.wait_until_us;
+           clock_mono_us() < m->inherited.wait_until_us && !reads_current_file(m, in);
 }
 
 uint64_t inherited_handle_of(const struct fuse_in_header *in)
@@ -65,12 +80,6 @@ static bool is_stale(const struct mount *m, uint64_t handle)
     return !found || found->inode->link.key == NODEID_REVOKED;
 }
 
-static bool reads_content(const struct fuse_in_header *in)
-{
-    return in->opcode == FUSE_READ || in->opcode == FUSE_COPY_FILE_RANGE ||
-           in->opcode == FUSE_LSEEK || in->opcode == FUSE_GETATTR;
-}
-
 /* Its process ID may be another's by now. */
 static bool is_of_dead_replayer(const struct mount *m, const struct fuse_in_header *in)
 {
@@ -99,7 +108,7 @@ bool inherited_admit(struct mount *m, const struct fuse_in_header *in)
     if (in->opcode == FUSE_COPY_FILE_RANGE &&
         is_stale(m, ((const struct fuse_copy_file_range_in *)(in + 1))->fh_out))
         return refuse(m, in, -ESTALE);
-    if (is_inherited(m, handle) && reads_content(in) && is_behind(m))
+    if (is_inherited(m, handle) && reads_content(in) && is_behind(m) && !reads_current_file(m, in))
         return refuse(m, in, -ESTALE);
     return true;
 }

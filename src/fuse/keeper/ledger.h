@@ -120,6 +120,7 @@ struct ledger_carried {
 /* cache/kernel_cache.h */
 struct ledger_inode {
     uint64_t nodeid, lookups, is_dir;
+    uint64_t changed_index; /* as the head's, for an open file; 0: unknown */
 };
 
 struct ledger_name {

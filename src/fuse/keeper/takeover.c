@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "fuse/cache/names.h"
 #include "fuse/connection.h"
 #include "fuse/file/handle.h"
 #include "fuse/keeper/ledger.h"
@@ -363,6 +364,13 @@ void takeover_restore(struct takeover *t, struct mount *m)
             history_hold(m->history, nodeid_snapshot(link->key));
     list_for_each_entry (struct handle, handle, &m->files.handles, of_mount)
         restore_inode(handle);
+    ledger_for_each (const struct ledger_inode, was, t->ledger, LEDGER_INODES) {
+        struct inode *inode = inode_find(m, was->nodeid);
+        if (!inode)
+            continue;
+        inode->inherited_index = was->changed_index;
+        notify_record_index(m, was->nodeid, was->changed_index, true);
+    }
     ledger_for_each (const struct ledger_handle, was, t->ledger, LEDGER_HANDLES) {
         restore_view(handle_find(m, was->id), &was->view);
         if (was->state & LEDGER_WRITE_FAILED)

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from cluster import run
+from cluster import PATIENCE_S, run
 from commands import CTL, ctl_json
 from inotify import children
 from lingering import crash, take_over
@@ -55,3 +55,43 @@ def test_a_service_that_has_outlived_its_mount_is_named(lone, program):
     eventually("its name", lambda: p(f"mkdir({lone.path('dir')!r})") and named(lone) == {p.process.pid})
     p("close(fd)")
     eventually("its recovery", lambda: not named(lone))
+
+
+# ---- A store that is behind -------------------------------------------------------------------
+
+
+def crash_right_after(node, p, statements):
+    """The store commits late, so the next daemon most likely lacks that change."""
+    p.do(f"{statements}; kill({node.process.pid}, 9)")
+    node.kill()
+
+
+def test_an_unchanged_mapping_outlives_crashes_without_a_quorum(start_pair, program):
+    node, other = start_pair("timeout=2")
+    other.write("code", "code")
+    other.write("key", "old")
+    p = program(node.mount)
+    eventually("the opens", lambda: p("code, key = open('code', O_RDONLY), open('key', O_RDWR)") is None)
+    p.do("pages = mmap.mmap(code, 0, mmap.MAP_PRIVATE)")
+    restart(node)  # which commits the store
+    eventually("a write", lambda: p("pwrite(key, b'old', 0)") == 3)
+    crash_right_after(node, p, "pwrite(key, b'new', 0)")
+    other.pause()
+    for next_daemon in take_over, crash:
+        next_daemon(node)
+        assert p("pread(code, 9, 0), pages[:]") == (b"code", b"code")
+    assert p("pread(key, 9, 0)") in ("ESTALE", b"new")
+    assert p("pages[:]") == b"code"
+    other.resume()
+
+
+def test_a_new_working_directory_keeps_its_path(start_pair, program):
+    node, other = start_pair(f"consistency=local,timeout={PATIENCE_S}")
+    for name, made in ("new", "mkdir('new')"), ("again", "mkdir('again'); rmdir('again'); mkdir('again')"):
+        p = program(node.mount)
+        crash_right_after(node, p, f"mkdir('gone'); stat('gone'); {made}; chdir('{name}')")
+        take_over(node)
+        os.rmdir(other.path("gone"))
+        eventually("the invalidations", lambda: p("path.exists('../gone')") is False)
+        p.do(f"{lock('lock')}; close(fd)")  # which waits for the rest of them
+        assert p("getcwd()") == node.path(name)
