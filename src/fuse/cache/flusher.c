@@ -3,14 +3,15 @@
 
 #include <inttypes.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "fuse/keeper/ledger.h"
 #include "fuse/request/request.h"
 
 enum {
@@ -33,6 +34,7 @@ int flusher_main(const char *mountpoint, const char *device)
 {
     struct stat root;
     char found[DEVICE_BYTES] = "";
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
     int fd = open(mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return 1;
@@ -43,22 +45,15 @@ int flusher_main(const char *mountpoint, const char *device)
     return synced ? 0 : 1;
 }
 
-/* It must not have /dev/fuse open, or the mount of a killed daemon would wait for it. */
 static bool spawn_child(struct mount *m)
 {
     char name[] = FLUSHER_NAME, device[DEVICE_BYTES];
-    char *argv[] = {name, m->mountpoint, device, NULL}, *environment[] = {NULL};
-    posix_spawn_file_actions_t actions;
+    char *argv[] = {name, m->mountpoint, device, NULL};
     format_device(device, m->device);
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDWR, 0);
-    posix_spawn_file_actions_adddup2(&actions, STDIN_FILENO, STDOUT_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, STDIN_FILENO, STDERR_FILENO);
-    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    int error =
-        posix_spawn(&m->cache.flusher.child, "/proc/self/exe", &actions, NULL, argv, environment);
-    posix_spawn_file_actions_destroy(&actions);
-    return error == 0;
+    int status = recording_spawn(m, argv, -1, &m->cache.flusher.child);
+    if (status == 0 && m->ledger)
+        m->ledger->head->flusher = (uint64_t)m->cache.flusher.child;
+    return status == 0;
 }
 
 /* ---- States ---- */

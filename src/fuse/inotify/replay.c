@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -30,18 +29,10 @@ static int spawn_replayer(struct mount *m, int socket, pid_t *child)
 {
     char name[] = REPLAYER_NAME, read_only[] = "ro";
     char *argv[] = {name, m->mountpoint, m->relay.read_only ? read_only : NULL, NULL};
-    char *environment[] = {NULL};
-    posix_spawn_file_actions_t actions;
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, socket, STDIN_FILENO);
-    posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-    posix_spawn_file_actions_adddup2(&actions, STDOUT_FILENO, STDERR_FILENO);
-    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    int status = posix_spawn(child, "/proc/self/exe", &actions, NULL, argv, environment);
-    posix_spawn_file_actions_destroy(&actions);
+    int status = recording_spawn(m, argv, socket, child);
     if (status == 0 && m->ledger)
         m->ledger->head->replayer = (uint64_t)*child;
-    return -status;
+    return status;
 }
 
 /*

@@ -21,6 +21,8 @@ enum {
     TICK_MS = 1000,
     STUCK_TICK_MS = 20,
     STUCK_US = 1000 * 1000,
+    TAKEOVER_US = 3 * 1000 * 1000, /* longer than a successor waits for the link to close */
+    SPARE_READS_US = 3 * 1000 * 1000,
     READS_PER_TICK = 64,
     REQUEST_BYTES = (1 << 20) + 4096, /* the kernel wants room for the largest WRITE */
 };
@@ -33,7 +35,8 @@ struct keeper {
     bool is_stopping;          /* it exits once it has no mount */
     struct keeper_parcel held; /* its socket, and its mount if it has one */
     uint64_t died_us;          /* when the daemon did; 0: it lives */
-    bool is_stuck;             /* and that was logged */
+    uint64_t shown_us; /* when a successor may last have begun to take the mount over; or 0 */
+    bool is_stuck;     /* and that was logged */
 };
 
 static bool has_mount(const struct keeper *k)
@@ -47,7 +50,7 @@ static void close_mount(struct keeper *k, const char *why)
         report_warn("closing the mount of %s: %s. Its open files and bind mounts get ENOTCONN",
                     k->dir, why);
     keeper_close_fds(&k->held, KEEPER_FUSE);
-    k->died_us = 0;
+    k->died_us = k->shown_us = 0;
     k->is_stuck = false;
 }
 
@@ -61,7 +64,7 @@ static void take_mount(struct keeper *k, struct keeper_parcel *parcel)
     k->held.message.device = parcel->message.device;
     k->held.message.linger_ms = parcel->message.linger_ms;
     if (parcel->message.lingered_ms)
-        k->died_us = clock_mono_us() - parcel->message.lingered_ms * 1000;
+        k->died_us = k->shown_us = clock_mono_us() - parcel->message.lingered_ms * 1000;
     if (has_mount(k))
         (void)send(k->held.fds[KEEPER_LINK], &k->kind, 1, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
@@ -90,14 +93,22 @@ static bool may_hold_lock(const struct ledger_request *r)
     }
 }
 
+static bool is_in_the_way(const struct ledger_head *head, const struct ledger_request *r,
+                          bool spares_reads)
+{
+    if (r->in.pid && (r->in.pid == head->replayer || r->in.pid == head->flusher))
+        return r->in.opcode != FUSE_RELEASE;
+    return may_hold_lock(r) && !(spares_reads && ledger_is_repeatable(r));
+}
+
 /* True: it was failed. The others stay in the ledger, for the next daemon. */
 static bool fail_request(int fuse_fd, struct ledger *ledger, struct ledger_request *r,
-                         bool may_be_served)
+                         bool may_be_served, bool spares_reads)
 {
     const struct fuse_out_header out = {
         .len = sizeof(out), .error = ledger_failure(r), .unique = r->in.unique};
     const bool stays = may_be_served && ledger_removes_name(r);
-    if (!ledger_needs_reply(r) || !may_hold_lock(r))
+    if (!ledger_needs_reply(r) || !is_in_the_way(ledger->head, r, spares_reads))
         return false;
     ledger_note_failure(ledger, r);
     if (stays) /* the next daemon must invalidate that name */
@@ -109,22 +120,29 @@ static bool fail_request(int fuse_fd, struct ledger *ledger, struct ledger_reque
 }
 
 /* Those that the daemon has read go first, and often suffice. */
-static void fail_requests(int fuse_fd, struct ledger *ledger)
+static void fail_requests(int fuse_fd, struct ledger *ledger, bool spares_reads)
 {
     static char request[REQUEST_BYTES];
     struct ledger_request *entry;
     bool has_failed = false;
     ledger_for_each (struct ledger_request, r, ledger, LEDGER_REQUESTS)
-        has_failed = fail_request(fuse_fd, ledger, r, true) || has_failed;
+        has_failed = fail_request(fuse_fd, ledger, r, true, spares_reads) || has_failed;
     for (int i = 0; i < READS_PER_TICK && !has_failed; i++) {
         if (ledger_read(ledger, fuse_fd, request, sizeof(request), &entry) <= 0)
             return;
         if (entry)
-            fail_request(fuse_fd, ledger, entry, false);
+            fail_request(fuse_fd, ledger, entry, false, spares_reads);
     }
 }
 
 /* ---- Lingering ---- */
+
+/* A successor waits only for the daemon. Then it has the ledger, and frees the children itself. */
+static bool must_free_children(const struct keeper *k)
+{
+    return (k->shown_us == 0 || k->shown_us + TAKEOVER_US < k->died_us) &&
+           ledger_has_children(k->held.fds[KEEPER_LEDGER]);
+}
 
 /* Returns within how many ms to call again. */
 static int linger(struct keeper *k, struct ledger **ledger)
@@ -132,16 +150,19 @@ static int linger(struct keeper *k, struct ledger **ledger)
     const uint64_t lingered_us = clock_mono_us() - k->died_us;
     const uint64_t limit_us =
         k->is_stopping || k->is_interim ? 0 : k->held.message.linger_ms * 1000;
-    if (!keeper_is_closed(k->held.fds[KEEPER_LINK], 0)) {
+    const bool has_exited = keeper_is_closed(k->held.fds[KEEPER_LINK], 0);
+    if (!has_exited || (lingered_us < limit_us && must_free_children(k))) {
         if (lingered_us < STUCK_US)
             return STUCK_TICK_MS;
         if (!k->is_stuck) {
-            report_warn("the dead daemon of %s cannot exit: failing requests until it has", k->dir);
+            report_warn("%sthe dead daemon of %s cannot exit: failing requests until it has",
+                        has_exited ? "a child of " : "", k->dir);
             *ledger = ledger_open(k->held.fds[KEEPER_LEDGER]);
         }
         k->is_stuck = true;
         if (*ledger) { /* closing the mount would end nothing, since that daemon has it too */
-            fail_requests(k->held.fds[KEEPER_FUSE], *ledger);
+            fail_requests(k->held.fds[KEEPER_FUSE], *ledger,
+                          has_exited && lingered_us < SPARE_READS_US);
             return STUCK_TICK_MS;
         }
     }
@@ -206,6 +227,7 @@ static void answer(struct keeper *k, int caller, struct keeper_parcel *request)
         close_mount(k, NULL);
     if (verb == KEEPER_DROP && !k->is_standalone)
         close_socket(k); /* before the caller may want another keeper */
+    k->shown_us = clock_mono_us();
     struct keeper_parcel reply = k->held;
     reply.message.lingered_ms = k->died_us ? (clock_mono_us() - k->died_us) / 1000 + 1 : 0;
     if (verb != KEEPER_YIELD)

@@ -8,7 +8,8 @@
  *
  * A killed daemon can be *stuck* until some request is answered (guard.h), and keeps its ports and
  * its directory meanwhile. So after a second the keeper fails the requests that may hold a lock of
- * the kernel, until that daemon has exited.
+ * the kernel, until that daemon has exited. Its children can be stuck too, and a container restarts
+ * only once it is empty. For those, the keeper at first spares the requests that can be repeated.
  *
  * A daemon starts its *own* keeper unless one runs for its directory (tether.h). That one exits
  * with the mount. A *standalone* keeper runs until it is stopped, and needs no privilege. It takes

@@ -2,6 +2,8 @@
 #include "fuse/keeper/ledger.h"
 
 #include <fcntl.h>
+#include <stdio.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -98,6 +100,27 @@ void ledger_close(struct ledger *l)
         array_free(&l->free_entries[table]);
     pthread_mutex_destroy(&l->lock);
     memory_free(l);
+}
+
+/* The kernel releases flock(2)'s lock only after an exiting process has flushed all its files. */
+int ledger_open_for_child(const struct ledger *l)
+{
+    char path[32];
+    if (!l)
+        return -1;
+    snprintf(path, sizeof(path), "/proc/self/fd/%d", l->fd);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd >= 0)
+        flock(fd, LOCK_SH | LOCK_NB);
+    return fd;
+}
+
+bool ledger_has_children(int ledger_fd)
+{
+    if (flock(ledger_fd, LOCK_EX | LOCK_NB) < 0)
+        return errno == EWOULDBLOCK;
+    flock(ledger_fd, LOCK_UN);
+    return false;
 }
 
 /* ---- Entries ---- */

@@ -71,6 +71,7 @@ struct ledger_head {
     uint64_t key; /* struct backend_numbering */
 
     uint64_t deposit_seal, deposit_bytes, deposit_version; /* deposit.h; seal 0: there is none */
+    uint64_t flusher;                                      /* its process ID */
 };
 
 /* file/pins.h, without the value. Version 0: there is none. */
@@ -147,6 +148,13 @@ struct ledger *ledger_open(int fd);
 
 /* Leaves the content as it is. NULL is allowed. */
 void ledger_close(struct ledger *ledger);
+
+/*
+ * A descriptor for a child of the daemon to inherit, or -1; the daemon closes its own copy. While
+ * it is open, ledger_has_children() is true in any PID namespace. `ledger` may be NULL.
+ */
+int ledger_open_for_child(const struct ledger *ledger);
+bool ledger_has_children(int ledger_fd);
 
 /* An entry to be filled and published. NULL: the table is full, and the ledger is of no use. */
 void *ledger_add(struct ledger *ledger, enum ledger_table table);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/keeper/recording.h"
 
+#include <fcntl.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -105,6 +107,24 @@ void recording_note_snapshot(struct mount *m, unsigned tree, unsigned more_looku
     entry->id = number.id;
     entry->made_ns = number.made_ns;
     ledger_publish(&entry->lookups, (uint64_t)number.lookups + more_lookups);
+}
+
+/* It must not have /dev/fuse open, or the mount of a killed daemon would wait for it. */
+int recording_spawn(struct mount *m, char *const argv[], int input, pid_t *child)
+{
+    char *environment[] = {NULL};
+    const int mark = ledger_open_for_child(m->ledger);
+    posix_spawn_file_actions_t actions;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_RDWR, 0);
+    posix_spawn_file_actions_adddup2(&actions, input < 0 ? STDERR_FILENO : input, STDIN_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, mark < 0 ? STDERR_FILENO : mark, STDOUT_FILENO);
+    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+    int error = posix_spawn(child, "/proc/self/exe", &actions, NULL, argv, environment);
+    posix_spawn_file_actions_destroy(&actions);
+    if (mark >= 0)
+        close(mark);
+    return -error;
 }
 
 /* ---- Requests ---- */

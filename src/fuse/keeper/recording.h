@@ -46,6 +46,13 @@ void recording_note_init(struct mount *m, const struct fuse_in_header *init);
 /* The counters and the numbering, which every reply records too. */
 void recording_note_progress(struct mount *m);
 
+/*
+ * Starts this program as a child that uses the mount, so that a keeper can free it (keeper.h). It
+ * reads `input`, or nothing with -1. Works without a ledger, too. 0 or a negative errno. Any
+ * thread.
+ */
+int recording_spawn(struct mount *m, char *const argv[], int input, pid_t *child);
+
 /* An epoch has begun. */
 void recording_note_epoch(struct mount *m);
 

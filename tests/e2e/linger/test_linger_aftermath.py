@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
 """After a crash: who is named, and what goes on beside a fenced process or a store that is behind."""
 import os
+import signal
 
 import pytest
 
 from cluster import PATIENCE_S, run
 from commands import CTL, ctl_json
-from inotify import children
+from inotify import children, wait_applied
 from lingering import crash, take_over
 from restarts import eventually, proc_text, restart
 
@@ -71,15 +72,15 @@ def test_an_unchanged_mapping_outlives_crashes_without_a_quorum(start_pair, prog
     other.write("code", "code")
     other.write("key", "old")
     p = program(node.mount)
-    eventually("the opens", lambda: p("code, key = open('code', O_RDONLY), open('key', O_RDWR)") is None)
-    p.do("pages = mmap.mmap(code, 0, mmap.MAP_PRIVATE)")
+    eventually("the opens", lambda: p("text, key = open('code', O_RDONLY), open('key', O_RDWR)") is None)
+    p.do("pages = mmap.mmap(text, 0, mmap.MAP_PRIVATE)")
     restart(node)  # which commits the store
     eventually("a write", lambda: p("pwrite(key, b'old', 0)") == 3)
     crash_right_after(node, p, "pwrite(key, b'new', 0)")
     other.pause()
     for next_daemon in take_over, crash:
         next_daemon(node)
-        assert p("pread(code, 9, 0), pages[:]") == (b"code", b"code")
+        assert p("pread(text, 9, 0), pages[:]") == (b"code", b"code")
     assert p("pread(key, 9, 0)") in ("ESTALE", b"new")
     assert p("pages[:]") == b"code"
     other.resume()
@@ -95,3 +96,36 @@ def test_a_new_working_directory_keeps_its_path(start_pair, program):
         eventually("the invalidations", lambda: p("path.exists('../gone')") is False)
         p.do(f"{lock('lock')}; close(fd)")  # which waits for the rest of them
         assert p("getcwd()") == node.path(name)
+
+
+# ---- The daemon's children --------------------------------------------------------------------
+
+
+def test_a_child_that_cannot_exit_is_freed(start_pair, program):
+    """The replayer waits, unkillably, for a directory's lock, whose holder waits for the daemon."""
+    node, other = start_pair()
+    os.mkdir(other.path("dir"))
+    other.write("key", "value")
+    watcher = program(node.mount, "from inotify import Watcher; w = Watcher('dir')")
+    maker, reader = program(node.path("dir")), program(node.mount)
+    other.write("dir/first", "")
+    watcher.do("w.wait(('create', 'first'))")
+    (replayer,) = children(node.process.pid)
+
+    def is_in(states):
+        return any(f"State:\t{state}" in proc_text(f"/proc/{replayer}/status") for state in states)
+
+    eventually("its rest", lambda: "unix" in (at := proc_text(f"/proc/{replayer}/wchan")) or "skb" in at)
+    os.kill(replayer, signal.SIGSTOP)
+    os.mkdir(other.path("dir/second"))
+    wait_applied(node, other)
+    other.pause()
+    maker.put_in_flight(node, "mkdir('mine')")
+    os.kill(replayer, signal.SIGCONT)
+    eventually("its wait", lambda: is_in("D"))
+    node.kill()
+    eventually("its exit", lambda: not is_in("DSR"))
+    reader.block("cat('key')")
+    other.resume()
+    take_over(node)
+    assert reader.result() == b"value" and maker.result() in (None, "ETIMEDOUT", "EINTR")

@@ -216,7 +216,7 @@ def test_another_volumes_key_makes_a_running_clients_files_stale(fleet, program)
     member.write("w/name", "w")
     client.process.send_signal(signal.SIGHUP)
     client.wait_value("name", "w")
-    assert (p("write(log, b'b')"), member.read("v/dir/log")) == ("ESTALE", "a")
+    assert (p("write(log, b'b')"), member.read("v/log")) == ("ESTALE", "a")
     eventually("a change", lambda: p(f"mkdir({client.path('new')!r})") in (None, "EEXIST"))
     assert os.path.isdir(member.path("w/new"))
 
