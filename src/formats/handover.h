@@ -35,7 +35,8 @@ enum {
     HANDOVER_VERSION_FIRST = 1,
     HANDOVER_VERSION_EPOCHS = 2,    /* the kernel's node IDs have a base (fuse/epoch.h) */
     HANDOVER_VERSION_INHERITED = 3, /* it may name stale handles (fuse/keeper/inherited.h) */
-    HANDOVER_VERSION = 3,           /* the highest that is understood */
+    HANDOVER_VERSION_CACHES = 4,    /* a node ID has a cache number (fuse/epoch.h) */
+    HANDOVER_VERSION = 4,           /* the highest that is understood */
 };
 
 enum handover_type {
@@ -251,6 +252,7 @@ struct handover_handle {
     uint64_t opening_process;
     uint64_t admitted_index;
     uint64_t doubted;
+    uint64_t cache;
 };
 
 /* Of some handle. */

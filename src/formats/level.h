@@ -80,7 +80,8 @@ enum {
     LEVEL_LENT_VOTES = 6,   /* and swaps as one joint change (raft/core/votes.h) */
     LEVEL_REMOVE_AFTER = 6, /* -o remove_after (raft/core/standby.c) */
 
-    LEVEL_LAPSES = 7, /* of lock leases (store/locks/lapses.h) */
+    LEVEL_LAPSES = 7,        /* of lock leases (store/locks/lapses.h) */
+    LEVEL_CACHE_NUMBERS = 7, /* with which no mount can return to 0.6.0 (fuse/lock/set_apart.h) */
 
     LEVEL_HIGHEST = 7, /* that this program understands */
 };

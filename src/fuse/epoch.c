@@ -9,6 +9,17 @@
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
 
+enum {
+    CACHE_SHIFT = 59,
+    CACHE_BYTE = sizeof(struct fuse_in_header) - 1, /* padding, which is handed over with it */
+};
+#define CACHE_BITS ((uint64_t)(EPOCH_CACHES - 1) << CACHE_SHIFT)
+
+struct cache_number {
+    struct map_link link;
+    uint64_t bits;
+};
+
 struct carried {
     struct map_link by_nodeid;
     struct map_link by_id;
@@ -32,6 +43,7 @@ static void drop(struct epoch *e, struct map_link *by_nodeid)
 void epoch_init(struct epoch *e)
 {
     pthread_mutex_init(&e->lock, NULL);
+    map_init(&e->caches);
     map_init(&e->carried);
     map_init(&e->carried_ids);
 }
@@ -40,6 +52,7 @@ void epoch_free(struct epoch *e)
 {
     map_for_each (link, &e->carried)
         drop(e, link);
+    map_close(&e->caches);
     map_close(&e->carried);
     map_close(&e->carried_ids);
     handover_free(&e->held);
@@ -59,6 +72,7 @@ static bool translate(const struct epoch *e, uint64_t *id)
 {
     if (is_fixed(*id))
         return true;
+    *id &= ~CACHE_BITS;
     if (nodeid_ino(*id) > e->base) {
         *id -= e->base;
         return true;
@@ -94,7 +108,14 @@ static bool translate_body(const struct epoch *e, struct fuse_in_header *in)
 
 bool epoch_translate(const struct epoch *e, struct fuse_in_header *in)
 {
+    if (epoch_has_cache_number(in->nodeid))
+        ((uint8_t *)in)[CACHE_BYTE] = (uint8_t)((in->nodeid & CACHE_BITS) >> CACHE_SHIFT);
     return translate(e, &in->nodeid) && translate_body(e, in);
+}
+
+unsigned epoch_cache_of(const struct fuse_in_header *in)
+{
+    return ((const uint8_t *)in)[CACHE_BYTE];
 }
 
 /* ---- To the kernel ---- */
@@ -105,11 +126,18 @@ static uint64_t kernel_id(struct epoch *e, uint64_t nodeid)
     if (c)
         return c->by_id.key;
     uint64_t number = nodeid_ino(nodeid) + e->base;
-    if (number >= NODEID_LOCAL)
+    if (number >> CACHE_SHIFT)
         report_fatal("this mount has used up its node IDs; start the client again");
     if (number > e->highest)
         e->highest = number;
-    return nodeid_tree(nodeid) | number;
+    const struct cache_number *cache =
+        map_entry(map_find(&e->caches, nodeid), struct cache_number, link);
+    return nodeid_tree(nodeid) | number | (cache ? cache->bits : 0);
+}
+
+bool epoch_has_cache_number(uint64_t id)
+{
+    return !is_fixed(id) && (id & CACHE_BITS);
 }
 
 uint64_t epoch_kernel_id(struct mount *m, uint64_t nodeid)
@@ -126,10 +154,27 @@ bool epoch_reply_entry(fuse_req_t req, struct fuse_entry_param entry,
                        const struct fuse_file_info *fi)
 {
     entry.ino = epoch_kernel_id(fuse_req_userdata(req), entry.ino);
+    if (epoch_has_cache_number(entry.ino))
+        entry.entry_timeout = 0;
     return (fi ? fuse_reply_create(req, &entry, fi) : fuse_reply_entry(req, &entry)) == 0;
 }
 
 /* ---- Changing ---- */
+
+void epoch_set_cache(struct epoch *e, uint64_t nodeid, unsigned cache)
+{
+    pthread_mutex_lock(&e->lock);
+    struct cache_number *c = map_entry(map_find(&e->caches, nodeid), struct cache_number, link);
+    if (c)
+        map_remove(&e->caches, &c->link);
+    memory_free(c);
+    if (cache) {
+        c = memory_alloc(sizeof(*c));
+        c->bits = (uint64_t)cache << CACHE_SHIFT;
+        map_insert(&e->caches, nodeid, &c->link);
+    }
+    pthread_mutex_unlock(&e->lock);
+}
 
 void epoch_advance(struct epoch *e, const struct map *carried)
 {

@@ -12,6 +12,9 @@
  * The root and the special files keep their IDs. So do *carried* directories, which
  * epoch_change.c chooses.
  *
+ * An open file can be given another inode in the kernel (lock/set_apart.h), by a *cache number*
+ * other than 0 in the upper bits of its kernel ID. All its IDs lead to the same nodeid.
+ *
  * Thread: the loop's, except epoch_kernel_id().
  */
 #ifndef RAFTFS_FUSE_EPOCH_H
@@ -29,6 +32,8 @@
 
 struct fuse_in_header;
 struct mount;
+
+enum { EPOCH_CACHES = 8 };
 
 enum epoch_state {
     EPOCH_SERVING = 0,
@@ -51,6 +56,7 @@ struct epoch {
     uint64_t highest;        /* kernel ID so far */
     struct map carried;      /* by nodeid */
     struct map carried_ids;  /* the same, by kernel ID */
+    struct map caches;       /* the cache numbers other than 0, by nodeid */
     struct handover held;    /* as the kernel sent them, oldest first */
     struct map *directories; /* epoch_change.c's, like the rest */
     _Atomic(enum epoch_state) state;
@@ -66,15 +72,23 @@ void epoch_free(struct epoch *e);
 /* Replaces the request's kernel IDs with nodeids. False: one of them is stale. */
 bool epoch_translate(const struct epoch *e, struct fuse_in_header *in);
 
+/* The cache number that a translated request had. */
+unsigned epoch_cache_of(const struct fuse_in_header *in);
+
 /* ---- To the kernel: every entry and notification passes one of these ---- */
 
 uint64_t epoch_kernel_id(struct mount *m, uint64_t nodeid);
+
+/* Such an ID ends with the file's last close, so the kernel must not cache a name for it. */
+bool epoch_has_cache_number(uint64_t kernel_id);
 
 /* fuse_reply_entry(), or with `fi` fuse_reply_create(). False: the kernel has not taken it. */
 bool epoch_reply_entry(fuse_req_t req, struct fuse_entry_param entry,
                        const struct fuse_file_info *fi);
 
 /* ---- Changing ---- */
+
+void epoch_set_cache(struct epoch *e, uint64_t nodeid, unsigned cache);
 
 /* Begins the next epoch. The keys of `carried` keep their IDs. */
 void epoch_advance(struct epoch *e, const struct map *carried);

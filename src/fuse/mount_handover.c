@@ -35,9 +35,12 @@ void mount_set_handover_version(struct mount *m, struct handover *h)
     pthread_mutex_lock(&m->epoch.lock);
     if (m->epoch.base > 0)
         h->version = HANDOVER_VERSION_EPOCHS;
+    const bool has_caches = m->epoch.caches.count > 0;
     pthread_mutex_unlock(&m->epoch.lock);
     if (m->inherited.last_handle)
         h->version = HANDOVER_VERSION_INHERITED;
+    if (has_caches)
+        h->version = HANDOVER_VERSION_CACHES;
 }
 
 void mount_save(struct mount *m, struct handover *h)

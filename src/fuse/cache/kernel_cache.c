@@ -183,6 +183,17 @@ void kernel_cache_take_names(struct kernel_cache *cache, uint64_t nodeid,
     remove_names(cache, inode);
 }
 
+bool kernel_cache_any_name(const struct kernel_cache *cache, uint64_t nodeid,
+                           bool (*matches)(const char *name))
+{
+    struct known_inode *inode = find(cache, nodeid);
+    if (inode)
+        list_for_each (link, &inode->names)
+            if (matches(name_of(link)->text))
+                return true;
+    return false;
+}
+
 /* ---- Inodes ---- */
 
 void kernel_cache_add(struct kernel_cache *cache, uint64_t nodeid, bool is_dir,

@@ -68,6 +68,9 @@ uint32_t kernel_cache_type(const struct kernel_cache *cache, uint64_t nodeid); /
 bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name name,
                            uint64_t nodeid);
 
+bool kernel_cache_any_name(const struct kernel_cache *cache, uint64_t nodeid,
+                           bool (*matches)(const char *name));
+
 /* And the name was given for no other inode, in a reply that the kernel may have taken later. */
 bool kernel_cache_is_sure_of(const struct kernel_cache *cache, struct kernel_name name,
                              uint64_t nodeid);

@@ -12,6 +12,7 @@ static void attach(struct handle *handle, uint64_t ino)
 {
     handle->inode = inode_get(handle->mount, ino);
     handle->inode->opens++;
+    handle->cache = handle->inode->cache;
     list_push_front(&handle->inode->handles, &handle->of_inode);
 }
 
@@ -143,6 +144,7 @@ void handle_save_all(struct mount *m, struct handover *h)
             .copied = handle->copied,
             .doubted = handle->doubted,
             .lost = handle->lost,
+            .cache = handle->cache,
             .fenced = handle->fenced,
             .admitted_us = handle->admission.at_us,
             .admitted_revocations = handle->admission.revocations,
@@ -178,6 +180,9 @@ void handle_restore_all(struct mount *m, const struct handover *h)
                                                .version = record.admitted_version,
                                                .index = record.admitted_index};
         handle->doubted = record.doubted;
+        handle->cache = (uint8_t)record.cache;
+        if (!record.lost && record.nodeid == record.ino)
+            inode_set_cache(handle->inode, handle->cache);
         handle->lost = record.lost;
         if (handle->lost)
             list_push_back(&m->files.lost, &handle->of_lost);

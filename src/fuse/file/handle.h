@@ -64,6 +64,7 @@ struct handle {
 
     struct inode *inode;
     struct list_link of_inode;
+    uint8_t cache;              /* differs from its inode's if it is set apart (lock/set_apart.h) */
     bool opened;                /* OPEN or CREATE is answered */
     bool released;              /* RELEASE has come */
     bool flushed;               /* one of its descriptors was closed */

@@ -42,6 +42,7 @@ void handle_record(struct handle *handle)
     entry->nodeid = handle->nodeid;
     entry->ino = handle->inode->link.key;
     entry->opened_by = handle->opened_by;
+    entry->cache = handle->cache;
     entry->poller = handle->poller;
     entry->flags = (uint32_t)handle->flags;
     entry->opener = (uint32_t)handle->opener;

@@ -57,8 +57,16 @@ void inode_put(struct inode *inode)
     m->cache.paged_inodes -= inode->counted;
     if (list_is_linked(&inode->of_paged))
         list_remove(&inode->of_paged);
+    inode_set_cache(inode, 0);
     memory_free(inode);
     kept_unused(m, ino);
+}
+
+void inode_set_cache(struct inode *inode, unsigned cache)
+{
+    if (cache != inode->cache)
+        epoch_set_cache(&inode->mount->epoch, inode->link.key, cache);
+    inode->cache = (uint8_t)cache;
 }
 
 void inode_note_paged(struct inode *inode)

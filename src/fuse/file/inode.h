@@ -33,6 +33,7 @@ struct inode {
     struct list orphan_changes; /* submit.c: of its handles; the first one runs */
 
     atomic_bool paged;         /* the kernel may have pages of it */
+    uint8_t cache;             /* the cache number of its new handles (epoch.h) */
     bool counted;              /* in mount->cache.paged_inodes */
     struct list_link of_paged; /* in mount->cache.newly_paged */
     bool shared_memory;        /* as its last lock has shown (cache/mappings.h) */
@@ -104,6 +105,8 @@ void inode_note_named(struct mount *m, uint64_t ino);
 
 /* The kernel may have pages of it from now on. */
 void inode_note_paged(struct inode *inode);
+
+void inode_set_cache(struct inode *inode, unsigned cache);
 
 /* Updates the versions of those that a batch has changed. The applying thread. */
 void inode_note_changes(struct mount *m, const struct store_change *items, uint32_t count);

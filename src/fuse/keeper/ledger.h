@@ -112,6 +112,7 @@ struct ledger_handle {
     uint64_t poller;    /* the kernel's number of a special file that is polled */
     uint32_t state, flags, opener, opening_process;
     struct ledger_view view;
+    uint64_t cache;
 };
 
 struct ledger_carried {

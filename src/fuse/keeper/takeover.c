@@ -180,6 +180,7 @@ static void add_handle(struct handover *h, const struct ledger_handle *was, bool
                                            .flags = was->flags,
                                            .opener = was->opener,
                                            .opening_process = was->opening_process,
+                                           .cache = was->cache,
                                            .flushed = true,
                                            .lost = (was->state & LEDGER_LOCKED) != 0,
                                            .fenced = (was->state & LEDGER_FENCED) != 0};

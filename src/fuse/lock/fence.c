@@ -244,7 +244,7 @@ bool fence_await_surveys(struct mount *m, struct waiter *waiter)
 bool fence_refuses_pages(const struct inode *inode)
 {
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
-        if (may_be_mapped(h) && (h->lost || h->fenced))
+        if (may_be_mapped(h) && (h->lost || h->fenced) && h->cache == inode->cache)
             return true;
     return false;
 }

@@ -250,6 +250,8 @@ void retained_add(struct request *r)
 {
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
+    if (r->handle->cache != inode->cache) /* set_apart.h */
+        return;
     if (!r->kept || !may_be_mapped(inode)) {
         notify_drop_pages_later(m, r->nodeid); /* they hold what was never written */
         return;

@@ -199,7 +199,8 @@ static void read_start(struct request *r)
     if (!direct) {
         if (coherence_hold(r, extent_of(r), read_start))
             return;
-        coherence_note_read(r);
+        if (handle->cache == handle->inode->cache)
+            coherence_note_read(r);
         inode_note_paged(handle->inode); /* first, so that a change invalidates the pages */
         deferred_note_paged(handle->inode);
     }

@@ -29,6 +29,7 @@
 #include "fuse/file/readers.h"
 #include "fuse/lock/doubt.h"
 #include "fuse/lock/held_locks.h"
+#include "fuse/lock/set_apart.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/fallback.h"
@@ -320,7 +321,8 @@ static void open_start(struct request *r)
 static void open_unless_fenced(struct request *r)
 {
     r->handle->fenced = r->status < 0;
-    if (r->handle->fenced && (r->fi.flags & O_TRUNC) && !fence_file_is_lost(r->handle))
+    if (r->handle->fenced && (((r->fi.flags & O_TRUNC) && !fence_file_is_lost(r->handle)) ||
+                              set_apart_excludes_fenced(r->handle)))
         request_reply(r, r->status);
     else
         open_start(r);
@@ -368,7 +370,15 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         return;
     }
     struct request *r = new_request(req, nodeid, fi);
+    if (!set_apart_admit_open(r)) {
+        walk_again(r);
+        return;
+    }
     open_handle(r, nodeid);
+    if (epoch_cache_of(r->raw)) { /* the file may have been closed since the LOOKUP */
+        inode_set_cache(r->handle->inode, epoch_cache_of(r->raw));
+        r->handle->cache = r->handle->inode->cache;
+    }
     if (writes && !r->replays)
         fence_check_request(r, open_unless_fenced);
     else if (handle_executes(r->handle))

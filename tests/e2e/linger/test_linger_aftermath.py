@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """After a crash: who is named, and what goes on beside a fenced process or a store that is behind."""
+import itertools
 import os
 import signal
 
@@ -8,7 +9,7 @@ import pytest
 from cluster import PATIENCE_S, run
 from commands import CTL, ctl_json
 from inotify import children, wait_applied
-from lingering import crash, take_over
+from lingering import LINGER, crash, take_over
 from restarts import eventually, proc_text, restart
 
 pytestmark = pytest.mark.long
@@ -56,6 +57,54 @@ def test_a_service_that_has_outlived_its_mount_is_named(lone, program):
     eventually("its name", lambda: p(f"mkdir({lone.path('dir')!r})") and named(lone) == {p.process.pid})
     p("close(fd)")
     eventually("its recovery", lambda: not named(lone))
+
+
+# ---- Shared memory beside a fenced process ----------------------------------------------------
+
+CONNECT = ("import sqlite3; db = sqlite3.connect('db', isolation_level=None); "
+           "db.executescript('PRAGMA journal_mode=WAL; CREATE TABLE IF NOT EXISTS t(x)')")
+INSERT = "db.execute('INSERT INTO t VALUES (1)').execute('SELECT count(*) FROM t').fetchone()[0]"
+
+
+@pytest.mark.on_clients
+def test_new_processes_use_a_database_beside_fenced_ones(lone, program):
+    rows = itertools.count(1)
+    idle = program(lone.mount, CONNECT)
+    assert idle(INSERT) == next(rows)
+    for event in lambda: restart(lone), idle.process.kill:
+        crash(lone)
+        first = program(lone.mount, CONNECT)
+        assert first(INSERT) == next(rows)
+        event()
+        second = program(lone.mount, CONNECT)
+        for p in second, first, second, first:
+            assert p(INSERT) == next(rows)
+    assert first("db.execute('PRAGMA integrity_check').fetchall()") == [("ok",)]
+
+
+@pytest.mark.parametrize("consistency, name", [("linearizable", "db-shm"), ("local", "lock.mdb")])
+def test_a_fenced_process_shares_no_store_with_new_users(cluster, program, consistency, name):
+    cluster.start(1, ["-o", f"{LINGER},timeout={PATIENCE_S},consistency={consistency}"])
+    (node,) = cluster.nodes
+    node.wait_level()
+    node.write(name, "....")
+    use = f"fd = open('{name}', O_RDWR); fcntl.lockf(fd, fcntl.LOCK_SH, 1); m = mmap.mmap(fd, 0); m[0]"
+    old = program(node.mount, use)
+    crash(node)
+    old.do("m[0:1] = b'O'")
+    new = program(node.mount, use)
+    old.do("m[1:2] = b'O'")
+    new.do("m[2:3] = b'N'")
+    assert (old("m.flush()"), old(f"open('{name}', O_RDWR)"), old("mkdir('dir')")) == ("EIO",) * 3
+    assert new("m.flush(), m[:], mkdir('dir')") == (None, b"..N.", None)
+
+    old.do("m[1:2] = b'O'; m.close()")
+    old("close(fd)")
+    old.do(f"{use}; m[3:4] = b'R'")
+    assert new("m[:]") == b"..NR"
+    for p in old, new:
+        p.do("m.close(); close(fd)")
+    assert node.read(name) == "..NR"
 
 
 # ---- A store that is behind -------------------------------------------------------------------
