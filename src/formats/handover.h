@@ -219,6 +219,7 @@ struct handover_kernel_inode {
     uint64_t nodeid, lookups, is_dir;
     uint64_t mode, uid, gid, has_xattrs;
     struct handover_permissions permissions;
+    uint64_t changed_index; /* fuse/keeper/ledger.h */
 };
 
 /* Data: the name. */

@@ -96,7 +96,8 @@ static void restore_counters(struct mount *m, const struct handover_mount *recor
     m->counters.state = record->state_counter + 1; /* .status has changed */
     m->counters.txn_nodeid = record->txn_nodeid;
     m->inherited.last_handle = record->last_inherited_handle;
-    m->recording.inherited_index = m->cache.notifier.inherited_index = record->inherited_index;
+    m->recording.inherited_index = record->inherited_index;
+    m->cache.notifier.inherited_index = record->inherited_index;
     m->epoch.base = record->epoch_base;
     m->epoch.highest = record->epoch_highest;
     m->locks.held.lease = record->lock_lease;

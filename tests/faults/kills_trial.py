@@ -5,9 +5,12 @@ The jobs run *here*, on the mount that lingers, and *there*, on a mount whose da
 kill, every job must go on. The driver has no file open here while it starts a daemon.
 """
 import collections
+import contextlib
 import ctypes
+import glob
 import multiprocessing
 import os
+import pathlib
 import random
 import signal
 import sys
@@ -24,6 +27,7 @@ from kills_jobs import (WAYS, Appender, Database, Follower, Holder, Job, Number,
 
 STEPS_PER_KILL = 2  # the first may have begun before it
 STUCK_S = 1  # after which the keeper fails requests: src/fuse/keeper/keeper.h
+CHILD_STUCK_S = 3  # and reads, for a child of the daemon
 CLONE_NEWNS, CLONE_NEWPID = 0x20000, 0x20000000
 MS_BIND, MS_REC, MS_PRIVATE, MNT_DETACH = 0x1000, 0x4000, 0x40000, 2
 PR_SET_PDEATHSIG = 1
@@ -52,6 +56,18 @@ class Stage(Protocol):
 def check(result: int) -> None:
     if result < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def has_replayer(directory: str) -> bool:
+    """Another process's cmdline may wait for the lingering mount, so its name is read first."""
+    mounts = directory, os.path.dirname(directory)
+    starts = tuple(os.fsencode(f"raftfs-inotify\0{mount}\0") for mount in mounts)
+    for process in map(pathlib.Path, glob.glob("/proc/[0-9]*")):
+        with contextlib.suppress(OSError):
+            is_child = (process / "comm").read_bytes() == b"exe\n"
+            if is_child and (process / "cmdline").read_bytes().startswith(starts):
+                return True
+    return False
 
 
 def unshare_mounts(more: int = 0) -> None:
@@ -180,10 +196,13 @@ class Trial:
         self.stage.kill(self.rng)
         if time.monotonic() - began >= STUCK_S:
             self.stuck.add(self.kills.get())
+        has_left_child = has_replayer(self.stage.here)
         self.end_burst()
         if not changes_first:
             self.wait(self.change_watched_file)
         self.stage.revive()
+        if has_left_child and time.monotonic() - began >= CHILD_STUCK_S:
+            self.stuck.add(self.kills.get())
         self.wait_for_steps()
         self.wait(lambda: self.follower.seen.get() != self.kills.get() and "the watcher has missed a change")
 

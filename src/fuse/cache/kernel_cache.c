@@ -389,15 +389,16 @@ static struct kernel_permissions restore_permissions(const struct handover_kerne
 
 static void save_inode(uint64_t nodeid, const struct known_inode *inode, struct handover *h)
 {
-    const struct handover_kernel_inode record = {.nodeid = nodeid,
-                                                 .lookups = inode->lookups,
-                                                 .is_dir = inode->is_dir,
-                                                 .mode = inode->access.mode,
-                                                 .uid = inode->access.uid,
-                                                 .gid = inode->access.gid,
-                                                 .has_xattrs = inode->access.has_xattrs,
-                                                 .permissions =
-                                                     save_permissions(&inode->permissions)};
+    const struct handover_kernel_inode record = {
+        .nodeid = nodeid,
+        .lookups = inode->lookups,
+        .is_dir = inode->is_dir,
+        .changed_index = inode->entry ? inode->entry->changed_index : 0,
+        .mode = inode->access.mode,
+        .uid = inode->access.uid,
+        .gid = inode->access.gid,
+        .has_xattrs = inode->access.has_xattrs,
+        .permissions = save_permissions(&inode->permissions)};
     handover_add(h, HANDOVER_KERNEL_INODE, record);
 }
 
@@ -428,6 +429,7 @@ void kernel_cache_restore(struct kernel_cache *cache, const struct handover *h)
             struct known_inode *inode = find(cache, record.nodeid);
             inode->lookups = record.lookups;
             record_inode(cache, inode);
+            kernel_cache_record_index(cache, record.nodeid, record.changed_index, true);
             access = &inode->access;
         }
         *access = (struct kernel_access){.mode = (uint32_t)record.mode,

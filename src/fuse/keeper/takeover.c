@@ -8,7 +8,6 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "fuse/cache/names.h"
 #include "fuse/connection.h"
 #include "fuse/file/handle.h"
 #include "fuse/keeper/ledger.h"
@@ -243,8 +242,10 @@ static void add_kernel_cache(struct takeover *t)
     const struct handover_kernel_inode root = {.nodeid = STORE_ROOT_INO};
     handover_add(&t->handover, HANDOVER_KERNEL_INODE, root);
     ledger_for_each (const struct ledger_inode, inode, t->ledger, LEDGER_INODES) {
-        const struct handover_kernel_inode record = {
-            .nodeid = inode->nodeid, .lookups = inode->lookups, .is_dir = inode->is_dir};
+        const struct handover_kernel_inode record = {.nodeid = inode->nodeid,
+                                                     .lookups = inode->lookups,
+                                                     .is_dir = inode->is_dir,
+                                                     .changed_index = inode->changed_index};
         handover_add(&t->handover, HANDOVER_KERNEL_INODE, record);
     }
     add_names(t, LEDGER_SHORT_NAMES);
@@ -367,10 +368,8 @@ void takeover_restore(struct takeover *t, struct mount *m)
         restore_inode(handle);
     ledger_for_each (const struct ledger_inode, was, t->ledger, LEDGER_INODES) {
         struct inode *inode = inode_find(m, was->nodeid);
-        if (!inode)
-            continue;
-        inode->inherited_index = was->changed_index;
-        notify_record_index(m, was->nodeid, was->changed_index, true);
+        if (inode)
+            inode->inherited_index = was->changed_index;
     }
     ledger_for_each (const struct ledger_handle, was, t->ledger, LEDGER_HANDLES) {
         restore_view(handle_find(m, was->id), &was->view);

@@ -61,12 +61,13 @@ def test_a_service_that_has_outlived_its_mount_is_named(lone, program):
 
 # ---- Shared memory beside a fenced process ----------------------------------------------------
 
-CONNECT = ("import sqlite3; db = sqlite3.connect('db', isolation_level=None); "
+CONNECT = (f"import sqlite3; db = sqlite3.connect('db', timeout={PATIENCE_S}, isolation_level=None); "
            "db.executescript('PRAGMA journal_mode=WAL; CREATE TABLE IF NOT EXISTS t(x)')")
 INSERT = "db.execute('INSERT INTO t VALUES (1)').execute('SELECT count(*) FROM t').fetchone()[0]"
 
 
 @pytest.mark.on_clients
+@pytest.mark.repeats
 def test_new_processes_use_a_database_beside_fenced_ones(lone, program):
     rows = itertools.count(1)
     idle = program(lone.mount, CONNECT)
@@ -152,7 +153,7 @@ def test_a_new_working_directory_keeps_its_path(start_pair, program):
 
 def test_a_child_that_cannot_exit_is_freed(start_pair, program):
     """The replayer waits, unkillably, for a directory's lock, whose holder waits for the daemon."""
-    node, other = start_pair()
+    node, other = start_pair(f"consistency=local,timeout={PATIENCE_S}")
     os.mkdir(other.path("dir"))
     other.write("key", "value")
     watcher = program(node.mount, "from inotify import Watcher; w = Watcher('dir')")
