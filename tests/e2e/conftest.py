@@ -2,7 +2,6 @@
 import collections
 import faulthandler
 import os
-import shutil
 import signal
 import sys
 import tempfile
@@ -12,6 +11,7 @@ import pytest
 from client_cluster import ClientCluster
 from clients import Fleet
 from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, Cluster, Timeout, rare_seed
+from lingering import remove_tree
 from links import Links
 from released import SHORT
 from schedule import make_scheduler, start_longest_first
@@ -133,7 +133,7 @@ def pytest_runtest_call():
 def top():
     path = tempfile.mkdtemp(prefix="raftfs-e2e-")
     yield path
-    shutil.rmtree(path)
+    remove_tree(path)
 
 
 @pytest.hookimpl(hookwrapper=True)

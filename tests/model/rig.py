@@ -4,13 +4,13 @@ import collections
 import contextlib
 import itertools
 import os
-import shutil
 import stat
 import tempfile
 import time
 from collections.abc import Callable
 
 from cluster import RARE, Cluster, until_done
+from lingering import remove_tree
 from watchdog import abort_mounts, watchdog
 from workers import Worker
 
@@ -94,4 +94,4 @@ class Rig:
                 node.process.wait()
                 node.process = None
         self.cluster.close()
-        shutil.rmtree(self.top)
+        remove_tree(self.top)

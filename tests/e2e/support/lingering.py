@@ -8,6 +8,7 @@ import ast
 import contextlib
 import glob
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
@@ -109,6 +110,14 @@ def own_keepers(node: Node) -> list[int]:
     """Their process IDs."""
     return [int(path.split("/")[2]) for path in glob.glob("/proc/[0-9]*/cmdline")
             if proc_text(path).split("\0")[:2] == ["raftfs-keeper", node.data]]
+
+
+def remove_tree(path: str) -> None:
+    """A keeper whose mount has just ended removes its socket at the same time."""
+    def unless_gone(_function: Any, _path: str, error: Any) -> None:
+        if not isinstance(error[1], FileNotFoundError):
+            raise error[1]
+    shutil.rmtree(path, onerror=unless_gone)
 
 
 def wait_keeper(node: Node, kind: str) -> None:
