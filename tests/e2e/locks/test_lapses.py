@@ -118,3 +118,20 @@ def test_a_holder_that_has_unlocked_in_doubt_is_fenced_after_a_restart_in_place(
     node.hear("lock lease ended")
     until_done(lambda: node.write("unrelated", "this process has lost nothing"))
     assert holder("mkdir('conclusion')") == "EIO"
+
+
+def test_one_contended_lock_fences_all_holders_and_each_is_named(fleet, programs):
+    fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
+    node, other = fleet.others(fleet.leader())
+    node.wait_level()
+    holders = [programs(node.mount, HOLD.replace("'lock'", repr(name))) for name in ("lock", "unwanted")]
+    lapse(node, other)
+    with opened(other.path("lock")) as fd:
+        assert is_free(fd)
+    node.resume()
+
+    def names_both(status):
+        assert [holder(WRITE) for holder in holders] == ["EIO"] * 2
+        return all(str(holder.process.pid) in status["health"] for holder in holders)
+    assert node.wait("their names", names_both)["health"].startswith("fenced")
+    assert states(node) == ["lost"] * 2
