@@ -76,7 +76,7 @@ SCENARIOS = [
 ]
 FAULTS = "pause", "stop"
 
-# The lock's opener is a thread that has exited, so only the descriptor identifies the holder.
+# A thread opens the lock, and a child takes it if it can. Only the descriptor then identifies the holder.
 PRELUDE = """
 import concurrent.futures
 from syscalls import lock
@@ -126,6 +126,7 @@ def begin_write(holder: Program, how: str, kind: str) -> None:
     elif how == "dies":
         await_request(holder("write(go, b'.') and child"))
         holder.process.kill()
+        eventually("its exit", lambda: not os.listdir(f"/proc/{holder.process.pid}/fd"))
     elif how == "unlocks":
         holder.block(f"lock(held, {kind!r}, 'unlock') or {WRITE}")
     else:
@@ -138,8 +139,12 @@ def start_programs(programs: Programs, directory: str, scenario: Scenario, kind:
                               f"exec({PRELUDE!r}); data = open({name!r}, O_WRONLY); pwrite(data, b'1', 0)")
                for name in ("holder", "neighbour", "bystander")}
     holder = started["holder"]
+    if scenario.holder == "dies":  # its exit closes these first, so the node hears late of the lock
+        holder.do("[dup(data) for _ in range(900)]")
     access = "O_RDONLY" if kind == "flock" else "O_RDWR"
-    holder.do(f"held = in_thread(open, {LOCK!r}, {access}).result(); lock(held, {kind!r}, {mode!r})")
+    holder.do(f"held = in_thread(open, {LOCK!r}, {access}).result()")
+    locking = f"lock(held, {kind!r}, {mode!r})"
+    holder.do(locking if kind == "posix" else f"waitpid(fork() or {locking} or _exit(0), 0)")
     started["neighbour"].do("lock(open('other.lock', O_RDWR), 'flock', 'exclusive')")
     if scenario.holder == "dies":
         holder.do("child, go = fork_writer()")
@@ -151,7 +156,7 @@ def start_programs(programs: Programs, directory: str, scenario: Scenario, kind:
 def run_seed(rig: Rig, seed: int) -> None:
     rng = random.Random(seed)
     scenario, fault = SCENARIOS[seed % len(SCENARIOS)], FAULTS[seed // len(SCENARIOS) % len(FAULTS)]
-    kind = "flock" if scenario.holder == "closes" else rng.choice(LOCK_KINDS)
+    kind = "flock" if scenario.holder in ("closes", "dies") else rng.choice(LOCK_KINDS)
     mode = "shared" if scenario.act == "share" else rng.choice(("exclusive", "shared"))
     directories = dict(zip(rig.cluster.nodes, rig.new_directory()))
     with rig.guard(f"{scenario} with a {mode} {kind} lock across a {fault}"), contextlib.ExitStack() as stack:

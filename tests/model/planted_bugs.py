@@ -17,6 +17,8 @@ sys.path.insert(1, str(HERE.parent / "sim"))
 
 from mutate import Mutant, mutate, read_mutants  # noqa: E402
 
+RUNS = 5
+
 
 def build_daemon(build: Path, mutant: Mutant, out: Path) -> None:
     source = HERE.parents[1] / "src" / mutant.file
@@ -38,9 +40,11 @@ def is_caught(build: Path, mutant: Mutant) -> bool:
         build_daemon(build, mutant, Path(daemon))
         argv = [sys.executable, str(HERE / "run.py"), "--phase", "lapses", "--seed",
                 mutant.name.rpartition("-")[2]]
-        output = subprocess.run(argv, env={**os.environ, "RAFTFS": daemon, "RAFTFS_PLAIN": daemon},
-                                stdout=subprocess.PIPE, text=True).stdout
-    reasons = output.partition("FAILED: ")[2].splitlines()[1:2]
+        for _ in range(RUNS):
+            output = subprocess.run(argv, env={**os.environ, "RAFTFS": daemon, "RAFTFS_PLAIN": daemon},
+                                    stdout=subprocess.PIPE, text=True).stdout
+            if reasons := output.partition("FAILED: ")[2].splitlines()[1:2]:
+                break
     print(f"{mutant.name}:", reasons[0].strip() if reasons else "NOT CAUGHT", flush=True)
     return bool(reasons)
 

@@ -14,7 +14,8 @@
  * sent again. But a change names no lease if it is certainly a *bystander's*:
  *
  *   - it arrived in doubt;
- *   - /proc shows that its process would not be fenced if the doubted handles were lost;
+ *   - /proc shows that its process would not be fenced if the doubted handles were lost, and
+ *     that neither it nor an ancestor is exiting;
  *   - no such handle was closed since it arrived, so that /proc has shown the holders of then. All
  *     requests that wait in the kernel are read before that is concluded.
  *

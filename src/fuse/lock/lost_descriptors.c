@@ -80,12 +80,29 @@ static bool has_doubted(const struct inode *inode)
     return false;
 }
 
+/* The process that took a lock counts as its opener, so it is found without its descriptor too. */
+static void add_lockers(struct array *files, const struct inode *inode)
+{
+    for (const struct lock_owner *o = inode->locks; o; o = o->next) {
+        const struct open_file file = {.nodeid = inode->link.key,
+                                       .ino = inode->link.key,
+                                       .access = O_ACCMODE,
+                                       .opener = o->holders.locker,
+                                       .lost = true};
+        if (o->replicated)
+            array_append(files, &file, sizeof(file));
+    }
+}
+
 struct lost_descriptors *lost_descriptors_collect_doubted(struct mount *m)
 {
     struct array files = {0};
-    map_for_each (link, &m->files.inodes)
-        if (has_doubted(map_entry(link, struct inode, link)))
-            add_files(&files, map_entry(link, struct inode, link), true);
+    map_for_each (link, &m->files.inodes) {
+        const struct inode *inode = map_entry(link, struct inode, link);
+        if (has_doubted(inode))
+            add_files(&files, inode, true);
+        add_lockers(&files, inode);
+    }
     struct lost_descriptors *lost = memory_alloc(sizeof(*lost));
     *lost = (struct lost_descriptors){.device = m->device,
                                       .any = files.bytes > 0,
@@ -452,11 +469,23 @@ struct lost_holder lost_descriptors_in(const struct lost_descriptors *lost, pid_
     return below.found;
 }
 
+/* /proc shows none of its descriptors then, while their FLUSH may wait for a lock of the kernel. */
+static bool has_closing_ancestor(pid_t thread)
+{
+    for (int i = 0; thread && i < PROCESS_MAX_GENERATIONS; i++, thread = process_parent(thread)) {
+        const enum process_phase phase = process_phase(thread);
+        if (phase == PROCESS_EXITS || phase == PROCESS_EXECUTES)
+            return true;
+    }
+    return thread != 0;
+}
+
 bool lost_descriptors_rule_out(const struct lost_descriptors *lost, pid_t thread,
                                bool with_mappings)
 {
     return thread && lost_descriptors_at_loss(lost, thread, true) == LOST_NO &&
-           !(with_mappings && lost_descriptors_in(lost, thread, true).process);
+           !(with_mappings && lost_descriptors_in(lost, thread, true).process) &&
+           !has_closing_ancestor(thread);
 }
 
 enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread,
