@@ -56,7 +56,7 @@ sees_quorum() { grep -q "^quorum: yes $2/" "$dir/node$1/.status"; }
 has_volumes() { [ "$(sed -n 's/^feature_level: //p' "$dir/node1/.status")" -ge 3 ]; }
 client_has() { [ "$(cat "$dir/client/config")" = "$1" ]; }
 leader_seen_by() { cut -d' ' -f1 "$dir/node$1/.leader"; }
-sees_leader_other_than() { sees_leader "$1" && [ "$(leader_seen_by "$1")" != "$2" ]; }
+sees_leader_other_than() { leader_seen_by "$1" | grep -qvx -e "$2" -e ''; }
 
 install_packages() {
     local missing=() package
