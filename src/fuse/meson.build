@@ -20,7 +20,7 @@ sources = files(
   'keeper/inherited.c', 'keeper/keeper.c', 'keeper/ledger.c', 'keeper/protocol.c',
   'keeper/deposit.c', 'keeper/recording.c', 'keeper/takeover.c', 'keeper/tether.c',
   'lock/delivery.c', 'lock/fence.c', 'lock/findings.c',
-  'lock/doubt.c',
+  'lock/doubt.c', 'lock/heirs.c',
   'lock/held_locks_handover.c', 'lock/held_locks_lease.c', 'lock/lock_owner.c', 'lock/node_locks.c',
   'lock/held_locks.c', 'lock/holders.c', 'lock/interrupted_waits.c',
   'lock/overlay.c', 'lock/retained.c', 'lock/lock_waiters.c', 'lock/lost_descriptors.c',

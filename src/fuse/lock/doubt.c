@@ -6,6 +6,7 @@
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/heirs.h"
 #include "fuse/lock/lost_descriptors.h"
 
 struct check {
@@ -24,6 +25,7 @@ struct examination {
     struct lost_descriptors *doubted;
     struct array threads; /* of pid_t */
     bool with_mappings;   /* munmap(2) blocks that while it waits for a writeback */
+    struct heirs heirs;
     bool are_bystanders;
 };
 
@@ -78,6 +80,7 @@ static void examine(struct inquiry *inquiry)
     e->are_bystanders = true;
     for (size_t i = 0; e->are_bystanders && i < e->threads.bytes / sizeof(*threads); i++)
         e->are_bystanders = lost_descriptors_rule_out(e->doubted, threads[i], e->with_mappings);
+    e->are_bystanders = e->are_bystanders && !heirs_find(&e->heirs);
 }
 
 static void on_examined(struct inquiry *inquiry, bool known)
@@ -97,6 +100,7 @@ static void destroy(struct inquiry *inquiry)
     struct examination *e = (struct examination *)inquiry;
     lost_descriptors_free(e->doubted);
     array_free(&e->threads);
+    heirs_free(&e->heirs);
 }
 
 /* 0 stands for one that is not known to be a bystander. */
@@ -141,6 +145,10 @@ void doubt_check_fence(struct mount *m, struct fence_origin origin,
         .doubted = lost_descriptors_collect_doubted(m),
         .threads = list_threads(&origin),
         .with_mappings = !origin.writeback};
+    if (origin.writeback)
+        list_for_each_entry (struct handle, h, &origin.handle->inode->handles, of_inode)
+            if ((h->flags & O_ACCMODE) == O_RDWR)
+                heirs_add(&e->heirs, h, true);
     m->running++;
     inquiry_start(&e->inquiry, m->inbox, process_owner(*(pid_t *)(void *)e->threads.data));
 }

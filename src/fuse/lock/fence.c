@@ -10,6 +10,7 @@
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/heirs.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/lock/lock_record.h"
 #include "fuse/lock/lost_descriptors.h"
@@ -159,6 +160,7 @@ struct check {
 struct examination {
     struct inquiry inquiry;
     struct check check;
+    struct heirs heirs; /* in a survey */
     bool with_mappings;
     uint64_t loss; /* the last one that it knows of */
     struct lost_descriptors *lost;
@@ -176,11 +178,14 @@ static void examine(struct inquiry *inquiry)
         e->verdict = lost_descriptors_at_loss(e->lost, origin->caller, !origin->locks);
     if (e->holder.process)
         e->verdict = LOST_YES;
+    if (e->verdict != LOST_YES)
+        heirs_find(&e->heirs);
 }
 
 static void destroy_examination(struct inquiry *inquiry)
 {
     lost_descriptors_free(((struct examination *)inquiry)->lost);
+    heirs_free(&((struct examination *)inquiry)->heirs);
 }
 
 static void start_examination(const struct check *check, bool with_mappings,
@@ -194,6 +199,11 @@ static void start_examination(const struct check *check, bool with_mappings,
         .loss = check->mount->locks.fence.loss,
         .lost = lost_descriptors_collect(check->mount),
         .verdict = LOST_NO};
+    const bool is_survey = !check->done;
+    if (is_survey)
+        list_for_each_entry (struct handle, h, &check->mount->files.handles, of_mount)
+            if (h->opener == check->origin.caller && may_be_mapped(h))
+                heirs_add(&e->heirs, h, false);
     inquiry_start(&e->inquiry, check->mount->inbox, process_owner(check->origin.caller));
 }
 
@@ -326,6 +336,8 @@ static void on_surveyed(struct inquiry *inquiry, bool known)
     const struct examination *e = (struct examination *)inquiry;
     struct mount *m = e->check.mount;
     const enum lost_verdict verdict = known ? e->verdict : LOST_UNKNOWN;
+    if (known)
+        heirs_fence(&e->heirs, m);
     if (verdict != LOST_NO)
         list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
             if (h->opener == e->check.origin.caller && is_surveyed(h) &&

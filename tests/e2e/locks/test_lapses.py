@@ -102,6 +102,34 @@ def test_pages_in_doubt_are_written_only_for_a_bystander(fleet, programs):
     assert [other.read(name) for name in started] == ["old", "new"]
 
 
+@pytest.mark.parametrize("when", ["in doubt", "after the loss"])
+def test_a_worker_is_fenced_from_a_mapping_that_it_has_inherited(fleet, programs, when):
+    """Its parent has opened both files, and has no lock. The worker only keeps one of them mapped."""
+    fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
+    node, other = fleet.others(fleet.leader())
+    node.wait_level()
+    names = "shared", "own"
+    for name in names:
+        node.write(name, "old")
+    program = programs(node.mount, f"shared, own = (mmap.mmap(open(name, O_RDWR), 0) for name in {names})")
+    program.do("fork() and wait()")  # the worker answers until it exits
+    program.do(f"own.close(); {HOLD}; shared[0]")
+    store = "shared[:] = b'new'; shared.flush()"
+    node.pause()
+    if when == "in doubt":
+        program.start(store)
+    with opened(other.path("lock")) as fd:
+        wait_free(fd)
+    node.resume()
+    node.hear("lock lease ended")
+    if when == "after the loss":
+        program.start(store)
+    flushed = program.result()
+    program.do("_exit(0)")
+    program.do("own[:] = b'new'; own.flush()")
+    assert (flushed, other.read("shared"), other.read("own")) == ("EIO", "old", "new")
+
+
 def test_a_holder_that_has_unlocked_in_doubt_is_fenced_after_a_restart_in_place(fleet, programs):
     fleet.add_namespaces(3)
     fleet.start_all(["-o", "lock_lease=3,timeout=2"])
