@@ -26,7 +26,7 @@ long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results
 at_once=$((2 * $(nproc))) # tests: they wait for disks and for each other more than they compute
-light_at_once=$((3 * $(nproc)))
+light_at_once=$((5 * $(nproc)))
 apt_get=(apt-get -q -o Acquire::Retries=5 -o DPkg::Lock::Timeout=300)
 
 export QEMU_LIMIT_S=3600 # for a guest that hangs
