@@ -313,7 +313,7 @@ run_sim() {
 }
 
 run_e2e() {
-    sanitized_e2e e2e-long 'long and not release'
+    at_once=$((3 * $(nproc))) sanitized_e2e e2e-long 'long and not release'
 }
 
 # The short run has tried every document's examples. Here, those that a new user tries are enough.
@@ -339,18 +339,19 @@ run_short() {
     at_once=$light_at_once phase e2e e2e $plain $plain tests/e2e -m 'not long'
 }
 
-# While tests wait, the next ones are built. What nothing needs comes last, since the packages and
-# the emulated kernel leave a processor idle.
+# While tests wait, the next ones are built. What nothing needs comes last, since the packages
+# leave a processor idle.
 run_long() {
     build_both
     when_idle build_daemons
     long_unit
     finish_background
+    run_e2e
     when_idle run_lint
     when_idle long_sim
     when_idle long_sequential
-    run_e2e
     run_shipped
+    finish_background
     run_kernel
 }
 

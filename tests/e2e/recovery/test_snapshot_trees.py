@@ -348,7 +348,7 @@ def test_an_invalid_keep_option_shows_the_syntax(cluster):
         assert r.returncode == 2 and f"-o keep={bad}: " in r.stderr and "24h+7d+4w" in r.stderr, r
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_reading_from_more_snapshots_than_there_are_tree_numbers(cluster):
     """The kernel keeps the inodes of a removed snapshot, and so its number, unless it is told."""
     cluster.start(1)

@@ -23,7 +23,7 @@ def content(path):
         db.close()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_ten_thousand_writes_a_snapshot_and_a_restart(three):
     put_many(three.nodes[0], 10000)
     for node in three.nodes:

@@ -232,7 +232,7 @@ def used_mib(node):
     return (disk.f_blocks - disk.f_bfree) * disk.f_frsize // MIB
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_writing_and_deleting_twice_the_disk_size_leaks_no_space(three):
     """In pieces, each removed before the next: what stays is the log's and the store's reserve."""
     before = [used_mib(node) for node in three.nodes]
@@ -393,7 +393,7 @@ def test_a_small_snapshot_reaches_a_disk_that_is_full_to_the_last_byte(cluster, 
         cluster.wait_equal()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_older_snapshots_make_way(cluster):
     """The follower's disk has space for the new one only without them."""
     leader, _, small = [cluster.add() for _ in range(3)]
