@@ -9,7 +9,7 @@
  *     the predecessor's deposit              a deposit (fuse/keeper/deposit.h)
  *
  * mount_life.c has the table of states. A member with -nomount passes through them with a NULL
- * mount. A member that starts over has several runs, with mount_life_abandon() between them.
+ * mount. A member that resynchronizes has several runs, with mount_life_abandon() between them.
  *
  * Thread: the main one. The loop may read the state once it has been told to stop.
  */
