@@ -59,6 +59,7 @@ builds of the daemon, and measure them in turns:
     tests/bench/changes.py OLD NEW         # each kind of small change
     tests/bench/pairs.py OLD NEW           # writes and reads, with their CPU time
     tests/bench/pairs.py etcd NEW          # the same beside etcd
+    tests/bench/catch_up.py OLD NEW        # a backup, and catching up by snapshot and by log
     tests/bench/delays.py reach OLD NEW    # a change to one client; or watch: a new watch's first event
 
 `raftfs-bench` (see its `--help`) measures any directory or etcd, and prints text or JSON."""
@@ -376,7 +377,7 @@ writers. A node that catches up receives the whole tree, so on a real network ad
 
 The smaller tree still fits into the leader's log, and the empty node catches up from that. Otherwise the leader takes a
 snapshot, and the node receives it, writes it to SQLite's write-ahead log, and checkpoints that. Each of these four steps
-leaves the disk to writers for part of the time, and takes about as long as a backup. The run includes filling all three
+leaves the disk to writers for part of the time, if its node is writing its own log. The run includes filling all three
 nodes at full speed on one disk. If that stalls the leader's log for a second, it
 [transfers leadership](health.md#disks), which counts as an election."""
 
