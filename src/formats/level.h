@@ -80,6 +80,7 @@ enum {
     LEVEL_LENT_VOTES = 6,   /* and swaps as one joint change (raft/core/votes.h) */
     LEVEL_REMOVE_AFTER = 6, /* -o remove_after (raft/core/standby.c) */
 
+    LEVEL_PIECE_WINDOWS = 7, /* a member that understands it sends many pieces for one ask */
     LEVEL_LAPSES = 7,        /* of lock leases (store/locks/lapses.h) */
     LEVEL_CACHE_NUMBERS = 7, /* with which no mount can return to 0.6.0 (fuse/lock/set_apart.h) */
 

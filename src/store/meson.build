@@ -16,7 +16,7 @@ sources = files(
   'snapshot/evict.c', 'snapshot/history.c', 'snapshot/install.c', 'snapshot/retention.c',
   'snapshot/seed.c', 'snapshot/snapshot.c', 'snapshot/snapshot_dir.c', 'snapshot/snapshot_sink.c',
   'snapshot/snapshot_source.c',
-  'sqlite/ballast.c', 'sqlite/checkpoint.c', 'sqlite/holes.c', 'sqlite/pace.c', 'sqlite/shadow.c',
+  'sqlite/ballast.c', 'sqlite/checkpoint.c', 'sqlite/holes.c', 'sqlite/shadow.c',
   'sqlite/readers.c',
   'sqlite/shm.c', 'sqlite/sql.c', 'sqlite/vfs.c', 'sqlite/waiting.c', 'sqlite/wal.c', 'sqlite/wal_buffer.c',
   'tables/body.c', 'tables/config.c', 'tables/content.c', 'tables/credentials.c',

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "store/sqlite/pace.h"
 #include "store/sqlite/waiting.h"
 #include "store/store_state.h"
 
@@ -104,7 +103,7 @@ int store_index_paths(struct store *s, bool *complete)
     *complete = s->paths.state == PATHS_ALL;
     pthread_mutex_unlock(&s->writer_lock);
     if (!*complete)
-        pace_rest(since_us);
+        clock_sleep_us(clock_mono_us() - since_us); /* leaves the lock to changes */
     return error;
 }
 
@@ -139,6 +138,6 @@ int store_start_events(struct store *s, uint64_t *from)
     *from = s->events_from;
     pthread_mutex_unlock(&s->writer_lock);
     if (*from == 0)
-        pace_rest(since_us);
+        clock_sleep_us(clock_mono_us() - since_us); /* leaves the lock to changes */
     return error;
 }

@@ -23,8 +23,8 @@
 #include <limits.h>
 #include <sqlite3.h>
 
+#include "disk/pace.h"
 #include "store/capture/record.h"
-#include "store/sqlite/pace.h"
 
 #define ARCHIVE_FILE "history.db"
 

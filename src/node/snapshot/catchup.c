@@ -208,5 +208,6 @@ void node_on_snapshot_piece(void *ctx, raft_id from, const struct raft_net_snaps
 {
     struct node *n = ctx;
     n->catchup->news = true;
-    fetching_piece(n->catchup->fetching, from, piece, data);
+    fetching_piece(n->catchup->fetching, from, piece, data, clock_mono_us());
+    buf_unref(data);
 }

@@ -4,16 +4,19 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/report.h"
 #include "disk/disk_watch.h"
+#include "formats/level.h"
 #include "node/snapshot/intake.h"
 #include "store/scrub.h"
 #include "store/snapshot/install.h"
+#include "store/sqlite/vfs.h"
 
 enum {
     NO_ANSWER_US = 3 * 1000 * 1000,
@@ -23,6 +26,7 @@ enum {
     NEED_HOLDS_US = 10 * 1000 * 1000,
     FAILED_PAUSE_US = 1000 * 1000,
     NOBODY_PAUSE_US = 300 * 1000, /* no member can be asked, or none has any */
+    WINDOW_US = 100 * 1000,
     LASTING_FAILURES = 3,
     PATH_BYTES = 4096,
 };
@@ -48,8 +52,13 @@ struct fetching {
     uint64_t reported_us;
 
     struct snapshot what; /* being received or installed; id 0: none known yet */
-    uint64_t offset;      /* of the next piece */
-    uint64_t progress_us; /* when the last one came */
+    uint64_t offset;      /* up to which it is stored */
+    uint64_t progress_us; /* when the last piece came */
+
+    struct buf *window; /* for the answers to the last ask, which share one sync */
+    uint32_t filled_bytes;
+    uint32_t next_window_bytes; /* 0: one piece, as after any failure */
+    uint64_t first_piece_us;
 
     raft_id members[RAFT_MAX_MEMBERS]; /* that can be asked; the leader first */
     uint32_t member_count;
@@ -57,6 +66,7 @@ struct fetching {
     uint32_t refusals; /* in a row */
     raft_id asked;     /* 0: no answer is awaited */
     uint64_t asked_us;
+    uint64_t heard_us; /* then, or at its last piece */
     uint32_t timeouts; /* of asks, since a snapshot was last needed */
     uint64_t seq;
     raft_id told; /* from whom the operator knows it to come */
@@ -68,8 +78,7 @@ struct fetching {
     uint64_t rejected_ids[RAFT_MAX_MEMBERS]; /* the last ones that failed their scrub */
     uint32_t rejections;
 
-    pthread_mutex_t lock; /* what the apply thread leaves for the loop */
-    bool install_done;
+    atomic_bool install_done; /* passes the following from the apply thread to the loop */
     int install_status;
     uint64_t installed_index;
     uint64_t installed_term;
@@ -83,15 +92,14 @@ struct fetching *fetching_init(const struct fetching_options *options)
     f->options = *options;
     f->dir = memory_strdup(options->dir);
     f->intake = intake_init(options->store, f->dir, options->wake, options->ctx);
-    pthread_mutex_init(&f->lock, NULL);
     return f;
 }
 
 void fetching_close(struct fetching *f)
 {
     intake_close(f->intake);
+    buf_unref(f->window);
     buf_unref(f->config);
-    pthread_mutex_destroy(&f->lock);
     memory_free(f->dir);
     memory_free(f);
 }
@@ -158,9 +166,11 @@ static void receive(struct fetching *f, const struct snapshot *what, uint64_t of
     f->told = 0;
 }
 
-static int read_back(struct fetching *f, struct buf **config, uint64_t *config_index)
+static int read_back(struct fetching *f)
 {
-    int status = store_config(f->options.store, config, config_index);
+    buf_unref(f->config);
+    f->config = NULL;
+    int status = store_config(f->options.store, &f->config, &f->config_index);
     if (status == 0)
         status = f->options.on_replaced(f->options.ctx);
     f->half_installed = status < 0;
@@ -173,27 +183,18 @@ static void install(void *ctx)
 {
     struct fetching *f = ctx;
     char path[PATH_BYTES];
-    uint64_t index = f->installed_index, term = f->installed_term, config_index = 0;
-    struct buf *config = NULL;
     snprintf(path, sizeof(path), "%s/%s", f->dir, f->what.name);
     int status = f->synced ? 0 : -EALREADY;
     if (!f->synced && (f->half_installed || would_help(f, f->what.index)))
-        status = store_install(f->options.store, path, &index, &term);
+        status = store_install(f->options.store, path, &f->installed_index, &f->installed_term);
     /* A store that is mended stood there before: if the snapshot is damaged, it still is. */
     bool untouched = status == -EALREADY || (f->repair_index && status == -EUCLEAN);
     f->half_installed =
         status < 0 && !untouched && store_applied_index(f->options.store) >= f->what.index;
     if (status == 0)
-        status = read_back(f, &config, &config_index);
-    pthread_mutex_lock(&f->lock);
-    f->install_done = true;
+        status = read_back(f);
     f->install_status = status;
-    f->installed_index = index;
-    f->installed_term = term;
-    f->config_index = config_index;
-    buf_unref(f->config);
-    f->config = config;
-    pthread_mutex_unlock(&f->lock);
+    f->install_done = true;
     f->options.wake(f->options.ctx);
 }
 
@@ -243,6 +244,7 @@ static void opened(struct fetching *f, const struct intake_result *r, uint64_t n
 
 static void refused(struct fetching *f)
 {
+    f->asked = 0;
     f->turn++;
     f->refusals++;
 }
@@ -256,11 +258,23 @@ static void note_stored(struct fetching *f)
     f->furthest_bytes = f->offset < f->what.bytes ? f->offset : UINT64_MAX;
 }
 
+/*
+ * A window should be stored within WINDOW_US of its first piece. So distance makes it large, while
+ * on a slow link or disk, heartbeats and lock renewals wait behind little more than one piece.
+ */
+static void resize_window(struct fetching *f, uint64_t now_us)
+{
+    uint64_t goal_us = f->first_piece_us - f->asked_us + WINDOW_US;
+    uint64_t bytes = f->filled_bytes * goal_us / max_of(now_us - f->asked_us, goal_us / 2);
+    f->next_window_bytes = min_of(bytes - bytes % VFS_PAGE_BYTES, RAFT_NET_WINDOW_BYTES);
+}
+
 static void written(struct fetching *f, const struct intake_result *r, uint64_t now_us)
 {
     f->offset = r->offset;
     if (r->status == 0) {
         note_stored(f);
+        resize_window(f, now_us);
         f->progress_us = now_us;
         f->refusals = 0;
     } else if (r->status == -EUCLEAN) {
@@ -306,8 +320,6 @@ static void installed(struct fetching *f, struct raft_driver *driver, uint64_t n
         f->furthest_bytes = 0;
         f->received = false;
         f->options.on_installed(f->options.ctx, f->installed_index, f->config);
-        buf_unref(f->config);
-        f->config = NULL;
     } else {
         if (f->install_status == -EUCLEAN)
             f->damaged_id = f->what.id; /* the disk has changed it: it is fetched again */
@@ -327,10 +339,7 @@ static bool take_results(struct fetching *f, struct raft_driver *driver, uint64_
     if (f->state == INSTALLING) {
         if (applier_has_pending(f->options.applier))
             return false; /* its configurations are older than the snapshot's */
-        pthread_mutex_lock(&f->lock);
-        bool done = f->install_done;
-        f->install_done = false;
-        pthread_mutex_unlock(&f->lock);
+        bool done = atomic_exchange(&f->install_done, false);
         f->working = !done;
         if (done)
             installed(f, driver, now_us);
@@ -388,11 +397,19 @@ static bool ask(struct fetching *f, struct raft_driver *driver, raft_id member, 
                                       .min_index = known ? f->what.index : f->need_index,
                                       .offset = known ? f->offset : 0,
                                       .bytes = RAFT_NET_PIECE_BYTES};
+    uint64_t left = f->what.bytes - a.offset;
+    if (known && raft_net_peer_level(raft_driver_net(driver), member) >= LEVEL_PIECE_WINDOWS)
+        a.bytes = max_of(a.bytes, f->next_window_bytes);
+    if (known) /* only a write within the last STORE_SPARE_BYTES may use the ballast (intake.c) */
+        a.bytes = min_of(a.bytes, left > STORE_SPARE_BYTES ? left - STORE_SPARE_BYTES : left);
+    f->filled_bytes = f->next_window_bytes = 0;
     if (!raft_net_snapshot_ask(raft_driver_net(driver), member, &a))
         return false;
     f->seq = a.seq;
     f->asked = member;
-    f->asked_us = now_us;
+    f->asked_us = f->heard_us = now_us;
+    buf_unref(f->window);
+    f->window = buf_new(a.bytes);
     return true;
 }
 
@@ -401,8 +418,7 @@ static void ask_somebody(struct fetching *f, struct raft_driver *driver, uint64_
 {
     struct raft_driver_status *status = raft_driver_status(driver);
     list_members(f, status);
-    if (f->refusals > f->member_count)
-        f->refusals = f->member_count;
+    f->refusals = min_of(f->refusals, f->member_count);
     for (uint32_t tries = 0; tries < f->member_count && !f->asked; tries++) {
         raft_id member = f->members[f->turn % f->member_count];
         if (!ask(f, driver, member, now_us))
@@ -493,27 +509,37 @@ static void take_first(struct fetching *f, const struct raft_net_snapshot_piece 
     work(f, &(struct intake_job){.kind = INTAKE_OPEN, .what = f->what});
 }
 
-void fetching_piece(struct fetching *f, raft_id from, const struct raft_net_snapshot_piece *piece,
-                    struct buf *data)
+static void take_next(struct fetching *f, const struct buf *data, uint64_t now_us)
 {
-    if (f->asked != from || piece->seq != f->seq) {
-        buf_unref(data); /* of an ask that was given up */
+    if (f->filled_bytes == 0)
+        f->first_piece_us = now_us;
+    memcpy(f->window->data + f->filled_bytes, data->data, data->bytes);
+    f->filled_bytes += data->bytes;
+    if (f->filled_bytes < f->window->bytes) {
+        f->progress_us = now_us;
         return;
     }
-    f->asked = 0;
+    work(f, &(struct intake_job){
+                .kind = INTAKE_WRITE, .what = f->what, .offset = f->offset, .data = f->window});
+    f->window = NULL;
+}
+
+void fetching_piece(struct fetching *f, raft_id from, const struct raft_net_snapshot_piece *piece,
+                    const struct buf *data, uint64_t now_us)
+{
+    uint64_t offset = f->offset + f->filled_bytes;
+    if (f->asked == from)
+        f->heard_us = now_us; /* the answer may be queued behind an earlier window */
+    if (f->asked != from || piece->seq != f->seq || piece->offset > offset)
+        return; /* of an ask that was given up, or after a lost piece */
     bool good = piece->status == 0 && piece->bytes > 0 && !was_rejected(f, piece->id);
-    if (f->state == ASKING && good && piece->index >= f->need_index) {
+    if (f->state == ASKING && good && piece->index >= f->need_index)
         take_first(f, piece);
-    } else if (f->state == RECEIVING && good && piece->id == f->what.id &&
-               piece->offset == f->offset) {
-        work(f, &(struct intake_job){.kind = INTAKE_WRITE,
-                                     .what = f->what,
-                                     .offset = f->offset,
-                                     .data = buf_ref(data)});
-    } else {
+    else if (f->state == RECEIVING && good && piece->id == f->what.id && piece->offset == offset &&
+             piece->bytes <= f->window->bytes - f->filled_bytes)
+        take_next(f, data, now_us);
+    else
         refused(f);
-    }
-    buf_unref(data);
 }
 
 bool fetching_is_needed(const struct fetching *f, uint64_t now_us)
@@ -597,8 +623,7 @@ static void go_on(struct fetching *f, struct raft_driver *driver, uint64_t now_u
  */
 static uint64_t answer_due_us(const struct fetching *f)
 {
-    uint32_t doublings = f->timeouts < MAX_DOUBLINGS ? f->timeouts : MAX_DOUBLINGS;
-    return f->asked_us + ((uint64_t)NO_ANSWER_US << doublings);
+    return f->heard_us + ((uint64_t)NO_ANSWER_US << min_of(f->timeouts, MAX_DOUBLINGS));
 }
 
 /*
@@ -608,7 +633,7 @@ static uint64_t answer_due_us(const struct fetching *f)
 static void excuse_absence(struct fetching *f, uint64_t now_us)
 {
     if (f->asked && now_us >= answer_due_us(f) + ABSENT_US)
-        f->asked_us = f->needed_us = f->progress_us = now_us;
+        f->heard_us = f->needed_us = f->progress_us = now_us;
 }
 
 uint64_t fetching_pump(struct fetching *f, struct raft_driver *driver, uint64_t now_us)

@@ -10,7 +10,7 @@
  *                 RECEIVING. Nothing: ASKING
  *     ASKING      for any snapshot at or above what is needed, the leader first, then the others in
  *                 turn. The first answer: RECEIVING
- *     RECEIVING   one piece at a time of one snapshot, known by its id, from any member that has
+ *     RECEIVING   a window of pieces of one snapshot, known by its id, from any member that has
  *                 it. What has come outlives a lost connection, a dead sender and this process.
  *                 All of it: INSTALLING. No member has it any more: ASKING
  *     INSTALLING  applying pauses; the apply thread, when idle, puts the snapshot in the store's
@@ -83,9 +83,10 @@ bool fetching_is_installing(const struct fetching *fetching);
 /* Resumes applying to the damaged store. False: too late, a snapshot is being installed. */
 bool fetching_cancel_repair(struct fetching *fetching, struct raft_driver *driver);
 
-/* An answer; the reference passes over. */
+/* An answer; `data` is copied. */
 void fetching_piece(struct fetching *fetching, raft_id from,
-                    const struct raft_net_snapshot_piece *piece, struct buf *data);
+                    const struct raft_net_snapshot_piece *piece, const struct buf *data,
+                    uint64_t now_us);
 
 /* This node cannot catch up before one is installed. */
 bool fetching_is_needed(const struct fetching *fetching, uint64_t now_us);

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/thread.h"
 #include "store/snapshot/snapshot_source.h"
 
@@ -124,9 +125,8 @@ static int read_piece(struct serving *s, const struct raft_net_snapshot_ask *ask
     const struct snapshot *info = snapshot_source_info(p->source);
     if (info->id == 0)
         return -EUCLEAN; /* of an older program: nobody could tell it from another */
-    uint64_t offset = ask->offset < info->bytes ? ask->offset : info->bytes;
-    uint64_t left = info->bytes - offset;
-    uint32_t bytes = left < ask->bytes ? (uint32_t)left : ask->bytes;
+    uint64_t offset = min_of(ask->offset, info->bytes);
+    uint32_t bytes = min_of(info->bytes - offset, min_of(ask->bytes, RAFT_NET_PIECE_BYTES));
     *piece = (struct raft_net_snapshot_piece){.seq = ask->seq,
                                               .id = info->id,
                                               .index = info->index,
@@ -168,10 +168,10 @@ static void answer(struct serving *s, struct slot *slot)
     s->options.wake(s->options.ctx);
 }
 
-static struct slot *next_asked(struct serving *s)
+static struct slot *find_slot(struct serving *s, enum slot_state state)
 {
     for (int i = 0; i < RAFT_MAX_MEMBERS; i++)
-        if (s->slots[i].state == SLOT_ASKED)
+        if (s->slots[i].state == state)
             return &s->slots[i];
     return NULL;
 }
@@ -192,7 +192,7 @@ static void *serving_thread(void *arg)
     struct serving *s = arg;
     pthread_mutex_lock(&s->lock);
     while (!s->closing) {
-        struct slot *slot = next_asked(s);
+        struct slot *slot = find_slot(s, SLOT_ASKED);
         if (slot)
             answer(s, slot);
         else
@@ -222,9 +222,7 @@ void serving_close(struct serving *s)
     pthread_cond_signal(&s->asked);
     pthread_mutex_unlock(&s->lock);
     pthread_join(s->thread, NULL);
-    for (int i = 0; i < SOURCES; i++)
-        if (s->pinned[i].source)
-            unpin(&s->pinned[i]);
+    unpin_unused(s, UINT64_MAX);
     for (int i = 0; i < RAFT_MAX_MEMBERS; i++)
         buf_unref(s->slots[i].data);
     pthread_cond_destroy(&s->asked);
@@ -235,14 +233,10 @@ void serving_close(struct serving *s)
 
 static struct slot *slot_for(struct serving *s, raft_id from)
 {
-    struct slot *unused = NULL;
-    for (int i = 0; i < RAFT_MAX_MEMBERS; i++) {
+    for (int i = 0; i < RAFT_MAX_MEMBERS; i++)
         if (s->slots[i].state != SLOT_FREE && s->slots[i].from == from)
             return &s->slots[i];
-        if (s->slots[i].state == SLOT_FREE && !unused)
-            unused = &s->slots[i];
-    }
-    return unused;
+    return find_slot(s, SLOT_FREE);
 }
 
 void serving_ask(struct serving *s, raft_id from, const struct raft_net_snapshot_ask *ask)
@@ -257,20 +251,22 @@ void serving_ask(struct serving *s, raft_id from, const struct raft_net_snapshot
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Takes an answer out; false if none is ready. */
+/* Takes an answer out, and leaves the rest of its ask; false if none is ready. */
 static bool take_answer(struct serving *s, struct slot *out)
 {
-    bool found = false;
     pthread_mutex_lock(&s->lock);
-    for (int i = 0; i < RAFT_MAX_MEMBERS && !found; i++) {
-        found = s->slots[i].state == SLOT_ANSWERED;
-        if (found) {
-            *out = s->slots[i];
-            s->slots[i] = (struct slot){.state = SLOT_FREE};
-        }
+    struct slot *slot = find_slot(s, SLOT_ANSWERED);
+    if (slot) {
+        *out = *slot;
+        slot->data = NULL;
+        slot->ask.offset += slot->piece.bytes;
+        slot->ask.bytes -= slot->piece.bytes;
+        bool more = slot->ask.bytes > 0 && slot->ask.offset < slot->piece.total_bytes;
+        slot->state = more ? SLOT_ASKED : SLOT_FREE;
+        pthread_cond_signal(&s->asked);
     }
     pthread_mutex_unlock(&s->lock);
-    return found;
+    return slot != NULL;
 }
 
 void serving_pump(struct serving *s, struct raft_driver *driver)

@@ -2,7 +2,7 @@
 /*
  * serving.h - gives this node's snapshots to members that need one.
  *
- * Members ask for a piece at a time, so one piece is in flight for each, and a member that asks no
+ * Members ask for a window of pieces, so no more is in flight for each, and a member that asks no
  * more costs nothing. A snapshot that was asked for within the last minute is held open: it can be
  * read to its end though newer ones have pushed it out of the directory.
  *

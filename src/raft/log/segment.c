@@ -11,9 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "disk/file.h"
-#include "disk/gentle.h"
+#include "disk/pace.h"
 #include "disk/space.h"
 #include "raft/log/log.h"
 
@@ -121,7 +122,7 @@ static int fill(int fd, uint32_t bytes, enum segment_pace (*ask)(void *ctx), voi
             errno != ENOSYS)
             status = -errno;
         if (status == 0 && pace == SEGMENT_GENTLE)
-            gentle_rest(since_us);
+            pace_rest(&pace_gentle, since_us);
     }
     memory_free(zeroes);
     return status;

@@ -22,7 +22,7 @@ void segment_path(const char *dir, uint64_t number, char path[SEGMENT_PATH_BYTES
 #define SEGMENT_FIRST   "first"   /* begun as soon as it is made */
 
 enum segment_pace {
-    SEGMENT_GENTLE, /* disk/gentle.h */
+    SEGMENT_GENTLE, /* disk/pace.h */
     SEGMENT_HURRY,
     SEGMENT_BULK, /* for large batches: it is only allocated, if the filesystem can do that */
     SEGMENT_STOP,

@@ -17,6 +17,7 @@
 #include "base/report.h"
 #include "disk/disk_error.h"
 #include "disk/file.h"
+#include "disk/pace.h"
 #include "raft/log/log_state.h"
 
 enum { RETRY_MS = 100 };
@@ -62,6 +63,7 @@ static bool closing(struct raft_log *log)
 static bool write_batch(struct raft_log *log, uint32_t sectors)
 {
     int status;
+    pace_log_written_us = UINT64_MAX;
     while ((status = segment_write(log->fd, log->batch, sectors * FORMAT_SECTOR_BYTES,
                                    log->offset)) < 0) {
         log->write_error = status;
@@ -73,6 +75,7 @@ static bool write_batch(struct raft_log *log, uint32_t sectors)
     log->write_error = 0;
     if (fdatasync(log->fd) < 0)
         file_sync_failed(log->dir, -errno);
+    pace_log_written_us = clock_mono_us();
     return log_confirm_segment(log);
 }
 

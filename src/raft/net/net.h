@@ -39,6 +39,7 @@ enum {
     RAFT_NET_WHY_BYTES = 256,
     RAFT_NET_BUILD_BYTES = 64,
     RAFT_NET_PIECE_BYTES = 256 * 1024, /* of a snapshot, at most in one answer */
+    RAFT_NET_WINDOW_BYTES = 4 << 20,   /* in all answers to one ask, with LEVEL_PIECE_WINDOWS */
 };
 
 /* How long a node waits for its own name, if it knows where it has listened before. */
@@ -189,16 +190,16 @@ struct raft_net_change {
     uint32_t remove_after_s;          /* of RAFT_CHANGE_REMOVE_AFTER */
 };
 
-/* A node asks another for a piece of a snapshot. */
+/* A node asks another for consecutive pieces of a snapshot. */
 struct raft_net_snapshot_ask {
     uint64_t seq;       /* the asker's */
     uint64_t id;        /* of that snapshot; 0: of the newest at or above min_index */
     uint64_t min_index; /* of id 0 */
     uint64_t offset;
-    uint32_t bytes; /* at most RAFT_NET_PIECE_BYTES; fewer come at the end of the file */
+    uint32_t bytes; /* at most RAFT_NET_WINDOW_BYTES; fewer come at the end of the file */
 };
 
-/* The answer, with the snapshot that the bytes are of. */
+/* Each answer, with the snapshot that the bytes are of. */
 struct raft_net_snapshot_piece {
     uint64_t seq;
     int32_t status; /* 0; -ENOENT: none such here; -EIO: it cannot be read. Not 0: no more fields */

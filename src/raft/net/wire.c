@@ -424,7 +424,7 @@ bool wire_get_snapshot_ask(struct raft_net_snapshot_ask *ask, const uint8_t *bod
     ask->min_index = bytes_get_u64(&r);
     ask->offset = bytes_get_u64(&r);
     ask->bytes = bytes_get_u32(&r);
-    return is_whole(&r) && ask->bytes > 0 && ask->bytes <= RAFT_NET_PIECE_BYTES;
+    return is_whole(&r) && ask->bytes > 0 && ask->bytes <= RAFT_NET_WINDOW_BYTES;
 }
 
 size_t wire_put_found(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct wire_found *found)

@@ -21,16 +21,14 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "disk/pace.h"
 #include "store/snapshot/snapshot_dir.h"
-#include "store/sqlite/pace.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
 #include "store/tables/inode.h"
 #include "store/tables/inode_names.h"
 #include "store/tables/progress.h"
 #include "store/tables/schema.h"
-
-enum { PIECE_PAGES = PACE_PIECE_BYTES / VFS_PAGE_BYTES };
 
 struct install {
     struct store *store;
@@ -97,7 +95,7 @@ static int rest(struct install *in, uint64_t since_us)
     if (wal && wal->pMethods &&
         wal->pMethods->xSync(wal, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY) != SQLITE_OK)
         return -EIO;
-    pace_rest(since_us);
+    pace_rest(&pace_steady, since_us);
     return 0;
 }
 
@@ -110,7 +108,8 @@ static int copy_most(struct install *in)
         int left = sqlite3_backup_remaining(in->backup) - 1;
         if (left <= 0)
             return 0;
-        rc = sqlite3_backup_step(in->backup, left < PIECE_PAGES ? left : PIECE_PAGES);
+        int pages = pace_piece_bytes(&pace_steady) / VFS_PAGE_BYTES;
+        rc = sqlite3_backup_step(in->backup, left < pages ? left : pages);
         int status = rc == SQLITE_OK ? rest(in, since_us) : 0;
         if (status < 0)
             return status;

@@ -8,10 +8,10 @@
 
 #include "base/clock.h"
 #include "disk/file.h"
+#include "disk/pace.h"
 #include "disk/space.h"
 #include "store/fleet.h"
 #include "store/snapshot/snapshot_dir.h"
-#include "store/sqlite/pace.h"
 #include "store/sqlite/shadow.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
@@ -49,12 +49,11 @@ static int on_progress(void *ctx)
 /* The file needs no journal: it has no reader, and is not a snapshot until it is renamed. */
 static int copy(struct copying *c, struct sql *to, struct snapshot *out)
 {
-    static const struct pace steady;
     struct store_state state = {0};
     int status = sql_exec(to, "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF");
     if (status < 0)
         return status;
-    vfs_set_pace(to->db, &steady);
+    vfs_set_pace(to->db, &pace_steady);
     sqlite3_progress_handler(to->db, STEPS, on_progress, c);
     status = schema_copy(to, shadow_uri(c->shadow), out->id, snapshot_own_cluster());
     int end = must_end(c);

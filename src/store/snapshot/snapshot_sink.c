@@ -18,9 +18,9 @@
 #include "base/report.h"
 #include "disk/disk_watch.h"
 #include "disk/file.h"
+#include "disk/pace.h"
 #include "store/scrub.h"
 #include "store/snapshot/snapshot_dir.h"
-#include "store/sqlite/pace.h"
 #include "store/sqlite/vfs.h"
 
 #define NAME_FORMAT "incoming-%016" PRIx64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64

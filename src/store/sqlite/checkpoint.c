@@ -39,10 +39,10 @@
 #include "base/thread.h"
 #include "disk/disk_watch.h"
 #include "disk/file.h"
+#include "disk/pace.h"
 #include "disk/space.h"
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/holes.h"
-#include "store/sqlite/pace.h"
 #include "store/sqlite/shadow.h"
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
@@ -114,8 +114,6 @@ struct checkpoint {
     bool freed;                  /* pages were, which the disk has not got back yet */
     bool closing;
 };
-
-static const struct pace steady;
 
 static void report_failure(struct checkpoint *c)
 {
@@ -647,7 +645,7 @@ static int run_now(struct checkpoint *c, int mode)
     c->pace.hurry = false;
     c->running = true; /* the connection is ours */
     pthread_mutex_unlock(&c->lock);
-    vfs_set_pace(c->sql.db, &steady);
+    vfs_set_pace(c->sql.db, &pace_steady);
     int status = run_waiting(c, mode, SQL_BUSY_MS);
     vfs_set_pace(c->sql.db, NULL);
     pthread_mutex_lock(&c->lock);

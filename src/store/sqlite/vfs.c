@@ -25,8 +25,8 @@
 #include "base/report.h"
 #include "disk/disk_watch.h"
 #include "disk/file.h"
+#include "disk/pace.h"
 #include "store/sqlite/ballast.h"
-#include "store/sqlite/pace.h"
 #include "store/sqlite/shm.h"
 #include "store/sqlite/waiting.h"
 #include "store/sqlite/wal.h"
@@ -240,7 +240,7 @@ static int keep_pace(struct vfs_file *f)
     uint64_t since_us = clock_mono_us();
     int rc = sync_file(&f->base, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
     f->unsynced_bytes = 0;
-    pace_rest_at(f->pace, since_us);
+    pace_rest(f->pace, since_us);
     return rc;
 }
 

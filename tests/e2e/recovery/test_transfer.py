@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Members that need what the others' logs no longer hold: snapshots travel, and are installed."""
+import fcntl
 import glob
 import mmap
 import os
@@ -9,8 +10,8 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S
-from snapshots import LEFT_BEHIND, OFTEN, fill, newest, pause_for_snapshot
+from cluster import PATIENCE_S, run
+from snapshots import LEFT_BEHIND, OFTEN, fill, first_index, newest, pause_for_snapshot
 from writers import Writer, Writers
 
 TRANSFER_S = 4
@@ -200,6 +201,36 @@ def test_files_that_are_open_meanwhile(cluster, consistency):
     for f in fds.values():
         os.close(f)
     assert filled(lags)
+
+
+@pytest.mark.release
+@pytest.mark.real_deadlines
+def test_a_slow_uplink_with_a_long_queue_costs_no_election_and_no_lock(cluster):
+    """Heartbeats share that queue, in which a full window would take 8 s."""
+    cluster.add_namespaces(4)
+    new = cluster.nodes.pop()
+    cluster.start_all(["-o", "snapshot=4"])
+    leader = cluster.leader()
+    leader.write("lock", "")
+    leader.write("large", "x" * (10 << 20))
+    leader.write(".raft/snapshot", "\n")
+    while first_index(leader) < 10:
+        leader.write("filler", "x" * 500000)
+    cluster.wait_equal()
+    cluster.nodes.append(new)
+    term = leader.status()["term"]
+    with open(cluster.others(leader)[0].path("lock"), "ab", buffering=0) as held, \
+            open(leader.path("lock")) as rival:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        run("tc", "-n", leader.netns, *"qdisc add dev eth0 root tbf rate 4mbit burst 16k latency 10s".split())
+        new.start(join=leader.address, options=OFTEN)
+        for mib in range(1, 9):
+            wait_received(new, mib << 20)
+            with pytest.raises(BlockingIOError):
+                fcntl.flock(rival, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            held.write(b"x")
+    new.hear("is installed")
+    assert leader.status()["term"] == term
 
 
 def begins_to_install(node):

@@ -372,7 +372,7 @@ static void snapshot_asks_come_back(void **state)
     (void)state;
     uint8_t out[WIRE_MAX_GREETING_BYTES];
     struct raft_net_snapshot_ask ask = {
-        .seq = 3, .id = 4, .min_index = 5, .offset = 1ull << 40, .bytes = RAFT_NET_PIECE_BYTES};
+        .seq = 3, .id = 4, .min_index = 5, .offset = 1ull << 40, .bytes = RAFT_NET_WINDOW_BYTES};
     struct raft_net_snapshot_ask back;
     size_t bytes = wire_put_snapshot_ask(out, &ask);
     assert_true(wire_get_snapshot_ask(&back, out, bytes));
@@ -380,7 +380,7 @@ static void snapshot_asks_come_back(void **state)
     assert_int_equal(back.id, 4);
     assert_int_equal(back.min_index, 5);
     assert_int_equal(back.offset, 1ull << 40);
-    assert_int_equal(back.bytes, RAFT_NET_PIECE_BYTES);
+    assert_int_equal(back.bytes, RAFT_NET_WINDOW_BYTES);
     for (size_t n = 0; n <= bytes + 1; n++)
         assert_int_equal(wire_get_snapshot_ask(&back, out, n), n == bytes);
     ask.bytes++;

@@ -17,6 +17,12 @@ struct raft_net *raft_driver_net(const struct raft_driver *d)
     return NULL;
 }
 
+int64_t raft_net_peer_level(const struct raft_net *net, raft_id peer)
+{
+    (void)net, (void)peer;
+    return world.level;
+}
+
 bool raft_net_snapshot_ask(struct raft_net *net, raft_id to,
                            const struct raft_net_snapshot_ask *ask)
 {
@@ -226,7 +232,8 @@ void answer_with(raft_id from, const struct raft_net_snapshot_piece *piece)
     struct buf *data = piece->bytes ? buf_new(piece->bytes) : NULL;
     if (data)
         memset(data->data, 0, data->bytes);
-    fetching_piece(fetching, from, piece, data);
+    fetching_piece(fetching, from, piece, data, world.now_us);
+    buf_unref(data);
     pump();
 }
 

@@ -5,8 +5,10 @@
  */
 #include "fetching_world.h"
 
+#include "base/number.h"
 #include "base/stretch.h"
 #include "disk/disk_watch.h"
+#include "formats/level.h"
 #include "store/scrub.h"
 
 /* ---- The tests ---- */
@@ -611,10 +613,116 @@ static void whatever_happened_it_ends_well(void **state)
     set_up(state);
 }
 
+/* ---- Windows ---- */
+
+enum { LARGE_BYTES = 400 * PIECE + 4096, FAR_US = SECOND_US / 5, FAST = 1000 * PIECE };
+
+/* Sends the piece at this place in the window, at `rate` bytes a second. */
+static void send_piece(const struct raft_net_snapshot_ask *ask, uint32_t at, uint64_t rate)
+{
+    struct raft_net_snapshot_piece piece = piece_of(ask);
+    piece.offset += at;
+    piece.bytes = min_of(ask->bytes - at, PIECE);
+    world.now_us += (uint64_t)piece.bytes * SECOND_US / rate;
+    need(400);
+    answer_with(LEADER, &piece);
+}
+
+static void send_windows(int count, uint64_t rate)
+{
+    while (count-- > 0) {
+        const struct raft_net_snapshot_ask ask = world.ask;
+        world.now_us += FAR_US;
+        for (uint32_t at = 0; at < ask.bytes; at += PIECE)
+            send_piece(&ask, at, rate);
+        assert_int_equal(world.ask.seq, ask.seq);
+        assert_int_equal(world.job.offset, ask.offset);
+        assert_int_equal(world.job.data->bytes, ask.bytes);
+        do_job(INTAKE_WRITE, (struct intake_result){.offset = ask.offset + ask.bytes});
+    }
+}
+
+static void open_the_window(void)
+{
+    struct snapshot large = whole;
+    large.bytes = LARGE_BYTES;
+    world.level = LEVEL_PIECE_WINDOWS;
+    world.up[OTHER] = false;
+    need(400);
+    pump();
+    do_job(INTAKE_LOOK, (struct intake_result){.snapshot = large});
+    assert_int_equal(world.ask.bytes, PIECE);
+    send_windows(8, FAST);
+    assert_int_equal(world.ask.bytes, RAFT_NET_WINDOW_BYTES);
+}
+
+static void a_slow_link_shrinks_the_window_without_a_timeout(void **state)
+{
+    (void)state;
+    open_the_window();
+    send_windows(1, PIECE / 2);
+    assert_in_range(world.ask.bytes, PIECE, PIECE * 5 / 4);
+    send_windows(20, PIECE / 2);
+    assert_in_range(world.ask.bytes, PIECE, PIECE * 21 / 20);
+}
+
+static void an_earlier_release_is_asked_for_one_piece(void **state)
+{
+    (void)state;
+    open_the_window();
+    world.level--;
+    send_windows(1, FAST);
+    assert_int_equal(world.ask.bytes, PIECE);
+}
+
+static void a_lost_piece_costs_only_its_window(void **state)
+{
+    (void)state;
+    open_the_window();
+    const struct raft_net_snapshot_ask ask = world.ask;
+    send_piece(&ask, 0, FAST);
+    send_piece(&ask, 2 * PIECE, FAST);
+    world.now_us = pump();
+    pump();
+    for (uint32_t at = 3 * PIECE; at < ask.bytes; at += PIECE)
+        send_piece(&ask, at, PIECE);
+    assert_int_equal(world.ask.seq, ask.seq + 1);
+    assert_int_equal(world.ask.offset, ask.offset);
+    assert_int_equal(world.ask.bytes, PIECE);
+    send_windows(1, FAST);
+}
+
+static void a_window_begins_where_the_ballast_may_be_used(void **state)
+{
+    (void)state;
+    open_the_window();
+    while (world.ask.offset < LARGE_BYTES - STORE_SPARE_BYTES)
+        send_windows(1, FAST);
+    assert_int_equal(world.ask.offset, LARGE_BYTES - STORE_SPARE_BYTES);
+}
+
+static void a_piece_beyond_the_window_is_refused(void **state)
+{
+    (void)state;
+    start_receiving();
+    struct raft_net_snapshot_piece piece = piece_of(&world.ask);
+    piece.bytes = PIECE - 4096;
+    answer_with(LEADER, &piece);
+    piece.offset += piece.bytes;
+    answer_with(LEADER, &piece);
+    assert_false(world.job_waits);
+    assert_int_equal(world.asked, OTHER);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
     const struct CMUnitTest tests[] = {
+        TEST(a_slow_link_shrinks_the_window_without_a_timeout),
+        TEST(an_earlier_release_is_asked_for_one_piece),
+        TEST(a_lost_piece_costs_only_its_window),
+        TEST(a_window_begins_where_the_ballast_may_be_used),
+        TEST(a_piece_beyond_the_window_is_refused),
         TEST(nothing_happens_without_a_need),
         TEST(a_snapshot_comes_in_pieces_and_is_installed),
         TEST(the_results_of_earlier_batches_come_first),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Background writes are gentle until something waits for them, and hide no error (disk/gentle.h).
+ * Background writes are gentle until something waits for them, and hide no error (disk/pace.h).
  *
  * The calls that write back and sync are this test's own. They do nothing, note what concerns one
  * file, and can hold up the first piece. As in Linux, a write-back error is reported once to each
@@ -15,7 +15,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "disk/gentle.h"
+#include "base/clock.h"
+#include "disk/pace.h"
 #include "node/history/archive.h"
 #include "node/history/recorder.h"
 #include "raft/log/log_state.h"
@@ -137,6 +138,7 @@ static unsigned release_until_sync(void)
 static int setup(void **state)
 {
     watch((struct disk){0});
+    pace_log_written_us = UINT64_MAX; /* the harness applies changes without a Raft log */
     return harness_setup(state);
 }
 
@@ -148,12 +150,35 @@ static void a_rest_follows_the_piece_up_to_a_limit(void **state)
     (void)state;
     uint64_t short_us = 0, long_us = 0;
     rested_us = &short_us;
-    gentle_rest(clock_mono_us() - 100);
+    pace_rest(&pace_gentle, clock_mono_us() - 100);
     rested_us = &long_us;
-    gentle_rest(clock_mono_us() - GENTLE_MAX_REST_US);
+    pace_rest(&pace_gentle, clock_mono_us() - GENTLE_MAX_REST_US);
     rested_us = NULL;
     assert_in_range(short_us, 100 * GENTLE_REST_FACTOR, GENTLE_MAX_REST_US);
     assert_int_equal(long_us, GENTLE_MAX_REST_US);
+}
+
+static bool rests(uint64_t since_us, uint64_t log_written_us)
+{
+    uint64_t us = 0;
+    pace_log_written_us = log_written_us;
+    rested_us = &us;
+    pace_rest(&pace_steady, since_us);
+    rested_us = NULL;
+    return us > 0;
+}
+
+static void a_copy_rests_only_for_the_log(void **state)
+{
+    (void)state;
+    uint64_t since_us = clock_mono_us() - 100;
+    assert_true(rests(since_us, UINT64_MAX));
+    assert_int_equal(pace_piece_bytes(&pace_steady), PACE_PIECE_BYTES);
+    assert_true(rests(since_us, since_us - 2000));
+    assert_false(rests(since_us, since_us - 50000));
+    assert_false(rests(since_us, since_us - 1000000));
+    assert_int_equal(pace_piece_bytes(&pace_steady), PACE_LARGE_PIECE_BYTES);
+    assert_int_equal(pace_piece_bytes(&pace_gentle), GENTLE_PIECE_BYTES);
 }
 
 /* ---- The Raft log's next segment ---- */
@@ -194,6 +219,7 @@ static void zeroing_hurries_once_the_segment_is_half_used(void **state)
     assert_int_equal(raft_log_open(&options, &log, &recovered, why), 0);
     for (uint64_t index = 1; index <= 10; index++) /* after large batches nothing is zeroed */
         append(log, index, 32 * KIB);
+    assert_in_range(pace_log_written_us, 1, clock_mono_us());
     assert_int_equal(await_piece(0), GENTLE_PIECE_BYTES);
     append(log, 11, MIB / 3);
     assert_int_equal(release_until_sync(), 2);
@@ -388,6 +414,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
     const struct CMUnitTest tests[] = {
+        TEST(a_copy_rests_only_for_the_log),
         cmocka_unit_test(a_rest_follows_the_piece_up_to_a_limit),
         cmocka_unit_test_setup_teardown(a_failed_write_back_of_the_wal_ends_the_process, setup,
                                         remove_top),

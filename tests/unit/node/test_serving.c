@@ -33,6 +33,7 @@ static bool wake;
 static raft_id sent_to;
 static struct raft_net_snapshot_piece sent;
 static struct buf *sent_data;
+static uint64_t sent_bytes;
 static uint64_t missing;
 static uint32_t damaged;
 
@@ -61,6 +62,7 @@ bool raft_net_snapshot_piece(struct raft_net *net, raft_id to,
     buf_unref(sent_data);
     sent_to = to;
     sent = *piece;
+    sent_bytes += piece->bytes;
     sent_data = buf_ref(data);
     return true;
 }
@@ -198,6 +200,27 @@ static void the_newest_comes_in_pieces(void **state)
     assert_int_equal(sent.bytes, 0);
 }
 
+static void one_ask_brings_many_pieces(void **state)
+{
+    (void)state;
+    static char value[3 * RAFT_NET_PIECE_BYTES];
+    memset(value, 'v', sizeof(value) - 1);
+    assert_int_equal(do_put(STORE_ROOT_INO, "k", value), 0);
+    struct snapshot s = take();
+    const uint32_t asked[] = {RAFT_NET_PIECE_BYTES + 4096, RAFT_NET_WINDOW_BYTES};
+    const uint64_t expected[] = {asked[0], s.bytes};
+    for (int i = 0; i < 2; i++) {
+        serving_ask(serving, ASKER,
+                    &(struct raft_net_snapshot_ask){.seq = ++seq, .id = s.id, .bytes = asked[i]});
+        for (sent_bytes = 0; sent_bytes < expected[i]; sent.seq = 0) {
+            await_answer();
+            assert_in_range(sent.bytes, 1, RAFT_NET_PIECE_BYTES);
+            assert_int_equal(sent.offset + sent.bytes, sent_bytes);
+        }
+        assert_int_equal(sent_bytes, expected[i]);
+    }
+}
+
 static void one_that_is_asked_for_stays(void **state)
 {
     (void)state;
@@ -297,6 +320,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(the_newest_comes_in_pieces),
+        TEST(one_ask_brings_many_pieces),
         TEST(one_that_is_asked_for_stays),
         TEST(a_deleted_one_is_closed_while_another_is_served),
         TEST(what_is_not_here_is_refused),

@@ -1,31 +1,32 @@
 /* SPDX-License-Identifier: MIT */
-#include "store/sqlite/pace.h"
+#include "disk/pace.h"
 
 #include <fcntl.h>
 
 #include "base/clock.h"
-#include "disk/gentle.h"
+#include "base/number.h"
+
+enum { BUSY_US = 10 * 1000, IDLE_US = 1000 * 1000 };
+
+const struct pace pace_steady, pace_gentle = {.gentle = true};
+_Atomic(uint64_t) pace_log_written_us;
 
 int pace_piece_bytes(const struct pace *pace)
 {
-    if (pace->urgent)
-        return PACE_URGENT_PIECE_BYTES;
+    if (pace->urgent || (!pace->gentle && pace_log_written_us < clock_mono_us() - IDLE_US))
+        return PACE_LARGE_PIECE_BYTES;
     return pace->gentle ? GENTLE_PIECE_BYTES : PACE_PIECE_BYTES;
 }
 
-void pace_rest(uint64_t since_us)
-{
-    clock_sleep_us(clock_mono_us() - since_us);
-}
-
-void pace_rest_at(const struct pace *pace, uint64_t since_us)
+void pace_rest(const struct pace *pace, uint64_t since_us)
 {
     if (pace->urgent)
         return;
+    uint64_t took_us = clock_mono_us() - since_us;
     if (pace->gentle)
-        gentle_rest(since_us);
-    else
-        pace_rest(since_us);
+        clock_sleep_us(min_of(took_us * GENTLE_REST_FACTOR, GENTLE_MAX_REST_US));
+    else if (pace_log_written_us >= since_us - BUSY_US)
+        clock_sleep_us(took_us);
 }
 
 bool pace_write_back_piece(int fd, int64_t *at, const struct pace *pace)
@@ -34,7 +35,7 @@ bool pace_write_back_piece(int fd, int64_t *at, const struct pace *pace)
     int piece = pace_piece_bytes(pace);
     int status =
         sync_file_range(fd, *at, piece, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
-    pace_rest_at(pace, since_us);
+    pace_rest(pace, since_us);
     *at += piece;
     return status == 0;
 }
