@@ -5,18 +5,22 @@
 OLD and NEW are raftfs programs, each with options of its own if they stand in the same quotes, such
 as "build/none/src/raftfs -key /etc/raftfs/key". Each gets a cluster of three nodes; both stay up, and
 are measured in turns, the first of a round second in the next one. So what the machine does meanwhile
-meets both. Printed for each figure: the median of each, and the median of the rounds' ratios NEW / OLD.
+meets both. Printed for each figure: the median of each, and the median of the rounds' ratios NEW / OLD
+with its 95 % confidence interval, which takes at least six rounds.
 OLD may also be the word etcd, for etcd 3.5 (etcd_nodes.py).
 A FIGURE, such as "64 writers", picks those that have it in their names.
 $BENCH is raftfs-bench (build/none/tests/bench/raftfs-bench).
 """
 import contextlib
+import fcntl
 import json
+import math
 import pathlib
 import statistics
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Sequence
 
 from etcd_nodes import EtcdNodes
@@ -33,7 +37,21 @@ FIGURES: dict[str, tuple[str, int, bool, list[str]]] = {
     "64 writers": ("put", 12000, True, ["-c", "64"]),
     "1,000 writers": ("put", 12000, True, ["-c", "1000", "-w", "2"]),
     "value of 1 MiB": ("put", 20, True, ["-b", "1048576", "-w", "2"]),
+    "lock on the leader": ("lock", 20, True, []),
+    "lock through a follower": ("lock", 20, False, []),
 }
+
+
+def lock(ops: int, target: pathlib.Path | str) -> dict[str, float]:
+    """An uncontended flock(2) and its release."""
+    took_us = []
+    with open(f"{target}/lock", "a+") as file:
+        for _ in range(ops):
+            began_s = time.monotonic()
+            fcntl.flock(file, fcntl.LOCK_EX)
+            fcntl.flock(file, fcntl.LOCK_UN)
+            took_us.append((time.monotonic() - began_s) * 1e6)
+    return {"p50_us": statistics.median(took_us), "mean_us": statistics.mean(took_us)}
 
 
 def bench(command: str, ops: int, options: list[str], target: pathlib.Path | str) -> dict[str, float]:
@@ -48,7 +66,7 @@ def measure(cluster: Nodes, figure: str) -> dict[str, float]:
     command, ops, leads, options = FIGURES[figure]
     target = cluster.leader if leads else cluster.follower
     before_s = cluster.cpu_s()
-    result = bench(command, ops, options, target)
+    result = lock(ops, target) if command == "lock" else bench(command, ops, options, target)
     return {**result, "cpu_us": (cluster.cpu_s() - before_s) * 1e6 / ops}
 
 
@@ -60,17 +78,25 @@ def in_turns(clusters: Sequence[Nodes], figure: str, rounds: int) -> list[list[d
     return taken
 
 
+def interval(ratios: list[float]) -> str:
+    """Of their median, by the sign test."""
+    ordered, rank = sorted(ratios), int((len(ratios) + 1) / 2 - 0.98 * math.sqrt(len(ratios)))
+    return f"  {ordered[rank - 1]:.3f} to {ordered[-rank]:.3f}" if rank > 0 else ""
+
+
 def compare(clusters: Sequence[Nodes], figure: str, rounds: int) -> None:
     taken = in_turns(clusters, figure, rounds)
     for unit in taken[0][0]:
         old, new = ([m[unit] for m in side] for side in taken)
-        ratio = statistics.median(b / a for a, b in zip(old, new) if a)
+        ratios = [b / a for a, b in zip(old, new) if a]
         print(f"{figure:26}{unit:8}{statistics.median(old):10.0f}{statistics.median(new):10.0f}"
-              f"{ratio:9.2f}", flush=True)
+              f"{statistics.median(ratios):9.3f}{interval(ratios)}", flush=True)
 
 
 def main() -> int:
     figures = [name for name in FIGURES if any(part in name for part in sys.argv[4:] or [""])]
+    if "etcd" in sys.argv[1:3]:
+        figures = [name for name in figures if FIGURES[name][0] != "lock"]
     if len(sys.argv) < 3 or not figures:
         print(__doc__, "Figures:", *FIGURES, sep="\n", file=sys.stderr)
         return 2

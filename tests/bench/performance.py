@@ -48,7 +48,7 @@ HOW = """## How to repeat it
     tests/bench/publish.sh -s /tmp/trial   # try the scripts with tiny sizes
 
 The parts are {parts}; `report` writes [docs/report/](../report/report.md). They need root, /dev/fuse and the
-Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox; `http` needs `consul` in PATH, and
+Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox; `reads` needs nginx and php-cli, `http` `consul` in PATH, and
 `size` 50 GB of disk. etcd 3.5 is unpacked from Debian 13's
 packages into `build/etcd`, also on Debian 12. Each part
 runs in a temporary directory and cleans up; one that fails keeps its earlier figures. publish.sh shows the script behind each part. These take any
@@ -57,14 +57,14 @@ builds of the daemon, and measure them in turns:
     tests/bench/work.py OLD NEW            # tar, git, ls, cp and others
     tests/bench/counts.py OLD NEW          # commands, calls and bytes per write
     tests/bench/changes.py OLD NEW         # each kind of small change
-    tests/bench/pairs.py OLD NEW           # writes and reads, with their CPU time
+    tests/bench/pairs.py OLD NEW           # writes, reads and locks, with their CPU time
     tests/bench/pairs.py etcd NEW          # the same beside etcd
     tests/bench/catch_up.py OLD NEW        # a backup, and catching up by snapshot and by log
     tests/bench/delays.py reach OLD NEW    # a change to one client; or watch: a new watch's first event
 
 `raftfs-bench` (see its `--help`) measures any directory or etcd, and prints text or JSON."""
 
-PARTS = ("links", "work", "changes", "transactions", "locks", "watching", "fleet", "killed", "pulled",
+PARTS = ("links", "work", "reads", "changes", "transactions", "locks", "watching", "fleet", "killed", "pulled",
          "ten-thousand", "busy", "writers", "values", "members", "keys", "snapshots", "size", "history", "sync",
          "http", "scrub", "restart")
 ROUND_TRIPS_MS = (1, 2, 40)
@@ -209,8 +209,30 @@ of three rounds.
 {legend}
 
 These programs make one change at a time, and on raftfs each change is durable on a majority before its system
-call returns. So each Raft command costs them the time of a write. The kernel caches no names in linearizable
-mode, so each step of a path is a FUSE request. The counts do not depend on the machine, and a test limits them."""
+call returns. So each Raft command costs them the time of a write. By default the kernel caches no
+names, so each step of a path is a FUSE request. The counts do not depend on the machine, and a test limits them."""
+
+
+READERS = {"python": "Python's imports", "php": "PHP, 100 classes", "nginx": "nginx, 200 GETs",
+           "git": "`git status`", "ls": "`ls -l`, 100 files"}
+READ_TARGETS = {"bindfs": "bindfs", "glusterfs": "GlusterFS", "ordinary": "ordinary directory",
+                "cached": "cached volume"}
+
+
+def reads(f, _):
+    def rows(cell):
+        return [[what, *(cell(f"reads {reader}, {target}") for target in READ_TARGETS)]
+                for reader, what in READERS.items()]
+    times = rows(lambda name: " / ".join(number(f.get(name, f"{which}_ms")) for which in ("mean", "median", "max")))
+    means = ["as a multiple of bindfs", *(digits(f.get(f"reads, {target}")) for target in READ_TARGETS)]
+    return f"""The programs run without privileges and reach the tree through a bind mount, as in a container. Each run
+directly follows another, as on a busy server. The last two columns are raftfs on a follower; the volume was made with
+`raftfsctl volume create --cached`. The file systems took turns for {whole(f.get("reads ls, cached", "rounds"))} rounds. The last
+row is the geometric mean, over the programs, of the median of the rounds' ratios.
+
+{table(["mean / median / slowest, ms", *READ_TARGETS.values()], [*times, means])}
+
+{table(["FUSE requests, median", *READ_TARGETS.values()], rows(lambda name: whole(f.get(name, "requests"))))}"""
 
 
 def changes(f, _):
@@ -436,6 +458,7 @@ def in_place(f, _):
 SECTIONS = (
     ("Writes and reads over a network", links, {"links": "2-raftfs-get-follower"}),
     ("Real programs", work, {"work": "work untar, 1 leader"}),
+    ("Reading trees of small files", reads, {"reads": "reads, cached"}),
     ("Small changes", changes, {"changes": "change overwrite, 1"}),
     ("Transactions", transactions, {"transactions": "raftfs-txn-16"}),
     ("Locks", locks, {"locks": "lock handover"}),
