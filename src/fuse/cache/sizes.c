@@ -73,8 +73,9 @@ static bool has_same_access(const struct store_attr *a, const struct store_attr 
  * A change through an alias (file/inode.h) reaches another inode of the kernel. A write that
  * replaces the content is an ordinary one to the kernel, and lowers no size.
  */
-static void note_change(struct mount *m, struct kernel_size *k, const struct store_change *change)
+static void note_change(struct mount *m, struct inode *inode, const struct store_change *change)
 {
+    struct kernel_size *k = &inode->size;
     const uint64_t bytes = change->attr.size_bytes;
     const bool shrinks_by_write = change->emptied && bytes > 0 && bytes < k->most_bytes;
     const bool is_followed = change->local && !shrinks_by_write && !k->is_unsettled &&
@@ -84,6 +85,8 @@ static void note_change(struct mount *m, struct kernel_size *k, const struct sto
         k->is_unsettled = true;
     if (!change->local && k->attr.ino && !has_same_access(&k->attr, &change->attr))
         k->has_other_access = true;
+    if (change->data && (!is_followed || change->emptied || inode->credits == 0))
+        k->other_version = change->attr.version;
     k->most_bytes = is_followed ? bytes : max_of(k->most_bytes, max_of(k->attr.size_bytes, bytes));
     k->attr = change->attr;
     limit_store(k, bytes);
@@ -96,7 +99,7 @@ void sizes_note_changes(struct mount *m, const struct store_change *items, uint3
         bool has_size = store_change_is_of_inode(change) && change->attr.ino;
         struct inode *inode = has_size ? inode_find(m, change->ino) : NULL;
         if (inode)
-            note_change(m, &inode->size, change);
+            note_change(m, inode, change);
     }
     pthread_mutex_unlock(&m->files.open_lock);
 }
@@ -109,7 +112,7 @@ void sizes_unsettle_all(struct mount *m)
         limit_store(k, 0);
         k->attr = (struct store_attr){0};
         unsettle(k, UINT64_MAX);
-        k->settled_version = k->tried_version = 0;
+        k->settled_version = k->tried_version = k->shown_version = 0;
     }
     pthread_mutex_unlock(&m->files.open_lock);
 }
@@ -324,7 +327,8 @@ static void begin(struct settling *s)
     inode_get(m, s->inode->link.key);
     m->cache.sizes.settlings++;
     if (s->must_ask && r->caller && m->device)
-        reopen_ask(m->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, file, on_reopened, s);
+        reopen_ask(m->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, file, s->has_handle,
+                   on_reopened, s);
     else
         on_reopened(s, -1);
 }
@@ -368,6 +372,25 @@ void sizes_settle(struct request *r, request_fn *then)
         begin(s);
     else
         then(r);
+}
+
+/* SEEK_END needs its answer, and a write through the page cache may leave a stale page. */
+void sizes_keep_pages(const struct request *r)
+{
+    struct mount *m = r->mount;
+    struct inode *inode = find_inode(r);
+    if (!inode || r->nodeid != inode->link.key || !m->maps_direct)
+        return;
+    struct kernel_size *k = &inode->size;
+    pthread_mutex_lock(&m->files.open_lock);
+    const uint64_t shown = k->shown_version, version = r->result.attr.version;
+    const bool has_only_written =
+        shown && k->other_version <= shown && shown < version && version <= k->attr.version;
+    const bool keeps = has_only_written && inode->paged && !k->is_unsettled && !r->handle;
+    k->shown_version = keeps ? shown : version;
+    pthread_mutex_unlock(&m->files.open_lock);
+    if (keeps) /* without pages it waits for nothing (changes.h) */
+        (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, r->nodeid), -1, 0);
 }
 
 bool sizes_is_own(const struct request *r)

@@ -59,6 +59,8 @@ struct kernel_size {
     bool is_unsettled;        /* for requests that show a later version than these: */
     uint64_t settled_version; /* with a handle */
     uint64_t tried_version;   /* without one, whose caller may have no descriptor */
+    uint64_t shown_version;   /* in the last GETATTR that the kernel was free to take; or 0 */
+    uint64_t other_version;   /* of the last change that was no covered write (coherence.h) */
     bool has_other_access;    /* the kernel may have an older mode or owner */
     bool has_lost_change;     /* one has timed out, so the kernel may miss this node's changes */
     struct list settlings;    /* only the loop changes the list */
@@ -91,6 +93,14 @@ bool sizes_is_own(const struct request *r);
  * GETATTR or has got a lock; it cannot fail meanwhile.
  */
 void sizes_settle(struct request *r, void (*then)(struct request *r));
+
+/*
+ * Before the answer to a GETATTR whose permissions the kernel has. A new mtime makes it drop all
+ * pages (fuse_change_attributes), although none is stale after its own writes. So it is then made
+ * to discard the answer, which stat(2) still returns (fuse_do_getattr). Turning AUTO_INVAL_DATA off
+ * instead would leave stale pages after a stat that shows another node's change, or in .raft/local.
+ */
+void sizes_keep_pages(const struct request *r);
 
 /* Before a direct read. True: the request is parked, and resumes at `again`. */
 bool sizes_hold_read(struct request *r, void (*again)(struct request *r));

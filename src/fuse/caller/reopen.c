@@ -10,11 +10,13 @@
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/proc.h"
+#include "fuse/caller/system_call.h"
 
 struct reopening {
     struct inquiry inquiry;
     pid_t thread;
     struct file_id file;
+    bool is_open;
     reopen_fn *done;
     void *ctx;
     int fd;
@@ -57,7 +59,11 @@ static bool search(struct reopening *q, enum descriptors_range range)
 static void ask(struct inquiry *inquiry)
 {
     struct reopening *q = (struct reopening *)inquiry;
-    if (!search(q, DESCRIPTORS_ENDS) && q->fd < 0)
+    if (search(q, DESCRIPTORS_ENDS) || q->fd >= 0)
+        return;
+    const struct system_call call = system_call_read(q->thread);
+    q->fd = open_if_wanted(q, call.descriptor); /* of fstat, lseek, flock or fcntl */
+    if (q->fd < 0 && (q->is_open || call.kind == SYSTEM_CALL_UNKNOWN))
         search(q, DESCRIPTORS_ALL);
 }
 
@@ -77,13 +83,14 @@ static void destroy(struct inquiry *inquiry)
         close(q->fd);
 }
 
-void reopen_ask(struct inbox *inbox, uid_t user, pid_t thread, struct file_id file, reopen_fn *done,
-                void *ctx)
+void reopen_ask(struct inbox *inbox, uid_t user, pid_t thread, struct file_id file, bool is_open,
+                reopen_fn *done, void *ctx)
 {
     struct reopening *q = memory_alloc(sizeof(*q));
     *q = (struct reopening){.inquiry = {.ask = ask, .answered = answered, .destroy = destroy},
                             .thread = thread,
                             .file = file,
+                            .is_open = is_open,
                             .done = done,
                             .ctx = ctx,
                             .fd = -1};

@@ -16,8 +16,11 @@
 /* It owns `fd`, which is -1 if the thread has no such descriptor, or if /proc does not tell. */
 typedef void reopen_fn(void *ctx, int fd);
 
-/* `done` runs later, on the inbox's loop. `file` has a device. */
-void reopen_ask(struct inbox *inbox, uid_t user, pid_t thread, struct file_id file, reopen_fn *done,
-                void *ctx);
+/*
+ * `done` runs later, on the inbox's loop. `file` has a device. `is_open`: the request came through
+ * a descriptor. Otherwise one that the system call does not name may be missed.
+ */
+void reopen_ask(struct inbox *inbox, uid_t user, pid_t thread, struct file_id file, bool is_open,
+                reopen_fn *done, void *ctx);
 
 #endif

@@ -39,7 +39,7 @@ struct system_call {
     bool writes;          /* write(2), or another synchronous call that sends data */
     bool is_worker;       /* the thread runs no user code */
     enum system_call_transfer transfer;
-    int descriptor; /* of TRANSFER_DESCRIPTOR */
+    int descriptor; /* the first argument, which is one with TRANSFER_DESCRIPTOR */
 };
 
 /* For the thread of an inquiry (inquiry.h): it may block. */

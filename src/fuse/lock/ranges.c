@@ -64,3 +64,9 @@ void ranges_remove(struct ranges *set, struct range range)
         rest[count++] = (struct range){range.last + 1, items_of(set)[old.end - 1].last};
     replace(set, old, rest, count);
 }
+
+bool ranges_contain(const struct ranges *set, uint64_t byte)
+{
+    const struct overlap found = find_overlap(set, (struct range){byte, byte});
+    return found.begin < found.end;
+}

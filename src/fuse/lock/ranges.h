@@ -24,6 +24,7 @@ struct ranges {
 
 void ranges_add(struct ranges *set, struct range range);
 void ranges_remove(struct ranges *set, struct range range);
+bool ranges_contain(const struct ranges *set, uint64_t byte);
 
 static inline bool ranges_are_empty(const struct ranges *set)
 {

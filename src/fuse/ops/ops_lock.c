@@ -248,10 +248,26 @@ static void lock_or_unlock(struct request *r)
         ask(r);
 }
 
+/*
+ * SQLite's transactions lock the bytes just before one that each user of the -shm file holds. While
+ * that excludes other nodes (store/locks/shm_names.h), the next holder shares this kernel's pages.
+ */
+static void write_back(struct request *r)
+{
+    enum { FIRST_WAL_BYTE = 120, USERS_BYTE = 128 };
+    const struct lock_request *l = lock_request_of(r);
+    const struct lock_owner *o = *lock_owner_of(l);
+    if (r->handle->inode->shared_memory && l->lock.offset >= FIRST_WAL_BYTE &&
+        l->lock.size < USERS_BYTE && o && ranges_contain(&o->bytes, USERS_BYTE))
+        lock_or_unlock(r);
+    else
+        mappings_write_back(r, lock_or_unlock);
+}
+
 static void after_pending(struct request *r)
 {
     if (!deferred_hold_all(r, lock_request_of(r)->horizon, after_pending))
-        mappings_write_back(r, lock_or_unlock);
+        write_back(r);
 }
 
 static void on_marked(void *ctx)
@@ -292,7 +308,7 @@ static void begin(struct request *r)
     else if (may_weaken(l))
         held_locks_mark_changes(l, on_marked);
     else
-        mappings_write_back(r, lock_or_unlock);
+        write_back(r);
 }
 
 /* ---- GETLK ---- */

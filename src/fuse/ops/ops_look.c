@@ -274,6 +274,8 @@ static void reply_getattr(struct request *r)
     const bool may_be_cached = recheck_note_getattr(r->mount, r->nodeid, &r->result.attr);
     const bool lasts = !answers_widen_mode(r) && revocation_check_getattr(r) && may_be_cached;
     request_state(r, struct getattr_request)->timeout_s = lasts ? timeout_s : 0;
+    if (may_be_cached)
+        sizes_keep_pages(r);
     sizes_settle(r, reply_attributes);
 }
 

@@ -252,6 +252,24 @@ def test_a_lock_call_does_not_wait_while_the_descriptors_of_another_process_are_
             eventually("the search", has_begun)
             subprocess.run(["flock", str(fd)], pass_fds=[fd], check=True, timeout=PATIENCE_S)
             assert end_by_append(fd) == 0
+            assert slow.poll() is None
+
+
+@pytest.mark.long
+def test_a_shrunk_file_costs_no_search_of_all_descriptors(pair):
+    other, node = pair
+    os.truncate(other.path("f"), 100)
+    with contextlib.ExitStack() as end:
+        fds = [end.enter_context(opened(node.path("f") if i == 200 else os.devnull, os.O_RDWR | os.O_APPEND))
+               for i in range(400)]
+        fd, links = fds[200], [f"/proc/{threading.get_native_id()}/fd/{fds[199]}"]
+        with delayed_calls(node, "statx", 0.001, paths=links) as has_searched:
+            for size, call in ((80, lambda: fcntl.flock(fd, fcntl.LOCK_EX)), (60, lambda: os.fstat(fd)),
+                               (40, lambda: os.lseek(fd, 0, os.SEEK_END)), (20, lambda: node.read("f"))):
+                os.truncate(other.path("f"), size)
+                call()
+                assert end_by_append(fd) == size
+            assert not has_searched()
 
 
 def keep_resizing():

@@ -3,14 +3,19 @@
 import contextlib
 import ctypes
 import errno
+import fcntl
 import mmap
 import os
+import sqlite3
 import threading
 
 import pytest
 
+from cluster import PATIENCE_S
+from faults import delayed_calls
 from locking import applied, opened
 from restarts import eventually
+from surroundings import KERNEL
 
 PAGE = mmap.PAGESIZE
 PAGES = 64
@@ -53,6 +58,68 @@ def test_a_write_keeps_the_other_pages_of_a_mapping(cluster, options):
         control(node, "current")
         assert uncached_pages(mapping) <= {0, 9}
         assert bytes(mapping[i * PAGE] for i in (0, 9, 20, 21)) == b"abcx"
+
+
+@pytest.mark.skipif(KERNEL < (6, 6), reason="writes go through the page cache")
+@pytest.mark.parametrize("options", [[], ["-o", "consistency=local"]])
+def test_fstat_shows_a_write_and_keeps_the_other_pages(cluster, options):
+    cluster.start(1, options)
+    with cached_file(cluster.nodes[0]) as (fd, _, mapping):
+        times = {os.fstat(fd).st_mtime_ns}
+        for offset in 0, PAGES * PAGE, 2 * PAGES * PAGE:
+            os.pwrite(fd, b"a", offset)
+            assert os.fstat(fd).st_size == max(PAGES * PAGE, offset + 1)
+            times.add(os.fstat(fd).st_mtime_ns)
+        assert uncached_pages(mapping) <= {0}
+        assert (len(times), mapping[0]) == (4, ord("a"))
+        with mmap.mmap(fd, 0) as grown:
+            assert grown[-2:] == b"\0a"
+
+
+@pytest.mark.long
+def test_fstat_after_a_write_brings_another_nodes_change_into_a_mapping(cluster):
+    cluster.start(2)
+    other, node = cluster.nodes
+    with cached_file(node) as (fd, _, mapping), opened(other.path("f")) as remote:
+        with delayed_calls(node, "writev", PATIENCE_S, thread="notifier") as has_begun:
+            os.pwrite(remote, b"r", 50 * PAGE)
+            eventually("the invalidation", has_begun)
+            os.pwrite(fd, b"a", 0)
+            os.fstat(fd)
+            assert mapping[50 * PAGE] == ord("r")
+
+
+@pytest.mark.long
+def test_wal_transactions_keep_pages_and_closing_the_database_writes_them_back(cluster):
+    cluster.start(2)
+    other, node = cluster.nodes
+    node.wait_level()
+    with contextlib.closing(sqlite3.connect(node.path("db"), isolation_level=None)) as db:
+        db.executescript("pragma journal_mode=wal; create table t(v)")
+        with cached_file(node) as (_, _, mapping):
+            db.execute("insert into t values(1)")
+            assert db.execute("select v from t").fetchall() == [(1,)]
+            assert not uncached_pages(mapping)
+            mapping[0] = ord("s")
+            db.close()
+            assert other.read("f")[0] == "s"
+
+
+@pytest.mark.long
+def test_an_unlock_that_admits_another_node_writes_pages_back(cluster):
+    cluster.start(2)
+    other, node = cluster.nodes
+    node.wait_level()
+    with cached_file(node) as (_, _, mapping):
+        for i, (name, kept, released) in enumerate(
+                [("a-shm", 121, 120), ("b-shm", 120, 128), ("c-shm", 128, 0), ("plain", 128, 120)]):
+            node.write(name, "")
+            with opened(node.path(name)) as lock:
+                for byte in kept, released:
+                    fcntl.lockf(lock, fcntl.LOCK_EX, 1, byte)
+                mapping[i] = ord("s")
+                fcntl.lockf(lock, fcntl.LOCK_UN, 1, released)
+                assert other.read("f")[i] == "s", name
 
 
 def test_a_read_into_a_mapping_survives_a_write_to_another_page(cluster):
