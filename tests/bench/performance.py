@@ -48,7 +48,7 @@ HOW = """## How to repeat it
     tests/bench/publish.sh -s /tmp/trial   # try the scripts with tiny sizes
 
 The parts are {parts}; `report` writes [docs/report/](../report/report.md). They need root, /dev/fuse and the
-Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox; `reads` needs nginx and php-cli, `http` `consul` in PATH, and
+Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox; `reads` needs nginx and php-cli, `http` needs `consul` in PATH, and
 `size` 50 GB of disk. etcd 3.5 is unpacked from Debian 13's
 packages into `build/etcd`, also on Debian 12. Each part
 runs in a temporary directory and cleans up; one that fails keeps its earlier figures. publish.sh shows the script behind each part. These take any
