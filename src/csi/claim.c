@@ -9,6 +9,7 @@
 #include "csi/removal.h"
 
 #define RECORDS CLAIMS "/.claims"
+#define OWNERS  CLAIMS "/.owners"
 
 enum { DEFAULT_BYTES = 1 << 30, BYTES_PER_FILE = 8192, LEAST_FILES = 10000, NUMBER_BYTES = 24 };
 
@@ -79,6 +80,13 @@ static struct txn_script if_unchanged(const struct record *record)
     return script;
 }
 
+static void add_owner_line(struct txn_script *script, const char *verb, const struct volume *v)
+{
+    char path[sizeof(OWNERS "/") + NAME_MAX];
+    snprintf(path, sizeof(path), OWNERS "%s", strchr(v->id, '/'));
+    txn_line(script, verb, path);
+}
+
 /* Removes the record, and with `verb` the directory if that is the driver's. */
 static bool erase(const struct volume *v, const struct record *record, const char *verb,
                   struct reply *reply)
@@ -91,6 +99,7 @@ static bool erase(const struct volume *v, const struct record *record, const cha
         txn_words(&script, "absent");
     }
     txn_line(&script, "delete", record->path);
+    add_owner_line(&script, "rmtree", v); /* there may be none */
     return volume_transact(v, "delete", &script, NULL, reply);
 }
 
@@ -182,6 +191,17 @@ bool claim_create(struct volume *v, struct claim_size size, struct reply *reply)
         return reply_fail(reply, GRPC_ALREADY_EXISTS,
                           "%s exists with another size, %" PRIu64 " bytes", v->id, v->quota_bytes);
     return record.state == RECORD_COMPLETE || complete(v, &record, reply);
+}
+
+bool claim_set_owner(const struct volume *v, const char *owner, struct reply *reply)
+{
+    struct txn_script script = {0};
+    txn_line(&script, "if", v->id);
+    txn_words(&script, "exists");
+    add_mkdir(&script, "mkdirs", OWNERS, 0700);
+    add_owner_line(&script, "put", v);
+    txn_value(&script, owner, strlen(owner));
+    return volume_transact(v, "create", &script, NULL, reply) || fail_unfinished(reply);
 }
 
 /* ---- Expanding and deleting ---- */

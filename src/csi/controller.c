@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "base/text.h"
 #include "csi/arguments.h"
 #include "csi/busy.h"
 #include "csi/claim.h"
@@ -33,6 +34,40 @@ static bool take_name(ProtobufCBinaryData field, char id[PATH_MAX], struct reply
                       name, NAME_MAX);
 }
 
+static const char *find_parameter(const Csi__CreateRequest *r, const char *key)
+{
+    for (size_t i = 0; i < r->n_parameters; i++)
+        if (strcmp(r->parameters[i]->key, key) == 0)
+            return r->parameters[i]->value;
+    return NULL;
+}
+
+static const char *mode_name(Csi__Capability__Mode mode)
+{
+    return mode == CSI__CAPABILITY__MODE__MULTI_NODE_MULTI_WRITER     ? "ReadWriteMany"
+           : mode == CSI__CAPABILITY__MODE__MULTI_NODE_READER_ONLY    ? "ReadOnlyMany"
+           : mode == CSI__CAPABILITY__MODE__SINGLE_NODE_SINGLE_WRITER ? "ReadWriteOncePod"
+                                                                      : "ReadWriteOnce";
+}
+
+/* "NAMESPACE CLAIM MODES [OPTIONS]", if the provisioner has --extra-create-metadata. */
+static bool record_owner(const Csi__CreateRequest *r, const struct volume *v, struct reply *reply)
+{
+    const char *space = find_parameter(r, "csi.storage.k8s.io/pvc/namespace");
+    const char *name = find_parameter(r, "csi.storage.k8s.io/pvc/name");
+    char line[PATH_MAX];
+    struct text t = {.out = line, .bytes = sizeof(line)};
+    if (!space || !name)
+        return true;
+    text_add(&t, "%s %s", space, name);
+    for (size_t i = 0; i < r->n_capabilities; i++)
+        text_add(&t, "%c%s", i ? ',' : ' ', mode_name(r->capabilities[i]->access->mode));
+    for (size_t i = 0; i < r->capabilities[0]->mount->n_flags; i++)
+        text_add(&t, "%c%s", i ? ',' : ' ', r->capabilities[0]->mount->flags[i]);
+    text_add(&t, "\n");
+    return claim_set_owner(v, line, reply);
+}
+
 static void create_volume(const void *request, struct reply *reply)
 {
     const Csi__CreateRequest *r = request;
@@ -51,7 +86,8 @@ static void create_volume(const void *request, struct reply *reply)
         !arguments_no_keys(r->mutable_parameters, r->n_mutable_parameters, "parameter", reply) ||
         !busy_enter(&busy, BUSY_VOLUME, id, reply))
         return;
-    if (volume_open(&volume, id, reply) && claim_create(&volume, size, reply)) {
+    if (volume_open(&volume, id, reply) && claim_create(&volume, size, reply) &&
+        record_owner(r, &volume, reply)) {
         Csi__CreateResponse__Volume created = CSI__CREATE_RESPONSE__VOLUME__INIT;
         Csi__CreateResponse response = CSI__CREATE_RESPONSE__INIT;
         created.capacity_bytes = (int64_t)volume.quota_bytes;

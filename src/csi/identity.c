@@ -5,17 +5,19 @@
 #include "csi/services.h"
 #include "csi/volume.h"
 
-/* CSI's numbers. 0 is none. */
+/* CSI's numbers. 0 is none. ONE_POD is its SINGLE_NODE_MULTI_WRITER, for ReadWriteOncePod. */
 enum { PLUGIN_CONTROLLER = 1, EXPANSION_ONLINE = 1 };
-enum { CONTROLLER_CREATE_DELETE = 1, CONTROLLER_EXPAND = 9 };
-enum { NODE_STATS = 2 };
+enum { CONTROLLER_CREATE_DELETE = 1, CONTROLLER_EXPAND = 9, CONTROLLER_ONE_POD = 13 };
+enum { NODE_STATS = 2, NODE_ONE_POD = 5, NODE_MOUNT_GROUP = 6 };
 
 static const char *driver_name, *node_name;
+static bool applies_group;
 
-void identity_set(const char *driver, const char *node)
+void identity_set(const char *driver, const char *node, bool fs_group)
 {
     driver_name = driver;
     node_name = node;
+    applies_group = fs_group;
 }
 
 static void plugin_info(const void *request, struct reply *reply)
@@ -73,12 +75,16 @@ static void controller_features(const void *request, struct reply *reply)
     (void)request;
     add_feature(reply, CONTROLLER_CREATE_DELETE, 0);
     add_feature(reply, CONTROLLER_EXPAND, 0);
+    add_feature(reply, CONTROLLER_ONE_POD, 0);
 }
 
 static void node_features(const void *request, struct reply *reply)
 {
     (void)request;
     add_feature(reply, NODE_STATS, 0);
+    add_feature(reply, NODE_ONE_POD, 0);
+    if (applies_group) /* only then does the kubelet send one */
+        add_feature(reply, NODE_MOUNT_GROUP, 0);
 }
 
 /* ---- The kubelet's registration ---- */

@@ -7,7 +7,7 @@
  *       arguments.c    checks their fields
  *       busy.c         one call at a time for a volume or a target
  *       claim.c        creates, expands and deletes; removal.c empties a directory
- *       target.c       bind mounts
+ *       target.c       bind mounts; group.c applies fsGroup
  *     volume.c       the mount, and what it says about a volume
  *     server.c       gRPC; reply.c has its statuses
  *
@@ -36,7 +36,7 @@
 
 enum { EXIT_USAGE = 2, DRIVER_NAME_BYTES = 63, NODE_NAME_BYTES = 256 };
 
-static const char help[] = "usage: raftfs-csi -m DIR -listen SOCKET -node NAME [-name NAME]\n"
+static const char help[] = "usage: raftfs-csi -m DIR -listen SOCKET -node NAME [OPTION...]\n"
                            "\n"
                            "Serves the volumes of a raftfs mount to Kubernetes, as a CSI driver.\n"
                            "\n"
@@ -44,12 +44,14 @@ static const char help[] = "usage: raftfs-csi -m DIR -listen SOCKET -node NAME [
                            "  -listen SOCKET   the path of the Unix socket to create\n"
                            "  -node NAME       this host's name in Kubernetes\n"
                            "  -name NAME       the driver's name (default raftfs.csi)\n"
+                           "  -fs-group        apply a pod's fsGroup, in place of the kubelet\n"
                            "  -help, -version\n"
                            "\n"
                            "See raftfs-csi(8).\n";
 
 struct options {
     const char *mount, *listen, *node, *name;
+    bool fs_group;
 };
 
 __attribute__((noreturn, format(printf, 1, 2))) static void usage_error(const char *format, ...)
@@ -94,13 +96,11 @@ static bool is_driver_name(const char *name)
 
 static struct options parse_options(int argc, char **argv)
 {
-    static const struct option known[] = {{"m", required_argument, NULL, 'm'},
-                                          {"listen", required_argument, NULL, 'l'},
-                                          {"node", required_argument, NULL, 'n'},
-                                          {"name", required_argument, NULL, 'd'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {"version", no_argument, NULL, 'v'},
-                                          {0}};
+    static const struct option known[] = {
+        {"m", required_argument, NULL, 'm'},    {"listen", required_argument, NULL, 'l'},
+        {"node", required_argument, NULL, 'n'}, {"name", required_argument, NULL, 'd'},
+        {"fs-group", no_argument, NULL, 'g'},   {"help", no_argument, NULL, 'h'},
+        {"version", no_argument, NULL, 'v'},    {0}};
     struct options o = {.name = "raftfs.csi"};
     for (int option; (option = getopt_long_only(argc, argv, ":", known, NULL)) != -1;) {
         switch (option) {
@@ -115,6 +115,9 @@ static struct options parse_options(int argc, char **argv)
             break;
         case 'd':
             o.name = optarg;
+            break;
+        case 'g':
+            o.fs_group = true;
             break;
         case 'h':
             exit_after_output(fputs(help, stdout));
@@ -186,7 +189,7 @@ int main(int argc, char **argv)
     struct options o = parse_options(argc, argv);
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) /* each waiting call holds several */
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
-    identity_set(o.name, o.node);
+    identity_set(o.name, o.node, o.fs_group);
     volume_set_mount(o.mount);
     int stop = catch_stop(), listener = listen_at(o.listen, &ours);
     report_start_writer();

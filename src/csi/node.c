@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-/* node.c - the kubelet's requests. It applies fsGroup and subPath itself, through the bind. */
+/* node.c - the kubelet's requests. It applies subPath itself, through the bind. */
 #include <sys/param.h>
 
 #include "csi/arguments.h"
 #include "csi/busy.h"
+#include "csi/group.h"
 #include "csi/services.h"
 #include "csi/target.h"
 #include "host/mount_calls.h"
@@ -31,7 +32,9 @@ static void publish(const void *request, struct reply *reply)
         !arguments_no_keys(r->context, r->n_context, "volume attribute", reply) ||
         !busy_enter(&busy, BUSY_TARGET, path, reply))
         return;
-    if (volume_open(&volume, id, reply) && volume_require(&volume, reply))
+    if (volume_open(&volume, id, reply) && volume_require(&volume, reply) &&
+        ((attributes & MOUNT_ATTR_RDONLY) ||
+         group_apply(&volume, r->capability->mount->group, reply)))
         target_publish(path, &volume, attributes, reply);
     volume_close(&volume);
     busy_leave(&busy);

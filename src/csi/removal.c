@@ -3,11 +3,9 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/random.h>
-#include <unistd.h>
 
 #include "base/text.h"
 
@@ -75,21 +73,17 @@ static bool remove_entry(struct removal *r, int parent, const struct dirent *ent
 
 static bool walk(struct removal *r, int parent, const char *name, int depth)
 {
-    int fd = volume_open_beneath(parent, name, O_RDONLY);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (!dir) {
-        reply_errno(r->reply, errno == ENOENT ? ECANCELED : errno, "list", r->path.out, NULL);
-        if (fd >= 0)
-            close(fd);
-        return false;
-    }
+    DIR *dir = volume_list_beneath(parent, name);
+    if (!dir)
+        return reply_errno(r->reply, errno == ENOENT ? ECANCELED : errno, "list", r->path.out,
+                           NULL);
     const size_t used = r->path.used;
     bool good = true;
     for (struct dirent *entry; good && (errno = 0, entry = readdir(dir));) {
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
             continue;
         text_add(&r->path, "/%s", entry->d_name);
-        good = remove_entry(r, fd, entry, depth) &&
+        good = remove_entry(r, dirfd(dir), entry, depth) &&
                ((r->batch.lines < BATCH_LINES && r->batch.text.bytes < BATCH_BYTES) || flush(r));
         r->path.used = used;
         r->path.out[used] = '\0';

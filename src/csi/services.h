@@ -10,6 +10,6 @@ extern struct method controller_methods[];
 extern struct method node_methods[];
 
 /* Once, before the first call. The strings must last. */
-void identity_set(const char *driver, const char *node);
+void identity_set(const char *driver, const char *node, bool fs_group);
 
 #endif

@@ -76,9 +76,18 @@ void volume_close(struct volume *v)
 
 int volume_open_beneath(int dir, const char *path, int flags)
 {
-    struct open_how how = {.flags = (unsigned)(flags | O_DIRECTORY | O_CLOEXEC),
+    struct open_how how = {.flags = (unsigned)(flags | O_CLOEXEC),
                            .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
     return (int)syscall(SYS_openat2, dir, path, &how, sizeof(how));
+}
+
+DIR *volume_list_beneath(int dir, const char *path)
+{
+    int fd = volume_open_beneath(dir, path, O_RDONLY | O_DIRECTORY);
+    DIR *listing = fd < 0 ? NULL : fdopendir(fd);
+    if (fd >= 0 && !listing)
+        close(fd);
+    return listing;
 }
 
 bool volume_transact(const struct volume *v, const char *action, struct txn_script *script,
@@ -188,7 +197,7 @@ static bool find_path(struct volume *v, struct reply *reply)
     v->state = VOLUME_PLAIN;
     if (!S_ISDIR(entry.mode))
         return true;
-    v->dir = volume_open_beneath(v->root, v->id, O_PATH);
+    v->dir = volume_open_beneath(v->root, v->id, O_PATH | O_DIRECTORY);
     if (v->dir < 0 || fstat(v->dir, &st) < 0)
         return reply_errno(reply, errno == ENOENT ? ECANCELED : errno, "open", v->id, NULL);
     v->device = st.st_dev;

@@ -12,6 +12,7 @@
 #ifndef RAFTFS_CSI_VOLUME_H
 #define RAFTFS_CSI_VOLUME_H
 
+#include <dirent.h>
 #include <limits.h>
 #include <sys/types.h>
 
@@ -59,7 +60,8 @@ bool volume_request(const struct volume *volume, const char *verb, uint64_t quot
 bool volume_transact(const struct volume *volume, const char *action, struct txn_script *script,
                      struct txn_reply *results, struct reply *reply);
 
-/* Opens a directory below `dir` without following a link or entering a mount. As openat(2). */
+/* As openat(2) and opendir(3) below `dir`, without following a link or entering a mount. */
 int volume_open_beneath(int dir, const char *path, int flags);
+DIR *volume_list_beneath(int dir, const char *path);
 
 #endif

@@ -76,8 +76,8 @@ def test_identity_and_registration(driver):
     assert info[1] == [b"raftfs.csi"]
     assert run(CSI, "--version").stdout.startswith(f"raftfs-csi {info[2][0].decode()} ")
     assert features("Identity/GetPluginCapabilities") == [(1, 1), (2, 1)]
-    assert features("Controller/ControllerGetCapabilities") == [(1, 1), (1, 9)]
-    assert features("Node/NodeGetCapabilities") == [(1, 2)]
+    assert features("Controller/ControllerGetCapabilities") == [(1, 1), (1, 9), (1, 13)]
+    assert features("Node/NodeGetCapabilities") == [(1, 2), (1, 5)]
     assert driver.call("Node/NodeGetInfo") == {1: [b"host1"]}
     assert stat.S_IMODE(os.stat(driver.socket).st_mode) & 0o077 == 0
     with refused("UNIMPLEMENTED", "ListVolumes"):

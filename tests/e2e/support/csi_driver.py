@@ -20,8 +20,8 @@ MIB = 1 << 20
 MANY_READERS, MANY_WRITERS = 3, 5
 
 
-def capability(mode=MANY_WRITERS, flags=(), fs_type=None):
-    return {2: {1: fs_type, 2: list(flags)}, 3: {1: mode}}
+def capability(mode=MANY_WRITERS, flags=(), fs_type=None, group=None):
+    return {2: {1: fs_type, 2: list(flags), 3: group}, 3: {1: mode}}
 
 
 def creation(name, size=MIB, limit=0):
