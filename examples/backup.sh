@@ -3,35 +3,49 @@
 # backup.sh MOUNT DIRECTORY COUNT [METRICS] - adds a checked backup to DIRECTORY, and keeps the newest COUNT.
 #
 # Run it on a member, as root or as the node's user; raftfs-backup.timer does so every night.
+# With "-" for MOUNT, it reads the output of `raftfsctl backup -`, on any machine that has raftfs.
+# A backup is named raftfs-TIME-CLUSTER.db. Only those of its own cluster count and are deleted, so
+# a new, empty cluster leaves those of a lost one alone.
 # The file METRICS gets the time of the backup, for the alert RaftfsBackupOld.
 # If a step fails, no backup is added and none is deleted.
 set -euo pipefail
 umask 077
 die() { echo "backup.sh: $*" >&2; exit 1; }
 [[ $# = [34] && $3 =~ ^[1-9][0-9]{0,5}$ ]] || die "usage: backup.sh MOUNT DIRECTORY COUNT [METRICS]"
-[ -e "$1/.status" ] || die "no raftfs is mounted on $1"
+[[ $1 = - || -e $1/.status ]] || die "no raftfs is mounted on $1"
 mount=$1 directory=$2 count=$3 metrics=${4:-}
 [ ! -d "$metrics" ] || die "$metrics is a directory: name a file in it, such as raftfs-backup.prom"
 
 mkdir -p "$directory"
+# What a killed run has left would fill the disk.
+for old in "$directory"/.unchecked.??????; do
+    if [ -d "$old" ] && (($(date +%s) - $(date -r "$old" +%s) > 24 * 3600)); then rm -rf "$old"; fi
+done
 work=$(mktemp -d "$directory/.unchecked.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 
-# Without a quorum, `backup` succeeds with this node's replica, which may be stale.
-raftfsctl -m "$mount" -t 60 wait
-began=$(date +%s)
-cluster=$(sed -n 's/^cluster: //p' "$mount/.status")
-result=$(raftfsctl -m "$mount" -o json backup "$work/backup.db")
-[[ $result == *'"may_be_stale":false'* ]] || die "the quorum was lost, so the backup may be stale"
+began=$(date +%s) cluster=
+if [ "$mount" = - ]; then
+    cat >"$work/backup.db"
+else
+    # Without a quorum, `backup` succeeds with this node's replica, which may be stale.
+    raftfsctl -m "$mount" -t 60 wait >&2
+    cluster=$(sed -n 's/^cluster: //p' "$mount/.status")
+    result=$(raftfsctl -m "$mount" -o json backup "$work/backup.db")
+    [[ $result == *'"may_be_stale":false'* ]] || die "the quorum was lost, so the backup may be stale"
+fi
 
-raftfs --check-backup "$work/backup.db"
+verdict=$(raftfs --check-backup "$work/backup.db" 2>&1) || die "$verdict"
+if [[ $verdict =~ of\ cluster\ ([0-9a-f]{16}) ]]; then cluster=${BASH_REMATCH[1]}; fi
+[ -n "$cluster" ] || die "the backup's cluster is unknown: upgrade raftfs, here and on the member"
 
-backup=$directory/raftfs-$(date -u +%Y%m%dT%H%M%SZ).db
+backup=$directory/raftfs-$(date -u +%Y%m%dT%H%M%SZ)-$cluster.db
+sync "$work/backup.db"
 mv "$work/backup.db" "$backup"
 sync "$directory"
 echo "$backup"
 
-backups=("$directory"/raftfs-????????T??????Z.db) # the oldest first
+backups=("$directory"/raftfs-????????T??????Z-"$cluster".db) # the oldest first
 for ((k = 0; k < ${#backups[@]} - count; k++)); do
     [ "${backups[k]}" = "$backup" ] || rm "${backups[k]}"
 done

@@ -41,9 +41,12 @@ int node_restore(const char *snapshot_path, const struct node_options *o, char w
 
 int node_check_backup(const char *snapshot_path, char why[NODE_WHY_BYTES])
 {
-    uint64_t index;
-    int status = store_check_snapshot(snapshot_path, &index, why);
-    if (status == 0)
+    uint64_t index, cluster;
+    int status = store_check_snapshot(snapshot_path, &index, &cluster, why);
+    if (status == 0 && cluster) /* examples/backup.sh reads this */
+        report_info("%s is sound: it holds the tree as of index %" PRIu64 " of cluster %016" PRIx64,
+                    snapshot_path, index, cluster);
+    else if (status == 0)
         report_info("%s is sound: it holds the tree as of index %" PRIu64, snapshot_path, index);
     return status;
 }

@@ -39,8 +39,9 @@ int store_restore(const char *snapshot_path, const char *dir, uint64_t incarnati
 
 /*
  * Whether store_restore() would take the file without a warning: all pages pass their checksums,
- * and the rows match the fingerprint. 0 and its index, or a negative errno with one line in `why`.
+ * and the rows match the fingerprint. 0 with its index and cluster, or a negative errno and `why`.
  */
-int store_check_snapshot(const char *snapshot_path, uint64_t *index, char why[STORE_WHY_BYTES]);
+int store_check_snapshot(const char *snapshot_path, uint64_t *index, uint64_t *cluster,
+                         char why[STORE_WHY_BYTES]);
 
 #endif

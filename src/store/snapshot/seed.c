@@ -195,7 +195,8 @@ static int read_all_pages(const char *path)
     return rc == SQLITE_OK ? status : sql_errno(rc);
 }
 
-int store_check_snapshot(const char *path, uint64_t *index, char why[STORE_WHY_BYTES])
+int store_check_snapshot(const char *path, uint64_t *index, uint64_t *cluster,
+                         char why[STORE_WHY_BYTES])
 {
     static const atomic_bool never;
     struct snapshot found = {0};
@@ -218,5 +219,6 @@ int store_check_snapshot(const char *path, uint64_t *index, char why[STORE_WHY_B
         snprintf(why, STORE_WHY_BYTES, "%s cannot be restored: %s%s", path, strerror(-status),
                  advice(status));
     *index = found.index;
+    *cluster = found.cluster;
     return status;
 }

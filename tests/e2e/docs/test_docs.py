@@ -369,7 +369,8 @@ SCRIPTS = {
                     $(sed -n s/^ExecStart=//p "/etc/systemd/system/$2") ;;
                 esac
             }
-            touch /var/backups/raftfs/{notes,raftfs-200001{10..23}T033000Z.db}
+            id=$(sed -n "s/^cluster: //p" /mnt/raft/.status)
+            touch /var/backups/raftfs/{notes,raftfs-200001{10..23}T033000Z-$id.db}
             BLOCK 0
             BLOCK 1
             BLOCK 2
@@ -379,7 +380,7 @@ SCRIPTS = {
             cd /var/backups/raftfs
             kept=$(ls -A)
             test "$(wc -l <<<"$kept")" = 15
-            test -e notes -a ! -e raftfs-20000110T033000Z.db -a -s "$(tail -n 1 <<<"$kept")"
+            test -e notes -a ! -e raftfs-20000110T033000Z-$id.db -a -s "$(tail -n 1 <<<"$kept")"
             # A backup that fails its check is not kept, and displaces none.
             export PATH=/tmp:$PATH
             printf '#!/bin/sh\\n%s\\n' 'truncate -s 5000 "$2"; exec /run/bin/raftfs "$@"' >/tmp/raftfs

@@ -3,8 +3,10 @@
 import os
 import subprocess
 
+import pytest
+
 from cluster import RAFTFS, run
-from commands import CTL, fails
+from commands import CTL, SOURCE, fails
 from corruption import flip
 
 PAGE = 4096
@@ -38,3 +40,29 @@ def test_every_page_is_checked_and_nothing_is_written(cluster, top):
     fails([*check, "--check-backup", backup], 2, "takes one file")
     os.mkfifo(f"{top}/pipe")
     fails([RAFTFS, "--check-backup", f"{top}/pipe"], 1, "it is a pipe")
+
+
+@pytest.mark.long
+def test_the_script_deletes_only_its_own_clusters_backups(cluster, top):
+    def keep(source, data=b""):
+        path = f"{os.path.dirname(RAFTFS)}:{os.path.dirname(CTL)}:{os.environ['PATH']}"
+        return subprocess.run([f"{SOURCE}/examples/backup.sh", source, f"{top}/backups", "1"], input=data,
+                              env={**os.environ, "PATH": path}, stdout=subprocess.PIPE)
+
+    os.mkdir(f"{top}/backups")
+    kept = {"raftfs-20000101T000000Z.db"}  # by 0.6.0, of any cluster
+    for piped in False, True:
+        node = cluster.add()
+        node.start()
+        node.write("key", "value")
+        for name in *kept, f"raftfs-20000102T000000Z-{node.status()['cluster']}.db":
+            run("touch", f"{top}/backups/{name}")
+        os.mkdir(f"{top}/backups/.unchecked.killed")
+        os.utime(f"{top}/backups/.unchecked.killed", (0, 0))
+        data = subprocess.check_output([CTL, "-m", node.mount, "backup", "-"])
+        done = keep("-", data) if piped else keep(node.mount)
+        kept.add(os.path.basename(done.stdout.decode().strip()))
+        assert done.returncode == 0 and set(os.listdir(f"{top}/backups")) == kept
+    for cut in b"", data[:-PAGE]:
+        assert keep("-", cut).returncode == 1 and set(os.listdir(f"{top}/backups")) == kept
+    assert len(kept) == 3
