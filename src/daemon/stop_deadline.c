@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "daemon/stop_deadline.h"
 
+#include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -8,12 +9,14 @@
 
 #include "base/report.h"
 #include "base/thread.h"
+#include "host/service.h"
 
 /* With the default timeout that is less than the 90 s after which systemd kills. */
 enum { BASE_S = 60, TIMEOUTS = 4 };
 
 static atomic_uint limit_s;
 static atomic_bool is_stopping;
+static uint64_t watchdog_s;
 
 static void sleep_for(unsigned seconds)
 {
@@ -34,6 +37,10 @@ static void *watch(void *arg)
     for (unsigned waited_s = 0; waited_s <= limit_s;) {
         sleep_for(1);
         waited_s = is_signalled() || is_stopping ? waited_s + 1 : 0;
+        if (watchdog_s && !is_stopping && service_count_silence() > watchdog_s)
+            report_fatal("the event loop has hung for %" PRIu64 " s, so the daemon exits. No "
+                         "acknowledged change is lost. Check the disk of the data directory",
+                         watchdog_s);
     }
     report_fatal("the stop has not finished after %u s, so the daemon exits without it. No "
                  "acknowledged change is lost. Check the disk of the data directory",
@@ -43,6 +50,7 @@ static void *watch(void *arg)
 void stop_deadline_init(uint64_t timeout_ms)
 {
     limit_s = BASE_S + (unsigned)(TIMEOUTS * timeout_ms / 1000);
+    watchdog_s = service_own_watchdog_s();
     thread_start_detached("stop", watch, NULL);
 }
 

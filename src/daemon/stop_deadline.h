@@ -7,6 +7,9 @@
  *
  * The main thread may itself wait for the disk, and never take the signal. So the time also runs
  * while SIGTERM or SIGINT is pending.
+ *
+ * Until the stop, the same thread is the loop's watchdog where systemd is not (host/service.h). It
+ * counts its own sleeps and reads no clock, so a freeze of the process counts as one second.
  */
 #ifndef RAFTFS_DAEMON_STOP_DEADLINE_H
 #define RAFTFS_DAEMON_STOP_DEADLINE_H

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 static atomic_bool ready_is_unsent;
+static atomic_uint silent_s; /* 1 + the seconds since service_alive(); 0: it was never called */
 
 /* -EAGAIN: it may succeed later. */
 static int send_datagram(const char *path, const char *text)
@@ -50,16 +51,32 @@ void service_resend(void)
         service_ready();
 }
 
-uint64_t service_alive_ms(void)
+static uint64_t watchdog_ms(void)
 {
     const char *timeout_us = getenv("WATCHDOG_USEC"), *pid = getenv("WATCHDOG_PID");
     if (!timeout_us || (pid && strtol(pid, NULL, 10) != getpid()))
         return 0;
-    return strtoull(timeout_us, NULL, 10) / 1000 / 2;
+    return strtoull(timeout_us, NULL, 10) / 1000;
+}
+
+uint64_t service_own_watchdog_s(void)
+{
+    return getenv("NOTIFY_SOCKET") ? 0 : (watchdog_ms() + 999) / 1000;
+}
+
+uint64_t service_alive_ms(void)
+{
+    return service_own_watchdog_s() ? 500 : watchdog_ms() / 2;
+}
+
+unsigned service_count_silence(void)
+{
+    return silent_s ? silent_s++ : 0;
 }
 
 void service_alive(void)
 {
+    silent_s = 1;
     service_resend(); /* first, or these could keep the socket full */
     (void)notify("WATCHDOG=1");
 }

@@ -19,11 +19,17 @@ void service_ready(void);
 /* Sends that again if the socket was full. To be called now and then. */
 void service_resend(void);
 
-/* How often to call service_alive(): half of the watchdog's limit. 0: there is no watchdog. */
+/* How often to call service_alive(). 0: there is no watchdog. */
 uint64_t service_alive_ms(void);
 
 /* Resets the watchdog, which otherwise kills and restarts the daemon. */
 void service_alive(void);
+
+/* The watchdog's limit, if there is no service manager to enforce it; else 0. */
+uint64_t service_own_watchdog_s(void);
+
+/* Counts a second, and returns their number since service_alive(); 0 before its first call. */
+unsigned service_count_silence(void);
 
 /* Whether systemd runs this process as raftfs@NAME. */
 bool service_instance(char name[SERVICE_NAME_BYTES]);
