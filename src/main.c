@@ -80,6 +80,7 @@ static int run_node(struct options *options, struct mount_life *life, char why[N
     save_settings(options, &life->successor);
     mount_life_init(life, &options->node);
     options->node.check_conf_file = unit_conf_check;
+    keep_free_init(options->keep_free, options->node.data_dir);
     if (status < 0)
         snprintf(why, NODE_WHY_BYTES, "%s", strerror(-status));
     else if (options->node.connect)

@@ -3,8 +3,9 @@ daemon_sources = files('base/buf.c', 'base/crc32c.c', 'base/duration.c', 'base/e
   'base/inbox.c', 'base/map.c', 'base/memory.c', 'base/overdue.c', 'base/rare.c', 'base/report.c',
   'base/report_sink.c', 'base/shrink.c', 'base/spare_blocks.c', 'base/spelling.c', 'base/stretch.c',
   'base/text.c', 'base/thread.c', 'disk/disk_error.c', 'disk/disk_watch.c', 'disk/file.c',
-  'disk/pace.c', 'disk/space.c', 'formats/handover.c', 'host/degraded.c', 'host/env_file.c',
-  'host/misconfig.c', 'host/mountinfo.c', 'host/service.c', 'host/unit_conf.c', 'load/admission.c')
+  'disk/pace.c', 'disk/keep_free.c', 'disk/space.c', 'formats/handover.c', 'host/degraded.c',
+  'host/env_file.c', 'host/misconfig.c', 'host/mountinfo.c', 'host/service.c', 'host/unit_conf.c',
+  'load/admission.c')
 common = static_library('common', daemon_sources, build_by_default: false,
   include_directories: inc, dependencies: [isal, uv])
 subdir('raft')

@@ -10,6 +10,7 @@
 #include "client/client_state.h"
 #include "daemon/exposition.h"
 #include "disk/disk_watch.h"
+#include "disk/keep_free.h"
 #include "host/degraded.h"
 #include "host/misconfig.h"
 #include "raft/net/keyring.h"
@@ -167,6 +168,8 @@ static void add_problem(const struct client *c, struct text *t)
     else if (stalls_of(c) & RAFT_STALL_READS)
         text_add(t, "reads stalled: no progress for over %d s. Check the disk of %s", STALL_S,
                  c->options->data_dir);
+    else if (c->writes && keep_free_is_low(0))
+        text_add(t, KEEP_FREE_HEALTH, c->options->data_dir);
     else if (!session_add_timeouts(c, t) && !disk_watch_describe(t, clock_mono_us()) &&
              !mount_describe_fenced(c->mount, t) && degraded_describe(degraded))
         text_add(t, "%s", degraded);

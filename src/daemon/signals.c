@@ -8,6 +8,7 @@
 
 #include "base/report.h"
 #include "base/spare_blocks.h"
+#include "disk/keep_free.h"
 #include "host/misconfig.h"
 #include "host/service.h"
 #include "raft/net/keyring.h"
@@ -84,6 +85,7 @@ enum signals_event signals_next(const struct node_options *options)
     sigset_t signals = all_signals();
     service_resend();
     spare_blocks_age();
+    keep_free_measure();
     int number = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
     if (number == SIGRTMIN) /* not a constant */
         return SIGNALS_REREAD;

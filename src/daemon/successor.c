@@ -155,23 +155,28 @@ uint8_t successor_hold_level(uint8_t level)
 }
 
 /*
- * In the old arguments, 0.6.0 would take -o max_level for a mount option, and refuse to drop it.
+ * In the old arguments, 0.6.0 would take a newer -o for a mount option, and refuse to drop it.
  * So it is handed over under a name that every release ignores. The old settings must match: if
  * 0.6.0 goes back, its next reread looks for them among those arguments.
  */
-static const char max_level[] = "max_level=", masked_max_level[sizeof(max_level)] = "x-max-lvl=";
+enum naming { PLAIN, MASKED };
+static const char *const new_options[][2] = {{"max_level=", "x-max-lvl="},
+                                             {"keep_free=", "x-keep-fr="}};
 
-static void rename_option(char *text, size_t bytes, const char *from, const char *to)
+static void rename_options(char *text, size_t bytes, enum naming to)
 {
-    for (char *at; (at = memmem(text, bytes, from, sizeof(max_level) - 1));)
-        memcpy(at, to, sizeof(max_level) - 1);
+    for (size_t i = 0; i < sizeof(new_options) / sizeof(new_options[0]); i++) {
+        const char *from = new_options[i][to == PLAIN ? MASKED : PLAIN];
+        for (char *at; (at = memmem(text, bytes, from, strlen(from)));)
+            memcpy(at, new_options[i][to], strlen(from));
+    }
 }
 
-static void rename_setting(struct handover *h, const char *from, const char *to)
+static void rename_setting(struct handover *h, enum naming to)
 {
     const char *text = handover_text(h, HANDOVER_TEXT_UNIT_SETTINGS);
     if (text)
-        rename_option(h->records.data + (text - h->records.data), strlen(text), from, to);
+        rename_options(h->records.data + (text - h->records.data), strlen(text), to);
 }
 
 static bool prepare_reread(const struct handover_reread *record, char why[SUCCESSOR_TEXT_BYTES])
@@ -179,7 +184,7 @@ static bool prepare_reread(const struct handover_reread *record, char why[SUCCES
     const struct array *records = &next.records.records;
     handover_add(&next.records, HANDOVER_REREAD, *record);
     handover_add_data(&next.records, arguments.data, arguments.bytes);
-    rename_option(records->data, records->bytes, max_level, masked_max_level);
+    rename_options(records->data, records->bytes, MASKED);
     return unit_conf_reread(&arguments, &next.arguments, &next.records, why, SUCCESSOR_TEXT_BYTES);
 }
 
@@ -191,7 +196,7 @@ static bool copy_old_arguments(const struct handover *h, struct array *words)
         return false;
     words->bytes = 0;
     array_append(words, cursor.data, cursor.data_bytes);
-    rename_option(words->data, words->bytes, masked_max_level, max_level);
+    rename_options(words->data, words->bytes, PLAIN);
     return true;
 }
 
@@ -419,8 +424,8 @@ static int execute(const char *path, struct handover *h, bool succeeds)
 static _Noreturn void execute_itself(struct handover *h, const char *why)
 {
     forget_reread();
-    rename_option(arguments.data, arguments.bytes, masked_max_level, max_level);
-    rename_setting(h, masked_max_level, max_level);
+    rename_options(arguments.data, arguments.bytes, PLAIN);
+    rename_setting(h, PLAIN);
     successor_note_failure(why);
     int status = execute("/proc/self/exe", h, false);
     report_fatal("the running binary cannot be executed either: %s; start the node again",
@@ -432,7 +437,7 @@ void successor_exec(struct handover *h)
     char why[SUCCESSOR_TEXT_BYTES];
     set_descriptor_flags(h, 0);
     if (rereads())
-        rename_setting(h, max_level, masked_max_level);
+        rename_setting(h, MASKED);
     int status = execute(binary, h, true);
     snprintf(why, sizeof(why), "%.300s cannot be run: %s", binary, strerror(-status));
     execute_itself(h, why);

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "daemon/node_options.h"
+#include "disk/keep_free.h"
 #include "host/absolute.h"
 
 enum { OPTIONS_RUN = 0, OPTIONS_FAILED = 1, OPTIONS_USAGE = 2, OPTIONS_DONE = 3 };
@@ -16,6 +17,7 @@ struct options {
     struct node_options node;  /* paths are absolute; its strings live as long as this */
     const char *key_file;      /* absolute; NULL: no key */
     const char *member_option; /* one that was given and means nothing to a client */
+    struct keep_free keep_free;
     bool debug_log;
     bool foreground;
     bool protect;             /* make the directory beneath the mount immutable */

@@ -37,6 +37,7 @@ static const struct option_row rows[] = {
     {"max_level", FORM_O, true, FOR_MEMBERS, options_set_max_level, change_freely},
     {"snapshot", FORM_O, true, FOR_MEMBERS, options_set_snapshot, change_freely},
     {"keep", FORM_O, true, FOR_MEMBERS, options_set_retention, change_freely},
+    {"keep_free", FORM_O, true, FOR_ALL, options_set_keep_free, change_freely},
     {"history", FORM_O, true, FOR_MEMBERS, options_set_history, change_freely},
     {"scrub", FORM_O, true, FOR_MEMBERS, options_set_scrub, change_freely},
     {"linger", FORM_O, true, FOR_ALL, options_set_linger, change_linger},

@@ -164,6 +164,22 @@ int options_set_history(struct options *o, const char *value)
     return OPTIONS_RUN;
 }
 
+int options_set_keep_free(struct options *o, const char *value)
+{
+    char *end;
+    double number = strtod(value, &end);
+    bool is_percent = end > value && strcmp(end, "%") == 0 && number >= 0 && number < 100;
+    bool off = strcasecmp(value, "off") == 0 || strcmp(value, "0") == 0;
+    o->keep_free =
+        (struct keep_free){size_parse(value, (uint64_t)1 << 60), is_percent ? number : 0};
+    if (!off && !is_percent && o->keep_free.bytes < 1 << 20) /* "15" has lost its unit */
+        return options_fail(OPTIONS_USAGE,
+                            "-o keep_free=%s: give a size of at least 1M, such as 10G; a share of "
+                            "the disk, such as 20%%; or off",
+                            value);
+    return OPTIONS_RUN;
+}
+
 int options_set_retention(struct options *o, const char *value)
 {
     if (!retention_parse(&o->node.retention, value))

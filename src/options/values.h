@@ -17,6 +17,7 @@ int options_set_remove_after(struct options *o, const char *value);
 int options_set_bootstrap_expect(struct options *o, const char *value);
 int options_set_scrub(struct options *o, const char *value);
 int options_set_history(struct options *o, const char *value);
+int options_set_keep_free(struct options *o, const char *value);
 int options_set_retention(struct options *o, const char *value);
 int options_set_consistency(struct options *o, const char *value);
 int options_set_timeout(struct options *o, const char *value);

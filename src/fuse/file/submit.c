@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "disk/keep_free.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
@@ -227,7 +228,8 @@ static void send_unless_fenced(struct submission *s, int status)
 {
     struct mount *m = s->mount;
     struct request *r = s->options.request;
-    if (s->fault == SUBMIT_FAULT_NO_SPACE)
+    if (s->fault == SUBMIT_FAULT_NO_SPACE ||
+        (status == 0 && command_grows(s->command) && !keep_free_admit(s->command->bytes)))
         status = -ENOSPC;
     if (status < 0 || s->fault == SUBMIT_FAULT_LOST) {
         refuse(s, status < 0 ? status : -ETIMEDOUT);

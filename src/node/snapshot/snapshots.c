@@ -11,9 +11,11 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/report.h"
 #include "base/thread.h"
 #include "disk/file.h"
+#include "disk/keep_free.h"
 #include "disk/space.h"
 #include "node/requests/orders.h"
 #include "store/fleet.h"
@@ -21,7 +23,7 @@
 
 enum {
     RETRY_S = 5, /* after one that failed, unless one is ordered */
-    WATCH_S = 1, /* with -o keep: how often clock and disk are looked at */
+    WATCH_S = 1, /* with -o keep or keep_free: how often clock and disk are looked at */
 };
 
 struct snapshots {
@@ -52,11 +54,17 @@ struct snapshots {
     struct list ended;           /* to be answered */
 };
 
+/* -o keep_free leaves no room for another, and for as many bytes of changes meanwhile. */
+static bool is_crowded(const struct snapshots *s)
+{
+    return keep_free_is_low(2 * store_stored_bytes(s->options.store));
+}
+
 static bool is_due(const struct snapshots *s)
 {
     if (s->failed)
         return false;
-    if (s->damaged || s->begins)
+    if (s->damaged || (s->begins && !is_crowded(s)))
         return true;
     if (s->applied_index <= s->newest.index)
         return false;
@@ -64,7 +72,7 @@ static bool is_due(const struct snapshots *s)
         return true;
     uint64_t entries = s->options.entries;
     return entries > 0 && s->applied_index >= s->newest.index + entries &&
-           s->log_bytes >= s->newest.bytes;
+           s->log_bytes >= s->newest.bytes && !is_crowded(s);
 }
 
 /* Under the lock. */
@@ -123,7 +131,7 @@ static int look_over(struct snapshots *s, bool again, bool short_of_space)
     count = retention_prune(&s->options.retention, s->dir, all, count, again);
     bool crowds_out_log =
         count == 2 && !space_allows_two_snapshots(disk_space(s->dir), all[0].bytes + all[1].bytes);
-    if ((short_of_space && count > SNAPSHOT_KEPT) || crowds_out_log)
+    if ((short_of_space && count > SNAPSHOT_KEPT) || crowds_out_log || (count > 1 && is_crowded(s)))
         remove_oldest(s, &all[--count]);
     history_set(s->history, all, count);
     char name[SNAPSHOT_TIME_BYTES];
@@ -151,6 +159,15 @@ static void watch(struct snapshots *s)
     s->period = period;
     if (s->count > SNAPSHOT_KEPT && is_short_of_space(s))
         tidy(s, true);
+}
+
+/* Likewise with -o keep_free. Only the newest stays, and is replaced once it is mostly deleted. */
+static void make_room(struct snapshots *s)
+{
+    if (s->count > 1 && is_crowded(s))
+        tidy(s, true);
+    else if (store_stored_bytes(s->options.store) < s->newest.bytes / 2 && keep_free_is_low(0))
+        s->wanted_index = max_of(s->wanted_index, s->applied_index);
 }
 
 /* ---- Taking one ---- */
@@ -206,12 +223,14 @@ static void wait_for_work(struct snapshots *s)
     bool watches = retention_any(&s->options.retention);
     bool retries = s->failed || s->fault.status;
     uint64_t until_us = clock_mono_us() + (retries ? RETRY_S : WATCH_S) * 1000000u;
-    if (!thread_wait_until(&s->changed, &s->lock, retries || watches ? until_us : UINT64_MAX)) {
+    bool wakes = retries || watches || keep_free_is_on();
+    if (!thread_wait_until(&s->changed, &s->lock, wakes ? until_us : UINT64_MAX)) {
         s->failed = false;
         s->arrived = s->arrived || s->fault.status;
     }
     if (watches)
         watch(s);
+    make_room(s);
 }
 
 static void *snapshot_thread(void *arg)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "disk/keep_free.h"
 #include "node/status/health_members.h"
 
 /* ---- Faults: each adds its text and returns true if it is there ---- */
@@ -123,6 +124,13 @@ static bool own_disk(const struct health_facts *f, struct text *t)
     else if (disk.stalled)
         text_add(t, "disk stalled: a write in %s has not completed; check the disk", f->data_dir);
     return f->log_error.name || disk.full || disk.stalled;
+}
+
+static bool disk_low(const struct health_facts *f, struct text *t)
+{
+    if (f->disk_low)
+        text_add(t, KEEP_FREE_HEALTH, f->data_dir);
+    return f->disk_low;
 }
 
 static bool own_store(const struct health_facts *f, struct text *t)
@@ -393,6 +401,7 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     falls_back,
     requests_time_out,
     catching_up,
+    disk_low,
 
     /* This node serves, but perhaps the wrong cluster. */
     ignored_join,

@@ -55,6 +55,7 @@ struct health_facts {
     bool fallback_suspended;      /* likewise */
     bool snapshot_failed;         /* the last one that this node has tried to take */
     const char *disk_trouble;     /* disk_watch_describe(); NULL: none */
+    bool disk_low;                /* disk/keep_free.h */
     bool identity_unwritable;     /* so this start cannot be recorded */
     bool unreadable;              /* the disk has failed to read the store or the log lately */
     const struct raft_member *other_tree; /* one whose replica differs from this node's; or NULL */

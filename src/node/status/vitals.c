@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "disk/disk_watch.h"
+#include "disk/keep_free.h"
 #include "host/degraded.h"
 #include "host/misconfig.h"
 #include "node/clients/clients.h"
@@ -114,6 +115,7 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .history = recorder_usage(n->recorder),
             .bad_snapshot = snapshots_fault(n->catchup->snapshots),
             .disk_trouble = disk_watch_describe(&disk_text, now_us) ? disk : NULL,
+            .disk_low = mount && keep_free_is_low(0),
             .log_error = raft_driver_log_error(n->driver),
             .identity_unwritable = n->identity->persisting.warned,
             .unreadable = store_is_unreadable(now_us) || raft->log_unreadable,

@@ -375,6 +375,14 @@ bool command_frees_space(const struct buf *command)
     return op && op->frees_space;
 }
 
+bool command_grows(const struct buf *command)
+{
+    uint8_t op = command->bytes > AT_OP ? command->data[AT_OP] : 0;
+    const struct operation *known = operation_find(op);
+    return (known && known->makes_inode) || op == COMMAND_WRITE || op == COMMAND_LINK ||
+           op == COMMAND_SETXATTR || op == COMMAND_TRANSACTION;
+}
+
 bool command_takes_lock(const struct buf *command)
 {
     uint8_t op = command->bytes > AT_OP ? command->data[AT_OP] : 0;

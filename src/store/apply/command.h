@@ -314,6 +314,7 @@ int command_refusal(enum command_op op, uint32_t level);
 
 /* It removes something, or opens the session that a removal needs. */
 bool command_frees_space(const struct buf *command);
+bool command_grows(const struct buf *command); /* it may add data or names to the tree */
 bool command_takes_lock(const struct buf *command);
 
 bool command_only_ends_rewrites(const struct buf *command);

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/map.h"
 #include "base/memory.h"
+#include "disk/keep_free.h"
 #include "disk/space.h"
 #include "store/apply/acl.h"
 #include "store/apply/permit.h"
@@ -488,6 +489,8 @@ static int reserve(struct change *change, uint64_t bytes, uint64_t size_bytes)
     struct orphan *orphan = change->orphan;
     struct store_volume volume;
     if (bytes && !space_allows_orphan(disk_space_unreserved(change->orphans->dir_fd), bytes))
+        return -ENOSPC;
+    if (bytes && !keep_free_admit(bytes))
         return -ENOSPC;
     bool has_quota = orphan->volume && size_bytes > orphan->charged_bytes &&
                      volumes_read(change->sql, orphan->volume, &volume);

@@ -89,7 +89,7 @@ def test_a_failed_downgrade_is_corrected_in_place(cluster, top):
     node = cluster.add()
     node.program = f"{top}/installed"
     install(node.program, RAFTFS)
-    unit = Unit(node, shlex.join(holding()))
+    unit = Unit(node, shlex.join([*holding(), "-o", "keep_free=1M"]))
     install(node.program, released(PREVIOUS))
     unit.edit(failing_late(node))
     assert "returned to its old options" in try_restart(node.mount, "--reread").stderr
