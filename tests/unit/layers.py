@@ -17,7 +17,7 @@ from collections.abc import Iterator
 # From the top. A name is a folder, or a file without its suffix; "." is all other loose files.
 LAYERS = {
     "ctl": ["raftfsctl help", "sync", "history", "deploy", "keys", "cluster", "fleet", "."],
-    "csi": ["main", "services identity controller node", "arguments busy claim target", "removal",
+    "csi": ["main", "services identity controller node", "arguments busy claim group target", "removal",
             "server volume", "reply"],
     "fuse": ["mount keeper/deposit", "keeper/takeover", "connection mount_handover",
              "keeper/inherited keeper/tether",

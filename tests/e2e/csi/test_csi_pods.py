@@ -54,9 +54,9 @@ def test_fs_group_passes_names_that_vanish(csi):
 
 
 def claims(node, *arguments, text="", status=0):
-    done = subprocess.run([f"{SOURCE}/examples/claims.sh", "-m", node.mount, *arguments], input=text, text=True,
+    done = subprocess.run([f"{SOURCE}/examples/claims.sh", "-m", node.mount, *arguments], input=text,
                           env={"PATH": f"{os.path.dirname(CTL)}:{os.environ['PATH']}"}, capture_output=True,
-                          timeout=PATIENCE_S)
+                          text=True, timeout=PATIENCE_S)
     assert done.returncode == status, done
     return done
 
@@ -65,7 +65,8 @@ def test_a_backup_has_the_claims(csi, cluster, top):
     import yaml  # the short run lacks it
 
     def create(volume, claim, **how):
-        names = [{1: f"csi.storage.k8s.io/pvc/{key}", 2: value} for key, value in (("namespace", "no"), ("name", claim))]
+        names = [{1: f"csi.storage.k8s.io/pvc/{key}", 2: value}
+                 for key, value in (("namespace", "no"), ("name", claim))]
         csi.call("Controller/CreateVolume", {**creation(volume), 3: capability(**how), 4: names})
 
     node = csi.node
@@ -98,5 +99,6 @@ def test_a_backup_has_the_claims(csi, cluster, top):
     assert old["claimRef"]["name"] == "123" and old["accessModes"] == ["ReadWriteMany", "ReadOnlyMany"]
     assert specs == {"current": {
         "claimRef": {"namespace": "no", "name": "db"}, "capacity": {"storage": str(2 * MIB)},
-        "accessModes": ["ReadWriteOncePod"], "mountOptions": ["noexec", "noatime"], "storageClassName": "fast",
-        "persistentVolumeReclaimPolicy": "Retain", "csi": {"driver": "raftfs.csi", "volumeHandle": "kubernetes/current"}}}
+        "accessModes": ["ReadWriteOncePod"], "mountOptions": ["noexec", "noatime"],
+        "storageClassName": "fast", "persistentVolumeReclaimPolicy": "Retain",
+        "csi": {"driver": "raftfs.csi", "volumeHandle": "kubernetes/current"}}}
