@@ -55,8 +55,8 @@ def test_rm_cures_a_small_host_among_roomy_voters(cluster):
         host.write("large", "x" * 60 * MIB)
         host.write("small", "x")
         run(CTL, "-m", host.mount, "snapshot")
-        disk.fill(60)  # the cure needs the snapshot's space too
         unit.reread(f"{options} -o keep_free=130M")
+        disk.fill(60)  # the cure needs the snapshot's space too
         wait_health(host, "disk low")
         fails_with(errno.ENOSPC, host.write, "new", "x")
         fails_with(errno.ENOSPC, os.mkdir, host.path("dir"))
@@ -72,6 +72,7 @@ def test_rm_cures_a_small_host_among_roomy_voters(cluster):
         host.write("new", "x")
 
 
+@pytest.mark.release
 def test_other_files_stop_only_a_large_client(fleet):
     fleet.start(1, CALM.split())
     client = fleet.new_client(fleet.volume("app", "rw"))
