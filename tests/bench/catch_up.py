@@ -72,15 +72,15 @@ def ctl(node: Node, *words: str) -> None:
 
 def fill(kept: pathlib.Path) -> None:
     """Makes the data directories `whole` and `cut`, named for their logs, and last the file `level`."""
-    if kept.exists():
-        sys.exit(f"{kept} was not filled to the end: remove it")
-    kept.mkdir(parents=True)
+    kept.mkdir(parents=True, exist_ok=True)
     with node_of(args.programs[0], "voter", kept / "whole") as voter:
         voter.start(options=["-o", "history=off"])
         voter.wait_feature("transactions")
-        for first in range(0, args.files, PER_DIRECTORY):
+        filled = len(os.listdir(voter.mount)) * PER_DIRECTORY  # by an interrupted run
+        for first in range(filled, args.files, PER_DIRECTORY):
             commit(voter.mount, f"mkdir d{first}", *(f"put d{first}/f{i} {os.urandom(FILE_BYTES // 2).hex()}"
                                                      for i in range(min(PER_DIRECTORY, args.files - first))))
+    shutil.rmtree(kept / "cut", ignore_errors=True)
     shutil.copytree(kept / "whole", kept / "cut")
     with node_of(args.programs[0], "voter", kept / "cut") as voter:
         voter.start(options=["-o", "snapshot=1"])
