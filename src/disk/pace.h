@@ -4,7 +4,7 @@
  *
  * A sync of the Raft log waits for all that the disk was given before it. So a whole state moves in
  * pieces, each of them synced. If the log was written around that time, the disk is then left to it
- * for as long as the piece took. Pieces are large only after the log has been idle for a second.
+ * for as long as the piece took. Pieces are large only on a fast disk whose log is idle.
  *
  * That still slows the syncs that meet a piece. Checkpoints and zeroing the next segment come often
  * enough to double the 99th percentile of writes, so they start gently: small pieces, long rests.

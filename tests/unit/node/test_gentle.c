@@ -177,6 +177,12 @@ static void a_copy_rests_only_for_the_log(void **state)
     assert_true(rests(since_us, since_us - 2000));
     assert_false(rests(since_us, since_us - 50000));
     assert_false(rests(since_us, since_us - 1000000));
+    assert_false(rests(since_us - 50000, 0)); /* a slow disk */
+    assert_int_equal(pace_piece_bytes(&pace_steady), PACE_PIECE_BYTES);
+    do { /* a fast one, unless this thread is preempted */
+        since_us = clock_mono_us();
+        assert_false(rests(since_us, 0));
+    } while (clock_mono_us() >= since_us + 50000);
     assert_int_equal(pace_piece_bytes(&pace_steady), PACE_LARGE_PIECE_BYTES);
     assert_int_equal(pace_piece_bytes(&pace_gentle), GENTLE_PIECE_BYTES);
 }
