@@ -14,6 +14,7 @@ enum {
     CACHE_BYTE = sizeof(struct fuse_in_header) - 1, /* padding, which is handed over with it */
 };
 #define CACHE_BITS ((uint64_t)(EPOCH_CACHES - 1) << CACHE_SHIFT)
+#define EPOCH_IDS  ((uint64_t)1 << 56) /* at most: 16 million starts of nodes */
 
 struct cache_number {
     struct map_link link;
@@ -65,6 +66,12 @@ static bool is_fixed(uint64_t id)
     return nodeid_is_own(id) || nodeid_ino(id) <= NODEID_SCRATCH;
 }
 
+/* An epoch takes about 2^52 IDs, so those after the first 64 may need the bits themselves. */
+bool epoch_has_caches(const struct epoch *e)
+{
+    return e->base >> (CACHE_SHIFT - 1) == 0;
+}
+
 /* ---- From the kernel ---- */
 
 /* False: the ID was stale, and is 0 now. */
@@ -72,7 +79,8 @@ static bool translate(const struct epoch *e, uint64_t *id)
 {
     if (is_fixed(*id))
         return true;
-    *id &= ~CACHE_BITS;
+    if (epoch_has_caches(e) || nodeid_ino(*id) > e->base + EPOCH_IDS) /* or it is from then */
+        *id &= ~CACHE_BITS;
     if (nodeid_ino(*id) > e->base) {
         *id -= e->base;
         return true;
@@ -108,7 +116,7 @@ static bool translate_body(const struct epoch *e, struct fuse_in_header *in)
 
 bool epoch_translate(const struct epoch *e, struct fuse_in_header *in)
 {
-    if (epoch_has_cache_number(in->nodeid))
+    if (epoch_has_cache_number(e, in->nodeid))
         ((uint8_t *)in)[CACHE_BYTE] = (uint8_t)((in->nodeid & CACHE_BITS) >> CACHE_SHIFT);
     return translate(e, &in->nodeid) && translate_body(e, in);
 }
@@ -126,7 +134,7 @@ static uint64_t kernel_id(struct epoch *e, uint64_t nodeid)
     if (c)
         return c->by_id.key;
     uint64_t number = nodeid_ino(nodeid) + e->base;
-    if (number >> CACHE_SHIFT)
+    if (epoch_has_caches(e) ? number >> CACHE_SHIFT : number >= NODEID_LOCAL)
         report_fatal("this mount has used up its node IDs; start the client again");
     if (number > e->highest)
         e->highest = number;
@@ -135,9 +143,9 @@ static uint64_t kernel_id(struct epoch *e, uint64_t nodeid)
     return nodeid_tree(nodeid) | number | (cache ? cache->bits : 0);
 }
 
-bool epoch_has_cache_number(uint64_t id)
+bool epoch_has_cache_number(const struct epoch *e, uint64_t id)
 {
-    return !is_fixed(id) && (id & CACHE_BITS);
+    return !is_fixed(id) && (id & CACHE_BITS) && epoch_has_caches(e);
 }
 
 uint64_t epoch_kernel_id(struct mount *m, uint64_t nodeid)
@@ -153,8 +161,9 @@ uint64_t epoch_kernel_id(struct mount *m, uint64_t nodeid)
 bool epoch_reply_entry(fuse_req_t req, struct fuse_entry_param entry,
                        const struct fuse_file_info *fi)
 {
-    entry.ino = epoch_kernel_id(fuse_req_userdata(req), entry.ino);
-    if (epoch_has_cache_number(entry.ino))
+    struct mount *m = fuse_req_userdata(req);
+    entry.ino = epoch_kernel_id(m, entry.ino);
+    if (epoch_has_cache_number(&m->epoch, entry.ino))
         entry.entry_timeout = 0;
     return (fi ? fuse_reply_create(req, &entry, fi) : fuse_reply_entry(req, &entry)) == 0;
 }

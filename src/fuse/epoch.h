@@ -80,7 +80,7 @@ unsigned epoch_cache_of(const struct fuse_in_header *in);
 uint64_t epoch_kernel_id(struct mount *m, uint64_t nodeid);
 
 /* Such an ID ends with the file's last close, so the kernel must not cache a name for it. */
-bool epoch_has_cache_number(uint64_t kernel_id);
+bool epoch_has_cache_number(const struct epoch *e, uint64_t kernel_id);
 
 /* fuse_reply_entry(), or with `fi` fuse_reply_create(). False: the kernel has not taken it. */
 bool epoch_reply_entry(fuse_req_t req, struct fuse_entry_param entry,
@@ -88,6 +88,7 @@ bool epoch_reply_entry(fuse_req_t req, struct fuse_entry_param entry,
 
 /* ---- Changing ---- */
 
+bool epoch_has_caches(const struct epoch *e);
 void epoch_set_cache(struct epoch *e, uint64_t nodeid, unsigned cache);
 
 /* Begins the next epoch. The keys of `carried` keep their IDs. */

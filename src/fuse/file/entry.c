@@ -75,7 +75,7 @@ void entry_note_listing(struct mount *m, uint64_t dir, char *entries, size_t byt
             .mode = given->mode, .uid = given->uid, .gid = given->gid, .size_bytes = given->size};
         note(m, dir, name, entry->entry_out.nodeid, &attr, false);
         entry->entry_out.nodeid = epoch_kernel_id(m, entry->entry_out.nodeid);
-        if (epoch_has_cache_number(entry->entry_out.nodeid))
+        if (epoch_has_cache_number(&m->epoch, entry->entry_out.nodeid))
             entry->entry_out.entry_valid = 0;
         entries += FUSE_DIRENTPLUS_SIZE(entry);
     }

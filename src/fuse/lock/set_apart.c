@@ -41,7 +41,7 @@ bool set_apart_admit_open(const struct request *r)
 {
     struct mount *m = r->mount;
     struct inode *inode = inode_find(m, r->nodeid);
-    if (inode && !r->replays && !list_is_empty(&m->files.lost) &&
+    if (inode && !r->replays && !list_is_empty(&m->files.lost) && epoch_has_caches(&m->epoch) &&
         (m->backend->is_client || store_level(m->store) >= LEVEL_CACHE_NUMBERS))
         inode_set_cache(inode, choose_cache(inode));
     return !inode || inode->cache == epoch_cache_of(r->raw);
