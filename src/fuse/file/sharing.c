@@ -4,11 +4,20 @@
 #include <fcntl.h>
 
 #include "base/memory.h"
+#include "fuse/caller/maps.h"
 #include "fuse/caller/process.h"
 
 static bool is_file(const void *handle, struct file_id file)
 {
     return sharing_is_file(handle, file);
+}
+
+bool sharing_is_mapped(const struct shared_handle *handle, pid_t process)
+{
+    struct maps maps = maps_find(process, (struct file_filter){is_file, handle});
+    const bool found = maps.count > 0;
+    maps_free(&maps);
+    return found;
 }
 
 bool sharing_may_be(const struct shared_handle *handle, const struct descriptor *d)

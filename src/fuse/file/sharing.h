@@ -39,6 +39,9 @@ static inline bool sharing_is_file(const struct shared_handle *handle, struct fi
            file_id_may_be_on(file, handle->device);
 }
 
+/* Whether the process maps its file. */
+bool sharing_is_mapped(const struct shared_handle *handle, pid_t process);
+
 /* By its file, mode and position. */
 bool sharing_may_be(const struct shared_handle *handle, const struct descriptor *d);
 

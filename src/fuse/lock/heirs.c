@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/heirs.h"
 
-#include "fuse/caller/maps.h"
+#include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
 #include "fuse/file/sharing.h"
@@ -43,20 +43,11 @@ void heirs_add(struct heirs *heirs, struct handle *handle, bool in_doubt)
     array_append(&heirs->handles, &c, sizeof(c));
 }
 
-static bool is_file(const void *handle, struct file_id file)
-{
-    return sharing_is_file(handle, file);
-}
-
 /* Mappings are read last, since munmap(2) may block that until the inquiry is abandoned. */
 static bool is_heir(pid_t holder, const struct shared_handle *handle)
 {
-    if (!process_descends_from(holder, process_id(handle->opener)))
-        return false;
-    struct maps maps = maps_find(holder, (struct file_filter){is_file, handle});
-    const bool found = maps.count > 0;
-    maps_free(&maps);
-    return found;
+    return process_descends_from(holder, process_id(handle->opener)) &&
+           sharing_is_mapped(handle, holder);
 }
 
 bool heirs_find(struct heirs *heirs)

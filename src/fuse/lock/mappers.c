@@ -3,7 +3,7 @@
 
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
-#include "fuse/caller/maps.h"
+#include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
 #include "fuse/file/sharing.h"
@@ -55,11 +55,6 @@ static bool has_descriptor(pid_t process, const struct shared_handle *handle)
     return sharing_find(handle, process, DESCRIPTORS_ALL, &extent);
 }
 
-static bool is_file(const void *handle, struct file_id file)
-{
-    return sharing_is_file(handle, file);
-}
-
 /* Mappings are read last, since munmap(2) may block that until the inquiry is abandoned. */
 static bool has_inherited_mapping(pid_t process, const struct opening *o)
 {
@@ -67,10 +62,7 @@ static bool has_inherited_mapping(pid_t process, const struct opening *o)
     if ((process_phase(opener) == PROCESS_LIVES && !process_descends_from(process, opener)) ||
         process_phase(process) != PROCESS_LIVES || !process_is_younger(process, o->opened_us))
         return false;
-    struct maps maps = maps_find(process, (struct file_filter){is_file, &o->handle});
-    const bool found = maps.count > 0;
-    maps_free(&maps);
-    return found;
+    return sharing_is_mapped(&o->handle, process);
 }
 
 static bool may_map(const struct search *s, pid_t holder, const struct opening *o)
