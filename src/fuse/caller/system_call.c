@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -35,6 +36,15 @@ static bool is_ftruncate(long number)
         return true;
 #endif
     return number == SYS_ftruncate;
+}
+
+static bool is_close(long number)
+{
+#ifdef SYS_dup2
+    if (number == SYS_dup2)
+        return true;
+#endif
+    return number == SYS_close || number == SYS_close_range || number == SYS_dup3;
 }
 
 static bool is_read(long number)
@@ -80,6 +90,7 @@ static struct system_call parse(const char *line)
     else if (!has_other_numbers)
         call.kind = is_ftruncate(number) ? SYSTEM_CALL_FTRUNCATE : SYSTEM_CALL_OTHER;
     call.writes = call.kind == SYSTEM_CALL_OTHER && (is_write(number) || is_copy(number));
+    call.may_close = call.kind == SYSTEM_CALL_UNKNOWN || is_close(number);
     call.is_worker = line[0] && stack == 0;
     if (call.kind == SYSTEM_CALL_OTHER || call.kind == SYSTEM_CALL_FTRUNCATE)
         call.transfer = transfer_of(number);
@@ -100,6 +111,30 @@ struct system_call system_call_read(pid_t thread)
         pause_us = pause_us < LAST_PAUSE_US ? 2 * pause_us : pause_us;
     }
     return (struct system_call){.kind = SYSTEM_CALL_UNKNOWN};
+}
+
+/* A wait for the daemon's answer is interruptible. */
+static bool is_held_in_close(pid_t thread)
+{
+    char text[LINE_BYTES];
+    proc_read(thread, "status", text, sizeof(text));
+    if (!strstr(text, "\nState:\tD"))
+        return false;
+    proc_read(thread, "syscall", text, sizeof(text));
+    return parse(text).may_close;
+}
+
+bool system_call_delays_flush(pid_t process)
+{
+    struct proc_listing threads;
+    if (!proc_listing_open(&threads, proc_open(process, "task", O_RDONLY | O_DIRECTORY)))
+        return false;
+    pid_t thread;
+    do
+        thread = proc_listing_next(&threads);
+    while (thread > 0 && !is_held_in_close(thread));
+    proc_listing_close(&threads);
+    return thread > 0;
 }
 
 static void ask(struct inquiry *inquiry)

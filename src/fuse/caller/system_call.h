@@ -37,6 +37,7 @@ struct system_call {
     enum system_call_kind kind;
     bool locks_open_file; /* if it waits for a lock: that is an open file's (F_OFD_SETLKW) */
     bool writes;          /* write(2), or another synchronous call that sends data */
+    bool may_close;       /* a descriptor */
     bool is_worker;       /* the thread runs no user code */
     enum system_call_transfer transfer;
     int descriptor; /* the first argument, which is one with TRANSFER_DESCRIPTOR */
@@ -44,6 +45,9 @@ struct system_call {
 
 /* For the thread of an inquiry (inquiry.h): it may block. */
 struct system_call system_call_read(pid_t thread);
+
+/* Likewise: whether a thread has closed a descriptor, and the kernel holds its FLUSH back. */
+bool system_call_delays_flush(pid_t process);
 
 typedef void system_call_fn(void *ctx, struct system_call call);
 

@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "fuse/caller/maps.h"
 #include "fuse/caller/process.h"
+#include "fuse/caller/system_call.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/findings.h"
 #include "fuse/lock/lock_owner.h"
@@ -469,12 +470,12 @@ struct lost_holder lost_descriptors_in(const struct lost_descriptors *lost, pid_
     return below.found;
 }
 
-/* /proc shows none of its descriptors then, while their FLUSH may wait for a lock of the kernel. */
+/* /proc no longer shows a descriptor whose FLUSH waits for a writeback or a lock of the kernel. */
 static bool has_closing_ancestor(pid_t thread)
 {
     for (int i = 0; thread && i < PROCESS_MAX_GENERATIONS; i++, thread = process_parent(thread)) {
         const enum process_phase phase = process_phase(thread);
-        if (phase == PROCESS_EXITS || phase == PROCESS_EXECUTES)
+        if (phase == PROCESS_EXITS || phase == PROCESS_EXECUTES || system_call_delays_flush(thread))
             return true;
     }
     return thread != 0;
