@@ -365,7 +365,7 @@ run_all() {
 
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
-release_parts=(analyzer unit sim e2e repeats loads model sequences sweep matrix soak kills sqlite packages
+release_parts=(analyzer unit sim e2e repeats loads model lapses sequences sweep matrix soak kills sqlite packages
     tarball download arm64-{store,files,cluster} containers kubernetes clang consul kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
@@ -421,6 +421,11 @@ release_model() {
     phase model-local sanitized seeded tests/model/run.py --seconds 600 --local
     phase model-clients sanitized seeded tests/model/on_clients.py --seconds 600
     phase model-bugs tests/model/planted_bugs.py build/none
+}
+
+release_lapses() {
+    phase build build none
+    phase lapses seeded tests/model/run.py --phase lapses --count 500
 }
 
 release_sequences() {

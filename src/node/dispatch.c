@@ -215,7 +215,6 @@ static void on_result(void *ctx, const struct store_result *result)
                           event_lines_author(n, result->author, result->client));
     if (result->grant.kind != STORE_GRANT_NONE)
         fleet_watch_log_grant(&result->grant, event_lines_author(n, result->author, ""));
-    leases_note_applied(&n->requests->leases, result->session);
     bool opened = changes_applied(n->requests->changes, result);
     if (n->mount)
         mount_locks_changed(n->mount, result);

@@ -4,7 +4,6 @@
 #include "store/apply/change_set.h"
 #include "store/apply/expiry.h"
 #include "store/capture/effects.h"
-#include "store/locks/lapses.h"
 #include "store/locks/shm_names.h"
 #include "store/orphans/orphans.h"
 
@@ -20,7 +19,6 @@ const struct table_hooks table_hooks = {
     .note_volume = effects_note_volume,
     .note_credentials = effects_note_credentials,
     .renew_expiry = expiry_note_change,
-    .end_lapses = lapses_note_change,
     .note_shm_name = shm_names_note,
     .note_all_shm_names = shm_names_note_all,
     .orphan_needs_rows = orphans_need_rows,

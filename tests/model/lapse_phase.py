@@ -39,6 +39,11 @@ def take(directory: str, kind: str, mode: str = "exclusive") -> None:
     expect("a call for a lapsed lock", try_lock(f"{directory}/{LOCK}", kind, mode), True)
 
 
+def rename_above(directory: str) -> None:
+    os.rename(f"{directory}/a", f"{directory}/stale")
+    os.mkdir(f"{directory}/stale/new")  # its timestamps no longer show the rename
+
+
 ACTS: dict[str, Callable[[str, str], object]] = {
     "nothing": lambda d, _: None,
     "lock": take,
@@ -48,7 +53,7 @@ ACTS: dict[str, Callable[[str, str], object]] = {
     "remove": lambda d, _: os.unlink(f"{d}/{LOCK}"),
     "replace": lambda d, _: os.rename(f"{d}/spare", f"{d}/{LOCK}"),
     "rename": lambda d, _: os.rename(f"{d}/{LOCK}", f"{d}/stale"),
-    "rename above": lambda d, _: os.rename(f"{d}/a", f"{d}/stale"),
+    "rename above": lambda d, _: rename_above(d),
 }
 
 

@@ -18,9 +18,9 @@ enum { NOTE_RENEW = 1, NOTE_RENEWED, NOTE_HEAD_BYTES = 9 };
 /* What the leader knows of a session that holds something, or of a client's. */
 struct lease_contact {
     struct map_link link;
-    uint64_t heard_us;
+    uint64_t heard_us;     /* or assumed to be, so that no lease ends early */
+    uint64_t proven_us;    /* really heard; 0: never */
     uint64_t confirmed_us; /* to a holder that checked its lock */
-    uint64_t applied_us;   /* its last command */
     uint64_t used_us;
     bool member; /* when it was examined last */
     bool ending;
@@ -75,6 +75,11 @@ void leases_close(struct leases *l)
 
 /* ---- The leader ---- */
 
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
 static void on_ended(struct backend_change *change, int status, const struct store_result *result)
 {
     (void)status; /* if it failed, the next check finds it again */
@@ -88,12 +93,12 @@ static void on_ended(struct backend_change *change, int status, const struct sto
 static void end_lease(struct leases *l, struct lease_contact *c, const struct store_holder *holder)
 {
     bool lapses = !holder->has_lapsed && store_level(l->store) >= LEVEL_LAPSES;
-    uint64_t heard_us = c->heard_us > c->applied_us ? c->heard_us : c->applied_us;
+    uint64_t heard_us = c->proven_us > l->all_heard_us ? c->proven_us : l->all_heard_us;
     uint64_t silent_ns = (clock_mono_us() - heard_us) * 1000;
     struct command end = {.op = lapses ? COMMAND_LAPSE : COMMAND_END_LEASE,
                           .owner = holder->session,
                           .ended = holder->lease,
-                          .mtime_ns = (int64_t)(clock_real_ns() - silent_ns)};
+                          .mtime_ns = heard_us ? (int64_t)(clock_real_ns() - silent_ns) : 0};
     struct lease_ending *e = memory_alloc(sizeof(*e));
     *e = (struct lease_ending){.contact = c,
                                .change = {.command = command_encode(&end), .done = on_ended}};
@@ -123,22 +128,20 @@ static struct lease_contact *contact_of(struct leases *l, uint64_t session, uint
 static uint64_t silence_us(struct leases *l, const struct raft_driver_status *status,
                            struct lease_contact *c, uint64_t node, uint64_t now_us)
 {
-    uint64_t silent_us = now_us - l->led_from_us;
     bool member = false;
     for (uint32_t i = 0; i < status->member_count; i++) {
         const struct raft_driver_member_status *m = &status->members[i];
         member = member || m->member.id == node;
-        if (m->member.id == node && m->contact_ms >= 0 &&
-            (uint64_t)m->contact_ms * 1000 < silent_us)
-            silent_us = (uint64_t)m->contact_ms * 1000;
+        if (m->member.id == node && m->contact_ms >= 0)
+            c->proven_us = minus(now_us, (uint64_t)m->contact_ms * 1000);
     }
     if (member)
-        c->heard_us = now_us - silent_us;
+        c->heard_us = c->proven_us > l->led_from_us ? c->proven_us : l->led_from_us;
     else if (c->member || c->heard_us < l->led_from_us)
         c->heard_us = now_us;
     c->member = member;
     uint64_t since_us = c->heard_us > c->confirmed_us ? c->heard_us : c->confirmed_us;
-    return now_us > since_us ? now_us - since_us : 0;
+    return minus(now_us, since_us);
 }
 
 static void check_holders(struct leases *l, struct raft_driver *driver, uint64_t now_us)
@@ -189,19 +192,12 @@ static uint64_t lead(struct leases *l, struct raft_driver *driver, uint64_t now_
     if (!l->asking && l->holders.bytes > 0)
         check_holders(l, driver, now_us);
     if (!l->asking && !l->closing && now_us >= l->check_us) {
-        forget_contacts(l, now_us > l->length_us ? now_us - l->length_us : 0);
+        forget_contacts(l, minus(now_us, l->length_us));
         l->check_us = now_us + LOOK_US;
         l->asking = true;
         uv_queue_work(l->loop, &l->query, ask_for_holders, on_holders);
     }
     return l->check_us > now_us ? l->check_us : now_us + LOOK_US;
-}
-
-void leases_note_applied(struct leases *l, uint64_t session)
-{
-    struct map_link *link = l->closing ? NULL : map_find(&l->contacts, session);
-    if (link)
-        map_entry(link, struct lease_contact, link)->applied_us = clock_mono_us();
 }
 
 bool leases_confirm(struct leases *l, uint64_t session)
@@ -219,8 +215,9 @@ bool leases_confirm(struct leases *l, uint64_t session)
 static void note_heard(struct leases *l, uint64_t session)
 {
     uint64_t now_us = clock_mono_us();
-    if (l->led_from_us)
-        contact_of(l, session, now_us)->heard_us = now_us;
+    struct lease_contact *c = l->led_from_us ? contact_of(l, session, now_us) : NULL;
+    if (c)
+        c->heard_us = c->proven_us = now_us;
 }
 
 bool leases_renew(struct leases *l, struct raft_driver *driver, uint64_t token,
@@ -268,6 +265,18 @@ struct stall_sample leases_progress(const struct leases *l)
     return (struct stall_sample){.waits = l->asking || l->unreadable, .advanced = l->queries};
 }
 
+/* A leader that has lasted this long has let the lease of each holder lapse that it has not heard.
+ */
+static void watch_leader(struct leases *l, raft_id leader, bool was_paused, uint64_t now_us)
+{
+    const uint64_t ample_us = 2 * (l->length_us + LOOK_US);
+    if (!leader || leader != l->leader || was_paused)
+        l->leader_since_us = now_us;
+    else if (now_us - l->leader_since_us > ample_us)
+        l->all_heard_us = now_us - ample_us;
+    l->leader = leader;
+}
+
 uint64_t leases_pump(struct leases *l, struct raft_driver *driver, const struct contact *contact,
                      struct mount *mount, uint64_t now_us)
 {
@@ -276,8 +285,10 @@ uint64_t leases_pump(struct leases *l, struct raft_driver *driver, const struct 
         mount_trust_lease(mount, heard_us + l->length_us - l->length_us / 4);
     bool has_checks =
         mount && contact->no_leader_since_us && mount_expire_lock_checks(mount, l->length_us);
-    if (now_us > l->iteration_us + 2 * LOOK_US)
-        l->led_from_us = 0; /* this node was paused, which is no silence of the others */
+    const bool was_paused = now_us > l->iteration_us + 2 * LOOK_US;
+    if (was_paused)
+        l->led_from_us = 0; /* that is no silence of the others */
+    watch_leader(l, raft_driver_leader(driver), was_paused, now_us);
     l->iteration_us = now_us;
     if (raft_driver_leads(driver))
         return lead(l, driver, now_us);

@@ -8,6 +8,8 @@
  * leader or woke up from a pause, and proposes LAPSE once that is as long as a lease, and END_LEASE
  * 15 minutes later; below level 7, END_LEASE at once. It forwards neither once it is deposed.
  *
+ * LAPSE says when the silence began at the earliest, which may be before this leader's election.
+ *
  * The node itself trusts its lease for a quarter less: if it has had no leader or was paused for
  * that long, it is in doubt (fuse/lock/doubt.h).
  *
@@ -49,6 +51,10 @@ struct leases {
     struct array holders;  /* what the query has found; its own while `asking` */
     struct map contacts;   /* by session */
     struct list endings;
+
+    raft_id leader;
+    uint64_t leader_since_us;
+    uint64_t all_heard_us; /* a leader has heard each running lease's node since; 0: unknown */
 };
 
 void leases_init(struct leases *leases, uint64_t length_us, struct store *store,
@@ -62,9 +68,6 @@ struct stall_sample leases_progress(const struct leases *leases);
 /* Once per loop iteration; returns when to call again. `mount` may be NULL. */
 uint64_t leases_pump(struct leases *leases, struct raft_driver *driver,
                      const struct contact *contact, struct mount *mount, uint64_t now_us);
-
-/* A command of the session: no change up to it counts as made during its silence. */
-void leases_note_applied(struct leases *leases, uint64_t session);
 
 /*
  * The leader promises to propose neither command for this session for a whole lease. False: it is

@@ -88,8 +88,13 @@ static int apply_admitted(struct txn *t, const struct command *c, struct store_r
         status = confine_command(t, &confined);
         c = &confined;
     }
-    if (status == 0)
-        status = lock_leases_allow(t, c) ? apply_op(t, c, r) : -EOWNERDEAD;
+    if (status != 0)
+        return status;
+    if (!lock_leases_allow(t, c))
+        return -EOWNERDEAD;
+    if (c->lease)
+        lapses_note_use(t);
+    status = apply_op(t, c, r);
     if (status == 0 && (c->flags & COMMAND_UNCLOSED))
         rewrites_keep_open(t, c->ino);
     return status;

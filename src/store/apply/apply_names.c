@@ -279,7 +279,7 @@ void apply_delete_inode(struct txn *t, const struct inode *inode)
         if (!t->is_open(t->is_open_ctx, ino))
             orphans_release(t->orphans, ino);
     }
-    lapses_note_removal(t, ino);
+    lapses_note_removal(t, &inode->attr);
     tombstones_add(t, inode);
     tree_remove(t, inode);
 }

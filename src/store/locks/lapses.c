@@ -2,12 +2,13 @@
 #include "store/locks/lapses.h"
 
 #include <string.h>
+#include <sys/stat.h>
 
+#include "base/map.h"
+#include "base/memory.h"
 #include "formats/level.h"
 #include "store/apply/session_table.h"
 #include "store/locks/conflicts.h"
-
-enum { CLIENT_MARKS = 4096 }; /* a client chooses the depth of its files */
 
 /* ---- Hints ---- */
 
@@ -38,70 +39,78 @@ static void note_locked(struct lapse_hints *hints, uint64_t ino)
     *slot = true;
 }
 
-/* ---- Lapsing and resuming ---- */
+/* ---- The stamps of a session's locked files, and of the directories above them ---- */
 
-static bool find_removal(struct txn *t, uint64_t session, struct lock_row *row)
-{
-    *row = (struct lock_row){.ino = STORE_ROOT_INO, .kind = LOCK_REMOVAL, .session = session};
-    return lock_table_find(t->sql, row, 0, 0, row);
-}
+struct stamps {
+    uint64_t sum; /* differs after any change, whatever the leaders' clocks say; 0: no lock */
+    int64_t latest;
+};
 
 /* A time in the future is that of an earlier leader's wrong clock. */
-static bool is_since(const struct txn *t, int64_t stamp, int64_t since_ns)
+static int64_t later_of(const struct txn *t, int64_t time_ns, uint64_t stamp)
 {
-    return stamp > since_ns && stamp <= t->stamp;
+    return (int64_t)stamp > time_ns && (int64_t)stamp <= t->stamp ? (int64_t)stamp : time_ns;
 }
 
-static bool has_changed_file(struct txn *t, const struct lease_row *lease, int64_t since_ns)
+static void add_stamp(const struct txn *t, struct stamps *stamps, uint64_t stamp)
 {
-    struct inode file;
-    struct lock_row l;
-    bool found = find_removal(t, lease->session, &l) && is_since(t, (int64_t)l.last, since_ns);
-    sqlite3_stmt *s = lock_table_list_session(t->sql, lease->session);
-    while (!found && lock_table_next(t->sql, s, &l))
-        found = l.kind < LOCK_WAIT && tree_get(t, l.ino, &file) &&
-                is_since(t, file.attr.ctime_ns, since_ns) &&
-                (file.writer != tree_writer(lease->node) || /* its last write may land late */
-                 file.attr.ctime_ns != file.attr.mtime_ns);
-    sql_done(s);
-    return found;
+    stamps->sum += stamp;
+    stamps->latest = later_of(t, stamps->latest, stamp);
 }
 
-/*
- * Marks it and those above it. False: they are too many, or one may have been renamed, which sets
- * only its ctime.
- */
-static bool mark_directory(struct txn *t, uint64_t session, uint64_t ino, int64_t since_ns,
-                           uint64_t *marks_left)
+static void add_directories(struct txn *t, uint64_t session, struct stamps *stamps)
 {
     struct inode dir;
-    struct lock_row mark = {.ino = ino, .kind = LOCK_LAPSED, .session = session}, found;
-    while (!lock_table_find(t->sql, &mark, 0, 0, &found) && tree_get(t, mark.ino, &dir)) {
-        if (is_since(t, dir.attr.ctime_ns, since_ns) && dir.attr.ctime_ns != dir.attr.mtime_ns)
-            return false;
-        if ((*marks_left)-- == 0)
-            return false;
-        lock_table_add(t, &mark);
-        mark.ino = dir.dotdot;
+    struct map seen;
+    map_init(&seen);
+    sqlite3_stmt *s = lock_table_list_parents(t->sql, session, t->names == NAMES_ALL);
+    while (sql_step(t->sql, s)) {
+        uint64_t ino = sql_u64(s, 0);
+        while (!map_find(&seen, ino) && tree_get(t, ino, &dir)) {
+            map_insert(&seen, ino, memory_alloc(sizeof(struct map_link)));
+            add_stamp(t, stamps, lock_table_get_note(t->sql, ino, LOCK_RENAMED, 0));
+            ino = dir.dotdot;
+        }
     }
-    return true;
+    sql_done(s);
+    map_for_each (link, &seen) {
+        map_remove(&seen, link);
+        memory_free(link);
+    }
+    map_close(&seen);
 }
 
-bool lapses_begin(struct txn *t, const struct lease_row *lease, int64_t silent_since_ns)
+static struct stamps read_stamps(struct txn *t, uint64_t session)
 {
-    const uint64_t session = lease->session;
-    if (!lock_table_holds_any(t->sql, session) || has_changed_file(t, lease, silent_since_ns))
+    struct inode file;
+    struct stamps stamps = {.sum = 1};
+    bool has_lock = false;
+    sqlite3_stmt *s = lock_table_list_session(t->sql, session);
+    for (struct lock_row l; lock_table_next(t->sql, s, &l);) {
+        has_lock = has_lock || (l.kind < LOCK_WAIT && l.ino);
+        if (l.kind == LOCK_REMOVAL)
+            add_stamp(t, &stamps, l.last);
+        else if (l.kind < LOCK_WAIT && tree_get(t, l.ino, &file))
+            add_stamp(t, &stamps, (uint64_t)file.attr.ctime_ns);
+    }
+    sql_done(s);
+    if (!has_lock)
+        return (struct stamps){0};
+    add_directories(t, session, &stamps);
+    return stamps;
+}
+
+/* ---- Lapsing and resuming ---- */
+
+bool lapses_begin(struct txn *t, uint64_t session, int64_t heard_ns)
+{
+    const struct stamps stamps = read_stamps(t, session);
+    const uint64_t used = lock_table_get_note(t->sql, 0, LOCK_USED, session);
+    if (stamps.latest > later_of(t, heard_ns, used) || stamps.sum == 0)
         return false;
     t->sessions->hints.has_no_lapses = false;
-    lock_table_add(
-        t, &(struct lock_row){.ino = STORE_ROOT_INO, .kind = LOCK_LAPSED, .session = session});
-    bool is_intact = true;
-    uint64_t marks_left = store_is_credential(lease->node) ? CLIENT_MARKS : UINT64_MAX;
-    sqlite3_stmt *s = lock_table_list_parents(t->sql, session, t->names == NAMES_ALL);
-    while (is_intact && sql_step(t->sql, s)) /* it does not read the rows that are added */
-        is_intact = mark_directory(t, session, sql_u64(s, 0), silent_since_ns, &marks_left);
-    sql_done(s);
-    return is_intact;
+    lock_table_set_note(t, 0, LOCK_LAPSED, session, stamps.sum);
+    return true;
 }
 
 /* Only here, outside of any savepoint, is the absence of lapses final. */
@@ -109,10 +118,18 @@ void lapses_note_command(struct txn *t)
 {
     if (!may_have_lapses(t))
         return;
-    if (lock_table_is_lapsed(t->sql, t->session))
-        lock_table_remove_kind(t, t->session, LOCK_LAPSED);
-    t->sessions->hints.has_no_lapses =
-        lock_table_next_session(t->sql, STORE_ROOT_INO, LOCK_LAPSED, 0) == 0;
+    const uint64_t sum = lock_table_get_note(t->sql, 0, LOCK_LAPSED, t->session);
+    if (sum && sum != read_stamps(t, t->session).sum)
+        lapses_end(t, t->session);
+    else if (sum)
+        lock_table_set_note(t, 0, LOCK_LAPSED, t->session, 0);
+    t->sessions->hints.has_no_lapses = lock_table_next_session(t->sql, 0, LOCK_LAPSED, 0) == 0;
+}
+
+void lapses_note_use(struct txn *t)
+{
+    if (t->level >= LEVEL_LAPSES)
+        lock_table_set_note(t, 0, LOCK_USED, t->session, (uint64_t)t->stamp);
 }
 
 /* ---- Successors ---- */
@@ -130,8 +147,6 @@ void lapses_end(struct txn *t, uint64_t session)
 
 static void end_those_with(struct txn *t, uint64_t ino, uint64_t kind)
 {
-    if (!may_have_lapses(t))
-        return;
     for (uint64_t session = 0; (session = lock_table_next_session(t->sql, ino, kind, session));)
         if (lock_table_is_lapsed(t->sql, session))
             lapses_end(t, session);
@@ -150,36 +165,28 @@ void lapses_note_grant(struct txn *t, const struct lock_row *wanted)
         end_those_with(t, wanted->ino, wanted->kind);
 }
 
-void lapses_note_change(struct txn *t, uint64_t ino)
-{
-    end_those_with(t, ino, LOCK_RANGE);
-    end_those_with(t, ino, LOCK_WHOLE);
-}
-
 void lapses_note_rename(struct txn *t, uint64_t dir)
 {
-    end_those_with(t, dir, LOCK_LAPSED);
+    if (t->level >= LEVEL_LAPSES && sql_finds(t->sql, lease_table_list_locked(t->sql)))
+        lock_table_set_note(t, dir, LOCK_RENAMED, 0, (uint64_t)t->stamp);
 }
 
 static void stamp_holders(struct txn *t, uint64_t ino, uint64_t kind)
 {
-    struct lock_row row;
-    for (uint64_t session = 0; (session = lock_table_next_session(t->sql, ino, kind, session));) {
-        if (session == t->session)
-            continue;
-        if (find_removal(t, session, &row))
-            lock_table_remove(t, &row);
-        row.last = (uint64_t)t->stamp;
-        lock_table_add(t, &row);
-    }
+    for (uint64_t session = 0; (session = lock_table_next_session(t->sql, ino, kind, session));)
+        if (session != t->session)
+            lock_table_set_note(t, 0, LOCK_REMOVAL, session, (uint64_t)t->stamp);
 }
 
 /* A transaction removes its files after its savepoint, so no rollback invalidates the hints. */
-void lapses_note_removal(struct txn *t, uint64_t ino)
+void lapses_note_removal(struct txn *t, const struct store_attr *removed)
 {
-    if (t->level < LEVEL_LAPSES || !may_be_locked(t, ino))
+    if (t->level < LEVEL_LAPSES)
         return;
-    lapses_note_change(t, ino);
-    stamp_holders(t, ino, LOCK_RANGE);
-    stamp_holders(t, ino, LOCK_WHOLE);
+    if (S_ISDIR(removed->mode)) {
+        lock_table_set_note(t, removed->ino, LOCK_RENAMED, 0, 0);
+    } else if (may_be_locked(t, removed->ino)) {
+        stamp_holders(t, removed->ino, LOCK_RANGE);
+        stamp_holders(t, removed->ino, LOCK_WHOLE);
+    }
 }

@@ -69,10 +69,11 @@ void lock_leases_drop_unused(struct txn *t, uint64_t credential)
         lock_leases_end_session(t, session);
 }
 
-static bool lapse(struct txn *t, const struct command *c, const struct lease_row *lease)
+static bool lapse(struct txn *t, const struct command *c)
 {
     if (c->op != COMMAND_LAPSE || !session_table_find(t->sessions, c->owner) ||
-        expiry_table_any_held(t->sql, c->owner, c->ended) || !lapses_begin(t, lease, c->mtime_ns))
+        expiry_table_any_held(t->sql, c->owner, c->ended) ||
+        !lapses_begin(t, c->owner, c->mtime_ns))
         return false;
     lock_queue_end_session(t, c->owner);
     lock_table_remove_kind(t, c->owner, LOCK_WAIT);
@@ -104,7 +105,7 @@ int lock_leases_end(struct txn *t, const struct command *c, struct store_result 
         return 0;
     }
     rewrites_close_streams(t, c->owner); /* that fences nothing, so the lease may go on */
-    bool has_lapsed = lapse(t, c, &before);
+    bool has_lapsed = lapse(t, c);
     if (!has_lapsed && !end(t, &before))
         return 0;
     r->unlocked = STORE_ANY_INO;

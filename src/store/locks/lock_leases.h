@@ -9,7 +9,7 @@
  * cannot overwrite their new holder's data.
  *
  * LAPSE is END_LEASE, except that a lease with locks and no ephemeral file may only lapse
- * (lapses.h). Its `mtime_ns` is when the node fell silent, by the leader's clock.
+ * (lapses.h). Its `mtime_ns` is when the node is known to have been in contact, or 0.
  */
 #ifndef RAFTFS_STORE_APPLY_LOCK_LEASES_H
 #define RAFTFS_STORE_APPLY_LOCK_LEASES_H

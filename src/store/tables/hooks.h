@@ -34,9 +34,6 @@ struct table_hooks {
     /* apply/expiry.h */
     void (*renew_expiry)(struct txn *t, const struct inode *inode);
 
-    /* locks/lapses.h */
-    void (*end_lapses)(struct txn *t, uint64_t ino);
-
     /* locks/shm_names.h */
     void (*note_shm_name)(struct txn *t, uint64_t parent, struct name name, uint64_t ino,
                           bool added);

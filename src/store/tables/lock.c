@@ -14,6 +14,7 @@ static const char schema[] =
 #define IS_RANGE        "kind=" SQL_NUMBER(LOCK_RANGE)
 #define IS_SHM_DATABASE "kind=" SQL_NUMBER(LOCK_SHM_DATABASE)
 #define IS_TOMBSTONE    "kind=" SQL_NUMBER(LOCK_TOMBSTONE)
+#define IS_NOTE         "ino=?1 AND kind=?2 AND session=?3 AND owner=-1 AND first=0"
 
 #define LOCKED_FILES "SELECT ino FROM lock WHERE session=?1 AND ino<>0 AND " LOCK_IS_HELD
 
@@ -33,7 +34,6 @@ SQL_STATEMENT(SQL_LOCK_LIST_HELD, "SELECT " LOCK_COLUMNS " FROM lock WHERE " LOC
 SQL_STATEMENT(SQL_LOCK_LIST_OWNER,
               "SELECT " LOCK_COLUMNS " FROM lock WHERE session=?1 AND owner=?2 AND kind=?3");
 SQL_STATEMENT(SQL_LOCK_OF_SESSION, "SELECT " LOCK_COLUMNS " FROM lock WHERE session=?1");
-SQL_STATEMENT(SQL_LOCK_FILES, LOCKED_FILES);
 SQL_STATEMENT(SQL_LOCK_PARENTS, "SELECT parent FROM names WHERE ino IN (" LOCKED_FILES ")");
 SQL_STATEMENT(SQL_LOCK_PARENTS_BY_SCAN, "SELECT parent FROM dentry WHERE ino IN (" LOCKED_FILES ")",
               .scans = "dentry");
@@ -43,7 +43,9 @@ SQL_STATEMENT(SQL_LOCK_NTH_OF_FILE,
               "SELECT 1 FROM lock WHERE ino=?1 AND kind=?2 LIMIT 1 OFFSET ?3");
 SQL_STATEMENT(SQL_LOCK_NTH_OF_OWNER, "SELECT 1 FROM lock INDEXED BY lock_owner "
                                      "WHERE session=?1 AND owner=?2 LIMIT 1 OFFSET ?3");
-SQL_STATEMENT(SQL_LOCK_NTH_OF_SESSION, "SELECT 1 FROM lock WHERE session=?1" TABLE_SKIPPING);
+SQL_STATEMENT(SQL_LOCK_NTH_OF_SESSION,
+              "SELECT 1 FROM lock WHERE session=?1 AND kind<" SQL_NUMBER(LOCK_LAPSED)
+                  TABLE_SKIPPING);
 SQL_STATEMENT(SQL_LOCK_LAST_OWNER,
               "SELECT owner FROM lock WHERE session=?1 ORDER BY owner DESC LIMIT 1");
 SQL_STATEMENT(SQL_TOMBSTONE_FIND,
@@ -55,6 +57,8 @@ SQL_STATEMENT(SQL_LOCK_SHM_USER,
 SQL_STATEMENT(SQL_LOCK_PUT, "INSERT INTO lock(" LOCK_COLUMNS ") VALUES(?1,?2,?3,?4,?5,?6,?7,?8)");
 SQL_STATEMENT(SQL_LOCK_DELETE,
               "DELETE FROM lock WHERE ino=?1 AND kind=?2 AND session=?3 AND owner=?4 AND first=?5");
+SQL_STATEMENT(SQL_NOTE_GET, "SELECT last FROM lock WHERE " IS_NOTE);
+SQL_STATEMENT(SQL_NOTE_SET, "UPDATE lock SET last=?4 WHERE " IS_NOTE);
 SQL_STATEMENT(SQL_SCRUB_LOCKS, "SELECT " LOCK_COLUMNS " FROM lock", .scans = "lock");
 SQL_STATEMENT(SQL_SCRUB_LOCK_KEYS,
               LOCK_KEYS_IN("sqlite_autoindex_lock_1", "ino, kind, session", "lock_owner"));
@@ -219,23 +223,43 @@ sqlite3_stmt *lock_table_list_shm_users(struct sql *sql, const struct lock_row *
     return SQL_BOUND(sql, SQL_LOCK_SHM_USER, wanted->ino, wanted->session);
 }
 
-bool lock_table_holds_any(struct sql *sql, uint64_t session)
+static uint64_t get_number(struct sql *sql, sqlite3_stmt *s)
 {
-    return sql_finds(sql, SQL_BOUND(sql, SQL_LOCK_FILES, session));
+    uint64_t number = sql_step(sql, s) ? sql_u64(s, 0) : 0;
+    sql_done(s);
+    return number;
+}
+
+uint64_t lock_table_get_note(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t session)
+{
+    return get_number(sql, SQL_BOUND(sql, SQL_NOTE_GET, ino, kind, session));
+}
+
+void lock_table_set_note(struct txn *t, uint64_t ino, uint64_t kind, uint64_t session,
+                         uint64_t value)
+{
+    struct lock_row old = {.ino = ino, .kind = kind, .session = session, .owner = UINT64_MAX};
+    struct lock_row note = old;
+    old.last = lock_table_get_note(t->sql, ino, kind, session);
+    note.last = value;
+    if (old.last && value) {
+        sql_run(t->sql, SQL_BOUND(t->sql, SQL_NOTE_SET, ino, kind, session, value));
+        t->state.fingerprint += row_hash(&note) - row_hash(&old);
+    } else if (old.last) {
+        lock_table_remove(t, &old);
+    } else if (value) {
+        lock_table_add(t, &note);
+    }
 }
 
 bool lock_table_is_lapsed(struct sql *sql, uint64_t session)
 {
-    struct lock_row mark = {.ino = STORE_ROOT_INO, .kind = LOCK_LAPSED, .session = session};
-    return lock_table_find(sql, &mark, 0, 0, &mark);
+    return lock_table_get_note(sql, 0, LOCK_LAPSED, session) != 0;
 }
 
 uint64_t lock_table_next_session(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t session)
 {
-    sqlite3_stmt *s = SQL_BOUND(sql, SQL_LOCK_NEXT_SESSION, ino, kind, session);
-    uint64_t next = sql_step(sql, s) ? sql_u64(s, 0) : 0;
-    sql_done(s);
-    return next;
+    return get_number(sql, SQL_BOUND(sql, SQL_LOCK_NEXT_SESSION, ino, kind, session));
 }
 
 sqlite3_stmt *lock_table_list_parents(struct sql *sql, uint64_t session, bool indexed)

@@ -10,8 +10,13 @@
  *     LOCK_SHM_DATABASE  the inode is the database to which such a file, `owner`, belongs
  *     LOCK_LMDB_NAME     the inode has the name of an LMDB lock file
  *     LOCK_TOMBSTONE     the inode was deleted from a volume (locks/tombstones.h)
- *     LOCK_LAPSED        the directory is above a file of this lapsed session (locks/lapses.h)
- *     LOCK_REMOVAL       at the stamp `last`, a locked file of this session was removed (likewise)
+ *
+ * A *note* (locks/lapses.h) is of a session, with inode 0, or of a directory. Its value is `last`:
+ *
+ *     LOCK_LAPSED        the sum of the session's stamps when it lapsed
+ *     LOCK_REMOVAL       when another session last removed one of its locked files
+ *     LOCK_USED          when it last used its lease
+ *     LOCK_RENAMED       when the directory was last renamed while any file was locked
  *
  * The ranges of one owner, inode and kind never overlap.
  *
@@ -35,8 +40,10 @@
 #define LOCK_TOMBSTONE    6
 #define LOCK_LAPSED       7
 #define LOCK_REMOVAL      8
+#define LOCK_USED         9
+#define LOCK_RENAMED      10
 
-/* The kinds that are locks come first. */
+/* The kinds that are locks come first, and notes last. */
 #define LOCK_IS_HELD "kind<" SQL_NUMBER(LOCK_WAIT)
 
 #define LOCK_COLUMNS "ino, kind, session, owner, first, last, exclusive, pid"
@@ -77,7 +84,7 @@ bool lock_table_find_session(struct sql *sql, uint64_t session, struct lock_row 
 enum { LOCK_TABLE_PER_FILE = 1024, LOCK_TABLE_PER_OWNER = 4096 };
 bool lock_table_is_full(struct sql *sql, const struct lock_row *like);
 
-/* Whether the session has at least `count` rows. */
+/* Whether the session has at least `count` rows, without its notes. */
 bool lock_table_session_has(struct sql *sql, uint64_t session, uint64_t count);
 
 /* The session's highest `owner`; 0: it has no row. */
@@ -88,7 +95,11 @@ bool lock_table_has_tombstone(struct sql *sql, uint64_t ino, uint64_t session);
 /* For lock_table_next(): other sessions' locks on a -shm file of the database `wanted->ino`. */
 sqlite3_stmt *lock_table_list_shm_users(struct sql *sql, const struct lock_row *wanted);
 
-bool lock_table_holds_any(struct sql *sql, uint64_t session);
+/* The value 0 stands for no note. */
+uint64_t lock_table_get_note(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t session);
+void lock_table_set_note(struct txn *t, uint64_t ino, uint64_t kind, uint64_t session,
+                         uint64_t value);
+
 bool lock_table_is_lapsed(struct sql *sql, uint64_t session);
 
 /* The next session after this one that has such a row; 0: there is none. */

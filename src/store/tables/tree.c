@@ -128,8 +128,6 @@ void tree_update(struct txn *t, const struct inode *before, const struct inode *
     count_inode(t, after, 1);
     if (after->attr.has_xattrs)
         table_hooks.renew_expiry(t, after);
-    if (!S_ISDIR(after->attr.mode))
-        table_hooks.end_lapses(t, after->attr.ino);
     table_hooks.add_row_effect(t, EFFECT_UPDATE, after);
     table_hooks.inode_changed(t, after->attr.ino, after, false);
 }

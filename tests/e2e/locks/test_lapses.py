@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Silence alone costs no lock. The model's phase `lapses` has the rules on successors."""
+import glob
+
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, until_done
@@ -7,7 +9,7 @@ from commands import ctl_json
 from lingering import Programs
 from locking import is_free, opened, wait_free
 from released import SEVENTH, released
-from restarts import eventually, restart
+from restarts import eventually, proc_text, restart
 
 pytestmark = pytest.mark.long
 
@@ -128,6 +130,56 @@ def test_a_worker_is_fenced_from_a_mapping_that_it_has_inherited(fleet, programs
     program.do("_exit(0)")
     program.do("own[:] = b'new'; own.flush()")
     assert (flushed, other.read("shared"), other.read("own")) == ("EIO", "old", "new")
+
+
+def test_a_holder_that_is_closing_an_inherited_lock_is_no_bystander(fleet, programs):
+    """The opener has exited. A modified page delays the FLUSH, while /proc shows no descriptor any more."""
+    fleet.add_namespaces(3)
+    fleet.start_all(["-o", f"lock_lease=3,{PATIENT}"])
+    node, other = fleet.others(fleet.leader())
+    node.wait_level()
+    for name in "lock", "data":
+        node.write(name, "old")
+    holder = programs(node.mount, f"import concurrent.futures; {HOLD}; data = open('data', O_WRONLY)")
+    holder.do("fork() and _exit(0)")
+    holder.do("pool = concurrent.futures.ThreadPoolExecutor(2); pwrite(data, b'old', 0)")
+    tasks = f"/proc/{holder('getpid()')}/task/*"
+    mapper = programs(node.mount, "m = mmap.mmap(open('lock', O_RDWR), 0); m[0]")
+    node.pause()
+    fleet.cut(node)
+    with opened(other.path("lock")) as fd:
+        wait_free(fd)
+    mapper.do("m[:] = b'new'")
+    holder.do("writing = pool.submit(pwrite, data, b'new', 0)")
+    eventually("the write", lambda: any(word in proc_text(path) for word in ("request_wait", "fuse_")
+                                        for path in glob.glob(f"{tasks}/wchan")))
+    holder.do("closing = pool.submit(close, fd)")
+    eventually("the close", lambda: any("State:\tD" in proc_text(path)
+                                        for path in glob.glob(f"{tasks}/status")))
+    node.resume()
+    node.wait("the loss of the leader", lambda s: s["leader"] == "-")
+    fleet.mend(node)
+    written = holder("writing.result()")
+    holder.start("_exit(0)")
+    assert (written, other.read("data")) == ("EIO", "old")
+
+
+def test_a_change_before_an_election_counts(fleet, programs):
+    fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
+    leader = fleet.leader()
+    leader.wait_level()
+    other = fleet.others(leader)[0]
+    clients = [fleet.client(fleet.volume(name, "rw"), [other], ["-o", PATIENT])
+               for name in ("changed", "kept")]
+    holders = [programs(client.mount, HOLD) for client in clients]
+    for client in clients:
+        client.pause()
+    leader.write("changed/lock", "a successor")
+    leader.stop()
+    eventually("the lapses", lambda: "held" not in states(other))
+    for client in clients:
+        client.resume()
+    assert [holder(WRITE) for holder in holders] == ["EIO", 1]
 
 
 def test_a_holder_that_has_unlocked_in_doubt_is_fenced_after_a_restart_in_place(fleet, programs):

@@ -43,6 +43,12 @@ exe = executable('test-node-expiring', 'test_expiring.c',
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-expiring', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 120)
 
+exe = executable('test-node-leases', 'test_leases.c',
+  meson.project_source_root() / 'src/node/requests/leases.c', link_args: '-Wl,--wrap=clock_gettime',
+  include_directories: inc, link_with: [store_harness, store_lib, common],
+  dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
+test('node-leases', exe, suite: 'unit')
+
 exe = executable('test-node-gentle', 'test_gentle.c', link_args: '-Wl,--wrap=nanosleep',
   include_directories: inc, link_with: [store_harness, node_lib, store_lib, raft_log, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])

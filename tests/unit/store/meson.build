@@ -30,12 +30,12 @@ also_unsaved = ['apply', 'cache-races', 'content', 'ephemeral', 'events', 'evict
 
 groups = [ # the fixtures, and the tests that use them
   [[], ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'checkpoint', 'content',
-    'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'lapses', 'links', 'listings',
+    'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'listings',
     'lock-queue', 'locks', 'long-query', 'lost-files', 'open', 'orphans', 'retention', 'rewrites', 'rot',
     'saved-later', 'scrub', 'session', 'shadow', 'snapshot', 'transaction', 'transfer', 'unsavable',
     'unsaved-races', 'vfs', 'waiting', 'wal-buffer', 'wal-reset', 'xattrs']],
   [['expiry_fixture.c'], ['ephemeral', 'expiry', 'setter']],
-  [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'feed', 'lies', 'tombstones', 'volumes', 'withhold']],
+  [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'feed', 'lapses', 'lies', 'tombstones', 'volumes', 'withhold']],
 ]
 foreach group : groups
   foreach name : group[1]

@@ -166,7 +166,10 @@ static void a_lapse_ends_with_the_session_and_has_bounded_rows(void **state)
     for (int depth = 0; depth < 4096; depth++, dir = result.attr.ino)
         assert_int_equal(do_mkdir(dir, "d", root_user, 0755), 0);
     assert_int_equal(lock(&client, COMMAND_AWAIT_LOCK, new_file(dir, "file", 0644)), 0);
-    assert_int_equal(lapse_client(), 1);
+    assert_int_equal(lapse_client(), STORE_LAPSED);
+    assert_int_equal(store_save(store), 0);
+    assert_int_equal(ask_store(top, "SELECT count(*) FROM lock"), 3); /* with two notes */
+    assert_int_equal(CLIENT(.op = COMMAND_UNLOCK, .lease = 1), 0);
 }
 
 static void a_restarted_client_takes_its_ephemeral_file_over(void **state)

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /* Lapsed lock leases: what resumes one, and what ends it. Session 1 is the leader and contender. */
-#include "harness.h"
+#include "volume_fixture.h"
 
 #include "formats/level.h"
 #include "store/apply/expiry.h"
 #include "store/tables/lock.h"
 #include "store/transaction/steps.h"
 
-enum { ROOT = STORE_ROOT_INO, SHARED = 0, EXCLUSIVE = COMMAND_LOCK_EXCLUSIVE };
+enum { SHARED = 0, EXCLUSIVE = COMMAND_LOCK_EXCLUSIVE };
 
 /* The silent node has locked byte 0 of outer/inner/lock, shared. */
 static uint64_t session, seq, lease, outer, inner, file;
@@ -162,11 +162,34 @@ static void unrelated_and_failed_commands_end_nothing(void **state)
     assert_int_equal(delete_in_transaction("outer"), -ENOTEMPTY);
     assert_int_equal(result.ended_session, 0);
     assert_int_equal(lease_state(), LAPSED);
-    put(inner, "lock"); /* the rollback has not hidden the lapse */
-    assert_int_equal(lease_state(), ENDED);
+    assert_int_equal(probe(), 0);
 }
 
-enum act { WRITE, CHMOD, REMOVE, REPLACE, RENAME, TRANSACT, MOVE_PARENT, MOVE_AND_BACK, ACTS };
+static void nor_do_changes_of_the_directories_above(void **state)
+{
+    (void)state;
+    const struct command chmod = {
+        .op = COMMAND_SETATTR, .ino = outer, .set = COMMAND_SET_MODE, .caller = root_user};
+    put(inner, "early");
+    assert_int_equal(apply(chmod), 0);
+    lapse();
+    put(outer, "late");
+    assert_int_equal(apply(chmod), 0);
+    assert_int_equal(probe(), 0);
+}
+
+enum act {
+    WRITE,
+    CHMOD,
+    REMOVE,
+    REPLACE,
+    RENAME,
+    TRANSACT,
+    MOVE_PARENT,
+    MOVE_AND_FILL,
+    MOVE_AND_BACK,
+    ACTS
+};
 
 static int succeed(enum act act)
 {
@@ -186,6 +209,8 @@ static int succeed(enum act act)
         return delete_in_transaction("outer/inner/lock");
     case MOVE_PARENT:
         return do_rename(ROOT, "clock", outer, "inner", COMMAND_EXCHANGE, root_user);
+    case MOVE_AND_FILL:
+        return do_rename(ROOT, "outer", ROOT, "away", 0, root_user) || do_put(outer, "new", "x");
     default:
         return do_rename(ROOT, "outer", ROOT, "away", 0, root_user) ||
                do_rename(ROOT, "away", ROOT, "outer", 0, root_user);
@@ -230,10 +255,42 @@ static void one_before_the_silence_does_not(void **state)
     }
 }
 
-static void nor_does_a_late_one_of_its_own(void **state)
+static void a_leader_that_never_heard_the_node_counts_from_its_last_use(void **state)
+{
+    for (enum act act = 0; act < ACTS; act++, start_over(state)) {
+        assert_int_equal(succeed(act), 0);
+        assert_int_equal(probe(), 0);
+        harness_reopen();
+        silent_since_ns = 0;
+        lapse();
+
+        start_over(state);
+        silent_since_ns = 0;
+        lapse();
+        assert_int_equal(probe(), 0);
+        assert_int_equal(succeed(act), 0);
+        as_leader(COMMAND_LAPSE);
+        assert_int_equal(lease_state(), ENDED);
+    }
+}
+
+static void the_note_of_a_rename_ends_with_its_directory(void **state)
 {
     (void)state;
-    const struct command write = {.op = COMMAND_WRITE, .ino = file, .data = "y", .data_bytes = 1};
+    assert_int_equal(succeed(MOVE_PARENT) || succeed(REMOVE), 0);
+    check_fingerprint();
+    assert_int_equal(ask_store(top, "SELECT count(*) FROM lock WHERE kind=%d", LOCK_RENAMED), 1);
+    assert_int_equal(do_rename(ROOT, "outer", ROOT, "clock", 0, root_user), 0);
+    check_fingerprint();
+    assert_int_equal(ask_store(top, "SELECT sum(ino) FROM lock WHERE kind=%d", LOCK_RENAMED),
+                     outer);
+}
+
+static void a_late_change_of_its_own_ends_nothing(void **state)
+{
+    (void)state;
+    const struct command write = {
+        .op = COMMAND_WRITE, .ino = file, .data = "y", .data_bytes = 1, .lease = lease};
     assert_int_equal(as_holder(write), 0);
     lapse();
     assert_int_equal(as_holder(write), 0);
@@ -245,8 +302,8 @@ static void a_file_that_is_locked_after_other_removals_is_noticed(void **state)
     (void)state;
     assert_int_equal(do_unlink(ROOT, "clock", root_user), 0);
     hold(byte(put(ROOT, "second"), 0, COMMAND_LOCK_WHOLE));
-    lapse();
     assert_int_equal(do_unlink(ROOT, "second", root_user), 0);
+    as_leader(COMMAND_LAPSE);
     assert_int_equal(lease_state(), ENDED);
 }
 
@@ -325,7 +382,7 @@ static void an_ephemeral_file_takes_the_locks_along(void **state)
     hold(byte(file, 0, SHARED));
     lapse();
     assert_int_equal(succeed(MOVE_AND_BACK), 0);
-    assert_int_equal(lease_state(), ENDED);
+    assert_int_equal(probe(), -EOWNERDEAD);
 }
 
 static void the_leader_and_the_next_session_end_a_lapse(void **state)
@@ -342,7 +399,7 @@ static void the_leader_and_the_next_session_end_a_lapse(void **state)
 }
 
 /* Of the second round, when all statements are prepared and the hints are filled. */
-static uint64_t count_steps(void **state, uint32_t level)
+static uint64_t count_steps(void **state, uint32_t level, bool locks)
 {
     uint64_t before = 0;
     assert_int_equal(harness_teardown(state) || harness_setup(state), 0);
@@ -352,18 +409,23 @@ static uint64_t count_steps(void **state, uint32_t level)
     harness_count_steps();
     for (int round = 0; round < 2; round++) {
         before = harness_steps();
-        assert_int_equal(apply(byte(file, 1, EXCLUSIVE)), 0);
-        assert_int_equal(succeed(WRITE) || succeed(MOVE_AND_BACK), 0);
+        if (locks)
+            assert_int_equal(apply(byte(file, 1, EXCLUSIVE)) || succeed(MOVE_AND_BACK), 0);
+        assert_int_equal(succeed(WRITE), 0);
         put(inner, "other");
         assert_int_equal(do_unlink(inner, "other", root_user), 0);
     }
     return harness_steps() - before;
 }
 
-static void without_a_lapse_locks_and_changes_cost_no_query(void **state)
+static void without_a_lapse_only_notes_cost_queries(void **state)
 {
-    uint64_t earlier = count_steps(state, LEVEL_LAPSES - 1);
-    assert_int_equal(count_steps(state, LEVEL_LAPSES), earlier);
+    enum { NOTES = 3, STEPS_PER_NOTE = 100 };
+    uint64_t earlier = count_steps(state, LEVEL_LAPSES - 1, false);
+    assert_int_equal(count_steps(state, LEVEL_LAPSES, false), earlier);
+    earlier = count_steps(state, LEVEL_LAPSES - 1, true);
+    assert_in_range(count_steps(state, LEVEL_LAPSES, true), earlier,
+                    earlier + NOTES * STEPS_PER_NOTE);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
@@ -373,10 +435,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_lapsed_lock_is_free_until_its_node_returns),
         TEST(unrelated_and_failed_commands_end_nothing),
+        TEST(nor_do_changes_of_the_directories_above),
         TEST(a_change_after_the_lapse_ends_the_lease),
         TEST(so_does_one_in_the_silence_before),
         TEST(one_before_the_silence_does_not),
-        TEST(nor_does_a_late_one_of_its_own),
+        TEST(a_leader_that_never_heard_the_node_counts_from_its_last_use),
+        TEST(the_note_of_a_rename_ends_with_its_directory),
+        TEST(a_late_change_of_its_own_ends_nothing),
         TEST(a_file_that_is_locked_after_other_removals_is_noticed),
         TEST(a_conflicting_grant_ends_all_its_locks),
         TEST(a_waiter_gets_its_turn_and_waits_again_if_the_holder_is_first),
@@ -384,7 +449,7 @@ int main(void)
         TEST(lapsed_locks_do_not_fill_a_file),
         TEST(an_ephemeral_file_takes_the_locks_along),
         TEST(the_leader_and_the_next_session_end_a_lapse),
-        TEST(without_a_lapse_locks_and_changes_cost_no_query),
+        TEST(without_a_lapse_only_notes_cost_queries),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
