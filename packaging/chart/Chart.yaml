@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 apiVersion: v2
 name: raftfs
-description: ReadWriteMany volumes for small files, replicated on the hosts' own disks
+description: ReadWriteMany volumes for small files, replicated on every host
 type: application
 version: 0.7.0
 appVersion: 0.7.0

@@ -10,10 +10,30 @@ image:
   # Names of Secrets, for a private registry.
   pullSecrets: []
 
+# Set storageClass wherever hosts are replaced automatically, as in a cloud. The voters are then pods
+# with disks that outlive the hosts. Without it, hosts vote and hold the only copies. It cannot be unset.
+disks:
+  # A class of block storage that can move between hosts, from `kubectl get storageclass`.
+  storageClass: ""
+  # Of each voter's disk. It holds all volumes, their snapshots and the log.
+  size: 10Gi
+
+# Either of the first two turns on checked, dated backups.
+backup:
+  # The chart creates a claim of this class, which must not be raftfs.
+  storageClass: ""
+  # A claim of your own in the release's namespace.
+  existingClaim: ""
+  size: 50Gi
+  schedule: "30 3 * * *"
+  # How many backups of this cluster are kept. Those of other clusters are never deleted.
+  keep: 14
+
 # A new cluster is created once this many hosts run a member, and none of them has data. Give 1 for
-# a single host. With 0 no cluster is created, and members only join.
+# a single host. With 0 no cluster is created, and members only join. With disks, any other
+# number means all the voters.
 bootstrapExpect: 3
-# The number of members that vote. The others are standbys.
+# The number of members that vote. With disks, each needs a host, and it cannot be lowered.
 voters: 3
 # A host that has been silent for this long stops being a member. "off", in quotes, keeps it.
 removeAfter: 1h
@@ -22,6 +42,13 @@ maxLevel: 0
 # How long a host's mount waits for its next daemon. It must cover pulling a new image, and the
 # kubelet's delay of up to 5 minutes after repeated crashes.
 linger: 15min
+# Pods get ENOSPC before raftfs leaves less than this of their host's disk free: a percentage, a size
+# such as 10G, or "off" in quotes. Keep it above the kubelet's eviction thresholds, by default 15%.
+keepFree: 20%
+# What applies a pod's fsGroup. `driver` does it only if the volume's root lacks the group, and `kubelet`
+# to every file at each start. Default: `driver` in `helm install`, unchanged in an upgrade, and
+# `kubelet` with `helm template` and Argo CD.
+fsGroup: ""
 # Further arguments of raftfs(8), such as ["-o", "history=1G"]. The chart sets timeout=30, since
 # databases abort at a failed write. The pod's grace period allows for up to 40.
 extraArgs: []
@@ -45,7 +72,7 @@ tolerations:
   - operator: Exists
 priorityClassName: system-node-critical
 
-# Of the member. A memory limit should be at least 1Gi.
+# Of each member, voter and backup. A memory limit should be at least 1Gi.
 resources:
   requests: {cpu: 100m, memory: 128Mi}
 
@@ -53,10 +80,10 @@ resources:
 driverName: raftfs.csi
 
 storageClass:
-  # Empty: the chart creates none.
+  # The chart creates the classes NAME and NAME-cached. Empty: it creates none.
   name: raftfs
   # With Retain, deleting a claim keeps its files. Kubernetes lets no class change this, so run
-  # `kubectl delete storageclass NAME` before an upgrade that does. Existing volumes keep their policy.
+  # `kubectl delete storageclass` for both before an upgrade that does. Existing volumes keep their policy.
   reclaimPolicy: Delete
 
 keeper:
@@ -73,6 +100,7 @@ page:
 controller:
   provisionerImage: registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
   resizerImage: registry.k8s.io/sig-storage/csi-resizer:v2.2.1
+  # Also of the voters and the backups. They must not tolerate a cordoned host.
   tolerations:
     - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
     - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}

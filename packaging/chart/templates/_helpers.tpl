@@ -53,3 +53,112 @@ seccompProfile: {type: RuntimeDefault}
 name: {{ last . }}
 hostPath: {path: {{ printf "%s/%s" (first .).Values.hostDirectory (last .) | quote }}, type: DirectoryOrCreate}
 {{- end }}
+
+{{- /*
+The values that 0.6.0 lacked, as JSON. `helm upgrade --reuse-values` does not read this chart's
+values.yaml, so their defaults are here too.
+*/ -}}
+{{- define "raftfs.disks" -}}
+{{ merge (dict) (.Values.disks | default dict) (dict "storageClass" "" "size" "10Gi") | toJson }}
+{{- end }}
+
+{{- define "raftfs.backup" -}}
+{{ merge (dict) (.Values.backup | default dict) (dict "size" "50Gi" "schedule" "30 3 * * *" "keep" 14) | toJson }}
+{{- end }}
+
+{{- /* Empty if the hosts vote. */ -}}
+{{- define "raftfs.hasDisks" -}}
+{{ (include "raftfs.disks" . | fromJson).storageClass }}
+{{- end }}
+
+{{- /* Without the value it stays as it is. A rendering that cannot see Kubernetes may be an upgrade. */ -}}
+{{- define "raftfs.fsGroup" -}}
+{{- $members := lookup "apps/v1" "DaemonSet" .Release.Namespace (include "raftfs.name" .) -}}
+{{- if .Values.fsGroup -}}
+{{ .Values.fsGroup }}
+{{- else if and .Release.IsInstall (not $members) (lookup "v1" "Namespace" "" "kube-system") -}}
+driver
+{{- else -}}
+{{ dig "metadata" "annotations" "raftfs/fs-group" "kubelet" $members }}
+{{- end -}}
+{{- end }}
+
+{{- /*
+The arguments that hosts and voters share. A cluster is created only when every name in -join has
+answered, and every address as empty. Each voter has a name of its own there, so empty hosts cannot
+stand in for a voter whose disk is not attached yet. A host that has data prevents it too.
+*/ -}}
+{{- define "raftfs.memberArgs" -}}
+{{- $name := include "raftfs.name" . -}}
+{{- $suffix := printf "%s.svc:%v" .Release.Namespace .Values.port -}}
+{{- $voters := include "raftfs.hasDisks" . | empty | ternary 0 (int .Values.voters) -}}
+- -key=/etc/raftfs/key
+- -join={{ range until $voters }}{{ $name }}-voter-{{ . }}.{{ $name }}-voter.{{ $suffix }},{{ end }}{{ $name }}.{{ $suffix }}
+{{- if .Values.bootstrapExpect }}
+- -bootstrap-expect={{ $voters | default .Values.bootstrapExpect }}
+{{- end }}
+- -o
+- voters={{ .Values.voters }},remove_after={{ .Values.removeAfter }},timeout=30
+{{- if .Values.maxLevel }}
+- -o
+- max_level={{ .Values.maxLevel }}
+{{- end }}
+{{- range .Values.extraArgs }}
+- {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{- /* In place of a liveness probe: a daemon whose loop stands still for this long exits. */ -}}
+{{- define "raftfs.watchdog" -}}
+{name: WATCHDOG_USEC, value: "120000000"}
+{{- end }}
+
+{{- /* The volumes of hosts and voters. The voters outlast the scripts in a rollback to 0.6.0. */ -}}
+{{- define "raftfs.keyVolume" -}}
+name: key
+secret:
+  secretName: {{ .Values.existingSecret | default (print (include "raftfs.name" .) "-key") | quote }}
+  items: [{key: key, path: key, mode: 256}] # 0400
+{{- end }}
+
+{{- define "raftfs.scriptsVolume" -}}
+{name: scripts, configMap: {name: {{ include "raftfs.name" . }}-scripts, optional: true, defaultMode: 365}} # 0555
+{{- end }}
+
+{{- /* Of pods that move. With the members' tolerations, they would return to a host that is being drained. */ -}}
+{{- define "raftfs.onSomeHost" -}}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.controller.tolerations }}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{ include "raftfs.pullSecrets" . }}
+{{- end }}
+
+{{- define "raftfs.besideAMember" -}}
+affinity:
+  podAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels: {{- include "raftfs.labels" (list . "member") | nindent 12 }}
+{{- end }}
+
+{{- /* A container of root without capabilities. */ -}}
+{{- define "raftfs.plainContainer" -}}
+{{ include "raftfs.image" . }}
+securityContext:
+  {{- include "raftfs.unprivileged" . | nindent 2 }}
+  runAsUser: 0
+  capabilities: {drop: [ALL]}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{- /* (list $ NAME COMPONENT): the metadata of an object that no rollback or uninstallation deletes. */ -}}
+{{- define "raftfs.kept" -}}
+name: {{ index . 1 }}
+namespace: {{ (first .).Release.Namespace | quote }}
+labels: {{- include "raftfs.labels" (list (first .) (last .)) | nindent 2 }}
+annotations:
+  helm.sh/resource-policy: keep
+  argocd.argoproj.io/sync-options: Prune=false,Delete=false
+{{- end }}

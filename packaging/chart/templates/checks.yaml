@@ -3,25 +3,117 @@ SPDX-License-Identifier: MIT
 
 Refuses values that do not fit this Kubernetes or the installed release, before anything is changed.
 */ -}}
-{{- if and .Release.IsInstall (gt (int .Values.bootstrapExpect) 1) }}
+{{- $name := include "raftfs.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $disks := include "raftfs.disks" . | fromJson }}
+{{- $backup := include "raftfs.backup" . | fromJson }}
+{{- $count := int .Values.voters }}
+{{- $members := lookup "apps/v1" "DaemonSet" $namespace $name }}
+{{- $voters := lookup "apps/v1" "StatefulSet" $namespace (print $name "-voter") }}
+{{- $ownClasses := empty .Values.storageClass.name | ternary list (list .Values.storageClass.name (print .Values.storageClass.name "-cached")) }}
+
+{{- if regexMatch "^0\\.6\\.0(@|$)" (.Values.image.tag | default "") }}
+{{- fail (printf "This chart uses options that the image 0.6.0 lacks. Add --set image.tag=%s" .Chart.AppVersion) }}
+{{- end }}
+
+{{- /* ---- Hosts ---- */}}
+
+{{- if $disks.storageClass }}
+{{- if gt $count (dig "spec" "replicas" 0 $voters | int) }}
+{{- $all := (lookup "v1" "Node" "" "").items | default list }}
+{{- $hosts := 0 }}
+{{- range $host := $all }}
+{{- $matches := 1 }}
+{{- range $key, $value := $.Values.nodeSelector }}
+{{- if ne $value (dig "metadata" "labels" $key "/" $host) }}{{ $matches = 0 }}{{ end }}
+{{- end }}
+{{- $hosts = add $hosts $matches }}
+{{- end }}
+{{- if and $all (lt $hosts $count) }}
+{{- fail (printf "Each of the %d voters needs a host of its own, but nodeSelector matches %d. Add hosts, or set fewer voters" $count $hosts) }}
+{{- end }}
+{{- end }}
+{{- else if and .Release.IsInstall (gt (int .Values.bootstrapExpect) 1) }}
 {{- $hosts := len ((lookup "v1" "Node" "" "").items | default list) }}
 {{- if and $hosts (lt $hosts (int .Values.bootstrapExpect)) }}
 {{- fail (printf "raftfs would wait for %d hosts, but Kubernetes has %d. Add hosts, or add --set bootstrapExpect=%d" (int .Values.bootstrapExpect) $hosts $hosts) }}
 {{- end }}
 {{- end }}
 
-{{- $members := lookup "apps/v1" "DaemonSet" .Release.Namespace (include "raftfs.name" .) }}
 {{- range $key, $old := dig "metadata" "annotations" "raftfs/fixed-values" "{}" $members | fromJson }}
 {{- if ne $old (get $.Values $key) }}
 {{- fail (printf "%s cannot change in an upgrade, since pods would lose their volumes. Add --set %[1]s=%s" $key $old) }}
 {{- end }}
 {{- end }}
 
-{{- with .Values.storageClass }}
-{{- if .name }}
-{{- $old := dig "reclaimPolicy" .reclaimPolicy (lookup "storage.k8s.io/v1" "StorageClass" "" .name) }}
-{{- if and $.Release.IsUpgrade (ne $old .reclaimPolicy) }}
-{{- fail (printf "Kubernetes lets no class change its reclaimPolicy, which is %s. First run `kubectl delete storageclass %s`. Existing volumes keep their files and their policy" $old .name) }}
+{{- /* ---- Votes. The voters' claims outlive the StatefulSet, and that outlives the release. ---- */}}
+
+{{- $oldCount := dig "spec" "replicas" 0 $voters | int }}
+{{- $oldDisks := dig "metadata" "annotations" "raftfs/disks" "{}" $voters | fromJson }}
+{{- $oldClass := $oldDisks.storageClass }}
+{{- range $k := until 9 }}
+{{- with lookup "v1" "PersistentVolumeClaim" $namespace (printf "disk-%s-voter-%d" $name $k) }}
+{{- $oldCount = max $oldCount (add1 $k) }}
+{{- $oldClass = $oldClass | default .spec.storageClassName }}
 {{- end }}
 {{- end }}
+{{- if and $oldCount (not $disks.storageClass) }}
+{{- fail (printf "The votes are on disks, and the hosts have no quorum without them. Add --set disks.storageClass=%v" $oldClass) }}
+{{- else if lt $count $oldCount }}
+{{- fail (printf "voters cannot be lowered, since the others' votes would stay on their disks. Add --set voters=%d" $oldCount) }}
+{{- end }}
+{{- range $key, $old := $oldDisks }}
+{{- if ne $old (get $disks $key) }}
+{{- fail (printf "Kubernetes lets no StatefulSet change its disks. Add --set disks.%s=%s. To change it for future disks, first run `kubectl -n %s delete statefulset %s-voter --cascade=orphan`" $key $old $namespace $name) }}
+{{- end }}
+{{- end }}
+
+{{- if and $disks.storageClass $members (not $oldCount) }}
+{{- if not (dig "metadata" "annotations" "raftfs/fs-group" "" $members) }}
+{{- fail "The chart 0.6.0 is installed. Upgrade without disks.storageClass first, and set it in a second upgrade" }}
+{{- else if eq $count 1 }}
+{{- fail "A cluster's only vote cannot move to a disk. Add --set voters=3" }}
+{{- end }}
+{{- end }}
+
+{{- /* The limits are those of an address in -join, and of the names of StatefulSets and CronJobs. */}}
+{{- $address := printf "%s-voter-0.%[1]s-voter.%s.svc:%v" $name $namespace .Values.port }}
+{{- if and $disks.storageClass (or (gt (len $address) 127) (gt (len $name) 45)) }}
+{{- fail (printf "The voters' names, such as %s, are too long. Shorten the name of the release or the namespace" $address) }}
+{{- end }}
+
+{{- /* ---- Classes ---- */}}
+
+{{- if and $backup.storageClass $backup.existingClaim }}
+{{- fail "Set only one of backup.storageClass and backup.existingClaim" }}
+{{- end }}
+{{- $seesKubernetes := lookup "v1" "Namespace" "" "kube-system" }}
+{{- $classes := dict "disks.storageClass" $disks.storageClass "backup.storageClass" $backup.storageClass }}
+{{- if and $backup.existingClaim $seesKubernetes }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" $namespace $backup.existingClaim }}
+{{- if not $claim }}
+{{- fail (printf "backup.existingClaim: the namespace %s has no claim %s. Create it first" $namespace $backup.existingClaim) }}
+{{- end }}
+{{- $_ := set $classes "backup.existingClaim" $claim.spec.storageClassName }}
+{{- end }}
+{{- range $key, $class := $classes }}
+{{- if $class }}
+{{- $found := lookup "storage.k8s.io/v1" "StorageClass" "" $class }}
+{{- if or (has $class $ownClasses) (eq (dig "provisioner" "" $found) $.Values.driverName) }}
+{{- fail (printf "%s: the class %s is stored in raftfs itself. Choose another from `kubectl get storageclass`" $key $class) }}
+{{- else if and $seesKubernetes (not $found) (hasSuffix "Class" $key) }}
+{{- fail (printf "%s: Kubernetes has no class %s. Choose one from `kubectl get storageclass`" $key $class) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- $policy := .Values.storageClass.reclaimPolicy }}
+{{- $outdated := list }}
+{{- range $ownClasses }}
+{{- if ne $policy (dig "reclaimPolicy" $policy (lookup "storage.k8s.io/v1" "StorageClass" "" .)) }}
+{{- $outdated = append $outdated . }}
+{{- end }}
+{{- end }}
+{{- if and .Release.IsUpgrade $outdated }}
+{{- fail (printf "Kubernetes lets no class change its reclaimPolicy. First run `kubectl delete storageclass %s`. Existing volumes keep their files and their policy" (join " " $outdated)) }}
 {{- end }}

@@ -4,6 +4,8 @@ SPDX-License-Identifier: MIT
 Kubernetes' provisioner and resizer, and a driver of their own that uses its host's mount. That
 driver cannot mount, so the sidecars have no way to the host through it. Their rights leave out what
 only snapshots, topology and attributes classes need.
+
+With disks, the pod also takes the votes from hosts that have any (scripts/move-votes.sh).
 */ -}}
 {{- $name := print (include "raftfs.name" .) "-controller" }}
 {{- $labels := include "raftfs.labels" (list . "controller") }}
@@ -67,17 +69,16 @@ spec:
   template:
     metadata:
       labels: {{- $labels | nindent 8 }}
+      {{- if include "raftfs.hasDisks" . }}
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true" # its local volumes would pin the host
+      {{- end }}
     spec:
       serviceAccountName: {{ $name }}
       enableServiceLinks: false
       {{- include "raftfs.pullSecrets" . | nindent 6 }}
       tolerations: {{ toJson .Values.controller.tolerations }}
-      affinity:
-        podAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "raftfs.labels" (list . "member") | nindent 18 }}
+      {{- include "raftfs.besideAMember" . | nindent 6 }}
       securityContext:
         runAsUser: 0 # for the sidecars: the owner of the driver's socket
         seLinuxOptions: {type: spc_t} # a confined container may use neither a hostPath nor that socket
@@ -103,6 +104,8 @@ spec:
             - --leader-election # in a rollout, and while its host is partitioned, there are two pods
             {{- if eq $sidecar "resizer" }}
             - --handle-volume-inuse-error=false # it would watch all pods
+            {{- else }}
+            - --extra-create-metadata # the driver records each volume's claim, for backups
             {{- end }}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
@@ -113,6 +116,21 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /csi}
         {{- end }}
+        {{- if include "raftfs.hasDisks" . }}
+        - name: votes
+          {{- include "raftfs.plainContainer" . | nindent 10 }}
+          command:
+            - /scripts/move-votes
+            {{- range until (int .Values.voters) }}
+            - {{ include "raftfs.name" $ }}-voter-{{ . }}
+            {{- end }}
+          resources:
+            requests: {cpu: 10m, memory: 16Mi}
+          volumeMounts:
+            - {name: mount, mountPath: /mnt, mountPropagation: HostToContainer}
+            - {name: scripts, mountPath: /scripts}
+        {{- end }}
       volumes:
+        - {{ include "raftfs.scriptsVolume" . }}
         - {name: socket, emptyDir: {}}
         - {{ include "raftfs.hostVolume" (list . "mount") | indent 10 | trim }}

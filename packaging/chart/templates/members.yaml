@@ -13,6 +13,7 @@ an upgrade the whole pod, has no process left. So nothing that uses the mount ma
 Containers bind the directory above the mount point, since the runtime's stat(2) would wait too.
 */ -}}
 {{- $name := include "raftfs.name" . }}
+{{- $fsGroup := include "raftfs.fsGroup" . }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -39,6 +40,7 @@ metadata:
   labels: {{- include "raftfs.labels" (list . "member") | nindent 4 }}
   annotations:
     raftfs/fixed-values: {{ pick .Values "hostDirectory" "driverName" | toJson | quote }} # for checks.yaml
+    raftfs/fs-group: {{ $fsGroup }} # for the next upgrade
 spec:
   selector:
     matchLabels: {{- include "raftfs.labels" (list . "member") | nindent 6 }}
@@ -52,6 +54,7 @@ spec:
       labels: {{- include "raftfs.labels" (list . "member") | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: driver
+        cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false" # pods that are ending still need it
         {{- if .Values.page.enabled }}
         prometheus.io/scrape: "true"
         prometheus.io/port: {{ .Values.page.port | quote }}
@@ -87,23 +90,16 @@ spec:
             - -f
             - -id=$(HOST_NAME)
             - -data=/var/lib/raftfs
-            - -key=/etc/raftfs/key
-            - -join={{ $name }}.{{ .Release.Namespace }}.svc:{{ .Values.port }}
-            {{- if .Values.bootstrapExpect }}
-            - -bootstrap-expect={{ .Values.bootstrapExpect }}
+            {{- if include "raftfs.hasDisks" . }}
+            - -nonvoter
             {{- end }}
             - -o
-            - voters={{ .Values.voters }},remove_after={{ .Values.removeAfter }},linger={{ .Values.linger }},stop=linger,timeout=30
-            {{- if .Values.maxLevel }}
-            - -o
-            - max_level={{ .Values.maxLevel }}
-            {{- end }}
-            {{- range .Values.extraArgs }}
-            - {{ quote . }}
-            {{- end }}
+            - linger={{ .Values.linger }},stop=linger,keep_free={{ .Values.keepFree | default "20%" }}
+            {{- include "raftfs.memberArgs" . | nindent 12 }}
           env:
             - {name: HOST_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+            - {{ include "raftfs.watchdog" . }}
           ports:
             - {name: raft, containerPort: {{ .Values.port }}}
           resources: {{ toJson .Values.resources }}
@@ -126,6 +122,9 @@ spec:
             - $(HOST_NAME)
             - -name
             - {{ .Values.driverName | quote }}
+            {{- if eq $fsGroup "driver" }}
+            - -fs-group
+            {{- end }}
           env:
             - {name: HOST_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           # The member has a quorum, and has caught up: the listing waits for that. A rollout replaces
@@ -156,6 +155,7 @@ spec:
           volumeMounts:
             - {name: mount, mountPath: /mnt, mountPropagation: HostToContainer}
             - {name: data, mountPath: /var/lib/raftfs, readOnly: true} # for `raftfsctl backup`
+            - {name: scripts, mountPath: /scripts}
             - {name: pods, mountPath: {{ print .Values.kubeletDirectory "/pods" | quote }}, mountPropagation: Bidirectional}
             - {name: plugins, mountPath: {{ print .Values.kubeletDirectory "/plugins_registry" | quote }}}
         {{- if .Values.page.enabled }}
@@ -180,10 +180,8 @@ spec:
       volumes:
         - {{ include "raftfs.hostVolume" (list . "data") | indent 10 | trim }}
         - {{ include "raftfs.hostVolume" (list . "mount") | indent 10 | trim }}
-        - name: key
-          secret:
-            secretName: {{ .Values.existingSecret | default (print $name "-key") | quote }}
-            items: [{key: key, path: key, mode: 256}] # 0400
+        - {{ include "raftfs.keyVolume" . | indent 10 | trim }}
+        - {{ include "raftfs.scriptsVolume" . }}
         # A wrong kubeletDirectory stops the pod, with an event that names the path.
         - name: pods
           hostPath: {path: {{ print .Values.kubeletDirectory "/pods" | quote }}, type: Directory}

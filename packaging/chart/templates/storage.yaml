@@ -9,13 +9,18 @@ spec:
   fsGroupPolicy: File # the default leaves out ReadWriteMany volumes
   volumeLifecycleModes: [Persistent]
 {{- if .Values.storageClass.name }}
+{{- range $suffix := list "" "-cached" }}
 ---
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
-  name: {{ .Values.storageClass.name | quote }}
-  labels: {{- include "raftfs.labels" (list . "driver") | nindent 4 }}
-provisioner: {{ .Values.driverName | quote }}
-reclaimPolicy: {{ .Values.storageClass.reclaimPolicy }}
+  name: {{ print $.Values.storageClass.name $suffix | quote }}
+  labels: {{- include "raftfs.labels" (list $ "driver") | nindent 4 }}
+provisioner: {{ $.Values.driverName | quote }}
+reclaimPolicy: {{ $.Values.storageClass.reclaimPolicy }}
 allowVolumeExpansion: true
+{{- if $suffix }}
+parameters: {cached: "true"}
+{{- end }}
+{{- end }}
 {{- end }}
