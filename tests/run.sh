@@ -366,7 +366,8 @@ run_all() {
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
 release_parts=(analyzer unit sim e2e repeats loads model lapses sequences sweep matrix soak kills sqlite packages
-    tarball download arm64-{store,files,cluster} containers kubernetes clang consul kernel-{oldest,6.1,6.12}-{files,security})
+    tarball download arm64-{store,files,cluster} containers kubernetes{,-cloud,-upgrade} clang consul
+    kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
 seeded() {
@@ -523,6 +524,7 @@ release_containers() {
     phase containers tests/tarball/containers.sh "$(tarball)"
 }
 
+# release_kubernetes [cloud|upgrade]
 release_kubernetes() {
     local program
     install_packages runc containernetworking-plugins python3-grpcio
@@ -530,8 +532,19 @@ release_kubernetes() {
     phase build build none
     phase kubernetes-programs conda "$PWD/build/conda/kubernetes" kubernetes-{server,node,client}=1.34 \
         kubernetes-helm etcd coredns
-    phase kubernetes-four-hosts on_kubernetes tests/kubernetes/test_four_hosts.py
-    phase kubernetes-one-host on_kubernetes tests/kubernetes/test_one_host.py
+    case ${1:-} in
+    cloud) phase kubernetes-cloud on_kubernetes tests/kubernetes/test_cloud.py ;;
+    upgrade)
+        phase kubernetes-release /usr/bin/python3 tests/e2e/support/released.py cffb7522 \
+            raftfs ctl/raftfsctl http/raftfs-http csi/raftfs-csi
+        phase kubernetes-revisions on_kubernetes tests/kubernetes/test_revisions.py
+        phase kubernetes-upgrades on_kubernetes tests/kubernetes/test_upgrades.py
+        ;;
+    *)
+        phase kubernetes-four-hosts on_kubernetes tests/kubernetes/test_four_hosts.py
+        phase kubernetes-one-host on_kubernetes tests/kubernetes/test_one_host.py
+        ;;
+    esac
 }
 
 release_clang() {

@@ -8,7 +8,7 @@
 . "$(dirname "$0")/lib.sh"
 disk=$1 address=$2 name=${1##*/}
 
-if [ $$ != 1 ]; then
+if ! is_machine; then
     exec 9</proc/self/ns/net
     become_machine "$name" 1 "$@" &
     # The link goes first: the peers of a machine without power get no reset.
@@ -37,6 +37,7 @@ nsenter --net=/proc/self/fd/9 ip link set "$name" master br0 up
 exec 9<&-
 ip address add "$address" dev eth0
 ip link set eth0 up
+ip -batch "$disk/routes"
 
 containerd --config "$disk/containerd.toml" >>/var/log/containerd 2>&1 &
 until ctr version >/dev/null 2>&1; do sleep 0.1; done

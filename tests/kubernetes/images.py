@@ -9,6 +9,11 @@ import subprocess
 import tarfile
 from pathlib import Path
 
+EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+# What the scripts of the chart and of the image use is Debian's, as in the real image.
+TOOLS = """bash cat chmod chown cp date env flock grep ls mkdir mktemp mv rm sed sh sleep sort stat sync test
+           timeout tr""".split()
+
 
 def output(*argv: str | Path) -> str:
     return subprocess.run(argv, check=True, stdout=subprocess.PIPE, text=True).stdout
@@ -50,6 +55,25 @@ def save(root: Path, names: list[str], entry_point: list[str]) -> Path:
 
 def with_programs(root: Path, names: list[str], programs: list[Path]) -> Path:
     make_root(root, programs)
+    return save(root, names, [])
+
+
+def install_scripts(folder: Path) -> None:
+    for name in "backup", "claims":
+        output("install", "-D", EXAMPLES / f"{name}.sh", folder / f"raftfs-{name}")
+
+
+def raftfs(root: Path, names: list[str], built: Path, delay_s: int = 0) -> Path:
+    """As packaging/Containerfile makes it, from that build's src/. The delay is before a daemon starts."""
+    programs = [built / path for path in ("raftfs", "ctl/raftfsctl", "http/raftfs-http", "csi/raftfs-csi")]
+    make_root(root, programs + [Path("/usr/bin", name) for name in TOOLS])
+    install_scripts(root / "bin")
+    (root / "usr").mkdir(exist_ok=True)
+    (root / "usr/bin").symlink_to("../bin")
+    if delay_s:
+        (root / "bin/raftfs").rename(root / "raftfs")
+        (root / "bin/raftfs").write_text(f'#!/bin/sh\nsleep {delay_s}\nexec /raftfs "$@"\n')
+        (root / "bin/raftfs").chmod(0o755)
     return save(root, names, [])
 
 

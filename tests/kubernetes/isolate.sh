@@ -7,15 +7,15 @@
 # mounts and files end with the command.
 #
 # Needs root and cgroup v1. The clone must not be below /run, /var/lib or /var/log, which the hosts
-# replace with their own.
+# replace with their own. Run kubelets only while nothing else runs, and commit your work first.
 source=$(realpath "$(dirname "$0")/../..")
 # shellcheck source=tests/kubernetes/lib.sh
 . "$source/tests/kubernetes/lib.sh"
 
-if [ -z "${RAFTFS_KUBE_TOP:-}" ]; then
+if ! is_machine; then
     [ $# -gt 0 ] || { echo "usage: isolate.sh COMMAND..." >&2 && exit 2; }
     [ "$(id -u)" = 0 ] || die "must be root, to mount"
-    [ -d /sys/fs/cgroup/memory ] ||
+    [[ -d /sys/fs/cgroup/memory && -d /sys/fs/cgroup/pids ]] ||
         die "needs cgroup v1: boot this machine with systemd.unified_cgroup_hierarchy=0"
     RAFTFS_KUBE_TOP=$(mktemp -d -p /tmp raftfs-kube.XXXXXX)
     export RAFTFS_KUBE_TOP

@@ -19,7 +19,8 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 PAUSE_IMAGE = "localhost/pause:1"
-LIMIT_S = 600  # for what hangs
+LIMIT_S = int(os.environ.get("RAFTFS_KUBE_LIMIT_S", 600))  # for what hangs
+MAX_HOSTS = 20
 # As on GKE, a pod of a system priority class needs a quota of that scope.
 ADMISSION = {
     "apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration",
@@ -61,6 +62,9 @@ class Network:
     def dns(self) -> str:
         return f"{self.prefix}10"
 
+    def host(self, number: int) -> str:
+        return f"{self.prefix}{100 + number}"
+
 
 IPV4 = Network("10.96.0.", 24, "10.244.{}.0/24")
 IPV6 = Network("fd00:96::", 112, "fd00:244:{}::/64")
@@ -71,10 +75,12 @@ def with_port(address: str, port: int) -> str:
 
 
 class Host:
-    def __init__(self, kube: "Kubernetes", number: int) -> None:
+    def __init__(self, kube: "Kubernetes", number: int, labels: str) -> None:
+        assert number <= MAX_HOSTS
         self.kube = kube
+        self.labels = labels
         self.name = f"host{number}"
-        self.address = f"{kube.network.prefix}{100 + number}"
+        self.address = kube.network.host(number)
         self.pods = kube.network.pods.format(number)
         self.disk = kube.top / self.name
         self.process: subprocess.Popen | None = None
@@ -87,6 +93,10 @@ class Host:
         (self.disk / "cni").mkdir(parents=True)
         for image in self.kube.images:
             (self.disk / image.name).symlink_to(image)
+        network = self.kube.network
+        (self.disk / "routes").write_text("".join(
+            f"route add {network.pods.format(k)} via {network.host(k)}\n"
+            for k in range(1, MAX_HOSTS + 1) if network.host(k) != self.address))
         (self.disk / "cni/pods.conflist").write_text(json.dumps({
             "cniVersion": "0.4.0", "name": "pods",
             "plugins": [{"type": "bridge", "bridge": "cni0", "isDefaultGateway": True,
@@ -113,7 +123,7 @@ class Host:
         self.process = self.kube.start(
             self.name, Path(__file__).with_name("host.sh"), self.disk,
             f"{self.address}/{self.kube.network.length}", "--kubeconfig", self.kube.config,
-            "--root-dir", self.kube.kubelet_directory)
+            "--root-dir", self.kube.kubelet_directory, *["--node-labels", self.labels] * bool(self.labels))
 
     def power_off(self) -> None:
         if self.process:
@@ -180,11 +190,8 @@ class Kubernetes:
             "users": [{"name": "c", "user": {"token": self.token}}]}))
         os.environ["KUBECONFIG"] = str(self.config)
 
-    def up(self) -> None:
+    def start_api(self, options: str = "") -> None:
         api, length = self.network.api, self.network.length
-        run("ip", "link", "add", "br0", "address", "02:00:00:00:00:01", "up", "type", "bridge")
-        for address in api, self.network.dns:
-            run("ip", "address", "add", f"{address}/{length}", "dev", "br0", *["nodad"] * (":" in address))
         self.write_credentials()
         self.start_server("etcd", "--data-dir etcd --unsafe-no-fsync")
         (self.top / "admission.json").write_text(json.dumps(ADMISSION))
@@ -194,8 +201,15 @@ class Kubernetes:
             --secure-port 443 --tls-cert-file cert --tls-private-key-file key --token-auth-file tokens
             --authorization-mode RBAC --service-account-key-file cert --service-account-signing-key-file key
             --service-account-issuer {self.url} --service-cluster-ip-range {self.network.prefix}0/{length}
-            --allow-privileged --kubelet-preferred-address-types InternalIP""")
+            --allow-privileged --kubelet-preferred-address-types InternalIP {options}""")
         eventually("the API server", self.is_ready)
+
+    def up(self) -> None:
+        run("ip", "link", "add", "br0", "address", "02:00:00:00:00:01", "up", "type", "bridge")
+        for address in self.network.api, self.network.dns:
+            run("ip", "address", "add", f"{address}/{self.network.length}", "dev", "br0",
+                *["nodad"] * (":" in address))
+        self.start_api()
         common = "--kubeconfig kubeconfig --leader-elect=false --secure-port 0"
         self.start_server("kube-controller-manager",
                           f"{common} --root-ca-file cert --service-account-private-key-file key")
@@ -216,14 +230,22 @@ class Kubernetes:
         except OSError:
             return False
 
-    def add_hosts(self, count: int) -> list[Host]:
-        added = [Host(self, len(self.hosts) + 1 + k) for k in range(count)]
+    def add_hosts(self, count: int, labels: str = "") -> list[Host]:
+        added = [Host(self, len(self.hosts) + 1 + k, labels) for k in range(count)]
         for host in added:
             self.hosts[host.name] = host
             host.power_on()
         eventually("the hosts", lambda: {host.name for host in added} <= {
             node["metadata"]["name"] for node in self.items("/api/v1/nodes") if has_condition(node, "Ready")})
         return added
+
+    def delete_hosts(self, *hosts: Host) -> None:
+        for host in hosts:
+            host.power_off()
+        run("kubectl", "delete", "node", *(host.name for host in hosts))
+        for host in hosts:  # Kubernetes does this by itself, a minute later
+            run("kubectl", "delete", "pods", "--all-namespaces", "--force", "--wait=false",
+                "--ignore-not-found", "--field-selector", f"spec.nodeName={host.name}")
 
     def running(self) -> list[Host]:
         return [host for host in self.hosts.values() if host.process]

@@ -14,18 +14,35 @@ cgroups() {
     hierarchies | while read -r name path; do echo "/sys/fs/cgroup/${name#name=}${path%/}/$1"; done
 }
 
+namespaces() { readlink /proc/self/ns/{mnt,net,pid,uts,ipc,cgroup}; }
+
+# is_machine: whether become_machine has started this script. What follows it would wreck the real
+# machine, so the environment alone does not decide: each namespace must differ from the caller's.
+is_machine() {
+    local outside=${RAFTFS_KUBE_OUTSIDE:-}
+    unset RAFTFS_KUBE_OUTSIDE
+    [[ $$ = 1 && -n $outside ]] || return 1
+    [ "$({ namespaces && echo "$outside"; } | sort -u | wc -l)" = 12 ] || die "not in namespaces of its own"
+}
+
 # become_machine CGROUP SHARES ARGUMENT...: runs this script again, as PID 1 of new namespaces, in that
-# new cgroup. On a busy processor it gets the time of SHARES processes.
+# new cgroup. On a busy processor it gets the time of SHARES processes. It gets half of the memory and
+# 8,192 threads, including those of the machines inside it.
 become_machine() {
-    local dir file
+    local dir file memory_kib
+    read -r _ memory_kib _ </proc/meminfo
     for dir in $(cgroups "$1"); do
         mkdir "$dir"
         for file in cpuset.cpus cpuset.mems; do
             [ ! -e "$dir/$file" ] || cat "$dir/../$file" >"$dir/$file"
         done
         [ ! -e "$dir/cpu.shares" ] || echo $((1024 * $2)) >"$dir/cpu.shares"
+        [ ! -e "$dir/memory.limit_in_bytes" ] || echo $((memory_kib / 2))K >"$dir/memory.limit_in_bytes"
+        [ ! -e "$dir/pids.max" ] || echo 8192 >"$dir/pids.max"
         echo $BASHPID >"$dir/cgroup.procs"
     done
+    RAFTFS_KUBE_OUTSIDE=$(namespaces)
+    export RAFTFS_KUBE_OUTSIDE
     exec unshare --mount --net --pid --uts --ipc --cgroup --kill-child --mount-proc "$0" "${@:3}"
 }
 

@@ -17,7 +17,8 @@ from protobuf_wire import decode, encode
 
 USER = "system:serviceaccount:raftfs:raftfs-controller"
 DRIVER = "raftfs.csi"
-READ_WRITE_MANY = {2: {}, 3: {1: 5}}  # messages are by the field numbers of CSI's specification
+# Messages are by the numbers of CSI's specification.
+MODES = {"ReadWriteMany": 5, "ReadWriteOncePod": 6}
 
 
 def size(quantity: str) -> int:
@@ -45,10 +46,23 @@ class Sidecars(threading.Thread):
                     os.close(folder)
         raise FileNotFoundError("no controller is ready")
 
+    def parameters(self, claim: Json, volume: str) -> dict[str, str]:
+        classes = self.kube.items("/apis/storage.k8s.io/v1/storageclasses", USER)
+        found = {key: value for c in classes if c["metadata"]["name"] == claim["spec"]["storageClassName"]
+                 for key, value in c.get("parameters", {}).items()}
+        if "--extra-create-metadata" in str(self.kube.items("/apis/apps/v1/namespaces/raftfs/deployments")):
+            found["csi.storage.k8s.io/pv/name"] = volume
+            for key in "name", "namespace":
+                found[f"csi.storage.k8s.io/pvc/{key}"] = claim["metadata"][key]
+        return found
+
     def provision(self, claim: Json) -> None:
         name = f"pvc-{claim['metadata']['uid']}"
         wanted = claim["spec"]["resources"]["requests"]["storage"]
-        reply = self.call("CreateVolume", {1: name, 2: {1: size(wanted)}, 3: READ_WRITE_MANY})
+        reply = self.call("CreateVolume", {
+            1: name, 2: {1: size(wanted)},
+            3: [{2: {}, 3: {1: MODES[mode]}} for mode in claim["spec"]["accessModes"]],
+            4: [{1: key, 2: value} for key, value in self.parameters(claim, name).items()]})
         made = decode(reply[1][0])
         assert made[1] == [size(wanted)]
         self.kube.request("POST", "/api/v1/persistentvolumes", {

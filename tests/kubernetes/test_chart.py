@@ -3,6 +3,7 @@
 import hashlib
 import json
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -12,6 +13,7 @@ from kube import run
 from user import CHART, GUIDE, NEXT_VERSION, REPOSITORY, VERSION, commands
 
 NEEDED = [f"image.repository={REPOSITORY}", "existingSecret=key"]
+CLOUD = ["disks.storageClass=ssd", "backup.storageClass=hdd"]
 
 
 def helm(command, values, chart=CHART, release="raftfs"):
@@ -39,8 +41,13 @@ def chart():
     return render("page.enabled=true")
 
 
+@pytest.fixture(scope="module")
+def cloud():
+    return render(*CLOUD)
+
+
 def test_helm_finds_no_fault():
-    done = helm("lint", [*NEEDED, "page.enabled=true"])
+    done = helm("lint", [*NEEDED, *CLOUD, "page.enabled=true"])
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -54,7 +61,7 @@ def test_an_upgrade_leaves_the_keepers_alone(chart, tmp_path):
     run("helm", "package", CHART, "--version", NEXT_VERSION, "--app-version", NEXT_VERSION, cwd=tmp_path)
     keeper = chart["DaemonSet", "raftfs-keeper"]
     assert keeper["spec"]["updateStrategy"] == {"type": "OnDelete"}
-    for other in (render(chart=next(tmp_path.iterdir())),
+    for other in (render(chart=next(tmp_path.iterdir())), render(*CLOUD),
                   render("image.tag=other", "image.pullPolicy=Always", "linger=1h", "voters=5", "port=9001",
                          "bootstrapExpect=0", "resources.limits.memory=1Gi", "extraArgs={-o,history=1G}")):
         assert other["DaemonSet", "raftfs-keeper"] == keeper
@@ -68,7 +75,7 @@ def test_the_keepers_template_is_that_of_the_first_release(chart):
 
 
 def test_a_registry_of_ones_own_needs_only_this_version():
-    objects = render(*re.findall(r"--set (\S+)", commands(GUIDE, "Installing", 1)))
+    objects = render(*re.findall(r"--set (\S+)", commands(GUIDE, "Installing", 2)))
     assert set(re.findall(rf'{REPOSITORY}:([^"]+)', json.dumps(list(objects.values())))) == {VERSION}
 
 
@@ -163,10 +170,71 @@ def test_the_page_and_the_class_are_options():
     assert "StorageClass" not in {kind for kind, _ in objects}
 
 
+def test_the_second_class_is_cached(chart):
+    assert "parameters" not in chart["StorageClass", "raftfs"]
+    assert chart["StorageClass", "raftfs-cached"]["parameters"] == {"cached": "true"}
+
+
+def test_a_rendering_leaves_fsgroup_to_the_kubelet_unless_it_is_told(chart):
+    assert "-fs-group" not in containers(pod(chart, "raftfs"))["driver"]["command"]
+    assert "-fs-group" in containers(pod(render("fsGroup=driver"), "raftfs"))["driver"]["command"]
+
+
+def test_the_values_of_the_first_release_are_enough(chart, cloud, tmp_path):
+    """With --reuse-values, Helm takes the installed chart's values.yaml."""
+    copy = shutil.copytree(CHART, tmp_path / "chart")
+    values = yaml.safe_load((copy / "values.yaml").read_text())
+    for key in "disks", "backup", "keepFree", "fsGroup", "maxLevel":
+        del values[key]
+    (copy / "values.yaml").write_text(yaml.safe_dump(values))
+    assert render("page.enabled=true", chart=copy) == chart
+    assert render(*CLOUD, chart=copy) == cloud
+
+
+def daemons(objects):
+    return (containers(pod(objects, "raftfs"))["member"],
+            containers(pod(objects, "raftfs-voter", "StatefulSet"))["voter"])
+
+
+def test_disks_and_backups_are_options(chart):
+    assert not {"StatefulSet", "CronJob", "PersistentVolumeClaim"} & {kind for kind, _ in chart}
+    assert "-nonvoter" not in containers(pod(chart, "raftfs"))["member"]["args"]
+    kinds = {kind for kind, _ in render("backup.existingClaim=mine")}
+    assert "CronJob" in kinds and not {"Job", "PersistentVolumeClaim"} & kinds
+
+
+def test_founding_needs_an_answer_from_each_voter_and_the_hosts():
+    member, voter = daemons(render(*CLOUD, "voters=5", "bootstrapExpect=1"))
+    names = [f"raftfs-voter-{k}.raftfs-voter" for k in range(5)] + ["raftfs"]
+    shared = {"-join=" + ",".join(f"{name}.storage.svc:8001" for name in names), "-bootstrap-expect=5"}
+    assert shared | {"-nonvoter"} <= set(member["args"]) and shared | {"-nomount"} <= set(voter["args"])
+
+
+def test_daemons_watch_themselves_and_no_probe_asks_for_health(cloud):
+    for daemon in daemons(cloud):
+        assert {"name": "WATCHDOG_USEC", "value": "120000000"} in daemon["env"]
+    assert not re.search("livenessProbe|health", json.dumps(list(cloud.values())))
+
+
+def test_helm_deletes_neither_voters_nor_backups(cloud):
+    kept = {key for key, o in cloud.items()
+            if o["metadata"].get("annotations", {}).get("helm.sh/resource-policy") == "keep"}
+    assert kept == {("PersistentVolumeClaim", "raftfs-backups"),
+                    *((kind, "raftfs-voter") for kind in ("StatefulSet", "Service", "PodDisruptionBudget"))}
+
+
 @pytest.mark.parametrize("value, message", [
     ("image.repository=", "--set image.repository=REGISTRY/raftfs"),
     ("image.repository=example.org:5000/raftfs:0.6.0", "Put that into image.tag"),
     ("existingSecret=", "--set existingSecret=NAME"),
+    ("image.tag=0.6.0", f"--set image.tag={VERSION}"),
+    ("disks.storageClass=raftfs", "stored in raftfs itself"),
+    ("backup.storageClass=raftfs-cached", "stored in raftfs itself"),
+    ("backup.storageClass=hdd,backup.existingClaim=mine", "only one of"),
+    ("backup.keep=0", "keep"),
+    ("disks.storageClassName=ssd", "storageClassName"),
+    ("disks.size=10GB", "size"),
+    ("keepFree=100%", "keepFree"),
     ("voter=3", "voter"),
     ("voters=10", "voters"),
     ("maxLevel=0.6.0", "maxLevel"),

@@ -32,9 +32,9 @@ def containers(user, component):
 
 def test_installing(user):
     hosts = user.kube.add_hosts(4)
-    user.follow(GUIDE, "Installing")
+    user.follow(GUIDE, "Installing", 1)
     user.await_health()
-    assert "health: ok" in user.follow(GUIDE, "Installing", 2)
+    assert "health: ok" in user.follow(GUIDE, "Installing", 3)
     assert len({user.status(host)["cluster"] for host in hosts}) == 1
     assert "key" in user.status(hosts[0])["access"]
 
@@ -231,7 +231,7 @@ def check_the_return_of(user, load, host, starts):
     load.await_progress()
     host.power_on()
     load.await_progress()
-    user.follow(GUIDE, "Replacing hosts")
+    user.follow(GUIDE, "Without disks")
     user.await_health()
     load.check()
     assert load.starts() - starts == {host.name: 1}
@@ -259,8 +259,8 @@ def test_a_host_is_replaced_under_another_name(user, load):
                lambda: not has_condition(user.pods("member")[host.name], "Ready"))
     eventually("a standby to vote", lambda: user.status(user.kube.running()[0])["quorum"] == "yes 3/3")
     (new,) = user.kube.add_hosts(1)
-    user.sh(commands(GUIDE, "Replacing hosts", 1).replace("host2", host.name))
-    user.follow(GUIDE, "Replacing hosts")
+    user.sh(commands(GUIDE, "Without disks", 1).replace("host2", host.name))
+    user.follow(GUIDE, "Without disks")
     user.await_health()
     load.check()
     assert load.starts() - starts == {new.name: 1}
@@ -296,23 +296,24 @@ def test_installing_again_keeps_key_and_data(user, load):
     user.sh("kubectl delete daemonset load --cascade=foreground")
     before = user.key(), checksum(user)
     user.uninstall()
-    user.follow(GUIDE, "Installing")
+    user.follow(GUIDE, "Installing", 1)
     user.await_health()
     assert (user.key(), checksum(user)) == before
 
 
 def test_restoring_a_backup_on_erased_hosts(user):
     before, hosts = checksum(user), user.kube.running()
-    user.follow(GUIDE, "Backup")
+    user.follow(GUIDE, "Backup", 1)
+    user.sh("cp backups/*.db backup.db")
     user.uninstall()
     user.sh("kubectl delete namespace/raftfs pvc/load; kubectl delete pv --all")  # as if Kubernetes were new
     for host in hosts:
         host.sh(commands(GUIDE, "Uninstalling", 1))
         assert "raftfs" not in host.sh("findmnt --noheadings --output FSTYPE; ls /var/lib")
-    restore = commands(REFERENCE, "Restoring").replace("host1", hosts[-1].name)
+    restore = commands(REFERENCE, "Restoring", 1).replace("host1", hosts[-1].name)
     hosts[-1].sh(f"cd {user.home}; {restore.replace('10.96.0.101', hosts[-1].address)}")
-    user.follow(REFERENCE, "Restoring", 1)
-    user.await_health()
     user.follow(REFERENCE, "Restoring", 2)
+    user.await_health()
+    user.follow(REFERENCE, "Restoring", 3)
     user.create_claim("load")
     assert checksum(user) == before

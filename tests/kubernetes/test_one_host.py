@@ -15,7 +15,7 @@ OPTIONS = f"--set bootstrapExpect=1,kubeletDirectory={KUBELET_DIRECTORY}"
 def test_installing_says_that_hosts_are_missing(user):
     user.kube.add_hosts(1)
     with pytest.raises(AssertionError, match="Kubernetes has 1. .* --set bootstrapExpect=1"):
-        user.follow(GUIDE, "Installing")
+        user.follow(GUIDE, "Installing", 1)
 
 
 def test_installing_with_a_key_of_ones_own(user):
@@ -28,7 +28,7 @@ def test_installing_with_a_key_of_ones_own(user):
 
 def test_installing_over_data_whose_key_is_lost(user):
     user.get_chart(VERSION, repository="")
-    user.follow(GUIDE, "Installing", 1, adding=OPTIONS)
+    user.follow(GUIDE, "Installing", 2, adding=OPTIONS)
     user.await_health()
     user.create_claim("shared")
     user.start_pod("first", "shared")

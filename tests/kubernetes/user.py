@@ -8,9 +8,12 @@ import textwrap
 from pathlib import Path
 
 from kube import Host, Json, Kubernetes, eventually, has_condition, run
+from released import SEVENTH
 
 SOURCE = Path(__file__).resolve().parents[2]
 CHART = SOURCE / "packaging/chart"
+RELEASED = SOURCE / "build/released" / SEVENTH  # 0.6.0, which tests/run.sh builds
+RELEASED_CHART = RELEASED / "source/packaging/chart"
 VERSION = re.findall(r"^  version: '(.*)',$", (SOURCE / "meson.build").read_text(), re.M)[0]
 NEXT_VERSION = "99.0.0"  # the same programs, for an upgrade
 REPOSITORY = "registry.example.org/raftfs"
@@ -21,7 +24,8 @@ MOUNT = "/var/lib/raftfs-kubernetes/mount/raft"  # on a host
 
 def commands(page: str, title: str, number: int = 0) -> str:
     """That block of that section."""
-    section = (SOURCE / "docs" / page).read_text().split(f"\n## {title}\n")[1].split("\n## ")[0]
+    text = (SOURCE / "docs" / page).read_text()
+    section = text.split(f"## {title}\n")[1].split("\n##")[0]
     return textwrap.dedent(re.findall(r"(?:^    .*\n)+", section, re.M)[number])
 
 
@@ -41,14 +45,15 @@ class User:
         self.home.mkdir()
         self.get_chart(VERSION)
 
-    def get_chart(self, version: str, repository: str = REPOSITORY) -> None:
+    def get_chart(self, version: str, repository: str = REPOSITORY, source: Path = CHART) -> None:
         """A release's names its image, as packaging/release.sh has it. The source's has no repository."""
         for archive in self.home.glob("*.tgz"):
             archive.unlink()
-        chart = Path(shutil.copytree(CHART, self.kube.top / "chart", dirs_exist_ok=True))
+        chart = Path(shutil.copytree(source, self.kube.top / "chart"))
         values = chart / "values.yaml"
         values.write_text(values.read_text().replace('  repository: ""', f'  repository: "{repository}"'))
         run("helm", "package", chart, "--version", version, "--app-version", version, cwd=self.home)
+        shutil.rmtree(chart)
 
     def sh(self, script: str) -> str:
         return run("bash", "-euo", "pipefail", "-c", script, cwd=self.home)
@@ -60,15 +65,20 @@ class User:
         run("kubectl", "create", "-f", "-",
             stdin=json.dumps({"apiVersion": api, "kind": kind, "metadata": {"name": name}, "spec": spec}))
 
-    def create_claim(self, name: str) -> None:
+    def create_claim(self, name: str, size: str = "100Mi", **more: Json) -> None:
         self.create("PersistentVolumeClaim", name, {
             "storageClassName": "raftfs", "accessModes": ["ReadWriteMany"],
-            "resources": {"requests": {"storage": "100Mi"}}})
+            "resources": {"requests": {"storage": size}}, **more})
+
+    def pod(self, name: str) -> Json:
+        return self.kube.request("GET", f"/api/v1/namespaces/default/pods/{name}")
 
     def start_pod(self, name: str, claim: str, mount: Json = None, **more: Json) -> None:
         self.create("Pod", name, pod_spec(claim, "sleep 1d", mount, **more))
-        eventually(f"the pod {name}", lambda: has_condition(
-            self.kube.request("GET", f"/api/v1/namespaces/default/pods/{name}"), "Ready"))
+        self.await_pod(name)
+
+    def await_pod(self, name: str) -> None:
+        eventually(f"the pod {name}", lambda: has_condition(self.pod(name), "Ready"))
 
     def in_pod(self, name: str, script: str) -> str:
         return run("kubectl", "exec", name, "--", "sh", "-ec", script)

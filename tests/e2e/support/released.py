@@ -3,13 +3,15 @@
 """released.py - the programs of earlier releases, built from this repository's history.
 
 An upgrade is tested from the very source that its users run. Each is built once, in
-build/released/COMMIT, by the first test that needs it. Run as a program, this builds them all.
+build/released/COMMIT, by the first test that needs it. Run as a program, this builds them all, or
+with the arguments COMMIT PROGRAM... only those.
 """
 import fcntl
 import functools
 import os
 import pathlib
 import subprocess
+import sys
 
 FIRST = "7478b5e"  # store format 3, log format 2, protocol 5
 SECOND = "0730486"  # store format 4, protocol 6
@@ -73,7 +75,10 @@ def build(commit, program):
     return str(top / "build/src" / program)
 
 
-if __name__ == "__main__":
+if __name__ == "__main__" and sys.argv[1:]:
+    for name in sys.argv[2:]:
+        print(released(sys.argv[1], name))
+elif __name__ == "__main__":
     for release in LEVELS:
         print(released(release))
     for release in since(FIFTH):
