@@ -24,8 +24,9 @@ clean_up() {
     rm -rf "$work"
 }
 
-[ $# -ge 1 ] && [ $# -le 2 ] && [ ! -t 0 ] ||
+if [ $# = 0 ] || [ $# -gt 2 ] || [ -t 0 ]; then
     die "usage: kubectl exec -i MEMBER -- /scripts/restore-claim NAMESPACE/CLAIM [NAMESPACE/CLAIM] < BACKUP"
+fi
 to=$(volume /mnt/raft "${2:-$1}" "the cluster")
 work=$(mktemp -d)
 trap clean_up EXIT

@@ -9,11 +9,12 @@ die() { echo "restore: $*" >&2; exit 1; }
 field() { sed -n "s/^$1: //p" /disk/data/.status; }
 
 check_is_empty() {
-    [ "$(field last_index)" = 0 ] && [ ! -e /disk/restored ] ||
+    if [ "$(field last_index)" != 0 ] || [ -e /disk/restored ]; then
         die "this voter already belongs to a cluster. Restore into a new installation with --set bootstrapExpect=0"
+    fi
 }
 
-[ $# = 0 ] && [ ! -t 0 ] || die "usage: kubectl exec -i VOTER -- /scripts/restore < BACKUP"
+if [ $# != 0 ] || [ -t 0 ]; then die "usage: kubectl exec -i VOTER -- /scripts/restore < BACKUP"; fi
 [ -d /disk ] || die "run this in a voter's pod"
 # shellcheck disable=SC2016
 timeout 60 sh -c 'until [ -e "$0" ]; do sleep 1; done' /disk/data/.status || die "the voter does not run: see its log"
