@@ -50,7 +50,8 @@ keepFree: 20%
 # `kubelet` with `helm template` and Argo CD.
 fsGroup: ""
 # Further arguments of raftfs(8), such as ["-o", "history=1G"]. The chart sets timeout=30, since
-# databases abort at a failed write. The pod's grace period allows for up to 40.
+# databases abort at a failed write. The pod's grace period allows for up to 40. Changing FUSE's
+# mount options here ends the mounts of running pods.
 extraArgs: []
 
 # The members' TCP port, on each host's own address.

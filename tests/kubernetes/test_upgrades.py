@@ -19,7 +19,7 @@ PROGRAMS = {
             echo "PRAGMA journal_mode = WAL; CREATE TABLE t (n);"
             until [ -e /tmp/stop ]; do echo "INSERT INTO t VALUES ($((n += 1)));"; sleep 0.2; done
             echo "SELECT * FROM pragma_integrity_check WHERE (SELECT count(*) FROM t) = $n;"
-        } | sqlite3 -bail /data/db""",
+        } | HOME=/ sqlite3 -bail /data/db""",
     "saver": """
         until [ -e /tmp/stop ]; do
             echo $((n += 1)) >/data/file && [ "$(cat /data/file)" = $n ] || exit 1
