@@ -170,6 +170,11 @@ def test_the_page_and_the_class_are_options():
     assert "StorageClass" not in {kind for kind, _ in objects}
 
 
+def test_hosts_keep_disk_space_free(chart):
+    for objects, amount in (chart, "20%"), (render("keepFree=10Gi"), "10G"):
+        assert f"keep_free={amount} " in " ".join(containers(pod(objects, "raftfs"))["member"]["args"])
+
+
 def test_the_second_class_is_cached(chart):
     assert "parameters" not in chart["StorageClass", "raftfs"]
     assert chart["StorageClass", "raftfs-cached"]["parameters"] == {"cached": "true"}

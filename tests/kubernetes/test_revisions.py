@@ -4,7 +4,7 @@ import pytest
 
 import disks
 from kube import Kubernetes, Network
-from user import GUIDE, RELEASED_CHART, VERSION, User
+from user import GUIDE, REFERENCE, RELEASED_CHART, VERSION, User, commands
 
 DISKS = f"disks.storageClass={disks.CLASS}"
 
@@ -47,8 +47,18 @@ def test_the_release_is_upgraded_before_it_moves(user):
     user.get_chart(VERSION)
     refused(user, DISKS, "Upgrade without disks.storageClass first")
     notes = helm(user)
-    assert "WARNING: the only copies" in notes and "raftfs-claims record" in notes
+    assert "WARNING: the only copies" in notes
+    assert all(line in notes for line in commands(REFERENCE, "Backups", 1).splitlines())
     assert not driver_applies_groups(user)
+
+
+def test_kubectl_lists_a_volume_as_raftfs_claims_reads_it(user):
+    user.create("PersistentVolume", "pvc-1", {
+        "accessModes": ["ReadWriteMany", "ReadOnlyMany"], "capacity": {"storage": "1Gi"},
+        "claimRef": {"namespace": "default", "name": "shared"},
+        "csi": {"driver": "raftfs.csi", "volumeHandle": "kubernetes/pvc-1"}})
+    line = user.sh(commands(REFERENCE, "Backups", 1).split("|")[0]).splitlines()[-1]
+    assert line.split() == "kubernetes/pvc-1 Pending default shared ReadWriteMany,ReadOnlyMany <none>".split()
 
 
 @pytest.mark.parametrize("values, message", [

@@ -94,7 +94,7 @@ spec:
             - -nonvoter
             {{- end }}
             - -o
-            - linger={{ .Values.linger }},stop=linger,keep_free={{ .Values.keepFree | default "20%" }}
+            - linger={{ .Values.linger }},stop=linger,keep_free={{ .Values.keepFree | default "20%" | trimSuffix "i" }}
             {{- include "raftfs.memberArgs" . | nindent 12 }}
           env:
             - {name: HOST_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
