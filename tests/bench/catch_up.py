@@ -7,11 +7,11 @@ One voter has FILES files of 4,300 bytes. It is started afresh for each figure:
     copy       reading store.db, writing it to a new file, and one fsync
     backup     `raftfsctl backup`, which first takes a snapshot
     snapshot   from the start of an empty standby until it has caught up; the voter first takes a snapshot
-    log        the same from a voter that has its whole log
+    log        the same from a voter that has its whole log, which limits FILES to about 200,000
 
 Those are seconds without a writer. A figure that ends in +writer also gives the 99th percentile of a small
 write on the voter, of which one starts 2 ms after the other. Printed are the median of each build, and that
-of the rounds' ratios. A million files keep 15 GB, and take 20 GB more during a run.
+of the rounds' ratios. A million files keep 10 GB, and take 20 GB more during a run.
 """
 import argparse
 import collections
@@ -134,7 +134,7 @@ def catch_up(voter: Node, by: str, writes: bool, work: str) -> dict[str, float]:
                 standby.hear("is installed")
             os.stat(standby.path("key"))  # a barrier
         if by == "log" and any("is installed" in line for line in standby.lines):
-            sys.exit("the voter has cut its log, which may take an eighth of the disk: use fewer files")
+            sys.exit("the voter has cut its log, which holds at most 1 GiB: use fewer files")
         standby.kill()
     ctl(voter, "members", "remove", "standby")
     return result
