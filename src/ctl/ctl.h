@@ -105,9 +105,6 @@ int ctl_check_volume(const struct ctl *ctl);
 /* Prints the reason on standard error, and returns `status`. */
 int ctl_fail(int status, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Whether the path is that directory, or in it. */
-bool ctl_is_beneath(const char *path, const char *dir);
-
 /* Fills in ctl->mount. */
 int ctl_find_mount(struct ctl *ctl);
 

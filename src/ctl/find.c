@@ -20,11 +20,6 @@
 
 enum { LIST_BYTES = 8192 };
 
-bool ctl_is_beneath(const char *path, const char *dir)
-{
-    return mounts_is_beneath(path, dir);
-}
-
 static int only_a_part(const struct mount_entry *m)
 {
     return ctl_fail(CTL_NO_MOUNT,

@@ -143,7 +143,7 @@ static int find_destination(const struct ctl *ctl, char **key)
 
 static bool is_below(const char *path, const char *dir)
 {
-    return strcmp(path, dir) != 0 && (!*dir || ctl_is_beneath(path, dir));
+    return strcmp(path, dir) != 0 && (!*dir || mounts_is_beneath(path, dir));
 }
 
 /* The source is read while the destination changes. */

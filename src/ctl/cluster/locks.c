@@ -80,7 +80,7 @@ static uint64_t number(const char *text)
 static bool is_selected(const struct selection *s, char *const fields[FIELDS])
 {
     return !s->key || !*s->key || number(fields[INODE]) == s->ino ||
-           (fields[PATH] && ctl_is_beneath(fields[PATH] + 1, s->key));
+           (fields[PATH] && mounts_is_beneath(fields[PATH] + 1, s->key));
 }
 
 static void add_number(const char *name, const char *text, const char *unknown)

@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "access/json.h"
+#include "base/clock.h"
 #include "base/overdue.h"
 #include "ctl/ctl.h"
 #include "ctl/status_file.h"
@@ -279,9 +279,7 @@ int ctl_watch_status(const struct ctl *ctl)
 
 static double now_s(void)
 {
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
+    return (double)clock_mono_us() / 1e6;
 }
 
 /* Such a client needs no quorum, so a boot during an outage does not wait for one. */

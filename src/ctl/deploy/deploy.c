@@ -208,11 +208,6 @@ const struct deploy_xattr *deploy_find_xattr(const struct deploy_xattr *xattrs, 
     return NULL;
 }
 
-bool deploy_is_of_sessions(const char *path)
-{
-    return consul_is_session_path(path);
-}
-
 bool deploy_is_held(const struct deploy_xattr *xattrs, size_t count)
 {
     const struct deploy_xattr *holder = deploy_find_xattr(xattrs, count, XATTR_HOLDER);

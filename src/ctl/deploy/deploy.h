@@ -150,9 +150,6 @@ bool deploy_is_source(const struct deploy_entry *entry, const struct stat *st);
 /* Whether a mount's or a volume's root reserves the name, which ends at a slash or a NUL. */
 bool deploy_is_reserved(const char *name);
 
-/* Whether the path is, or is in, a directory of Consul's sessions. */
-bool deploy_is_of_sessions(const char *path);
-
 /* Whether a file with these attributes is held by one. */
 bool deploy_is_held(const struct deploy_xattr *xattrs, size_t count);
 

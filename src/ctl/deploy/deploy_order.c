@@ -63,7 +63,7 @@ static void assign_roles(struct task *tasks, size_t count)
         int64_t bytes = task->cost.bytes;
         end = first + 1;
         if (task->kind == TASK_REPLACE && S_ISDIR(task->mode)) {
-            while (end < count && ctl_is_beneath(tasks[end].key, task->key))
+            while (end < count && mounts_is_beneath(tasks[end].key, task->key))
                 bytes += tasks[end++].cost.bytes;
             role = bytes <= 0 ? ROLE_SHRINK : ROLE_REPLACE;
         }

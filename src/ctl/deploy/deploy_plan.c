@@ -20,6 +20,7 @@
 
 #include "ctl/ctl.h"
 #include "ctl/deploy/exclude.h"
+#include "formats/consul_files.h"
 
 enum {
     PIECE_BYTES = 1024 * 1024,
@@ -574,7 +575,7 @@ static int plan_pair(struct planner *p, const struct pair *pair, const char *key
     bool excluded = is_excluded(p->d, pair, key);
     if (excluded && wanted && wanted->kind == DEPLOY_PRESENT) /* as another type */
         return deploy_fail(p->d, -EEXIST, key, "it is in the way, but excluded from deletion");
-    if (excluded || deploy_is_of_sessions(key)) {
+    if (excluded || consul_is_session_path(key)) {
         p->spared++;
         return 0;
     }
@@ -655,7 +656,7 @@ static int plan_root(struct planner *p)
     size_t count;
     if (d->entry_count == 0 || p->sorted[0]->path[0])
         return deploy_fail(d, -EINVAL, key, "nothing is known of it");
-    if (deploy_is_of_sessions(key))
+    if (consul_is_session_path(key))
         return deploy_fail(d, -EPERM, key, "that is reserved for the sessions of raftfs-http");
     int error = look(d, "stat", key, &found, &count);
     if (error)

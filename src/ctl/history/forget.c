@@ -17,6 +17,7 @@
 #include "access/facts.h"
 #include "access/json.h"
 #include "ctl/history/history.h"
+#include "ctl/paths.h"
 #include "ctl/question.h"
 #include "formats/editor_files.h"
 
@@ -61,8 +62,7 @@ static char **paths_of(const struct forget *f, enum finding_kind kind)
 
 static void add(struct forget *f, enum finding_kind kind, const char *path)
 {
-    size_t bytes = strlen(path) + 1;
-    char *copy = memcpy(memory_alloc(bytes), path, bytes);
+    char *copy = memory_strdup(path);
     array_append(&f->found[kind], &copy, sizeof(copy));
 }
 
@@ -117,7 +117,7 @@ static bool examine_line(void *ctx, struct history_line *line)
     if (strcmp(line->kind, "gap") == 0 || strcmp(line->kind, "forget") == 0)
         return true;
     const char *logged = history_decode_path(line->path);
-    if (!own[0] || ctl_is_beneath(logged, own))
+    if (!own[0] || mounts_is_beneath(logged, own))
         add(f, FOUND_PATH, logged);
     else if (editor_file_is_of(logged, own))
         add(f, FOUND_EDITOR_FILE, logged);
@@ -161,8 +161,8 @@ static bool note_departure(void *ctx, struct history_line *line)
     if (!line->other || strcmp(line->kind, "moved_to") == 0)
         return true;
     const char *from = history_decode_path(line->path), *to = history_decode_path(line->other);
-    bool is_carried = ctl_is_beneath(d->of, from);
-    if (!is_carried && ctl_is_beneath(to, d->of))
+    bool is_carried = mounts_is_beneath(d->of, from);
+    if (!is_carried && mounts_is_beneath(to, d->of))
         return true;
     if (snprintf(path, sizeof(path), "%s%s", to, is_carried ? d->of + strlen(from) : "") >=
         CTL_PATH_BYTES)
@@ -192,7 +192,7 @@ static void search_departures(struct forget *f)
         memcpy(&place, places.data + at, sizeof(place));
         snprintf(h.path, sizeof(h.path), "%s", place.path);
         snprintf(full, sizeof(full), "%s%s", h.ctl->mount, place.path);
-        if (!ctl_is_beneath(place.path, f->history.path) && lstat(full, &st) == 0)
+        if (!mounts_is_beneath(place.path, f->history.path) && lstat(full, &st) == 0)
             add(f, FOUND_IN_TREE, place.path);
         if (status == CTL_DONE && at / sizeof(place) == MOST_PLACES)
             status =
@@ -211,8 +211,7 @@ static void search_departures(struct forget *f)
 static void fail_search(const char *path)
 {
     if (errno != ENOENT && errno != ENOTDIR && errno != ESTALE)
-        ctl_fail(CTL_DONE, "forget: %s cannot be searched: %s", history_shown(path),
-                 strerror(errno));
+        ctl_fail(CTL_DONE, "forget: %s cannot be searched: %s", paths_shown(path), strerror(errno));
 }
 
 static DIR *open_directory(const struct ctl *ctl, const char *path)
@@ -281,7 +280,7 @@ static void print_text(const struct forget *f)
     for (enum finding_kind kind = f->history.ctl->dry_run ? FOUND_PATH : FOUND_EDITOR_FILE;
          kind < FOUND_KINDS; kind++)
         for (size_t i = 0; i < count_of(f, kind); i++)
-            printf("%s%s%s\n", kinds[kind].before, history_shown(paths_of(f, kind)[i]),
+            printf("%s%s%s\n", kinds[kind].before, paths_shown(paths_of(f, kind)[i]),
                    kinds[kind].after);
     if (count_of(f, FOUND_IN_SNAPSHOT))
         puts("Users who could read it then can read it there, until newer snapshots replace these "
@@ -345,7 +344,7 @@ static int fail_forget(const struct history_path *h, int error)
     else if (error == ETIMEDOUT)
         why = "no quorum answered in time; run it again";
     return ctl_fail(error == EROFS || error == ETIMEDOUT ? CTL_NO_QUORUM : CTL_FAILED,
-                    "forget %s: %s", history_shown(h->path), why);
+                    "forget %s: %s", paths_shown(h->path), why);
 }
 
 static int request(const struct history_path *h)

@@ -30,11 +30,6 @@ static int resolve(struct history_path *h, const char *argument)
     return status;
 }
 
-const char *history_shown(const char *path)
-{
-    return paths_shown(path);
-}
-
 /* Shortens the path to the first symbolic link that it leads through. False: there is none. */
 static bool cut_at_link(const struct ctl *ctl, char *path)
 {
@@ -55,10 +50,10 @@ static bool cut_at_link(const struct ctl *ctl, char *path)
 int history_report_unrecorded(const struct history_path *h, int status)
 {
     struct history_path link = *h;
-    ctl_fail(status, "%s %s: no change of it is recorded", h->command, history_shown(h->path));
+    ctl_fail(status, "%s %s: no change of it is recorded", h->command, paths_shown(h->path));
     if (cut_at_link(h->ctl, link.path))
         ctl_fail(status, "%s: %s is a symbolic link, which is not followed; name its target",
-                 h->command, history_shown(link.path));
+                 h->command, paths_shown(link.path));
     else if (strchr(h->path, '\\'))
         ctl_fail(status, "%s: where the log shows \\ooo, type the character itself", h->command);
     return status;
@@ -140,7 +135,7 @@ static int fail_read(const struct history_path *h, int error)
         why = "directories are being renamed there; try again";
     else if (error == ENODATA)
         why = "this node's replica is corrupt; try another member";
-    return ctl_fail(CTL_FAILED, "%s %s: %s", h->command, history_shown(h->path), why);
+    return ctl_fail(CTL_FAILED, "%s %s: %s", h->command, paths_shown(h->path), why);
 }
 
 size_t history_decode(char *field)
@@ -389,8 +384,8 @@ int past_report_gap(const struct history_path *h, const struct past *past, int s
         return ctl_fail(status,
                         "%s %s: this node's history starts after index %" PRIu64
                         ", and earlier changes are not known%s",
-                        h->command, history_shown(h->path), past->gap_last, advice);
+                        h->command, paths_shown(h->path), past->gap_last, advice);
     return ctl_fail(status,
                     "%s %s: this node's history has a gap, from index %" PRIu64 " to %" PRIu64 "%s",
-                    h->command, history_shown(h->path), past->gap_first, past->gap_last, advice);
+                    h->command, paths_shown(h->path), past->gap_first, past->gap_last, advice);
 }

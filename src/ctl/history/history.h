@@ -30,9 +30,6 @@ void history_close(struct history_path *h);
 /* Opens @NAME of the path; -1 with errno. */
 int history_open_file(const struct history_path *h, const char *name, int flags);
 
-/* A path for messages, escaped so that it is safe for a terminal. Valid until the next call. */
-const char *history_shown(const char *path);
-
 /* Says that no change of the path is recorded, and the likely cause. */
 int history_report_unrecorded(const struct history_path *h, int status);
 

@@ -19,9 +19,11 @@
 #include "access/json.h"
 #include "access/txn_client.h"
 #include "base/escape.h"
+#include "ctl/deploy/deploy_plan.h"
 #include "ctl/history/history.h"
 #include "ctl/history/latest.h"
 #include "ctl/keys/keys.h"
+#include "ctl/paths.h"
 
 enum { LABEL_BYTES = ESCAPE_BYTES * CTL_PATH_BYTES + 64 };
 
@@ -59,7 +61,7 @@ static int read_present(int mount_fd, const char *path, bool is_named, struct pr
             const struct deploy_xattr xattr = {r.name, r.data, r.bytes};
             array_append(&now->xattrs, &xattr, sizeof(xattr));
         } else if (r.kind == TXN_DENIED) {
-            return ctl_fail(CTL_FAILED, "diff %s: %s", history_shown(path), strerror(EACCES));
+            return ctl_fail(CTL_FAILED, "diff %s: %s", paths_shown(path), strerror(EACCES));
         }
     }
     v->xattrs = (const void *)now->xattrs.data;
@@ -69,37 +71,30 @@ static int read_present(int mount_fd, const char *path, bool is_named, struct pr
 
 /* ---- Attributes ---- */
 
-static const struct deploy_xattr *find_xattr(const struct deploy_entry *v, const char *name)
-{
-    for (size_t i = 0; i < v->xattr_count; i++)
-        if (strcmp(v->xattrs[i].name, name) == 0)
-            return &v->xattrs[i];
-    return NULL;
-}
-
 static void print_xattr(const char *path, const char *name, const char *what)
 {
-    printf("%s: attribute ", history_shown(path));
-    printf("%s was %s\n", history_shown(name), what);
+    printf("%s: attribute ", paths_shown(path));
+    printf("%s was %s\n", paths_shown(name), what);
 }
 
 static void print_attributes(const char *path, const struct deploy_entry *old,
                              const struct deploy_entry *now)
 {
     if (old->mode != now->mode)
-        printf("%s: mode %06" PRIo32 " -> %06" PRIo32 "\n", history_shown(path), old->mode,
+        printf("%s: mode %06" PRIo32 " -> %06" PRIo32 "\n", paths_shown(path), old->mode,
                now->mode);
     if (old->uid != now->uid || old->gid != now->gid)
-        printf("%s: owner %" PRIu32 ":%" PRIu32 " -> %" PRIu32 ":%" PRIu32 "\n",
-               history_shown(path), old->uid, old->gid, now->uid, now->gid);
+        printf("%s: owner %" PRIu32 ":%" PRIu32 " -> %" PRIu32 ":%" PRIu32 "\n", paths_shown(path),
+               old->uid, old->gid, now->uid, now->gid);
     for (size_t i = 0; i < old->xattr_count; i++) {
-        const struct deploy_xattr *a = &old->xattrs[i], *b = find_xattr(now, a->name);
+        const struct deploy_xattr *a = &old->xattrs[i];
+        const struct deploy_xattr *b = deploy_find_xattr(now->xattrs, now->xattr_count, a->name);
         if (deploy_takes_xattr(a->name) &&
             (!b || a->bytes != b->bytes || memcmp(a->value, b->value, a->bytes) != 0))
             print_xattr(path, a->name, b ? "changed" : "removed");
     }
     for (size_t i = 0; i < now->xattr_count; i++)
-        if (!find_xattr(old, now->xattrs[i].name))
+        if (!deploy_find_xattr(old->xattrs, old->xattr_count, now->xattrs[i].name))
             print_xattr(path, now->xattrs[i].name, "added");
 }
 
@@ -137,8 +132,8 @@ static int print_lines(const struct past *past, const char *path, const struct d
 {
     static char labels[2][LABEL_BYTES];
     snprintf(labels[0], LABEL_BYTES, "%s\t(index %" PRIu64 ")",
-             old->mode ? history_shown(path) : "/dev/null", past->index);
-    snprintf(labels[1], LABEL_BYTES, "%s\t(now)", now->mode ? history_shown(path) : "/dev/null");
+             old->mode ? paths_shown(path) : "/dev/null", past->index);
+    snprintf(labels[1], LABEL_BYTES, "%s\t(now)", now->mode ? paths_shown(path) : "/dev/null");
     int fds[2] = {to_descriptor(old), -1};
     if (fds[0] >= 0)
         fds[1] = to_descriptor(now);
@@ -155,13 +150,13 @@ static int print_difference(const struct past *past, const char *path,
     if (old->mode && now->mode)
         print_attributes(path, old, now);
     else if (old->bytes + now->bytes == 0 && old->mode != now->mode)
-        printf("%s: was %s\n", history_shown(path), now->mode ? "created" : "deleted");
+        printf("%s: was %s\n", paths_shown(path), now->mode ? "created" : "deleted");
     if (old->source ||
         (now->data && old->bytes == now->bytes && memcmp(old->data, now->data, old->bytes) == 0))
         return CTL_DONE;
     if (now->data && !memchr(old->data, 0, old->bytes) && !memchr(now->data, 0, now->bytes))
         return print_lines(past, path, old, now);
-    printf("%s: %s: %" PRIu64 " -> %" PRIu64 " bytes\n", history_shown(path),
+    printf("%s: %s: %" PRIu64 " -> %" PRIu64 " bytes\n", paths_shown(path),
            now->data ? "binary values differ" : "too large to compare", old->bytes, now->bytes);
     return CTL_DONE;
 }
@@ -208,7 +203,7 @@ static int compare_created(const struct history_path *h, struct past *past, cons
     struct dirent **names = NULL;
     int count = scandirat(mount_fd, dir + 1, &names, NULL, alphasort), status = CTL_DONE;
     if (count < 0)
-        return ctl_fail(CTL_FAILED, "diff %s: %s", history_shown(dir), strerror(errno));
+        return ctl_fail(CTL_FAILED, "diff %s: %s", paths_shown(dir), strerror(errno));
     for (int i = 0; i < count; i++) {
         const char *name = names[i]->d_name;
         size_t bytes = strlen(dir) + strlen(name) + 2;
@@ -239,7 +234,7 @@ static int compare(const struct history_path *h, struct past *past, struct past_
     if (status == CTL_DONE && entry == past->entries && entry->kind == PAST_ABSENT &&
         now.version.mode == 0)
         ctl_fail(CTL_DONE, "diff %s: it does not exist, and did not at index %" PRIu64 " either",
-                 history_shown(entry->path), past->index);
+                 paths_shown(entry->path), past->index);
     array_free(&now.xattrs);
     txn_reply_free(&now.reply);
     if (status == CTL_DONE && (h->ctl->last || h->ctl->to) && S_ISDIR(now.version.mode) &&
@@ -257,8 +252,7 @@ static int compare_all(const struct history_path *h, struct past *past, int moun
         if (status != CTL_DONE)
             return status;
         if (entry->kind == PAST_MISSING && !past->gap_first)
-            lacking =
-                ctl_fail(CTL_FAILED, "diff %s: %s", history_shown(entry->path), entry->missing);
+            lacking = ctl_fail(CTL_FAILED, "diff %s: %s", paths_shown(entry->path), entry->missing);
     }
     return past->gap_first ? past_report_gap(h, past, CTL_FAILED, "; try another member") : lacking;
 }
@@ -285,7 +279,7 @@ int ctl_diff(const struct ctl *ctl)
         ctl_fail(CTL_DONE,
                  "diff %s: this is the last change of the directory itself; for its files, give "
                  "--to WHEN or --last",
-                 history_shown(h.path));
+                 paths_shown(h.path));
     bool prints_json = status == CTL_DONE && ctl->json;
     if (prints_json)
         json_begin_array(NULL);

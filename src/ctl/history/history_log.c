@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "ctl/history/history.h"
 #include "ctl/history/moment.h"
+#include "ctl/paths.h"
 
 enum { USERS = 64, USER_BYTES = 64 };
 
@@ -70,7 +71,7 @@ static void print_time(const char *utc)
 static const char *shown(char *field)
 {
     history_decode(field);
-    return history_shown(field);
+    return paths_shown(field);
 }
 
 static void print_remark(struct history_line *line)
@@ -95,7 +96,7 @@ static void print_text(struct history_line *line)
     const char *user = user_of(line);
     printf("%-8" PRIu64 " ", line->index);
     print_time(line->time);
-    printf(" %-8s %-8s %-10s %7s ", line->node, user ? history_shown(user) : line->user, line->kind,
+    printf(" %-8s %-8s %-10s %7s ", line->node, user ? paths_shown(user) : line->user, line->kind,
            line->size);
     if (!is_gap(line))
         fputs(shown(line->path), stdout);

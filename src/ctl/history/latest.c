@@ -28,6 +28,7 @@
 #include "base/stretch.h"
 #include "ctl/deploy/deploy_plan.h"
 #include "ctl/history/moment.h"
+#include "ctl/paths.h"
 #include "ctl/question.h"
 #include "formats/consul_files.h"
 #include "formats/editor_files.h"
@@ -103,7 +104,7 @@ static bool find_newest(void *ctx, struct history_line *line)
 {
     struct newest *newest = ctx;
     struct step *step = &newest->steps[newest->at];
-    if (strcmp(line->kind, "gap") == 0 || deploy_is_of_sessions(line->path))
+    if (strcmp(line->kind, "gap") == 0 || consul_is_session_path(line->path))
         return true;
     if (line->index != step->index) {
         if (step->lines > step->swap_lines) {
@@ -165,7 +166,7 @@ static void note_source(struct latest *latest, const struct history_path *h,
         return;
     if (is_temporary)
         latest->source_is = SOURCE_TEMPORARY;
-    else if (h->path[0] && !ctl_is_beneath(source->path, h->path))
+    else if (h->path[0] && !mounts_is_beneath(source->path, h->path))
         latest->source_is = SOURCE_OUTSIDE;
     snprintf(latest->source, sizeof(latest->source), "%s", source->path);
 }
@@ -208,8 +209,8 @@ static int read_before_save(const struct history_path *h, const struct step *las
     status = past_read_at(h, index, past);
     size_t kept = 0;
     for (size_t i = 0; status == CTL_DONE && i < past->count; i++)
-        if (i == 0 || ctl_is_beneath(file->path, past->entries[i].path) ||
-            (keeps_source && ctl_is_beneath(source->path, past->entries[i].path)))
+        if (i == 0 || mounts_is_beneath(file->path, past->entries[i].path) ||
+            (keeps_source && mounts_is_beneath(source->path, past->entries[i].path)))
             past->entries[kept++] = past->entries[i];
     past->count = kept;
     return status;
@@ -495,7 +496,7 @@ static bool skip_repeat(void *ctx, struct history_line *line)
         r->before = 0;
         return false;
     }
-    if (deploy_is_of_sessions(line->path))
+    if (consul_is_session_path(line->path))
         return true;
     start_step(&r->oldest, &r->file, line);
     const char *path = history_decode_path(line->path);
@@ -534,8 +535,8 @@ int latest_skip_repeats(const struct history_path *h, struct latest *latest)
 static bool is_inner_rename(const struct history_path *h, const struct step *step)
 {
     return step->lines == 2 && step->source.path[0] &&
-           (!h->path[0] || (ctl_is_beneath(step->source.path, h->path) &&
-                            ctl_is_beneath(step->file.path, h->path)));
+           (!h->path[0] || (mounts_is_beneath(step->source.path, h->path) &&
+                            mounts_is_beneath(step->file.path, h->path)));
 }
 
 int latest_read(const struct history_path *h, struct latest *latest, struct past *past)
@@ -581,7 +582,7 @@ int latest_confirm(const struct history_path *h, const struct latest *latest)
                  " steps in a row, which may be "
                  "the batches of one sync; for all of them, give --to %" PRIu64 " --delete",
                  latest->batches, latest->before_batches);
-    const char *source = history_shown(latest->source);
+    const char *source = paths_shown(latest->source);
     if (latest->source_is == SOURCE_TEMPORARY)
         ctl_fail(CTL_DONE,
                  "undo: %s counts as the temporary file of a save, and is not restored; "

@@ -7,7 +7,9 @@
 #include <unistd.h>
 
 #include "ctl/deploy/unkept.h"
+#include "ctl/paths.h"
 #include "ctl/question.h"
+#include "formats/consul_files.h"
 
 static size_t count_names(int mount_fd, const char *key)
 {
@@ -16,7 +18,7 @@ static size_t count_names(int mount_fd, const char *key)
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     for (const struct dirent *entry; dir && (entry = readdir(dir));) {
         const char *name = entry->d_name;
-        bool is_reserved = !key[0] && (deploy_is_reserved(name) || deploy_is_of_sessions(name));
+        bool is_reserved = !key[0] && (deploy_is_reserved(name) || consul_is_session_path(name));
         count += !is_reserved && strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
     }
     if (dir)
@@ -53,7 +55,7 @@ int losses_confirm(const struct history_path *h, const struct deploy *plan, uint
     if (!removal)
         return text ? question_confirm(ctl, "undo %s", text) : CTL_DONE;
     bool is_number = ctl->to && !ctl->to[strspn(ctl->to, "0123456789 ")];
-    return question_confirm(ctl, "undo %s %s at index %" PRIu64 "%s%s%s", history_shown(h->path),
+    return question_confirm(ctl, "undo %s %s at index %" PRIu64 "%s%s%s", paths_shown(h->path),
                             removal, index,
                             is_number ? " (a duration needs a unit, as in 10m)" : "",
                             text ? ". This " : "", text ? text : "");

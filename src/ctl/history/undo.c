@@ -28,8 +28,10 @@
 #include "ctl/history/latest.h"
 #include "ctl/history/losses.h"
 #include "ctl/keys/keys.h"
+#include "ctl/paths.h"
 #include "ctl/signals.h"
 #include "ctl/streams.h"
+#include "formats/consul_files.h"
 
 enum { NAMED_MISSING = 20, RECENT_LINES = 16 };
 
@@ -53,7 +55,7 @@ struct undo {
 
 static int fail(const struct undo *u, int status, const char *why)
 {
-    return ctl_fail(status, "undo %s: %s", history_shown(u->history.path), why);
+    return ctl_fail(status, "undo %s: %s", paths_shown(u->history.path), why);
 }
 
 /* Its mode is 0 if it does not exist, and after a failure. */
@@ -66,7 +68,7 @@ static struct stat stat_of(struct undo *u, const char *path)
     if (error != ENOENT && error != ENOTDIR && error != ELOOP && u->stat_status == CTL_DONE)
         u->stat_status =
             ctl_fail(keys_exit_status(-error, false), "undo %s: %s; nothing was changed",
-                     history_shown(path), strerror(error));
+                     paths_shown(path), strerror(error));
     return (struct stat){0};
 }
 
@@ -113,7 +115,7 @@ static void want_directory_above(struct undo *u, const char *dir)
         }
     }
     ctl_fail(CTL_DONE, "undo %s: its mode and owner of that time are not known; it gets mode 700",
-             history_shown(dir));
+             paths_shown(dir));
     add_entry(u, dir, (struct deploy_entry){.mode = S_IFDIR | 0700});
 }
 
@@ -144,7 +146,7 @@ static int want_directories_above(struct undo *u)
 static void note_missing(struct undo *u, const struct past_entry *entry, const char *why)
 {
     if (u->missing++ < NAMED_MISSING)
-        ctl_fail(CTL_DONE, "undo %s: %s", history_shown(entry->path), why);
+        ctl_fail(CTL_DONE, "undo %s: %s", paths_shown(entry->path), why);
 }
 
 static void warn_of_xattrs(const struct past_entry *entry)
@@ -153,7 +155,7 @@ static void warn_of_xattrs(const struct past_entry *entry)
     for (size_t i = 0; i < entry->version.xattr_count; i++)
         if (!deploy_takes_xattr(xattrs[i].name) && !deploy_is_held(&xattrs[i], 1)) {
             ctl_fail(CTL_DONE, "undo %s: attributes outside user.* and ACLs are not restored",
-                     history_shown(entry->path));
+                     paths_shown(entry->path));
             return;
         }
 }
@@ -174,7 +176,7 @@ static bool is_ignored(const struct history_path *h, const struct past_entry *en
 {
     const char *below = entry->path + strlen(h->path);
     below += *below == '/';
-    return deploy_is_of_sessions(entry->path) ||
+    return consul_is_session_path(entry->path) ||
            exclude_covers(h->ctl->excludes, below, S_ISDIR(entry->version.mode)) ||
            (*below && S_ISREG(entry->version.mode) && deploy_is_staging(entry->path));
 }
@@ -186,7 +188,7 @@ static bool is_skipped(const struct undo *u, const struct past_entry *entry)
         return true;
     if (!is_ephemeral(entry))
         return false;
-    ctl_fail(CTL_DONE, "undo %s: %s", history_shown(entry->path),
+    ctl_fail(CTL_DONE, "undo %s: %s", paths_shown(entry->path),
              is_named ? "it is ephemeral; if undo recreates it, it lasts as long as this node does"
                       : "skipped: it is ephemeral, so its own node has to create it");
     return !is_named;
@@ -236,7 +238,7 @@ static int want_all(struct undo *u)
     const struct past *past = &u->past;
     bool is_dir =
         S_ISDIR(past->entries->version.mode) || S_ISDIR(stat_of(u, u->history.path).st_mode);
-    if (deploy_is_of_sessions(u->history.path))
+    if (consul_is_session_path(u->history.path))
         return fail(u, CTL_FAILED, "Consul's sessions are never restored");
     if (is_dir && !u->ctl->to && !u->ctl->last)
         return fail(
@@ -277,7 +279,7 @@ static bool examine_line(void *ctx, struct history_line *line)
         return false;
     const char *path = history_decode_path(line->path);
     for (size_t i = 0; i < u->deploy.change_count && !u->overtaken; i++)
-        if (!path[0] || ctl_is_beneath(u->deploy.changes[i].key, path + 1))
+        if (!path[0] || mounts_is_beneath(u->deploy.changes[i].key, path + 1))
             u->overtaken = u->deploy.changes[i].key;
     return !u->overtaken;
 }
@@ -297,7 +299,7 @@ static int check_log(struct undo *u)
     int status = history_read_log(&u->history, RECENT_LINES, examine_line, u);
     if (status == CTL_DONE && u->overtaken)
         return ctl_fail(CTL_CONDITION, "undo: /%s was changed meanwhile; nothing was changed",
-                        u->overtaken[0] ? history_shown(u->overtaken) : "");
+                        u->overtaken[0] ? paths_shown(u->overtaken) : "");
     return status;
 }
 
@@ -343,7 +345,7 @@ static void print_changes(const struct deploy *d, size_t first, size_t end)
     for (size_t i = first; i < end && !u->ctl->json; i++) {
         const struct deploy_change *change = &d->changes[i];
         printf("%s /%s%s\n", deploy_action_name(change->action),
-               change->key[0] ? history_shown(change->key) : "",
+               change->key[0] ? paths_shown(change->key) : "",
                change->key[0] && S_ISDIR(change->mode) ? "/" : "");
     }
     fflush(stdout);
@@ -405,11 +407,11 @@ static int report_outcome(const struct undo *u)
     else if (u->deploy.change_count == 0 && !u->missing && is_absent)
         ctl_fail(CTL_DONE,
                  "undo %s: nothing was restored: it did not exist at index %" PRIu64 " either%s",
-                 history_shown(u->history.path), u->past.index,
+                 paths_shown(u->history.path), u->past.index,
                  history_is_unrecorded(&u->history) ? ". Check the name" : "");
     else if (u->deploy.change_count == 0 && !u->missing)
         ctl_fail(CTL_DONE, "undo %s: nothing to do: it is as it was at index %" PRIu64 "%s",
-                 history_shown(u->history.path), u->past.index,
+                 paths_shown(u->history.path), u->past.index,
                  u->ctl->last ? ". To go further back, use --to, or undo FILE without --last" : "");
     return CTL_DONE;
 }
@@ -465,7 +467,7 @@ static bool lacks_copy(const struct undo *u)
     for (size_t i = 0; i < u->past.count; i++) {
         const struct past_entry *entry = &u->past.entries[i];
         uint32_t mode = entry->version.mode;
-        if (mode && ctl_is_beneath(entry->path, u->latest.source) &&
+        if (mode && mounts_is_beneath(entry->path, u->latest.source) &&
             (entry->kind == PAST_MISSING || !(S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode))))
             return true;
     }

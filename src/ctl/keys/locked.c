@@ -75,8 +75,7 @@ static int check_mount(const struct ctl *ctl)
 static void warn_if_local(void)
 {
     bool has_peers = facts_member(&facts, 1, &(struct facts_member){0});
-    bool is_client = strcmp(facts_get(&facts, "state"), "client") == 0;
-    if (has_peers && !is_client &&
+    if (has_peers && !facts_is_client(&facts) &&
         strtol(facts_get(&facts, "feature_level"), NULL, 10) < LEVEL_LOCKS)
         ctl_fail(CTL_DONE,
                  "warning: until all members are upgraded, a lock excludes only on this node");

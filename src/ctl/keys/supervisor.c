@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "access/fd_wait.h"
+#include "base/clock.h"
 #include "base/thread.h"
 #include "ctl/ctl.h"
 #include "ctl/keys/job_tree.h"
@@ -47,9 +48,7 @@ struct job {
 /* The leader's clock goes on while this machine is suspended. */
 static int64_t now_ms(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+    return (int64_t)(clock_boot_us() / 1000);
 }
 
 /* ---- Checking the lock ---- */
