@@ -126,6 +126,14 @@ void json_add_number(const char *name, uint64_t value)
     printf("%ju", (uintmax_t)value);
 }
 
+void json_add_number_if(const char *name, bool is_known, uint64_t value)
+{
+    if (is_known)
+        json_add_number(name, value);
+    else
+        json_add_null(name);
+}
+
 void json_add_signed(const char *name, int64_t value)
 {
     begin_value(name, "");

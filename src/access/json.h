@@ -21,6 +21,7 @@ void json_end_array(void);
 void json_add_null(const char *name);
 void json_add_bool(const char *name, bool value);
 void json_add_number(const char *name, uint64_t value);
+void json_add_number_if(const char *name, bool is_known, uint64_t value); /* else null */
 void json_add_signed(const char *name, int64_t value);
 
 /* Text for people; bytes that are not UTF-8 become U+FFFD. NULL gives null. */

@@ -80,14 +80,8 @@ static void print_json(const struct sync *sync)
 {
     const struct deploy *d = &sync->deploy;
     json_begin_object(NULL);
-    if (d->index)
-        json_add_number("index", d->index);
-    else
-        json_add_null("index");
-    if (d->first_index)
-        json_add_number("undo_to", d->first_index - 1);
-    else
-        json_add_null("undo_to");
+    json_add_number_if("index", d->index != 0, d->index);
+    json_add_number_if("undo_to", d->first_index != 0, d->first_index - 1);
     json_add_bool("dry_run", sync->ctl->dry_run);
     json_add_bool("atomic", d->atomic);
     json_add_number("transactions", d->transactions);

@@ -83,14 +83,6 @@ static bool is_selected(const struct selection *s, char *const fields[FIELDS])
            (fields[PATH] && mounts_is_beneath(fields[PATH] + 1, s->key));
 }
 
-static void add_number(const char *name, const char *text, const char *unknown)
-{
-    if (strcmp(text, unknown) == 0)
-        json_add_null(name);
-    else
-        json_add_number(name, number(text));
-}
-
 static void print_json(char *const f[FIELDS])
 {
     json_begin_object(NULL);
@@ -100,8 +92,8 @@ static void print_json(char *const f[FIELDS])
     json_add_string("kind", f[KIND]);
     json_add_string("mode", f[MODE]);
     json_add_number("start", number(f[START]));
-    add_number("end", f[END], "EOF");
-    add_number("pid", f[PID], "0");
+    json_add_number_if("end", strcmp(f[END], "EOF") != 0, number(f[END]));
+    json_add_number_if("pid", number(f[PID]) != 0, number(f[PID]));
     json_add_string("node", f[NODE] && *f[NODE] ? f[NODE] : NULL);
     json_add_string("client", f[CLIENT] && *f[CLIENT] ? f[CLIENT] : NULL);
     json_end_object();

@@ -53,14 +53,6 @@ static void put_other_words(const char *line)
     }
 }
 
-static void put_count(const char *key, uint64_t value, bool known)
-{
-    if (known)
-        json_add_number(key, value);
-    else
-        json_add_null(key);
-}
-
 static void put_key_ids(struct facts_member *m)
 {
     if (!m->key_ids[0]) {
@@ -91,9 +83,9 @@ static void put_member(struct facts_member *m)
     json_add_string("role", m->voter ? "voter" : "nonvoter");
     json_add_string("version", m->version);
     put_key_ids(m);
-    put_count("match", m->match, m->match > 0);
-    put_count("lag", (uint64_t)m->lag, m->lag >= 0 && m->up);
-    put_count("tree_index", m->tree_index, m->tree_index > 0);
+    json_add_number_if("match", m->match > 0, m->match);
+    json_add_number_if("lag", m->lag >= 0 && m->up, (uint64_t)m->lag);
+    json_add_number_if("tree_index", m->tree_index > 0, m->tree_index);
     json_add_string("fingerprint", m->fingerprint[0] ? m->fingerprint : NULL);
     ctl_add_json_fact("agrees", m->agrees[0] && m->up ? m->agrees : "unknown");
     ctl_add_json_fact("scrub", m->scrub[0] && m->up ? m->scrub : "unknown");

@@ -162,13 +162,11 @@ static void print_json(const struct comparison *c)
         json_begin_object(NULL);
         json_add_string("name", m->name);
         json_add_bool("up", m->up);
-        if (is_known(m)) {
-            json_add_number("index", m->index);
+        json_add_number_if("index", is_known(m), m->index);
+        if (is_known(m))
             json_add_bool("same_tree", strcmp(m->agrees, "yes") == 0);
-        } else {
-            json_add_null("index");
+        else
             json_add_null("same_tree");
-        }
         json_add_string("fingerprint", is_known(m) ? m->fingerprint : NULL);
         json_add_string("scrub", has_result(m) ? m->scrub : NULL);
         json_end_object();

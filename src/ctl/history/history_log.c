@@ -104,14 +104,6 @@ static void print_text(struct history_line *line)
     putchar('\n');
 }
 
-static void add_number(const char *name, const char *field)
-{
-    if (is_known(field))
-        json_add_number(name, strtoull(field, NULL, 10));
-    else
-        json_add_null(name);
-}
-
 static void add_path(const char *name, char *field)
 {
     const char *path = field ? history_decode_path(field) : NULL;
@@ -128,9 +120,9 @@ static void print_json(struct history_line *line)
     history_decode(line->node);
     json_add_string("node", is_known(line->node) ? line->node : NULL);
     json_add_string("user", user_of(line));
-    add_number("uid", line->user);
+    json_add_number_if("uid", is_known(line->user), strtoull(line->user, NULL, 10));
     json_add_string("kind", line->kind);
-    add_number("size", line->size);
+    json_add_number_if("size", is_known(line->size), strtoull(line->size, NULL, 10));
     json_add_number("count", line->count);
     json_add_bool("directory", !is_gap(line) && line->path[strlen(line->path) - 1] == '/');
     add_path("path", is_gap(line) ? NULL : line->path);

@@ -356,10 +356,7 @@ static void print_json(const struct undo *u)
     const struct deploy *d = &u->deploy;
     json_begin_object(NULL);
     json_add_number("to", u->past.index);
-    if (d->index)
-        json_add_number("index", d->index);
-    else
-        json_add_null("index");
+    json_add_number_if("index", d->index != 0, d->index);
     json_add_bool("dry_run", u->ctl->dry_run);
     json_add_bool("atomic", d->atomic);
     json_add_number("missing", u->missing);

@@ -26,14 +26,6 @@ bool results_print_values(struct txn_reply *reply, bool as_lines)
 
 /* ---- JSON ---- */
 
-static void add_revision(uint64_t revision)
-{
-    if (revision)
-        json_add_number("revision", revision);
-    else
-        json_add_null("revision");
-}
-
 static bool next_is(const struct txn_result *next, enum txn_result_kind kind, const char *path)
 {
     return next->path && next->kind == kind && strcmp(next->path, path) == 0;
@@ -86,14 +78,14 @@ void results_print_json(struct txn_reply *reply, uint64_t revision)
     json_begin_object(NULL);
     json_add_number("index", reply->index);
     if (revision)
-        add_revision(revision);
+        json_add_number("revision", revision);
     json_begin_array("keys");
     for (advance(reply, &next); next.path;) {
         const struct txn_result r = next;
         advance(reply, &next);
         json_begin_object(NULL);
         json_add_bytes("key", r.path, strlen(r.path));
-        add_revision(r.revision);
+        json_add_number_if("revision", r.revision != 0, r.revision);
         if (r.kind == TXN_ENTRY)
             add_entry(reply, &r, &next);
         else
