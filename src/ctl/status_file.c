@@ -95,14 +95,19 @@ void status_file_await(const struct status_file *f, int at_most_ms)
         poll(NULL, 0, POLL_MS);
 }
 
+int status_file_load(const struct ctl *ctl, const char *name, struct facts *facts)
+{
+    int fd = ctl_open(ctl, name, O_RDONLY);
+    int error = fd >= 0 && facts_read(fd, facts) ? 0 : errno;
+    if (fd >= 0)
+        close(fd);
+    return error;
+}
+
 const struct facts *status_file_of_client(const struct ctl *ctl)
 {
     static struct facts facts;
-    int fd = ctl_open(ctl, ".status", O_RDONLY);
-    bool is_client = fd >= 0 && facts_read(fd, &facts) && facts_is_client(&facts);
-    if (fd >= 0)
-        close(fd);
-    return is_client ? &facts : NULL;
+    return status_file_load(ctl, ".status", &facts) == 0 && facts_is_client(&facts) ? &facts : NULL;
 }
 
 int status_file_explain_outage(const struct ctl *ctl)

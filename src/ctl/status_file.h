@@ -25,6 +25,9 @@ int status_file_read(struct status_file *file);
 /* After a read: waits until it may have changed, or for that long (negative: no limit). */
 void status_file_await(const struct status_file *file, int at_most_ms);
 
+/* Reads .status, or another file of its format, and prints nothing. 0 or an errno. */
+int status_file_load(const struct ctl *ctl, const char *name, struct facts *facts);
+
 /* Reads it once. NULL unless the mount is a client's; valid until the next call. */
 const struct facts *status_file_of_client(const struct ctl *ctl);
 

@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /* requests.c - lead and snapshot, which are one admin request each. */
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "access/facts.h"
 #include "access/json.h"
 #include "ctl/ctl.h"
+#include "ctl/status_file.h"
 
 int ctl_lead(const struct ctl *ctl)
 {
@@ -23,14 +20,12 @@ int ctl_take_snapshot(const struct ctl *ctl, struct facts *facts)
     int status = ctl_admin_request(ctl, ".raft/snapshot", "stale", "take a snapshot");
     if (status != CTL_DONE)
         return status;
-    int fd = ctl_open(ctl, ".raft/snapshot", O_RDONLY);
-    if (fd < 0 || !facts_read(fd, facts))
-        status = ctl_fail(CTL_FAILED, "%s/.raft/snapshot: %s", ctl->mount, strerror(errno));
-    else if (!*facts_get(facts, "file"))
-        status = ctl_fail(CTL_FAILED, "this node has no snapshot yet: see raftfsctl status");
-    if (fd >= 0)
-        close(fd);
-    return status;
+    int error = status_file_load(ctl, ".raft/snapshot", facts);
+    if (error)
+        return ctl_fail(CTL_FAILED, "%s/.raft/snapshot: %s", ctl->mount, strerror(error));
+    if (!*facts_get(facts, "file"))
+        return ctl_fail(CTL_FAILED, "this node has no snapshot yet: see raftfsctl status");
+    return CTL_DONE;
 }
 
 int ctl_snapshot(const struct ctl *ctl)

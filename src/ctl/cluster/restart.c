@@ -30,16 +30,6 @@
 
 enum { POLL_MS = 10, EXIT_MS = 1000, START_TICKS_FIELD = 22 };
 
-/* Reopens the file, since a -nomount node replaces it. 0 or an errno. */
-static int read_status(const struct ctl *ctl, struct facts *facts)
-{
-    int fd = ctl_open(ctl, ".status", O_RDONLY);
-    int error = fd >= 0 && facts_read(fd, facts) ? 0 : errno;
-    if (fd >= 0)
-        close(fd);
-    return error;
-}
-
 static bool differs(const struct facts *a, const struct facts *b, const char *key)
 {
     return strcmp(facts_get(a, key), facts_get(b, key)) != 0;
@@ -136,7 +126,8 @@ static _Noreturn void observe(const struct ctl *ctl, pid_t parent, const struct 
     close(STDERR_FILENO);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     int error = getppid() == parent ? 0 : ESRCH;
-    while (!error && (error = read_status(ctl, after)) == 0 &&
+    /* Reopens the file, since a -nomount node replaces it. */
+    while (!error && (error = status_file_load(ctl, ".status", after)) == 0 &&
            !differs(before, after, counter(ctl)) && !differs(before, after, "restart_failures"))
         poll(NULL, 0, POLL_MS);
     _exit(error);

@@ -9,11 +9,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "access/facts.h"
 #include "base/escape.h"
 #include "base/number.h"
 #include "ctl/paths.h"
 #include "ctl/question.h"
+#include "ctl/status_file.h"
 
 /* The limits are those of store/capture/ and node/history/. */
 enum {
@@ -31,12 +31,8 @@ enum {
 bool unkept_has_history(const struct ctl *ctl)
 {
     static struct facts facts;
-    int fd = ctl_open(ctl, ".status", O_RDONLY);
-    bool is_on =
-        fd >= 0 && facts_read(fd, &facts) && strcmp(facts_get(&facts, "history"), "on") == 0;
-    if (fd >= 0)
-        close(fd);
-    return is_on;
+    return status_file_load(ctl, ".status", &facts) == 0 &&
+           strcmp(facts_get(&facts, "history"), "on") == 0;
 }
 
 /* That of this node's history. Version 0.3.0 does not say. */

@@ -14,11 +14,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "access/facts.h"
 #include "access/json.h"
 #include "ctl/history/history.h"
 #include "ctl/paths.h"
 #include "ctl/question.h"
+#include "ctl/status_file.h"
 #include "formats/editor_files.h"
 
 enum { EDITOR_FILES_LEVEL = 4, PAGE_LINES = 10000, MOST_PLACES = 1000 };
@@ -315,10 +315,10 @@ static void warn_of_members(const struct forget *f)
 {
     static struct facts facts;
     struct facts_member member;
-    int fd = ctl_open(f->history.ctl, ".status", O_RDONLY);
-    if (fd < 0 || !facts_read(fd, &facts))
+    int error = status_file_load(f->history.ctl, ".status", &facts);
+    if (error)
         ctl_fail(CTL_DONE, "forget: which members it has reached is not known: %s",
-                 strerror(errno));
+                 strerror(error));
     for (int k = 0; facts_member(&facts, k, &member); k++)
         if (!member.up)
             ctl_fail(CTL_DONE, "forget: %s is unreachable; run this again when it is back",
@@ -327,8 +327,6 @@ static void warn_of_members(const struct forget *f)
         strtol(facts_get(&facts, "feature_level"), NULL, 10) < EDITOR_FILES_LEVEL)
         ctl_fail(CTL_DONE,
                  "forget: members with raftfs 0.3.0 keep editors' copies; forget each by name");
-    if (fd >= 0)
-        close(fd);
 }
 
 /* ---- The command ---- */
