@@ -70,6 +70,7 @@ struct ctl {
     const char *files;     /* --files, or NULL */
     const char *symlinks;  /* --symlinks, or NULL */
     char **args;           /* of the command, ended by NULL */
+    int arg_count;
 };
 
 typedef int ctl_command_fn(const struct ctl *ctl);

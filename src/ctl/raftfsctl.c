@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <getopt.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,36 +91,34 @@ static const char usage[] =
     "corrupt (verify), 6 a condition is false (put, rm, txn, sync, undo).\n"
     "lock exits with the status of COMMAND; 124 if -t has passed, 125 if the lock was lost.\n";
 
-enum { ANY = -1, PERHAPS_ONE = -2, UP_TO_FOUR = -3, ONE_OR_TWO = -4, SOME = -5 };
-
 static const struct command {
     const char *name;
-    int words; /* that it takes */
+    int least, most; /* of the words that it takes */
     ctl_command_fn *run;
     const char *needed; /* the words that it cannot do without */
 } commands[] = {
-    {"status", 0, ctl_status, NULL},
-    {"members", UP_TO_FOUR, ctl_members, NULL},
-    {"volume", UP_TO_FOUR, ctl_volume, NULL},
-    {"client", UP_TO_FOUR, ctl_client, NULL},
-    {"watch", PERHAPS_ONE, ctl_watch, NULL},
-    {"wait", 0, ctl_wait, NULL},
-    {"lead", 1, ctl_lead, "NAME"},
-    {"restart", 0, ctl_restart, NULL},
-    {"snapshot", 0, ctl_snapshot, NULL},
-    {"backup", 1, ctl_backup, "FILE"},
-    {"verify", 0, ctl_verify, NULL},
-    {"lock", ANY, ctl_lock, "FILE"},
-    {"locks", PERHAPS_ONE, ctl_locks, NULL},
-    {"get", SOME, ctl_get, "KEY"},
-    {"put", ONE_OR_TWO, ctl_put, "KEY"},
-    {"rm", SOME, ctl_rm, "KEY"},
-    {"txn", PERHAPS_ONE, ctl_txn, NULL},
-    {"sync", 2, ctl_sync, "SRC DEST"},
-    {"log", PERHAPS_ONE, ctl_log, NULL},
-    {"diff", 1, ctl_diff, "PATH"},
-    {"undo", 1, ctl_undo, "PATH"},
-    {"forget", 1, ctl_forget, "PATH"},
+    {"status", 0, 0, ctl_status, NULL},
+    {"members", 0, 4, ctl_members, NULL},
+    {"volume", 0, 4, ctl_volume, NULL},
+    {"client", 0, 4, ctl_client, NULL},
+    {"watch", 0, 1, ctl_watch, NULL},
+    {"wait", 0, 0, ctl_wait, NULL},
+    {"lead", 1, 1, ctl_lead, "NAME"},
+    {"restart", 0, 0, ctl_restart, NULL},
+    {"snapshot", 0, 0, ctl_snapshot, NULL},
+    {"backup", 1, 1, ctl_backup, "FILE"},
+    {"verify", 0, 0, ctl_verify, NULL},
+    {"lock", 1, INT_MAX, ctl_lock, "FILE"}, /* the options after FILE belong to its command */
+    {"locks", 0, 1, ctl_locks, NULL},
+    {"get", 1, INT_MAX, ctl_get, "KEY"},
+    {"put", 1, 2, ctl_put, "KEY"},
+    {"rm", 1, INT_MAX, ctl_rm, "KEY"},
+    {"txn", 0, 1, ctl_txn, NULL},
+    {"sync", 2, 2, ctl_sync, "SRC DEST"},
+    {"log", 0, 1, ctl_log, NULL},
+    {"diff", 1, 1, ctl_diff, "PATH"},
+    {"undo", 1, 1, ctl_undo, "PATH"},
+    {"forget", 1, 1, ctl_forget, "PATH"},
 };
 
 enum { COMMANDS = sizeof(commands) / sizeof(commands[0]) };
@@ -130,14 +129,6 @@ static const struct command *find_command(const char *name)
         if (strcmp(commands[i].name, name) == 0)
             return &commands[i];
     return NULL;
-}
-
-static int count(char **args)
-{
-    int n = 0;
-    while (args[n])
-        n++;
-    return n;
 }
 
 static int set_timeout(struct ctl *ctl, const char *value)
@@ -204,7 +195,7 @@ static int refuse_option(int option, char **argv, const struct option *known)
  * words, without argv[0], in ctl->args. Returns CTL_DONE to continue, an exit status, or -1 after
  * --version.
  */
-static int parse(struct ctl *ctl, char **argv, bool anywhere)
+static int parse(struct ctl *ctl, int argc, char **argv, bool anywhere)
 {
     static const struct option long_options[] = {
         {"help", no_argument, NULL, 'h'},
@@ -239,8 +230,8 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
     int option, status = CTL_DONE;
     optind = 0;
     while (status == CTL_DONE &&
-           (option = getopt_long(count(argv), argv, anywhere ? ":hm:n:o:pt:" : "+:hm:n:o:pt:",
-                                 long_options, NULL)) != -1) {
+           (option = getopt_long(
+                argc, argv, anywhere ? ":hm:n:o:pt:" : "+:hm:n:o:pt:", long_options, NULL)) != -1) {
         if (is_long_option(option, argv[optind - 1], long_options))
             return refuse_option(option, argv, long_options);
         if (option == 'm')
@@ -303,6 +294,7 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
             status = refuse_option(option, argv, long_options);
     }
     ctl->args = argv + optind;
+    ctl->arg_count = argc - optind;
     return status;
 }
 
@@ -377,16 +369,8 @@ static int run_on_mount(const struct ctl *ctl, const struct command *command)
 
 static int run(struct ctl *ctl, const struct command *command)
 {
-    int words = count(ctl->args), least = command->words, most = command->words;
-    if (command->words == ANY || command->words == SOME)
-        least = 1, most = words;
-    else if (command->words == ONE_OR_TWO)
-        least = 1, most = 2;
-    else if (command->words == PERHAPS_ONE)
-        least = 0, most = 1;
-    else if (command->words == UP_TO_FOUR)
-        least = 0, most = 4;
-    if (words < least)
+    int words = ctl->arg_count, most = command->most;
+    if (words < command->least)
         return ctl_fail(CTL_USAGE, "%s: missing argument %s", command->name,
                         words ? strchr(command->needed, ' ') + 1 : command->needed);
     if (words > most && command->run == ctl_put) /* it may be part of a secret */
@@ -412,7 +396,7 @@ static int run(struct ctl *ctl, const struct command *command)
     if (ctl->prefix && command->run != ctl_get)
         return ctl_fail(CTL_USAGE, "--prefix applies only to get");
     if (command->run == ctl_members && words == 1 && strcmp(ctl->args[0], "list") == 0)
-        ctl->args++;
+        ctl->args[--ctl->arg_count] = NULL;
     if ((ctl->quota || ctl->files || ctl->symlinks) && command->run != ctl_volume)
         return ctl_fail(CTL_USAGE,
                         "--quota, --files and --symlinks apply only to volume create and set");
@@ -502,7 +486,7 @@ static int parse_and_run(struct ctl *ctl)
         return refuse_command(name);
     if (command && command->run == ctl_put && ctl_protect_value(ctl) != CTL_DONE)
         return CTL_USAGE;
-    int status = parse(ctl, ctl->args, !command || command->words != ANY);
+    int status = parse(ctl, ctl->arg_count, ctl->args, !command || command->run != ctl_lock);
     if (status != CTL_DONE)
         return status;
     if (ctl->help)
@@ -513,9 +497,8 @@ static int parse_and_run(struct ctl *ctl)
 int main(int argc, char **argv)
 {
     struct ctl ctl = {.timeout_s = -1};
-    (void)argc;
     streams_open();
-    int status = parse(&ctl, argv, false);
+    int status = parse(&ctl, argc, argv, false);
     if (status == CTL_DONE)
         status = parse_and_run(&ctl);
     status = streams_finish(status < 0 ? CTL_DONE : status);

@@ -46,9 +46,7 @@ int ctl_check_members(const struct ctl *ctl)
     const struct action *action = find_action(args[0]);
     if (!action)
         return ctl_fail(CTL_USAGE, "members %s: use list, add, remove, promote or demote", args[0]);
-    int count = 0;
-    while (args[count + 1])
-        count++;
+    int count = ctl->arg_count - 1;
     if (count == 0 || count < action->least || count > action->most)
         return ctl_fail(CTL_USAGE, "usage: members %s %s", action->name, action->arguments);
     /* The name becomes part of a path, which must stay inside .raft/members. */

@@ -25,9 +25,7 @@ enum { SECRET_BYTES = 32, KEY_BYTES = 2 * SECRET_BYTES + 1, NAME_BYTES = 63 };
 int ctl_check_client(const struct ctl *ctl)
 {
     char **args = ctl->args;
-    int count = 0;
-    while (args[count])
-        count++;
+    int count = ctl->arg_count;
     if (count == 0 || strcmp(args[0], "list") == 0)
         return count <= 1 ? CTL_DONE : ctl_fail(CTL_USAGE, "usage: client list");
     bool adds = strcmp(args[0], "add") == 0;

@@ -107,14 +107,6 @@ static int run_job(const struct ctl *ctl, size_t key_count, enum path_use use,
     return status;
 }
 
-static size_t count_arguments(const struct ctl *ctl)
-{
-    size_t count = 0;
-    while (ctl->args[count])
-        count++;
-    return count;
-}
-
 /* ---- get ---- */
 
 /* Reads the files, then has a transaction confirm that all are still the same. */
@@ -154,7 +146,7 @@ static int get(struct job *job)
     int error = txn_run(job->mount_fd, &job->script, &job->reply);
     int status = error == -E2BIG ? get_large(job, &error) : CTL_DONE;
     if (status != CTL_DONE || error)
-        return status != CTL_DONE ? status : report_key(job, count_arguments(job->ctl), error);
+        return status != CTL_DONE ? status : report_key(job, (size_t)job->ctl->arg_count, error);
     if (job->ctl->json)
         results_print_json(&job->reply, 0);
     else if (!results_print_values(&job->reply, job->ctl->args[1] || isatty(STDOUT_FILENO)))
@@ -169,7 +161,7 @@ static int get_by_prefix(struct job *job)
 
 int ctl_get(const struct ctl *ctl)
 {
-    size_t count = count_arguments(ctl);
+    size_t count = (size_t)ctl->arg_count;
     if (ctl->prefix)
         return count == 1 ? run_job(ctl, 1, PATH_READ, get_by_prefix)
                           : ctl_fail(CTL_USAGE, "get: --prefix takes one prefix");
@@ -333,11 +325,11 @@ static int remove_keys(struct job *job)
         txn_line(&job->script, "delete", *key);
     int error = txn_run(job->mount_fd, &job->script, &job->reply);
     if (error)
-        return report_key(job, count_arguments(ctl), error);
+        return report_key(job, (size_t)ctl->arg_count, error);
     if (ctl->json) {
         json_begin_object(NULL);
         json_add_number("index", job->reply.index);
-        json_add_number("deleted", count_arguments(ctl));
+        json_add_number("deleted", (size_t)ctl->arg_count);
         json_end_object();
     }
     return CTL_DONE;
@@ -345,7 +337,7 @@ static int remove_keys(struct job *job)
 
 int ctl_rm(const struct ctl *ctl)
 {
-    size_t count = count_arguments(ctl);
+    size_t count = (size_t)ctl->arg_count;
     if (ctl->if_revision && count > 1)
         return ctl_fail(CTL_USAGE, "rm: --if-revision takes one key");
     if (count >= TXN_LINES)
