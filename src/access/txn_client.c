@@ -29,7 +29,7 @@ void txn_name(struct txn_script *script, const char *name)
 {
     size_t bytes = strlen(name);
     add_plain(script, " ");
-    escape_encode(array_extend(&script->text, escape_length(name, bytes)), name, bytes);
+    escape_append(&script->text, name, bytes);
     script->bytes += bytes;
 }
 

@@ -31,6 +31,11 @@ char *escape_encode(char *out, const void *data, size_t bytes)
     return out;
 }
 
+void escape_append(struct array *text, const void *data, size_t bytes)
+{
+    escape_encode(array_extend(text, escape_length(data, bytes)), data, bytes);
+}
+
 static bool is_digit_up_to(char c, char highest)
 {
     return c >= '0' && c <= highest;

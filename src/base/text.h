@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: MIT */
-/* text.h - appends formatted text to a fixed buffer, truncating what does not fit. */
+/* text.h - builds text, in a fixed buffer or in an array, and finds words in lists. */
 #ifndef RAFTFS_BASE_TEXT_H
 #define RAFTFS_BASE_TEXT_H
 
+#include <stdbool.h>
 #include <stddef.h>
+
+#include "base/array.h"
 
 /* `out` has a capacity of `bytes`, and holds `used` characters and a NUL. */
 struct text {
@@ -12,6 +15,11 @@ struct text {
     size_t used;
 };
 
+/* Truncates what does not fit. */
 void text_add(struct text *text, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* These two leave a NUL after the array's bytes, also after a failure. */
+void text_append(struct array *text, const char *format, ...) __attribute__((format(printf, 2, 3)));
+int text_read(struct array *text, int fd, size_t most); /* to its end, or `most`; 0 or -errno */
 
 #endif

@@ -46,16 +46,11 @@ struct reading {
 
 static int read_text(struct array *text)
 {
-    char piece[4096];
-    ssize_t n;
     int fd = open(conf.path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0)
         return -errno;
-    while ((n = read(fd, piece, sizeof(piece))) > 0)
-        array_append(text, piece, (size_t)n);
-    int status = n < 0 ? -errno : 0;
+    int status = text_read(text, fd, SIZE_MAX);
     close(fd);
-    array_append(text, "", 1);
     return status;
 }
 
@@ -378,12 +373,9 @@ bool unit_conf_is_used(void)
 static void init(char **argv)
 {
     conf.path = getenv("RAFTFS_UNIT_CONF");
-    array_append(&conf.command_line, " ", 1);
-    for (char **word = argv + 1; *word; word++) {
-        array_append(&conf.command_line, *word, strlen(*word));
-        array_append(&conf.command_line, " ", 1);
-    }
-    array_append(&conf.command_line, "", 1);
+    text_append(&conf.command_line, " ");
+    for (char **word = argv + 1; *word; word++)
+        text_append(&conf.command_line, "%s ", *word);
 }
 
 enum unit_conf_verdict unit_conf_open(char **argv)

@@ -11,6 +11,7 @@
 #include "access/base64.h"
 #include "access/txn_client.h"
 #include "access/volume_statfs.h"
+#include "base/text.h"
 #include "http/client_limits.h"
 #include "http/consul/parameters.h"
 #include "http/consul/readout.h"
@@ -150,7 +151,7 @@ static int describe_file(const struct tree_file *file, const char *path, json_t 
     if (fd < 0)
         return -errno;
     struct array value = {0};
-    status = mount_read(fd, &value, LIMIT_VALUE_BYTES + 1);
+    status = text_read(&value, fd, LIMIT_VALUE_BYTES + 1);
     close(fd);
     if (status == 0) {
         json_object_set_new(result, "revision", revision ? number_text(revision) : json_null());

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/report.h"
+#include "base/text.h"
 
 enum {
     DAY_S = 24 * 60 * 60,
@@ -229,11 +230,10 @@ void certificate_check_expiry(void)
 
 static void append_date(struct array *text, const char *what, const char *help, time_t when)
 {
-    char name[64], lines[512];
+    char name[64];
     snprintf(name, sizeof(name), "raftfs_http_certificate_%s_timestamp_seconds", what);
-    snprintf(lines, sizeof(lines), "# HELP %s %s\n# TYPE %s gauge\n%s %lld\n", name, help, name,
-             name, (long long)when);
-    array_append(text, lines, strlen(lines));
+    text_append(text, "# HELP %s %s\n# TYPE %s gauge\n%s %lld\n", name, help, name, name,
+                (long long)when);
 }
 
 void certificate_append_metrics(struct array *text)

@@ -34,6 +34,7 @@
 #include "base/build.h"
 #include "base/report.h"
 #include "base/spelling.h"
+#include "base/text.h"
 #include "host/service.h"
 #include "host/unit_conf.h"
 #include "http/certificate.h"
@@ -189,7 +190,7 @@ static bool read_file(const char *path, size_t most, bool secret, struct array *
             close(fd);
         return false;
     }
-    int status = S_ISREG(st.st_mode) ? mount_read(fd, text, most + 1) : 0;
+    int status = S_ISREG(st.st_mode) ? text_read(text, fd, most + 1) : 0;
     close(fd);
     if (!S_ISREG(st.st_mode) || status < 0 || text->bytes > most) {
         report_error("cannot read %s: %s", path,
@@ -198,8 +199,6 @@ static bool read_file(const char *path, size_t most, bool secret, struct array *
     }
     if (secret && (st.st_mode & S_IROTH))
         report_warn("%s is readable by all users: run chmod o-r on it", path);
-    array_append(text, "", 1);
-    text->bytes--;
     return true;
 }
 

@@ -128,7 +128,6 @@ static bool read_counters(int root, struct counters *counters)
 {
     struct array text = {0};
     int status = mount_read_metrics(root, &text);
-    array_append(&text, "", 1);
     bool known = status == 0 && rates_parse(text.data, counters);
     array_free(&text);
     return known;

@@ -12,11 +12,12 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/stretch.h"
+#include "base/text.h"
 #include "base/thread.h"
 #include "host/mountinfo.h"
 #include "http/client_limits.h"
 
-enum { READ_BYTES = 64 * 1024, IDLE_US = 1000 * 1000 };
+enum { IDLE_US = 1000 * 1000 };
 
 struct lane {
     unsigned deadline_ms;
@@ -184,20 +185,6 @@ static void *run_calls(void *first)
     return NULL;
 }
 
-int mount_read(int fd, struct array *out, size_t most)
-{
-    while (most > 0) {
-        size_t wanted = most < READ_BYTES ? most : READ_BYTES;
-        ssize_t got = read(fd, array_extend(out, wanted), wanted);
-        out->bytes -= wanted;
-        if (got <= 0)
-            return got < 0 ? -errno : 0;
-        out->bytes += (size_t)got;
-        most -= (size_t)got;
-    }
-    return 0;
-}
-
 int mount_read_facts(int root, struct facts *facts)
 {
     int fd = openat(root, ".status", O_RDONLY | O_CLOEXEC);
@@ -213,7 +200,7 @@ int mount_read_metrics(int root, struct array *out)
     int fd = openat(root, ".raft/metrics", O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
-    int status = mount_read(fd, out, SIZE_MAX);
+    int status = text_read(out, fd, SIZE_MAX);
     close(fd);
     return status;
 }

@@ -55,10 +55,7 @@ int mount_open_root(void);
 /* The reply for a failed system call on a special file. */
 struct reply mount_failure(const char *name, int error);
 
-/* Appends up to `most` bytes from a descriptor, until the end of its file. 0 or -errno. */
-int mount_read(int fd, struct array *out, size_t most);
-
-/* Read .status and .raft/metrics. 0 or -errno. */
+/* Read .status and .raft/metrics, which gets a NUL after its bytes. 0 or -errno. */
 int mount_read_facts(int root, struct facts *facts);
 int mount_read_metrics(int root, struct array *out);
 

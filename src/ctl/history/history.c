@@ -11,10 +11,11 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/text.h"
 #include "ctl/history/moment.h"
 #include "ctl/paths.h"
 
-enum { PAGE_LINES = 10000, NAME_BYTES = 96, READ_BYTES = 128 * 1024 };
+enum { PAGE_LINES = 10000, NAME_BYTES = 96 };
 
 /* ---- Paths ---- */
 
@@ -107,17 +108,11 @@ int history_open_file(const struct history_path *h, const char *name, int flags)
 /* Closes `fd`, which may be the -1 of a failure. The text ends with a NUL. 0 or an errno. */
 static int read_all(int fd, struct array *text)
 {
-    ssize_t got = fd < 0 ? -1 : 1;
     text->bytes = 0;
-    while (got > 0) {
-        got = read(fd, array_extend(text, READ_BYTES), READ_BYTES);
-        text->bytes -= READ_BYTES - (got > 0 ? (size_t)got : 0);
-    }
-    int error = got < 0 ? errno : 0;
-    if (fd >= 0)
-        close(fd);
-    array_append(text, "", 1);
-    text->bytes--;
+    if (fd < 0)
+        return errno;
+    int error = -text_read(text, fd, SIZE_MAX);
+    close(fd);
     return error;
 }
 

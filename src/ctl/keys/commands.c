@@ -16,6 +16,7 @@
 #include "access/txn_client.h"
 #include "base/duration.h"
 #include "base/escape.h"
+#include "base/text.h"
 #include "ctl/keys/keys.h"
 #include "ctl/keys/large_values.h"
 #include "ctl/keys/prefix.h"
@@ -37,16 +38,12 @@ struct job {
 /* `path` is NULL or "-" for standard input. */
 static int read_input(const char *path, struct array *input)
 {
-    char piece[64 * 1024];
     bool standard = !path || strcmp(path, "-") == 0;
     int fd = standard ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t got = fd < 0 ? -1 : 1;
-    while (got > 0 && input->bytes < INPUT_BYTES && (got = read(fd, piece, sizeof(piece))) > 0)
-        array_append(input, piece, (size_t)got);
-    int error = errno;
+    int error = fd < 0 ? errno : -text_read(input, fd, INPUT_BYTES);
     if (!standard && fd >= 0)
         close(fd);
-    return got < 0
+    return error
                ? ctl_fail(CTL_FAILED, "%s: %s", standard ? "standard input" : path, strerror(error))
                : CTL_DONE;
 }

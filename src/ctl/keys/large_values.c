@@ -10,19 +10,10 @@
 #include <unistd.h>
 
 #include "base/escape.h"
+#include "base/text.h"
 #include "ctl/ctl.h"
 
 enum { MOST_MIB = 64, MIB = 1024 * 1024 };
-
-static void add_text(struct large_values *v, const char *text)
-{
-    array_append(&v->lines, text, strlen(text));
-}
-
-static void add_escaped(struct large_values *v, const char *data, size_t bytes)
-{
-    escape_encode(array_extend(&v->lines, escape_length(data, bytes)), data, bytes);
-}
 
 static const char *add_file(struct large_values *v, int fd, char *revision)
 {
@@ -36,14 +27,12 @@ static const char *add_file(struct large_values *v, int fd, char *revision)
     if (got < 0)
         return strerror(errno);
     revision[got] = '\0';
-    add_text(v, " ");
-    add_text(v, revision);
-    add_text(v, " ");
+    text_append(&v->lines, " %s ", revision);
     while ((got = read(fd, piece, sizeof(piece))) > 0) {
         v->value_bytes += (size_t)got;
         if (v->value_bytes > (size_t)MOST_MIB * MIB)
             return "the values exceed 64 MiB; read them as files";
-        add_escaped(v, piece, (size_t)got);
+        escape_append(&v->lines, piece, (size_t)got);
     }
     return got < 0 ? strerror(errno) : NULL;
 }
@@ -58,10 +47,10 @@ int large_values_read(struct large_values *v, const struct ctl *ctl, const char 
         return ctl_fail(errno == ETIMEDOUT ? CTL_NO_QUORUM : CTL_FAILED, "get: %s: %s", key,
                         errno == ELOOP ? "symbolic links are not followed" : strerror(errno));
     revision[0] = '\0';
-    add_text(v, fd < 0 ? "absent " : "value ");
-    add_escaped(v, key, strlen(key));
+    text_append(&v->lines, fd < 0 ? "absent " : "value ");
+    escape_append(&v->lines, key, strlen(key));
     const char *why = fd < 0 ? NULL : add_file(v, fd, revision);
-    add_text(v, "\n");
+    text_append(&v->lines, "\n");
     if (fd >= 0)
         close(fd);
     return why ? ctl_fail(CTL_FAILED, "get: %s: %s", key, why) : CTL_DONE;

@@ -130,7 +130,7 @@ static void print_event(const struct event *event, bool json)
             json_add_null("is_directory");
         json_end_object();
     } else if (event->path) {
-        escape_encode(array_extend(&path, escape_length(event->path, bytes)), event->path, bytes);
+        escape_append(&path, event->path, bytes);
         printf("%" PRIu64 " %s %s %.*s%s\n", event->index, event->kind, event->node,
                (int)path.bytes, path.data, event->directory && bytes ? "/" : "");
     } else {

@@ -85,12 +85,6 @@ static void print(struct txn_file *file, const char *text)
     array_append(&file->output, text, strlen(text));
 }
 
-static void print_path(struct txn_file *file, struct slice path)
-{
-    escape_encode(array_extend(&file->output, escape_length(path.data, path.bytes)), path.data,
-                  path.bytes);
-}
-
 /* Line 0 is the current one. A write after `commit` fails, but leaves the outcome as it is. */
 static void note_error(struct txn_file *file, int error, uint64_t line, const char *why)
 {
@@ -106,10 +100,10 @@ static void note_error(struct txn_file *file, int error, uint64_t line, const ch
     while (line && steps_next(&steps, &step)) {
         if (step.line != line)
             continue;
-        print_path(file, step.path);
+        escape_append(&file->output, step.path.data, step.path.bytes);
         if (step.kind == STEP_RENAME) {
             print(file, " to ");
-            print_path(file, step.argument);
+            escape_append(&file->output, step.argument.data, step.argument.bytes);
         }
         print(file, ": ");
     }

@@ -47,7 +47,7 @@ static struct shape scan(const struct array *body, struct array *out)
         while (!quoted && at + bytes < body->bytes && next[bytes] >= '0' && next[bytes] <= '9')
             bytes++;
         if (parameters_parse_number(next, bytes, &number) && number > INT64_MAX) {
-            output_format(out, "%" PRId64, (int64_t)number);
+            text_append(out, "%" PRId64, (int64_t)number);
             continue;
         }
         if (!quoted)

@@ -96,7 +96,7 @@ static struct reply change(const struct request *request, const struct parameter
         reply = reply_line(500, "%s", op.why);
     if (!reply.status) {
         struct array out = {0};
-        output_format(&out, "%s", operations.passed ? "true" : "false");
+        text_append(&out, "%s", operations.passed ? "true" : "false");
         reply = output_reply(200, &out, parameters->pretty);
     }
     operations_clear(&operations);

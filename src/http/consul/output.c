@@ -1,26 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "http/consul/output.h"
 
-#include <assert.h>
 #include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
 
 #include "access/base64.h"
 #include "base/utf8.h"
 
-enum { FORMAT_BYTES = 160, INDENT = 4 };
-
-void output_format(struct array *out, const char *format, ...)
-{
-    char text[FORMAT_BYTES];
-    va_list args;
-    va_start(args, format);
-    int bytes = vsnprintf(text, sizeof(text), format, args);
-    va_end(args);
-    assert(bytes >= 0 && bytes < FORMAT_BYTES);
-    array_append(out, text, (size_t)bytes);
-}
+enum { INDENT = 4 };
 
 void output_next(struct array *out)
 {
@@ -42,9 +28,9 @@ void output_string(struct array *out, const char *text, size_t bytes)
         uint32_t code;
         size_t length = utf8_decode(text + at, bytes - at, &code);
         if (length == 0 || needs_escape(code))
-            output_format(out, "\\u%04" PRIx32, length ? code : 0xfffd);
+            text_append(out, "\\u%04" PRIx32, length ? code : 0xfffd);
         else if (code == '"' || code == '\\')
-            output_format(out, "\\%c", text[at]);
+            text_append(out, "\\%c", text[at]);
         else
             array_append(out, text + at, length);
         at += length ? length : 1;
@@ -56,16 +42,16 @@ void output_entry(struct array *out, const struct item *item)
 {
     /* The attribute may have been copied from another cluster. */
     bool knows_creation = item->created > 0 && item->created < item->revision;
-    output_format(out, "{\"LockIndex\":%" PRIu64 ",\"Key\":", item->locks);
+    text_append(out, "{\"LockIndex\":%" PRIu64 ",\"Key\":", item->locks);
     output_string(out, item->key, strlen(item->key));
-    output_format(out, ",\"Flags\":%" PRIu64 ",\"Value\":%s", item->flags,
-                  item->bytes ? "\"" : "null");
+    text_append(out, ",\"Flags\":%" PRIu64 ",\"Value\":%s", item->flags,
+                item->bytes ? "\"" : "null");
     base64_encode(out, item->value, item->bytes);
-    output_format(out, "%s", item->bytes ? "\"" : "");
+    text_append(out, "%s", item->bytes ? "\"" : "");
     if (item->session)
-        output_format(out, ",\"Session\":\"%s\"", item->session); /* readout.c has validated it */
-    output_format(out, ",\"CreateIndex\":%" PRIu64 ",\"ModifyIndex\":%" PRIu64 "}",
-                  knows_creation ? item->created : item->revision, readout_modify_index(item));
+        text_append(out, ",\"Session\":\"%s\"", item->session); /* readout.c has validated it */
+    text_append(out, ",\"CreateIndex\":%" PRIu64 ",\"ModifyIndex\":%" PRIu64 "}",
+                knows_creation ? item->created : item->revision, readout_modify_index(item));
 }
 
 static void new_line(struct array *out, size_t depth)

@@ -7,11 +7,8 @@
 #ifndef RAFTFS_HTTP_CONSUL_OUTPUT_H
 #define RAFTFS_HTTP_CONSUL_OUTPUT_H
 
+#include "base/text.h" /* text_append() is for syntax and numbers, never a user's text */
 #include "http/consul/readout.h"
-
-/* Syntax and numbers, never a user's text. */
-void output_format(struct array *out, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
 
 /* A comma, unless a list has just begun. */
 void output_next(struct array *out);

@@ -44,7 +44,7 @@ static struct reply list(const struct query *query, const struct section *sectio
     struct array out = {0};
     const char *previous = NULL;
     size_t cursor = 0, previous_bytes = 0;
-    output_format(&out, "[");
+    text_append(&out, "[");
     for (const struct item *item; (item = readout_next_key(section, &query->scope, &cursor));) {
         size_t bytes = shown_bytes(query, item->key);
         if (previous && bytes == previous_bytes && memcmp(previous, item->key, bytes) == 0)
@@ -57,7 +57,7 @@ static struct reply list(const struct query *query, const struct section *sectio
         else
             output_entry(&out, item);
     }
-    output_format(&out, "]");
+    text_append(&out, "]");
     return output_reply(200, &out, query->pretty);
 }
 

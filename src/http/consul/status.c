@@ -26,14 +26,14 @@ static void describe_leader(struct array *out, const struct facts *facts)
 static void describe_peers(struct array *out, const struct facts *facts)
 {
     struct facts_member m;
-    output_format(out, "[");
+    text_append(out, "[");
     for (int k = 0; facts_member(facts, k, &m); k++) {
         if (m.voter) {
             output_next(out);
             output_string(out, m.address, strlen(m.address));
         }
     }
-    output_format(out, "]");
+    text_append(out, "]");
 }
 
 /* Only what `consul watch` and Vault ask for before they start: this node's name and host. */
@@ -46,13 +46,13 @@ static void describe_agent(struct array *out, const struct facts *facts)
         is_member = strcmp(m.name, name) == 0;
     const char *host = is_member ? m.address : "", *port = strrchr(host, ':');
     size_t bytes = port ? (size_t)(port - host) : 0, bracket = bytes >= 2 && *host == '[';
-    output_format(out, "{\"Config\":{\"Datacenter\":\"" CONSUL_DATACENTER "\",\"NodeName\":");
+    text_append(out, "{\"Config\":{\"Datacenter\":\"" CONSUL_DATACENTER "\",\"NodeName\":");
     output_string(out, name, strlen(name));
-    output_format(out, "},\"Member\":{\"Name\":");
+    text_append(out, "},\"Member\":{\"Name\":");
     output_string(out, name, strlen(name));
-    output_format(out, ",\"Addr\":");
+    text_append(out, ",\"Addr\":");
     output_string(out, host + bracket, bytes - 2 * bracket);
-    output_format(out, "}}");
+    text_append(out, "}}");
 }
 
 static struct reply read_status(int root, void *argument)

@@ -53,9 +53,9 @@ static struct reply malformed(const char *what, const char *detail)
 static void add_error(struct transaction *txn, size_t position, const char *what)
 {
     output_next(&txn->errors);
-    output_format(&txn->errors, "{\"OpIndex\":%zu,\"What\":", position);
+    text_append(&txn->errors, "{\"OpIndex\":%zu,\"What\":", position);
     output_string(&txn->errors, what, strlen(what));
-    output_format(&txn->errors, "}");
+    text_append(&txn->errors, "}");
 }
 
 /* ---- The request ---- */
@@ -185,9 +185,9 @@ static struct reply parse_body(struct transaction *txn)
 static void add_result(struct array *out, const struct item *item)
 {
     output_next(out);
-    output_format(out, "{\"KV\":");
+    text_append(out, "{\"KV\":");
     output_entry(out, item);
-    output_format(out, "}");
+    text_append(out, "}");
 }
 
 static void add_results(struct array *out, const struct operation *op)
@@ -213,24 +213,24 @@ static struct reply render(struct transaction *txn, const struct parameters *par
         if (ops->all[i].why)
             add_error(txn, i, ops->all[i].why);
     if (has_errors(txn)) {
-        output_format(&out, "{\"Results\":null,\"Errors\":");
+        text_append(&out, "{\"Results\":null,\"Errors\":");
         array_append(&out, txn->errors.data, txn->errors.bytes);
-        output_format(&out, "]");
+        text_append(&out, "]");
     } else {
-        output_format(&out, "{\"Results\":[");
+        text_append(&out, "{\"Results\":[");
         for (size_t i = 0; i < ops->count; i++)
             add_results(&out, &ops->all[i]);
-        output_format(&out, "],\"Errors\":null");
+        text_append(&out, "],\"Errors\":null");
     }
     struct reply_consul headers = {0};
     if (!txn->writes) {
         headers = parameters_headers(parameters->stale, 0);
-        output_format(&out,
-                      ",\"Index\":0,\"LastContact\":%" PRIu64
-                      ",\"KnownLeader\":%s,\"ConsistencyLevel\":\"\"",
-                      headers.last_contact_ms * 1000000, headers.known_leader ? "true" : "false");
+        text_append(&out,
+                    ",\"Index\":0,\"LastContact\":%" PRIu64
+                    ",\"KnownLeader\":%s,\"ConsistencyLevel\":\"\"",
+                    headers.last_contact_ms * 1000000, headers.known_leader ? "true" : "false");
     }
-    output_format(&out, "}");
+    text_append(&out, "}");
     struct reply reply = output_reply(has_errors(txn) ? 409 : 200, &out, parameters->pretty);
     reply.consul = headers;
     return reply;
@@ -241,7 +241,7 @@ struct reply serve_txn(const struct request *request)
     struct transaction txn = {.request = request, .operations.wants_results = true};
     struct parameters parameters;
     txn.operations.grant = &request->grant;
-    output_format(&txn.errors, "[");
+    text_append(&txn.errors, "[");
     struct reply reply = parameters_parse(request, &parameters);
     if (!reply.status)
         reply = parse_body(&txn);

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
+#include "base/text.h"
 #include "formats/level.h"
 #include "node/clients/clients_state.h"
 
@@ -14,7 +15,6 @@ enum { NOTE_ASK = 16, NOTE_ANSWER }; /* apart from those of leases.c */
 
 enum {
     NOTE_HEAD_BYTES = 9,
-    LINE_BYTES = FEED_NAME_BYTES + RAFT_ADDRESS_BYTES + RAFT_NAME_BYTES + FEED_BUILD_BYTES + 64,
     ASK_AGAIN_US = 1000 * 1000, /* the member may not have been able to reach this node yet */
 };
 
@@ -68,13 +68,10 @@ static void send_answer(struct inbox_item *item)
 static void list_connections(struct inbox_item *item)
 {
     struct answer *a = map_entry(item, struct answer, item);
-    list_for_each_entry (const struct connection, c, &a->server->clients, of_server) {
-        char line[LINE_BYTES];
-        int bytes = snprintf(line, sizeof(line), "%s %s member=%s lag=%" PRIu64 " version=%s\n",
-                             c->credential->name, c->remote, a->server->member,
-                             served_volumes_lag(c->credential->volume, c->applied_index), c->build);
-        array_append(&a->note, line, (size_t)bytes);
-    }
+    list_for_each_entry (const struct connection, c, &a->server->clients, of_server)
+        text_append(&a->note, "%s %s member=%s lag=%" PRIu64 " version=%s\n", c->credential->name,
+                    c->remote, a->server->member,
+                    served_volumes_lag(c->credential->volume, c->applied_index), c->build);
     item->deliver = send_answer;
     inbox_put(&a->node->inbox, item);
 }
@@ -148,12 +145,9 @@ void survey_take_note(struct node *n, raft_id from, const uint8_t *data, size_t 
 static void finish(struct survey *s, int status)
 {
     struct backend_order *order = s->order;
-    for (const struct respondent *m = s->members; m < s->members + s->count; m++) {
-        char line[RAFT_NAME_BYTES + 16];
-        int bytes = snprintf(line, sizeof(line), "unknown: %s\n", m->name);
+    for (const struct respondent *m = s->members; m < s->members + s->count; m++)
         if (m->state != RESPONDENT_ANSWERED)
-            array_append(order->answer, line, (size_t)bytes);
-    }
+            text_append(order->answer, "unknown: %s\n", m->name);
     list_remove(&s->link);
     memory_free(s);
     order->done(order, status);

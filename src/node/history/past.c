@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/escape.h"
+#include "base/text.h"
 #include "formats/consul_files.h"
 #include "node/history/path_tree.h"
 #include "node/history/timeline.h"
@@ -659,15 +661,15 @@ static void print_content(struct past *p, const struct path_state *state, const 
     const struct record_version *v = &state->version;
     struct store_attr attr;
     if (v->size_bytes == 0)
-        timeline_add_text(text, "- ");
+        text_append(text, "- ");
     else if (state->run || archive_find_value(p->archive, v->ino, v->revision) ||
              store_has_content(p->source->store, v->ino, v->revision, &attr))
-        timeline_add_text(text, "@value.%" PRIu64 ".%" PRIu64 ".%" PRIu64 " ", state->run, v->ino,
-                          v->revision);
+        text_append(text, "@value.%" PRIu64 ".%" PRIu64 ".%" PRIu64 " ", state->run, v->ino,
+                    v->revision);
     else if (look_up(p, path, &attr) && attr.ino == v->ino && store_revision(&attr) == v->revision)
-        timeline_add_text(text, "unchanged ");
+        text_append(text, "unchanged ");
     else
-        timeline_add_text(text, "missing ");
+        text_append(text, "missing ");
 }
 
 static void print_state(struct past *p, const struct path_state *state, const char *path,
@@ -676,37 +678,36 @@ static void print_state(struct past *p, const struct path_state *state, const ch
     const struct record_version *v = &state->version;
     bool is_known = is_certain(p, state) && !v->lacks_xattrs;
     if (!is_known || v->mode == 0) {
-        timeline_add_text(text, is_known ? "absent " : "unknown ");
+        text_append(text, is_known ? "absent " : "unknown ");
     } else {
-        timeline_add_text(text, "entry %" PRIo32 " %" PRIu32 " %" PRIu32 " %" PRIu64 " ", v->mode,
-                          v->uid, v->gid, v->size_bytes);
+        text_append(text, "entry %" PRIo32 " %" PRIu32 " %" PRIu32 " %" PRIu64 " ", v->mode, v->uid,
+                    v->gid, v->size_bytes);
         print_content(p, state, path, text);
     }
     timeline_add_path(text, path, false);
-    timeline_add_text(text, "\n");
+    text_append(text, "\n");
 
     const char *name;
     const void *value;
     size_t bytes;
     struct bytes_reader in = bytes_reader(p->tree.xattrs.data + state->xattrs, v->xattr_bytes);
     while (is_known && record_next_xattr(&in, &name, &value, &bytes)) {
-        timeline_add_text(text, "xattr ");
-        timeline_add_escaped(text, name, strlen(name));
-        timeline_add_text(text, " ");
-        timeline_add_escaped(text, value, bytes);
-        timeline_add_text(text, "\n");
+        text_append(text, "xattr ");
+        escape_append(text, name, strlen(name));
+        text_append(text, " ");
+        escape_append(text, value, bytes);
+        text_append(text, "\n");
     }
 }
 
 static int print_changes(struct past *p, struct array *text)
 {
     struct array path = {0};
-    timeline_add_text(text, "index %" PRIu64 "\nthrough %" PRIu64 "\n", p->index,
-                      p->archive->through);
+    text_append(text, "index %" PRIu64 "\nthrough %" PRIu64 "\n", p->index, p->archive->through);
     if (p->gap.first)
-        timeline_add_text(text, "gap %" PRIu64 " %" PRIu64 "\n", p->gap.first, p->gap.last);
+        text_append(text, "gap %" PRIu64 " %" PRIu64 "\n", p->gap.first, p->gap.last);
     else if (p->is_lacking)
-        timeline_add_text(text, "none\n");
+        text_append(text, "none\n");
     for (struct path_node *node = p->top; node;) {
         const struct path_state *state = &node->state;
         bool is_changed = state->knowledge != PATH_UNTOUCHED || state->forgotten;

@@ -2,7 +2,6 @@
 #include "node/history/timeline.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -11,6 +10,7 @@
 #include "base/escape.h"
 #include "base/number.h"
 #include "base/stretch.h"
+#include "base/text.h"
 #include "node/history/traces.h"
 
 enum {
@@ -151,24 +151,9 @@ static void free_lines(struct lines *lines)
 
 /* ---- Text ---- */
 
-void timeline_add_text(struct array *text, const char *format, ...)
-{
-    char piece[256];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(piece, sizeof(piece), format, args);
-    va_end(args);
-    array_append(text, piece, strlen(piece));
-}
-
-void timeline_add_escaped(struct array *text, const void *data, size_t bytes)
-{
-    escape_encode(array_extend(text, escape_length(data, bytes)), data, bytes);
-}
-
 void timeline_add_path(struct array *text, const char *path, bool is_dir)
 {
-    timeline_add_escaped(text, path, strlen(path));
+    escape_append(text, path, strlen(path));
     if (is_dir || !path[0])
         array_append(text, "/", 1);
 }
@@ -180,7 +165,7 @@ static void print_time(struct array *text, int64_t time_ns)
     time_t seconds = time_ns / 1000000000;
     if (gmtime_r(&seconds, &tm))
         strftime(date, sizeof(date), "%Y-%m-%dT%H:%M:%S", &tm);
-    timeline_add_text(text, "%s.%03dZ ", date, (int)(time_ns % 1000000000 / 1000000));
+    text_append(text, "%s.%03dZ ", date, (int)(time_ns % 1000000000 / 1000000));
 }
 
 static void print_node(struct archive *a, struct array *text, uint64_t node)
@@ -189,9 +174,9 @@ static void print_node(struct archive *a, struct array *text, uint64_t node)
     sqlite3_stmt *s = archive_query(a, "SELECT name FROM author WHERE node=?", "n", node);
     while (archive_step(a, s)) {
         const void *name = sqlite3_column_blob(s, 0);
-        timeline_add_escaped(text, name, (size_t)sqlite3_column_bytes(s, 0));
+        escape_append(text, name, (size_t)sqlite3_column_bytes(s, 0));
     }
-    timeline_add_text(text, text->bytes == bytes ? "- " : " ");
+    text_append(text, text->bytes == bytes ? "- " : " ");
 }
 
 static void print_line(struct archive *a, struct array *text, const struct line *line)
@@ -199,21 +184,20 @@ static void print_line(struct archive *a, struct array *text, const struct line 
     const struct record_head *h = &line->head;
     const struct record_version *version = h->after.mode ? &h->after : &h->before;
     const char *other = line->path + strlen(line->path) + 1;
-    timeline_add_text(text, "%" PRIu64 " ", h->index);
+    text_append(text, "%" PRIu64 " ", h->index);
     print_time(text, h->time_ns);
     print_node(a, text, h->node);
-    timeline_add_text(text, h->uid == RECORD_NO_USER ? "- " : "%" PRIu32 " ", h->uid);
-    timeline_add_text(text, "%s ", kinds[h->kind]);
-    timeline_add_text(text, version->mode && !S_ISDIR(version->mode) ? "%" PRIu64 " " : "- ",
-                      version->size_bytes);
-    timeline_add_text(text, "%" PRIu64 " ",
-                      h->kind == RECORD_GAP ? h->index - h->first + 1 : h->count);
+    text_append(text, h->uid == RECORD_NO_USER ? "- " : "%" PRIu32 " ", h->uid);
+    text_append(text, "%s ", kinds[h->kind]);
+    text_append(text, version->mode && !S_ISDIR(version->mode) ? "%" PRIu64 " " : "- ",
+                version->size_bytes);
+    text_append(text, "%" PRIu64 " ", h->kind == RECORD_GAP ? h->index - h->first + 1 : h->count);
     timeline_add_path(text, line->path, S_ISDIR(version->mode));
     if (other[0]) {
-        timeline_add_text(text, " ");
+        text_append(text, " ");
         timeline_add_path(text, other, S_ISDIR(version->mode));
     }
-    timeline_add_text(text, "\n");
+    text_append(text, "\n");
 }
 
 void timeline_print(struct archive *a, const struct history_query *query, struct array *text)
@@ -225,7 +209,7 @@ void timeline_print(struct archive *a, const struct history_query *query, struct
     for (size_t i = 0; i < lines.count; i++)
         print_line(a, text, line_at(&lines, i));
     if (lines.has_more)
-        timeline_add_text(text, "more %" PRIu64 "\n", next);
+        text_append(text, "more %" PRIu64 "\n", next);
     free_lines(&lines);
 }
 

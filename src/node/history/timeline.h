@@ -49,9 +49,6 @@ uint64_t timeline_skip_repeats(struct archive *a, const char *path, uint64_t new
 uint64_t timeline_find_before(struct archive *a, const char *path, uint64_t index, uint64_t *seq);
 
 /* For the texts of both modules. A path is escaped, and a directory's ends with a slash. */
-void timeline_add_text(struct array *text, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-void timeline_add_escaped(struct array *text, const void *data, size_t bytes);
 void timeline_add_path(struct array *text, const char *path, bool is_dir);
 
 #endif

@@ -179,15 +179,13 @@ static void on_round(void *ctx, const struct raft_net_round *round)
 static void known_addresses(const struct raft_driver_status *status, raft_id self, const char *join,
                             const char *peers, char *out, size_t out_bytes)
 {
-    size_t used = (size_t)snprintf(out, out_bytes, "%s", join ? join : "");
-    if (*peers && used < out_bytes)
-        used += (size_t)snprintf(out + used, out_bytes - used, "%s%s", used ? "," : "", peers);
-    for (uint32_t i = 0; i < status->member_count && used < out_bytes; i++) {
-        const struct raft_member *m = &status->members[i].member;
-        if (m->id != self)
-            used +=
-                (size_t)snprintf(out + used, out_bytes - used, "%s%s", used ? "," : "", m->address);
-    }
+    struct text t = {.out = out, .bytes = out_bytes};
+    text_add(&t, "%s", join ? join : "");
+    if (*peers)
+        text_add(&t, "%s%s", t.used ? "," : "", peers);
+    for (uint32_t i = 0; i < status->member_count; i++)
+        if (status->members[i].member.id != self)
+            text_add(&t, "%s%s", t.used ? "," : "", status->members[i].member.address);
 }
 
 /*

@@ -5,19 +5,17 @@
  */
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <sys/stat.h>
 #include <xxhash.h>
 
 #include "base/escape.h"
+#include "base/text.h"
 #include "formats/level.h"
 #include "store/apply/operations.h"
 #include "store/apply/permit.h"
 #include "store/tables/content.h"
 #include "store/tables/xattrs.h"
 #include "store/transaction/transaction_run.h"
-
-enum { NUMBERS_TEXT_BYTES = 160 };
 
 /* Valid until the next call. */
 static const char *read_value(struct run *run, const struct inode *inode)
@@ -83,7 +81,7 @@ static void print(struct run *run, const char *text)
 static void print_word(struct run *run, const char *data, size_t bytes)
 {
     print(run, " ");
-    escape_encode(array_extend(&run->output, escape_length(data, bytes)), data, bytes);
+    escape_append(&run->output, data, bytes);
 }
 
 static void begin_line(struct run *run, const char *keyword, struct slice path)
@@ -102,10 +100,8 @@ static int end_line(struct run *run)
 
 static int print_value(struct run *run, struct slice path, const struct inode *inode)
 {
-    char revision[NUMBERS_TEXT_BYTES];
     begin_line(run, "value", path);
-    snprintf(revision, sizeof(revision), " %" PRIu64, store_revision(&inode->attr));
-    print(run, revision);
+    text_append(&run->output, " %" PRIu64, store_revision(&inode->attr));
     print_word(run, read_value(run, inode), inode->attr.size_bytes);
     return end_line(run);
 }
@@ -147,12 +143,10 @@ static const char *type_name(uint32_t mode)
 static int print_entry(struct run *run, struct slice path, const struct inode *inode, bool readable)
 {
     const struct store_attr *a = &inode->attr;
-    char numbers[NUMBERS_TEXT_BYTES];
-    snprintf(numbers, sizeof(numbers), " %s %04o %u %u %u %" PRIu64 " %" PRIu64 " %" PRIu64,
-             type_name(a->mode), a->mode & 07777, a->uid, a->gid, a->nlink, a->size_bytes,
-             readable && S_ISREG(a->mode) ? store_revision(a) : 0, tag_of(run, a));
     begin_line(run, "entry", path);
-    print(run, numbers);
+    text_append(&run->output, " %s %04o %u %u %u %" PRIu64 " %" PRIu64 " %" PRIu64,
+                type_name(a->mode), a->mode & 07777, a->uid, a->gid, a->nlink, a->size_bytes,
+                readable && S_ISREG(a->mode) ? store_revision(a) : 0, tag_of(run, a));
     if (S_ISLNK(a->mode)) {
         begin_line(run, "\ntarget", path);
         print_word(run, read_value(run, inode), a->size_bytes);
