@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/text.h"
+
 static const char member_prefix[] = "member.", replica_prefix[] = "replica.";
 
 bool facts_read(int fd, struct facts *f)
@@ -90,15 +92,6 @@ static void add_details(const struct facts *f, struct facts_member *m)
         m->key_ids[0] = '\0';
 }
 
-static bool is_listed(const char *list, const char *name)
-{
-    size_t bytes = strlen(name);
-    for (const char *at = list; *at; at += strcspn(at, " "), at += *at == ' ')
-        if (strcspn(at, " ") == bytes && strncmp(at, name, bytes) == 0)
-            return true;
-    return false;
-}
-
 bool facts_member(const struct facts *f, int k, struct facts_member *out)
 {
     int i = 0;
@@ -112,7 +105,7 @@ bool facts_member(const struct facts *f, int k, struct facts_member *out)
     *out = (struct facts_member){.name = f->all[i].key + strlen(member_prefix), .line = line};
     sscanf(line, "%159s %15s", out->address, role);
     out->voter = strcmp(role, "voter") == 0;
-    out->standby = !out->voter && is_listed(facts_get(f, "standbys"), out->name);
+    out->standby = !out->voter && text_is_listed(out->name, facts_get(f, "standbys"), " ");
     out->match = (uint64_t)number(line, "match");
     out->contact_ms = number(line, "contact_ms");
     snprintf(key, sizeof(key), "%s%s", replica_prefix, out->name);

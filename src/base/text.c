@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 enum { USUAL_BYTES = 160, READ_BYTES = 64 * 1024 };
@@ -47,4 +48,21 @@ int text_read(struct array *text, int fd, size_t most)
     } while (got > 0 && most > 0);
     text->data[text->bytes] = '\0';
     return got < 0 ? -errno : 0;
+}
+
+bool text_is_one_of(const char *word, const char *const *list)
+{
+    while (*list && strcmp(word, *list) != 0)
+        list++;
+    return *list != NULL;
+}
+
+bool text_is_listed(const char *word, const char *list, const char *separators)
+{
+    for (size_t bytes; *list; list += bytes + strspn(list + bytes, separators)) {
+        bytes = strcspn(list, separators);
+        if (bytes == strlen(word) && memcmp(list, word, bytes) == 0)
+            return true;
+    }
+    return false;
 }

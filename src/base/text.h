@@ -22,4 +22,8 @@ void text_add(struct text *text, const char *format, ...) __attribute__((format(
 void text_append(struct array *text, const char *format, ...) __attribute__((format(printf, 2, 3)));
 int text_read(struct array *text, int fd, size_t most); /* to its end, or `most`; 0 or -errno */
 
+/* Whether the word is in a list that NULL ends; or in a text, between any of the separators. */
+bool text_is_one_of(const char *word, const char *const *list);
+bool text_is_listed(const char *word, const char *list, const char *separators);
+
 #endif

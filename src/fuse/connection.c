@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/report.h"
+#include "base/text.h"
 #include "fuse/epoch_change.h"
 #include "fuse/mount_state.h"
 #include "fuse/ops/ops.h"
@@ -250,11 +251,7 @@ static void keep_what_is_said(bool keep)
 
 bool connection_has_option(const char *options, const char *name)
 {
-    size_t n = strlen(name);
-    for (const char *at = options; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL)
-        if (strcspn(at, ",") == n && strncmp(at, name, n) == 0)
-            return true;
-    return false;
+    return options && text_is_listed(name, options, ",");
 }
 
 /* The last one counts, as for libfuse; 0: there is none. */

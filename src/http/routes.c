@@ -3,6 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/text.h"
 #include "http/page.h"
 #include "http/request.h"
 
@@ -94,13 +95,7 @@ static const struct route {
 
 static bool allows(const struct route *route, const char *method)
 {
-    for (const char *next = route->methods; next && *next; next += strspn(next, ", ")) {
-        size_t bytes = strcspn(next, ",");
-        if (bytes == strlen(method) && memcmp(next, method, bytes) == 0)
-            return true;
-        next += bytes;
-    }
-    return !route->methods;
+    return !route->methods || text_is_listed(method, route->methods, ", ");
 }
 
 static const struct route *find_route(struct request *request)

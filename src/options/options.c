@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "options/changes.h"
 #include "options/checks.h"
 #include "options/message.h"
@@ -48,23 +49,17 @@ static int pass_to_fuse(struct options *o, const char *option)
 /* What mount(8) and systemd understand of a line in fstab, and may pass on. */
 static bool is_for_others(const char *option)
 {
-    static const char *const words[] = {"auto", "noauto", "defaults", "_netdev", "nofail",
-                                        "user", "users",  "nouser",   "owner",   "group"};
-    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
-        if (strcmp(option, words[i]) == 0)
-            return true;
-    return strncmp(option, "x-", 2) == 0 || strncmp(option, "comment=", 8) == 0;
+    static const char *const words[] = {"auto",  "noauto", "defaults", "_netdev", "nofail", "user",
+                                        "users", "nouser", "owner",    "group",   NULL};
+    return text_is_one_of(option, words) || strncmp(option, "x-", 2) == 0 ||
+           strncmp(option, "comment=", 8) == 0;
 }
 
 /* Generic options of mount(8) that libfuse rejects. Reading never updates an access time here. */
 static bool is_about_atime(const char *option)
 {
-    static const char *const words[] = {"relatime", "strictatime", "diratime", "lazytime"};
-    const char *word = strncmp(option, "no", 2) == 0 ? option + 2 : option;
-    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
-        if (strcmp(word, words[i]) == 0)
-            return true;
-    return false;
+    static const char *const words[] = {"relatime", "strictatime", "diratime", "lazytime", NULL};
+    return text_is_one_of(strncmp(option, "no", 2) == 0 ? option + 2 : option, words);
 }
 
 static int mount_option(struct options *o, const char *option)

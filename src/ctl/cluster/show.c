@@ -9,6 +9,7 @@
 #include "access/json.h"
 #include "base/clock.h"
 #include "base/overdue.h"
+#include "base/text.h"
 #include "ctl/ctl.h"
 #include "ctl/status_file.h"
 
@@ -16,21 +17,15 @@ enum { REFRESH_MS = 1000 };
 
 /* ---- JSON ---- */
 
-static bool is_among(const char *key, const char *const *list)
-{
-    while (*list && strcmp(key, *list) != 0)
-        list++;
-    return *list != NULL;
-}
-
 /* .status writes what is unknown or absent as "-", "unknown" or -1. */
 void ctl_add_json_fact(const char *key, const char *value)
 {
     /* These are text even where they consist of digits, or are a node's name. */
     static const char *const texts[] = {"id", "leader", "cluster", "version", "fingerprint", NULL};
     static const char *const unknown[] = {"-", "unknown", "-1", NULL};
-    bool is_text = is_among(key, texts);
-    if (is_text ? strcmp(key, "id") != 0 && strcmp(value, "-") == 0 : is_among(value, unknown))
+    bool is_text = text_is_one_of(key, texts);
+    if (is_text ? strcmp(key, "id") != 0 && strcmp(value, "-") == 0
+                : text_is_one_of(value, unknown))
         json_add_null(key);
     else if (!is_text && *value && strspn(value, "0123456789") == strlen(value))
         json_add_number(key, strtoull(value, NULL, 10));
@@ -48,7 +43,7 @@ static void put_other_words(const char *line)
     snprintf(copy, sizeof(copy), "%s", line);
     for (char *word = strtok_r(copy, " ", &save); word; word = strtok_r(NULL, " ", &save)) {
         char *value = word, *key = strsep(&value, "=");
-        if (value && !is_among(key, known))
+        if (value && !text_is_one_of(key, known))
             ctl_add_json_fact(key, value);
     }
 }

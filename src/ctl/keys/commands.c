@@ -169,25 +169,18 @@ int ctl_get(const struct ctl *ctl)
 
 /* ---- put ---- */
 
-static bool is_one_of(const char *word, const char *const *words)
-{
-    while (*words && strcmp(word, *words) != 0)
-        words++;
-    return *words != NULL;
-}
-
 /* Whatever starts with --if- is one, or a mistyped condition would become an unconditional put. */
 static bool is_option_of_put(const char *word)
 {
     static const char *const exact[] = {"-m", "-o", "-t", "-p", "-ojson", "--parents", NULL};
-    return is_one_of(word, exact) || strncmp(word, "--if-", strlen("--if-")) == 0 ||
+    return text_is_one_of(word, exact) || strncmp(word, "--if-", strlen("--if-")) == 0 ||
            strncmp(word, "-m/", strlen("-m/")) == 0;
 }
 
 static bool takes_next_word(const char *option)
 {
     static const char *const with_value[] = {"-m", "-o", "-t", "-pm", "-po", "-pt", NULL};
-    return is_one_of(option, with_value) || strcmp(option, "--ttl") == 0 ||
+    return text_is_one_of(option, with_value) || strcmp(option, "--ttl") == 0 ||
            (strncmp(option, "--if-r", strlen("--if-r")) == 0 && !strchr(option, '='));
 }
 
@@ -225,7 +218,7 @@ int ctl_protect_value(struct ctl *ctl)
     }
     if (!candidate || words > 2) /* another word is the value, as in `put k -t5 v` */
         return CTL_DONE;
-    if (is_one_of(*candidate, ambiguous))
+    if (text_is_one_of(*candidate, ambiguous))
         return ctl_fail(CTL_USAGE, "put: %s may be an option or the value; put -- before a value",
                         *candidate);
     if (spells_later_option(*candidate))

@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/text.h"
 #include "daemon/directory_lock.h"
 #include "disk/file.h"
 #include "store/store.h"
@@ -347,11 +348,8 @@ static int check_nothing_in(const struct datadir *dir, char why[DATADIR_WHY_BYTE
     DIR *d = opendir(dir->path);
     int status = d ? 0 : -errno;
     for (struct dirent *e; status == 0 && (e = readdir(d));) {
-        static const char *const ours[] = {".", "..", "lock", "keeper", "lost+found"};
-        bool other = true;
-        for (size_t i = 0; i < sizeof(ours) / sizeof(ours[0]); i++)
-            other = other && strcmp(e->d_name, ours[i]) != 0;
-        if (other)
+        static const char *const ours[] = {".", "..", "lock", "keeper", "lost+found", NULL};
+        if (!text_is_one_of(e->d_name, ours))
             status = -ENOTEMPTY;
     }
     if (d)

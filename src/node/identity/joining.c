@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/text.h"
 #include "base/thread.h"
 #include "node/identity/belonging.h"
 #include "node/identity/bootstrap.h"
@@ -71,24 +72,14 @@ static bool may_have_moved(const struct raft_driver_status *status, const char *
     return any_down;
 }
 
-static bool is_listed(const char *join, const char *address)
-{
-    for (const char *at = join; at && *at; at += *at == ',') {
-        size_t bytes = strcspn(at, ",");
-        if (bytes == strlen(address) && memcmp(at, address, bytes) == 0)
-            return true;
-        at += bytes;
-    }
-    return false;
-}
-
 static void note_other_cluster(struct joining *j, const struct raft_net_round *round)
 {
     const char *at = "";
     for (uint32_t k = 0; k < round->count; k++) {
         const struct raft_net_answer *a = &round->answers[k];
         bool is_other = a->reply.cluster && a->reply.cluster != j->request.cluster;
-        if (is_other && is_listed(j->join, a->listed) && (!*at || strcmp(a->at, at) < 0))
+        if (is_other && j->join && text_is_listed(a->listed, j->join, ",") &&
+            (!*at || strcmp(a->at, at) < 0))
             at = a->at; /* the same one in whatever order DNS lists them */
     }
     if (*at && strcmp(at, j->other_cluster_at) != 0)

@@ -1,5 +1,5 @@
 foreach name : ['admission', 'bulk', 'disk_watch', 'duration', 'handover', 'inbox', 'list', 'map',
-  'report', 'spare_blocks', 'thread']
+  'report', 'spare_blocks', 'text', 'thread']
   exe = executable('test-base-' + name, 'test_' + name + '.c',
     name == 'report' ? files('../../../src/base/assertion.c') : [],
     include_directories: inc, link_with: common, dependencies: [cmocka, uv, threads])
