@@ -59,3 +59,11 @@ bool escape_decode(char *text, size_t *bytes)
     *bytes = (size_t)(out - text);
     return true;
 }
+
+size_t escape_decode_string(char *text)
+{
+    size_t bytes = strlen(text);
+    escape_decode(text, &bytes);
+    text[bytes] = '\0';
+    return bytes;
+}

@@ -25,4 +25,7 @@ void escape_append(struct array *text, const void *data, size_t bytes);
 /* In place; *bytes shrinks. False: a backslash is not followed by an octal number up to 377. */
 bool escape_decode(char *text, size_t *bytes);
 
+/* The same for a string that is known to be valid. Returns its new length. */
+size_t escape_decode_string(char *text);
+
 #endif

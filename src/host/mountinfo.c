@@ -19,9 +19,7 @@ int mountinfo_open(struct mountinfo *m)
 
 static char *decode(char *field)
 {
-    size_t bytes = strlen(field);
-    escape_decode(field, &bytes);
-    field[bytes] = '\0';
+    escape_decode_string(field);
     return field;
 }
 

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "access/json.h"
+#include "base/escape.h"
 #include "ctl/fleet/connections.h"
 #include "ctl/fleet/fleet.h"
 #include "ctl/streams.h"
@@ -113,7 +114,7 @@ static void print_row(const struct ctl *ctl, char *line)
     }
     json_begin_object(NULL);
     json_add_string("name", name);
-    fleet_add_path("volume", volume);
+    json_add_bytes("volume", volume, escape_decode_string(volume));
     json_add_string("access", access);
     connections_print(ctl, name);
     json_end_object();

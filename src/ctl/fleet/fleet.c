@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "access/json.h"
-#include "base/escape.h"
 
 int fleet_open(const struct ctl *ctl, const char *name, int flags, const char *what, int *fd)
 {
@@ -76,11 +75,4 @@ uint64_t fleet_number(const char *line, const char *key)
     snprintf(word, sizeof(word), " %s=", key);
     const char *found = strstr(line, word);
     return found ? strtoull(found + strlen(word), NULL, 10) : 0;
-}
-
-void fleet_add_path(const char *name, char *word)
-{
-    size_t bytes = strlen(word);
-    escape_decode(word, &bytes);
-    json_add_bytes(name, word, bytes);
 }

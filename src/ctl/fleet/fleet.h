@@ -28,9 +28,6 @@ int fleet_list(const struct ctl *ctl, const char *name, const char *heading,
 /* The value of the line's word KEY=N, or 0. */
 uint64_t fleet_number(const char *line, const char *key);
 
-/* Adds an escaped word (base/escape.h) to a JSON object; decodes it in place. */
-void fleet_add_path(const char *name, char *word);
-
 /* ---- volumes.c ---- */
 
 struct volume_dir {

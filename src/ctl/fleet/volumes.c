@@ -235,7 +235,7 @@ static void print_row(const struct ctl *ctl, char *line)
     line[strcspn(line, " ")] = '\0';
     if (ctl->json) {
         json_begin_object(NULL);
-        fleet_add_path("path", line);
+        json_add_bytes("path", line, escape_decode_string(line));
         json_add_number("bytes", bytes);
         json_add_number("quota", quota);
         json_add_number("files", files);

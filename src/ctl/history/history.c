@@ -133,17 +133,9 @@ static int fail_read(const struct history_path *h, int error)
     return ctl_fail(CTL_FAILED, "%s %s: %s", h->command, paths_shown(h->path), why);
 }
 
-size_t history_decode(char *field)
-{
-    size_t bytes = strlen(field);
-    escape_decode(field, &bytes);
-    field[bytes] = '\0';
-    return bytes;
-}
-
 char *history_decode_path(char *field)
 {
-    size_t bytes = history_decode(field);
+    size_t bytes = escape_decode_string(field);
     if (bytes && field[bytes - 1] == '/')
         field[bytes - 1] = '\0';
     return field;
@@ -295,8 +287,8 @@ static bool parse_past(struct past *past, char *text)
             *last = parse_entry(keyword, line);
         } else if (last) {
             char *name = take_word(&line), *value = take_word(&line);
-            history_decode(name);
-            const struct deploy_xattr xattr = {name, value, history_decode(value)};
+            escape_decode_string(name);
+            const struct deploy_xattr xattr = {name, value, escape_decode_string(value)};
             array_append(&xattrs, &xattr, sizeof(xattr));
             last->version.xattr_count++;
         }

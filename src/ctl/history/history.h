@@ -55,8 +55,7 @@ int history_read_log(const struct history_path *h, uint64_t lines,
 /* Whether its log can be read, and has no change. It prints nothing. */
 bool history_is_unrecorded(const struct history_path *h);
 
-/* Unescapes a field in place, and returns its length. A path loses its trailing slash. */
-size_t history_decode(char *field);
+/* Unescapes a path in place, and removes its trailing slash. */
 char *history_decode_path(char *field);
 
 /* ---- An earlier state ---- */

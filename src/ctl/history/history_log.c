@@ -8,6 +8,7 @@
 
 #include "access/json.h"
 #include "base/clock.h"
+#include "base/escape.h"
 #include "ctl/history/history.h"
 #include "ctl/history/moment.h"
 #include "ctl/paths.h"
@@ -70,7 +71,7 @@ static void print_time(const char *utc)
 /* The log's own escaping leaves control characters beyond ASCII as they are. */
 static const char *shown(char *field)
 {
-    history_decode(field);
+    escape_decode_string(field);
     return paths_shown(field);
 }
 
@@ -117,7 +118,7 @@ static void print_json(struct history_line *line)
     json_begin_object(NULL);
     json_add_number("index", line->index);
     json_add_string("time", line->time);
-    history_decode(line->node);
+    escape_decode_string(line->node);
     json_add_string("node", is_known(line->node) ? line->node : NULL);
     json_add_string("user", user_of(line));
     json_add_number_if("uid", is_known(line->user), strtoull(line->user, NULL, 10));
