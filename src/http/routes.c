@@ -7,42 +7,24 @@
 #include "http/page.h"
 #include "http/request.h"
 
-static struct reply serve_html(const struct request *request)
+static struct reply serve_page(const struct request *request)
 {
-    (void)request;
+    static const char javascript[] = "text/javascript; charset=utf-8";
+    const struct {
+        const char *path, *type;
+        const unsigned char *data;
+        size_t bytes;
+    } files[] = {
+        {"/page.css", "text/css; charset=utf-8", page_css, page_css_bytes},
+        {"/page.js", javascript, page_js, page_js_bytes},
+        {"/keys.js", javascript, keys_js, keys_js_bytes},
+        {"/editor.js", javascript, editor_js, editor_js_bytes},
+        {"/icon.svg", "image/svg+xml", icon_svg, icon_svg_bytes},
+    };
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
+        if (strcmp(request->path, files[i].path) == 0)
+            return reply_copy(files[i].type, files[i].data, files[i].bytes);
     return reply_copy("text/html; charset=utf-8", index_html, index_html_bytes);
-}
-
-static struct reply serve_style(const struct request *request)
-{
-    (void)request;
-    return reply_copy("text/css; charset=utf-8", page_css, page_css_bytes);
-}
-
-static const char javascript[] = "text/javascript; charset=utf-8";
-
-static struct reply serve_page_script(const struct request *request)
-{
-    (void)request;
-    return reply_copy(javascript, page_js, page_js_bytes);
-}
-
-static struct reply serve_keys_script(const struct request *request)
-{
-    (void)request;
-    return reply_copy(javascript, keys_js, keys_js_bytes);
-}
-
-static struct reply serve_editor_script(const struct request *request)
-{
-    (void)request;
-    return reply_copy(javascript, editor_js, editor_js_bytes);
-}
-
-static struct reply serve_icon(const struct request *request)
-{
-    (void)request;
-    return reply_copy("image/svg+xml", icon_svg, icon_svg_bytes);
 }
 
 static struct reply serve_token(const struct request *request)
@@ -67,12 +49,12 @@ static const struct route {
     unsigned flags;
     handler_fn *handler;
 } routes[] = {
-    {"/", reading, 0, serve_html},
-    {"/page.css", reading, 0, serve_style},
-    {"/page.js", reading, 0, serve_page_script},
-    {"/keys.js", reading, 0, serve_keys_script},
-    {"/editor.js", reading, 0, serve_editor_script},
-    {"/icon.svg", reading, 0, serve_icon},
+    {"/", reading, 0, serve_page},
+    {"/page.css", reading, 0, serve_page},
+    {"/page.js", reading, 0, serve_page},
+    {"/keys.js", reading, 0, serve_page},
+    {"/editor.js", reading, 0, serve_page},
+    {"/icon.svg", reading, 0, serve_page},
     {"/health", reading, 0, serve_health},
     {"/metrics", reading, 0, serve_metrics},
     {"/api/status", reading, 0, serve_status},
