@@ -249,10 +249,9 @@ static int describe(int root, const struct browsing *b, struct reply *reply)
 /* A transaction never falls back, and what is read after it is at least as new. 0 or -errno. */
 static int rule_out_fallback(int root)
 {
-    struct facts *facts = memory_alloc(sizeof(*facts));
-    int status = mount_read_facts(root, facts);
-    bool may_fall_back = status == 0 && strcmp(facts_get(facts, "consistency"), "fallback") == 0;
-    memory_free(facts);
+    struct facts facts;
+    int status = mount_read_facts(root, &facts);
+    bool may_fall_back = status == 0 && strcmp(facts_get(&facts, "consistency"), "fallback") == 0;
     return may_fall_back ? txn_barrier(root) : status;
 }
 

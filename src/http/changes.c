@@ -74,11 +74,10 @@ static int scan_events(struct scan *scan, struct events *events)
 
 static int read_applied_index(int root, uint64_t *index)
 {
-    struct facts *facts = memory_alloc(sizeof(*facts));
-    int status = mount_read_facts(root, facts);
+    struct facts facts;
+    int status = mount_read_facts(root, &facts);
     if (status == 0)
-        *index = strtoull(facts_get(facts, "applied_index"), NULL, 10);
-    memory_free(facts);
+        *index = strtoull(facts_get(&facts, "applied_index"), NULL, 10);
     return status;
 }
 

@@ -136,11 +136,10 @@ static bool read_counters(int root, struct counters *counters)
 static struct reply take_sample(int root, void *argument)
 {
     struct sample *sample = argument;
-    struct facts *facts = memory_alloc(sizeof(*facts));
-    int status = mount_read_facts(root, facts);
+    struct facts facts;
+    int status = mount_read_facts(root, &facts);
     struct reply reply = status < 0 ? mount_failure(".status", -status)
-                                    : reply_json(node_json(facts, &sample->period));
-    memory_free(facts);
+                                    : reply_json(node_json(&facts, &sample->period));
     if (status == 0 && sample->wants_counters)
         sample->has_counters = read_counters(root, &sample->counters);
     return reply;

@@ -7,20 +7,15 @@
 static struct reply read_health(int root, void *argument)
 {
     const bool *quorum_is_enough = argument;
-    struct facts *facts = memory_alloc(sizeof(*facts));
-    struct reply reply;
-    int status = mount_read_facts(root, facts);
-    if (status < 0) {
-        reply = mount_failure(".status", -status);
-    } else {
-        const char *health = facts_get(facts, "health");
-        bool good = *quorum_is_enough ? facts_has_quorum(facts) : strcmp(health, "ok") == 0;
-        if (!good && strcmp(health, "ok") == 0)
-            health = "no leader is known";
-        reply = reply_line(good ? 200 : 503, "%s", health);
-    }
-    memory_free(facts);
-    return reply;
+    struct facts facts;
+    int status = mount_read_facts(root, &facts);
+    if (status < 0)
+        return mount_failure(".status", -status);
+    const char *health = facts_get(&facts, "health");
+    bool good = *quorum_is_enough ? facts_has_quorum(&facts) : strcmp(health, "ok") == 0;
+    if (!good && strcmp(health, "ok") == 0)
+        health = "no leader is known";
+    return reply_line(good ? 200 : 503, "%s", health);
 }
 
 /* Takes over a reply of /health. */

@@ -147,13 +147,12 @@ static struct reply refuse_checks(json_t *const fields[FIELDS], const struct ses
 static struct reply read_node_name(int root, void *unused)
 {
     (void)unused;
-    struct facts *facts = memory_alloc(sizeof(*facts));
-    int status = mount_read_facts(root, facts);
-    const char *name = status < 0 ? "" : facts_get(facts, "id");
-    struct reply reply =
-        status < 0 ? mount_failure(".status", -status) : reply_copy(NULL, name, strlen(name));
-    memory_free(facts);
-    return reply;
+    struct facts facts;
+    int status = mount_read_facts(root, &facts);
+    if (status < 0)
+        return mount_failure(".status", -status);
+    const char *name = facts_get(&facts, "id");
+    return reply_copy(NULL, name, strlen(name));
 }
 
 static struct reply parse_settings(json_t *const fields[FIELDS], struct session *session)

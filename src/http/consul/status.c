@@ -59,11 +59,10 @@ static struct reply read_status(int root, void *argument)
 {
     const struct status_call *call = argument;
     struct array out = {0};
-    struct facts *facts = memory_alloc(sizeof(*facts));
-    int status = mount_read_facts(root, facts);
+    struct facts facts;
+    int status = mount_read_facts(root, &facts);
     if (status == 0)
-        call->describe(&out, facts);
-    memory_free(facts);
+        call->describe(&out, &facts);
     return status < 0 ? mount_failure(".status", -status) : output_reply(200, &out, call->pretty);
 }
 
