@@ -66,35 +66,16 @@ static int refuse(const char *dir, const char *file, char why[CACHE_DIR_WHY_BYTE
     return -EEXIST;
 }
 
-static int make_directories(const char *dir)
-{
-    char part[PATH_MAX];
-    snprintf(part, sizeof(part), "%s", dir);
-    for (char *slash = strchr(part + 1, '/'); slash; slash = strchr(slash + 1, '/')) {
-        *slash = '\0';
-        if (mkdir(part, 0755) < 0 && errno != EEXIST)
-            return -errno;
-        *slash = '/';
-    }
-    return mkdir(part, 0700) < 0 && errno != EEXIST ? -errno : 0;
-}
-
 int cache_dir_lock(const char *dir, char why[CACHE_DIR_WHY_BYTES])
 {
-    char path[PATH_MAX];
     const char *member_file = find_member_file(dir);
     if (member_file)
         return refuse(dir, member_file, why);
-    cache_dir_path(dir, "lock", path);
-    int status = make_directories(dir);
-    int fd = status < 0 ? -1 : open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        status = status < 0 ? status : -errno;
-        snprintf(why, CACHE_DIR_WHY_BYTES, "the data directory %s cannot be used: %s", dir,
-                 strerror(-status));
-        return status;
-    }
-    if ((status = directory_lock_take(fd, dir)) < 0)
+    int fd = directory_lock_open(dir, why, CACHE_DIR_WHY_BYTES);
+    if (fd < 0)
+        return fd;
+    int status = directory_lock_take(fd, dir);
+    if (status < 0)
         snprintf(why, CACHE_DIR_WHY_BYTES,
                  "the data directory %s is in use by another raftfs: stop that one, or give this "
                  "client a directory of its own with -data",

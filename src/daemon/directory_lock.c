@@ -3,8 +3,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -25,6 +29,32 @@ static bool is_exit_announced(const char *path)
     bool announced = fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
     close(fd);
     return announced;
+}
+
+static int make_directories(const char *dir)
+{
+    char part[PATH_MAX];
+    snprintf(part, sizeof(part), "%s", dir);
+    for (char *slash = strchr(part + 1, '/'); slash; slash = strchr(slash + 1, '/')) {
+        *slash = '\0';
+        if (mkdir(part, 0755) < 0 && errno != EEXIST)
+            return -errno;
+        *slash = '/';
+    }
+    return mkdir(part, 0700) < 0 && errno != EEXIST ? -errno : 0;
+}
+
+int directory_lock_open(const char *path, char *why, size_t why_bytes)
+{
+    char file[PATH_MAX + sizeof("/lock")];
+    snprintf(file, sizeof(file), "%s/lock", path);
+    int status = make_directories(path);
+    int fd = status < 0 ? -1 : open(file, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (fd >= 0)
+        return fd;
+    status = status < 0 ? status : -errno;
+    snprintf(why, why_bytes, "the data directory %s cannot be used: %s", path, strerror(-status));
+    return status;
 }
 
 int directory_lock_take(int lock_fd, const char *path)

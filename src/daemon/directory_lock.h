@@ -10,6 +10,11 @@
 #ifndef RAFTFS_DAEMON_DIRECTORY_LOCK_H
 #define RAFTFS_DAEMON_DIRECTORY_LOCK_H
 
+#include <stddef.h>
+
+/* Opens the lock file, and creates what is missing. A negative errno comes with a line in `why`. */
+int directory_lock_open(const char *path, char *why, size_t why_bytes);
+
 /*
  * Locks `lock_fd`, the lock file of the directory `path`. 0; -EBUSY if another process uses the
  * directory; -ETIMEDOUT if that one is shutting down but has not finished.

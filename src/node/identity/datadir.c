@@ -102,34 +102,12 @@ static int load(struct datadir *dir, char why[DATADIR_WHY_BYTES])
     return status;
 }
 
-static int make_directories(const char *path)
-{
-    char part[PATH_BYTES];
-    snprintf(part, sizeof(part), "%s", path);
-    for (char *slash = strchr(part + 1, '/'); slash; slash = strchr(slash + 1, '/')) {
-        *slash = '\0';
-        if (mkdir(part, 0755) < 0 && errno != EEXIST)
-            return -errno;
-        *slash = '/';
-    }
-    return mkdir(part, 0700) < 0 && errno != EEXIST ? -errno : 0;
-}
-
 static int lock(struct datadir *dir, char why[DATADIR_WHY_BYTES])
 {
-    char path[PATH_BYTES];
-    int status = make_directories(dir->path);
-    path_in(dir, "lock", path);
-    if (status == 0) {
-        dir->lock_fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-        status = dir->lock_fd < 0 ? -errno : 0;
-    }
-    if (status < 0) {
-        snprintf(why, DATADIR_WHY_BYTES, "the data directory %s cannot be used: %s", dir->path,
-                 strerror(-status));
-        return status;
-    }
-    status = directory_lock_take(dir->lock_fd, dir->path);
+    dir->lock_fd = directory_lock_open(dir->path, why, DATADIR_WHY_BYTES);
+    if (dir->lock_fd < 0)
+        return dir->lock_fd;
+    int status = directory_lock_take(dir->lock_fd, dir->path);
     if (status == -ETIMEDOUT) {
         snprintf(why, DATADIR_WHY_BYTES,
                  "the data directory %s is in use by another raftfs, which is still shutting down: "
@@ -208,7 +186,7 @@ int datadir_record_boot_id(struct datadir *dir)
     return status;
 }
 
-static int save_new(struct datadir *dir, char why[DATADIR_WHY_BYTES])
+int datadir_save_or_explain(const struct datadir *dir, char why[DATADIR_WHY_BYTES])
 {
     int status = datadir_save(dir);
     if (status < 0)
@@ -280,7 +258,7 @@ int datadir_open(struct datadir *dir, const char *path, const char *name, const 
     }
     dir->start = number_after(dir->boot);
     if (status == 0 && dir->fresh)
-        status = save_new(dir, why);
+        status = datadir_save_or_explain(dir, why);
     if (status < 0)
         datadir_close(dir);
     return status;

@@ -98,6 +98,7 @@ int datadir_record_boot_id(struct datadir *dir);
 
 /* Puts dir->state and dir->identity on disk. 0 or a negative errno. */
 int datadir_save(const struct datadir *dir);
+int datadir_save_or_explain(const struct datadir *dir, char why[DATADIR_WHY_BYTES]);
 
 /* Removes what an unfinished founding left: DIR/log and DIR/store.db. */
 int datadir_clear(const struct datadir *dir);

@@ -120,15 +120,6 @@ int offline_salvage_log(const struct datadir *dir, uint64_t applied_index, char 
     return raft_log_salvage(log_dir, applied_index, why);
 }
 
-int offline_save(const struct datadir *dir, char why[NODE_WHY_BYTES])
-{
-    int status = datadir_save(dir);
-    if (status < 0)
-        snprintf(why, NODE_WHY_BYTES, "%s/identity cannot be written: %s", dir->path,
-                 strerror(-status));
-    return status;
-}
-
 static void add_option(struct text *t, const char *option, const char *value)
 {
     static const char plain[] =

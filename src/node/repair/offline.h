@@ -37,7 +37,4 @@ int offline_salvage_log(const struct datadir *dir, uint64_t applied_index,
 void offline_report_next_steps(const struct datadir *dir, const struct node_options *o,
                                const char *listen, const char *key_file);
 
-/* datadir_save(), with a line in `why` when it fails. */
-int offline_save(const struct datadir *dir, char why[NODE_WHY_BYTES]);
-
 #endif

@@ -82,7 +82,7 @@ static int leave_cluster(struct datadir *dir, char why[NODE_WHY_BYTES])
     snapshot_erase_cluster(snapshots);
     dir->identity.cluster = datadir_draw();
     dir->peers[0] = '\0';
-    return dir->identity.cluster ? offline_save(dir, why) : -EIO;
+    return dir->identity.cluster ? datadir_save_or_explain(dir, why) : -EIO;
 }
 
 static int cut_tail(struct datadir *dir, const struct raft_log_tail *tail, bool allowed,

@@ -16,7 +16,7 @@ static int restore(struct datadir *dir, const char *snapshot_path, char why[NODE
     if (status == 0)
         status = offline_stand_alone(dir, true, why);
     if (status == 0)
-        status = offline_save(dir, why);
+        status = datadir_save_or_explain(dir, why);
     if (status < 0)
         (void)datadir_empty_again(dir);
     return status;
