@@ -55,35 +55,39 @@ static int open_abort_file(const char *mountpoint)
 
 /* ---- The shell ---- */
 
-static int spawn_shell(pid_t *shell, int input, int abort_file)
+int guard_spawn_shell(pid_t *shell, char *const argv[], int output, const char *dir)
 {
-    /* It survives the signals that a terminal or a service manager sends to the whole group. */
-    char name[] = "fuse-guard", option[] = "-c", script[] = "trap '' HUP INT TERM; read _; echo 1";
-    char *argv[] = {name, option, script, NULL}, *environment[] = {NULL};
+    char *environment[] = {NULL};
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) < 0)
+        return -errno;
     posix_spawn_file_actions_t actions;
     posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, abort_file, STDOUT_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, ends[0], STDIN_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
     posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
     posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    int status = posix_spawn(shell, "/bin/sh", &actions, NULL, argv, environment);
+    if (dir)
+        posix_spawn_file_actions_addchdir_np(&actions, dir);
+    int error = posix_spawn(shell, "/bin/sh", &actions, NULL, argv, environment);
     posix_spawn_file_actions_destroy(&actions);
-    return -status;
+    close(ends[0]);
+    if (error)
+        close(ends[1]);
+    return error ? -error : ends[1];
 }
 
 static int start_shell(struct guard *g, const char *mountpoint)
 {
-    int ends[2], abort_file = open_abort_file(mountpoint);
+    /* It survives the signals that a terminal or a service manager sends to the whole group. */
+    char name[] = "fuse-guard", option[] = "-c", script[] = "trap '' HUP INT TERM; read _; echo 1";
+    int abort_file = open_abort_file(mountpoint);
     if (abort_file < 0)
         return abort_file;
-    int status = pipe2(ends, O_CLOEXEC) < 0 ? -errno : 0;
-    if (status == 0) {
-        status = spawn_shell(&g->shell, ends[0], abort_file);
-        g->pipe = ends[1];
-        close(ends[0]);
-    }
+    g->pipe =
+        guard_spawn_shell(&g->shell, (char *[]){name, option, script, NULL}, abort_file, NULL);
     close(abort_file);
-    return status;
+    return g->pipe < 0 ? g->pipe : 0;
 }
 
 static void await_shell(struct guard *g)

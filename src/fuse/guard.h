@@ -16,6 +16,8 @@
 #ifndef RAFTFS_FUSE_GUARD_H
 #define RAFTFS_FUSE_GUARD_H
 
+#include <sys/types.h>
+
 struct guard;
 
 /* Once the mount is there. NULL, after a warning, if it cannot be guarded. */
@@ -29,5 +31,8 @@ void guard_abort(struct guard *guard);
 
 /* An O_PATH descriptor of fusectl's root directory, or -1 with errno. */
 int guard_open_fusectl(void);
+
+/* Starts /bin/sh, in `dir` if given. Returns the write end of its input, or a negative errno. */
+int guard_spawn_shell(pid_t *shell, char *const argv[], int output, const char *dir);
 
 #endif

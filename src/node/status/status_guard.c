@@ -5,11 +5,12 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "fuse/guard.h"
 
 enum { LOCK_POLLS = 300, POLL_US = 10 * 1000 };
 
@@ -26,8 +27,7 @@ static int lock_directory(const char *data_dir)
     return fd;
 }
 
-static int spawn_shell(pid_t *shell, int input, int lock, const char *data_dir,
-                       const char *node_name)
+int status_guard_start(struct status_guard *g, const char *data_dir, const char *node_name)
 {
     /*
      * It survives the signals that a terminal or a service manager sends to the whole group. It
@@ -38,36 +38,15 @@ static int spawn_shell(pid_t *shell, int input, int lock, const char *data_dir,
                     "printf 'id: %s\\nleader: -\\nquorum: no 0/0\\n"
                     "health: the daemon has exited: start it again\\n' \"$0\" "
                     "3<.status >/proc/self/fd/3";
-    char *argv[] = {name, option, script, (char *)node_name, NULL}, *environment[] = {NULL};
-    posix_spawn_file_actions_t actions;
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, lock, STDOUT_FILENO);
-    posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-    posix_spawn_file_actions_addchdir_np(&actions, data_dir);
-    int status = posix_spawn(shell, "/bin/sh", &actions, NULL, argv, environment);
-    posix_spawn_file_actions_destroy(&actions);
-    return -status;
-}
-
-int status_guard_start(struct status_guard *g, const char *data_dir, const char *node_name)
-{
-    int ends[2], lock = lock_directory(data_dir);
+    char *argv[] = {name, option, script, (char *)node_name, NULL};
+    int lock = lock_directory(data_dir);
     if (lock < 0)
         return lock;
-    int status = pipe2(ends, O_CLOEXEC) < 0 ? -errno : 0;
-    if (status == 0) {
-        status = spawn_shell(&g->shell, ends[0], lock, data_dir, node_name);
-        g->pipe = ends[1];
-        close(ends[0]);
-        if (status < 0)
-            close(ends[1]);
-    }
-    if (status < 0)
+    g->pipe = guard_spawn_shell(&g->shell, argv, lock, data_dir);
+    if (g->pipe < 0)
         g->shell = 0;
     close(lock);
-    return status;
+    return g->pipe < 0 ? g->pipe : 0;
 }
 
 void status_guard_stop(struct status_guard *g)
