@@ -2,9 +2,9 @@
 #include "node/history/aliases.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "node/history/path_tree.h"
+#include "node/history/renames.h"
 
 struct place {
     struct map_link link; /* by the address of its node in the tree */
@@ -100,31 +100,6 @@ static uint64_t first_seq_of_rename(const struct record *r)
     return r->head.seq - (r->head.flags & RECORD_SECOND ? 1 : 0);
 }
 
-static int compare_records(const void *a, const void *b)
-{
-    uint64_t x = ((const struct record *)a)->head.seq, y = ((const struct record *)b)->head.seq;
-    return (x > y) - (x < y);
-}
-
-/* The records of directories' renames, oldest first. They point into `copies`. */
-static void list_renames(struct archive *a, struct array *copies, struct array *renames)
-{
-    struct array records = {0};
-    struct record r;
-    sqlite3_stmt *s = archive_list(a, "", SCOPE_ALL_SUBTREES);
-    while (archive_step(a, s) && archive_get(a, archive_number(s, 0), &records))
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);)
-            if ((r.head.flags & RECORD_SUBTREE) && r.head.kind < RECORD_FORGET)
-                record_append(copies, &r);
-    sqlite3_reset(s);
-    array_free(&records);
-    for (struct bytes_reader in = bytes_reader(copies->data, copies->bytes); record_next(&in, &r);)
-        array_append(renames, &r, sizeof(r));
-    if (renames->bytes)
-        qsort(renames->data, renames->bytes / sizeof(r), sizeof(r), compare_records);
-}
-
 static void search_free(struct search *search)
 {
     map_for_each (link, &search->places) {
@@ -140,9 +115,8 @@ static void search_free(struct search *search)
 void aliases_visit(struct archive *a, const char *path, alias_visitor *visit, void *ctx)
 {
     struct array copies = {0}, renames = {0};
-    list_renames(a, &copies, &renames);
+    size_t count = renames_read(a, 0, &copies, &renames);
     const struct record *each = (const void *)renames.data;
-    size_t count = renames.bytes / sizeof(*each);
     for (int backward = 0; backward <= 1; backward++) {
         struct search search;
         path_tree_init(&search.tree);
@@ -151,6 +125,8 @@ void aliases_visit(struct archive *a, const char *path, alias_visitor *visit, vo
         uint64_t followed = 0; /* either record of a rename may be missing */
         for (size_t i = 0; i < count; i++) {
             const struct record *r = &each[backward ? count - 1 - i : i];
+            if (r->head.kind >= RECORD_FORGET)
+                continue;
             if (first_seq_of_rename(r) != followed)
                 follow_rename(&search, r, backward);
             followed = first_seq_of_rename(r);

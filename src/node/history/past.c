@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "formats/consul_files.h"
 #include "node/history/path_tree.h"
+#include "node/history/renames.h"
 #include "node/history/timeline.h"
 #include "node/history/traces.h"
 #include "node/history/value_files.h"
@@ -167,39 +168,11 @@ static struct step *add_step(struct past *p, const struct record *r, uint64_t ru
     return memcpy(array_extend(&p->steps, sizeof(step)), &step, sizeof(step));
 }
 
-static int compare_records(const void *a, const void *b)
-{
-    uint64_t x = ((const struct record *)a)->head.seq, y = ((const struct record *)b)->head.seq;
-    return (x > y) - (x < y);
-}
-
-/* The records after `index` that concern subtrees. */
-static void read_subtree_records(struct past *p, uint64_t index, struct array *copies)
-{
-    struct array records = {0};
-    struct record r;
-    sqlite3_stmt *s = archive_list(p->archive, "", SCOPE_ALL_SUBTREES);
-    while (archive_step(p->archive, s) && archive_number(s, 1) > index &&
-           archive_get(p->archive, archive_number(s, 0), &records))
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);)
-            if (r.head.index > index && (r.head.flags & RECORD_SUBTREE))
-                record_append(copies, &r);
-    sqlite3_reset(s);
-    array_free(&records);
-}
-
 /* Oldest first: where a rename has taken a part of the subtree, that place matters from then on. */
 static void follow_renames(struct past *p)
 {
     struct array copies = {0}, sorted = {0};
-    struct record r;
-    read_subtree_records(p, p->index, &copies);
-    for (struct bytes_reader in = bytes_reader(copies.data, copies.bytes); record_next(&in, &r);)
-        array_append(&sorted, &r, sizeof(r));
-    size_t count = sorted.bytes / sizeof(r);
-    if (count)
-        qsort(sorted.data, count, sizeof(r), compare_records);
+    size_t count = renames_read(p->archive, p->index, &copies, &sorted);
     for (size_t i = 0; i < count; i++) {
         const struct record *next = (const struct record *)sorted.data + i;
         bool renames = next->head.kind != RECORD_FORGET;
@@ -223,13 +196,13 @@ static void follow_renames(struct past *p)
 /* Whether a rename after `index` makes the loaded subtrees useless. */
 static bool was_renamed_since(struct past *p, uint64_t index)
 {
-    struct array copies = {0};
-    struct record r;
+    struct array copies = {0}, sorted = {0};
     bool renamed = false;
-    read_subtree_records(p, index, &copies);
-    for (struct bytes_reader in = bytes_reader(copies.data, copies.bytes); record_next(&in, &r);)
-        renamed = renamed || path_tree_concerns(&p->tree, r.path);
+    size_t count = renames_read(p->archive, index, &copies, &sorted);
+    for (size_t i = 0; i < count && !renamed; i++)
+        renamed = path_tree_concerns(&p->tree, ((const struct record *)sorted.data)[i].path);
     array_free(&copies);
+    array_free(&sorted);
     return renamed;
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/history/renames.h"
 
+#include <stdlib.h>
 #include <xxhash.h>
 
 struct renamed_run {
@@ -111,4 +112,31 @@ bool renames_until(struct renames *renames, const struct record *r, int64_t time
 bool renames_since(struct renames *renames, const struct record *r)
 {
     return renames_until(renames, r, INT64_MAX);
+}
+
+static int compare_records(const void *a, const void *b)
+{
+    uint64_t x = ((const struct record *)a)->head.seq, y = ((const struct record *)b)->head.seq;
+    return (x > y) - (x < y);
+}
+
+size_t renames_read(struct archive *a, uint64_t index, struct array *copies, struct array *sorted)
+{
+    struct array records = {0};
+    struct record r;
+    sqlite3_stmt *s = archive_list(a, "", SCOPE_ALL_SUBTREES);
+    while (archive_step(a, s) && archive_number(s, 1) > index &&
+           archive_get(a, archive_number(s, 0), &records))
+        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
+             record_next(&in, &r);)
+            if (r.head.index > index && (r.head.flags & RECORD_SUBTREE))
+                record_append(copies, &r);
+    sqlite3_reset(s);
+    array_free(&records);
+    for (struct bytes_reader in = bytes_reader(copies->data, copies->bytes); record_next(&in, &r);)
+        array_append(sorted, &r, sizeof(r));
+    size_t count = sorted->bytes / sizeof(r);
+    if (count)
+        qsort(sorted->data, count, sizeof(r), compare_records);
+    return count;
 }

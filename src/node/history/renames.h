@@ -33,4 +33,10 @@ bool renames_since(struct renames *renames, const struct record *r);
 /* The same, but only up to that time. */
 bool renames_until(struct renames *renames, const struct record *r, int64_t time_ns);
 
+/*
+ * Fills `sorted` with a struct record for each RECORD_SUBTREE after `index`, oldest first, and
+ * returns their number. They point into `copies`.
+ */
+size_t renames_read(struct archive *a, uint64_t index, struct array *copies, struct array *sorted);
+
 #endif
