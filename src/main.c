@@ -37,9 +37,8 @@
 #include "options/options.h"
 #include "raft/net/keyring.h"
 
-static void on_serving(void *ctx)
+static void on_serving(void)
 {
-    (void)ctx;
     background_serving();
     service_ready();
 }
@@ -84,9 +83,9 @@ static int run_node(struct options *options, struct mount_life *life, char why[N
     if (status < 0)
         snprintf(why, NODE_WHY_BYTES, "%s", strerror(-status));
     else if (options->node.connect)
-        status = client_run(&options->node, life, on_serving, NULL, why);
+        status = client_run(&options->node, life, on_serving, why);
     else
-        status = node_run(&options->node, life, on_serving, NULL, why);
+        status = node_run(&options->node, life, on_serving, why);
     /* A removed member stays removed, and this is the status that the unit does not restart. */
     bool is_final = status == -EIDRM && unit_conf_is_used();
     status = status < 0 ? fail(why, is_final ? OPTIONS_USAGE : OPTIONS_FAILED) : 0;

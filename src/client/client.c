@@ -39,8 +39,7 @@ enum { FUSE_OPTIONS_BYTES = 4096 + 4, START_POLL_MS = 10 };
 struct run {
     const struct node_options *options;
     struct mount_life *life;
-    void (*on_serving)(void *ctx); /* NULL: it was called */
-    void *ctx;
+    void (*on_serving)(void); /* NULL: it was called */
     char *why;
     struct feed_welcome welcome; /* that has ended the last attempt; cluster 0: none has */
     bool has_asked_about_key;
@@ -229,7 +228,7 @@ static void stop_mount(struct client *c, struct mount_life *life)
 static void serve(struct client *c, struct run *run, uint64_t inode)
 {
     if (run->on_serving)
-        run->on_serving(run->ctx);
+        run->on_serving();
     run->on_serving = NULL;
     report_info("serves %s as a client%s", c->options->mountpoint, c->writes ? "" : ", read-only");
     for (uint64_t retry_us = 0;;) {
@@ -410,10 +409,9 @@ static int run_once(struct run *run)
 }
 
 int client_run(const struct node_options *options, struct mount_life *life,
-               void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES])
+               void (*on_serving)(void), char why[NODE_WHY_BYTES])
 {
-    struct run run = {
-        .options = options, .life = life, .on_serving = on_serving, .ctx = ctx, .why = why};
+    struct run run = {.options = options, .life = life, .on_serving = on_serving, .why = why};
     signals_block();
     stop_deadline_init(options->timeout_ms);
     int status = signals_check_keys(options, why);

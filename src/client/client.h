@@ -18,7 +18,7 @@
 
 /* As node_run() and node_preflight(), for options with `connect`. */
 int client_run(const struct node_options *options, struct mount_life *life,
-               void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES]);
+               void (*on_serving)(void), char why[NODE_WHY_BYTES]);
 int client_preflight(const struct node_options *options, const struct handover *h,
                      char why[NODE_WHY_BYTES]);
 

@@ -42,7 +42,7 @@ static void ask(struct client *c, struct backend_barrier *barrier, uint64_t now_
         barrier->check_token = ++c->session.last_query;
     barrier->check_sent_us = now_us;
     command_seal(lock, session_number(c), 1, 1);
-    feed_put_check_lock(uplink_out(c), barrier->check_token, lock);
+    feed_put_lock_query(uplink_out(c), FEED_CHECK_LOCK, barrier->check_token, lock);
     buf_unref(lock);
 }
 

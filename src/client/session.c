@@ -53,7 +53,7 @@ static void send_open(struct client *c)
 static void ask_lock_queries_again(struct client *c)
 {
     list_for_each_entry (struct lock_query, q, &c->session.lock_queries, link)
-        feed_put_find_lock(uplink_out(c), q->found.token, q->lock);
+        feed_put_lock_query(uplink_out(c), FEED_FIND_LOCK, q->found.token, q->lock);
 }
 
 static void attach(struct client *c, const struct feed_session *granted)
@@ -298,7 +298,7 @@ static void send_query(struct inbox_item *item)
     if (s->displaced || session_number(q->client) == 0)
         answer_query(q, -ENOLCK);
     else if (s->attached)
-        feed_put_find_lock(uplink_out(q->client), q->found.token, q->lock);
+        feed_put_lock_query(uplink_out(q->client), FEED_FIND_LOCK, q->found.token, q->lock);
 }
 
 int session_find_lock(void *ctx, const struct command *lock, struct store_lock *found)

@@ -138,22 +138,13 @@ bool feed_get_lock_news(struct bytes_reader *r, struct feed_lock_news *news)
     return !r->bad;
 }
 
-static void put_lock(struct array *out, enum feed_type type, uint64_t token, const struct buf *lock)
+void feed_put_lock_query(struct array *out, enum feed_type type, uint64_t token,
+                         const struct buf *lock)
 {
     uint8_t body[FIELDS_BYTES];
     struct bytes_writer w = bytes_writer(body, sizeof(body));
     bytes_put_u64(&w, token);
     feed_put_fields(out, type, &w, lock);
-}
-
-void feed_put_find_lock(struct array *out, uint64_t token, const struct buf *lock)
-{
-    put_lock(out, FEED_FIND_LOCK, token, lock);
-}
-
-void feed_put_check_lock(struct array *out, uint64_t token, const struct buf *lock)
-{
-    put_lock(out, FEED_CHECK_LOCK, token, lock);
 }
 
 void feed_put_lock_found(struct array *out, const struct feed_lock_found *found)

@@ -65,9 +65,9 @@ void feed_put_lock_found(struct array *out, const struct feed_lock_found *found)
 /* Of a result: only what its own session needs. */
 void feed_put_result(struct array *out, const struct store_result *result);
 
-/* The body of both is the token, then the encoded LOCK. LOCK_CHECKED's is that token. */
-void feed_put_find_lock(struct array *out, uint64_t token, const struct buf *lock);
-void feed_put_check_lock(struct array *out, uint64_t token, const struct buf *lock);
+/* FIND_LOCK or CHECK_LOCK: the token, then the encoded LOCK. LOCK_CHECKED's body is that token. */
+void feed_put_lock_query(struct array *out, enum feed_type type, uint64_t token,
+                         const struct buf *lock);
 
 /* False: the body is malformed. */
 bool feed_get_session(struct bytes_reader *body, struct feed_session *session);

@@ -66,8 +66,7 @@ struct life {
 
 /* Outlives the runs, of which only the first that serves calls on_serving(). */
 struct readiness {
-    void (*on_serving)(void *ctx);
-    void *ctx;
+    void (*on_serving)(void);
     bool announced;
 };
 
@@ -181,7 +180,7 @@ static void serve(struct node *n, struct readiness *readiness)
     char access[KEYRING_TEXT_BYTES];
     enum signals_event event = SIGNALS_NONE;
     if (!readiness->announced)
-        readiness->on_serving(readiness->ctx);
+        readiness->on_serving();
     readiness->announced = true;
     const char *mountpoint = n->options->mountpoint;
     report_info("serves %s", mountpoint ? mountpoint : "the other members, without a mount");
@@ -391,13 +390,13 @@ static int open_directory(struct datadir *dir, const struct node_options *o,
     return status;
 }
 
-int node_run(struct node_options *options, struct mount_life *life, void (*on_serving)(void *ctx),
-             void *ctx, char why[NODE_WHY_BYTES])
+int node_run(struct node_options *options, struct mount_life *life, void (*on_serving)(void),
+             char why[NODE_WHY_BYTES])
 {
     signals_block();
     stop_deadline_init(options->timeout_ms);
     struct datadir dir;
-    struct readiness readiness = {.on_serving = on_serving, .ctx = ctx};
+    struct readiness readiness = {.on_serving = on_serving};
     struct handover_reread reread;
     bool over;
     enum node_fault fault;

@@ -13,7 +13,7 @@
  * negative errno with a line in `why` (-EIDRM: it was removed from its cluster). Call it once a
  * process, with no other thread running; mount_life_finish() follows.
  */
-int node_run(struct node_options *options, struct mount_life *life, void (*on_serving)(void *ctx),
-             void *ctx, char why[NODE_WHY_BYTES]);
+int node_run(struct node_options *options, struct mount_life *life, void (*on_serving)(void),
+             char why[NODE_WHY_BYTES]);
 
 #endif
