@@ -80,8 +80,7 @@ static struct row_key key_of(enum row_order order, sqlite3_stmt *row)
 static sqlite3_stmt *list_rows(struct sql *sql, const struct table_scan *scan,
                                const struct row_key *from, uint32_t skipped)
 {
-    sqlite3_stmt *s = sql_get(sql, scan->rows);
-    sql_bind_u64(sql, s, 1, from->id);
+    sqlite3_stmt *s = SQL_BOUND(sql, scan->rows, from->id);
     if (from->name.bytes)
         sql_bind_blob(sql, s, 2, from->name.text, from->name.bytes);
     else

@@ -99,9 +99,7 @@ void body_delete_range(struct sql *sql, uint64_t ino, uint64_t first, uint64_t l
 uint64_t body_next_evictable(struct sql *sql, uint64_t ino, uint64_t *n)
 {
     uint64_t bytes = 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_BODY_NEXT);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, *n);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_BODY_NEXT, ino, *n);
     if (sql_step(sql, s)) {
         *n = sql_u64(s, 0);
         bytes = sql_u64(s, 1);
@@ -133,9 +131,7 @@ static struct scrubbed_row scrub_row(struct sql *sql, sqlite3_stmt *row)
 {
     uint64_t ino = sql_u64(row, 0), n = sql_u64(row, 1);
     struct scrubbed_row out = {0};
-    sqlite3_stmt *s = sql_get(sql, SQL_BODY_GET);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, n);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_BODY_GET, ino, n);
     if (sql_step(sql, s)) { /* or it is garbage */
         const void *data = body_data(sql, s, 1, &out.content_bytes);
         uint64_t hash = body_hash(ino, n, data, out.content_bytes);

@@ -61,9 +61,7 @@ static bool only_row(struct sql *sql, sqlite3_stmt *s, struct store_credential *
 
 bool credentials_read(struct sql *sql, uint64_t id, struct store_credential *credential)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_CREDENTIAL_GET);
-    sql_bind_u64(sql, s, 1, id);
-    return only_row(sql, s, credential);
+    return only_row(sql, SQL_BOUND(sql, SQL_CREDENTIAL_GET, id), credential);
 }
 
 bool credentials_find(struct sql *sql, struct name name, struct store_credential *credential)
@@ -135,10 +133,7 @@ void credentials_add(struct txn *t, struct store_credential *c)
     do
         c->id = STORE_CREDENTIAL_TAG | (uint64_t)number++ << STORE_CREDENTIAL_SHIFT;
     while (credentials_read(t->sql, c->id, &taken));
-    sqlite3_stmt *s = sql_get(t->sql, SQL_CREDENTIAL_PUT);
-    sql_bind_u64(t->sql, s, 1, c->id);
-    sql_bind_u64(t->sql, s, 2, c->volume);
-    sql_bind_u64(t->sql, s, 3, c->writes);
+    sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_CREDENTIAL_PUT, c->id, c->volume, c->writes);
     sql_bind_blob(t->sql, s, 4, c->secret, STORE_SECRET_BYTES);
     sql_bind_blob(t->sql, s, 5, c->name, strlen(c->name));
     sql_run(t->sql, s);

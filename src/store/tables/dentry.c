@@ -90,8 +90,7 @@ static struct scrubbed_row scrub_by_cookie(struct sql *sql, sqlite3_stmt *row)
 
 bool dentry_table_find(struct sql *sql, uint64_t parent, struct name name, struct dentry *dentry)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_DENTRY_GET);
-    sql_bind_u64(sql, s, 1, parent);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_DENTRY_GET, parent);
     sql_bind_blob(sql, s, 2, name.text, name.bytes);
     bool found = sql_step(sql, s);
     if (found)
@@ -108,8 +107,7 @@ bool dentry_table_is_empty(struct sql *sql, uint64_t dir)
 bool dentry_table_lookup(struct sql *sql, uint64_t parent, const char *name, size_t bytes,
                          struct inode *inode)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_LOOKUP);
-    sql_bind_u64(sql, s, 1, parent);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_LOOKUP, parent);
     sql_bind_blob(sql, s, 2, name, bytes);
     bool found = sql_step(sql, s);
     if (found) {
@@ -122,8 +120,7 @@ bool dentry_table_lookup(struct sql *sql, uint64_t parent, const char *name, siz
 
 uint64_t dentry_table_first_from(struct sql *sql, uint64_t parent, struct name from)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_DENTRY_FROM);
-    sql_bind_u64(sql, s, 1, parent);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_DENTRY_FROM, parent);
     sql_bind_blob(sql, s, 2, from.text, from.bytes);
     uint64_t found = sql_step(sql, s) ? sql_u64(s, 0) : 0;
     sql_done(s);
@@ -132,8 +129,7 @@ uint64_t dentry_table_first_from(struct sql *sql, uint64_t parent, struct name f
 
 void dentry_table_add(struct txn *t, uint64_t parent, struct name name, const struct dentry *dentry)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_PUT);
-    sql_bind_u64(t->sql, s, 1, parent);
+    sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_DENTRY_PUT, parent);
     sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
     sql_bind_u64(t->sql, s, 3, dentry->ino);
     sql_bind_u64(t->sql, s, 4, dentry->cookie);
@@ -144,8 +140,7 @@ void dentry_table_add(struct txn *t, uint64_t parent, struct name name, const st
 void dentry_table_remove(struct txn *t, uint64_t parent, struct name name,
                          const struct dentry *dentry)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_DELETE);
-    sql_bind_u64(t->sql, s, 1, parent);
+    sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_DENTRY_DELETE, parent);
     sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
     sql_run(t->sql, s);
     count_dentry(t, parent, name, dentry, -1);

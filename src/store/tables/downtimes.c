@@ -20,14 +20,6 @@ static uint64_t row_hash(const uint64_t row[FIELDS])
     return tree_row_hash(TREE_ROW_DOWNTIME, row, FIELDS, NULL, 0);
 }
 
-static sqlite3_stmt *list_slots(struct sql *sql, uint64_t first, uint64_t last)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_DOWNTIME_LIST);
-    sql_bind_u64(sql, s, 1, first);
-    sql_bind_u64(sql, s, 2, last);
-    return s;
-}
-
 static bool read_next(struct sql *sql, sqlite3_stmt *s, uint64_t row[FIELDS])
 {
     bool found = sql_step(sql, s);
@@ -44,15 +36,12 @@ void downtimes_note(struct txn *t, uint64_t previous_stamp)
     uint64_t old[FIELDS];
     if (t->level < LEVEL_VOLUME_STAMPS)
         return;
-    sqlite3_stmt *s = list_slots(t->sql, row[SLOT], row[SLOT]);
+    sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_DOWNTIME_LIST, row[SLOT], row[SLOT]);
     bool replaces = read_next(t->sql, s, old);
     sql_done(s);
     if (replaces && old[TERM] == term)
         return;
-    s = sql_get(t->sql, SQL_DOWNTIME_PUT);
-    for (int i = 0; i < FIELDS; i++)
-        sql_bind_u64(t->sql, s, i + 1, row[i]);
-    sql_run(t->sql, s);
+    sql_run(t->sql, sql_bound(t->sql, SQL_DOWNTIME_PUT, row, FIELDS));
     t->state.fingerprint += row_hash(row) - (replaces ? row_hash(old) : 0);
 }
 
@@ -64,7 +53,7 @@ bool downtimes_contain(struct sql *sql, uint64_t stamp)
 static uint64_t hash_all(struct sql *sql)
 {
     uint64_t row[FIELDS], sum = 0;
-    sqlite3_stmt *s = list_slots(sql, 0, DOWNTIMES_KEPT - 1);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_DOWNTIME_LIST, 0, DOWNTIMES_KEPT - 1);
     while (read_next(sql, s, row))
         sum += row_hash(row);
     sql_done(s);

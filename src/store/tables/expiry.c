@@ -77,8 +77,7 @@ static struct scrubbed_row scrub_row(struct sql *sql, sqlite3_stmt *s)
 
 bool expiry_table_get(struct txn *t, uint64_t ino, struct expiry_row *row)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_EXPIRY_GET);
-    sql_bind_u64(t->sql, s, 1, ino);
+    sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_EXPIRY_GET, ino);
     bool found = sql_step(t->sql, s);
     *row = (struct expiry_row){.ino = ino};
     if (found) {
@@ -93,13 +92,8 @@ bool expiry_table_get(struct txn *t, uint64_t ino, struct expiry_row *row)
 
 void expiry_table_add(struct txn *t, const struct expiry_row *row)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_EXPIRY_PUT);
-    sql_bind_u64(t->sql, s, 1, row->ino);
-    sql_bind_u64(t->sql, s, 2, row->ttl_s);
-    sql_bind_u64(t->sql, s, 3, row->changed);
-    sql_bind_u64(t->sql, s, 4, row->session);
-    sql_bind_u64(t->sql, s, 5, row->lease);
-    sql_run(t->sql, s);
+    sql_run(t->sql, SQL_BOUND(t->sql, SQL_EXPIRY_PUT, row->ino, row->ttl_s, row->changed,
+                              row->session, row->lease));
     count_row(t, row, 1);
     inode_names_want(t); /* expiry needs its names */
 }
@@ -109,9 +103,7 @@ void expiry_table_remove(struct txn *t, uint64_t ino)
     struct expiry_row row;
     if (!expiry_table_get(t, ino, &row))
         return;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_EXPIRY_DELETE);
-    sql_bind_u64(t->sql, s, 1, ino);
-    sql_run(t->sql, s);
+    sql_run(t->sql, SQL_BOUND(t->sql, SQL_EXPIRY_DELETE, ino));
     count_row(t, &row, -1);
 }
 
@@ -133,9 +125,7 @@ struct findings {
 static void find(struct findings *f, const struct sql_statement *which, uint64_t first,
                  uint64_t second)
 {
-    sqlite3_stmt *s = sql_get(f->sql, which);
-    sql_bind_u64(f->sql, s, 1, first);
-    sql_bind_u64(f->sql, s, 2, second);
+    sqlite3_stmt *s = SQL_BOUND(f->sql, which, first, second);
     while (f->count < f->capacity && sql_step(f->sql, s))
         f->items[f->count++] =
             (struct store_expired){.ino = sql_u64(s, 0), .changed = sql_u64(s, 1)};
@@ -145,9 +135,7 @@ static void find(struct findings *f, const struct sql_statement *which, uint64_t
 /* Advances to the next lease under which files are held. False: there is none. */
 static bool next_lease(struct sql *sql, uint64_t *session, uint64_t *lease, bool *runs)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_EXPIRY_NEXT_LEASE);
-    sql_bind_u64(sql, s, 1, *session);
-    sql_bind_u64(sql, s, 2, *lease + 1);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_EXPIRY_NEXT_LEASE, *session, *lease + 1);
     bool found = sql_step(sql, s);
     if (found) {
         *session = sql_u64(s, 0);

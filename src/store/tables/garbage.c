@@ -47,27 +47,18 @@ static bool read_range(struct sql *sql, sqlite3_stmt *s, struct range *out)
 /* The range that row n is in. */
 static bool find(struct sql *sql, uint64_t ino, uint64_t n, struct range *out)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_AT);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, n);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_GARBAGE_AT, ino, n);
     return read_range(sql, s, out) && out->last >= n;
 }
 
 static void put(struct sql *sql, uint64_t ino, uint64_t first, uint64_t last)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_PUT);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, first);
-    sql_bind_u64(sql, s, 3, last);
-    sql_run(sql, s);
+    sql_run(sql, SQL_BOUND(sql, SQL_GARBAGE_PUT, ino, first, last));
 }
 
 static void drop(struct sql *sql, uint64_t ino, uint64_t first)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_DELETE);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, first);
-    sql_run(sql, s);
+    sql_run(sql, SQL_BOUND(sql, SQL_GARBAGE_DELETE, ino, first));
 }
 
 /* One range takes the place of all that it meets. */
@@ -78,11 +69,7 @@ void garbage_add(struct txn *t, uint64_t ino, uint64_t first, uint64_t last)
         first = met.first;
     if (find(t->sql, ino, last, &met))
         last = met.last;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_GARBAGE_DELETE_WITHIN);
-    sql_bind_u64(t->sql, s, 1, ino);
-    sql_bind_u64(t->sql, s, 2, first);
-    sql_bind_u64(t->sql, s, 3, last);
-    sql_run(t->sql, s);
+    sql_run(t->sql, SQL_BOUND(t->sql, SQL_GARBAGE_DELETE_WITHIN, ino, first, last));
     put(t->sql, ino, first, last);
     t->garbage = true;
 }

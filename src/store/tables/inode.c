@@ -149,8 +149,7 @@ void inode_table_read_head(sqlite3_stmt *s, int column, struct inode *inode)
 
 bool inode_table_get(struct sql *sql, uint64_t ino, struct inode *inode)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_INODE_GET);
-    sql_bind_u64(sql, s, 1, ino);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_INODE_GET, ino);
     bool found = sql_step(sql, s);
     if (found) {
         inode_table_read_columns(s, 0, ino, inode);

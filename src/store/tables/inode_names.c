@@ -71,9 +71,7 @@ void inode_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t
 {
     if (t->names == NAMES_NONE)
         return;
-    sqlite3_stmt *s = sql_get(t->sql, added ? SQL_NAME_PUT : SQL_NAME_DELETE);
-    sql_bind_u64(t->sql, s, 1, ino);
-    sql_bind_u64(t->sql, s, 2, parent);
+    sqlite3_stmt *s = SQL_BOUND(t->sql, added ? SQL_NAME_PUT : SQL_NAME_DELETE, ino, parent);
     sql_bind_blob(t->sql, s, 3, name.text, name.bytes);
     sql_run(t->sql, s);
 }

@@ -42,8 +42,7 @@ static uint64_t lease_hash(const struct lease_row *l)
 struct lease_row lease_table_get(struct txn *t, uint64_t session)
 {
     struct lease_row l = {.session = session};
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LEASE_GET);
-    sql_bind_u64(t->sql, s, 1, session);
+    sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_LEASE_GET, session);
     if (sql_step(t->sql, s)) {
         l.node = sql_u64(s, 0);
         l.number = sql_u64(s, 1);
@@ -54,11 +53,7 @@ struct lease_row lease_table_get(struct txn *t, uint64_t session)
 
 void lease_table_put(struct txn *t, const struct lease_row *before, const struct lease_row *after)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LEASE_PUT);
-    sql_bind_u64(t->sql, s, 1, after->session);
-    sql_bind_u64(t->sql, s, 2, after->node);
-    sql_bind_u64(t->sql, s, 3, after->number);
-    sql_run(t->sql, s);
+    sql_run(t->sql, SQL_BOUND(t->sql, SQL_LEASE_PUT, after->session, after->node, after->number));
     if (before->number)
         t->state.fingerprint -= lease_hash(before);
     t->state.fingerprint += lease_hash(after);
@@ -66,9 +61,7 @@ void lease_table_put(struct txn *t, const struct lease_row *before, const struct
 
 void lease_table_remove(struct txn *t, const struct lease_row *l)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LEASE_DELETE);
-    sql_bind_u64(t->sql, s, 1, l->session);
-    sql_run(t->sql, s);
+    sql_run(t->sql, SQL_BOUND(t->sql, SQL_LEASE_DELETE, l->session));
     t->state.fingerprint -= lease_hash(l);
 }
 

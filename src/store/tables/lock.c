@@ -83,53 +83,30 @@ static uint64_t hash_all(struct sql *sql)
     return sum;
 }
 
-static void bind_key(struct sql *sql, sqlite3_stmt *s, const struct lock_row *l)
-{
-    sql_bind_u64(sql, s, 1, l->ino);
-    sql_bind_u64(sql, s, 2, l->kind);
-    sql_bind_u64(sql, s, 3, l->session);
-    sql_bind_u64(sql, s, 4, l->owner);
-    sql_bind_u64(sql, s, 5, l->first);
-}
-
 void lock_table_add(struct txn *t, const struct lock_row *l)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_PUT);
-    bind_key(t->sql, s, l);
-    sql_bind_u64(t->sql, s, 6, l->last);
-    sql_bind_u64(t->sql, s, 7, l->exclusive);
-    sql_bind_u64(t->sql, s, 8, l->pid);
-    sql_run(t->sql, s);
+    sql_run(t->sql, SQL_BOUND(t->sql, SQL_LOCK_PUT, l->ino, l->kind, l->session, l->owner, l->first,
+                              l->last, l->exclusive, l->pid));
     t->state.fingerprint += row_hash(l);
 }
 
 void lock_table_remove(struct txn *t, const struct lock_row *l)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_DELETE);
-    bind_key(t->sql, s, l);
-    sql_run(t->sql, s);
+    sql_run(t->sql,
+            SQL_BOUND(t->sql, SQL_LOCK_DELETE, l->ino, l->kind, l->session, l->owner, l->first));
     t->state.fingerprint -= row_hash(l);
 }
 
 sqlite3_stmt *lock_table_list(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t first,
                               uint64_t last)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_LIST);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, kind);
-    sql_bind_u64(sql, s, 3, first);
-    sql_bind_u64(sql, s, 4, last);
-    return s;
+    return SQL_BOUND(sql, SQL_LOCK_LIST, ino, kind, first, last);
 }
 
 sqlite3_stmt *lock_table_list_owner(struct sql *sql, uint64_t session, uint64_t owner,
                                     uint64_t kind)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_LIST_OWNER);
-    sql_bind_u64(sql, s, 1, session);
-    sql_bind_u64(sql, s, 2, owner);
-    sql_bind_u64(sql, s, 3, kind);
-    return s;
+    return SQL_BOUND(sql, SQL_LOCK_LIST_OWNER, session, owner, kind);
 }
 
 sqlite3_stmt *lock_table_list_session(struct sql *sql, uint64_t session)
@@ -167,9 +144,8 @@ static bool get_one(struct sql *sql, sqlite3_stmt *s, struct lock_row *found)
 bool lock_table_find(struct sql *sql, const struct lock_row *like, uint64_t first, uint64_t last,
                      struct lock_row *found)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_GET);
-    bind_key(sql, s, like);
-    sql_bind_u64(sql, s, 5, last);
+    sqlite3_stmt *s =
+        SQL_BOUND(sql, SQL_LOCK_GET, like->ino, like->kind, like->session, like->owner, last);
     return get_one(sql, s, found) && found->last >= first;
 }
 

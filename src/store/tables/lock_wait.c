@@ -86,19 +86,13 @@ void lock_wait_add(struct txn *t, const struct lock_waiter *w)
 {
     uint64_t columns[COLUMNS];
     get_columns(w, columns);
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_WAIT_PUT);
-    for (int i = 0; i < COLUMNS; i++)
-        sql_bind_u64(t->sql, s, i + 1, columns[i]);
-    sql_run(t->sql, s);
+    sql_run(t->sql, sql_bound(t->sql, SQL_LOCK_WAIT_PUT, columns, COLUMNS));
     t->state.fingerprint += row_hash(w);
 }
 
 void lock_wait_remove(struct txn *t, const struct lock_waiter *w)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_WAIT_DELETE);
-    sql_bind_u64(t->sql, s, 1, w->wanted.session);
-    sql_bind_u64(t->sql, s, 2, w->ticket);
-    sql_run(t->sql, s);
+    sql_run(t->sql, SQL_BOUND(t->sql, SQL_LOCK_WAIT_DELETE, w->wanted.session, w->ticket));
     t->state.fingerprint -= row_hash(w);
 }
 

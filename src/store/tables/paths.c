@@ -29,9 +29,7 @@ int paths_create(struct sql *sql)
 static void put(struct sql *sql, const struct sql_statement *how, uint64_t dir, struct name name,
                 uint64_t ino)
 {
-    sqlite3_stmt *s = sql_get(sql, how);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, dir);
+    sqlite3_stmt *s = SQL_BOUND(sql, how, ino, dir);
     sql_bind_blob(sql, s, 3, name.text, name.bytes);
     sql_run(sql, s);
 }
@@ -58,8 +56,7 @@ static void read_entry(sqlite3_stmt *s, struct store_name *entry)
 
 bool paths_next_name(struct sql *sql, uint64_t ino, struct store_name *entry)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_PATH_NEXT);
-    sql_bind_u64(sql, s, 1, ino);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_PATH_NEXT, ino);
     sql_bind_u64(sql, s, 2, entry->dir ? entry->dir : STORE_ROOT_INO); /* skips DENTRY_NOWHERE */
     sql_bind_blob(sql, s, 3, entry->text, entry->bytes);
     bool found = sql_step(sql, s);

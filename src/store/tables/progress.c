@@ -70,10 +70,7 @@ void progress_put_state(struct sql *sql, const struct store_state *state)
 
 uint32_t progress_load_level(struct sql *sql)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_LEVEL_GET);
-    uint32_t level = sql_step(sql, s) ? (uint32_t)sql_u64(s, 0) : 0;
-    sql_done(s);
-    return level;
+    return (uint32_t)sql_number(sql, SQL_LEVEL_GET, 0, 0);
 }
 
 void progress_put_level(struct sql *sql, uint32_t level)

@@ -83,9 +83,7 @@ uint64_t rewrite_table_next_of_session(struct sql *sql, uint64_t session, uint64
 
 void rewrite_table_list_streams(struct sql *sql, uint64_t ino, store_stream_fn *each, void *ctx)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_REWRITE_STREAMS);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, ino ? ino : INT64_MAX);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_REWRITE_STREAMS, ino, ino ? ino : INT64_MAX);
     while (sql_step(sql, s))
         each(ctx, sql_u64(s, 0));
     sql_done(s);
@@ -95,8 +93,7 @@ uint32_t rewrite_table_find_overdue(struct sql *sql, uint64_t index, struct stor
                                     uint32_t capacity)
 {
     uint32_t count = 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_REWRITE_OVERDUE);
-    sql_bind_u64(sql, s, 1, index);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_REWRITE_OVERDUE, index);
     while (count < capacity && sql_step(sql, s)) {
         bool client = store_is_credential(progress_session_node(sql, sql_u64(s, 1)));
         found[count++] = (struct store_claim){

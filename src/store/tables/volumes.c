@@ -58,17 +58,10 @@ static uint64_t row_hash(const struct store_volume *v)
     return tree_row_hash(TREE_ROW_VOLUME, fields, FIELDS, NULL, 0);
 }
 
-static sqlite3_stmt *list_from(struct sql *sql, uint64_t id)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_VOLUME_FROM);
-    sql_bind_u64(sql, s, 1, id);
-    return s;
-}
-
 static uint64_t hash_all(struct sql *sql)
 {
     uint64_t sum = 0;
-    sqlite3_stmt *s = list_from(sql, COUNTER);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_VOLUME_FROM, COUNTER);
     while (sql_step(sql, s)) {
         const struct store_volume volume = row_of(s);
         sum += row_hash(&volume);
@@ -79,7 +72,7 @@ static uint64_t hash_all(struct sql *sql)
 
 static bool read_first(struct sql *sql, uint64_t first, uint64_t last, struct store_volume *volume)
 {
-    sqlite3_stmt *s = list_from(sql, first);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_VOLUME_FROM, first);
     bool found = sql_step(sql, s) && sql_u64(s, 0) <= last;
     if (found)
         *volume = row_of(s);
@@ -101,10 +94,7 @@ static void write_row(struct sql *sql, const struct store_volume *volume)
 {
     uint64_t fields[FIELDS];
     fields_of(volume, fields);
-    sqlite3_stmt *s = sql_get(sql, SQL_VOLUME_PUT);
-    for (int i = 0; i < FIELDS; i++)
-        sql_bind_u64(sql, s, i + 1, fields[i]);
-    sql_run(sql, s);
+    sql_run(sql, sql_bound(sql, SQL_VOLUME_PUT, fields, FIELDS));
 }
 
 /* ---- The transaction's copy ---- */

@@ -71,8 +71,7 @@ static void run_with_effect(struct sql *sql, sqlite3_stmt *s, const struct effec
 static void list_effects(struct sql *sql, const struct sql_statement *which, uint64_t ino,
                          struct array *effects)
 {
-    sqlite3_stmt *s = sql_get(sql, which);
-    sql_bind_u64(sql, s, 1, ino);
+    sqlite3_stmt *s = SQL_BOUND(sql, which, ino);
     while (sql_step(sql, s)) {
         const void *encoded = sqlite3_column_blob(s, 0);
         array_append(effects, encoded, (size_t)sqlite3_column_bytes(s, 0));
@@ -95,10 +94,7 @@ uint64_t withheld_since(struct sql *sql, uint64_t ino)
 void withheld_add(struct sql *sql, uint64_t index, const struct effect *effect)
 {
     uint64_t ino = effect->numbers[0], at = withheld_bytes(sql, ino);
-    sqlite3_stmt *s = sql_get(sql, SQL_WITHHELD_ADD);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, at);
-    sql_bind_u64(sql, s, 3, index);
+    sqlite3_stmt *s = SQL_BOUND(sql, SQL_WITHHELD_ADD, ino, at, index);
     run_with_effect(sql, s, effect);
 }
 
@@ -113,8 +109,7 @@ void withheld_take(struct sql *sql, uint64_t ino, struct array *effects)
 static sqlite3_stmt *get_name(struct sql *sql, const struct sql_statement *which, uint64_t parent,
                               struct name name)
 {
-    sqlite3_stmt *s = sql_get(sql, which);
-    sql_bind_u64(sql, s, 1, parent);
+    sqlite3_stmt *s = SQL_BOUND(sql, which, parent);
     sql_bind_blob(sql, s, 2, name.text, name.bytes);
     return s;
 }

@@ -61,8 +61,7 @@ static struct scrubbed_row scrub_row(struct sql *sql, sqlite3_stmt *row)
 static sqlite3_stmt *get(struct sql *sql, const struct sql_statement *which, uint64_t ino,
                          struct name name)
 {
-    sqlite3_stmt *s = sql_get(sql, which);
-    sql_bind_u64(sql, s, 1, ino);
+    sqlite3_stmt *s = SQL_BOUND(sql, which, ino);
     sql_bind_blob(sql, s, 2, name.text, name.bytes);
     return s;
 }
@@ -94,11 +93,8 @@ void xattrs_list(struct sql *sql, uint64_t ino,
                  void (*each)(void *ctx, struct name name, size_t value_bytes), void *ctx)
 {
     sqlite3_stmt *s = xattrs_list_sizes(sql, ino);
-    while (sql_step(sql, s)) {
-        struct name name = {.text = sqlite3_column_blob(s, 0),
-                            .bytes = (uint8_t)sqlite3_column_bytes(s, 0)};
-        each(ctx, name, sql_u64(s, 1));
-    }
+    while (sql_step(sql, s))
+        each(ctx, tree_name_column(s, 0), sql_u64(s, 1));
     sql_done(s);
 }
 
@@ -225,19 +221,11 @@ void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void
                                                .data_bytes = (uint32_t)bytes});
 }
 
-static bool has_any(struct txn *t, uint64_t ino)
-{
-    sqlite3_stmt *s = xattrs_list_sizes(t->sql, ino);
-    bool any = sql_step(t->sql, s);
-    sql_done(s);
-    return any;
-}
-
 bool xattrs_remove(struct txn *t, struct inode *inode, struct name name)
 {
     if (!inode->attr.has_xattrs || !take_out(t, inode, name))
         return false;
-    inode->attr.has_xattrs = has_any(t, inode->attr.ino);
+    inode->attr.has_xattrs = sql_finds(t->sql, xattrs_list_sizes(t->sql, inode->attr.ino));
     if (!xattrs_is_hidden(name))
         table_hooks.add_effect(t, inode,
                                (struct effect){.kind = EFFECT_REMOVE_XATTR, .name = name});
@@ -250,17 +238,13 @@ void xattrs_remove_all(struct txn *t, const struct inode *inode)
     if (inode->volume)
         volumes_count_bytes(t, inode, -(int64_t)xattrs_bytes(t, inode));
     drop_total(t, ino);
-    sqlite3_stmt *s = sql_get(t->sql, SQL_XATTR_HASHES);
-    sql_bind_u64(t->sql, s, 1, ino);
+    sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_XATTR_HASHES, ino);
     while (sql_step(t->sql, s)) {
-        struct name name = {.text = sqlite3_column_blob(s, 0),
-                            .bytes = (uint8_t)sqlite3_column_bytes(s, 0)};
+        struct name name = tree_name_column(s, 0);
         count_row(t, ino, name, -row_hash(ino, name, sql_u64(s, 1)));
     }
     sql_done(s);
-    s = sql_get(t->sql, SQL_XATTR_DELETE_ALL);
-    sql_bind_u64(t->sql, s, 1, ino);
-    sql_run(t->sql, s);
+    sql_run(t->sql, SQL_BOUND(t->sql, SQL_XATTR_DELETE_ALL, ino));
 }
 
 const struct table xattr_table = {
