@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/text.h"
+#include "disk/file.h"
 #include "host/unit_conf.h"
 
 #define HANDOVER_VARIABLE "RAFTFS_HANDOVER"
@@ -46,11 +47,8 @@ static struct restart_history history;
 static uint64_t read_start_ticks(void)
 {
     char text[1024] = "";
-    int fd = open("/proc/self/stat", O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return 0;
-    const char *at = read(fd, text, sizeof(text) - 1) > 0 ? strrchr(text, ')') : NULL;
-    close(fd);
+    ssize_t bytes = file_load("/proc/self/stat", text, sizeof(text) - 1);
+    const char *at = bytes > 0 ? strrchr(text, ')') : NULL;
     for (int field = 2; at && field < 22; field++)
         at = strchr(at + 1, ' ');
     return at ? strtoull(at, NULL, 10) : 0;

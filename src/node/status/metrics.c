@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/build.h"
+#include "base/number.h"
 #include "daemon/exposition.h"
 #include "node/status/status.h"
 
@@ -148,12 +149,6 @@ static bool is_shown(const struct raft_driver_member_status *m)
     return m->member.replaces == 0;
 }
 
-static uint64_t lag(const struct raft_driver_status *raft,
-                    const struct raft_driver_member_status *m)
-{
-    return raft->last_index > m->match ? raft->last_index - m->match : 0;
-}
-
 static void add_members(struct metrics_page *p, const struct raft_driver_status *raft)
 {
     const struct raft_driver_member_status *end = raft->members + raft->member_count, *m;
@@ -171,7 +166,8 @@ static void add_members(struct metrics_page *p, const struct raft_driver_status 
                  "Replication lag of a member, in entries. Only the leader reports it.");
     for (m = raft->members; m < end; m++)
         if (is_shown(m))
-            metric_add_labelled(p, "member_lag_entries", "member", m->member.name, lag(raft, m));
+            metric_add_labelled(p, "member_lag_entries", "member", m->member.name,
+                                excess_of(raft->last_index, m->match));
 }
 
 static void add_clocks(struct metrics_page *p, const struct metrics_source *s)

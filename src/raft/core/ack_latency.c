@@ -12,19 +12,15 @@
  * costs it little, and either costs writers about one part in PENALTY of their time. Safety does
  * not depend on any of this.
  */
+#include "base/number.h"
 #include "raft/core/core.h"
 
 enum { PENALTY = 16 };
 
-static uint64_t at_most(uint64_t us, uint64_t most_us)
-{
-    return us < most_us ? us : most_us;
-}
-
 /* The limit is for a latency that was measured across an outage. */
 static bool is_late(const struct raft *r, const struct progress *p)
 {
-    uint64_t allowed_us = at_most(r->ack_latency.latency_us, r->options.lease_us) / 2;
+    uint64_t allowed_us = min_of(r->ack_latency.latency_us, r->options.lease_us) / 2;
     return p->behind_index && r->now_us > p->behind_us + allowed_us;
 }
 
@@ -55,7 +51,7 @@ static void observe_member(struct raft *r, struct progress *p)
 {
     if (p->behind_index && p->match >= p->behind_index) {
         /* No holder delays a commit for longer than a lease. */
-        uint64_t lag_us = at_most(r->now_us - p->behind_us, r->options.lease_us);
+        uint64_t lag_us = min_of(r->now_us - p->behind_us, r->options.lease_us);
         uint64_t until_us = r->ack_latency.index_us + PENALTY * lag_us;
         if (is_late(r, p) && until_us > p->slow_until_us)
             p->slow_until_us = until_us;

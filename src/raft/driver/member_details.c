@@ -4,18 +4,13 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/number.h"
 #include "raft/driver/driver_state.h"
 
 enum {
     LASTING_FAILED_RUNS = 3,
     RESTARTS_MS = 60 * 1000, /* a member that is down for longer has stopped trying */
 };
-
-static uint64_t lag_on_leader(const struct raft_driver_status *status,
-                              const struct raft_driver_member_status *m)
-{
-    return status->last_index > m->match ? status->last_index - m->match : 0;
-}
 
 static void fill_lags(struct raft_driver *d, struct member_lags *lags)
 {
@@ -24,7 +19,7 @@ static void fill_lags(struct raft_driver *d, struct member_lags *lags)
     lags->throttles = d->throttles;
     for (uint32_t i = 0; i < status->member_count; i++) {
         const struct raft_driver_member_status *m = &status->members[i];
-        uint64_t lag = lag_on_leader(status, m);
+        uint64_t lag = excess_of(status->last_index, m->match);
         if (!m->up)
             continue;
         lags->members[lags->count] = m->member.id;
@@ -109,7 +104,8 @@ void raft_driver_member_details(struct raft_driver *d, const struct raft_driver_
         out[i] = (struct member_details){
             .version = m->up ? version_of(d, m->member.id) : NULL,
             .keys = m->up && details && details->keys.count ? &details->keys : NULL,
-            .lag = status->role == RAFT_LEADER ? (int64_t)lag_on_leader(status, m) : -1,
+            .lag =
+                status->role == RAFT_LEADER ? (int64_t)excess_of(status->last_index, m->match) : -1,
             .disk = m->disk,
             .allowed_level = raft_driver_allowed_level(d, m->member.id),
             .stalls = m->stalls,
