@@ -19,7 +19,6 @@
 #include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/build.h"
 #include "base/crc32c.h"

@@ -8,7 +8,6 @@
  * Thread: the node's loop, except for the callbacks of the server.
  */
 #include <errno.h>
-#include <stdlib.h>
 
 #include "base/random.h"
 #include "node/applier.h"
