@@ -149,11 +149,12 @@ static int take_error(struct txn_reply *reply, int error)
     return error;
 }
 
+static const char no_ioctl[] = "the mount is read-only, and its daemon is older than 0.3.0";
+
 static int take_outcome(struct txn_reply *reply, int error, int read_error)
 {
     if (error == -ENOTTY || error == -ENOSYS)
-        return fail(reply, -EROFS, "the mount is read-only, and its daemon is older than 0.3.0",
-                    "");
+        return fail(reply, -EROFS, no_ioctl, "");
     if (error)
         return take_error(reply, error);
     reply->applied = read_error || reply->text.bytes;
@@ -214,6 +215,8 @@ int txn_barrier(int mount_fd)
     struct txn_reply reply = {0};
     txn_line(&script, "stat", "");
     int status = txn_run(mount_fd, &script, &reply);
+    if (strcmp(reply.why, no_ioctl) == 0)
+        status = -EOPNOTSUPP; /* any other EROFS is an outage */
     txn_script_free(&script);
     txn_reply_free(&reply);
     return status;
