@@ -190,6 +190,12 @@ void raft_driver_adopt_members(struct raft_driver *d)
     for (uint32_t i = 0; i < config->count; i++) {
         heard[i] = (struct member_heard){
             .id = config->members[i].id, .down_us = clock_boot_us(), .level = -1};
+        memcpy(heard[i].name, config->members[i].name, RAFT_NAME_BYTES);
+        /* A joiner that is wiped after each failure returns with a new ID. */
+        for (uint32_t k = 0; k < RAFT_MAX_MEMBERS; k++)
+            if (strcmp(d->heard[k].name, heard[i].name) == 0 &&
+                !raft_config_find(config, d->heard[k].id))
+                heard[i].failed_runs = d->heard[k].failed_runs;
         for (uint32_t k = 0; k < RAFT_MAX_MEMBERS; k++)
             if (d->heard[k].id == heard[i].id)
                 heard[i] = d->heard[k];

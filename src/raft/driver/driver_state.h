@@ -32,6 +32,7 @@ struct payload_source {
 
 struct member_heard {
     raft_id id;
+    char name[RAFT_NAME_BYTES];
     uint64_t at_us;      /* by every message */
     uint64_t down_us;    /* since when it is not connected; 0: it is */
     bool lost_data;      /* since when it wants to start over, and none may let it */
