@@ -7,7 +7,9 @@ Each holding of the lock is a *tenure*. Both record their acknowledged lines and
 directory outside the hosts' disks, which a lost host cannot take with it.
 """
 import collections
+import contextlib
 import itertools
+from collections.abc import Iterator
 
 from kube import Host, eventually, has_condition
 from user import User, pod_spec
@@ -20,9 +22,9 @@ append() {
 while :; do
     (
         flock 4 && exec 3>>/data/journal && read id </proc/sys/kernel/random/uuid || exit
-        while append journal; do sleep 0.2; done
+        while [ ! -e /records/paused ] && append journal; do sleep 0.2; done
     ) 4>>/data/lock
-    sleep 1
+    while sleep 1 && touch /records/paused/$HOST 2>/dev/null; do :; done
 done &
 exec 3>>/data/log 2>>/records/errors
 read id </proc/sys/kernel/random/uuid
@@ -58,6 +60,15 @@ class Load:
         eventually("a write on each host",
                    lambda: running <= {line.split()[0] for line in self.recorded("log")[log:]})
         eventually("a write under the lock", lambda: self.recorded("journal")[journal:])
+
+    @contextlib.contextmanager
+    def without_the_lock(self) -> Iterator[None]:
+        paused = self.records / "paused"
+        paused.mkdir()
+        eventually("the contenders to pause",
+                   lambda: all((paused / host.name).exists() for host in self.user.kube.running()))
+        yield
+        paused.rename(self.records / "resumed")
 
     def holder(self) -> Host:
         self.await_progress()

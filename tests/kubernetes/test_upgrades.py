@@ -105,7 +105,8 @@ def test_an_upgrade_whose_pods_take_30_s_to_start_gives_programs_no_error(user, 
         user.await_pod(name)
     eventually("both to write", lambda: {"db-wal", "file"} <= set(user.in_pod("saver", "ls /data").split()))
     user.get_chart(NEXT_VERSION)
-    user.follow(GUIDE, "Upgrading")
+    with load.without_the_lock():  # a host that loses that one loses SQLite's too
+        user.follow(GUIDE, "Upgrading")
     disks.await_voters(user)
     check(user, load, VERSION)
     assert not before & (uids(user, "member") | uids(user, "voter"))
