@@ -208,6 +208,21 @@ def test_disks_and_backups_are_options(chart):
     assert "CronJob" in kinds and not {"Job", "PersistentVolumeClaim"} & kinds
 
 
+@pytest.mark.parametrize("free, stored, fits", [(20, 5, True), (20, 6, False), (14, 4, True), (14, 5, False)])
+def test_a_backup_takes_no_host_past_a_threshold_of_its_kubelet(cloud, tmp_path, free, stored, fits):
+    """The disk has 100 blocks of 1 GiB."""
+    (tmp_path / ".status").write_text(f"bytes: 1\nstored_bytes: {stored << 30}\n")
+    disk = f'stat() {{ echo "$3" | sed "s/%a/{free}/; s/%b/100/; s/%S/{1 << 30}/"; }}\n'
+    script = cloud["ConfigMap", "raftfs-scripts"]["data"]["check-room"]
+    done = subprocess.run(["sh", "-c", disk + script, "-", tmp_path, "data"], capture_output=True, text=True)
+    assert (done.returncode, "would evict pods" in done.stderr) == ((0, False) if fits else (1, True))
+
+
+def test_the_backups_check_for_room_unless_keep_free_is_off(cloud):
+    assert "/scripts/check-room" in json.dumps(cloud["CronJob", "raftfs-backup"])
+    assert "check-room" not in json.dumps(render(*CLOUD, "keepFree=off")["CronJob", "raftfs-backup"])
+
+
 def test_founding_needs_an_answer_from_each_voter_and_the_hosts():
     member, voter = daemons(render(*CLOUD, "voters=5", "bootstrapExpect=1"))
     names = [f"raftfs-voter-{k}.raftfs-voter" for k in range(5)] + ["raftfs"]
@@ -233,6 +248,7 @@ def test_helm_deletes_neither_voters_nor_backups(cloud):
     ("image.repository=example.org:5000/raftfs:0.6.0", "Put that into image.tag"),
     ("existingSecret=", "--set existingSecret=NAME"),
     ("image.tag=0.6.0", f"--set image.tag={VERSION}"),
+    ("image.tag=v0.6.0-mirror", f"--set image.tag={VERSION}"),
     ("disks.storageClass=raftfs", "stored in raftfs itself"),
     ("backup.storageClass=raftfs-cached", "stored in raftfs itself"),
     ("backup.storageClass=hdd,backup.existingClaim=mine", "only one of"),

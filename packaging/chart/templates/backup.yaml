@@ -67,13 +67,23 @@ spec:
           containers:
             - name: backup
               {{- include "raftfs.plainContainer" . | nindent 14 }}
-              command: [raftfs-backup, /mnt/raft, /backups, {{ int $backup.keep | quote }}]
+              command:
+                - /bin/sh
+                - -ec
+                - |
+                  {{- if ne (toString .Values.keepFree) "off" }}
+                  raftfsctl -m /mnt/raft -t 60 wait # a new member does not know the size yet
+                  /scripts/check-room /mnt/raft /var/lib/raftfs
+                  {{- end }}
+                  exec raftfs-backup /mnt/raft /backups {{ int $backup.keep }}
               resources: {{ toJson .Values.resources }}
               volumeMounts:
                 - {name: mount, mountPath: /mnt, mountPropagation: HostToContainer}
                 - {name: data, mountPath: /var/lib/raftfs, readOnly: true}
                 - {name: backups, mountPath: /backups}
+                - {name: scripts, mountPath: /scripts}
           volumes:
+            - {{ include "raftfs.scriptsVolume" . }}
             - {{ include "raftfs.hostVolume" (list . "mount") | indent 14 | trim }}
             - {{ include "raftfs.hostVolume" (list . "data") | indent 14 | trim }}
             - {name: backups, persistentVolumeClaim: {claimName: {{ quote $claim }}}}

@@ -12,7 +12,7 @@ Refuses values that do not fit this Kubernetes or the installed release, before 
 {{- $voters := lookup "apps/v1" "StatefulSet" $namespace (print $name "-voter") }}
 {{- $ownClasses := empty .Values.storageClass.name | ternary list (list .Values.storageClass.name (print .Values.storageClass.name "-cached")) }}
 
-{{- if regexMatch "^0\\.6\\.0(@|$)" (.Values.image.tag | default "") }}
+{{- if regexMatch "^v?0\\.6\\.0" (.Values.image.tag | default "") }}
 {{- fail (printf "This chart uses options that the image 0.6.0 lacks. Add --set image.tag=%s" .Chart.AppVersion) }}
 {{- end }}
 
