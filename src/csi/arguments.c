@@ -100,8 +100,7 @@ bool arguments_no_keys(Csi__Pair *const *pairs, size_t count, const char *what, 
 {
     for (size_t i = 0; i < count; i++)
         if (!strstr(pairs[i]->key, ".k8s.io/") && !strstr(pairs[i]->key, ".kubernetes.io/"))
-            return reply_fail(reply, GRPC_INVALID_ARGUMENT,
-                              "raftfs has no %s '%.100s', nor any other: remove it", what,
-                              pairs[i]->key);
+            return reply_fail(reply, GRPC_INVALID_ARGUMENT, "raftfs has no %s '%.100s': remove it",
+                              what, pairs[i]->key);
     return true;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* controller.c - the requests of external-provisioner and external-resizer. */
 #include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "base/text.h"
@@ -68,6 +69,22 @@ static bool record_owner(const Csi__CreateRequest *r, const struct volume *v, st
     return claim_set_owner(v, line, reply);
 }
 
+static bool take_parameters(const Csi__CreateRequest *r, bool *cached, struct reply *reply)
+{
+    for (size_t i = 0; i < r->n_parameters; i++) {
+        Csi__Pair *pair = r->parameters[i];
+        if (strcmp(pair->key, "cached") == 0) {
+            *cached = strcasecmp(pair->value, "true") == 0;
+            if (!*cached && strcasecmp(pair->value, "false") != 0)
+                return reply_fail(reply, GRPC_INVALID_ARGUMENT,
+                                  "the parameter 'cached' must be \"true\" or \"false\"");
+        } else if (!arguments_no_keys(&pair, 1, "parameter", reply)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void create_volume(const void *request, struct reply *reply)
 {
     const Csi__CreateRequest *r = request;
@@ -75,6 +92,7 @@ static void create_volume(const void *request, struct reply *reply)
     struct claim_size size;
     struct busy busy;
     struct volume volume;
+    bool cached = false;
     if (r->content_source) {
         reply_fail(reply, GRPC_INVALID_ARGUMENT,
                    "raftfs cannot clone a volume or restore a snapshot: remove the dataSource");
@@ -82,12 +100,13 @@ static void create_volume(const void *request, struct reply *reply)
     }
     if (!take_name(r->name, id, reply) || !take_size(r->range, &size, reply) ||
         !arguments_capabilities(r->capabilities, r->n_capabilities, reply) ||
-        !arguments_no_keys(r->parameters, r->n_parameters, "parameter", reply) ||
+        !take_parameters(r, &cached, reply) ||
         !arguments_no_keys(r->mutable_parameters, r->n_mutable_parameters, "parameter", reply) ||
         !busy_enter(&busy, BUSY_VOLUME, id, reply))
         return;
-    if (volume_open(&volume, id, reply) && claim_create(&volume, size, reply) &&
-        record_owner(r, &volume, reply)) {
+    const bool is_open = volume_open(&volume, id, reply);
+    volume.wants_cache = cached;
+    if (is_open && claim_create(&volume, size, reply) && record_owner(r, &volume, reply)) {
         Csi__CreateResponse__Volume created = CSI__CREATE_RESPONSE__VOLUME__INIT;
         Csi__CreateResponse response = CSI__CREATE_RESPONSE__INIT;
         created.capacity_bytes = (int64_t)volume.quota_bytes;

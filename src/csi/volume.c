@@ -167,7 +167,8 @@ bool volume_request(const struct volume *v, const char *verb, uint64_t quota_byt
     int fd = open_list(v, O_RDWR, reply);
     if (fd < 0)
         return false;
-    int bytes = snprintf(line, sizeof(line), "%s %" PRIu64, verb, v->ino);
+    int bytes = snprintf(line, sizeof(line), "%s %" PRIu64 "%s", verb, v->ino,
+                         v->wants_cache ? " cached=yes" : "");
     if (quota_bytes)
         snprintf(line + bytes, sizeof(line) - (size_t)bytes,
                  " quota=%" PRIu64 " max_files=%" PRIu64, quota_bytes, quota_files);
@@ -209,7 +210,7 @@ bool volume_inspect(struct volume *v, struct reply *reply)
 {
     if (v->dir >= 0)
         close(v->dir);
-    *v = (struct volume){.id = v->id, .root = v->root, .dir = -1};
+    *v = (struct volume){.id = v->id, .root = v->root, .dir = -1, .wants_cache = v->wants_cache};
     return find_path(v, reply) && read_list(v, reply);
 }
 

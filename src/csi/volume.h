@@ -33,6 +33,7 @@ struct volume {
     int dir;       /* O_PATH; -1 if the path is not a directory */
     dev_t device;  /* these two are of `dir` */
     uint64_t ino;
+    bool wants_cache;                                /* if it is created */
     uint64_t bytes, quota_bytes, files, quota_files; /* VOLUME_PRESENT */
 };
 

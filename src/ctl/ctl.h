@@ -69,6 +69,7 @@ struct ctl {
     const char *quota;     /* --quota, or NULL */
     const char *files;     /* --files, or NULL */
     const char *symlinks;  /* --symlinks, or NULL */
+    const char *cached;    /* --cached, or NULL */
     char **args;           /* of the command, ended by NULL */
     int arg_count;
 };

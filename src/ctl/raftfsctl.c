@@ -50,9 +50,10 @@ static const char usage[] =
     "  members remove|promote|demote NAME\n"
     "                      remove a member, make it a voter, or make it a nonvoter\n"
     "  volume list         list the volumes, with their use and quotas\n"
-    "  volume create|set PATH [--quota SIZE] [--files N] [--symlinks inside|any]\n"
+    "  volume create|set PATH [--quota SIZE] [--files N] [--symlinks inside|any] [--cached[=no]]\n"
     "                      make a directory a volume (default: 1G, 100000), or change its quotas;\n"
     "                      create --if-absent leaves an existing volume as it is, and succeeds\n"
+    "                      --cached: stat is faster there, but may be up to a second old\n"
     "  volume remove PATH  make it an ordinary directory again\n"
     "  client list         list the credentials, and their connected clients\n"
     "  client add NAME VOLUME ro|rw\n"
@@ -214,6 +215,7 @@ static int parse(struct ctl *ctl, int argc, char **argv, bool anywhere)
         {"quota", required_argument, NULL, 'Q'},
         {"files", required_argument, NULL, 'F'},
         {"symlinks", required_argument, NULL, 'L'},
+        {"cached", optional_argument, NULL, '%'},
         {"deep", no_argument, NULL, 'D'},
         {"yes", no_argument, NULL, 'y'},
         {"prefix", no_argument, NULL, '^'},
@@ -274,6 +276,8 @@ static int parse(struct ctl *ctl, int argc, char **argv, bool anywhere)
             ctl->files = optarg;
         else if (option == 'L')
             ctl->symlinks = optarg;
+        else if (option == '%')
+            ctl->cached = optarg ? optarg : "yes";
         else if (option == 'D')
             ctl->deep = true;
         else if (option == 'R')
@@ -327,6 +331,9 @@ static int catch_up(const struct ctl *ctl, ctl_command_fn *run)
         return CTL_DONE;
     file.ctl = ctl;
     int status = status_file_read(&file);
+    if (status == CTL_DONE && (run == ctl_undo || run == ctl_diff) &&
+        facts_has_quorum(&file.facts) && ctl_barrier(ctl) == 0)
+        return CTL_DONE; /* they stat files, which may be in a cached volume */
     if (status != CTL_DONE ||
         (reads && strcmp(facts_get(&file.facts, "consistency"), "local") != 0))
         return status;
@@ -395,9 +402,10 @@ static int run(struct ctl *ctl, const struct command *command)
         return ctl_fail(CTL_USAGE, "--prefix applies only to get");
     if (command->run == ctl_members && words == 1 && strcmp(ctl->args[0], "list") == 0)
         ctl->args[--ctl->arg_count] = NULL;
-    if ((ctl->quota || ctl->files || ctl->symlinks) && command->run != ctl_volume)
-        return ctl_fail(CTL_USAGE,
-                        "--quota, --files and --symlinks apply only to volume create and set");
+    if ((ctl->quota || ctl->files || ctl->symlinks || ctl->cached) && command->run != ctl_volume)
+        return ctl_fail(
+            CTL_USAGE,
+            "--cached, --quota, --files and --symlinks apply only to volume create and set");
     if (command->run == ctl_volume && words > 1)
         ctl->near = ctl->args[1];
     if (ctl->parents && command->run != ctl_put)

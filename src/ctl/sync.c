@@ -147,6 +147,8 @@ static int check_overlap(const struct ctl *ctl, const char *dest)
     char *source = path ? key_path_at(ctl->mount, path) : NULL;
     char *key = deploy_normalize(dest);
     bool overlap = source && (is_below(source, key) || is_below(key, source));
+    if (source) /* it may be in a cached volume; without a quorum the plan fails */
+        (void)ctl_barrier(ctl);
     free(path);
     memory_free(source);
     memory_free(key);

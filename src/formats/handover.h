@@ -220,6 +220,7 @@ struct handover_kernel_inode {
     uint64_t mode, uid, gid, has_xattrs;
     struct handover_permissions permissions;
     uint64_t changed_index; /* fuse/keeper/ledger.h */
+    uint64_t cached_volume;
 };
 
 /* Data: the name. */

@@ -25,7 +25,7 @@ static void process(struct mount *m, const struct fuse_buf *buf)
     m->requests.op_stats.opcode = m->intake.request->opcode;
     m->intake.count++;
     held_locks_check_trust(m);
-    if (m->requests.op_stats.opcode == FUSE_GETATTR)
+    if (m->requests.op_stats.opcode == FUSE_GETATTR || m->requests.op_stats.opcode == FUSE_OPENDIR)
         relay_note_caller(&m->relay, (pid_t)m->intake.request->pid, m->requests.op_stats.woken_us);
     fuse_session_process_buf(m->session, buf);
 }

@@ -58,6 +58,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     conn->want |= conn->capable & (FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
     /* The kernel resolves file handles by LOOKUP of "." and ".." (ops/ops_look.c). */
     conn->want |= conn->capable & FUSE_CAP_EXPORT_SUPPORT;
+    conn->want |= conn->capable & FUSE_CAP_CACHE_SYMLINKS; /* a target never changes */
     /* ASYNC_DIO stays, although it makes replies block (request/replier.h). */
     conn->max_write = COMMAND_DATA_BYTES;
     conn->max_read = m->connection.max_read; /* libfuse needs it here and as a mount option */

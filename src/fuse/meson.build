@@ -4,7 +4,7 @@ sources = files(
   'cache/coherence.c', 'cache/flusher.c',
   'cache/changes.c', 'cache/mappings.c', 'cache/names.c', 'cache/sizes.c',
   'cache/kernel_cache.c', 'cache/notify.c', 'cache/prune.c', 'cache/revocation.c',
-  'cache/recheck.c',
+  'cache/cached_volumes.c', 'cache/recheck.c',
   'caller/credentials.c', 'caller/process.c',
   'caller/descriptors.c', 'caller/inquiry.c', 'caller/maps.c', 'caller/proc.c',
   'caller/blocking.c', 'caller/reopen.c', 'caller/system_call.c',

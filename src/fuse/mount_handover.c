@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/mount_handover.h"
 
+#include "base/clock.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/kept.h"
@@ -107,6 +108,7 @@ static void restore_counters(struct mount *m, const struct handover_mount *recor
     m->cache.notifier.revocations =
         (struct revocations){.made = record->revocations_made,
                              .queued = record->revocations_made,
+                             .replaced_us = clock_mono_us(),
                              .invalidated = record->revocations_invalidated,
                              .invalidated_us = record->revocations_invalidated_us};
     m->cache.notifier.everything = record->invalidate_everything;

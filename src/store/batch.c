@@ -244,6 +244,9 @@ static void show(struct store *s)
     struct change_set *t = &s->changes;
     capture_deliver(s->changes.capture, s->applied_index + 1, s->txn.state.applied_index);
     store_publish(s, &s->txn.state);
+    if (s->txn.switches_cache)
+        s->cached_version++;
+    s->txn.switches_cache = false;
     cache_begin_epoch(s->cache, t->items + t->visible, t->count - t->visible);
     t->visible = t->count;
     t->ends_visible = t->end_count;

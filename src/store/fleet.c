@@ -88,6 +88,11 @@ int store_volume_of(struct store *s, uint64_t ino, struct store_volume *volume)
     return query_end(s, sql, found ? 0 : -ENOENT);
 }
 
+uint32_t store_cached_version(const struct store *s)
+{
+    return s->cached_version;
+}
+
 /* ---- Credentials ---- */
 
 int store_list_credentials(struct store *s, store_credential_fn *each, void *ctx)

@@ -22,6 +22,9 @@ int store_get_volume(struct store *store, uint32_t id, struct store_volume *volu
 /* The volume that the inode is in, or whose root it is. -ENOENT: there is none. */
 int store_volume_of(struct store *store, uint64_t ino, struct store_volume *volume);
 
+/* Changes after any volume's `is_cached` has. While it is 0, none is cached. Cheap. */
+uint32_t store_cached_version(const struct store *store);
+
 /* In order of creation. `path` leads from the mount's root, and has no leading slash. */
 typedef void store_volume_fn(void *ctx, const struct store_volume *volume, const char *path);
 int store_list_volumes(struct store *store, store_volume_fn *each, void *ctx);

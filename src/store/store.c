@@ -17,6 +17,7 @@
 #include "store/tables/inode_names.h"
 #include "store/tables/progress.h"
 #include "store/tables/schema.h"
+#include "store/tables/volumes.h"
 
 /* ---- Open and close ---- */
 
@@ -121,6 +122,18 @@ void store_publish(struct store *s, const struct store_state *state)
     pthread_mutex_unlock(&s->published_lock);
 }
 
+void store_find_cached(struct store *s)
+{
+    struct store_volume volume = {0};
+    if (s->level < LEVEL_CACHED_VOLUMES)
+        return;
+    sql_begin(&s->writer, false);
+    while (!volume.is_cached && volumes_read_next(&s->writer, &volume))
+        continue;
+    if (sql_end(&s->writer) < 0 || volume.is_cached || s->cached_version)
+        s->cached_version++;
+}
+
 /*
  * Recovery ends at the first frame of the write-ahead log that is bad. If what stands behind that
  * was in the database already, old pages would hide new ones. The database alone then shows a later
@@ -173,6 +186,7 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
     if (error == 0) {
         batch_saved(s, &state);
         store_publish(s, &state);
+        store_find_cached(s);
         s->wal_pages = vfs_wal_pages(s->writer.db);
         s->garbage = true; /* maybe: store_reclaim() finds out */
         error = readers_open(&s->readers, s->path);

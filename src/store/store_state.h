@@ -41,7 +41,7 @@ struct store {
     _Atomic(uint64_t) applied_index;
     _Atomic(uint64_t) saved_index;  /* what SQLite shows */
     _Atomic(uint64_t) stored_bytes; /* store_measure() */
-    _Atomic(uint64_t) lent_bytes;   /* fleet.h has both */
+    _Atomic(uint64_t) lent_bytes;   /* fleet.h has these */
     atomic_bool space_recalled;
 
     /* batch.c: the transaction, which may be open still, and what it holds. */
@@ -68,7 +68,8 @@ struct store {
     atomic_bool events_wanted;     /* by store_start_events() */
     atomic_bool paths_wanted;      /* by store_index_paths() */
 
-    bool keeps_previous;          /* fleet.h has both */
+    bool keeps_previous; /* fleet.h has these */
+    atomic_uint cached_version;
     atomic_bool shows_everything; /* false: that is not known */
 
     atomic_bool suspect;
@@ -93,6 +94,9 @@ static inline bool store_has_descriptor(const struct store *s, uint64_t ino)
 
 /* The state as queries see it from now on. */
 void store_publish(struct store *store, const struct store_state *state);
+
+/* The tree is new: renews store_cached_version(). Outside a transaction. */
+void store_find_cached(struct store *store);
 
 /* Counts the pages in use for store_stored_bytes(). Under writer_lock, in the writer's transaction.
  */

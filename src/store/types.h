@@ -346,6 +346,7 @@ struct store_volume {
     uint64_t marks;       /* files that are being rewritten */
     uint64_t credentials; /* that name it; 0 in a replica */
     bool any_symlinks;    /* clients may make links that lead out of it; false in a replica */
+    bool is_cached;       /* fuse/cache/cached_volumes.h; likewise */
 };
 
 /* An entry has changed a volume that has credentials. It is the same on all members. */

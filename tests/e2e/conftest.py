@@ -8,6 +8,7 @@ import tempfile
 
 import pytest
 
+from cached_cluster import CachedCluster
 from client_cluster import ClientCluster
 from clients import Fleet
 from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, Cluster, Timeout, rare_seed
@@ -68,9 +69,13 @@ def pytest_addoption(parser):
 
 
 def pytest_generate_tests(metafunc):
-    if metafunc.definition.get_closest_marker("on_clients") and not metafunc.config.option.on_clients:
-        metafunc.parametrize("cluster", ["members", pytest.param("clients", marks=pytest.mark.long)],
-                             indirect=True)
+    places = []
+    if metafunc.definition.get_closest_marker("on_clients"):
+        places.append(pytest.param("clients", marks=pytest.mark.long))
+    if mark := metafunc.definition.get_closest_marker("in_cached_volume"):
+        places.append(pytest.param("cached", marks=getattr(pytest.mark, mark.kwargs.get("run", "release"))))
+    if places and not metafunc.config.option.on_clients:
+        metafunc.parametrize("cluster", ["members", *places], indirect=True)
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m selects
@@ -148,8 +153,8 @@ def pytest_runtest_makereport(item):
 
 @pytest.fixture
 def cluster(top, request):
-    on_clients = request.config.option.on_clients or getattr(request, "param", None) == "clients"
-    request.node.cluster = c = (ClientCluster if on_clients else Cluster)(top)
+    place = "clients" if request.config.option.on_clients else getattr(request, "param", None)
+    request.node.cluster = c = {"clients": ClientCluster, "cached": CachedCluster}.get(place, Cluster)(top)
     yield c
     c.close()
 

@@ -22,8 +22,10 @@ static void print_volume(FILE *out, const struct command *c)
         fprintf(out, " quota=%" PRIu64, c->size);
     if (c->offset)
         fprintf(out, " max_files=%" PRIu64, c->offset);
-    if (c->mode)
-        fprintf(out, " symlinks=%s", c->mode == COMMAND_SYMLINKS_ANY ? "any" : "inside");
+    if (c->mode & COMMAND_CACHED)
+        fprintf(out, " cached=%s", c->mode & COMMAND_CACHED_YES ? "yes" : "no");
+    if (c->mode & ~(uint32_t)COMMAND_CACHED)
+        fprintf(out, " symlinks=%s", c->mode & COMMAND_SYMLINKS_ANY ? "any" : "inside");
     if (c->size > STORE_MAX_QUOTA || c->offset > STORE_MAX_QUOTA)
         abort();
 }

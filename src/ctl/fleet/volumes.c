@@ -34,6 +34,16 @@ static uint64_t parse_count(const char *text)
     return digits && strtod(text, NULL) <= (double)MAX_QUOTA ? strtoull(text, NULL, 10) : 0;
 }
 
+/* "yes", "no" or NULL. */
+static const char *parse_switch(const char *text)
+{
+    static const char *const words[] = {"yes", "no", "true", "false", "on", "off", "1", "0"};
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
+        if (strcasecmp(text, words[i]) == 0)
+            return words[i % 2];
+    return NULL;
+}
+
 int ctl_check_volume(const struct ctl *ctl)
 {
     const char *action = ctl->args[0] ? ctl->args[0] : "list";
@@ -44,13 +54,16 @@ int ctl_check_volume(const struct ctl *ctl)
     if (lists ? ctl->args[0] && ctl->args[1] : !ctl->args[1] || ctl->args[2])
         return ctl_fail(CTL_USAGE, "usage: volume %s%s%s%s", action, lists ? "" : " PATH",
                         takes_quotas && !sets ? " [--if-absent]" : "",
-                        takes_quotas ? " [--quota SIZE] [--files N] [--symlinks inside|any]" : "");
-    bool has_options = ctl->quota || ctl->files || ctl->symlinks;
+                        takes_quotas
+                            ? " [--quota SIZE] [--files N] [--symlinks inside|any] [--cached[=no]]"
+                            : "");
+    bool has_options = ctl->quota || ctl->files || ctl->symlinks || ctl->cached;
     if (!takes_quotas && has_options)
-        return ctl_fail(CTL_USAGE,
-                        "--quota, --files and --symlinks apply only to volume create and set");
+        return ctl_fail(
+            CTL_USAGE,
+            "--cached, --quota, --files and --symlinks apply only to volume create and set");
     if (sets && !has_options)
-        return ctl_fail(CTL_USAGE, "volume set: give --quota, --files or --symlinks");
+        return ctl_fail(CTL_USAGE, "volume set: give --quota, --files, --symlinks or --cached");
     if (ctl->quota && !size_parse(ctl->quota, MAX_QUOTA))
         return ctl_fail(CTL_USAGE, "--quota %s: give a size from 1 to 1024P, such as 64M or 1.5G",
                         ctl->quota);
@@ -60,6 +73,8 @@ int ctl_check_volume(const struct ctl *ctl)
     if (ctl->symlinks && strcasecmp(ctl->symlinks, "inside") != 0 &&
         strcasecmp(ctl->symlinks, "any") != 0)
         return ctl_fail(CTL_USAGE, "--symlinks %s: give inside or any", ctl->symlinks);
+    if (ctl->cached && !parse_switch(ctl->cached))
+        return ctl_fail(CTL_USAGE, "--cached=%s: give yes or no", ctl->cached);
     return CTL_DONE;
 }
 
@@ -188,6 +203,8 @@ static int change(const struct ctl *ctl, int fd, const char *what)
         text_add(&request, " max_files=%" PRIu64, parse_count(ctl->files));
     if (ctl->symlinks)
         text_add(&request, " symlinks=%s", ctl->symlinks);
+    if (ctl->cached)
+        text_add(&request, " cached=%s", parse_switch(ctl->cached));
     if (status == CTL_DONE)
         status = fleet_request(fd, line, what, reason);
     const char *key = dir.path + strlen(ctl->mount);
@@ -232,6 +249,7 @@ static void print_row(const struct ctl *ctl, char *line)
     uint64_t id = fleet_number(line, "id"); /* 0: a daemon before 0.4.0 does not say */
     char used[16], allowed[16];
     const char *symlinks = strstr(line, " symlinks=any") ? "any" : "inside";
+    const bool is_cached = strstr(line, " cached=yes");
     line[strcspn(line, " ")] = '\0';
     if (ctl->json) {
         json_begin_object(NULL);
@@ -241,6 +259,7 @@ static void print_row(const struct ctl *ctl, char *line)
         json_add_number("files", files);
         json_add_number("max_files", max_files);
         json_add_string("symlinks", symlinks);
+        json_add_bool("cached", is_cached);
         if (id)
             json_add_number("id", id);
         json_end_object();
@@ -248,15 +267,16 @@ static void print_row(const struct ctl *ctl, char *line)
     }
     format_size(bytes, used);
     format_size(quota, allowed);
-    printf("%7s %7s %9" PRIu64 " %9" PRIu64 "  %-8s  %s\n", used, allowed, files, max_files,
-           symlinks, line);
+    printf("%7s %7s %9" PRIu64 " %9" PRIu64 "  %-8s  %-6s  %s\n", used, allowed, files, max_files,
+           symlinks, is_cached ? "yes" : "no", line);
 }
 
 int ctl_volume(const struct ctl *ctl)
 {
     char what[FLEET_TEXT_BYTES];
     if (!ctl->args[0] || !ctl->args[1])
-        return fleet_list(ctl, VOLUMES, "   USED   QUOTA     FILES MAX_FILES  SYMLINKS  VOLUME",
+        return fleet_list(ctl, VOLUMES,
+                          "   USED   QUOTA     FILES MAX_FILES  SYMLINKS  CACHED  VOLUME",
                           print_row);
     snprintf(what, sizeof(what), "%s volume %.400s", ctl->args[0], ctl->args[1]);
     int fd, status = fleet_open(ctl, VOLUMES, O_RDWR, what, &fd);

@@ -1,17 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/cache/changes.h"
 
+#include "base/clock.h"
 #include "fuse/cache/coherence.h"
 #include "fuse/file/inode.h"
 #include "fuse/mount_state.h"
-
-static void take_back_root(struct mount *m)
-{
-    struct notifier *n = &m->cache.notifier;
-    pthread_mutex_lock(&n->lock);
-    notify_take_back_attributes(m, STORE_ROOT_INO);
-    pthread_mutex_unlock(&n->lock);
-}
 
 /* Without cached names only the pages of open files matter. */
 static bool outdates_pages(struct mount *m, const struct store_change *change)
@@ -32,6 +25,7 @@ static void invalidate_inode(struct mount *m, const struct store_change *change)
         return;
     if (change->created && !change->data)
         return; /* the kernel has cached nothing of it */
+    notify_take_back_cached(m, change->ino);
     if (outdates_pages(m, change))
         notify_enqueue(&m->cache.notifier,
                        (struct invalidation){.nodeid = change->ino, .pages = EXTENT_ALL});
@@ -39,10 +33,23 @@ static void invalidate_inode(struct mount *m, const struct store_change *change)
         notify_enqueue(&m->cache.notifier, (struct invalidation){.nodeid = change->ino});
 }
 
-/* Absence is not cached, so only names that stood for an inode matter. */
+/*
+ * Absence is not cached, so only names that stood for an inode matter. The kernel follows its own
+ * changes, unless they time out, which a cached volume's names do too. But it may have renamed an
+ * outdated entry, whose invalidation then misses it.
+ */
 static void invalidate_names(struct notifier *n, const struct store_change *change)
 {
-    if (change->kind == STORE_CHANGE_UNLINK || change->other)
+    const struct kernel_name from = {change->from.dir, change->from.text};
+    pthread_mutex_lock(&n->lock);
+    const bool is_cached =
+        notify_is_cached_locked(n, change->name.dir) || notify_is_cached_locked(n, from.dir);
+    const bool moves_outdated = is_cached && change->local && store_change_is_rename(change) &&
+                                !kernel_cache_has_name(&n->cache, from, change->ino);
+    pthread_mutex_unlock(&n->lock);
+    if (!is_cached || (change->local && !n->caches_names && !moves_outdated))
+        return;
+    if (change->kind == STORE_CHANGE_UNLINK || change->other || moves_outdated)
         notify_enqueue(n, notify_of_name(change->name.dir, change->name.text));
     if (store_change_is_rename(change))
         notify_enqueue(n, notify_of_name(change->from.dir, change->from.text));
@@ -61,7 +68,7 @@ void notify_changes(struct mount *m, const struct store_change *items, uint32_t 
             root = true;
         else if (store_change_is_of_inode(change))
             invalidate_inode(m, change);
-        else if (n->caches_names && change->index > n->inherited_index)
+        else if (change->index > n->inherited_index)
             invalidate_names(n, change);
     }
     pthread_mutex_lock(&n->lock);
@@ -71,7 +78,7 @@ void notify_changes(struct mount *m, const struct store_change *items, uint32_t 
     notify_wake(n);
     pthread_mutex_unlock(&n->lock);
     if (root)
-        take_back_root(m);
+        notify_take_back_cached(m, STORE_ROOT_INO);
 }
 
 void notify_everything(struct mount *m)
@@ -81,8 +88,9 @@ void notify_everything(struct mount *m)
     pthread_mutex_lock(&n->lock);
     n->everything = true;
     n->revocations.queued = ++n->revocations.made;
-    n->revocations.after_index = store_applied_index(m->store);
+    n->revocations.after_index = n->revocations.replaced_index = store_applied_index(m->store);
+    n->revocations.replaced_us = clock_mono_us();
     notify_wake(n);
     pthread_mutex_unlock(&n->lock);
-    take_back_root(m);
+    notify_take_back_cached(m, STORE_ROOT_INO);
 }

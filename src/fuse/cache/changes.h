@@ -3,13 +3,15 @@
  * changes.h - invalidates what applied changes have outdated, wherever they were made.
  *
  * In any mode those are the pages of open files, but for the writes that coherence.h covers. With
- * consistency=local they are also names and attributes (names.h).
+ * consistency=local and in cached volumes they are also names and attributes (names.h).
  *
  * The root's attributes are kept in any mode: every path walk needs them, and they are the one
  * thing that is shown as this replica has it. They are taken back by the thread that applies,
  * before the changes are answered, so that their callers see them changed. This one notification
  * waits for nothing: for attributes alone the kernel (fuse_reverse_inval_inode) takes the inode's
  * spin lock, and shared the lock under which a superblock ends, when no request runs.
+ *
+ * So are those in a cached volume, where fstat(2) after an open must agree with what is read.
  */
 #ifndef RAFTFS_FUSE_CACHE_CHANGES_H
 #define RAFTFS_FUSE_CACHE_CHANGES_H

@@ -5,9 +5,15 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/nodeid.h"
+
+#define SEVERAL_DIRS UINT64_MAX
+
+/* Well beyond a timeout, which starts only when its caller runs. */
+enum { UNCACHED_US = 10 * 1000 * 1000 };
 
 struct known_name {
     struct map_link link;
@@ -25,9 +31,11 @@ struct known_inode {
     uint64_t lookups : 63; /* to be forgotten */
     bool is_dir : 1;
     struct list names;
+    uint64_t dir; /* in which it has had its names; 0: none */
     struct ledger_inode *entry;
     struct kernel_access access;
     struct kernel_permissions permissions;
+    struct kernel_volume volume;
 };
 
 static struct known_inode *find(const struct kernel_cache *cache, uint64_t ino)
@@ -53,7 +61,7 @@ static void record_inode(struct kernel_cache *cache, struct known_inode *inode)
     if (!cache->ledger || !inode->entry)
         return;
     inode->entry->lookups = inode->lookups;
-    inode->entry->is_dir = inode->is_dir;
+    inode->entry->kind = (uint64_t)inode->volume.id << 1 | inode->is_dir;
     ledger_publish(&inode->entry->nodeid, inode->link.key);
 }
 
@@ -133,6 +141,7 @@ static void bind_name(struct kernel_cache *cache, struct known_inode *inode,
     bool is_rebound = remove_name(cache, known) != NULL;
     if (inode->is_dir) /* the kernel moves a directory's only name */
         remove_names(cache, inode);
+    inode->dir = inode->is_dir || !inode->dir || inode->dir == name.dir ? name.dir : SEVERAL_DIRS;
     known = memory_zalloc(sizeof(*known) + bytes);
     known->inode = inode;
     known->dir = name.dir;
@@ -294,6 +303,54 @@ bool kernel_cache_has_dir_access(struct kernel_cache *cache, uint64_t ino)
     return known && S_ISDIR(known->mode);
 }
 
+/* Outdated names can form a cycle. */
+bool kernel_cache_is_revoked_above(const struct kernel_cache *cache, uint64_t nodeid,
+                                   uint64_t index)
+{
+    const struct known_inode *inode = find(cache, nodeid);
+    for (int depth = 0; inode && depth < PATH_MAX / 2; depth++) {
+        if (inode->dir == STORE_ROOT_INO)
+            return cache->root_permissions.revoked_index > index;
+        inode = find(cache, inode->dir);
+        if (inode && inode->permissions.revoked_index > index)
+            break;
+    }
+    return true;
+}
+
+/* ---- Cached volumes ---- */
+
+struct kernel_volume *kernel_cache_volume(struct kernel_cache *cache, uint64_t nodeid)
+{
+    struct known_inode *inode = find(cache, nodeid);
+    return inode ? &inode->volume : NULL;
+}
+
+void kernel_cache_set_volume(struct kernel_cache *cache, uint64_t nodeid,
+                             struct kernel_volume volume)
+{
+    struct known_inode *inode = find(cache, nodeid);
+    if (!inode)
+        return;
+    if (volume.is_cached) {
+        inode->volume.id = volume.id;
+        cache->had_volumes = true;
+        record_inode(cache, inode);
+    } else if (inode->volume.is_cached) {
+        cache->uncached_us = clock_mono_us();
+    }
+    inode->volume.version = volume.version;
+    inode->volume.is_cached = volume.is_cached;
+}
+
+struct kernel_paths *kernel_cache_paths(struct kernel_cache *cache, uint64_t nodeid)
+{
+    const struct kernel_volume *v = cache->had_volumes ? kernel_cache_volume(cache, nodeid) : NULL;
+    const bool counts =
+        v && v->id && (v->is_cached || clock_mono_us() < cache->uncached_us + UNCACHED_US);
+    return counts ? &cache->paths[v->id % KERNEL_PATHS_SLOTS] : NULL;
+}
+
 /* ---- All of it ---- */
 
 static void list_inode(const struct known_inode *inode, kernel_cache_each_fn *each, void *ctx)
@@ -394,6 +451,7 @@ static void save_inode(uint64_t nodeid, const struct known_inode *inode, struct 
         .lookups = inode->lookups,
         .is_dir = inode->is_dir,
         .changed_index = inode->entry ? inode->entry->changed_index : 0,
+        .cached_volume = inode->volume.id,
         .mode = inode->access.mode,
         .uid = inode->access.uid,
         .gid = inode->access.gid,
@@ -432,6 +490,10 @@ void kernel_cache_restore(struct kernel_cache *cache, const struct handover *h)
             kernel_cache_record_index(cache, record.nodeid, record.changed_index, true);
             access = &inode->access;
         }
+        const struct kernel_volume unconfirmed = {
+            .id = (uint32_t)record.cached_volume, .version = UINT32_MAX, .is_cached = true};
+        if (unconfirmed.id)
+            kernel_cache_set_volume(cache, record.nodeid, unconfirmed);
         *access = (struct kernel_access){.mode = (uint32_t)record.mode,
                                          .uid = (uint32_t)record.uid,
                                          .gid = (uint32_t)record.gid,

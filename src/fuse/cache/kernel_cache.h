@@ -42,12 +42,32 @@ struct kernel_permissions {
     bool is_answered;     /* while it was closed, and not disturbed since */
 };
 
+/* An inode's volume (cached_volumes.h). */
+struct kernel_volume {
+    uint32_t id;               /* of the last cached one that it was in; or 0 */
+    uint32_t version;          /* of `is_cached`: store_cached_version() */
+    uint64_t outdated_us : 63; /* another node changed its content, or removed a name of it */
+    bool is_cached : 1;
+};
+
+/* When paths in a cached volume last changed. Volumes that share a slot repeat more walks. */
+struct kernel_paths {
+    uint64_t closed_us;     /* by new permissions */
+    uint64_t moved_us;      /* by a directory's rename, or a symbolic link's removal */
+    uint64_t unnamed_index; /* by the removal of any name */
+};
+
+enum { KERNEL_PATHS_SLOTS = 256 };
+
 struct kernel_cache {
     struct map inodes;         /* by nodeid */
     struct list by_use;        /* the same, least recently used first */
     struct map names;          /* by a hash of directory and name */
     struct kernel_access root; /* which is never looked up or forgotten */
     struct kernel_permissions root_permissions;
+    struct kernel_paths paths[KERNEL_PATHS_SLOTS];
+    uint64_t uncached_us;  /* when an inode's volume last ceased to be cached */
+    bool had_volumes;      /* cached ones, at any time; the loop may read it without the lock */
     struct ledger *ledger; /* which has the inodes and names too (keeper/ledger.h); or NULL */
 };
 
@@ -93,6 +113,17 @@ void kernel_cache_take_names(struct kernel_cache *cache, uint64_t nodeid,
 
 /* NULL if the kernel does not know the inode. */
 struct kernel_permissions *kernel_cache_permissions(struct kernel_cache *cache, uint64_t nodeid);
+struct kernel_volume *kernel_cache_volume(struct kernel_cache *cache, uint64_t nodeid);
+
+void kernel_cache_set_volume(struct kernel_cache *cache, uint64_t nodeid,
+                             struct kernel_volume volume);
+
+/* Those of the inode's volume. NULL unless that is cached, or was so a moment ago. */
+struct kernel_paths *kernel_cache_paths(struct kernel_cache *cache, uint64_t nodeid);
+
+/* Whether a directory above the inode may have a revoked_index after this one. */
+bool kernel_cache_is_revoked_above(const struct kernel_cache *cache, uint64_t nodeid,
+                                   uint64_t index);
 
 /* The kernel is told of the inode's attributes. */
 void kernel_cache_set_access(struct kernel_cache *cache, uint64_t ino,

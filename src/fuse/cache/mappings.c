@@ -121,7 +121,7 @@ void mappings_refresh(struct request *r, const struct store_attr *attr, request_
     r->then = then;
     if ((inode->paged || caches_names) && attr->ino && attr->version != inode->locked_version)
         notify_drop_pages(m, r->nodeid, on_refreshed, r);
-    else if (m->cache.paged_inodes || caches_names)
+    else if (m->cache.paged_inodes || caches_names || m->cache.notifier.cache.had_volumes)
         notify_drain(r, then);
     else
         then(r);

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "base/rare.h"
+#include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/prune.h"
+#include "fuse/file/handle.h"
 #include "fuse/file/inode.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
@@ -18,11 +20,14 @@ static bool is_dots(const char *name)
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
 }
 
-double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name)
+double notify_entry_timeout(const struct request *r, const char *name, uint64_t nodeid, bool is_dir)
 {
-    return m->cache.notifier.caches_names && !nodeid_is_local(parent) && !is_dots(name)
-               ? CACHE_SECONDS
-               : 0;
+    if (r->replays || nodeid_is_local(r->nodeid) || is_dots(name))
+        return 0;
+    if (r->mount->cache.notifier.caches_names)
+        return CACHE_SECONDS;
+    cached_inherit(r, nodeid, is_dir);
+    return cached_timeout(r);
 }
 
 /* Under the lock: the cache had `before` inodes. */
@@ -112,10 +117,21 @@ static bool note_attributes(struct notifier *n, uint64_t nodeid, const struct st
     return lasting;
 }
 
-/* Not of what only this node has: a pending change, an alias, a private copy. */
-double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
+static bool has_writer(const struct inode *inode)
 {
-    bool caches_names = m->cache.notifier.caches_names;
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if (handle_writes(h))
+            return true;
+    return false;
+}
+
+/* Not of what only this node has: a pending change, an alias, a private copy. */
+double notify_attr_timeout(const struct request *r)
+{
+    struct mount *m = r->mount;
+    const struct store_attr *attr = &r->result.attr;
+    const uint64_t nodeid = r->nodeid;
+    const bool caches_names = notify_is_cached(m, nodeid);
     if (caches_names && !note_attributes(&m->cache.notifier, nodeid, attr))
         return 0;
     if (nodeid == STORE_ROOT_INO)
@@ -123,7 +139,12 @@ double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_
     if (!caches_names || nodeid != attr->ino || attr->nlink == 0)
         return 0;
     const struct inode *inode = inode_find(m, nodeid);
-    return inode && inode->pending ? 0 : CACHE_SECONDS;
+    if (inode && inode->pending)
+        return 0;
+    if (m->cache.notifier.caches_names)
+        return CACHE_SECONDS;
+    /* A write after SEEK_END to a stale size would destroy other nodes' appends. */
+    return inode && has_writer(inode) ? 0 : cached_timeout(r);
 }
 
 /* ---- Names that leave the tree ---- */

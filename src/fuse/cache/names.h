@@ -3,8 +3,9 @@
  * names.h - the names and attributes that the kernel is given, and how long it may keep them.
  *
  * With consistency=local it keeps them for CACHE_SECONDS, which is for ever, and changes.h
- * invalidates them. In any mode they are recorded (kernel_cache.h), so that those of removed files
- * (file/kept.h) and of a past epoch can be invalidated.
+ * invalidates them; in a cached volume likewise, for a second (cached_volumes.h). In any mode they
+ * are recorded (kernel_cache.h), so that those of removed files (file/kept.h) and of a past epoch
+ * can be invalidated.
  *
  * An answer computed before a change may reach the kernel after the change's notification, and
  * would then stay for ever. So only those answers may be kept that the kernel itself orders:
@@ -23,6 +24,7 @@
 #include "fuse/cache/kernel_cache.h"
 
 struct mount;
+struct request;
 
 /* kernel_cache_list_directories(). Any thread. */
 void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx);
@@ -31,11 +33,12 @@ void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *
 void notify_forget_all_but(struct mount *m, const struct map *carried,
                            struct array *stale /* of struct stale_inode */);
 
-/* How long the kernel may keep an entry. Any thread. */
-double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name);
+/* After notify_told() of a name in r->nodeid: how long the kernel may keep it. */
+double notify_entry_timeout(const struct request *r, const char *name, uint64_t nodeid,
+                            bool is_dir);
 
 /* How long it may keep the attributes that GETATTR is about to answer with. */
-double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr);
+double notify_attr_timeout(const struct request *r);
 
 /*
  * The kernel is about to be given the inode under this name. With `unless_doomed`, false if

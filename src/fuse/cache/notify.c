@@ -44,6 +44,19 @@ struct notify_job {
     char name[];
 };
 
+bool notify_is_cached_locked(struct notifier *n, uint64_t nodeid)
+{
+    return n->caches_names || kernel_cache_paths(&n->cache, nodeid);
+}
+
+bool notify_is_cached(struct mount *m, uint64_t nodeid)
+{
+    pthread_mutex_lock(&m->cache.notifier.lock);
+    const bool is_cached = notify_is_cached_locked(&m->cache.notifier, nodeid);
+    pthread_mutex_unlock(&m->cache.notifier.lock);
+    return is_cached;
+}
+
 /* ---- The queue (any thread) ---- */
 
 /* The lock keeps the session from being closed meanwhile. */
@@ -51,6 +64,14 @@ void notify_take_back_attributes(struct mount *m, uint64_t ino)
 {
     if (!m->cache.notifier.closing)
         (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, ino), -1, 0);
+}
+
+void notify_take_back_cached(struct mount *m, uint64_t ino)
+{
+    pthread_mutex_lock(&m->cache.notifier.lock);
+    if (ino == STORE_ROOT_INO || kernel_cache_paths(&m->cache.notifier.cache, ino))
+        notify_take_back_attributes(m, ino);
+    pthread_mutex_unlock(&m->cache.notifier.lock);
 }
 
 struct invalidation notify_of_name(uint64_t dir, const char *name)
@@ -304,6 +325,12 @@ static void append_known(void *ctx, uint64_t nodeid, struct kernel_name name)
     notify_append(ctx, &item);
 }
 
+static void append_cached(void *ctx, uint64_t nodeid, struct kernel_name name)
+{
+    if (notify_is_cached_locked(ctx, name.text ? name.dir : nodeid))
+        append_known(ctx, nodeid, name);
+}
+
 static void notify_open(struct mount *m)
 {
     pthread_mutex_lock(&m->files.open_lock);
@@ -343,8 +370,8 @@ static void work_off(struct mount *m)
     bool everything = n->everything;
     uint32_t queued = n->count;
     const bool is_behind = everything && store_applied_index(m->store) < n->inherited_index;
-    if (everything && n->caches_names) {
-        kernel_cache_list(&n->cache, append_known, n);
+    if (everything && (n->caches_names || n->cache.had_volumes)) {
+        kernel_cache_list(&n->cache, append_cached, n);
         n->has_unchecked_names = is_behind;
     }
     struct invalidation *items = n->queue;

@@ -115,6 +115,10 @@ bool notify_suspend(struct mount *m);
 void notify_save(struct mount *m, struct handover *h);
 void notify_restore(struct mount *m, const struct handover *h, bool cached_names);
 
+/* Whether the kernel may keep the inode's attributes, and names in it (names.h). Any thread. */
+bool notify_is_cached(struct mount *m, uint64_t nodeid);
+bool notify_is_cached_locked(struct notifier *n, uint64_t nodeid);
+
 struct invalidation notify_of_name(uint64_t dir, const char *name);
 
 /* Queues it, or "everything" if the queue is full. notify_wake() must follow. Any thread. */
@@ -149,5 +153,8 @@ void notify_drain(struct request *r, void (*then)(struct request *r));
 
 /* Under the notifier's lock: at once, which waits for nothing. Any thread. */
 void notify_take_back_attributes(struct mount *m, uint64_t ino);
+
+/* The same without the lock, if it is the root or in a cached volume. */
+void notify_take_back_cached(struct mount *m, uint64_t ino);
 
 #endif

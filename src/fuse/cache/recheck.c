@@ -150,7 +150,8 @@ void recheck_note_change(struct mount *m, const struct store_change *change)
 {
     struct kernel_cache *cache = &m->cache.notifier.cache;
     struct kernel_permissions *p = kernel_cache_permissions(cache, change->ino);
-    const bool voids_answers = m->cache.notifier.caches_names || change->ino == STORE_ROOT_INO ||
+    const bool voids_answers = notify_is_cached_locked(&m->cache.notifier, change->ino) ||
+                               change->ino == STORE_ROOT_INO ||
                                (change->local && !S_ISDIR(change->attr.mode));
     if (p && (voids_answers || differs(p, &change->attr)))
         disturb(p);

@@ -2,8 +2,10 @@
 #include "fuse/cache/revocation.h"
 
 #include <errno.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
+#include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/recheck.h"
 #include "fuse/caller/credentials.h"
 #include "fuse/file/handle.h"
@@ -18,10 +20,15 @@
 
 /* ---- Counting (any thread) ---- */
 
-static void revoke_access(struct mount *m, uint64_t ino)
+static void revoke_access(struct mount *m, uint64_t ino, uint64_t index)
 {
-    m->cache.notifier.revocations.made++;
-    m->cache.notifier.revocations.after_index = store_applied_index(m->store);
+    struct notifier *n = &m->cache.notifier;
+    struct kernel_paths *paths = kernel_cache_paths(&n->cache, ino);
+    if (paths)
+        paths->closed_us = clock_mono_us();
+    n->revocations.made += n->caches_names;
+    kernel_cache_permissions(&n->cache, ino)->revoked_index = index;
+    n->revocations.after_index = store_applied_index(m->store);
     notify_take_back_attributes(m, ino);
 }
 
@@ -37,7 +44,7 @@ static void note_new_permissions(struct mount *m, const struct store_change *cha
     p->revoked_index = change->index;
     p->is_unknown = p->is_unknown || (!change->local && p->had_xattrs);
     if (S_ISDIR(change->attr.mode) && !grants_everybody(&change->attr, PERMIT_EXECUTE)) {
-        revoke_access(m, change->ino);
+        revoke_access(m, change->ino, change->index);
         return;
     }
     notify_take_back_attributes(m, change->ino);
@@ -45,15 +52,13 @@ static void note_new_permissions(struct mount *m, const struct store_change *cha
 }
 
 /* A directory that has moved may be beneath one that forbids access. */
-static void note_change(struct mount *m, const struct store_change *change)
+static void note_move(struct mount *m, const struct store_change *change)
 {
     struct kernel_cache *cache = &m->cache.notifier.cache;
-    if (store_change_is_of_inode(change) && kernel_cache_is_outdated(cache, change))
-        note_new_permissions(m, change);
     if (store_change_is_rename(change) && kernel_cache_has_dir_access(cache, change->ino))
-        revoke_access(m, change->ino);
+        revoke_access(m, change->ino, change->index);
     if (change->kind == STORE_CHANGE_EXCHANGE && kernel_cache_has_dir_access(cache, change->other))
-        revoke_access(m, change->other);
+        revoke_access(m, change->other, change->index);
 }
 
 void revocation_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
@@ -63,8 +68,13 @@ void revocation_note_changes(struct mount *m, const struct store_change *items, 
     for (const struct store_change *change = items; change < items + count; change++) {
         if (store_change_is_of_inode(change))
             recheck_note_change(m, change);
+        if (store_change_is_of_inode(change) && notify_is_cached_locked(n, change->ino) &&
+            kernel_cache_is_outdated(&n->cache, change))
+            note_new_permissions(m, change);
         if (n->caches_names)
-            note_change(m, change);
+            note_move(m, change);
+        else
+            cached_note_change(&n->cache, change);
     }
     pthread_mutex_unlock(&n->lock);
 }
@@ -75,15 +85,16 @@ static bool is_recent_time(uint64_t time_us)
 }
 
 /* Whether a request may have taken a path that is closed by now. Any thread. */
-static bool is_recent(struct mount *m)
+static bool is_recent(const struct request *request, uint64_t nodeid)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &request->mount->cache.notifier;
     const struct revocations *r = &n->revocations;
-    if (!n->caches_names)
-        return false;
     pthread_mutex_lock(&n->lock);
-    bool recent = r->invalidated < r->made || is_recent_time(r->invalidated_us) ||
-                  is_recent_time(r->trespass_us);
+    const struct kernel_paths *paths = kernel_cache_paths(&n->cache, nodeid);
+    bool recent = paths && request->since_us < paths->closed_us + REVOCATION_RECENT_US;
+    if (n->caches_names)
+        recent = r->invalidated < r->made || is_recent_time(r->invalidated_us) ||
+                 is_recent_time(r->trespass_us);
     pthread_mutex_unlock(&n->lock);
     return recent;
 }
@@ -103,7 +114,7 @@ static uint64_t made_until_now(struct mount *m)
     pthread_mutex_lock(&m->cache.notifier.lock);
     uint64_t made = m->cache.notifier.revocations.made;
     pthread_mutex_unlock(&m->cache.notifier.lock);
-    return m->cache.notifier.caches_names ? made : 0;
+    return made;
 }
 
 /* ---- LOOKUP, GETATTR ---- */
@@ -133,7 +144,7 @@ static int check_directory(const struct request *r, struct query_result *result)
 int revocation_check_lookup(const struct request *r, struct query_result *result)
 {
     int status = r->nodeid == STORE_ROOT_INO || r->rechecks ? check_directory(r, result) : 0;
-    if (status || !S_ISDIR(result->attr.mode) || !is_recent(r->mount))
+    if (status || !S_ISDIR(result->attr.mode) || !is_recent(r, result->attr.ino))
         return status;
     status = caller_access(r->fuse, r->store, &result->attr, PERMIT_EXECUTE);
     result->number |= status == -EACCES ? LOOKUP_DEAD_END : 0;
@@ -153,9 +164,30 @@ static void note_rewalk(const struct request *r)
         walk_note(&r->mount->requests.rewalks, walker, rewalk | REWALK_FOUND);
 }
 
+static uint64_t hash_name(const struct request *r)
+{
+    return XXH3_64bits_withSeed(r->name, strlen(r->name), r->nodeid) | NODEID_SPECIAL;
+}
+
+/*
+ * A repeated walk ends here, and must not vouch for the thread's next open. But if the name was
+ * cached, the kernel looks it up once more, and may find it then.
+ */
+void revocation_found_nothing(struct request *r)
+{
+    struct request_room *requests = &r->mount->requests;
+    const uint64_t retried = r->cached_at ? walk_take(&requests->retried, r->caller) : 0;
+    if (retried)
+        walk_note(&requests->retried, r->caller, r->nodeid | REQUEST_ONLY_ITSELF);
+    if (retried && !(retried & REQUEST_ONLY_ITSELF))
+        walk_note(&requests->looked, r->caller, hash_name(r));
+}
+
 void revocation_looked_up(struct request *r)
 {
     struct mount *m = r->mount;
+    if (nodeid_is_own(r->just_looked) && r->just_looked == hash_name(r))
+        walk_note(&m->requests.retried, r->caller, r->result.attr.ino);
     if (!r->caller && !(r->result.number & LOOKUP_FORBIDDEN))
         note_rewalk(r);
     walk_note(&m->requests.looked, r->caller, r->result.attr.ino);
@@ -186,13 +218,16 @@ static void note_trespass(struct request *r)
         return;
     pthread_mutex_lock(&n->lock);
     n->revocations.trespass_us = clock_mono_us();
+    struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
+    if (paths)
+        paths->closed_us = n->revocations.trespass_us;
     pthread_mutex_unlock(&n->lock);
 }
 
 bool revocation_check_getattr(struct request *r)
 {
     struct mount *m = r->mount;
-    if (!m->cache.notifier.caches_names || nodeid_is_local(r->nodeid))
+    if (!notify_is_cached(m, r->nodeid) || nodeid_is_local(r->nodeid))
         return true;
     if (S_ISDIR(r->result.attr.mode))
         note_trespass(r);
@@ -204,7 +239,7 @@ bool revocation_check_getattr(struct request *r)
 /* The kernel keeps the root's attributes in any mode. */
 int revocation_check_open(const struct request *r, const struct store_attr *attr, unsigned want)
 {
-    const bool checks = r->rechecks || r->nodeid == STORE_ROOT_INO || is_recent(r->mount);
+    const bool checks = r->rechecks || r->nodeid == STORE_ROOT_INO || is_recent(r, r->nodeid);
     return checks ? check_access(r, attr, want) : 0;
 }
 
@@ -213,7 +248,19 @@ static bool is_revoked_since(struct mount *m, uint64_t index)
 {
     struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
-    bool revoked = n->caches_names && n->revocations.made && n->revocations.after_index >= index;
+    bool revoked = n->revocations.after_index >= index;
+    pthread_mutex_unlock(&n->lock);
+    return revoked;
+}
+
+/* Whether one since then may concern the path to the request's file. */
+static bool is_path_revoked_since(const struct request *r, uint64_t index)
+{
+    struct notifier *n = &r->mount->cache.notifier;
+    pthread_mutex_lock(&n->lock);
+    const bool revoked = n->revocations.replaced_index >= index ||
+                         is_recent_time(n->revocations.replaced_us) ||
+                         kernel_cache_is_revoked_above(&n->cache, r->nodeid, index);
     pthread_mutex_unlock(&n->lock);
     return revoked;
 }
@@ -236,7 +283,8 @@ bool revocation_is_unchecked(struct request *r, uint64_t retried)
     r->rewalked_at = use_rewalk(r);
     bool checked =
         r->rewalked_at || (retried && (retried == r->nodeid || r->just_looked == r->nodeid));
-    return !checked && !nodeid_is_local(r->nodeid) && is_recent(r->mount);
+    return !checked && !nodeid_is_local(r->nodeid) &&
+           (is_recent(r, r->nodeid) || cached_may_mislead(r));
 }
 
 /* A revocation that is only about to be visible has not been seen by any check of this OPEN. */
@@ -245,7 +293,7 @@ void revocation_begin_open(struct request *r)
     struct notifier *n = &r->mount->cache.notifier;
     r->handle->admission.index = store_applied_index(r->mount->store);
     pthread_mutex_lock(&n->lock);
-    r->handle->admission.revocations = n->caches_names ? n->revocations.queued : 0;
+    r->handle->admission.revocations = n->revocations.queued;
     pthread_mutex_unlock(&n->lock);
 }
 
@@ -255,12 +303,14 @@ int revocation_opened(struct request *r)
     uint64_t retried_at = walk_take(&r->mount->requests.retried_at, request_walker(r));
     retried_at = r->rewalked_at ? r->rewalked_at : r->stale ? retried_at : 0;
     a->version = r->result.attr.version;
-    if (fuse_req_ctx(r->fuse)->uid == r->result.attr.uid)
+    if (!r->mount->cache.notifier.caches_names || fuse_req_ctx(r->fuse)->uid == r->result.attr.uid)
         return 0;
     a->at_us = clock_mono_us();
-    if (!retried_at || !is_revoked_since(r->mount, retried_at))
+    if (!retried_at || !is_revoked_since(r->mount, retried_at) ||
+        !is_path_revoked_since(r, retried_at))
         return 0;
     a->revocations = 0; /* for READ, the revocation has come after this open */
+    a->index = retried_at;
     bool shows_newer = handle_reads(r->handle) && a->version > retried_at;
     return shows_newer && !caller_is_root_with(r->fuse, CAP_DAC_OVERRIDE) ? -ESTALE : 0;
 }
@@ -268,7 +318,7 @@ int revocation_opened(struct request *r)
 static bool may_have_lost_access(const struct request *r)
 {
     const struct admission *a = &r->handle->admission;
-    return made_until_now(r->mount) != a->revocations ||
+    return (made_until_now(r->mount) != a->revocations && is_path_revoked_since(r, a->index)) ||
            (has_new_permissions(r->mount, r->nodeid, a->index) &&
             !grants_everybody(&r->result.attr, PERMIT_READ));
 }

@@ -3,9 +3,10 @@
  * revocation.h - enforces revoked permissions while the kernel still has the old ones cached.
  *
  * The kernel checks permissions against its cached names and attributes: the root's in any mode,
- * and all with consistency=local. A change that revokes access invalidates the attributes before it
- * becomes visible, so that they give no access to later writes. But a request may be in flight. If
- * only the inode itself is concerned, that request is rechecked (recheck.h).
+ * and all with consistency=local or in a cached volume. A change that revokes access invalidates
+ * the attributes before it becomes visible, so that they give no access to later writes. But a
+ * request may be in flight. If only the inode itself is concerned, that request is rechecked
+ * (recheck.h).
  *
  * A *revocation* is a change that may close a path to other inodes: the rename of a directory, or
  * new permissions under which not everybody may search it. No request shows which path it has
@@ -21,6 +22,10 @@
  *     READ           fails with ESTALE if the file was opened just before this replica learned of
  *                    the revocation, and has been written since; not with CAP_DAC_OVERRIDE. New
  *                    permissions of the file itself count too, unless everybody may read it
+ *
+ * Only the first ESTALE is hidden from programs, so the other two need a revocation of a directory
+ * above the file. In a cached volume they are needless, since the repeated walk passes barriers;
+ * and a revocation there counts for that volume alone.
  *
  * A chmod that only adds bits counts too. Added sticky and set-ID bits restrict access, and a reply
  * with the wider mode may be on its way to the kernel when the next chmod takes it back.
@@ -58,6 +63,8 @@ struct revocations {
     uint64_t invalidated_us; /* when the last of these was */
     uint64_t after_index;    /* the replica did not show the last one made at this index */
     uint64_t trespass_us;    /* a walk may have passed a closed directory; 0: none has */
+    uint64_t replaced_us;    /* any path may have changed: by a snapshot, or before a restart */
+    uint64_t replaced_index;
 };
 
 /* The state at the time when a user opened another user's file. */
@@ -78,6 +85,7 @@ int revocation_check_lookup(const struct request *r, struct query_result *result
 
 /* The LOOKUP is about to be answered with that. */
 void revocation_looked_up(struct request *r);
+void revocation_found_nothing(struct request *r); /* or with ENOENT */
 
 /* Whether the caller's last LOOKUP should have failed, and this request does instead. */
 bool revocation_refuses(struct request *r);

@@ -122,7 +122,11 @@ void sizes_note_open(const struct request *r, const struct store_attr *attr)
 {
     struct mount *m = r->mount;
     struct kernel_size *k = &r->handle->inode->size;
-    const uint64_t told = walk_take(&m->cache.sizes.told, r->caller);
+    uint64_t told = walk_take(&m->cache.sizes.told, r->caller);
+    if (!r->stale && notify_is_cached(m, r->nodeid))
+        told = 0; /* of another file, if this walk has asked nothing */
+    if (r->opcode == FUSE_OPEN && handle_writes(r->handle))
+        notify_take_back_cached(m, r->nodeid); /* names.c */
     pthread_mutex_lock(&m->files.open_lock);
     if (!k->attr.ino) {
         k->attr = *attr;

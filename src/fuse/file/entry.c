@@ -36,7 +36,7 @@ static bool try_reply(struct request *r, const struct store_attr *attr, bool unl
     attr_to_entry(attr, nodeid_tree(r->nodeid), &entry);
     if (!note(m, r->nodeid, r->name, entry.ino, attr, unless_doomed))
         return false;
-    entry.entry_timeout = r->replays ? 0 : notify_entry_timeout(m, r->nodeid, r->name);
+    entry.entry_timeout = notify_entry_timeout(r, r->name, entry.ino, S_ISDIR(attr->mode));
     if (request_reply_entry(r, &entry) && nodeid_is_in_snapshot(entry.ino))
         history_add_lookups(m->history, nodeid_snapshot(entry.ino), 1);
     return true;
@@ -63,7 +63,7 @@ bool entry_reply_create(struct request *r, const struct store_attr *attr)
     return request_reply_create(r, attr);
 }
 
-void entry_note_listing(struct mount *m, uint64_t dir, char *entries, size_t bytes)
+void entry_note_listing(const struct request *r, char *entries, size_t bytes)
 {
     char name[NAME_MAX + 1];
     for (const char *end = entries + bytes; entries < end;) {
@@ -73,10 +73,14 @@ void entry_note_listing(struct mount *m, uint64_t dir, char *entries, size_t byt
         const struct fuse_attr *given = &entry->entry_out.attr;
         const struct store_attr attr = {
             .mode = given->mode, .uid = given->uid, .gid = given->gid, .size_bytes = given->size};
-        note(m, dir, name, entry->entry_out.nodeid, &attr, false);
-        entry->entry_out.nodeid = epoch_kernel_id(m, entry->entry_out.nodeid);
-        if (epoch_has_cache_number(&m->epoch, entry->entry_out.nodeid))
-            entry->entry_out.entry_valid = 0;
+        struct fuse_entry_out *out = &entry->entry_out;
+        note(r->mount, r->nodeid, name, out->nodeid, &attr, false);
+        const double timeout_s = notify_entry_timeout(r, name, out->nodeid, S_ISDIR(attr.mode));
+        out->nodeid = epoch_kernel_id(r->mount, out->nodeid);
+        if (!epoch_has_cache_number(&r->mount->epoch, out->nodeid)) {
+            out->entry_valid = (uint64_t)timeout_s;
+            out->entry_valid_nsec = (uint32_t)((timeout_s - (double)out->entry_valid) * 1e9);
+        }
         entries += FUSE_DIRENTPLUS_SIZE(entry);
     }
 }

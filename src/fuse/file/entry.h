@@ -24,8 +24,8 @@ void entry_reply_lookup(struct request *r, request_fn *again);
 /* The same for CREATE. False if the caller is gone: then no RELEASE will come. */
 bool entry_reply_create(struct request *r, const struct store_attr *attr);
 
-/* The entries of a READDIRPLUS are about to be its answer: they get their kernel IDs. */
-void entry_note_listing(struct mount *m, uint64_t dir, char *entries, size_t bytes);
+/* The entries of a READDIRPLUS are about to be its answer: they get kernel IDs and timeouts. */
+void entry_note_listing(const struct request *r, char *entries, size_t bytes);
 
 void entry_forget(struct mount *m, uint64_t nodeid, uint64_t lookups);
 

@@ -111,7 +111,7 @@ static bool is_cached_as(const struct request *r, uint64_t ino)
 
 /*
  * Attributes of an inode that is gone are made up. They name the replayer as its owner, so that it
- * may remove it from a sticky directory.
+ * may remove it from a sticky directory. Older kernels cut a link's cached target to its size.
  */
 static int show(const struct request *r, uint64_t ino, uint32_t mode, struct store_attr *attr)
 {
@@ -119,6 +119,7 @@ static int show(const struct request *r, uint64_t ino, uint32_t mode, struct sto
     if (status == -ESTALE) {
         *attr = (struct store_attr){.ino = ino,
                                     .mode = (mode & S_IFMT ? mode & S_IFMT : S_IFREG) | 0700,
+                                    .size_bytes = S_ISLNK(mode) ? PATH_MAX - 1 : 0,
                                     .uid = r->mount->owner_uid,
                                     .gid = r->mount->owner_gid};
         return 0;

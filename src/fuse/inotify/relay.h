@@ -98,7 +98,7 @@ static inline bool relay_is_replayer(struct relay *relay, pid_t thread)
     return thread > 0 && thread == atomic_load(&relay->replayer);
 }
 
-/* This thread has sent GETATTR. The loop. */
+/* This thread has sent GETATTR, or OPENDIR as watchers of cached paths do. The loop. */
 static inline void relay_note_caller(struct relay *relay, pid_t thread, uint64_t now_us)
 {
     if (!relay_is_replayer(relay, thread))

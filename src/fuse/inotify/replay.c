@@ -238,7 +238,7 @@ static int try_replay(struct mount *m, enum replay_call what, const struct repla
     if (status < 0)
         return status;
     set_replay(relay, now);
-    if (m->cache.notifier.caches_names)
+    if (notify_is_cached(m, change->name.dir) || notify_is_cached(m, change->from.dir))
         invalidate_names(m, change);
     m->requests.op_stats.inotify_replays++;
     status = call(relay);

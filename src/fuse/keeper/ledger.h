@@ -121,7 +121,8 @@ struct ledger_carried {
 
 /* cache/kernel_cache.h */
 struct ledger_inode {
-    uint64_t nodeid, lookups, is_dir;
+    uint64_t nodeid, lookups;
+    uint64_t kind;          /* bit 0: a directory; above it, from level 7: its cached volume */
     uint64_t changed_index; /* as the head's, for an open file; 0: unknown */
 };
 

@@ -244,7 +244,8 @@ static void add_kernel_cache(struct takeover *t)
     ledger_for_each (const struct ledger_inode, inode, t->ledger, LEDGER_INODES) {
         const struct handover_kernel_inode record = {.nodeid = inode->nodeid,
                                                      .lookups = inode->lookups,
-                                                     .is_dir = inode->is_dir,
+                                                     .is_dir = inode->kind & 1,
+                                                     .cached_volume = inode->kind >> 1,
                                                      .changed_index = inode->changed_index};
         handover_add(&t->handover, HANDOVER_KERNEL_INODE, record);
     }
@@ -346,7 +347,7 @@ static void invalidate_names(struct mount *m, struct ledger_request request)
                            : in->opcode == FUSE_RENAME2 ? sizeof(struct fuse_rename2_in)
                                                         : 0;
     if (!ledger_removes_name(&request) || in->len > sizeof(request.raw) ||
-        !epoch_translate(&m->epoch, &request.in))
+        !epoch_translate(&m->epoch, &request.in) || !notify_is_cached(m, in->nodeid))
         return;
     const char *name = request.raw + sizeof(*in) + skipped;
     notify_enqueue(&m->cache.notifier, notify_of_name(in->nodeid, name));
@@ -379,14 +380,13 @@ void takeover_restore(struct takeover *t, struct mount *m)
     ledger_for_each (const struct ledger_request, r, t->ledger, LEDGER_REQUESTS) {
         if (ledger_needs_reply(r) && r->in.opcode == FUSE_WRITE)
             restore_failed_write(handle_find(m, inherited_handle_of(&r->in)));
-        if (r->attempt == LEDGER_FAILED && head->caches_names)
+        if (r->attempt == LEDGER_FAILED)
             invalidate_names(m, *r);
     }
     for (size_t i = 0; i < t->request_count; i++) {
         const struct ledger_request *r = &t->requests[i];
         restore_view(handle_find(m, inherited_handle_of(&r->in)), &r->view);
-        if (head->caches_names)
-            invalidate_names(m, *r);
+        invalidate_names(m, *r);
         recording_add_repeated(m, &r->in);
     }
 }

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "fuse/cache/names.h"
+#include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/recheck.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
@@ -162,7 +162,6 @@ static bool list_stored(void *ctx, const char *name, size_t name_bytes, uint64_t
     attr_to_entry(attr, nodeid_tree(r->nodeid), &entry);
     if (nodeid_is_in_snapshot(r->nodeid))
         entry.ino = 0; /* the kernel takes no reference, and asks for attributes anyway */
-    entry.entry_timeout = notify_entry_timeout(r->mount, r->nodeid, text);
     return list(l, text, &entry, FIRST_COOKIE + (off_t)cookie);
 }
 
@@ -184,8 +183,7 @@ static void reply_readdir(struct request *r)
 {
     const struct readdir_request *op = request_state(r, struct readdir_request);
     if (r->status == 0 && op->plus && !nodeid_is_own(r->nodeid))
-        entry_note_listing(r->mount, r->nodeid, r->out + op->own_bytes,
-                           r->result.bytes - op->own_bytes);
+        entry_note_listing(r, r->out + op->own_bytes, r->result.bytes - op->own_bytes);
     request_reply_data(r);
 }
 
@@ -227,6 +225,7 @@ static int parent_query(const struct request *r, struct query_result *result)
 static void readdir_ask(struct request *r)
 {
     r->out = memory_alloc(r->bytes ? r->bytes : 1);
+    cached_begin(r);
     if (r->offset < DOT_DOT && !nodeid_is_special(r->nodeid))
         request_ask(r, parent_query, readdir_go_on);
     else

@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/names.h"
 #include "fuse/cache/recheck.h"
 #include "fuse/caller/system_call.h"
@@ -75,8 +76,10 @@ static void reply_lookup(struct request *r)
         revocation_looked_up(r);
         note_parent(r);
     }
-    if (r->status == -ENOENT)
+    if (r->status == -ENOENT) {
         notify_unlinked(r->mount, (struct kernel_name){r->nodeid, r->name});
+        revocation_found_nothing(r);
+    }
     if (r->status < 0)
         request_reply(r, r->status);
     else if (local || !deferred_hold(r, DEFERRED_LOOK, r->result.attr.ino, lookup_start))
@@ -86,6 +89,7 @@ static void reply_lookup(struct request *r)
 static void lookup_ask(struct request *r)
 {
     r->rechecks = !is_dots(r->name) && recheck_is_due(r, r->nodeid, PERMIT_EXECUTE);
+    cached_begin(r);
     request_ask(r, lookup_query, reply_lookup);
 }
 
@@ -198,7 +202,8 @@ static void own_new_root(const struct mount *m, struct store_attr *attr)
 
 static int getattr_query(const struct request *r, struct query_result *result)
 {
-    return store_getattr(r->store, r->ino, &result->attr);
+    const int status = store_getattr(r->store, r->ino, &result->attr);
+    return status == 0 ? cached_find_volume(r, result) : status;
 }
 
 /*
@@ -270,7 +275,8 @@ static void reply_getattr(struct request *r)
         return;
     }
     own_new_root(r->mount, &r->result.attr);
-    const double timeout_s = notify_attr_timeout(r->mount, r->nodeid, &r->result.attr);
+    cached_note_volume(r);
+    const double timeout_s = notify_attr_timeout(r);
     const bool may_be_cached = recheck_note_getattr(r->mount, r->nodeid, &r->result.attr);
     const bool lasts = !answers_widen_mode(r) && revocation_check_getattr(r) && may_be_cached;
     request_state(r, struct getattr_request)->timeout_s = lasts ? timeout_s : 0;
@@ -287,6 +293,7 @@ static void getattr_ask(struct request *r)
 static void getattr_behind_barrier(struct request *r)
 {
     walk_note(&r->mount->requests.looked, r->caller, r->nodeid);
+    cached_begin(r);
     getattr_ask(r);
 }
 

@@ -89,6 +89,10 @@ struct request {
     uint64_t lease;       /* of this node's locks, when it arrived (held_locks.h) */
     uint64_t doubt_mark;  /* likewise */
 
+    /* cache/cached_volumes.h */
+    uint64_t cached_at; /* the applied index before its query; 0: it is not in a cached volume */
+    bool lacks_volume;
+
     struct allowance slot; /* share.h */
     struct allowance memory;
 

@@ -96,7 +96,13 @@ static void on_applied(struct request *r, int status, const struct store_result 
 
 static void send_command(struct request *r)
 {
-    propose(r, &request_state(r, struct write_request)->parsed.command, SUBMIT_TREE, on_applied);
+    struct command *c = &request_state(r, struct write_request)->parsed.command;
+    if ((c->mode & COMMAND_CACHED) && store_level(r->mount->store) < LEVEL_CACHED_VOLUMES)
+        refuse(r, -EOPNOTSUPP,
+               "cached volumes need feature level 7; upgrade all members to raftfs 0.7.0 or later, "
+               "without -o max_level");
+    else
+        propose(r, c, SUBMIT_TREE, on_applied);
 }
 
 void fleet_file_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
@@ -110,7 +116,9 @@ void fleet_file_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t 
     special_set_text(op->file, "", 0);
     if (nodeid == SPECIAL_VOLUMES ? fleet_text_parse_volume(&op->parsed, data, bytes, why)
                                   : fleet_text_parse_client(&op->parsed, data, bytes, why))
-        request_await_level(r, LEVEL_VOLUMES, send_command);
+        request_await_level(
+            r, op->parsed.command.mode & COMMAND_CACHED ? LEVEL_CACHED_VOLUMES : LEVEL_VOLUMES,
+            send_command);
     else
         refuse(r, -EINVAL, why);
 }

@@ -45,7 +45,8 @@ static void print_volume(void *list, const struct store_volume *v, const char *p
     print_path(list, path);
     print(list, " bytes=%" PRIu64 " quota=%" PRIu64 " files=%" PRIu64 " max_files=%" PRIu64,
           v->bytes, v->quota_bytes, v->files, v->quota_files);
-    print(list, " symlinks=%s id=%" PRIu32 "\n", v->any_symlinks ? "any" : "inside", v->id);
+    print(list, " symlinks=%s id=%" PRIu32 " cached=%s\n", v->any_symlinks ? "any" : "inside",
+          v->id, v->is_cached ? "yes" : "no");
 }
 
 int fleet_text_list_volumes(struct store *store, struct buf **text)
@@ -138,12 +139,14 @@ static bool parse_quota(const char *word, const char *key, uint64_t *quota)
            parse_number(word + strlen(key), STORE_MAX_QUOTA, quota);
 }
 
-static bool parse_symlinks(const char *word, uint32_t *mode)
+/* `first` sets `bit`, and `second` the next higher one. */
+static bool parse_choice(const char *word, const char *first, const char *second, uint32_t bit,
+                         uint32_t *mode)
 {
-    bool any = strcasecmp(word, "symlinks=any") == 0;
-    if (*mode || !(any || strcasecmp(word, "symlinks=inside") == 0))
+    bool is_second = strcasecmp(word, second) == 0;
+    if ((*mode & (bit | bit << 1)) || !(is_second || strcasecmp(word, first) == 0))
         return false;
-    *mode = any ? COMMAND_SYMLINKS_ANY : COMMAND_SYMLINKS_INSIDE;
+    *mode |= bit << is_second;
     return true;
 }
 
@@ -165,13 +168,16 @@ bool fleet_text_parse_volume(struct fleet_request *request, const char *data, si
     *c = (struct command){.op = word ? volume_op(word) : 0};
     bool valid = c->op && parse_number(strtok_r(NULL, BLANKS, &rest), INT64_MAX, &c->ino);
     while (valid && (word = strtok_r(NULL, BLANKS, &rest)))
-        valid = c->op != COMMAND_REMOVE_VOLUME &&
-                (parse_quota(word, "quota=", &c->size) ||
-                 parse_quota(word, "max_files=", &c->offset) || parse_symlinks(word, &c->mode));
+        valid =
+            c->op != COMMAND_REMOVE_VOLUME &&
+            (parse_quota(word, "quota=", &c->size) || parse_quota(word, "max_files=", &c->offset) ||
+             parse_choice(word, "symlinks=inside", "symlinks=any", COMMAND_SYMLINKS_INSIDE,
+                          &c->mode) ||
+             parse_choice(word, "cached=no", "cached=yes", COMMAND_CACHED_NO, &c->mode));
     if (!valid)
         snprintf(why, FLEET_WHY_BYTES,
                  "write 'create INODE' or 'set INODE', with 'quota=BYTES' and 'max_files=N' from 1 "
-                 "to 2^60 and 'symlinks=inside|any' if wanted, or 'remove INODE'");
+                 "to 2^60, 'symlinks=inside|any' and 'cached=yes|no' if wanted, or 'remove INODE'");
     return valid;
 }
 

@@ -3,7 +3,9 @@
  * fleet_text.h - the lines of .raft/volumes and .raft/clients (fleet_file.h).
  *
  *     volumes   read    PATH bytes=N quota=N files=N max_files=N symlinks=inside|any id=N
+ *                            cached=yes|no
  *               write   create|set INODE [quota=N] [max_files=N] [symlinks=inside|any]
+ *                                        [cached=yes|no]
  *                       remove INODE
  *     clients   read    NAME PATH ro|rw
  *               write   add NAME INODE ro|rw KEY

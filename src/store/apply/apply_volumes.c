@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/array.h"
+#include "formats/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/session.h"
 #include "store/locks/tombstones.h"
@@ -121,13 +122,20 @@ static int survey_tree(struct txn *t, const struct inode *root, struct survey *s
 
 /* ---- The rules ---- */
 
-static int configure(struct store_volume *volume, const struct command *c)
+static int configure(struct txn *t, struct store_volume *volume, const struct command *c)
 {
-    if (c->size > STORE_MAX_QUOTA || c->offset > STORE_MAX_QUOTA || c->mode > COMMAND_SYMLINKS_ANY)
+    const uint32_t cached = t->level >= LEVEL_CACHED_VOLUMES ? c->mode & COMMAND_CACHED : 0;
+    const uint32_t symlinks = c->mode & ~cached;
+    if (c->size > STORE_MAX_QUOTA || c->offset > STORE_MAX_QUOTA ||
+        symlinks > COMMAND_SYMLINKS_ANY || cached == COMMAND_CACHED)
         return -EINVAL;
     volume->quota_bytes = c->size ? c->size : volume->quota_bytes;
     volume->quota_files = c->offset ? c->offset : volume->quota_files;
-    volume->any_symlinks = c->mode ? c->mode == COMMAND_SYMLINKS_ANY : volume->any_symlinks;
+    volume->any_symlinks = symlinks ? symlinks == COMMAND_SYMLINKS_ANY : volume->any_symlinks;
+    if (cached && volume->is_cached != (cached == COMMAND_CACHED_YES)) {
+        volume->is_cached = !volume->is_cached;
+        t->switches_cache = true;
+    }
     return 0;
 }
 
@@ -175,7 +183,7 @@ int apply_create_volume(struct txn *t, const struct command *c, struct store_res
         return -EINVAL;
     if (volumes_of(t, &root))
         return -EEXIST;
-    error = configure(&volume, c);
+    error = configure(t, &volume, c);
     if (error == 0)
         error = survey_tree(t, &root, &survey, r);
     if (error == 0)
@@ -201,7 +209,7 @@ int apply_set_volume(struct txn *t, const struct command *c, struct store_result
     (void)r;
     int error = find_volume(t, c->ino, &volume);
     if (error == 0)
-        error = configure(&volume, c);
+        error = configure(t, &volume, c);
     if (error == 0)
         volumes_update(t, &volume);
     return error;

@@ -4,8 +4,8 @@
  * checks by which the other rules keep a volume closed.
  *
  * Each command names the volume's root as `ino`. `size` is the quota of bytes and `offset` that of
- * files, `mode` is an enum command_symlinks; 0 means the default, or no change. Who may send them
- * is for the sender's node to check, as with other admin requests.
+ * files, `mode` is command_symlinks | command_cached; 0 means the default, or no change. Who may
+ * send them is for the sender's node to check, as with other admin requests.
  *
  * Feature level 3. Thread: the one that applies.
  */

@@ -136,6 +136,8 @@ enum command_set {
 
 /* The mode of CREATE_VOLUME and SET_VOLUME: which symbolic links clients may make. 0: as before. */
 enum command_symlinks { COMMAND_SYMLINKS_INSIDE = 1, COMMAND_SYMLINKS_ANY };
+enum command_cached { COMMAND_CACHED_NO = 1 << 2, COMMAND_CACHED_YES = 1 << 3 };
+enum { COMMAND_CACHED = COMMAND_CACHED_NO | COMMAND_CACHED_YES };
 
 /* The mode of LOCK, AWAIT_LOCK and UNLOCK. */
 enum command_lock {

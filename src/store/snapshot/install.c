@@ -216,6 +216,7 @@ static int replace(struct install *in, const char *path)
             paths_forget(s);
             capture_discard(s->changes.capture);
             store_publish(s, &in->state);
+            store_find_cached(s);
             if (s->options.tree_replaced)
                 s->options.tree_replaced(s->options.ctx);
             each_gone(in, keep);

@@ -91,6 +91,7 @@ struct txn {
     bool garbage;           /* some was made, or names are to be added: store_reclaim() */
     struct store_volume volume; /* the row that was used last (volumes.h) */
     bool volume_is_dirty;
+    bool switches_cache;        /* of a volume: store_cached_version() */
     struct txn_lease succeeded; /* the last lapsed one that the entry has ended (locks/lapses.h) */
     struct txn_client client;
     bool is_replica;        /* it changes a replica (replica/redo.h), which has only the tree */

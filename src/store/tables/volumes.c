@@ -12,6 +12,9 @@
 /* The row with this ID is no volume's: its `root` is the last ID that was given out. */
 #define COUNTER 0
 
+/* This bit of `credentials` is store_volume.is_cached. */
+#define CACHED (UINT64_C(1) << 32)
+
 /* The bits of `any_symlinks` above the lowest are store_volume.stamp. */
 static const char schema[] =
     "CREATE TABLE IF NOT EXISTS volume(id INTEGER "
@@ -30,9 +33,10 @@ enum { FIELDS = 10 };
 
 static void fields_of(const struct store_volume *v, uint64_t fields[FIELDS])
 {
+    const uint64_t credentials = v->credentials | (v->is_cached ? CACHED : 0);
     const uint64_t row[FIELDS] = {
-        v->id,          v->root,    v->bytes, v->files,       v->quota_bytes,
-        v->quota_files, v->changed, v->marks, v->credentials, v->stamp << 1 | v->any_symlinks};
+        v->id,          v->root,    v->bytes, v->files,    v->quota_bytes,
+        v->quota_files, v->changed, v->marks, credentials, v->stamp << 1 | v->any_symlinks};
     memcpy(fields, row, sizeof(row));
 }
 
@@ -46,7 +50,8 @@ static struct store_volume row_of(sqlite3_stmt *s)
                                  .quota_files = sql_u64(s, 5),
                                  .changed = sql_u64(s, 6),
                                  .marks = sql_u64(s, 7),
-                                 .credentials = sql_u64(s, 8),
+                                 .credentials = sql_u64(s, 8) & ~CACHED,
+                                 .is_cached = sql_u64(s, 8) & CACHED,
                                  .stamp = sql_u64(s, 9) >> 1,
                                  .any_symlinks = sql_u64(s, 9) & 1};
 }
@@ -186,6 +191,7 @@ void volumes_remove(struct txn *t, uint32_t id)
     if (!volumes_get(t, id))
         return;
     t->state.fingerprint -= row_hash(&t->volume);
+    t->switches_cache = t->switches_cache || t->volume.is_cached;
     t->volume = (struct store_volume){.id = id};
     t->volume_is_dirty = false;
     sql_number(t->sql, SQL_VOLUME_DELETE, id, 0);

@@ -62,8 +62,8 @@ _raftfsctl() {
         case ${#args[@]}:${args[0]-} in
         0:) words='create list set remove -m -o' ;;
         1:create | 1:set | 1:remove) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
-        *:create) words='--quota --files --symlinks --if-absent' ;;
-        *:set) words='--quota --files --symlinks' ;;
+        *:create) words='--quota --files --symlinks --cached --if-absent' ;;
+        *:set) words='--quota --files --symlinks --cached' ;;
         esac
         ;;
     *:sync)

@@ -67,6 +67,14 @@ def test_sizes(csi):
 
 
 @pytest.mark.long
+@pytest.mark.long
+def test_a_class_asks_for_a_cached_volume(csi):
+    for value, shown in ("true", "yes"), ("false", "no"):
+        csi.call("Controller/CreateVolume", creation(value) | {4: {1: "cached", 2: value}})
+        csi.expand(f"kubernetes/{value}", 2 * MIB)
+        assert volumes(csi.node)[f"kubernetes/{value}"]["cached"] == shown
+
+
 def test_what_a_claim_cannot_ask_for(csi):
     block = {1: {}, 3: {1: 1}}
     names = "", "..", ".claims", "../x", "a/b", "a\0b", "n" * 256
@@ -76,6 +84,7 @@ def test_what_a_claim_cannot_ask_for(csi):
                          ("leave fsType out", {3: capability(fs_type="ext4")}),
                          ("dataSource", {6: {2: {1: "other"}}}),
                          ("parameter 'replicas'", {4: {1: "replicas", 2: "1"}}),
+                         ("'cached' must be", {4: {1: "cached", 2: "perhaps"}}),
                          ("'iops'", {8: {1: "iops", 2: "1"}}),
                          *(("name", {1: name}) for name in names)):
         with refused("INVALID_ARGUMENT", text):

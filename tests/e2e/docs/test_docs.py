@@ -641,6 +641,14 @@ SCRIPTS = {
             BLOCK 0
             grep -x 5432 app/conf/port
             """,
+        "Making a tree of small files fast": IN_MOUNT + """
+            HOME=$(mktemp -d)
+            mkdir ~/conf
+            echo 5432 >~/conf/port
+            BLOCK 0
+            grep -x 5432 site/port
+            grep "^site .* cached=yes" .raft/volumes
+            """,
         "Files that expire": IN_MOUNT + """
             BLOCK 0
             """,
@@ -900,6 +908,7 @@ ON_TWO_NODES = {
     "Compare-and-set": 'grep -x "600$FIRST" app/config; grep -x "600[01]" port; grep -x "$LAST" owner',
     "Changing several files at once": 'cmp proxy/*.pem; test "$FIRST $(ls -A proxy | wc -l)" = "01 2"',
     "Deploying a directory": "cmp app/conf/cert.pem app/conf/key.pem",
+    "Making a tree of small files fast": "cmp site/cert.pem site/key.pem",
     "Files that expire": "grep -x value key; getfattr -n user.raftfs.ttl key",
     "Service discovery": "getfattr -n user.raftfs.lease services/web/0 services/web/1",
 }

@@ -40,9 +40,9 @@ def test_commands(cluster):
     assert volumes(node) == {"apps/web": dict(bytes=5, quota=64 << 20, files=1, max_files=10000),
                              "a b\n": dict(bytes=0, quota=1 << 30, files=0, max_files=100000)}
     assert [line.split() for line in ctl(node, "volume", "list").splitlines()] == [
-        ["USED", "QUOTA", "FILES", "MAX_FILES", "SYMLINKS", "VOLUME"],
-        ["5", "64M", "1", "10000", "inside", "apps/web"],
-        ["0", "1G", "0", "100000", "any", r"a\040b\012"]]
+        ["USED", "QUOTA", "FILES", "MAX_FILES", "SYMLINKS", "CACHED", "VOLUME"],
+        ["5", "64M", "1", "10000", "inside", "no", "apps/web"],
+        ["0", "1G", "0", "100000", "any", "no", r"a\040b\012"]]
     df = subprocess.check_output(["df", "-k", "--output=size,used,itotal,iused", node.path("apps/web/key")])
     assert df.split()[-4:] == [b"65536", b"4", b"10000", b"1"]
     assert os.statvfs(node.path("apps")).f_files == os.statvfs(node.mount).f_files > 1 << 31

@@ -11,6 +11,7 @@ import pytest
 
 import stored
 from cluster import PATIENCE_S, RAFTFS, run, write_until_done
+from fleets import refused
 from histories import change, ctl, log
 from listings import Stream
 from locking import enqueue, is_free, release
@@ -268,6 +269,7 @@ def use_every_feature(fleet):
     rng = random.Random(1)
     assert sum(change(rng, node, "random", appends=True) for _ in range(200)) > 20
     ctl(node, "undo", node.path("deleted"))
+    refused(node, "volume create fast --cached", 1, "feature level 7")
     return clients
 
 

@@ -565,6 +565,7 @@ def change_content(how):
 
 
 @pytest.mark.parametrize("limit", [*LIMITED_ROOTS, "none"])
+@pytest.mark.in_cached_volume
 def test_limited_root_clears_set_id_bits_and_lists_no_trusted_attributes(node, limit):
     names = "write", "ftruncate", "truncate", "fallocate", "copy", "open", "open for reading too"
     node.write("source", "new")

@@ -13,6 +13,7 @@ import time
 import pytest
 
 import costs
+from cached_cluster import CachedCluster
 from cluster import RAFTFS, run
 from restarts import eventually, install, restart
 from watchdog import connections, fusectl
@@ -139,6 +140,7 @@ REVOCATIONS = [
 @pytest.mark.on_clients
 @pytest.mark.parametrize("consistency", ["linearizable", "local",
                                          pytest.param("fallback", marks=pytest.mark.release)])
+@pytest.mark.in_cached_volume
 def test_revoked_access_is_refused_beside_a_copy(cluster, consistency):
     there, here = start(cluster, consistency)
     with user(here, [GROUP]) as call:
@@ -151,6 +153,7 @@ def test_revoked_access_is_refused_beside_a_copy(cluster, consistency):
 
 
 @pytest.mark.long
+@pytest.mark.in_cached_volume
 def test_a_protected_file_is_not_linked(cluster):
     there, here = start(cluster)
     is_protected = pathlib.Path("/proc/sys/fs/protected_hardlinks").read_text() == "1\n"
@@ -182,6 +185,7 @@ def test_the_doubt_lasts_as_long_as_the_copy_and_through_a_restart(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.in_cached_volume
 def test_a_caller_that_cannot_be_seen_is_refused_what_no_group_allows(cluster):
     def hide_callers(node):
         node.program = f"{cluster.top}/in-namespace"
@@ -206,6 +210,7 @@ def test_a_caller_that_cannot_be_seen_is_refused_what_no_group_allows(cluster):
 
 
 @pytest.mark.parametrize("consistency", ["local", "linearizable"])
+@pytest.mark.in_cached_volume(run="long")
 def test_a_closed_directory_is_neither_searched_nor_listed(cluster, consistency):
     there, here = start(cluster, consistency)
     ino = os.stat(here.path("dir")).st_ino
@@ -216,7 +221,7 @@ def test_a_closed_directory_is_neither_searched_nor_listed(cluster, consistency)
             change(there, here, "chmod 755 .")
             assert call(expression) == "ok"
             change(there, here, f"chmod {mode} .")
-            if consistency == "local":
+            if consistency == "local" or isinstance(cluster, CachedCluster):
                 time.sleep(SETTLED_S)  # until then, every walk is repeated anyway
             assert call_with_first_answer_voided(cluster, here, ino, call, expression) == "EACCES"
 
@@ -226,6 +231,7 @@ def allow_set_ids(node):
 
 
 @pytest.mark.long
+@pytest.mark.in_cached_volume
 def test_a_set_id_bit_that_is_gone_does_not_apply(cluster):
     there, here = start(cluster, prepare=allow_set_ids)
     shutil.copy(shutil.which("id"), there.path("dir/id"))
@@ -242,6 +248,7 @@ def test_a_set_id_bit_that_is_gone_does_not_apply(cluster):
         assert call(runs) == str(USER)
 
 
+@pytest.mark.in_cached_volume
 def test_without_suid_a_set_id_bit_keeps_no_program_from_running(cluster):
     there, here = start(cluster)
     shutil.copy(shutil.which("true"), there.path("dir/true"))
@@ -266,6 +273,7 @@ def test_a_program_that_lost_a_set_id_bit_while_it_was_open_runs_again(cluster):
 
 @pytest.mark.long
 @pytest.mark.real_deadlines
+@pytest.mark.in_cached_volume
 def test_rights_that_only_overlayfs_has_are_not_refused(cluster, tmp_path):
     """It copies a file up with its mounter's capabilities, which the caller's entry in /proc lacks."""
     there, here = start(cluster)

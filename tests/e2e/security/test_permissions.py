@@ -63,6 +63,7 @@ class User:
 
 
 @pytest.mark.long
+@pytest.mark.in_cached_volume
 def test_a_racing_creator_cannot_open_another_users_secret(three):
     """The first caller creates the file; the second is refused, or gets EEXIST."""
     for flags in os.O_RDONLY, os.O_RDWR, os.O_WRONLY, os.O_WRONLY | os.O_TRUNC:
@@ -103,6 +104,7 @@ for line in sys.stdin:
 
 
 @pytest.mark.parametrize("mode", ["linearizable", "local"])
+@pytest.mark.in_cached_volume(run="long")
 def test_revoked_access_hides_later_writes_despite_cached_modes(cluster, mode):
     """The user's node was paused meanwhile, and its kernel knows the old permissions."""
     cluster.start(3, options=["-o", f"consistency={mode}"])
@@ -245,6 +247,7 @@ def test_a_walk_that_a_revocation_overtakes_shows_nothing_newer(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.in_cached_volume
 def test_a_write_by_another_user_clears_set_id_bits(three):
     """The kernel asks for it in the writer's name, who may not chmod, and is not in the group."""
     a, b = three.nodes[:2]

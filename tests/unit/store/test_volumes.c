@@ -62,6 +62,27 @@ static void earlier_levels_have_no_volumes(void **state)
     assert_int_equal(ask_store(top, "SELECT count(*) FROM volume"), 0);
 }
 
+static void caching_waits_for_its_level(void **state)
+{
+    (void)state;
+    struct store_volume volume;
+    assert_int_equal(apply_config("members", LEVEL_CACHED_VOLUMES - 1), 0);
+    struct command c = {
+        .op = COMMAND_CREATE_VOLUME, .ino = new_dir(ROOT, "web"), .mode = COMMAND_CACHED_YES};
+    assert_int_equal(apply(c), -EINVAL);
+    assert_int_equal(store_cached_version(store), 0);
+    assert_int_equal(apply_config("members", LEVEL_CACHED_VOLUMES), 0);
+    assert_int_equal(apply(c), 0);
+    assert_int_equal(store_volume_of(store, c.ino, &volume), 0);
+    assert_true(volume.is_cached && volume.credentials == 0);
+    assert_int_equal(store_cached_version(store), 1);
+    c.op = COMMAND_SET_VOLUME;
+    c.mode = COMMAND_CACHED_YES | COMMAND_CACHED_NO;
+    assert_int_equal(apply(c), -EINVAL);
+    assert_int_equal(do_volume(COMMAND_REMOVE_VOLUME, c.ino, 0, 0), 0);
+    assert_int_equal(store_cached_version(store), 2);
+}
+
 static void a_directory_becomes_a_volume_with_all_in_it(void **state)
 {
     (void)state;
@@ -306,6 +327,8 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, volume_setup, harness_teardown)
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(caching_waits_for_its_level, harness_setup,
+                                        harness_teardown),
         cmocka_unit_test_setup_teardown(earlier_levels_have_no_volumes, harness_setup,
                                         harness_teardown),
         TEST(a_directory_becomes_a_volume_with_all_in_it),
