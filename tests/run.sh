@@ -365,8 +365,8 @@ run_all() {
 
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
-release_parts=(analyzer unit sim e2e repeats loads model lapses sequences sweep matrix soak kills sqlite packages
-    tarball download arm64-{store,files,cluster} containers kubernetes{,-cloud,-upgrade} clang consul
+release_parts=(analyzer unit sim e2e repeats loads model lapses sequences sweep matrix soak kills services
+    sqlite packages tarball download arm64-{store,files,cluster} containers kubernetes{,-cloud,-upgrade} clang consul
     kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
@@ -454,6 +454,17 @@ release_kills() {
     phase build build none
     phase kills seeded tests/faults/kills.py --kills 50
     phase kills-linux-6.1 seeded tests/kernels.sh 6.1 -- tests/faults/kills.py --kills 10 leader client+local
+}
+
+# None of these packages has a system service.
+release_services() {
+    install_packages mariadb-{server,client}-core python3-pymysql php-cli
+    get_program prometheus usr/bin/prometheus
+    phase build build none
+    phase services tests/faults/services.py --rounds 10
+    phase services-upgrade tests/faults/services.py --rounds 3 --upgrade --on several
+    phase services-client tests/faults/services.py --rounds 1 --on client
+    phase services-unprivileged tests/faults/services.py --rounds 2 --unprivileged
 }
 
 release_sqlite() {

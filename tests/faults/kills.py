@@ -90,7 +90,7 @@ class Nodes:
                 node.process = None
 
 
-def become_nobody() -> None:
+def let_users_mount() -> None:
     """On a machine as distributions set it up: every user may open /dev/fuse, and fusectl is mounted."""
     unshare_mounts()
     run("umount", "--all", "--lazy", "--no-canonicalize", "--types", "fuse.raftfs", check=False)  # others'
@@ -100,6 +100,10 @@ def become_nobody() -> None:
     os.mknod("/dev/shm/fuse", stat.S_IFCHR, os.stat("/dev/fuse").st_rdev)
     os.chmod("/dev/shm/fuse", 0o666)
     run("mount", "--bind", "/dev/shm/fuse", "/dev/fuse")
+
+
+def become_nobody() -> None:
+    let_users_mount()
     os.chdir("/")
     os.setgroups([])
     os.setgid(NOBODY)
