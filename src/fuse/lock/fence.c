@@ -213,7 +213,7 @@ static void on_examined(struct inquiry *inquiry, bool known)
 {
     const struct examination *e = (struct examination *)inquiry;
     if (known && e->holder.process)
-        refused_note(e->check.mount, e->holder);
+        refused_note(e->check.mount, e->holder, false);
     if (!known && e->with_mappings)
         start_examination(&e->check, false, on_examined);
     else if (e->loss != e->check.mount->locks.fence.loss)
@@ -250,23 +250,28 @@ bool fence_await_surveys(struct mount *m, struct waiter *waiter)
     return m->locks.fence.surveys > 0;
 }
 
+static bool taints_pages(const struct handle *h)
+{
+    return may_be_mapped(h) && (h->lost || h->fenced) && h->cache == h->inode->cache;
+}
+
 /* Mappings share their pages, and the kernel writes them through any one of the handles. */
 bool fence_refuses_pages(const struct inode *inode)
 {
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
-        if (may_be_mapped(h) && (h->lost || h->fenced) && h->cache == inode->cache)
+        if (taints_pages(h))
             return true;
     return false;
 }
 
 /* The opener may have left the descriptor to the caller, or share it with short-lived children. */
-static void note_refused_handle(const struct handle *handle, pid_t caller)
+static void note_refused_handle(const struct handle *handle, struct fence_origin origin)
 {
-    const pid_t opener = process_id(handle_opener(handle)), process = process_id(caller);
+    const pid_t opener = process_id(handle_opener(handle)), process = process_id(origin.caller);
     if (opener || handle->opener == 0)
-        refused_note(handle->mount, (struct lost_holder){opener, handle->nodeid});
+        refused_note(handle->mount, (struct lost_holder){opener, handle->nodeid}, origin.writeback);
     if (process && process != opener)
-        refused_note(handle->mount, (struct lost_holder){process, handle->nodeid});
+        refused_note(handle->mount, (struct lost_holder){process, handle->nodeid}, false);
 }
 
 void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),
@@ -275,7 +280,7 @@ void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void 
     const struct handle *handle = origin.handle;
     const struct check check = {.mount = m, .origin = origin, .done = done, .ctx = ctx};
     if (handle && handle->lost) {
-        note_refused_handle(handle, origin.caller);
+        note_refused_handle(handle, origin);
         done(ctx, -EIO);
     } else if (origin.caller ? m->locks.fence.expects_loss : handle && m->locks.fence.surveys) {
         await_surveys(&check);
@@ -284,9 +289,13 @@ void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void 
         start_examination(&check, true, on_examined);
     } else if (origin.caller || !handle) {
         done(ctx, 0);
+    } else if (origin.writeback && fence_refuses_pages(handle->inode)) {
+        list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
+            if (taints_pages(h))
+                note_refused_handle(h, origin);
+        done(ctx, -EIO);
     } else {
-        bool fenced = origin.writeback ? fence_refuses_pages(handle->inode) : handle->fenced;
-        done(ctx, fenced ? -EIO : 0);
+        done(ctx, !origin.writeback && handle->fenced ? -EIO : 0);
     }
 }
 

@@ -16,7 +16,7 @@ struct review {
     struct refused *refused;
     struct lost_descriptors *lost;
     pid_t process;
-    bool is_fenced;
+    struct lost_holder found;
 };
 
 static void forget(struct refused *r)
@@ -34,12 +34,23 @@ void refused_free_all(struct mount *m)
     map_close(&m->locks.refused);
 }
 
+static void name_if_confirmed(struct refused *r)
+{
+    if (r->is_persistent || !r->is_confirmed)
+        return;
+    r->is_persistent = true;
+    r->mount->requests.op_stats.fenced_processes++;
+    report_warn("process %d is fenced: it has lost its lock on inode %" PRIu64
+                ", and its changes keep failing with EIO. Restart it",
+                (int)r->holder.process, r->holder.ino);
+}
+
 /* ---- Until it is no longer fenced ---- */
 
 static void ask(struct inquiry *inquiry)
 {
     struct review *review = (struct review *)inquiry;
-    review->is_fenced = lost_descriptors_in(review->lost, review->process, false).process != 0;
+    review->found = lost_descriptors_in(review->lost, review->process, false);
 }
 
 static void destroy(struct inquiry *inquiry)
@@ -60,8 +71,12 @@ static void on_reviewed(struct inquiry *inquiry, bool known)
     const struct review *review = (struct review *)inquiry;
     struct refused *r = review->refused;
     struct mount *m = r->mount;
-    if (review->process ? !known || review->is_fenced : has_unidentified_holder(m)) {
+    if (review->process ? !known || review->found.process : has_unidentified_holder(m)) {
         r->is_confirmed = true;
+        if (known && review->found.process) /* refused pages may be another file's */
+            r->holder.ino = review->found.ino;
+        if (r->has_lost_pages)
+            name_if_confirmed(r);
         timer_start(&m->timers, &r->timer, TIMER_1_S);
     } else {
         if (r->is_persistent)
@@ -87,24 +102,18 @@ static void on_timer(struct timer *timer)
 
 /* ---- Naming it ---- */
 
-void refused_note(struct mount *m, struct lost_holder holder)
+void refused_note(struct mount *m, struct lost_holder holder, bool is_writeback)
 {
     const uint64_t key = (uint64_t)holder.process;
     struct refused *r = map_entry(map_find(&m->locks.refused, key), struct refused, link);
     if (!r) {
         r = memory_alloc(sizeof(*r));
-        *r = (struct refused){.mount = m, .timer.expired = on_timer};
+        *r = (struct refused){.mount = m, .holder = holder, .timer.expired = on_timer};
         map_insert(&m->locks.refused, key, &r->link);
         timer_start(&m->timers, &r->timer, TIMER_1_S);
     }
-    r->holder = holder;
-    if (r->is_persistent || !r->is_confirmed)
-        return;
-    r->is_persistent = true;
-    m->requests.op_stats.fenced_processes++;
-    report_warn("process %d is fenced: it has lost its lock on inode %" PRIu64
-                ", and its changes keep failing with EIO. Restart it",
-                (int)holder.process, holder.ino);
+    r->has_lost_pages |= is_writeback;
+    name_if_confirmed(r);
 }
 
 bool mount_describe_fenced(struct mount *m, struct text *t)

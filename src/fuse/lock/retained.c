@@ -133,8 +133,10 @@ static void discard(struct retained_file *f)
 static void drop(struct inode *inode, const char *why)
 {
     struct retained_file *f = inode->retained;
-    report_warn("changes to the mapping of inode %" PRIu64 " are lost because %s", inode->link.key,
-                why);
+    static _Thread_local uint64_t reported_us; /* a fenced process may store for ever */
+    if (!fence_refuses_pages(inode) || report_is_due(&reported_us))
+        report_warn("changes to the mapping of inode %" PRIu64 " are lost because %s",
+                    inode->link.key, why);
     if (!inode->mount->leaving) /* else the next daemon fences them */
         fence_holders(f);
     f->was_dropped = true;

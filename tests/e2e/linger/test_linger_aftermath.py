@@ -50,6 +50,25 @@ def test_each_service_that_keeps_being_refused_is_named(lone, program):
     assert lone.metric("fenced_processes") == 0
 
 
+@pytest.mark.parametrize("locked", ["mapped", "other"])
+def test_a_service_is_named_once_its_stores_are_undone(lone, program, locked):
+    """LMDB then finds its mutex locked, and makes no further call."""
+    lone.write("mapped", "old")
+    p = program(lone.mount, f"{lock(locked)}; m = mmap.mmap(open('mapped', O_RDWR), 0); m[0]")
+    crash(lone)
+    store = "m[:] = b'new'; m.flush()"
+    assert p(store) == "EIO"
+    eventually("its name", lambda: named(lone) == {p.process.pid})
+    listed = ctl_json(lone.mount, "locks")
+    assert [row["path"] for row in listed if row["state"] == "lost"] == [f"/{locked}"]
+
+    program(lone.mount, lock("third"))  # failed writebacks are examined only while a lock is held
+    assert [p(store) for _ in range(10)] == ["EIO"] * 10
+    p.process.kill()
+    lone.hear("is no longer fenced")
+    assert sum("changes to the mapping" in line for line in lone.lines) < 3
+
+
 def test_a_service_that_has_outlived_its_mount_is_named(lone, program):
     p = program("/", lock(lone.path("lock")))
     lone.stop()
