@@ -109,8 +109,8 @@ class Job:
         run("umount", "--lazy", "--no-canonicalize", self.data)
 
 
-def wait(what: str, condition: Callable[[], object], patience_s: int = 2 * PATIENCE_S) -> None:
-    end = time.monotonic() + patience_s
+def wait(what: str, condition: Callable[[], object]) -> None:
+    end = time.monotonic() + 5 * PATIENCE_S
     while not condition():
         if time.monotonic() > end:
             raise Timeout(f"{what} does not happen")
@@ -185,12 +185,21 @@ class Trial:
             os.mkdir(path)
             os.chown(path, NOBODY, NOBODY)
             self.start_job(name, self.hosts[i % len(self.hosts)])
-        self.wait_progress(10 * PATIENCE_S)
+        self.wait_stored(self.next_numbers())
 
-    def wait_progress(self, patience_s: int = 2 * PATIENCE_S) -> None:
-        """The first of the two numbers may have been under way."""
-        for job, number in [(job, max(job.last("stored"), job.last("found")) + 2) for job in self.jobs]:
-            wait(f"progress of {job}", lambda: job.has_stored(number), patience_s)
+    def wait_stored(self, numbers: dict[Job, int]) -> None:
+        for job, number in numbers.items():
+            wait(f"progress of {job}", lambda: job.has_stored(number))
+
+    def wait_progress(self) -> None:
+        """
+        The first of the two numbers may have been under way. A push takes long on a busy machine, so
+        it is awaited only once a round.
+        """
+        self.wait_stored({job: job.last("stored") + 2 * (job.name != "git") for job in self.jobs})
+
+    def next_numbers(self) -> dict[Job, int]:
+        return {job: job.last("stored") + 1 for job in self.jobs}
 
     def wait_healthy(self) -> None:
         self.fleet.wait_whole()
@@ -253,7 +262,7 @@ class Trial:
         wait("the release of their locks", lambda: not any(
             f"/{VOLUME}/{job.name}/" in self.fleet.ctl("locks") for job in jobs))
         started = [self.start_job(job.name, node) for job in jobs]
-        self.wait_progress(10 * PATIENCE_S)
+        self.wait_stored(dict.fromkeys(started, 1))
         for old, new in zip(jobs, started):
             found, stored = new.last("found"), old.last("stored")
             assert found in (stored, stored + 1), f"{new} finds {found} numbers of {stored}"
@@ -276,8 +285,10 @@ class Trial:
         if self.args.upgrade:
             self.upgrade()
         for number in range(1, self.args.rounds + 1):
+            numbers = self.next_numbers()
             self.round(number)
-        self.wait_progress()
+            self.wait_stored(numbers)
+        self.wait_stored(self.next_numbers())
         for host in self.hosts:
             self.kill_daemon(host)
 

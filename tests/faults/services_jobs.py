@@ -232,7 +232,7 @@ class Git(Service):
         self.git("clone", "push", "--quiet", "origin", "HEAD:main")
 
     def numbers(self) -> list[int]:
-        if not self.git(self.data, "branch"):
+        if not os.path.exists("clone/numbers"):
             return []
         return [int(n) for n in self.git(self.data, "show", "main:numbers").split()]
 
