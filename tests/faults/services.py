@@ -38,6 +38,7 @@ from clients import Fleet  # noqa: E402
 from cluster import LEVEL_HIGHEST, PATIENCE_S, Node, Timeout, free_port, run  # noqa: E402
 from commands import CTL  # noqa: E402
 from kills import NOBODY, let_users_mount  # noqa: E402
+from kills_trial import LIBC, unshare_mounts  # noqa: E402
 from lingering import crash, remove_tree, resume, standalone_keeper, wait_keeper  # noqa: E402
 from released import LEVELS, PREVIOUS, released  # noqa: E402
 from restarts import install, restart  # noqa: E402
@@ -48,9 +49,10 @@ CHART_OPTIONS = f"voters=3,remove_after=1h,{MOUNT_OPTIONS}"
 AS_NOBODY = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
 VOLUME = "apps"
 OUTAGE_S = 20
+MNT_DETACH = 2
 # A service may only log an error, and go on.
-ERROR = re.compile(r"^(failed |error:|fatal:)|\[ERROR\]|level=error|input/output error|connection timed out"
-                   r"|stale file handle|read-only file system|not connected", re.IGNORECASE)
+ERROR = re.compile(r"^(failed |wrong |error:|fatal:)|\[ERROR\]|level=error|input/output error"
+                   r"|connection timed out|stale file handle|read-only file system|not connected", re.I)
 
 
 class Job:
@@ -76,9 +78,7 @@ class Job:
         return [line for line in self.log.read_text(errors="replace").splitlines() if line]
 
     def last(self, word: str) -> int:
-        lines = self.lines()
-        assert not any(line.startswith("wrong ") for line in lines), f"{self} has wrong data"
-        return next((int(line.split()[1]) for line in reversed(lines) if line.startswith(f"{word} ")), 0)
+        return max((int(line.split()[1]) for line in self.lines() if line.startswith(f"{word} ")), default=0)
 
     def has_stored(self, number: int) -> bool:
         """Without an error so far."""
@@ -89,10 +89,11 @@ class Job:
         return stored >= number
 
     def fate(self, number: int) -> str:
-        """After a crash; empty while it is undecided."""
+        """After a crash; empty while it is undecided. What a fenced process reads proves nothing."""
         if self.process.poll() is not None:
             return "exits"
         if self.last("stored") >= number:
+            assert not any(line.startswith("wrong ") for line in self.lines()), f"{self} has wrong data"
             return "goes on"
         words = f"process {self.last('pid')} is fenced"
         if any(words in line for line in self.node.lines) and "fenced" in self.node.status()["health"]:
@@ -319,6 +320,17 @@ class Trial:
                     node.kill()
 
 
+def isolate_mounts() -> None:
+    """Other tests must not wait for a mount that lingers here, nor have their own kept alive."""
+    unshare_mounts()
+    for line in reversed(pathlib.Path("/proc/self/mounts").read_text(errors="replace").splitlines()):
+        _, point, kind, *_ = line.split()
+        if kind == "fuse.raftfs" or point.startswith(f"{tempfile.gettempdir()}/raftfs-e2e-"):
+            LIBC.umount2(os.fsencode(point), MNT_DETACH)  # it may be gone already
+    os.makedirs("/run/netns", exist_ok=True)
+    run("mount", "-t", "tmpfs", "tmpfs", "/run/netns")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -336,6 +348,7 @@ def main() -> None:
     if args.rounds < 0:
         parser.error("--rounds must not be negative")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # unmount on the way out
+    isolate_mounts()
     if args.unprivileged:
         let_users_mount()
         pathlib.Path("/dev/shm/fuse.conf").write_text("user_allow_other\n")

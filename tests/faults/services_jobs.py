@@ -6,9 +6,9 @@ the mount, and has the rest. This program prints, among what the service itself 
 
   pid PID      the process that uses DATA
   found N      at the start, the service's own check passed, and it had the numbers up to N
-  stored N     it has acknowledged N, and shown it with all before
+  stored N     it has acknowledged N
   failed ...   it gave an error. Like most services, this one goes on and reopens nothing
-  wrong ...    it showed other numbers
+  wrong ...    it does not show exactly the numbers so far
 
 It exits when the service does. It imports nothing of the tests, since another user runs a copy.
 """
@@ -243,10 +243,9 @@ SERVICES: dict[str, type[Service]] = {
 
 
 def report(word: str, numbers: list[int], count: int) -> None:
-    if numbers == list(range(1, count + 1)):
-        say(f"{word} {count}")
-    else:
+    if numbers != list(range(1, count + 1)):
         say(f"wrong numbers, instead of 1 to {count}: {numbers}")
+    say(f"{word} {count}")
 
 
 def main(name: str, data: str, port: str) -> None:
