@@ -187,6 +187,9 @@ class Trial:
             os.chown(path, NOBODY, NOBODY)
             self.start_job(name, self.hosts[i % len(self.hosts)])
         self.wait_stored(self.next_numbers())
+        locks = self.fleet.ctl("locks")
+        for name in set(self.args.services) - {"php", "git"}:
+            assert f"/{VOLUME}/{name}/" in locks, f"{name} holds no lock"
 
     def wait_stored(self, numbers: dict[Job, int]) -> None:
         for job, number in numbers.items():

@@ -157,7 +157,8 @@ class Prometheus(Service):
             "job_name": "numbers", "scrape_interval": "1s",
             "static_configs": [{"targets": [f"127.0.0.1:{exporter.server_port}"]}]}]}))
         self.serve("prometheus", "--config.file=prometheus.yml", f"--storage.tsdb.path={self.data}",
-                   f"--web.listen-address=127.0.0.1:{self.port}", "--storage.tsdb.min-block-duration=1m")
+                   f"--web.listen-address=127.0.0.1:{self.port}", "--storage.tsdb.min-block-duration=1m",
+                   "--storage.tsdb.use-lockfile")  # the default, except in Debian
 
     def probe(self) -> None:
         self.get("-/ready")
