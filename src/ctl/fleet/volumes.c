@@ -267,16 +267,16 @@ static void print_row(const struct ctl *ctl, char *line)
     }
     format_size(bytes, used);
     format_size(quota, allowed);
-    printf("%7s %7s %9" PRIu64 " %9" PRIu64 "  %-8s  %-6s  %s\n", used, allowed, files, max_files,
-           symlinks, is_cached ? "yes" : "no", line);
+    /* Scripts expect the path in the sixth column, and in the last. */
+    printf("%7s %7s %9" PRIu64 " %9" PRIu64 "  %-8s  %s%s\n", used, allowed, files, max_files,
+           symlinks, line, is_cached && isatty(STDOUT_FILENO) ? " (cached)" : "");
 }
 
 int ctl_volume(const struct ctl *ctl)
 {
     char what[FLEET_TEXT_BYTES];
     if (!ctl->args[0] || !ctl->args[1])
-        return fleet_list(ctl, VOLUMES,
-                          "   USED   QUOTA     FILES MAX_FILES  SYMLINKS  CACHED  VOLUME",
+        return fleet_list(ctl, VOLUMES, "   USED   QUOTA     FILES MAX_FILES  SYMLINKS  VOLUME",
                           print_row);
     snprintf(what, sizeof(what), "%s volume %.400s", ctl->args[0], ctl->args[1]);
     int fd, status = fleet_open(ctl, VOLUMES, O_RDWR, what, &fd);

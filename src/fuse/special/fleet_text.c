@@ -45,8 +45,8 @@ static void print_volume(void *list, const struct store_volume *v, const char *p
     print_path(list, path);
     print(list, " bytes=%" PRIu64 " quota=%" PRIu64 " files=%" PRIu64 " max_files=%" PRIu64,
           v->bytes, v->quota_bytes, v->files, v->quota_files);
-    print(list, " symlinks=%s id=%" PRIu32 " cached=%s\n", v->any_symlinks ? "any" : "inside",
-          v->id, v->is_cached ? "yes" : "no");
+    print(list, " symlinks=%s id=%" PRIu32 "%s\n", v->any_symlinks ? "any" : "inside", v->id,
+          v->is_cached ? " cached=yes" : "");
 }
 
 int fleet_text_list_volumes(struct store *store, struct buf **text)

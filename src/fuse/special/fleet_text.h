@@ -3,7 +3,7 @@
  * fleet_text.h - the lines of .raft/volumes and .raft/clients (fleet_file.h).
  *
  *     volumes   read    PATH bytes=N quota=N files=N max_files=N symlinks=inside|any id=N
- *                            cached=yes|no
+ *                            [cached=yes]
  *               write   create|set INODE [quota=N] [max_files=N] [symlinks=inside|any]
  *                                        [cached=yes|no]
  *                       remove INODE

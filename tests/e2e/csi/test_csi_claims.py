@@ -72,7 +72,7 @@ def test_a_class_asks_for_a_cached_volume(csi):
     for value, shown in ("true", "yes"), ("false", "no"):
         csi.call("Controller/CreateVolume", creation(value) | {4: {1: "cached", 2: value}})
         csi.expand(f"kubernetes/{value}", 2 * MIB)
-        assert volumes(csi.node)[f"kubernetes/{value}"]["cached"] == shown
+        assert volumes(csi.node)[f"kubernetes/{value}"].get("cached", "no") == shown
 
 
 def test_what_a_claim_cannot_ask_for(csi):

@@ -2,6 +2,7 @@
 """Volumes and their quotas, on members."""
 import errno
 import os
+import shlex
 import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -9,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cluster import RAFTFS, Cluster, until_done, write_until_done
+from commands import CTL
 from fleets import ctl, refused, volumes
 from released import LEVELS, THIRD, released
 from restarts import eventually
@@ -35,14 +37,18 @@ def test_commands(cluster):
     node, = started(cluster, 1)
     assert volumes(node) == {}
     ctl(node, "volume", "create", "apps/web", "--quota", "64M", "--files", "10000")
-    ctl(node, "volume", "create", node.path("a b\n/"), "--symlinks", "any")
+    ctl(node, "volume", "create", node.path("a b\n/"), "--symlinks", "any", "--cached")
     node.write("apps/web/key", "value")
     assert volumes(node) == {"apps/web": dict(bytes=5, quota=64 << 20, files=1, max_files=10000),
                              "a b\n": dict(bytes=0, quota=1 << 30, files=0, max_files=100000)}
     assert [line.split() for line in ctl(node, "volume", "list").splitlines()] == [
-        ["USED", "QUOTA", "FILES", "MAX_FILES", "SYMLINKS", "CACHED", "VOLUME"],
-        ["5", "64M", "1", "10000", "inside", "no", "apps/web"],
-        ["0", "1G", "0", "100000", "any", "no", r"a\040b\012"]]
+        ["USED", "QUOTA", "FILES", "MAX_FILES", "SYMLINKS", "VOLUME"],
+        ["5", "64M", "1", "10000", "inside", "apps/web"],
+        ["0", "1G", "0", "100000", "any", r"a\040b\012"]]
+    script = ["script", "-qec", shlex.join([CTL, "-m", node.mount, "volume", "list"]), "/dev/null"]
+    on_terminal = subprocess.check_output(script, stdin=subprocess.DEVNULL, text=True)
+    assert [line.split()[6:] for line in on_terminal.splitlines()] == [[], [], ["(cached)"]]
+    assert [line.split()[7:] for line in node.read(".raft/volumes").splitlines()] == [[], ["cached=yes"]]
     df = subprocess.check_output(["df", "-k", "--output=size,used,itotal,iused", node.path("apps/web/key")])
     assert df.split()[-4:] == [b"65536", b"4", b"10000", b"1"]
     assert os.statvfs(node.path("apps")).f_files == os.statvfs(node.mount).f_files > 1 << 31
