@@ -126,6 +126,8 @@ struct extent_io *coherence_begin(struct request *r, struct extent extent)
                                  r->handle->inode->paged && !is_cached && !r->replays};
     list_init(&io->waiters);
     give_credit(io, r);
+    if (!r->fi.writepage)
+        r->handle->inode->size.writer = r->caller;
     list_push_back(r->fi.writepage ? &m->cache.extent_writebacks : &m->cache.extent_changes,
                    &io->link);
     m->running++;

@@ -378,7 +378,11 @@ void sizes_settle(struct request *r, request_fn *then)
         then(r);
 }
 
-/* SEEK_END needs its answer, and a write through the page cache may leave a stale page. */
+/*
+ * SEEK_END needs its answer, and a write through the page cache may leave a stale page. A write
+ * raises the kernel's size only as it returns (fuse_write_update_attr), so any thread but the last
+ * writer needs an answer with a new size too: a page fault beyond the old one gets SIGBUS.
+ */
 void sizes_keep_pages(const struct request *r)
 {
     struct mount *m = r->mount;
@@ -390,7 +394,11 @@ void sizes_keep_pages(const struct request *r)
     const uint64_t shown = k->shown_version, version = r->result.attr.version;
     const bool has_only_written =
         shown && k->other_version <= shown && shown < version && version <= k->attr.version;
-    const bool keeps = has_only_written && inode->paged && !k->is_unsettled && !r->handle;
+    const bool has_size =
+        r->result.attr.size_bytes == k->shown_bytes || (r->caller && r->caller == k->writer);
+    const bool keeps =
+        has_only_written && has_size && inode->paged && !k->is_unsettled && !r->handle;
+    k->shown_bytes = r->result.attr.size_bytes;
     k->shown_version = keeps ? shown : version;
     pthread_mutex_unlock(&m->files.open_lock);
     if (keeps) /* without pages it waits for nothing (changes.h) */

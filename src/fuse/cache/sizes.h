@@ -60,6 +60,8 @@ struct kernel_size {
     uint64_t settled_version; /* with a handle */
     uint64_t tried_version;   /* without one, whose caller may have no descriptor */
     uint64_t shown_version;   /* in the last GETATTR that the kernel was free to take; or 0 */
+    uint64_t shown_bytes;     /* in the last GETATTR */
+    pid_t writer;             /* the thread of the last change; only the loop uses it */
     uint64_t other_version;   /* of the last change that was no covered write (coherence.h) */
     bool has_other_access;    /* the kernel may have an older mode or owner */
     bool has_lost_change;     /* one has timed out, so the kernel may miss this node's changes */

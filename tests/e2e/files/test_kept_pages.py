@@ -7,6 +7,7 @@ import fcntl
 import mmap
 import os
 import sqlite3
+import tempfile
 import threading
 
 import pytest
@@ -87,6 +88,24 @@ def test_fstat_after_a_write_brings_another_nodes_change_into_a_mapping(cluster)
             os.pwrite(fd, b"a", 0)
             os.fstat(fd)
             assert mapping[50 * PAGE] == ord("r")
+
+
+@pytest.mark.long
+@pytest.mark.skipif(KERNEL < (6, 6), reason="writes go through the page cache")
+def test_a_mapping_reaches_the_size_that_fstat_shows_during_a_write(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    with cached_file(node) as (fd, writer, _), tempfile.TemporaryFile() as copy:
+        os.fstat(fd)
+        writing = threading.Thread(target=os.pwrite, args=(writer, b"a", PAGES * PAGE))
+        with delayed_calls(node, "writev", PATIENCE_S, thread="ranges") as has_begun:
+            writing.start()
+            eventually("the invalidation", has_begun)
+            grown = mmap.mmap(fd, 0)
+            copied = os.write(copy.fileno(), grown)  # stops where a load would get SIGBUS
+        grown.close()
+        writing.join()
+        assert copied == PAGES * PAGE + 1
 
 
 @pytest.mark.long
