@@ -2,6 +2,7 @@
 #include "fuse/caller/system_call.h"
 
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -19,6 +20,10 @@ enum {
     FIRST_PAUSE_US = 50,
     LAST_PAUSE_US = 50 * 1000,
     TRIES = 40,
+    RUNNABLE_PAUSE_US = 2000,
+    RUNNABLE_TRIES = 1000,
+    STAT_BYTES = 1024,
+    STAT_USER_FIELD = 14,
 };
 
 struct call_inquiry {
@@ -113,15 +118,34 @@ struct system_call system_call_read(pid_t thread)
     return (struct system_call){.kind = SYSTEM_CALL_UNKNOWN};
 }
 
-/* A wait for the daemon's answer is interruptible. */
+/* The thread's state, or 0 if it has exited. Its name, the second field, may hold anything. */
+static char read_state(pid_t thread, uint64_t *user_ticks)
+{
+    char name[PROC_PATH_BYTES], text[STAT_BYTES];
+    snprintf(name, sizeof(name), "task/%d/stat", thread);
+    proc_read(thread, name, text, sizeof(text));
+    const char *end = strrchr(text, ')'), *at = end;
+    for (int field = 2; at && field < STAT_USER_FIELD; field++)
+        at = strchr(at + 1, ' ');
+    *user_ticks = at ? strtoull(at, NULL, 10) : 0;
+    return (char)(at ? end[2] : 0);
+}
+
+/*
+ * A wait for the daemon's answer is interruptible. A runnable thread shows no call, so it may be in
+ * close(2) until it sleeps or has run user code for a whole tick.
+ */
 static bool is_held_in_close(pid_t thread)
 {
-    char text[LINE_BYTES];
-    proc_read(thread, "status", text, sizeof(text));
-    if (!strstr(text, "\nState:\tD"))
-        return false;
-    proc_read(thread, "syscall", text, sizeof(text));
-    return parse(text).may_close;
+    uint64_t first, ticks;
+    char state = read_state(thread, &first);
+    for (int i = 0; state == 'R' && i < RUNNABLE_TRIES; i++) {
+        usleep(RUNNABLE_PAUSE_US);
+        state = read_state(thread, &ticks);
+        if (ticks > first + 1)
+            return false;
+    }
+    return state == 'R' || (state == 'D' && system_call_read(thread).may_close);
 }
 
 bool system_call_delays_flush(pid_t process)
