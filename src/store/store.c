@@ -360,6 +360,14 @@ uint64_t store_applied_term(const struct store *s)
     return term;
 }
 
+uint64_t store_applied_stamp(struct store *s)
+{
+    pthread_mutex_lock(&s->published_lock);
+    uint64_t stamp = s->published.last_stamp;
+    pthread_mutex_unlock(&s->published_lock);
+    return stamp;
+}
+
 uint32_t store_level(const struct store *s)
 {
     return atomic_load(&s->level);

@@ -138,6 +138,7 @@ int store_reclaim(struct store *store);
 
 uint64_t store_applied_index(const struct store *store); /* any thread, cheap */
 uint64_t store_applied_term(const struct store *store);
+uint64_t store_applied_stamp(struct store *store);
 
 /* Waits for a running batch: store_options.captured has had all that a query could see before. */
 uint64_t store_captured_index(struct store *store);

@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "formats/level.h"
 #include "fuse/mount.h"
 
@@ -20,6 +21,7 @@ struct lease_contact {
     struct map_link link;
     uint64_t heard_us;     /* or assumed to be, so that no lease ends early */
     uint64_t proven_us;    /* really heard; 0: never */
+    uint64_t proven_stamp; /* the log's, at most two looks after that; or 0 */
     uint64_t confirmed_us; /* to a holder that checked its lock */
     uint64_t used_us;
     bool member; /* when it was examined last */
@@ -93,12 +95,12 @@ static void on_ended(struct backend_change *change, int status, const struct sto
 static void end_lease(struct leases *l, struct lease_contact *c, const struct store_holder *holder)
 {
     bool lapses = !holder->has_lapsed && store_level(l->store) >= LEVEL_LAPSES;
-    uint64_t heard_us = c->proven_us > l->all_heard_us ? c->proven_us : l->all_heard_us;
-    uint64_t silent_ns = (clock_mono_us() - heard_us) * 1000;
+    uint64_t silent_ns = (clock_mono_us() - c->proven_us) * 1000;
+    uint64_t heard_ns = min_of(minus(clock_real_ns(), silent_ns), c->proven_stamp);
     struct command end = {.op = lapses ? COMMAND_LAPSE : COMMAND_END_LEASE,
                           .owner = holder->session,
                           .ended = holder->lease,
-                          .mtime_ns = heard_us ? (int64_t)(clock_real_ns() - silent_ns) : 0};
+                          .mtime_ns = (int64_t)max_of(heard_ns, l->all_heard_stamp)};
     struct lease_ending *e = memory_alloc(sizeof(*e));
     *e = (struct lease_ending){.contact = c,
                                .change = {.command = command_encode(&end), .done = on_ended}};
@@ -135,6 +137,8 @@ static uint64_t silence_us(struct leases *l, const struct raft_driver_status *st
         if (m->member.id == node && m->contact_ms >= 0)
             c->proven_us = minus(now_us, (uint64_t)m->contact_ms * 1000);
     }
+    if (c->proven_us && l->latest.at_us < c->proven_us + 2 * LOOK_US)
+        c->proven_stamp = l->latest.stamp;
     if (member)
         c->heard_us = c->proven_us > l->led_from_us ? c->proven_us : l->led_from_us;
     else if (c->member || c->heard_us < l->led_from_us)
@@ -265,15 +269,30 @@ struct stall_sample leases_progress(const struct leases *l)
     return (struct stall_sample){.waits = l->asking || l->unreadable, .advanced = l->queries};
 }
 
+/* A stamp from before a clock was set back would hide later changes. */
+static void watch_stamps(struct leases *l, uint64_t now_us)
+{
+    const uint64_t stamp = store_applied_stamp(l->store);
+    if (stamp < l->latest.stamp) {
+        l->all_heard_stamp = l->of_leader.stamp = 0;
+        map_for_each (link, &l->contacts)
+            map_entry(link, struct lease_contact, link)->proven_stamp = 0;
+    }
+    if (stamp != l->latest.stamp)
+        l->latest = (struct lease_sample){stamp, now_us};
+}
+
 /* A leader that has lasted this long has let the lease of each holder lapse that it has not heard.
  */
 static void watch_leader(struct leases *l, raft_id leader, bool was_paused, uint64_t now_us)
 {
     const uint64_t ample_us = 2 * (l->length_us + LOOK_US);
-    if (!leader || leader != l->leader || was_paused)
-        l->leader_since_us = now_us;
-    else if (now_us - l->leader_since_us > ample_us)
-        l->all_heard_us = now_us - ample_us;
+    if (leader && leader == l->leader && !was_paused) {
+        if (now_us - l->of_leader.at_us <= ample_us)
+            return;
+        l->all_heard_stamp = l->of_leader.stamp;
+    }
+    l->of_leader = (struct lease_sample){l->latest.stamp, now_us};
     l->leader = leader;
 }
 
@@ -288,6 +307,7 @@ uint64_t leases_pump(struct leases *l, struct raft_driver *driver, const struct 
     const bool was_paused = now_us > l->iteration_us + 2 * LOOK_US;
     if (was_paused)
         l->led_from_us = 0; /* that is no silence of the others */
+    watch_stamps(l, now_us);
     watch_leader(l, raft_driver_leader(driver), was_paused, now_us);
     l->iteration_us = now_us;
     if (raft_driver_leads(driver))

@@ -9,6 +9,7 @@
  * 15 minutes later; below level 7, END_LEASE at once. It forwards neither once it is deposed.
  *
  * LAPSE says when the silence began at the earliest, which may be before this leader's election.
+ * Clocks may differ, so that is at most the stamp which the log had reached about then.
  *
  * The node itself trusts its lease for a quarter less: if it has had no leader or was paused for
  * that long, it is in doubt (fuse/lock/doubt.h).
@@ -34,6 +35,11 @@
 struct mount;
 
 /* All zero except for what leases_init() sets. */
+struct lease_sample {
+    uint64_t stamp;
+    uint64_t at_us;
+};
+
 struct leases {
     uint64_t length_us;
     struct store *store;
@@ -53,8 +59,9 @@ struct leases {
     struct list endings;
 
     raft_id leader;
-    uint64_t leader_since_us;
-    uint64_t all_heard_us; /* a leader has heard each running lease's node since; 0: unknown */
+    struct lease_sample latest;    /* when the log's stamp last changed */
+    struct lease_sample of_leader; /* `leader` has led ever since */
+    uint64_t all_heard_stamp;      /* a leader has heard each running lease's node since; or 0 */
 };
 
 void leases_init(struct leases *leases, uint64_t length_us, struct store *store,

@@ -44,8 +44,11 @@ static void stamp(struct txn *t, const struct command *c)
 {
     const uint64_t latest_ns = INT64_MAX / 2;
     uint64_t time_ns = c->time_ns < latest_ns ? c->time_ns : latest_ns;
+    t->stamp = (int64_t)t->state.last_stamp;
     t->state.last_stamp =
         t->level >= LEVEL_CLOCK_STAMPS ? follow_clock(t, time_ns) : grow(t, time_ns);
+    if (t->level >= LEVEL_LAPSES && (int64_t)t->state.last_stamp < t->stamp)
+        lapses_note_step_back(t);
     t->stamp = (int64_t)t->state.last_stamp;
 }
 

@@ -102,11 +102,33 @@ static struct stamps read_stamps(struct txn *t, uint64_t session)
 
 /* ---- Lapsing and resuming ---- */
 
+/* In a LOCK_USED note: the other bits are a sum, or 0 if there may have been a successor. */
+#define USED_IS_SUM (UINT64_C(1) << 63)
+
+static bool has_changed(struct txn *t, uint64_t session, struct stamps stamps, int64_t heard_ns)
+{
+    const uint64_t used = lock_table_get_note(t->sql, 0, LOCK_USED, session);
+    if (used & USED_IS_SUM)
+        return used != (USED_IS_SUM | stamps.sum);
+    return stamps.latest > later_of(t, heard_ns, used);
+}
+
+void lapses_note_step_back(struct txn *t)
+{
+    sqlite3_stmt *s = lease_table_list_holders(t->sql);
+    while (sql_step(t->sql, s)) { /* it reads no notes */
+        const uint64_t session = sql_u64(s, 1);
+        const struct stamps stamps = read_stamps(t, session);
+        const uint64_t sum = has_changed(t, session, stamps, 0) ? 0 : stamps.sum;
+        lock_table_set_note(t, 0, LOCK_USED, session, USED_IS_SUM | sum);
+    }
+    sql_done(s);
+}
+
 bool lapses_begin(struct txn *t, uint64_t session, int64_t heard_ns)
 {
     const struct stamps stamps = read_stamps(t, session);
-    const uint64_t used = lock_table_get_note(t->sql, 0, LOCK_USED, session);
-    if (stamps.latest > later_of(t, heard_ns, used) || stamps.sum == 0)
+    if (has_changed(t, session, stamps, heard_ns) || stamps.sum == 0)
         return false;
     t->sessions->hints.has_no_lapses = false;
     lock_table_set_note(t, 0, LOCK_LAPSED, session, stamps.sum);

@@ -15,6 +15,9 @@
  * or the last use of the lease, which a new leader may not know. Otherwise it notes their sum, and
  * the session's next command ends the lease if that has changed.
  *
+ * When stamps go back, those before and after cannot be compared. Each holder's sum then replaces
+ * its last use, and LAPSE ends the lease if that has changed.
+ *
  * Feature level 7. Thread: the one that applies.
  */
 #ifndef RAFTFS_STORE_LOCKS_LAPSES_H
@@ -31,6 +34,9 @@ void lapses_note_command(struct txn *t);
 
 /* The command names its session's running lease, or has got a lock under it. */
 void lapses_note_use(struct txn *t);
+
+/* The next stamp will be earlier than t->stamp. */
+void lapses_note_step_back(struct txn *t);
 
 /* Ends a lapsed lease, and notes that in t->succeeded. */
 void lapses_end(struct txn *t, uint64_t session);

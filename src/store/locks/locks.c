@@ -166,7 +166,8 @@ static void describe(struct txn *t, const struct command *c, struct store_result
 {
     struct inode inode;
     r->offset = lock_leases_begin(t, c->session);
-    lapses_note_use(t);
+    if (!c->lease) /* otherwise apply.c has noted it */
+        lapses_note_use(t);
     if (!shm_names_has(t->sql, c->ino) && tree_get(t, c->ino, &inode))
         r->attr = inode.attr;
 }

@@ -19,6 +19,7 @@ static uv_loop_t loop;
 static raft_id leader;
 static _Atomic uint64_t now_s; /* the store's threads read it too */
 static uint64_t heard_s;       /* 0: this node has never heard the holder */
+static uint64_t behind_s;      /* the clock that stamps the log */
 static struct backend_change *proposed;
 
 int __wrap_clock_gettime(clockid_t clock, struct timespec *time);
@@ -90,6 +91,15 @@ bool mount_expire_lock_checks(struct mount *mount, uint64_t lease_us)
 
 /* ---- Tests ---- */
 
+static void apply_as_leader(struct command c)
+{
+    static uint64_t seq;
+    c.session = 2;
+    c.seq = c.lowest_awaited = ++seq;
+    c.time_ns = (now_s - behind_s) * SECOND_US * 1000;
+    assert_int_equal(apply_as_is(&c), 0);
+}
+
 static void pass_quietly(uint64_t seconds)
 {
     for (; seconds > 0; seconds--) {
@@ -97,6 +107,14 @@ static void pass_quietly(uint64_t seconds)
         leases_pump(&leases, NULL, &(struct contact){0}, NULL, ++now_s * SECOND_US);
         uv_run(&loop, UV_RUN_DEFAULT); /* the query of holders */
         leases_pump(&leases, NULL, &(struct contact){0}, NULL, now_s * SECOND_US);
+    }
+}
+
+static void pass_with_changes(uint64_t seconds)
+{
+    for (; seconds > 0; seconds--) {
+        pass_quietly(1);
+        apply_as_leader((struct command){.op = COMMAND_UNLOCK});
     }
 }
 
@@ -109,10 +127,7 @@ static uint64_t expect_after(uint64_t seconds, enum command_op op)
     assert_non_null(proposed);
     assert_true(command_decode(&c, groups, proposed->command->data, proposed->command->bytes));
     assert_int_equal(c.op, op);
-    c.session = 2;
-    c.seq = c.lowest_awaited = now_s;
-    c.time_ns = now_s * SECOND_US * 1000;
-    assert_int_equal(apply_as_is(&c), 0);
+    apply_as_leader(c);
     assert_int_equal(result.ended_lease, op == COMMAND_LAPSE ? STORE_LAPSED : 1);
     check_fingerprint();
     buf_unref(proposed->command);
@@ -124,7 +139,7 @@ static uint64_t expect_after(uint64_t seconds, enum command_op op)
 static int setup(void **state)
 {
     now_s = 1000;
-    heard_s = 0;
+    heard_s = behind_s = 0;
     leader = SELF;
     if (harness_setup(state) || apply_config("members", LEVEL_LAPSES) ||
         apply_as_is(&(struct command){.op = COMMAND_SESSION, .incarnation = SELF, .boot = 1}) ||
@@ -146,7 +161,7 @@ static int teardown(void **state)
 static void a_lapse_ends_after_15_minutes(void **state)
 {
     (void)state;
-    pass_quietly(3);
+    pass_with_changes(3);
     heard_s = now_s;
     assert_int_equal(expect_after(LEASE_S, COMMAND_LAPSE), heard_s);
     expect_after(LAPSE_S, COMMAND_END_LEASE);
@@ -157,7 +172,11 @@ static void a_lapse_ends_after_15_minutes(void **state)
 static void a_silence_may_begin_before_the_election(void **state)
 {
     (void)state;
-    heard_s = now_s - 5;
+    leader = OTHER;
+    pass_with_changes(3);
+    heard_s = now_s;
+    pass_quietly(5);
+    leader = SELF;
     assert_int_equal(expect_after(1 + LEASE_S, COMMAND_LAPSE), heard_s);
 }
 
@@ -165,19 +184,33 @@ static void a_lasting_leader_has_heard_all_holders(void **state)
 {
     (void)state;
     leader = OTHER;
-    pass_quietly(100);
+    pass_with_changes(100);
     const uint64_t elected_s = now_s;
     leader = SELF;
-    assert_in_range(elected_s - expect_after(1 + LEASE_S, COMMAND_LAPSE), LEASE_S + 2, 3 * LEASE_S);
+    assert_in_range(elected_s - expect_after(1 + LEASE_S, COMMAND_LAPSE), LEASE_S + 2, 5 * LEASE_S);
 }
 
 static void brief_leaders_prove_nothing(void **state)
 {
     (void)state;
     for (leader = OTHER; leader < OTHER + 10; leader++)
-        pass_quietly(LEASE_S);
+        pass_with_changes(LEASE_S);
     leader = SELF;
     assert_int_equal(expect_after(1 + LEASE_S, COMMAND_LAPSE), 0);
+}
+
+static void a_silence_begins_by_the_clock_that_stamped_the_log(void **state)
+{
+    (void)state;
+    leader = OTHER;
+    pass_with_changes(50);
+    behind_s = 500;
+    pass_with_changes(3);
+    heard_s = now_s;
+    pass_with_changes(5);
+    leader = SELF;
+    behind_s = 0;
+    assert_in_range(expect_after(1 + LEASE_S, COMMAND_LAPSE), 0, heard_s - 500);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -189,6 +222,7 @@ int main(void)
         TEST(a_silence_may_begin_before_the_election),
         TEST(a_lasting_leader_has_heard_all_holders),
         TEST(brief_leaders_prove_nothing),
+        TEST(a_silence_begins_by_the_clock_that_stamped_the_log),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

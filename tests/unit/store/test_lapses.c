@@ -274,6 +274,40 @@ static void a_leader_that_never_heard_the_node_counts_from_its_last_use(void **s
     }
 }
 
+/* The harness's clock stays near 0. */
+static void set_clock(uint64_t seconds)
+{
+    const struct command c = {
+        .op = COMMAND_SESSION, .incarnation = 77, .boot = 1, .time_ns = seconds * 1000000000};
+    assert_int_equal(apply_as_is(&c), 0);
+}
+
+static void a_clock_that_goes_back_hides_no_successor(void **state)
+{
+    for (enum act act = 0; act < ACTS; act++, start_over(state)) {
+        set_clock(100);
+        silent_since_ns = INT64_C(100000000000);
+        assert_int_equal(succeed(act), 0);
+        if (act % 2)
+            set_clock(200);
+        as_leader(COMMAND_LAPSE);
+        assert_int_equal(lease_state(), ENDED);
+    }
+}
+
+static void nor_does_it_cost_an_untouched_lock(void **state)
+{
+    (void)state;
+    struct command write = {.op = COMMAND_WRITE, .ino = file, .data = "y", .data_bytes = 1};
+    write.lease = lease;
+    write.time_ns = UINT64_C(100000000000);
+    assert_int_equal(as_holder(write), 0);
+    set_clock(50);
+    harness_reopen();
+    lapse();
+    assert_int_equal(probe(), 0);
+}
+
 static void the_note_of_a_rename_ends_with_its_directory(void **state)
 {
     (void)state;
@@ -440,6 +474,8 @@ int main(void)
         TEST(so_does_one_in_the_silence_before),
         TEST(one_before_the_silence_does_not),
         TEST(a_leader_that_never_heard_the_node_counts_from_its_last_use),
+        TEST(a_clock_that_goes_back_hides_no_successor),
+        TEST(nor_does_it_cost_an_untouched_lock),
         TEST(the_note_of_a_rename_ends_with_its_directory),
         TEST(a_late_change_of_its_own_ends_nothing),
         TEST(a_file_that_is_locked_after_other_removals_is_noticed),
