@@ -9,6 +9,7 @@
 enum {
     CACHED_US = 1000 * 1000,
     EXPIRED_US = CACHED_US + 100 * 1000, /* the kernel rounds a timeout up */
+    SLOW_US = CACHED_US / 2,
 };
 
 /* ---- Which volume an inode is in ---- */
@@ -24,6 +25,10 @@ void cached_begin(struct request *r)
     const struct kernel_volume *v = kernel_cache_volume(&n->cache, r->nodeid);
     r->lacks_volume = v && v->version != version;
     r->cached_at = v && v->is_cached && !r->lacks_volume ? store_applied_index(r->mount->store) : 0;
+    /* A walk that has waited for the node to catch up may outlast the second after a change. */
+    struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
+    if (paths && clock_mono_us() > r->since_us + SLOW_US)
+        paths->moved_us = clock_mono_us();
     pthread_mutex_unlock(&n->lock);
 }
 

@@ -169,18 +169,21 @@ static uint64_t hash_name(const struct request *r)
     return XXH3_64bits_withSeed(r->name, strlen(r->name), r->nodeid) | NODEID_SPECIAL;
 }
 
-/*
- * A repeated walk ends here, and must not vouch for the thread's next open. But if the name was
- * cached, the kernel looks it up once more, and may find it then.
- */
+/* A repeated walk ends here, and must not vouch for another inode. False: none was running. */
+static bool end_walk(const struct request *r)
+{
+    const uint64_t retried = walk_take(&r->mount->requests.retried, r->caller);
+    const bool runs = retried && !(retried & REQUEST_ONLY_ITSELF);
+    if (runs || retried == (r->nodeid | REQUEST_ONLY_ITSELF))
+        walk_note(&r->mount->requests.retried, r->caller, r->nodeid | REQUEST_ONLY_ITSELF);
+    return runs;
+}
+
+/* If the name was cached, the kernel looks it up once more, and may find it then. */
 void revocation_found_nothing(struct request *r)
 {
-    struct request_room *requests = &r->mount->requests;
-    const uint64_t retried = r->cached_at ? walk_take(&requests->retried, r->caller) : 0;
-    if (retried)
-        walk_note(&requests->retried, r->caller, r->nodeid | REQUEST_ONLY_ITSELF);
-    if (retried && !(retried & REQUEST_ONLY_ITSELF))
-        walk_note(&requests->looked, r->caller, hash_name(r));
+    if (r->cached_at && end_walk(r))
+        walk_note(&r->mount->requests.looked, r->caller, hash_name(r));
 }
 
 void revocation_looked_up(struct request *r)
@@ -213,9 +216,13 @@ bool revocation_refuses(struct request *r)
 static void note_trespass(struct request *r)
 {
     struct notifier *n = &r->mount->cache.notifier;
-    if (!recheck_is_due(r, r->nodeid, PERMIT_EXECUTE) ||
-        caller_recheck(r->fuse, r->store, &r->result.attr, PERMIT_EXECUTE) == 0)
+    const int status = recheck_is_due(r, r->nodeid, PERMIT_EXECUTE)
+                           ? caller_recheck(r->fuse, r->store, &r->result.attr, PERMIT_EXECUTE)
+                           : 0;
+    if (status == 0)
         return;
+    if (r->cached_at && status == -EACCES)
+        end_walk(r);
     pthread_mutex_lock(&n->lock);
     n->revocations.trespass_us = clock_mono_us();
     struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
@@ -231,6 +238,8 @@ bool revocation_check_getattr(struct request *r)
         return true;
     if (S_ISDIR(r->result.attr.mode))
         note_trespass(r);
+    else if (r->cached_at) /* the kernel asks before it refuses (fuse_permission) */
+        end_walk(r);
     return !has_new_permissions(m, r->nodeid, store_applied_index(m->store));
 }
 

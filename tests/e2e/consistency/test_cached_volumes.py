@@ -132,6 +132,40 @@ def test_a_walk_that_found_nothing_does_not_vouch_for_the_next(cluster, user):
 
 
 @pytest.mark.long
+def test_a_refused_walk_does_not_vouch_for_the_next(cluster, user):
+    there, here = start(cluster)
+    plant(there, "app")
+    for volume, refusal in ("web", "chmod 600 b/file; rm link; ln -s b link"), ("app", "chmod 700 ."):
+        program = user(here.path(volume))
+        for path, change, value in (("link/file", refusal, "EACCES"),
+                                    ("a/file", "mv a/file a/old; printf fresh > a/file", b"fresh")):
+            shell(there, volume, "chmod 755 .")
+            wait_applied(here, there)
+            warm(here, program, path)
+            with paused(here):
+                shell(there, volume, change)
+                begin(program, f"cat('{path}')")
+            assert program.result() == value, refusal
+
+
+@pytest.mark.long
+def test_an_open_walks_again_after_a_long_wait(cluster, user):
+    """The node may have applied a change of the path at the start of that wait."""
+    there, here = start(cluster)
+    program = user(here.path("web"))
+    warm(here, program)
+
+    def read():
+        with paused(there), paused(cluster.others(there)[1]):
+            time.sleep(EXPIRED_S)
+            begin(program, "cat('link/file')")
+            time.sleep(EXPIRED_S)
+        assert program.result() == b"old"
+
+    assert costs.requests_of(here, read)["open"] == 2
+
+
+@pytest.mark.long
 def test_sendfile_and_a_writers_seek_get_the_current_size(cluster, user):
     there, here = start(cluster)
     shell(there, "web", "chmod 666 b/file")
