@@ -53,6 +53,9 @@ MNT_DETACH = 2
 # A service may only log an error, and go on.
 ERROR = re.compile(r"^(failed |wrong |error:|fatal:)|\[ERROR\]|level=error|input/output error"
                    r"|connection timed out|stale file handle|read-only file system|not connected", re.I)
+# After kill -9 only: the kernel gives the file's next user the error of a fenced process's last
+# writeback (docs/reference/locks.md, "Limits of fencing").
+LEFT_BEHIND = "queries.active: input/output error"
 
 
 class Job:
@@ -60,6 +63,7 @@ class Job:
 
     def __init__(self, top: str, name: str, node: Node, source: str) -> None:
         self.name, self.node = name, node
+        self.follows_fenced = False
         home = tempfile.mkdtemp(prefix=f"{name}-", dir=top)
         os.chown(home, NOBODY, NOBODY)
         self.data, self.log = f"{home}/data", pathlib.Path(home, "log")
@@ -84,6 +88,8 @@ class Job:
         """Without an error so far."""
         stored = self.last("stored")
         errors = [line for line in self.lines() if ERROR.search(line)]
+        if self.follows_fenced and errors and LEFT_BEHIND in errors[0]:
+            del errors[0]
         assert not errors, f"{self} got errors: {errors[:5]}"
         assert self.process.poll() is None, f"{self} has exited"
         return stored >= number
@@ -163,8 +169,10 @@ class Trial:
     def start_nodes(self) -> None:
         self.fleet.add_namespaces(3)
         first, second, self.bystander = self.fleet.nodes
+        options = CHART_OPTIONS + ",keep_free=20%" * (not self.args.upgrade)  # 0.6.0 lacks it
         for node in self.fleet.nodes:
-            self.start_node(node, CHART_OPTIONS, None if node is first else first.address)
+            node.environment["WATCHDOG_USEC"] = "120000000"
+            self.start_node(node, options, None if node is first else first.address)
         self.fleet.wait_whole()
         first.wait_level(LEVELS[PREVIOUS] if self.args.upgrade else LEVEL_HIGHEST)
         self.fleet.ctl("volume", "create", VOLUME)
@@ -266,6 +274,8 @@ class Trial:
         wait("the release of their locks", lambda: not any(
             f"/{VOLUME}/{job.name}/" in self.fleet.ctl("locks") for job in jobs))
         started = [self.start_job(job.name, node) for job in jobs]
+        for old, new in zip(jobs, started):
+            new.follows_fenced = old.node is node
         self.wait_stored(dict.fromkeys(started, 1))
         for old, new in zip(jobs, started):
             found, stored = new.last("found"), old.last("stored")
