@@ -198,7 +198,9 @@ static bool notifier_stuck(const struct health_facts *f, struct text *t)
 
 static bool far_behind(const struct health_facts *f, struct text *t)
 {
-    if (f->needs_snapshot)
+    if (f->needs_snapshot && f->snapshot_advances)
+        text_add(t, "far behind: this node is waiting for a snapshot, which is being copied");
+    else if (f->needs_snapshot)
         text_add(t,
                  "far behind: this node is waiting for a snapshot. If this persists, free up space "
                  "for %s and on the leader, or delete files through the leader",

@@ -50,6 +50,7 @@ struct health_facts {
     bool cannot_apply;            /* a change needs a bad page */
     bool has_repair_source;       /* another member is reachable and reports no corruption */
     bool needs_snapshot;          /* this node, to catch up */
+    bool snapshot_advances;       /* that one is arriving or being installed */
     bool catching_up;             /* progress_watch.h */
     bool falls_back;              /* node/fallback.h */
     bool fallback_suspended;      /* likewise */

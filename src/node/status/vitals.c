@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "disk/disk_watch.h"
 #include "disk/keep_free.h"
 #include "host/degraded.h"
@@ -23,6 +24,7 @@
 #include "store/sqlite/vfs.h"
 
 enum {
+    SLOWEST_PIECE_US = 30 * 1000 * 1000, /* of a snapshot that still counts as arriving */
     UNREADABLE_US = 60 * 1000 * 1000,
     FORMER_MEMBER_US = 10 * 1000 * 1000, /* it redials twice a second */
 };
@@ -110,6 +112,8 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .falls_back = node_fallback(n) == BACKEND_FALLBACK_ACTIVE,
             .fallback_suspended = node_fallback_is_suspended(n),
             .needs_snapshot = fetching_is_needed(n->catchup->fetching, now_us),
+            .snapshot_advances = fetching_has_advanced(
+                n->catchup->fetching, now_us - min_of(now_us, SLOWEST_PIECE_US), true, now_us),
             .catching_up = !n->status->progress.caught_up,
             .snapshot_failed = snapshots_have_failed(n->catchup->snapshots),
             .history = recorder_usage(n->recorder),

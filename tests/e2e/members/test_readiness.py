@@ -12,17 +12,17 @@ from released import LEVELS, THIRD, released
 from restarts import eventually
 from same_options import join_list, swap_soon, wait_health
 from slowness import SlowLink
-from snapshots import match
+from snapshots import OFTEN, fill, match
 from writers import Writer
 
 pytestmark = pytest.mark.long
 
 
-def start(cluster):
+def start(cluster, options=()):
     """Returns the leader, a follower, and that follower's link, which is still fast."""
     cluster.add_namespaces(3)
     links = {node: SlowLink(node) for node in cluster.nodes}
-    cluster.start_all(PATIENT)
+    cluster.start_all([*PATIENT, *options])
     leader = cluster.leader()
     slow = cluster.others(leader)[-1]
     slow.wait_level()
@@ -77,6 +77,18 @@ def test_a_voter_that_keeps_its_session_through_a_stop_must_catch_up_too(cluster
     ctl_json(slow.mount, "wait")
     run("umount", slow.mount)
     assert slow.reap() == 0
+
+
+def test_a_snapshot_that_arrives_slowly_is_no_reason_to_delete_files(cluster):
+    leader, slow, link = start(cluster, OFTEN)
+    slow.stop()
+    write_a_minutes_worth(leader)
+    fill(leader, pad=0, without=slow)
+    link.set(True)
+    slow.restart()
+    assert "delete" not in wait_health(slow, "snapshot, which is being copied")["health"]
+    link.set(False)
+    ctl_json(slow.mount, "wait")
 
 
 def test_wait_passes_a_barrier_and_keeps_its_time_limit(cluster):
