@@ -189,11 +189,12 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
     if (!peer)
         return refuse(c, "this node has too many peers; restart it once the others are healthy");
     peer->config_index = h.config_index;
+    net_peer_note_restart(peer, &h.run);
     peer->has_handshake = true;
     peer->run = h.run;
     peer->searched_for = 0;
     if (h.lane == WIRE_CONTROL) /* it may be another release now; a report follows on this lane */
-        peer->details = (struct details){0};
+        peer->details = (struct details){.troubles = peer->details.troubles & TROUBLE_BEHIND};
     if (is_usable(c, h.address))
         net_peer_name(peer, h.address);
     welcome(c, peer, h.lane);

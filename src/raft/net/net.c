@@ -258,6 +258,7 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
     net->loop = loop;
     net->identity = *identity;
     net->callbacks = *callbacks;
+    net->troubles = TROUBLE_BEHIND; /* a report may precede raft_net_set_troubles() */
     net->run = (struct raft_net_run){.boot_id = identity->boot_id, .level = LEVEL_HIGHEST};
     net->allowed_level = level_ceiling(identity->max_level);
     snprintf(net->run.build, sizeof(net->run.build), "%s",

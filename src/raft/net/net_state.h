@@ -247,6 +247,8 @@ struct net_peer *net_peer_add(struct raft_net *net, raft_id id, const char *name
                               const char *address);
 /* Notes an address of the peer, advertised by itself or by a node that has reached it there. */
 void net_peer_name(struct net_peer *peer, const char *address);
+/* If `run` is a new one, the peer counts as catching up until its first report. */
+void net_peer_note_restart(struct net_peer *peer, const struct raft_net_run *run);
 void net_peer_tick(struct net_peer *peer, uint64_t now_ms);
 void net_peer_dial(struct net_peer *peer);
 /* Frees the peers that are neither members nor connected. */

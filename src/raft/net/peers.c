@@ -174,6 +174,13 @@ static void introduce(struct net_peer *peer)
     }
 }
 
+void net_peer_note_restart(struct net_peer *peer, const struct raft_net_run *run)
+{
+    enum { REPORTS_BEHIND_LEVEL = 7 };
+    if (peer->has_handshake && peer->run.boot_id != run->boot_id)
+        peer->details.troubles = run->level >= REPORTS_BEHIND_LEVEL ? TROUBLE_BEHIND : 0;
+}
+
 static bool on_welcome(struct net_conn *c, const uint8_t *body, uint32_t bytes)
 {
     struct net_peer *peer = c->peer;
@@ -197,6 +204,7 @@ static bool on_welcome(struct net_conn *c, const uint8_t *body, uint32_t bytes)
     report_debug("connected to %s at %s", peer->name, route_address(&peer->route));
     peer->logged_error = 0;
     set_refusal(peer, "");
+    net_peer_note_restart(peer, &run);
     peer->up = true;
     peer->told_lost = false;
     peer->nth_key = 0; /* that is tried first the next time */

@@ -32,7 +32,7 @@ static void answer_probe(int listener, const struct raft_net_run *run)
 static int connect_as_run(uint8_t later)
 {
     char body[WIRE_MAX_GREETING_BYTES];
-    size_t bytes = hello(6, 1, body);
+    size_t bytes = hello(6, LEVEL_HIGHEST, body);
     body[sizeof(hello_5) - 1] = (char)(0x2c + later);
     int fd = call();
     send_frame(fd, WIRE_HELLO, body, bytes);
@@ -63,6 +63,21 @@ static void a_restarted_node_is_back_without_a_wait(void **state)
     answer_probe(listener, &second_run);
     assert_int_equal(receive_frame(second, body).type, WIRE_WELCOME);
     assert_int_equal(raft_net_peer_run(net, 2)->boot_id, 301);
+    close(second);
+    close(listener);
+}
+
+static void a_restarted_node_is_behind_before_it_reports(void **state)
+{
+    (void)state;
+    char body[WIRE_MAX_GREETING_BYTES];
+    int listener = admit_first_run();
+    assert_int_equal(raft_net_details(net, 2)->troubles, 0);
+
+    int second = connect_as_run(1);
+    answer_probe(listener, &(struct raft_net_run){.boot_id = 301, .level = LEVEL_HIGHEST});
+    assert_int_equal(receive_frame(second, body).type, WIRE_WELCOME);
+    assert_int_equal(raft_net_details(net, 2)->troubles, TROUBLE_BEHIND);
     close(second);
     close(listener);
 }
@@ -125,6 +140,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_restarted_node_is_back_without_a_wait, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_restarted_node_is_behind_before_it_reports, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(a_duplicate_is_refused_while_the_first_answers, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_duplicate_is_refused_while_the_first_is_slow, setup,
