@@ -67,7 +67,6 @@ def test_sizes(csi):
 
 
 @pytest.mark.long
-@pytest.mark.long
 def test_a_class_asks_for_a_cached_volume(csi):
     for value, shown in ("true", "yes"), ("false", "no"):
         csi.call("Controller/CreateVolume", creation(value) | {4: {1: "cached", 2: value}})
@@ -75,6 +74,7 @@ def test_a_class_asks_for_a_cached_volume(csi):
         assert volumes(csi.node)[f"kubernetes/{value}"].get("cached", "no") == shown
 
 
+@pytest.mark.long
 def test_what_a_claim_cannot_ask_for(csi):
     block = {1: {}, 3: {1: 1}}
     names = "", "..", ".claims", "../x", "a/b", "a\0b", "n" * 256
