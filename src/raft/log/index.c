@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/grow.h"
 #include "base/memory.h"
 
 enum { BLOCK_PLACES = 4096, INITIAL_BLOCKS = 16, INITIAL_RUNS = 16 };
@@ -42,10 +43,8 @@ static uint64_t block_of(const struct log_index *x, uint64_t at)
 
 static void add_block(struct log_index *x)
 {
-    if (x->block_count == x->block_capacity) {
-        x->block_capacity *= 2;
-        x->blocks = memory_realloc(x->blocks, x->block_capacity * sizeof(struct log_place *));
-    }
+    x->blocks =
+        grow_if_full(x->blocks, x->block_count, &x->block_capacity, sizeof(struct log_place *));
     x->blocks[x->block_count++] = memory_alloc(BLOCK_PLACES * sizeof(struct log_place));
 }
 
@@ -53,10 +52,7 @@ static void add_run(struct log_index *x, uint64_t first, uint64_t term)
 {
     if (x->run_count > 0 && x->runs[x->run_count - 1].term == term)
         return;
-    if (x->run_count == x->run_capacity) {
-        x->run_capacity *= 2;
-        x->runs = memory_realloc(x->runs, x->run_capacity * sizeof(*x->runs));
-    }
+    x->runs = grow_if_full(x->runs, x->run_count, &x->run_capacity, sizeof(*x->runs));
     x->runs[x->run_count++] = (struct raft_term_run){.first = first, .term = term};
 }
 

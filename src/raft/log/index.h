@@ -25,8 +25,8 @@ struct log_index {
     uint64_t base_term;
     uint64_t last_index;
     struct log_place **blocks; /* from the one that base_index + 1 lies in */
-    uint64_t block_count;
-    uint64_t block_capacity;
+    uint32_t block_count;
+    uint32_t block_capacity;
     struct raft_term_run *runs;
     uint32_t run_count;
     uint32_t run_capacity;

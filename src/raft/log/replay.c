@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/grow.h"
 #include "base/memory.h"
 #include "disk/file.h"
 #include "raft/log/log_state.h"
@@ -46,10 +47,8 @@ void log_forget_configs(struct raft_log *log, uint64_t from)
 
 void log_add_config(struct raft_log *log, uint64_t index, uint64_t term, struct buf *payload)
 {
-    if (log->config_count == log->config_capacity) {
-        log->config_capacity = log->config_capacity ? 2 * log->config_capacity : 8;
-        log->configs = memory_realloc(log->configs, log->config_capacity * sizeof(*log->configs));
-    }
+    log->configs =
+        grow_if_full(log->configs, log->config_count, &log->config_capacity, sizeof(*log->configs));
     log->configs[log->config_count++] = (struct raft_entry){
         .index = index, .term = term, .kind = RAFT_ENTRY_CONFIG, .payload = payload};
 }

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/memory.h"
+#include "base/grow.h"
 #include "raft/log/log_state.h"
 
 enum {
@@ -26,11 +26,8 @@ enum {
 
 void log_add_segment(struct raft_log *log, uint64_t number, uint64_t before)
 {
-    if (log->segment_count == log->segment_capacity) {
-        log->segment_capacity = log->segment_capacity ? 2 * log->segment_capacity : 16;
-        log->segments =
-            memory_realloc(log->segments, log->segment_capacity * sizeof(*log->segments));
-    }
+    log->segments = grow_if_full(log->segments, log->segment_count, &log->segment_capacity,
+                                 sizeof(*log->segments));
     log->segments[log->segment_count++] = (struct log_segment){.number = number, .before = before};
 }
 

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/grow.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "disk/disk_error.h"
@@ -133,10 +134,7 @@ static struct log_job *log_take_jobs(struct raft_log *log, uint64_t *stream_byte
 
 static struct format_record *next_record(struct raft_log *log, uint32_t *count)
 {
-    if (*count == log->record_capacity) {
-        log->record_capacity = log->record_capacity ? 2 * log->record_capacity : 1024;
-        log->records = memory_realloc(log->records, log->record_capacity * sizeof(*log->records));
-    }
+    log->records = grow_if_full(log->records, *count, &log->record_capacity, sizeof(*log->records));
     return &log->records[(*count)++];
 }
 

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/grow.h"
 #include "base/memory.h"
 #include "store/apply/events.h"
 #include "store/apply/rewrites.h"
@@ -11,7 +12,7 @@
 #include "store/capture/capture.h"
 #include "store/tables/paths.h"
 
-enum { FIRST_CAPACITY = 64, LOOK_BACK = 4 };
+enum { LOOK_BACK = 4 };
 
 static void drop_ends(struct change_set *set, uint32_t kept)
 {
@@ -79,10 +80,7 @@ void change_set_truncate(struct txn *t, struct change_set_mark mark)
 /* Earlier records may move. */
 static struct store_change *append(struct change_set *set)
 {
-    if (set->count == set->capacity) {
-        set->capacity = set->capacity ? 2 * set->capacity : FIRST_CAPACITY;
-        set->items = memory_realloc(set->items, set->capacity * sizeof(*set->items));
-    }
+    set->items = grow_if_full(set->items, set->count, &set->capacity, sizeof(*set->items));
     return &set->items[set->count++];
 }
 
@@ -224,10 +222,7 @@ void change_set_rewrite_end(struct txn *t, const struct store_rewrite_end *end)
         buf_unref(end->value);
         return;
     }
-    if (set->end_count == set->end_capacity) {
-        set->end_capacity = set->end_capacity ? 2 * set->end_capacity : FIRST_CAPACITY;
-        set->ends = memory_realloc(set->ends, set->end_capacity * sizeof(*set->ends));
-    }
+    set->ends = grow_if_full(set->ends, set->end_count, &set->end_capacity, sizeof(*set->ends));
     set->ends[set->end_count++] = *end;
 }
 

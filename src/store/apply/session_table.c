@@ -17,10 +17,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/grow.h"
 #include "base/memory.h"
 #include "store/types.h"
 
-enum { FIRST_RESULTS = 64, FIRST_SESSIONS = 8, FIRST_FRESH = 64, FIRST_WORDS = 4, WORD_BITS = 64 };
+enum { FIRST_RESULTS = 64, FIRST_WORDS = 4, WORD_BITS = 64 };
 
 /* ---- Slots ---- */
 
@@ -81,10 +82,7 @@ struct session *session_table_find_incarnation(struct session_table *t, uint64_t
 
 static struct session *append(struct session_table *t, const struct session *session)
 {
-    if (t->count == t->capacity) {
-        t->capacity = t->capacity ? 2 * t->capacity : FIRST_SESSIONS;
-        t->items = memory_realloc(t->items, t->capacity * sizeof(*t->items));
-    }
+    t->items = grow_if_full(t->items, t->count, &t->capacity, sizeof(*t->items));
     struct session *s = &t->items[t->count++];
     *s = *session;
     s->capacity = FIRST_RESULTS;
@@ -153,10 +151,7 @@ void session_result_add(struct session_table *t, struct session *session,
                         const struct session_result *result)
 {
     place(session, result);
-    if (t->fresh_count == t->fresh_capacity) {
-        t->fresh_capacity = t->fresh_capacity ? 2 * t->fresh_capacity : FIRST_FRESH;
-        t->fresh = memory_realloc(t->fresh, t->fresh_capacity * sizeof(*t->fresh));
-    }
+    t->fresh = grow_if_full(t->fresh, t->fresh_count, &t->fresh_capacity, sizeof(*t->fresh));
     t->fresh[t->fresh_count++] = (struct session_fresh){.session = session->id, .seq = result->seq};
 }
 
