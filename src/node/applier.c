@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/grow.h"
 #include "base/memory.h"
 #include "base/rare.h"
 #include "base/report.h"
@@ -367,17 +368,6 @@ static uint32_t apply_at_once(struct applier *a, const struct raft_entry *entrie
     return (uint32_t)applied;
 }
 
-static void grow(struct applier *a)
-{
-    struct raft_entry *bigger = memory_alloc(2 * a->capacity * sizeof(*bigger));
-    for (uint32_t i = 0; i < a->count; i++)
-        bigger[i] = a->ring[(a->head + i) & (a->capacity - 1)];
-    memory_free(a->ring);
-    a->ring = bigger;
-    a->head = 0;
-    a->capacity *= 2;
-}
-
 void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t count)
 {
     uint32_t done = apply_at_once(a, entries, count);
@@ -386,7 +376,7 @@ void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t c
     pthread_mutex_lock(&a->lock);
     assert(!a->closing);
     while (a->count + count - done > a->capacity)
-        grow(a);
+        a->ring = grow_ring(a->ring, &a->capacity, sizeof(*a->ring));
     for (uint32_t i = done; i < count; i++)
         a->ring[(a->head + a->count++) & (a->capacity - 1)] = entries[i];
     pthread_mutex_unlock(&a->lock);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/special/event_ring.h"
 
+#include "base/grow.h"
 #include "base/memory.h"
 
 enum { FIRST_CAPACITY = 64 };
@@ -47,17 +48,6 @@ void event_ring_close(struct event_ring *ring)
     memory_free(ring->slots);
 }
 
-static void grow(struct event_ring *ring)
-{
-    struct event_ring bigger = *ring;
-    bigger.capacity *= 2;
-    bigger.slots = memory_zalloc(bigger.capacity * sizeof(void *));
-    for (uint64_t place = ring->first; place < ring->next; place++)
-        *slot(&bigger, place) = *slot(ring, place);
-    memory_free(ring->slots);
-    *ring = bigger;
-}
-
 void event_ring_add(struct event_ring *ring, struct event *event)
 {
     size_t bytes = event_bytes(event);
@@ -70,7 +60,7 @@ void event_ring_add(struct event_ring *ring, struct event *event)
     while (ring->first < ring->next && ring->bytes + bytes > ring->max_bytes)
         drop_before(ring, (*slot(ring, ring->first))->index + 1);
     if (ring->next - ring->first == ring->capacity)
-        grow(ring);
+        ring->slots = grow_ring(ring->slots, &ring->capacity, sizeof(void *));
     *slot(ring, ring->next++) = event;
     ring->bytes += bytes;
 }

@@ -31,7 +31,7 @@ struct event {
 
 struct event_ring {
     struct event **slots; /* by place modulo capacity, a power of two */
-    size_t capacity;
+    uint32_t capacity;
     uint64_t first; /* the oldest one's place; places only grow, and 0 is gone from the start */
     uint64_t next;
     size_t bytes;

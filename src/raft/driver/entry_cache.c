@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/grow.h"
 #include "base/memory.h"
 
 enum { INITIAL_CAPACITY = 256 };
@@ -44,22 +45,11 @@ void raft_entry_cache_close(struct raft_entry_cache *cache)
     cache->ring = NULL;
 }
 
-static void grow(struct raft_entry_cache *cache)
-{
-    struct raft_entry_cache bigger = *cache;
-    bigger.capacity *= 2;
-    bigger.ring = memory_zalloc(bigger.capacity * sizeof(*bigger.ring));
-    for (uint64_t i = cache->first; i <= cache->last; i++)
-        *slot(&bigger, i) = *slot(cache, i);
-    memory_free(cache->ring);
-    *cache = bigger;
-}
-
 void raft_entry_cache_append(struct raft_entry_cache *cache, const struct raft_entry *entry)
 {
     assert(entry->index == cache->last + 1);
     if (held(cache) == cache->capacity)
-        grow(cache);
+        cache->ring = grow_ring(cache->ring, &cache->capacity, sizeof(*cache->ring));
     cache->last = entry->index;
     *slot(cache, entry->index) = *entry;
     cache->payload_bytes += payload_bytes(entry);

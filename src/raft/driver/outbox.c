@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "raft/driver/outbox.h"
 
+#include "base/grow.h"
 #include "base/memory.h"
 
 enum { INITIAL_CAPACITY = 64 };
@@ -22,21 +23,10 @@ void raft_outbox_close(struct raft_outbox *box)
     box->ring = NULL;
 }
 
-static void grow(struct raft_outbox *box)
-{
-    struct raft_send *bigger = memory_alloc(2 * box->capacity * sizeof(*bigger));
-    for (uint32_t k = 0; k < box->count; k++)
-        bigger[k] = *slot(box, k);
-    memory_free(box->ring);
-    box->ring = bigger;
-    box->head = 0;
-    box->capacity *= 2;
-}
-
 void raft_outbox_put(struct raft_outbox *box, const struct raft_send *send)
 {
     if (box->count == box->capacity)
-        grow(box);
+        box->ring = grow_ring(box->ring, &box->capacity, sizeof(*box->ring));
     *slot(box, box->count++) = *send;
 }
 

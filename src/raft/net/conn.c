@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "base/grow.h"
 #include "base/memory.h"
 #include "raft/net/net_state.h"
 
@@ -38,6 +39,8 @@ struct net_conn *net_conn_new(struct raft_net *net, const struct net_conn_role *
     c->tcp.data = c;
     c->net = net;
     c->role = role;
+    c->out_capacity = OUT_PIECES;
+    c->out = memory_alloc(OUT_PIECES * sizeof(*c->out));
     c->deadline_ms = uv_now(net->loop) + NET_GREETING_MS;
     snprintf(c->remote, sizeof(c->remote), "an unknown address");
     c->next = net->conns;
@@ -314,16 +317,8 @@ int net_conn_start(struct net_conn *c)
 
 static void push_piece(struct net_conn *c, struct buf *buf)
 {
-    if (c->out_count == c->out_capacity) {
-        uint32_t capacity = c->out_capacity ? 2 * c->out_capacity : OUT_PIECES;
-        struct net_piece *out = memory_alloc(capacity * sizeof(*out));
-        for (uint32_t i = 0; i < c->out_count; i++)
-            out[i] = c->out[(c->out_head + i) & (c->out_capacity - 1)];
-        memory_free(c->out);
-        c->out = out;
-        c->out_head = 0;
-        c->out_capacity = capacity;
-    }
+    if (c->out_count == c->out_capacity)
+        c->out = grow_ring(c->out, &c->out_capacity, sizeof(*c->out));
     c->out[(c->out_head + c->out_count++) & (c->out_capacity - 1)] = (struct net_piece){.buf = buf};
     c->out_bytes += buf->bytes;
 }
