@@ -3,34 +3,18 @@
 
 #include <ctype.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
 #include "base/array.h"
 #include "base/escape.h"
+#include "base/text.h"
 #include "formats/level.h"
 
 #define BLANKS " \t\r\n"
 
 /* ---- Lists ---- */
-
-__attribute__((format(printf, 2, 3))) static void print(struct array *text, const char *format, ...)
-{
-    char line[FLEET_LINE_BYTES];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(line, sizeof(line), format, args);
-    va_end(args);
-    array_append(text, line, strlen(line));
-}
-
-static void print_path(struct array *text, const char *path)
-{
-    size_t bytes = strlen(path);
-    escape_encode(array_extend(text, escape_length(path, bytes)), path, bytes);
-}
 
 static int finish_list(struct array *list, int status, struct buf **text)
 {
@@ -42,11 +26,11 @@ static int finish_list(struct array *list, int status, struct buf **text)
 
 static void print_volume(void *list, const struct store_volume *v, const char *path)
 {
-    print_path(list, path);
-    print(list, " bytes=%" PRIu64 " quota=%" PRIu64 " files=%" PRIu64 " max_files=%" PRIu64,
-          v->bytes, v->quota_bytes, v->files, v->quota_files);
-    print(list, " symlinks=%s id=%" PRIu32 "%s\n", v->any_symlinks ? "any" : "inside", v->id,
-          v->is_cached ? " cached=yes" : "");
+    escape_append(list, path, strlen(path));
+    text_append(list, " bytes=%" PRIu64 " quota=%" PRIu64 " files=%" PRIu64 " max_files=%" PRIu64,
+                v->bytes, v->quota_bytes, v->files, v->quota_files);
+    text_append(list, " symlinks=%s id=%" PRIu32 "%s\n", v->any_symlinks ? "any" : "inside", v->id,
+                v->is_cached ? " cached=yes" : "");
 }
 
 int fleet_text_list_volumes(struct store *store, struct buf **text)
@@ -100,9 +84,10 @@ int fleet_text_list_clients(struct store *store, struct buf **text)
             bsearch(&credentials[i].volume, all.volumes.data, volume_count, sizeof(*volume), by_id);
         if (!volume)
             continue;
-        print(&list, "%s ", credentials[i].name);
-        print_path(&list, all.paths.data + volume->at);
-        print(&list, " %s\n", credentials[i].writes ? "rw" : "ro");
+        const char *path = all.paths.data + volume->at;
+        text_append(&list, "%s ", credentials[i].name);
+        escape_append(&list, path, strlen(path));
+        text_append(&list, " %s\n", credentials[i].writes ? "rw" : "ro");
     }
     array_free(&all.credentials);
     array_free(&all.volumes);
