@@ -15,6 +15,7 @@
 
 #include "base/array.h"
 #include "base/memory.h"
+#include "disk/file.h"
 #include "formats/level.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/system_call.h"
@@ -491,12 +492,8 @@ int caller_recheck(fuse_req_t req, struct store *store, const struct store_attr 
 /* Distributions turn it on, so that is assumed if it cannot be read. */
 static bool are_hardlinks_protected(void)
 {
-    FILE *file = fopen("/proc/sys/fs/protected_hardlinks", "re");
-    if (!file)
-        return true;
-    const bool are_protected = fgetc(file) != '0';
-    fclose(file);
-    return are_protected;
+    char setting;
+    return file_load("/proc/sys/fs/protected_hardlinks", &setting, 1) != 1 || setting != '0';
 }
 
 int caller_recheck_link(fuse_req_t req, struct store *store, const struct store_attr *attr)

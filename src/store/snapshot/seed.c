@@ -112,15 +112,11 @@ static const char *wrong_file_type(const char *path)
     struct stat st;
     if (stat(path, &st) == 0 && S_ISFIFO(st.st_mode))
         return "it is a pipe; save it to a file first";
-    FILE *file = fopen(path, "re");
-    if (!file)
-        return NULL;
-    int error = fread(header, 1, sizeof(header), file) == 0 && ferror(file) ? errno : 0;
-    fclose(file);
-    if (error == EISDIR)
+    ssize_t bytes = file_load(path, header, sizeof(header));
+    if (bytes == -EISDIR)
         return "it is a directory; give a file, such as the newest in a data directory's "
                "snapshots/";
-    if (error || memcmp(header, sqlite, sizeof(sqlite)) == 0)
+    if (bytes < 0 || memcmp(header, sqlite, sizeof(sqlite)) == 0)
         return NULL;
     for (size_t i = 0; i < sizeof(compressed) / sizeof(compressed[0]); i++)
         if (memcmp(header, compressed[i], strlen(compressed[i])) == 0)
