@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/reconcile.h"
 
-#include <errno.h>
 #include <stdio.h>
 
 #include "base/report.h"

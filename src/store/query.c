@@ -16,10 +16,8 @@
 
 #include "formats/level.h"
 #include "store/apply/acl.h"
-#include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
-#include "store/apply/rewrites.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
 #include "store/long_query.h"
@@ -31,7 +29,6 @@
 #include "store/tables/dentry.h"
 #include "store/tables/expiry.h"
 #include "store/tables/inode.h"
-#include "store/tables/inode_names.h"
 #include "store/tables/lease.h"
 #include "store/tables/lock.h"
 #include "store/tables/progress.h"

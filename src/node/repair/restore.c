@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/repair/restore.h"
 
-#include <errno.h>
 #include <inttypes.h>
 
 #include "base/report.h"

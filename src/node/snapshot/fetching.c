@@ -14,7 +14,6 @@
 #include "disk/disk_watch.h"
 #include "formats/level.h"
 #include "node/snapshot/intake.h"
-#include "store/scrub.h"
 #include "store/snapshot/install.h"
 #include "store/sqlite/vfs.h"
 

@@ -2,13 +2,11 @@
 /* log.c - opening, recovering, submitting, closing. log.h is the contract, format.h the layout. */
 #include "raft/log/log.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/memory.h"

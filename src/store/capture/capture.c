@@ -7,7 +7,6 @@
 #include "base/stretch.h"
 #include "formats/level.h"
 #include "store/apply/change_set.h"
-#include "store/apply/rewrites.h"
 #include "store/capture/record.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
