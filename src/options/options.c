@@ -31,7 +31,10 @@ static int set(struct options *o, const struct option_row *row, const char *valu
                             "--%s runs no node: remove it from OPTIONS=", row->name);
     if (row->users == FOR_MEMBERS)
         o->member_option = row->name;
-    return row->set(o, value);
+    if (row->set)
+        return row->set(o, value);
+    *(bool *)((char *)o + row->flag) = true;
+    return OPTIONS_RUN;
 }
 
 /* ---- -o ---- */

@@ -26,6 +26,7 @@ struct option_row {
     enum option_users users;
     int (*set)(struct options *o, const char *value);
     int (*check_change)(const struct options *o, const struct options *old); /* changes.h */
+    size_t flag; /* if `set` is NULL: the offset in struct options of the bool that it turns on */
 };
 
 /* The row of NAME or NAME=VALUE, if it can be written in that form; or NULL. */

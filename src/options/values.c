@@ -379,48 +379,6 @@ int options_set_check_backup(struct options *o, const char *value)
 
 /* ---- Options without a value ---- */
 
-int options_set_bootstrap(struct options *o, const char *value)
-{
-    (void)value;
-    o->node.bootstrap = true;
-    return OPTIONS_RUN;
-}
-
-int options_set_nonvoter(struct options *o, const char *value)
-{
-    (void)value;
-    o->node.nonvoter = true;
-    return OPTIONS_RUN;
-}
-
-int options_set_nomount(struct options *o, const char *value)
-{
-    (void)value;
-    o->no_mount = true;
-    return OPTIONS_RUN;
-}
-
-int options_set_recover(struct options *o, const char *value)
-{
-    (void)value;
-    o->recover = true;
-    return OPTIONS_RUN;
-}
-
-int options_set_force(struct options *o, const char *value)
-{
-    (void)value;
-    o->force = true;
-    return OPTIONS_RUN;
-}
-
-int options_set_cut_log(struct options *o, const char *value)
-{
-    (void)value;
-    o->cut_log = true;
-    return OPTIONS_RUN;
-}
-
 int options_print_help(struct options *o, const char *value)
 {
     (void)o;

@@ -39,12 +39,6 @@ int options_set_connect(struct options *o, const char *value);
 int options_set_data(struct options *o, const char *value);
 int options_set_restore(struct options *o, const char *value);
 int options_set_check_backup(struct options *o, const char *value);
-int options_set_bootstrap(struct options *o, const char *value);
-int options_set_nonvoter(struct options *o, const char *value);
-int options_set_nomount(struct options *o, const char *value);
-int options_set_recover(struct options *o, const char *value);
-int options_set_force(struct options *o, const char *value);
-int options_set_cut_log(struct options *o, const char *value);
 int options_print_help(struct options *o, const char *value);
 int options_print_version(struct options *o, const char *value);
 
