@@ -239,21 +239,6 @@ static bool has_leader(void *ctx)
     return c->uplink.state >= UPLINK_WELCOMED && c->notes.view.leader != 0;
 }
 
-static size_t status_text(void *ctx, char *out, size_t out_bytes)
-{
-    return client_status_text(ctx, out, out_bytes);
-}
-
-static size_t leader_text(void *ctx, char *out, size_t out_bytes)
-{
-    return client_leader_text(ctx, out, out_bytes);
-}
-
-static size_t metrics_text(void *ctx, const struct op_stats *fuse, char *out, size_t out_bytes)
-{
-    return client_metrics_text(ctx, fuse, out, out_bytes);
-}
-
 static size_t no_text(void *ctx, char *out, size_t out_bytes)
 {
     (void)ctx, (void)out, (void)out_bytes;
@@ -314,11 +299,11 @@ struct backend client_backend(struct client *c)
                             .bulk_contention = bulk_contention,
                             .offers_many_ends = offers_many_ends,
                             .find_lock = session_find_lock,
-                            .status_text = status_text,
-                            .leader_text = leader_text,
+                            .status_text = client_status_text,
+                            .leader_text = client_leader_text,
                             .snapshot_text = no_text,
                             .scrub_text = no_text,
-                            .metrics_text = metrics_text,
+                            .metrics_text = client_metrics_text,
                             .member = member,
                             .writer = writer,
                             .free_bytes = free_bytes,

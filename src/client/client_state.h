@@ -323,9 +323,8 @@ bool client_lock_checks_may_wait(const struct client *c, const struct backend_ba
 int64_t client_age_ms(const struct client *c);
 
 void client_health(struct client *c, char out[CLIENT_HEALTH_BYTES]);
-size_t client_status_text(struct client *c, char *out, size_t out_bytes);
-size_t client_leader_text(const struct client *c, char *out, size_t out_bytes);
-size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *out,
-                           size_t out_bytes);
+size_t client_status_text(void *ctx, char *out, size_t out_bytes);
+size_t client_leader_text(void *ctx, char *out, size_t out_bytes);
+size_t client_metrics_text(void *ctx, const struct op_stats *fuse, char *out, size_t out_bytes);
 
 #endif

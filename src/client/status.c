@@ -215,8 +215,9 @@ static void add_members(struct text *t, const struct client *c)
         text_add(t, "replica.%s: up=%s\n", m->name, m->up && is_connected(c) ? "yes" : "no");
 }
 
-size_t client_status_text(struct client *c, char *out, size_t out_bytes)
+size_t client_status_text(void *ctx, char *out, size_t out_bytes)
 {
+    struct client *c = ctx;
     struct text t = {.out = out, .bytes = out_bytes};
     struct store_totals totals;
     char health[CLIENT_HEALTH_BYTES];
@@ -260,8 +261,9 @@ size_t client_status_text(struct client *c, char *out, size_t out_bytes)
     return t.used;
 }
 
-size_t client_leader_text(const struct client *c, char *out, size_t out_bytes)
+size_t client_leader_text(void *ctx, char *out, size_t out_bytes)
 {
+    const struct client *c = ctx;
     struct text t = {.out = out, .bytes = out_bytes};
     const struct feed_member *leader = leader_of(c);
     if (leader)
@@ -285,9 +287,9 @@ static void write_labels(const struct client *c, char out[LABELS_BYTES])
     text_add(&t, "\"");
 }
 
-size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *out,
-                           size_t out_bytes)
+size_t client_metrics_text(void *ctx, const struct op_stats *fuse, char *out, size_t out_bytes)
 {
+    struct client *c = ctx;
     char labels[LABELS_BYTES], health[CLIENT_HEALTH_BYTES];
     struct metrics_page p = {.text = {.out = out, .bytes = out_bytes}, .labels = labels};
     int64_t age_ms = client_age_ms(c);
