@@ -126,9 +126,7 @@ static uint64_t number_after(const char *words, const char *key)
 static void take_line(struct volume *v, char *words)
 {
     char *path = strsep(&words, " ");
-    size_t bytes = strlen(path);
-    escape_decode(path, &bytes);
-    path[bytes] = '\0';
+    escape_decode_string(path);
     if (strcmp(path, v->id) != 0) {
         v->overlaps |= mounts_is_beneath(path, v->id) || mounts_is_beneath(v->id, path);
     } else if (v->dir >= 0 && words) {

@@ -75,18 +75,13 @@ void history_files_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *
 /* ---- Forgetting ---- */
 
 /* The query returns once this node's archive has been rewritten. */
-static void reply_forgotten(struct request *r)
-{
-    request_reply_written(r);
-}
-
 static void on_forgotten(struct request *r, int status, const struct store_result *result)
 {
     (void)result;
     if (status < 0)
         request_reply(r, status);
     else
-        request_ask(r, read_query, reply_forgotten);
+        request_ask(r, read_query, request_reply_written);
 }
 
 static void send_forget(struct request *r)

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/escape.h"
+#include "base/text.h"
 #include "fuse/lock/refused.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
@@ -23,11 +24,6 @@ struct draft_line {
     bool of_member;
     size_t bytes;
 };
-
-static void append_text(struct array *text, const char *more)
-{
-    array_append(text, more, strlen(more));
-}
 
 static bool draft_lock(void *ctx, const struct store_listed_lock *l)
 {
@@ -51,9 +47,9 @@ static bool draft_lock(void *ctx, const struct store_listed_lock *l)
     size_t path_bytes = escape_length(path, strlen(path));
     const struct draft_line line = {l->writer, !l->of_client, 1 + path_bytes + strlen(words)};
     array_append(draft, &line, sizeof(line));
-    append_text(draft, l->path ? "/" : "-");
-    escape_encode(array_extend(draft, path_bytes), path, strlen(path));
-    append_text(draft, words);
+    array_append(draft, l->path ? "/" : "-", 1);
+    escape_append(draft, path, strlen(path));
+    array_append(draft, words, strlen(words));
     return draft->bytes <= MOST_BYTES;
 }
 
@@ -85,8 +81,7 @@ static void finish_draft(const struct backend *backend, const struct buf *draft,
             if (!backend->writer(backend->ctx, named, name, sizeof(name)))
                 name[0] = '\0';
         }
-        append_text(text, line.of_member ? name : "");
-        append_text(text, "\n");
+        text_append(text, "%s\n", line.of_member ? name : "");
     }
 }
 
