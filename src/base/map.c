@@ -28,6 +28,15 @@ void map_close(struct map *map)
     map->buckets = NULL;
 }
 
+void map_free_all(struct map *map, size_t link_offset)
+{
+    map_for_each (link, map) {
+        map_remove(map, link);
+        memory_free(map_object(link, link_offset));
+    }
+    map_close(map);
+}
+
 static void push(struct map *map, struct map_link *link)
 {
     size_t bucket = bucket_of(map, link->key);

@@ -3,7 +3,7 @@
  * map.h - objects found by a 64-bit number, through a link inside them.
  *
  * Chained buckets that double as the map fills. Several objects may have the same number; walk them
- * with map_next(). No lock of its own, and objects are neither allocated nor freed here.
+ * with map_next(). No lock of its own, and objects are allocated by the caller.
  */
 #ifndef RAFTFS_BASE_MAP_H
 #define RAFTFS_BASE_MAP_H
@@ -33,6 +33,9 @@ static inline void *map_object(const void *link, size_t offset)
 
 void map_init(struct map *map);
 void map_close(struct map *map);
+
+/* Frees each object, whose link is at `link_offset`, with memory_free(), and closes the map. */
+void map_free_all(struct map *map, size_t link_offset);
 
 void map_insert(struct map *map, uint64_t key, struct map_link *link);
 void map_remove(struct map *map, struct map_link *link);

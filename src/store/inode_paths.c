@@ -24,11 +24,7 @@ void inode_paths_init(struct inode_paths *p, struct sql *sql)
 
 void inode_paths_close(struct inode_paths *p)
 {
-    map_for_each (link, &p->steps) {
-        map_remove(&p->steps, link);
-        memory_free(map_entry(link, struct step, link));
-    }
-    map_close(&p->steps);
+    map_free_all(&p->steps, offsetof(struct step, link));
     array_free(&p->path);
 }
 

@@ -311,11 +311,7 @@ static const struct changed_file *find_file(struct map *files, const char *path)
 
 static void free_files(struct map *files)
 {
-    map_for_each (link, files) {
-        map_remove(files, link);
-        memory_free(map_entry(link, struct changed_file, link));
-    }
-    map_close(files);
+    map_free_all(files, offsetof(struct changed_file, link));
 }
 
 /* False: a later step has changed it. Under a quota, sync deletes a file before it stages it. */

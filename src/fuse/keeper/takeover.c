@@ -161,15 +161,6 @@ static void set_add(struct map *set, uint64_t key)
     map_insert(set, key, memory_alloc(sizeof(struct map_link)));
 }
 
-static void set_close(struct map *set)
-{
-    map_for_each (link, set) {
-        map_remove(set, link);
-        memory_free(link);
-    }
-    map_close(set);
-}
-
 /* A lost handle stays, so that its holder is fenced, but without a file (file/handle.h). */
 static void add_handle(struct handover *h, const struct ledger_handle *was, bool is_stale)
 {
@@ -223,8 +214,8 @@ static void add_handles(struct takeover *t, int fuse_fd, struct history *history
             !map_find(&released, was->id))
             add_handle(&t->handover, was, has_lost_snapshot || (was->state & STALE_STATES));
     }
-    set_close(&unanswered);
-    set_close(&released);
+    map_free_all(&unanswered, 0);
+    map_free_all(&released, 0);
 }
 
 static void add_names(struct takeover *t, enum ledger_table table)

@@ -394,11 +394,7 @@ static bool close_pool(struct reply_pool *pool)
 bool replier_close(struct mount *m)
 {
     struct replier *replier = &m->requests.replier;
-    for (struct map_link *link; (link = map_any(&replier->reads));) {
-        map_remove(&replier->reads, link);
-        memory_free(map_entry(link, struct direct_read, link));
-    }
-    map_close(&replier->reads);
+    map_free_all(&replier->reads, offsetof(struct direct_read, link));
     if (replier->fusectl >= 0)
         close(replier->fusectl);
     return close_pool(replier->pool);

@@ -57,11 +57,7 @@ void path_tree_init(struct path_tree *tree)
 
 void path_tree_free(struct path_tree *tree)
 {
-    map_for_each (link, &tree->nodes) {
-        map_remove(&tree->nodes, link);
-        memory_free(map_entry(link, struct path_node, link));
-    }
-    map_close(&tree->nodes);
+    map_free_all(&tree->nodes, offsetof(struct path_node, link));
     array_free(&tree->xattrs);
 }
 

@@ -46,11 +46,7 @@ void claim_table_drop(struct claim_table *t)
         if (row->state == ROW_REMOVED)
             memory_free(row);
     }
-    map_for_each (link, &t->rows) {
-        map_remove(&t->rows, link);
-        memory_free(map_entry(link, struct row, link));
-    }
-    map_close(&t->rows);
+    map_free_all(&t->rows, offsetof(struct row, link));
     *t = (struct claim_table){0};
 }
 

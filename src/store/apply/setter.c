@@ -80,9 +80,7 @@ static uint64_t find_closed_above(struct txn *t, const struct command_caller *wh
         t->client.visited += inode->attr.nlink;
     }
     t->client.visited += seen.count;
-    for (struct map_link *link; (link = map_any(&seen)); memory_free(link))
-        map_remove(&seen, link);
-    map_close(&seen);
+    map_free_all(&seen, 0);
     return closed;
 }
 

@@ -125,9 +125,7 @@ static void end_run(struct run *run)
     array_free(&run->path);
     array_free(&run->dropped);
     array_free(&run->vacated);
-    for (struct map_link *link; (link = map_any(&run->reached)); memory_free(link))
-        map_remove(&run->reached, link);
-    map_close(&run->reached);
+    map_free_all(&run->reached, 0);
     searched_close(&run->searched);
 }
 
