@@ -15,26 +15,13 @@ enum { LATE_US = 5 * 1000 }; /* the loop was away: it looks sooner even on busy 
 static const uint64_t delay_us[TIMER_DELAYS] = {
     0, 150, 10 * 1000, 20 * 1000, 50 * 1000, 250 * 1000, 1000 * 1000, 20 * 1000, 1000 * 1000};
 
-static void append(struct timer *head, struct timer *timer)
-{
-    timer->prev = head->prev;
-    timer->next = head;
-    head->prev->next = timer;
-    head->prev = timer;
-}
-
-static void init_ring(struct timer *head)
-{
-    head->prev = head->next = head;
-}
-
 /* The timer that is due first; NULL if none runs. */
 static struct timer *earliest(struct timers *timers)
 {
     struct timer *first = NULL;
     for (int i = 0; i < TIMER_DELAYS; i++) {
-        struct timer *timer = timers->queues[i].next;
-        if (timer != &timers->queues[i] && (!first || timer->due_us < first->due_us))
+        struct timer *timer = list_entry(list_first(&timers->queues[i]), struct timer, link);
+        if (timer && (!first || timer->due_us < first->due_us))
             first = timer;
     }
     return first;
@@ -56,7 +43,7 @@ static void start(struct timers *timers, struct timer *timer)
 {
     uint64_t us = delay_us[timer->delay];
     timer->due_us = clock_mono_us() + (timer->delay >= TIMER_STRETCHED_20_MS ? stretched(us) : us);
-    append(&timers->queues[timer->delay], timer);
+    list_push_back(&timers->queues[timer->delay], &timer->link);
     if (timer->due_us < timers->alarm_us && !timers->closed)
         set_alarm(timers, timer->due_us);
 }
@@ -68,7 +55,7 @@ static void expire(struct timers *timers, struct timer *timer, uint64_t now_us)
         timer->started_over = true;
         start(timers, timer);
     } else if (timer->behind_requests) {
-        append(&timers->overdue, timer);
+        list_push_back(&timers->overdue, &timer->link);
     } else {
         timer->expired(timer);
     }
@@ -94,26 +81,20 @@ static void on_alarm(uv_poll_t *alarm, int status, int events)
 
 bool timers_are_overdue(const struct timers *timers)
 {
-    return timers->overdue.next != &timers->overdue;
+    return !list_is_empty(&timers->overdue);
 }
 
 void timers_all_read(struct timers *timers)
 {
-    while (timers_are_overdue(timers)) {
-        struct timer *timer = timers->overdue.next;
-        timer_stop(timer);
+    for (struct list_link *link; (link = list_pop_front(&timers->overdue));) {
+        struct timer *timer = list_entry(link, struct timer, link);
         timer->expired(timer);
     }
 }
 
 void timers_expire(struct timers *timers, enum timer_delay delay)
 {
-    struct timer *head = &timers->queues[delay];
-    while (head->next != head) {
-        struct timer *timer = head->next;
-        timer_stop(timer);
-        append(&timers->overdue, timer);
-    }
+    list_splice(&timers->overdue, &timers->queues[delay]);
     timers_all_read(timers);
 }
 
@@ -131,8 +112,8 @@ void timers_init(struct timers *timers, uv_loop_t *loop, void (*read_requests)(v
     timers->ctx = ctx;
     timers->closed = false;
     for (int i = 0; i < TIMER_DELAYS; i++)
-        init_ring(&timers->queues[i]);
-    init_ring(&timers->overdue);
+        list_init(&timers->queues[i]);
+    list_init(&timers->overdue);
 }
 
 void timers_close(struct timers *timers)
@@ -152,9 +133,6 @@ void timer_start(struct timers *timers, struct timer *timer, enum timer_delay de
 
 void timer_stop(struct timer *timer)
 {
-    if (!timer->prev)
-        return;
-    timer->prev->next = timer->next;
-    timer->next->prev = timer->prev;
-    timer->prev = timer->next = NULL;
+    if (timer_runs(timer))
+        list_remove(&timer->link);
 }

@@ -21,6 +21,8 @@
 
 #include <uv.h>
 
+#include "base/list.h"
+
 enum timer_delay {
     TIMER_NOW,
     TIMER_150_US,
@@ -35,8 +37,7 @@ enum timer_delay {
 };
 
 struct timer {
-    struct timer *prev; /* NULL: not running */
-    struct timer *next;
+    struct list_link link; /* in no list: not running */
     uint64_t due_us;
     enum timer_delay delay;
     bool behind_requests;
@@ -47,10 +48,10 @@ struct timer {
 struct timers {
     int alarm_fd; /* a timerfd: libuv's timers count whole milliseconds */
     uv_poll_t alarm;
-    uint64_t alarm_us;                 /* when it goes off; UINT64_MAX: not at all */
-    struct timer queues[TIMER_DELAYS]; /* ring heads */
-    struct timer overdue;              /* likewise: those that wait until requests have been read */
-    void (*read_requests)(void *ctx);  /* timers_all_read() follows, now or later */
+    uint64_t alarm_us; /* when it goes off; UINT64_MAX: not at all */
+    struct list queues[TIMER_DELAYS];
+    struct list overdue;              /* those that wait until requests have been read */
+    void (*read_requests)(void *ctx); /* timers_all_read() follows, now or later */
     void *ctx;
     bool closed;
 };
@@ -76,7 +77,7 @@ void timers_all_read(struct timers *timers);
 
 static inline bool timer_runs(const struct timer *timer)
 {
-    return timer->prev != NULL;
+    return list_is_linked(&timer->link);
 }
 
 #endif
