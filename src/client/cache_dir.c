@@ -21,22 +21,17 @@ enum {
     NOTES_BYTES = 2 * FEED_CLUSTER_BYTES,
 };
 
-void cache_dir_path(const char *dir, const char *name, char path[PATH_MAX])
-{
-    snprintf(path, PATH_MAX, "%s/%s", dir, name);
-}
-
 static bool has(const char *dir, const char *name)
 {
     char path[PATH_MAX];
-    cache_dir_path(dir, name, path);
+    file_join(dir, name, path);
     return faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
 static void discard_file(const char *dir, const char *name)
 {
     char path[PATH_MAX];
-    cache_dir_path(dir, name, path);
+    file_join(dir, name, path);
     unlink(path);
 }
 
@@ -118,7 +113,7 @@ static uint64_t allocated_bytes(const char *dir, const char *name)
 {
     char path[PATH_MAX];
     struct stat st;
-    cache_dir_path(dir, name, path);
+    file_join(dir, name, path);
     return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
 }
 
@@ -209,7 +204,7 @@ static bool decode(struct cache_notes *notes, const uint8_t *data, size_t bytes)
 void cache_dir_load(const char *dir, struct cache_notes *notes)
 {
     char path[PATH_MAX];
-    cache_dir_path(dir, "client", path);
+    file_join(dir, "client", path);
     memset(notes, 0, sizeof(*notes));
     uint8_t *data = memory_alloc(NOTES_BYTES);
     ssize_t bytes = file_load(path, data, NOTES_BYTES);

@@ -32,8 +32,6 @@ struct cache_notes {
     uint8_t revoked_key_id[KEY_ID_BYTES];
 };
 
-void cache_dir_path(const char *dir, const char *name, char path[PATH_MAX]);
-
 /* Whether a member has ever served a client with this directory. */
 bool cache_dir_has_run(const char *dir);
 

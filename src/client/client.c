@@ -29,6 +29,7 @@
 #include "daemon/signals.h"
 #include "daemon/stop_deadline.h"
 #include "daemon/successor.h"
+#include "disk/file.h"
 #include "fuse/connection.h"
 #include "fuse/mountpoint.h"
 #include "host/service.h"
@@ -188,7 +189,7 @@ static uint64_t store_inode(const struct client *c)
 {
     char path[PATH_MAX];
     struct stat st;
-    cache_dir_path(c->options->data_dir, "store.db", path);
+    file_join(c->options->data_dir, "store.db", path);
     return stat(path, &st) == 0 ? st.st_ino : errno == ENOENT ? 0 : UINT64_MAX;
 }
 

@@ -11,6 +11,7 @@
 #include "base/report.h"
 #include "base/thread.h"
 #include "client/cache_dir.h"
+#include "disk/file.h"
 #include "fuse/inotify/removals.h"
 #include "fuse/mount.h"
 #include "store/snapshot/install.h"
@@ -375,7 +376,7 @@ struct replica *replica_open(const struct replica_options *options)
     struct replica *r = memory_zalloc(sizeof(*r));
     r->options = *options;
     r->incoming_fd = -1;
-    cache_dir_path(options->dir, "incoming.db", r->incoming);
+    file_join(options->dir, "incoming.db", r->incoming);
     read_state(r);
     list_init(&r->jobs);
     pthread_mutex_init(&r->lock, NULL);

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <stdbool.h>
@@ -51,6 +50,11 @@ int file_sync_dir(const char *path)
     file_sync(fd, path);
     close(fd);
     return 0;
+}
+
+void file_join(const char *dir, const char *name, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/%s", dir, name);
 }
 
 ssize_t file_load(const char *path, void *out, size_t bytes)

@@ -3,6 +3,7 @@
 #ifndef RAFTFS_DISK_FILE_H
 #define RAFTFS_DISK_FILE_H
 
+#include <limits.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -24,6 +25,9 @@ void file_sync(int fd, const char *path);
  * cut. 0, or a negative errno if it cannot be opened.
  */
 int file_sync_dir(const char *path);
+
+/* DIR/NAME, cut off at PATH_MAX. */
+void file_join(const char *dir, const char *name, char path[PATH_MAX]);
 
 /* Reads a small file to its end, or `bytes` of it. How many there were, or a negative errno. */
 ssize_t file_load(const char *path, void *out, size_t bytes);

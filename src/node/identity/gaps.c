@@ -5,16 +5,10 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stddef.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "base/crc32c.h"
 #include "disk/file.h"
-
-static void gaps_path(const char *data_dir, char path[PATH_MAX])
-{
-    snprintf(path, PATH_MAX, "%s/gaps", data_dir);
-}
 
 static uint32_t checksum(const struct gaps *gaps)
 {
@@ -24,7 +18,7 @@ static uint32_t checksum(const struct gaps *gaps)
 int gaps_load(struct gaps *gaps, const char *data_dir, uint64_t incarnation)
 {
     char path[PATH_MAX];
-    gaps_path(data_dir, path);
+    file_join(data_dir, "gaps", path);
     ssize_t bytes = file_load(path, gaps, sizeof(*gaps));
     if (bytes != sizeof(*gaps) || gaps->crc != checksum(gaps) || gaps->incarnation != incarnation)
         *gaps = (struct gaps){.incarnation = incarnation};
@@ -50,7 +44,7 @@ bool gaps_contain(const struct gaps *gaps, uint64_t boot_id)
 void gaps_save(const struct gaps *gaps, const char *data_dir)
 {
     char path[PATH_MAX];
-    gaps_path(data_dir, path);
+    file_join(data_dir, "gaps", path);
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0)
         return;

@@ -9,15 +9,10 @@
 #include "base/report.h"
 #include "disk/file.h"
 
-static void record_path(const char *data_dir, char path[PATH_MAX])
-{
-    snprintf(path, PATH_MAX, "%s/keyed", data_dir);
-}
-
 bool keyed_lookup(const char *data_dir, char key_file[PATH_MAX])
 {
     char path[PATH_MAX];
-    record_path(data_dir, path);
+    file_join(data_dir, "keyed", path);
     key_file[0] = '\0';
     FILE *file = fopen(path, "re");
     if (!file)
@@ -35,7 +30,7 @@ void keyed_record(const char *data_dir, struct keyring *keyring)
     if (!key_file || keyring_left_open(keyring) ||
         (keyed_lookup(data_dir, recorded) && strcmp(recorded, key_file) == 0))
         return;
-    record_path(data_dir, path);
+    file_join(data_dir, "keyed", path);
     FILE *file = fopen(path, "we");
     bool written = file && fprintf(file, "%s\n", key_file) > 0 && fflush(file) == 0;
     if (written)

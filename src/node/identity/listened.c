@@ -12,15 +12,10 @@
 
 enum { LINE_BYTES = 2 * RAFT_ADDRESS_BYTES + 1 };
 
-static void record_path(const char *data_dir, char path[PATH_MAX])
-{
-    snprintf(path, PATH_MAX, "%s/listened", data_dir);
-}
-
 bool listened_load(const char *data_dir, const char *address, char numeric[RAFT_ADDRESS_BYTES])
 {
     char path[PATH_MAX], line[LINE_BYTES] = "";
-    record_path(data_dir, path);
+    file_join(data_dir, "listened", path);
     ssize_t bytes = file_load(path, line, sizeof(line) - 1);
     char *space = strchr(line, ' ');
     if (bytes <= 0 || line[bytes - 1] != '\n' || !space)
@@ -36,7 +31,7 @@ void listened_save(const char *data_dir, const char *address, const char *numeri
     if (strcmp(address, numeric) == 0 ||
         (listened_load(data_dir, address, recorded) && strcmp(recorded, numeric) == 0))
         return;
-    record_path(data_dir, path);
+    file_join(data_dir, "listened", path);
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return;
