@@ -122,6 +122,7 @@ static struct batch *take_batch(struct applier *a)
 
 static void report_failure(struct applier *a, int status)
 {
+    status = vfs_take_write_error(status);
     a->error = status;
     if (report_is_due(&a->reported_us))
         report_error("store.db: changes cannot be written: %s. Reads fail or return older data; "
@@ -156,7 +157,7 @@ static int apply(struct applier *a, struct batch *b)
                          "and restart this node with -join",
                          (uintmax_t)entries[0].index, strerror(-status));
         a->retries = true;
-        report_failure(a, vfs_take_write_error(status));
+        report_failure(a, status);
         if (is_closing(a)) {
             status = -ECANCELED;
             break;
