@@ -359,6 +359,7 @@ static int run_store(struct client *c, struct run *run, const struct handover_no
         mount_life_predecessor(run->life) ? predecessor->boot != 0 : c->notes.welcome.writes;
     c->local_reads = consistency_is_local(c->options->consistency, !c->writes);
     client_session_open(c, predecessor);
+    c->session.was_stopped = run->life->state == LIFE_WITHDRAWN;
     c->history = history_open(dir, dir); /* always empty */
     c->backend = client_backend(c);
     client_barriers_init(&c->barriers);

@@ -139,6 +139,7 @@ struct client_session {
     uint64_t boot;
     bool attached;         /* to the connection */
     bool renewed;          /* its lock lease, since then */
+    bool was_stopped;      /* with stop=linger, and not attached since */
     atomic_bool displaced; /* by another client with the same credential */
     uint64_t first_seq;    /* that was sealed on this connection */
     uint32_t open_ms_ago;

@@ -64,6 +64,7 @@ static void attach(struct client *c, const struct feed_session *granted)
     assert(session_number(c) == granted->session && !s->displaced);
     session_accept_changes(c);
     s->attached = true;
+    s->was_stopped = false;
     s->first_seq = changes_next_seq(s->changes);
     s->lease_us = granted->lock_lease_ms * 1000ull;
     changes_resend(s->changes);
@@ -125,6 +126,13 @@ static bool take_session(struct client *c, struct bytes_reader *body)
         return true;
     if (session_number(c) && granted.session && granted.session != session_number(c))
         drop_session(c); /* the cluster has gone back to before it was opened */
+    if (session_number(c) && granted.session == 0 && s->was_stopped) {
+        /* The client that starts last gets the credential, also after a planned stop. */
+        drop_session(c);
+        session_accept_changes(c);
+        if (c->mount)
+            mount_snapshot_installed(c->mount); /* as in give_up() */
+    }
     if (session_number(c) && granted.session == 0) {
         give_up(c);
     } else if (granted.session) {

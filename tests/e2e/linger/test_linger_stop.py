@@ -172,7 +172,7 @@ def test_clients_that_are_read_only_displaced_or_given_another_volume(fleet, pro
     key, options = fleet.volume("v", "rw"), ["-o", f"{LINGER},stop=linger,timeout={PATIENCE_S}"]
     writer = fleet.client(key, options=options)
     fleet.client(key).stop()
-    writer.wait_health("another client has started")
+    writer.wait_health("read-only: another client has started")
     writer.stop()
     take_over(writer)
     writer.write("key", "value")
@@ -188,6 +188,22 @@ def test_clients_that_are_read_only_displaced_or_given_another_volume(fleet, pro
     reader.restart()
     reader.hear("the key is for another volume")
     assert p("listdir()") == "ENOTCONN"
+
+
+def test_a_client_that_is_displaced_during_its_stop_writes_again_without_its_locks(fleet, program):
+    fleet.start(1)
+    key = fleet.volume("v", "rw")
+    writer = fleet.client(key, options=["-o", f"{LINGER},stop=linger,timeout={PATIENCE_S}"])
+    p = program(writer.mount, f"{HOLD}; {WRITE}")
+    writer.stop()
+    other = fleet.client(key)
+    other.write("key", "other")
+    resume(writer)
+    other.wait_health("read-only: another client has started")
+    assert writer.read("key") == "other"
+    writer.write("key", "value")
+    assert p(WRITE) == "EIO"
+    assert (other.read("key"), other.read("lock")) == ("value", "x")
 
 
 def test_to_and_from_the_release_without_deposits(cluster, program):
