@@ -852,7 +852,7 @@ SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "
          "docs/containers.md": ["The image", "A cluster with compose", "Running a node in a container"],
          "docs/reference/nodes.md": ["Named volumes"],  # tests/tarball/containers.sh runs these two pages
          "docs/kubernetes.md": ["Installing", "A claim", "Backup", "Replacing hosts", "Upgrading",
-                                "Without disks", "Uninstalling"],  # tests/kubernetes runs this page and the next
+                                "Without disks", "Uninstalling"],  # tests/kubernetes runs these two pages
          "docs/reference/kubernetes.md": ["The cluster key", "The keepers", "An existing volume",
                                           "Moving to disks", "Backups", "Restoring"],
          "docs/consul.md": ["Moving keys from Consul"],  # tests/consul/programs.py exports and imports
