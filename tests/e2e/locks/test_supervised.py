@@ -87,8 +87,9 @@ def test_a_clients_command_is_gone_before_another_client_has_the_lock(fleet):
     fleet.ctl("volume", "create", "v")
     cut, paused, other = (fleet.client(fleet.credential(name, "v", "rw")) for name in ("a", "b", "c"))
     with contextlib.ExitStack() as stack:
+        # In doubt the write fails, later the open. Unlike dash, bash names the error of either.
         script = stack.enter_context(subprocess.Popen(
-            ["flock", "plain", "sh", "-c", "echo ready; read line; echo stale >data"], cwd=cut.mount,
+            ["flock", "plain", "bash", "-c", "echo ready; read line; echo stale >data"], cwd=cut.mount,
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
         assert script.stdout.readline() == "ready\n"
         jobs = {name: stack.enter_context(locked(client, STUBBORN, name=name))
