@@ -94,25 +94,20 @@ def test_the_leader_names_a_new_member_that_cannot_install(cluster, fault):
 @pytest.mark.parametrize("directory", ["kept", "wiped"])
 def test_the_leader_names_a_new_member_that_dies_at_each_attempt(cluster, directory):
     leader, new = cluster.add(), cluster.add()
-    disk = FaultyDisk(leader, "snapshots/")
+    disk = FaultyDisk(new, "snapshots/")
     leader.start(options=["-o", "snapshot=4"])
     while first_index(leader) < 10:
         write_until_done(leader, "filler", "x" * 500000)
-    with disk.stall("stall-read"):
-        # A death counts only once the leader has found that this incarnation needs a snapshot.
-        for attempt in range(3 if directory == "kept" else 12):
-            if "keeps failing" in leader.status()["health"]:
-                assert attempt >= 3
-                break
+    for _ in range(3):
+        assert "keeps failing" not in leader.status()["health"]
+        with disk.stall():
             new.start(join=leader.address)
-            disk.wait_stalled()
-            new.wait("a leader", lambda s: s["health"].endswith("catching up with the leader"))
-            leader.wait("its start", lambda s: "up=yes" in s[f"replica.{new.name}"])
+            disk.wait_stalled()  # so the leader has found that this incarnation needs a snapshot
             new.kill()
-            leader.wait("its end", lambda s: "up=no" in s[f"replica.{new.name}"])
-            if directory == "wiped":
-                shutil.rmtree(new.data)
-        leader.wait("its name", lambda s: f"{new.name}: far behind, and keeps failing" in s["health"])
+        leader.wait("its end", lambda s: "up=no" in s[f"replica.{new.name}"])
+        if directory == "wiped":
+            shutil.rmtree(new.data)
+    leader.wait("its name", lambda s: f"{new.name}: far behind, and keeps failing" in s["health"])
     new.restart()
     cluster.wait_whole()
     leader.wait("its recovery", lambda s: new.name not in s["health"])
