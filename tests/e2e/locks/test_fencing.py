@@ -5,6 +5,7 @@ import errno
 import glob
 import os
 import signal
+import struct
 import subprocess
 import sys
 
@@ -13,7 +14,7 @@ import pytest
 from cluster import PATIENCE_S, until_done
 from commands import CTL
 from locking import holder, opened, release, wait_free
-from restarts import restart
+from restarts import eventually, restart
 
 LEASE = ("-o", "lock_lease=3")
 
@@ -364,6 +365,14 @@ os.mkdir("innocent")
 """
 
 
+def is_recorded(node, key):
+    """As locked, doubted or lost (src/fuse/lock/lock_record.h)."""
+    file = os.stat(node.path(key))
+    record, = glob.glob(f"/dev/shm/raftfs-locks.{file.st_dev}.*")
+    with open(record, "rb") as f:
+        return any(ino == file.st_ino for _, ino, _, _ in struct.iter_unpack("QQIi", f.read()))
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("scene", ["pause"], indirect=True)
 @pytest.mark.parametrize("last_bytes", [10, 9])
@@ -375,6 +384,7 @@ def test_only_former_lock_holders_are_fenced(scene, last_bytes):
         restart(lost)
         release(unlocked)
         assert unlocked.stdout.readline() == "unlocked\n"
+        eventually("the end of the restart's doubt", lambda: is_recorded(lost, "ranges") == (last_bytes < 10))
         lose("lock", [])
         assert finish(jobs.start(sys.executable, "-c", OPENED_BY_THREAD)) == (0, "", "")
         status, _, error = finish(unlocked)
