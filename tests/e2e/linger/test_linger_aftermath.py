@@ -175,6 +175,7 @@ def test_a_child_that_cannot_exit_is_freed(start_pair, program):
     node, other = start_pair(f"consistency=local,timeout={PATIENCE_S}")
     os.mkdir(other.path("dir"))
     other.write("key", "value")
+    wait_applied(node, other)
     watcher = program(node.mount, "from inotify import Watcher; w = Watcher('dir')")
     maker, reader = program(node.path("dir")), program(node.mount)
     other.write("dir/first", "")
