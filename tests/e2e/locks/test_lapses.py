@@ -174,7 +174,7 @@ def test_a_change_before_an_election_counts(fleet, programs):
     holders = [programs(client.mount, HOLD) for client in clients]
     for client in clients:
         client.pause()
-    leader.write("changed/lock", "a successor")
+    other.write("changed/lock", "a successor")  # it has then read their last heartbeats
     leader.stop()
     eventually("the lapses", lambda: "held" not in states(other))
     for client in clients:
@@ -184,8 +184,10 @@ def test_a_change_before_an_election_counts(fleet, programs):
 
 def test_a_holder_that_has_unlocked_in_doubt_is_fenced_after_a_restart_in_place(fleet, programs):
     fleet.add_namespaces(3)
-    fleet.start_all(["-o", "lock_lease=3,timeout=2"])
-    node, other = fleet.others(fleet.leader())
+    _, node, other = fleet.nodes
+    for each in fleet.nodes:
+        each.own_options += ["-o", "timeout=2" if each is node else PATIENT]
+    fleet.start_all(["-o", "lock_lease=3"])
     node.wait_level()
     holder = programs(node.mount, HOLD)
     fleet.cut(node)
