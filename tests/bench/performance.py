@@ -388,7 +388,8 @@ def size(f, _):
                 ("`raftfsctl backup`, s", "backup-s", "value", 1, 1),
                 ("`raftfs --check-backup`, s", "check-s", "value", 1, 1),
                 ("`raftfs --restore`, s", "restore-s", "value", 1, 1),
-                ("a node with an empty disk catches up and votes, s", "catch-up-s", "value", 1, 1),
+                ("an empty node catches up by the log and votes, s", "by-log-s", "value", 1, 1),
+                ("the same by a snapshot, s", "by-snapshot-s", "value", 1, 1),
                 ("`raftfsctl verify --deep`, s", "verify-s", "value", 1, 1),
                 ("most resident memory of a node, MB", "peak-mb", "value", 1, 0),
                 ("elections during the run", "elections", "value", 1, 0))]

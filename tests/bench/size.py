@@ -8,7 +8,8 @@ each. A million take about 50 GB under TMPDIR. Prints a line of JSON for each fi
     backup-s      `raftfsctl backup`, which first takes a snapshot; `bytes` is the size of the backup
     check-s       `raftfs --check-backup`
     restore-s     `raftfs --restore`
-    catch-up-s    from the start of a follower that has lost its data until it votes again
+    by-log-s      from the start of a follower that has lost its data until it votes again
+    by-snapshot-s the same, instead, if the leader has compacted its log
     verify-s      `raftfsctl verify --deep`, after that
     peak-mb       the most resident memory that a node has had
     elections     since the cluster started
@@ -35,6 +36,7 @@ from three_nodes import ThreeNodes  # noqa: E402
 
 from cluster import RAFTFS, free_port  # noqa: E402
 from commands import CTL  # noqa: E402
+from snapshots import first_index  # noqa: E402
 from transactions import commit  # noqa: E402
 
 FILE_BYTES = 4300  # a million are just over 4 GiB
@@ -81,7 +83,7 @@ def replace_follower(three: ThreeNodes, prefix: str) -> None:
     shutil.rmtree(node.data)
     os.sync()
     committed = int(leader.status()["commit_index"])
-    with timed(f"{prefix}-catch-up-s"):
+    with timed(f"{prefix}-by-{'snapshot' if first_index(leader) > 1 else 'log'}-s"):
         node.start(join=leader.address)
         node.wait("its vote", lambda s: int(s["applied_index"]) >= committed and s["quorum"] == "yes 3/3")
     with timed(f"{prefix}-verify-s"):
