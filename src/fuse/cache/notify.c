@@ -198,7 +198,8 @@ void notify_drop_pages_later(struct mount *m, uint64_t nodeid)
     struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
     if (!n->closing)
-        add_job(n, &n->dropped, nodeid, "");
+        notify_append(n, &(struct invalidation){.nodeid = nodeid, .pages = EXTENT_ALL});
+    notify_wake(n);
     pthread_mutex_unlock(&n->lock);
 }
 

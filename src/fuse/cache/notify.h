@@ -136,7 +136,7 @@ void notify_drop_name(struct notifier *n, struct kernel_name name);
  * the loop.
  */
 void notify_drop_pages(struct mount *m, uint64_t nodeid, void (*done)(void *ctx), void *ctx);
-void notify_drop_pages_later(struct mount *m, uint64_t nodeid); /* asynchronous */
+void notify_drop_pages_later(struct mount *m, uint64_t nodeid); /* notify_drain() waits for it */
 
 /* A mount that is stopping does not run it, and delivers its item at once. */
 void notify_run(struct mount *m, enum notify_lane_id lane, struct notify_task *task);

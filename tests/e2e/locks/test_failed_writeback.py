@@ -17,6 +17,7 @@ import pytest
 
 from cluster import until_done, write_until_done
 from disks import MIB, small_disks
+from faults import delayed_calls
 from locking import is_free, opened, python, wait_free
 from restarts import eventually, restart, try_restart
 
@@ -340,6 +341,16 @@ def test_a_new_holder_is_fenced_if_its_pages_are(node):
         assert not is_fenced(new)
         assert new("m.flush()") == errno.EIO
         assert is_fenced(new) and stored(node) == "old"
+
+
+@pytest.mark.long
+def test_a_lock_waits_until_discarded_bytes_have_left_the_mapping(node):
+    """The file has not changed since its last lock, which is no reason to trust its pages."""
+    with program(node) as ask:
+        assert ask(f"{MAP}; lockf(fd, LOCK_EX); lockf(fd, LOCK_UN); m[:3]") == "old"
+        with delayed_calls(node, "writev", 1, thread="notifier"):
+            fail_writeback(node, ask, store=STORE)
+            assert ask("lockf(fd, LOCK_EX); m[:3]") == stored(node) == "old"
 
 
 # ---- A lock on another file -------------------------------------------------------------------
