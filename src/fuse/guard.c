@@ -7,6 +7,7 @@
 #include <spawn.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -39,16 +40,16 @@ int guard_open_fusectl(void)
 static int open_abort_file(const char *mountpoint)
 {
     char path[32];
-    unsigned major, minor;
-    int status = mountpoint_device(mountpoint, &major, &minor);
-    if (status < 0)
-        return status;
+    const dev_t device = mountpoint_device(mountpoint);
+    if (!device)
+        return -ENOENT;
     int root = guard_open_fusectl();
     if (root < 0)
         return -errno;
-    snprintf(path, sizeof(path), "%u/abort", major << 20 | minor); /* the kernel's own dev_t */
+    const unsigned number = major(device) << 20 | minor(device); /* the kernel's own dev_t */
+    snprintf(path, sizeof(path), "%u/abort", number);
     int fd = openat(root, path, O_WRONLY | O_CLOEXEC);
-    status = fd < 0 ? -errno : fd;
+    int status = fd < 0 ? -errno : fd;
     close(root);
     return status;
 }

@@ -17,7 +17,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -255,17 +254,9 @@ static bool begin(struct mount *m)
     return sem_clockwait(&m->connection.begun, CLOCK_MONOTONIC, &until) == 0;
 }
 
-static void find_device(struct mount *m)
-{
-    unsigned major, minor;
-    if (mountpoint_device(m->mountpoint, &major, &minor) == 0)
-        m->device = makedev(major, minor);
-}
-
 int mount_open(const struct mount_options *options, struct mount **out, char why[MOUNT_WHY_BYTES])
 {
-    unsigned major, minor;
-    const bool was_kept = mountpoint_device(options->mountpoint, &major, &minor) == 0;
+    const bool was_kept = mountpoint_device(options->mountpoint) != 0;
     int status = was_kept ? mount_prepare(options->mountpoint, why) : 0;
     if (status < 0)
         return status;
@@ -275,7 +266,7 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
         mount_free(m);
         return status;
     }
-    find_device(m);
+    m->device = mountpoint_device(m->mountpoint);
     recording_begin(m, options);
     start_tether(m, options);
     if (!begin(m))
@@ -429,7 +420,7 @@ static void restore(struct mount *m, const struct mount_options *options, const 
     if (status < 0)
         report_fatal("%s cannot be served: %s; start the node again", m->mountpoint,
                      strerror(-status));
-    find_device(m);
+    m->device = mountpoint_device(m->mountpoint);
     timers_init(&m->timers, m->loop, channel_read, m);
     channel_open(m);
     mount_handover_restore(m, h);

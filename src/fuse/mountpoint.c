@@ -18,7 +18,6 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
-#include <sys/sysmacros.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -63,25 +62,15 @@ int mountpoint_detach(const char *mountpoint)
 /* ---- Before mounting ---- */
 
 /* Of several that lie upon each other, the last line is the one on top. */
-int mountpoint_device(const char *mountpoint, unsigned *major, unsigned *minor)
+dev_t mountpoint_device(const char *mountpoint)
 {
     struct mountinfo mounts;
-    int status = -ENOENT;
-    for (mountinfo_open(&mounts); mountinfo_next(&mounts);) {
-        if (strcmp(mounts.dir, mountpoint) != 0)
-            continue;
-        *major = major(mounts.device);
-        *minor = minor(mounts.device);
-        status = 0;
-    }
+    dev_t device = 0;
+    for (mountinfo_open(&mounts); mountinfo_next(&mounts);)
+        if (strcmp(mounts.dir, mountpoint) == 0)
+            device = mounts.device;
     mountinfo_close(&mounts);
-    return status;
-}
-
-static bool is_raftfs(const char *mountpoint)
-{
-    unsigned major, minor;
-    return mountpoint_device(mountpoint, &major, &minor) == 0;
+    return device;
 }
 
 static int fail(int status, char why[MOUNT_WHY_BYTES], const char *mountpoint, const char *what)
@@ -157,7 +146,7 @@ int mount_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
     }
     if (!S_ISDIR(stat_now.st_mode))
         return fail(-ENOTDIR, why, mountpoint, "is not a directory: choose one, or make it");
-    if (is_raftfs(mountpoint))
+    if (mountpoint_device(mountpoint))
         return fail(-EBUSY, why, mountpoint,
                     "has a raftfs mounted already: choose another, or umount that one first");
     warn_of_hidden_files(mountpoint);

@@ -8,13 +8,14 @@
 #define RAFTFS_FUSE_MOUNTPOINT_H
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 /* Takes the topmost mount away from its path; files open in it stay open. A negative errno, or 0.
  */
 int mountpoint_detach(const char *mountpoint);
 
-/* The device number of the raftfs that is mounted there. 0 or -ENOENT. */
-int mountpoint_device(const char *mountpoint, unsigned *major, unsigned *minor);
+/* The device number of the raftfs that is mounted there, or 0 if there is none. */
+dev_t mountpoint_device(const char *mountpoint);
 
 /*
  * Looks the special names up once, so that the kernel keeps them: in a child process, because this

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -30,8 +31,7 @@ static bool is_own_mount(const struct mount *m, int root)
 {
     struct statx attr;
     return statx(root, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &attr) == 0 &&
-           attr.stx_dev_major == m->relay.task->device_major &&
-           attr.stx_dev_minor == m->relay.task->device_minor;
+           makedev(attr.stx_dev_major, attr.stx_dev_minor) == m->relay.task->device;
 }
 
 static bool reconfigure(struct mount *m)

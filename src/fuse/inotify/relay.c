@@ -466,13 +466,14 @@ void relay_start(struct mount *m, bool read_only, bool is_private)
     struct relay *relay = &m->relay;
     struct replay_task *task = memory_zalloc(sizeof(*task));
     relay->task = task;
-    if (mountpoint_device(m->mountpoint, &task->device_major, &task->device_minor) < 0)
+    task->device = mountpoint_device(m->mountpoint);
+    if (!task->device)
         return;
     relay->read_only = read_only;
     relay->is_private = is_private;
     if (read_only)
         replay_prepare_read_only(m->mountpoint);
-    watches_init(&relay->watches, task->device_major, task->device_minor);
+    watches_init(&relay->watches, task->device);
     budget_init(&relay->scanning, SCANNING_SHARE);
     budget_init(&relay->probing, PROBING_SHARE);
     budget_init(&relay->replaying, REPLAYING_SHARE);

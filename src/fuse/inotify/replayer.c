@@ -9,7 +9,6 @@
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "host/mount_calls.h"
@@ -34,8 +33,7 @@ static int open_root(const char *mountpoint, bool read_only, const struct replay
     if (fd < 0)
         return -errno;
     int status = fstat(fd, &root) < 0 ? -errno : 0;
-    if (status == 0 &&
-        (major(root.st_dev) != task->device_major || minor(root.st_dev) != task->device_minor))
+    if (status == 0 && root.st_dev != task->device)
         status = -EXDEV;
     if (status == 0 && read_only &&
         sys_mount_setattr(fd, "", AT_EMPTY_PATH, &writable, sizeof(writable)) < 0)

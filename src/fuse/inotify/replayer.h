@@ -48,8 +48,7 @@ struct replay_task {
     uint32_t call;
     uint32_t mode;
     uint64_t ino;
-    uint32_t device_major; /* the mount's */
-    uint32_t device_minor;
+    uint64_t device;               /* the mount's */
     char dir[REPLAYER_PATH_BYTES]; /* relative to the mount point */
     char name[NAME_MAX + 1];
     char from_dir[REPLAYER_PATH_BYTES];

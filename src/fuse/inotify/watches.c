@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/inotify/watches.h"
 
-#include <sys/sysmacros.h>
-
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/memory.h"
@@ -11,9 +9,9 @@
 #include "fuse/caller/process.h"
 #include "fuse/nodeid.h"
 
-void watches_init(struct watches *w, unsigned major, unsigned minor)
+void watches_init(struct watches *w, dev_t device)
 {
-    w->device = makedev(major, minor);
+    w->device = device;
     map_init(&w->inodes);
 }
 

@@ -29,7 +29,7 @@ struct watches {
     uint64_t cpu_us; /* that the last scan or probe took, on an inquiry's thread */
 };
 
-void watches_init(struct watches *w, unsigned major, unsigned minor);
+void watches_init(struct watches *w, dev_t device);
 void watches_free(struct watches *w);
 
 /* Scans all processes again. If /proc blocks, the watches stay as they were. */

@@ -3,7 +3,6 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -24,9 +23,7 @@ enum { STALE_STATES = LEDGER_DEFERRED | LEDGER_REMOVED | LEDGER_HAS_TURN };
 
 static bool is_mounted_at(const char *mountpoint, uint64_t device)
 {
-    unsigned major, minor;
-    return mountpoint && mountpoint_device(mountpoint, &major, &minor) == 0 &&
-           makedev(major, minor) == device;
+    return mountpoint && device && mountpoint_device(mountpoint) == device;
 }
 
 int mount_is_kept(const char *dir, const char *mountpoint, char why[MOUNT_WHY_BYTES])
