@@ -90,6 +90,11 @@ static inline uint64_t nodeid_snapshot_root(unsigned tree)
     return NODEID_SNAPSHOT | (uint64_t)tree << NODEID_SNAPSHOT_INO_BITS | STORE_ROOT_INO;
 }
 
+static inline bool name_is_dots(const char *name)
+{
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+}
+
 /* Whether `name` in the root is a special file's, which cannot be created, renamed or removed. */
 static inline bool nodeid_is_reserved(uint64_t parent, const char *name)
 {

@@ -15,14 +15,9 @@ enum { CACHE_SECONDS = 24 * 3600 };
 
 /* ---- What the kernel is told ---- */
 
-static bool is_dots(const char *name)
-{
-    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
-}
-
 double notify_entry_timeout(const struct request *r, const char *name, uint64_t nodeid, bool is_dir)
 {
-    if (r->replays || nodeid_is_local(r->nodeid) || is_dots(name))
+    if (r->replays || nodeid_is_local(r->nodeid) || name_is_dots(name))
         return 0;
     if (r->mount->cache.notifier.caches_names)
         return CACHE_SECONDS;
@@ -50,7 +45,7 @@ bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t no
 {
     struct notifier *n = &m->cache.notifier;
     uint64_t ino = nodeid_ino(nodeid);
-    bool named = *name && !is_dots(name);
+    bool named = *name && !name_is_dots(name);
     pthread_mutex_lock(&n->lock);
     bool told = !unless_doomed || n->doomed[ino % NOTIFY_DOOMED] != ino;
     size_t before = n->cache.inodes.count;

@@ -215,11 +215,6 @@ void deferred_begin_commit(struct deferred *d)
     d->handle->mount->running++;
 }
 
-static bool is_outage(int status)
-{
-    return status == -EROFS || status == -ETIMEDOUT || status == -EINTR;
-}
-
 static bool is_needed_by_handle(const struct deferred *d)
 {
     list_for_each_entry (const struct request, r, &d->needing, waiter.link)
@@ -238,7 +233,7 @@ void deferred_finish_commit(struct deferred *d, enum deferred_event event, int e
     if (leaves && state_of(d) != DEFERRED_NONE)
         step(d, DEFERRED_ON_DROP);
     bool is_pending = state_of(d) != DEFERRED_NONE;
-    bool is_refused = error < 0 && !is_outage(error) && state_of(d) == DEFERRED_FAILED;
+    bool is_refused = error < 0 && !submit_is_outage(error) && state_of(d) == DEFERRED_FAILED;
     if (error < 0 && is_needed_by_handle(d))
         d->duty = DUTY_REPORTED;
     waiters_move(&d->held, &held);

@@ -24,6 +24,8 @@
 #ifndef RAFTFS_FUSE_FILE_SUBMIT_H
 #define RAFTFS_FUSE_FILE_SUBMIT_H
 
+#include <errno.h>
+
 #include "fuse/request/hooks.h"
 #include "fuse/request/waiter.h"
 #include "store/apply/command.h"
@@ -35,6 +37,12 @@
  * refusal.
  */
 typedef void submit_fn(void *ctx, int status, const struct store_result *result);
+
+/* Whether that error means an outage, and not that the cluster has refused the command. */
+static inline bool submit_is_outage(int status)
+{
+    return status == -EROFS || status == -ETIMEDOUT || status == -EINTR;
+}
 
 enum submit_target {
     SUBMIT_TREE,           /* a removed file gives -ESTALE */

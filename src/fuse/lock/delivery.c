@@ -94,7 +94,7 @@ static void on_again(struct timer *timer)
 static void on_retained_settled(struct waiter *waiter, int status)
 {
     struct delivery *d = map_entry(waiter, struct delivery, behind);
-    if (retained_is_outage(status)) {
+    if (submit_is_outage(status)) {
         on_delivered(d, status, NULL);
         return;
     }

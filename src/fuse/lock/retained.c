@@ -355,7 +355,7 @@ static void note_outcome(struct retained *all, struct retained_file *f)
         return;
     }
     all->error = all->status;
-    if (all->retry_s < LONGEST_RETRY_S && !retained_is_outage(all->status))
+    if (all->retry_s < LONGEST_RETRY_S && !submit_is_outage(all->status))
         all->retry_s *= 2;
     if (f->inode->mount->leaving)
         retained_drop(f->inode, "the node stops, and they cannot be written back");
@@ -392,7 +392,7 @@ static void on_sent(void *ctx, int status, const struct store_result *result)
     struct mount *m = ctx;
     struct retained *all = &m->locks.retained;
     if (status < 0)
-        all->status = result && retained_is_outage(status) ? -EIO : status;
+        all->status = result && submit_is_outage(status) ? -EIO : status;
     if (--all->unanswered == 0)
         end_round(m);
 }
@@ -515,11 +515,6 @@ bool retained_await(struct mount *m, const struct command *unlock, struct waiter
     if (queue)
         waiters_add(queue, waiter);
     return queue != NULL;
-}
-
-bool retained_is_outage(int status)
-{
-    return status == -EROFS || status == -ETIMEDOUT || status == -EINTR;
 }
 
 static bool hold_in(struct list *queue, struct request *r, request_fn *again)

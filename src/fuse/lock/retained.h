@@ -113,9 +113,6 @@ void retained_supersede(struct mount *m, const struct buf *command,
 bool retained_await(struct mount *m, const struct command *unlock, struct waiter *waiter,
                     uint64_t *ino);
 
-/* Whether that error means an outage, and not that the cluster has refused the bytes. */
-bool retained_is_outage(int status);
-
 /* The same for a LOCK and for FSYNC. The request resumes at `again` or fails with that error. */
 bool retained_hold_lock(struct request *r, const struct command *lock,
                         void (*again)(struct request *r));

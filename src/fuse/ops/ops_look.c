@@ -37,11 +37,6 @@ enum { BLOCK_BYTES = 4096 };
 
 static void lookup_start(struct request *r);
 
-static bool is_dots(const char *name)
-{
-    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
-}
-
 /* A file without a name is only for the descriptors that have it already. */
 static int find_itself(const struct request *r, struct store_attr *attr)
 {
@@ -88,7 +83,7 @@ static void reply_lookup(struct request *r)
 
 static void lookup_ask(struct request *r)
 {
-    r->rechecks = !is_dots(r->name) && recheck_is_due(r, r->nodeid, PERMIT_EXECUTE);
+    r->rechecks = !name_is_dots(r->name) && recheck_is_due(r, r->nodeid, PERMIT_EXECUTE);
     cached_begin(r);
     request_ask(r, lookup_query, reply_lookup);
 }
@@ -135,7 +130,7 @@ static void lookup_snapshot(fuse_req_t req, const char *name)
 
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    if (nodeid_is_own(parent) && is_dots(name)) { /* the number may be another file's by now */
+    if (nodeid_is_own(parent) && name_is_dots(name)) { /* the number may be another file's by now */
         fuse_reply_err(req, ENOENT);
         return;
     }
