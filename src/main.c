@@ -249,7 +249,8 @@ static int check_reread(const struct options *options, const struct options *old
 static int check_preflight(int argc, char **argv, struct handover *h, char why[NODE_WHY_BYTES])
 {
     struct options options, old;
-    if (successor_read_preflight(h, why) < 0 || !parse_again(&options, &old, argc, argv, h) ||
+    if (successor_read_handover(h, STDIN_FILENO, why) < 0 ||
+        !parse_again(&options, &old, argc, argv, h) ||
         check_mount_options(options.node.fuse_options, why) < 0 ||
         (options.is_reread && options_check_changes(&options, &old) != OPTIONS_RUN) ||
         keyring_open(&options.node.keyring, options.key_file, why) < 0)

@@ -234,7 +234,7 @@ static int write_handover(struct handover *h, bool succeeds, uint64_t dropped_li
     return fd;
 }
 
-static int read_handover(struct handover *h, int fd, char why[SUCCESSOR_TEXT_BYTES])
+int successor_read_handover(struct handover *h, int fd, char why[SUCCESSOR_TEXT_BYTES])
 {
     struct handover_process record;
     int status = handover_read(h, fd);
@@ -251,11 +251,6 @@ static int read_handover(struct handover *h, int fd, char why[SUCCESSOR_TEXT_BYT
         return -EPROTO;
     }
     return 0;
-}
-
-int successor_read_preflight(struct handover *h, char why[SUCCESSOR_TEXT_BYTES])
-{
-    return read_handover(h, STDIN_FILENO, why);
 }
 
 /* No child may inherit them: it would keep the mount or the directory after the daemon's death. */
@@ -279,7 +274,7 @@ bool successor_take_over(struct handover *h)
         return false;
     int fd = (int)strtol(number, NULL, 10);
     unsetenv(HANDOVER_VARIABLE);
-    if (read_handover(h, fd, why) < 0)
+    if (successor_read_handover(h, fd, why) < 0)
         report_fatal("%s", why);
     close(fd);
     set_descriptor_flags(h, FD_CLOEXEC);

@@ -40,8 +40,8 @@ void successor_init(int argc, char **argv);
 /* Whether this process is one; then `h` is filled in. Exits if the handover is unusable. */
 bool successor_take_over(struct handover *h);
 
-/* The preflight reads its handover. 0, or a negative errno with a line in `why`. */
-int successor_read_preflight(struct handover *h, char why[SUCCESSOR_TEXT_BYTES]);
+/* The preflight's is on standard input. 0, or a negative errno with a line in `why`. */
+int successor_read_handover(struct handover *h, int fd, char why[SUCCESSOR_TEXT_BYTES]);
 
 /*
  * Runs the preflight on `h`. 0 with the new version in `answer`, or a negative errno with why not.

@@ -78,7 +78,7 @@ static void refuse(struct request *r, int status, const char *why)
 {
     char text[FLEET_WHY_BYTES + 16];
     int bytes = snprintf(text, sizeof(text), "error: %s\n", why);
-    special_set_text(request_state(r, struct write_request)->file, text, (size_t)bytes);
+    special_set_text(request_state(r, struct write_request)->file->special, text, (size_t)bytes);
     request_reply(r, status);
 }
 
@@ -113,7 +113,7 @@ void fleet_file_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t 
     struct request *r = &op->request;
     op->file = handle_of(req, fi);
     r->bytes = bytes;
-    special_set_text(op->file, "", 0);
+    special_set_text(op->file->special, "", 0);
     if (nodeid == SPECIAL_VOLUMES ? fleet_text_parse_volume(&op->parsed, data, bytes, why)
                                   : fleet_text_parse_client(&op->parsed, data, bytes, why))
         request_await_level(

@@ -45,16 +45,11 @@ static size_t print_text(const struct special_file *file, char *out, size_t out_
     return found ? (size_t)snprintf(out, out_bytes, "%s\n", text) : 0;
 }
 
-static void set_text(struct special_file *file, const char *text, size_t bytes)
+void special_set_text(struct special_file *file, const char *text, size_t bytes)
 {
     file->text = memcpy(memory_realloc(file->text, bytes + 1), text, bytes);
     file->text_bytes = bytes;
     allowance_charge(&file->allowance, bytes);
-}
-
-void special_set_text(struct handle *handle, const char *text, size_t bytes)
-{
-    set_text(handle->special, text, bytes);
 }
 
 /* False: the allowance does not cover the text. An open file is never refused a newer one. */
@@ -66,7 +61,7 @@ static bool format(struct special_file *file)
     char *text = memory_alloc(most);
     size_t bytes = print_text(file, text, most);
     bool covered = allowance_covers(&file->allowance, bytes);
-    set_text(file, text, bytes);
+    special_set_text(file, text, bytes);
     memory_free(text);
     return covered;
 }
@@ -122,7 +117,7 @@ void special_reply_text(struct request *r, const char *text, size_t bytes)
         request_reply(r, r->status);
         return;
     }
-    special_set_text(handle, bytes ? text : "", bytes);
+    special_set_text(handle->special, bytes ? text : "", bytes);
     r->fi.fh = handle->id.key;
     r->fi.direct_io = true;
     if (!request_reply_open(r))
@@ -217,7 +212,7 @@ void special_restore_all(struct mount *m, const struct handover *h)
         struct special_file *file = add_file(handle_find(m, record.handle), 0, cursor.data);
         snprintf(file->refusal, sizeof(file->refusal), "%s", refusal);
         file->seen = record.seen;
-        set_text(file, text, bytes);
+        special_set_text(file, text, bytes);
     }
     struct handover_opener opener; /* without one a handle counts as root's, which sets no limit */
     handover_for_each (cursor, h, HANDOVER_OPENER, opener) {

@@ -90,7 +90,7 @@ bool special_is_txn(uint64_t nodeid);
 #define SPECIAL_CONNECTIONS (NODEID_SPECIAL | 50)
 #define SPECIAL_LOCKS       (NODEID_SPECIAL | 51)
 bool special_is_list(uint64_t nodeid);
-void special_set_text(struct handle *handle, const char *text, size_t bytes);
+void special_set_text(struct special_file *file, const char *text, size_t bytes);
 
 /* Replies to an open: with r->status if that is an error, else with this text. */
 struct request;
