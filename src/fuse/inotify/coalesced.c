@@ -63,7 +63,5 @@ void coalesced_init(struct coalesced *set)
 
 void coalesced_free(struct coalesced *set)
 {
-    map_for_each (link, &set->inodes)
-        coalesced_remove(set, link->key);
-    map_close(&set->inodes);
+    map_free_all(&set->inodes, offsetof(struct entry, link));
 }

@@ -30,8 +30,7 @@ static void remove_unfound(struct watches *w)
 
 void watches_free(struct watches *w)
 {
-    remove_unfound(w); /* between scans, that is all */
-    map_close(&w->inodes);
+    map_free_all(&w->inodes, offsetof(struct watch, link));
 }
 
 bool watches_inode(const struct watches *w, uint64_t ino)

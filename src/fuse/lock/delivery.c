@@ -193,8 +193,7 @@ static bool could_end(const struct delivery *d, const struct command *lock)
 enum unlock_state delivery_last_unlock(const struct lock_request *l)
 {
     enum unlock_state last = UNLOCK_LANDED;
-    list_for_each (link, &l->request.mount->locks.held.sent) {
-        const struct delivery *d = list_entry(link, struct delivery, link);
+    list_for_each_entry (const struct delivery, d, &l->request.mount->locks.held.sent, link) {
         if (!could_end(d, &l->lock))
             continue;
         if (d->failed)
@@ -206,8 +205,7 @@ enum unlock_state delivery_last_unlock(const struct lock_request *l)
 
 void delivery_retry_unlock(const struct lock_request *l)
 {
-    list_for_each (link, &l->request.mount->locks.held.sent) {
-        struct delivery *d = list_entry(link, struct delivery, link);
+    list_for_each_entry (struct delivery, d, &l->request.mount->locks.held.sent, link) {
         if (d->failed && could_end(d, &l->lock)) {
             d->failed = false;
             timer_start(&l->request.mount->timers, &d->again, TIMER_NOW);

@@ -168,8 +168,7 @@ static void ask_about_stalled(struct mount *m, size_t count)
     struct stalled *s = memory_zalloc(sizeof(*s) + count * sizeof(s->locks[0]));
     s->work.data = s;
     s->mount = m;
-    list_for_each (link, &m->locks.held.waiting) {
-        struct lock_request *l = request_of(link);
+    list_for_each_entry (struct lock_request, l, &m->locks.held.waiting, request.waiter.link) {
         if (l->stalled_s < STALLED_S)
             continue;
         l->stalled_s = 0;
@@ -184,8 +183,7 @@ static void on_second(struct timer *timer)
 {
     struct mount *m = map_entry(timer, struct mount, locks.held.stall_timer);
     size_t queued = 0, stalled = 0;
-    list_for_each (link, &m->locks.held.waiting) {
-        struct lock_request *l = request_of(link);
+    list_for_each_entry (struct lock_request, l, &m->locks.held.waiting, request.waiter.link) {
         queued += l->place != 0;
         stalled += l->place && ++l->stalled_s >= STALLED_S;
     }
