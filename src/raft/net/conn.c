@@ -313,6 +313,31 @@ int net_conn_start(struct net_conn *c)
     return uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read);
 }
 
+static void on_connected(uv_connect_t *connect, int status)
+{
+    struct net_conn *c = connect->data;
+    memory_free(connect);
+    if (c->closing)
+        return;
+    if (status == 0)
+        status = net_conn_start(c);
+    if (status < 0)
+        net_conn_close(c, status);
+    else
+        c->role->on_connected(c);
+}
+
+void net_conn_dial(struct net_conn *c, const struct sockaddr *address)
+{
+    uv_connect_t *connect = memory_zalloc(sizeof(*connect));
+    connect->data = c;
+    int rc = uv_tcp_connect(connect, &c->tcp, address, on_connected);
+    if (rc < 0) {
+        memory_free(connect);
+        net_conn_close(c, rc);
+    }
+}
+
 /* ---- Writing ---- */
 
 static void push_piece(struct net_conn *c, struct buf *buf)

@@ -36,6 +36,7 @@ struct net_conn_role {
     bool (*on_frame)(struct net_conn *c, const struct wire_header *header, const uint8_t *body);
     /* It is being closed, with the reason as a negative errno of libuv, or 0 if by this side. */
     void (*on_broken)(struct net_conn *c, int status);
+    void (*on_connected)(struct net_conn *c); /* only if it dials */
     bool dials;
 };
 
@@ -93,6 +94,9 @@ struct net_conn *net_conn_new(struct raft_net *net, const struct net_conn_role *
 
 /* The socket is connected: sets its options and starts reading. 0 or a negative errno. */
 int net_conn_start(struct net_conn *c);
+
+/* Connects and starts, then runs on_connected. A failure closes it, possibly at once. */
+void net_conn_dial(struct net_conn *c, const struct sockaddr *address);
 
 /* Queues a frame; takes over `head`, references the payloads (of which some may be NULL). */
 void net_conn_send(struct net_conn *c, struct buf *head, struct buf *const *payloads,

@@ -270,21 +270,7 @@ static bool on_frame(struct net_conn *c, const struct wire_header *header, const
 }
 
 static const struct net_conn_role dialled = {
-    .on_frame = on_frame, .on_broken = on_broken, .dials = true};
-
-static void on_connected(uv_connect_t *connect, int status)
-{
-    struct net_conn *c = connect->data;
-    memory_free(connect);
-    if (c->closing)
-        return;
-    if (status == 0)
-        status = net_conn_start(c);
-    if (status < 0)
-        net_conn_close(c, status);
-    else
-        say_hello(c);
-}
+    .on_connected = say_hello, .on_frame = on_frame, .on_broken = on_broken, .dials = true};
 
 static void dial_lane(struct net_peer *peer, enum wire_lane lane, const struct sockaddr *address)
 {
@@ -294,13 +280,7 @@ static void dial_lane(struct net_peer *peer, enum wire_lane lane, const struct s
     c->protocol = peer->is_old ? RAFT_NET_PROTOCOL_OLDEST : RAFT_NET_PROTOCOL;
     c->nth_key = peer->nth_key;
     peer->dialled[lane] = c;
-    uv_connect_t *connect = memory_zalloc(sizeof(*connect));
-    connect->data = c;
-    int rc = uv_tcp_connect(connect, &c->tcp, address, on_connected);
-    if (rc < 0) {
-        memory_free(connect);
-        net_conn_close(c, rc);
-    }
+    net_conn_dial(c, address);
 }
 
 static void on_resolved(struct raft_net *net, uint64_t key, const struct sockaddr *address,

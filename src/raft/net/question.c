@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/memory.h"
 #include "raft/net/net_state.h"
 
 static void ask(struct raft_net *net, struct net_question *q);
@@ -69,9 +68,6 @@ static void on_broken(struct net_conn *c, int status)
     ask(c->net, q);
 }
 
-static const struct net_conn_role asking = {
-    .on_frame = on_frame, .on_broken = on_broken, .dials = true};
-
 /* ---- The question ---- */
 
 static void limit(struct net_conn *c, const struct net_question *q)
@@ -80,24 +76,17 @@ static void limit(struct net_conn *c, const struct net_question *q)
         c->deadline_ms = uv_now(c->net->loop) + q->role->timeout_ms;
 }
 
-static void on_connected(uv_connect_t *connect, int status)
+static void on_connected(struct net_conn *c)
 {
-    struct net_conn *c = connect->data;
-    memory_free(connect);
-    if (c->closing)
-        return;
-    if (status == 0)
-        status = net_conn_start(c);
-    if (status < 0) {
-        net_conn_close(c, status);
-        return;
-    }
     struct net_question *q = c->question;
     q->connected = true;
     limit(c, q);
     uint8_t body[WIRE_MAX_GREETING_BYTES];
     net_conn_send_small(c, q->role->type, body, q->role->put(q->owner, body, q->protocol));
 }
+
+static const struct net_conn_role asking = {
+    .on_connected = on_connected, .on_frame = on_frame, .on_broken = on_broken, .dials = true};
 
 static void on_resolved(struct raft_net *net, uint64_t key, const struct sockaddr *address,
                         int status)
@@ -119,13 +108,7 @@ static void on_resolved(struct raft_net *net, uint64_t key, const struct sockadd
     q->conn = c;
     c->nth_key = q->nth_key;
     limit(c, q);
-    uv_connect_t *connect = memory_zalloc(sizeof(*connect));
-    connect->data = c;
-    int rc = uv_tcp_connect(connect, &c->tcp, address, on_connected);
-    if (rc < 0) {
-        memory_free(connect);
-        net_conn_close(c, rc);
-    }
+    net_conn_dial(c, address);
 }
 
 bool net_question_busy(const struct net_question *q)
