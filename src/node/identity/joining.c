@@ -111,7 +111,7 @@ static void watch(struct joining *j)
     j->request.cluster = j->node->dir.identity.cluster;
     j->request.list = 0;
     j->leader_answered = false;
-    raft_net_join_rounds(raft_driver_net(j->driver), j->join, &j->request, &asker);
+    raft_net_join_start(raft_driver_net(j->driver), j->join, &j->request, &asker);
 }
 
 /* `why` is NULL to keep the last reason. Returns whether this is the first answer. */
@@ -240,7 +240,7 @@ bool joining_start(struct joining *j, struct node *n, bool in_place)
         snprintf(j->why, sizeof(j->why), "waiting to bootstrap the cluster: no answers yet");
     const struct raft_net_asker asker = {
         .ctx = j, .on_reply = on_reply, .on_round = on_round, .is_new = !j->request.cluster};
-    raft_net_join_rounds(raft_driver_net(driver), addresses, &j->request, &asker);
+    raft_net_join_start(raft_driver_net(driver), addresses, &j->request, &asker);
     return true;
 }
 

@@ -134,7 +134,8 @@ static int ask(struct replacement *r, const char *addresses, const struct raft_n
     r->deadline.data = r;
     int status = raft_net_init(&r->net, &r->loop, self, &callbacks, why);
     if (status == 0) {
-        raft_net_join_start(r->net, addresses, join, on_reply, r);
+        raft_net_join_start(r->net, addresses, join,
+                            &(struct raft_net_asker){.ctx = r, .on_reply = on_reply});
         if (r->waits)
             uv_timer_start(&r->deadline, on_poll, ANSWER_MS / 2, POLL_MS);
         else

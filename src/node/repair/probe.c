@@ -69,7 +69,8 @@ static void ask_each(struct probe *p, const char *addresses)
         snprintf(p->address, sizeof(p->address), "%.*s", (int)bytes, addresses);
         addresses += bytes + (addresses[bytes] == ',');
         p->done = false;
-        raft_net_join_start(p->net, p->address, &p->request, on_reply, p);
+        raft_net_join_start(p->net, p->address, &p->request,
+                            &(struct raft_net_asker){.ctx = p, .on_reply = on_reply});
         while (!p->done)
             uv_run(&p->loop, UV_RUN_ONCE);
     }

@@ -36,13 +36,13 @@ static bool tell(struct net_join *j, const struct raft_net_join_reply *reply)
         j->due_ms = 0;
     } else if (reply->status == RAFT_JOIN_PENDING && !j->join.cluster) {
         memcpy(j->redirect, j->question.address, sizeof(j->redirect));
-    } else if (reply->status == RAFT_JOIN_OK && j->is_new) {
+    } else if (reply->status == RAFT_JOIN_OK && j->asker.is_new) {
         memcpy(j->redirect, j->question.address, sizeof(j->redirect));
         j->join.cluster = reply->cluster;
     } else if (reply->status != RAFT_JOIN_RETRY && reply->status != RAFT_JOIN_PENDING) {
-        j->running = j->watches;
+        j->running = j->asker.watches;
     }
-    j->on_reply(j->ctx, reply);
+    j->asker.on_reply(j->asker.ctx, reply);
     return j->running && j->generation == generation;
 }
 
@@ -58,10 +58,10 @@ static void end_round(struct raft_net *net)
     j->answers = NULL;
     j->count = j->next = 0;
     j->at = j->addresses;
-    if (j->watches && !net->peers)
+    if (j->asker.watches && !net->peers)
         j->due_ms = uv_now(net->loop) + ALONE_PAUSE_MS;
-    if (j->on_round)
-        j->on_round(j->ctx, &round);
+    if (j->asker.on_round)
+        j->asker.on_round(j->asker.ctx, &round);
     memory_free(answers);
 }
 
@@ -223,7 +223,7 @@ static void ask_next(struct raft_net *net)
     memcpy(address, j->redirected ? j->redirect : j->answers[j->next].at, sizeof(address));
     j->redirect[0] = '\0';
     /* Protocol 5 does not name the sender's cluster, so another one would admit this node. */
-    j->question.newest_only = j->watches && !net->peers;
+    j->question.newest_only = j->asker.watches && !net->peers;
     net_question_ask(net, &j->question, address);
 }
 
@@ -240,8 +240,8 @@ void net_join_tick(struct raft_net *net, uint64_t now_ms)
 
 /* ---- Starting and stopping ---- */
 
-void raft_net_join_rounds(struct raft_net *net, const char *addresses,
-                          const struct raft_net_join *join, const struct raft_net_asker *asker)
+void raft_net_join_start(struct raft_net *net, const char *addresses,
+                         const struct raft_net_join *join, const struct raft_net_asker *asker)
 {
     struct net_join *j = &net->join;
     raft_net_join_stop(net);
@@ -250,26 +250,13 @@ void raft_net_join_rounds(struct raft_net *net, const char *addresses,
     j->at = j->addresses;
     j->redirect[0] = '\0';
     j->due_ms = 0;
-    j->on_reply = asker->on_reply;
-    j->on_round = asker->on_round;
-    j->ctx = asker->ctx;
-    j->watches = asker->watches;
-    j->is_new = asker->is_new;
+    j->asker = *asker;
     j->question.role = &joining;
     j->question.owner = net;
     j->join = *join;
     j->join.run = net->run;
     j->running = true;
     net_join_tick(net, uv_now(net->loop));
-}
-
-void raft_net_join_start(struct raft_net *net, const char *addresses,
-                         const struct raft_net_join *join,
-                         void (*on_reply)(void *ctx, const struct raft_net_join_reply *reply),
-                         void *ctx)
-{
-    raft_net_join_rounds(net, addresses, join,
-                         &(struct raft_net_asker){.ctx = ctx, .on_reply = on_reply});
 }
 
 bool raft_net_is_asking(const struct raft_net *net)

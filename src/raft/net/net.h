@@ -479,12 +479,7 @@ bool raft_net_snapshot_piece(struct raft_net *net, raft_id to,
  * reached, it gets status RETRY with `why`.
  */
 void raft_net_join_start(struct raft_net *net, const char *addresses,
-                         const struct raft_net_join *join,
-                         void (*on_reply)(void *ctx, const struct raft_net_join_reply *reply),
-                         void *ctx);
-/* The same, for a caller that also wants whole rounds. */
-void raft_net_join_rounds(struct raft_net *net, const char *addresses,
-                          const struct raft_net_join *join, const struct raft_net_asker *asker);
+                         const struct raft_net_join *join, const struct raft_net_asker *asker);
 bool raft_net_is_asking(const struct raft_net *net);
 void raft_net_join_stop(struct raft_net *net);
 

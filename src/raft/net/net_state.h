@@ -96,8 +96,6 @@ struct net_peer {
 
 struct net_join {
     bool running;
-    bool watches;        /* as in struct raft_net_asker */
-    bool is_new;         /* likewise */
     unsigned generation; /* changes with each stop */
     char *addresses;
     const char *at;                    /* the entry that is asked next */
@@ -112,9 +110,7 @@ struct net_join {
     uint64_t due_ms;                   /* of the next RPC that waits for a tick */
     struct raft_net_join join;
     struct net_question question;
-    void (*on_reply)(void *ctx, const struct raft_net_join_reply *reply);
-    void (*on_round)(void *ctx, const struct raft_net_round *round);
-    void *ctx;
+    struct raft_net_asker asker;
 };
 
 struct net_invite {

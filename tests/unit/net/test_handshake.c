@@ -120,7 +120,7 @@ static void a_join_is_repeated_in_an_old_peers_protocol(void **state)
     int listener = listen_as_node2(&address);
     const struct raft_net_join join = {.id = 1, .name = "node1", .address = "127.0.0.1:1"};
     snprintf(at, sizeof(at), "127.0.0.1:%d", ntohs(address.sin_port));
-    raft_net_join_start(net, at, &join, NULL, NULL);
+    raft_net_join_start(net, at, &join, &(struct raft_net_asker){0});
 
     int first = accept_dial(listener);
     assert_int_equal(receive_frame(first, body).type, WIRE_JOIN);

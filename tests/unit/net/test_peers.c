@@ -336,7 +336,8 @@ static void a_name_with_several_addresses(void **state)
     char address[RAFT_ADDRESS_BYTES];
     snprintf(address, sizeof(address), "host1:%s", port_of(1));
     struct raft_net_join join = {.id = 3, .name = "node3", .address = "127.0.0.1:1"};
-    raft_net_join_start(sides[0].net, address, &join, on_reply, NULL);
+    raft_net_join_start(sides[0].net, address, &join,
+                        &(struct raft_net_asker){.on_reply = on_reply});
     run_until(answered);
     assert_int_equal(answer, RAFT_JOIN_OK);
 }
