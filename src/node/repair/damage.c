@@ -61,12 +61,6 @@ static enum raft_net_claim on_claim(void *ctx, uint64_t cluster, raft_id from,
     return RAFT_CLAIM_IGNORED;
 }
 
-/* The state of this node's disk and replica is not reported during the repair. */
-static void on_report_due(void *ctx, struct raft_net_report *report)
-{
-    (void)ctx, (void)report;
-}
-
 /* ---- Asking ---- */
 
 static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
@@ -123,8 +117,8 @@ static void on_net_closed(void *ctx)
 static int ask(struct replacement *r, const char *addresses, const struct raft_net_join *join,
                const struct raft_net_identity *self, char why[NODE_WHY_BYTES])
 {
+    /* The state of this node's disk and replica is not reported during the repair. */
     struct raft_net_callbacks callbacks = {.ctx = r,
-                                           .report = on_report_due,
                                            .on_join = on_join,
                                            .on_invite = on_invite,
                                            .on_claim = on_claim,

@@ -52,16 +52,6 @@ static void on_duplicate(void *ctx, const char *why)
     snprintf(p->why, NODE_WHY_BYTES, "%s. Stop that instance first", why);
 }
 
-static void on_report_due(void *ctx, struct raft_net_report *report)
-{
-    (void)ctx, (void)report;
-}
-
-static void on_closed(void *ctx)
-{
-    (void)ctx;
-}
-
 static void ask_each(struct probe *p, const char *addresses)
 {
     while (*addresses && !p->refused) {
@@ -80,8 +70,7 @@ int probe_for_leader(const struct datadir *dir, struct keyring *keyring, char wh
 {
     struct raft_net_identity self = dir->identity;
     struct probe p = {.request = {.id = self.id, .cluster = self.cluster}, .why = why};
-    const struct raft_net_callbacks callbacks = {
-        .ctx = &p, .report = on_report_due, .on_duplicate = on_duplicate};
+    const struct raft_net_callbacks callbacks = {.ctx = &p, .on_duplicate = on_duplicate};
     memcpy(p.request.name, self.name, sizeof(self.name));
     memcpy(p.request.address, self.address, sizeof(self.address));
     self.boot_id = dir->boot;
@@ -91,7 +80,7 @@ int probe_for_leader(const struct datadir *dir, struct keyring *keyring, char wh
     int status = raft_net_init(&p.net, &p.loop, &self, &callbacks, why);
     if (status == 0) {
         ask_each(&p, dir->peers);
-        raft_net_close(p.net, on_closed, NULL);
+        raft_net_close(p.net, NULL, NULL);
     }
     uv_run(&p.loop, UV_RUN_DEFAULT);
     uv_loop_close(&p.loop);

@@ -110,7 +110,8 @@ static void report_tick(struct raft_net *net, uint64_t now_ms)
     if (now_ms < net->report_ms + RAFT_NET_REPORT_MS)
         return;
     net->report_ms = now_ms;
-    net->callbacks.report(net->callbacks.ctx, &report);
+    if (net->callbacks.report)
+        net->callbacks.report(net->callbacks.ctx, &report);
     struct details details = {.keys = net->details.keys, .troubles = net->troubles};
     memcpy(details.client_address, net->identity.client_address, RAFT_ADDRESS_BYTES);
     if (net->callbacks.fill_details)
@@ -245,11 +246,6 @@ static void init_handles(struct raft_net *net)
     net->handles = 4;
 }
 
-static void on_unopened(void *ctx)
-{
-    (void)ctx;
-}
-
 int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_identity *identity,
                   const struct raft_net_callbacks *callbacks, char why[RAFT_NET_WHY_BYTES])
 {
@@ -269,7 +265,7 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
     const char *listen = identity->listen[0] ? identity->listen : identity->address;
     int rc = identity->dials_only ? 0 : listen_on(net, listen);
     if (rc < 0) {
-        raft_net_close(net, on_unopened, NULL);
+        raft_net_close(net, NULL, NULL);
         return cannot_listen(listen, rc, why);
     }
     uv_timer_start(&net->tick, on_tick, NET_TICK_MS, NET_TICK_MS);
@@ -288,7 +284,8 @@ void net_handle_closed(struct raft_net *net)
     memory_free(net->join.addresses);
     explicit_bzero(&net->keys, sizeof(net->keys));
     memory_free(net);
-    on_closed(ctx);
+    if (on_closed)
+        on_closed(ctx);
 }
 
 static void on_own_closed(uv_handle_t *handle)

@@ -262,7 +262,7 @@ struct raft_net_callbacks {
     void (*on_snapshot_piece)(void *ctx, raft_id from, const struct raft_net_snapshot_piece *piece,
                               struct buf *data);
 
-    /* Fill in what this node has to report; asked every RAFT_NET_REPORT_MS. */
+    /* Fill in what this node has to report; asked every RAFT_NET_REPORT_MS. May be NULL. */
     void (*report)(void *ctx, struct raft_net_report *report);
     void (*on_report)(void *ctx, raft_id from, const struct raft_net_report *report);
 
@@ -519,7 +519,7 @@ bool raft_net_is_up(const struct raft_net *net, raft_id peer);
 uint64_t raft_net_bad_inputs(const struct raft_net *net);
 uint64_t raft_net_refusals(const struct raft_net *net);
 
-/* Closes everything; `on_closed` runs when the loop holds no handle of the net any more. */
+/* Closes everything; `on_closed`, unless NULL, runs once the loop holds no handle of the net. */
 void raft_net_close(struct raft_net *net, void (*on_closed)(void *ctx), void *ctx);
 
 #endif
