@@ -83,7 +83,7 @@ static void evict(struct archive *a, const struct content *content)
     if (content->is_value) {
         archive_remove(a, content->id);
     } else if (archive_get(a, content->id, &run)) {
-        for (struct bytes_reader in = bytes_reader(run.data, run.bytes); record_next(&in, &r);) {
+        record_for_each (&r, &run) {
             r.head.before.data_bytes = r.head.after.data_bytes = 0;
             record_append(&stripped, &r);
         }

@@ -125,7 +125,7 @@ static void leave_marker(struct archive *a, uint64_t id, uint64_t changes)
     struct array run = {0}, encoded = {0};
     struct record last = {0};
     if (archive_get(a, id, &run)) {
-        for (struct bytes_reader in = bytes_reader(run.data, run.bytes); record_next(&in, &last);)
+        record_for_each (&last, &run)
             ;
         record_append(&encoded,
                       &(struct record){.head = {.kind = RECORD_DROPPED,
@@ -275,8 +275,7 @@ static void add_inos_of_alias(struct archive *a, const struct alias *alias, void
     sqlite3_stmt *s = archive_list(a, dir, SCOPE_TREE);
     while (archive_step(a, s) && archive_number(s, 1) >= alias->since &&
            archive_get(a, archive_number(s, 0), &records))
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);) {
+        record_for_each (&r, &records) {
             const struct record_version *v = r.head.before.mode ? &r.head.before : &r.head.after;
             if (r.head.index < alias->since || v->revision / STORE_ORDINALS > alias->until ||
                 !(archive_is_within(r.path, alias->path) || editor_file_is_of(r.path, alias->path)))
@@ -301,8 +300,7 @@ static void find_inos(struct archive *a, const char *forgotten, struct array *in
         if (!(archive_is_within(name, forgotten) || editor_file_is_of(name, forgotten)) ||
             !archive_get(a, archive_number(s, 0), &records))
             continue;
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);) {
+        record_for_each (&r, &records) {
             add_ino(inos, r.head.before.ino);
             add_ino(inos, r.head.after.ino);
         }
@@ -326,8 +324,7 @@ void eviction_forget(struct archive *a, const char *path)
         unsigned flags = (unsigned)item_at(&items, i)->bytes;
         bool changed = false, within = false;
         erased.bytes = 0;
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);) {
+        record_for_each (&r, &records) {
             within = archive_is_within(r.path, path);
             changed |= erase(&inos, &r.head.before);
             changed |= (flags & ITEM_VALUE) && has_ino(&inos, r.head.before.ino); /* in a file */

@@ -222,8 +222,7 @@ static void add_steps_below(struct past *p, const char *path, size_t rename_step
     while (archive_step(p->archive, s) && archive_number(s, 1) > p->index &&
            archive_get(p->archive, archive_number(s, 0), &records)) {
         bool is_first = true;
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);) {
+        record_for_each (&r, &records) {
             if (r.head.index <= p->index)
                 continue;
             if (r.head.flags & RECORD_SUBTREE)
@@ -296,8 +295,7 @@ static void use_earlier_record(struct past *p)
     struct record r;
     uint64_t seq = 0, run = timeline_find_before(p->archive, p->query->path, p->index, &seq);
     if (run && archive_get(p->archive, run, &records))
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);)
+        record_for_each (&r, &records)
             if (r.head.seq == seq)
                 p->top->state = state_of(p, &r.head.after, &r.after, run);
     array_free(&records);
@@ -347,8 +345,7 @@ static bool repeats_present(void *ctx, uint64_t run, uint64_t seq)
         return false;
     c->run = run;
     const struct record_version *old = &r.head.before, *now = &p->now.version;
-    for (struct bytes_reader in = bytes_reader(c->records.data, c->records.bytes);
-         record_next(&in, &r);)
+    record_for_each (&r, &c->records)
         if (r.head.seq == seq)
             return old->mode == now->mode && old->uid == now->uid && old->gid == now->gid &&
                    old->size_bytes == now->size_bytes && !old->lacks_xattrs &&
@@ -519,8 +516,7 @@ static struct growth find_growth(struct archive *a, const char *path, uint64_t i
     sqlite3_stmt *s = archive_list(a, path, SCOPE_TREE);
     while (archive_step(a, s) && archive_number(s, 1) >= revision / STORE_ORDINALS &&
            archive_get(a, archive_number(s, 0), &records))
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);) {
+        record_for_each (&r, &records) {
             const struct record_version *v = &r.head.before;
             const struct growth one = {v->revision, r.head.after.revision, v->size_bytes};
             if (r.head.kind == RECORD_APPEND && v->ino == ino && v->revision >= revision)

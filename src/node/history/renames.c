@@ -127,13 +127,12 @@ size_t renames_read(struct archive *a, uint64_t index, struct array *copies, str
     sqlite3_stmt *s = archive_list(a, "", SCOPE_ALL_SUBTREES);
     while (archive_step(a, s) && archive_number(s, 1) > index &&
            archive_get(a, archive_number(s, 0), &records))
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);)
+        record_for_each (&r, &records)
             if (r.head.index > index && (r.head.flags & RECORD_SUBTREE))
                 record_append(copies, &r);
     sqlite3_reset(s);
     array_free(&records);
-    for (struct bytes_reader in = bytes_reader(copies->data, copies->bytes); record_next(&in, &r);)
+    record_for_each (&r, copies)
         array_append(sorted, &r, sizeof(r));
     size_t count = sorted->bytes / sizeof(r);
     if (count)

@@ -90,8 +90,7 @@ static unsigned flags_of(const struct array *records)
     if (records->bytes == 0)
         return 0;
     struct record first = record_at(records, 0), r = first;
-    for (struct bytes_reader in = bytes_reader(records->data, records->bytes);
-         record_next(&in, &r);)
+    record_for_each (&r, records)
         if (r.head.flags & RECORD_SUBTREE)
             return ITEM_SUBTREE;
     if (is_brief(&first.head, &r.head) && traces_suffice(records))

@@ -103,8 +103,7 @@ static void add_runs(struct lines *lines, const char *path, enum archive_scope s
             lines->has_more = true;
             break;
         }
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);)
+        record_for_each (&r, &records)
             if (r.head.index <= lines->newest && (!is_above || (r.head.flags & RECORD_SUBTREE)))
                 add_line(lines, &r, run, is_above);
     }
@@ -240,8 +239,7 @@ uint64_t timeline_index_at(struct archive *a, uint64_t time_ns)
     while (archive_step(a, s) && archive_number(s, 1) > index) {
         if (archive_number(s, 2) > time_ns || !archive_get(a, archive_number(s, 0), &records))
             continue;
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);)
+        record_for_each (&r, &records)
             if ((uint64_t)r.head.first_ns <= time_ns)
                 index = max_of(index,
                                (uint64_t)r.head.time_ns <= time_ns ? r.head.index : r.head.first);

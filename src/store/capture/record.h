@@ -97,6 +97,11 @@ void record_append(struct array *out, const struct record *record);
 /* False at the end, or if the bytes are no record; then `in` is bad. */
 bool record_next(struct bytes_reader *in, struct record *record);
 
+/* Decodes each record of a struct array into `*record`. */
+#define record_for_each(record, array)                                          \
+    for (struct bytes_reader in_ = bytes_reader((array)->data, (array)->bytes); \
+         record_next(&in_, record);)
+
 /* Takes the next extended attribute of a version. False at the end. */
 bool record_next_xattr(struct bytes_reader *in, const char **name, const void **value,
                        size_t *value_bytes);
