@@ -90,10 +90,8 @@ static void arm_housekeeping(struct node *n, uint64_t now_us, uint64_t again_us)
                    !orders_empty(&r->leader_transfer.orders) ||
                    !orders_empty(members_orders(r->members)) || contact_is_lost(&r->contact);
     uint64_t in_ms = waiting ? CONTACT_POLL_MS : ALARM_NEVER;
-    if (again_us != UINT64_MAX) {
-        uint64_t again_ms = again_us > now_us ? (again_us - now_us + 999) / 1000 : 0;
-        in_ms = again_ms < in_ms ? again_ms : in_ms;
-    }
+    if (again_us != UINT64_MAX)
+        in_ms = min_of(in_ms, (excess_of(again_us, now_us) + 999) / 1000);
     alarm_within(&n->loop_state->housekeeping, on_housekeeping, in_ms);
 }
 

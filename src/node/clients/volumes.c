@@ -11,6 +11,7 @@
  */
 #include <assert.h>
 
+#include "base/number.h"
 #include "node/clients/server.h"
 
 enum {
@@ -68,10 +69,8 @@ void served_volumes_drop_records(struct server *s)
 static uint64_t sent_to_all(const struct volume *v)
 {
     uint64_t index = UINT64_MAX;
-    list_for_each_entry (const struct connection, c, &v->connections, of_volume) {
-        uint64_t position = c->copy ? c->item.index : c->position;
-        index = position < index ? position : index;
-    }
+    list_for_each_entry (const struct connection, c, &v->connections, of_volume)
+        index = min_of(index, c->copy ? c->item.index : c->position);
     return index;
 }
 

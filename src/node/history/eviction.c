@@ -212,8 +212,7 @@ static uint64_t drop_oldest(struct archive *a, uint64_t wanted)
 
 static uint64_t excess(struct archive *a, uint64_t allowed)
 {
-    uint64_t used = archive_used_bytes(a);
-    return used > allowed ? used - allowed : 0;
+    return excess_of(archive_used_bytes(a), allowed);
 }
 
 /*

@@ -30,11 +30,6 @@ static const char *const state_names[] = {[DATADIR_FOUNDING] = "founding",
 static const char *const parts[] = {"log", "store.db", "store.db-wal", "store.db-shm",
                                     STORE_CORRUPT_MARKER};
 
-static void path_in(const struct datadir *dir, const char *name, char out[PATH_BYTES])
-{
-    snprintf(out, PATH_BYTES, "%s/%s", dir->path, name);
-}
-
 /* boot has 16 digits for some centuries: see write_in_place(). */
 static size_t put_text(const struct datadir *dir, char text[TEXT_BYTES])
 {
@@ -79,7 +74,7 @@ static bool parse(struct datadir *dir, const char *text)
 static int load(struct datadir *dir, char why[DATADIR_WHY_BYTES])
 {
     char path[PATH_BYTES], text[TEXT_BYTES] = "";
-    path_in(dir, "identity", path);
+    file_join(dir->path, "identity", path);
     ssize_t bytes = file_load(path, text, sizeof(text) - 1);
     if (bytes == -ENOENT)
         return -ENOENT;
@@ -161,7 +156,7 @@ static int write_in_place(const struct datadir *dir)
     char text[TEXT_BYTES], path[PATH_BYTES];
     struct stat st;
     size_t bytes = put_text(dir, text);
-    path_in(dir, "identity", path);
+    file_join(dir->path, "identity", path);
     int fd = open(path, O_WRONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
@@ -227,7 +222,7 @@ static int check_empty(const struct datadir *dir, char why[DATADIR_WHY_BYTES])
 {
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
         char path[PATH_BYTES];
-        path_in(dir, parts[i], path);
+        file_join(dir->path, parts[i], path);
         if (access(path, F_OK) < 0)
             continue;
         snprintf(why, DATADIR_WHY_BYTES,
@@ -284,7 +279,7 @@ int datadir_open_existing(struct datadir *dir, const char *path, const char *nam
 {
     char identity[PATH_BYTES];
     *dir = (struct datadir){.path = memory_strdup(path), .lock_fd = -1};
-    path_in(dir, "identity", identity);
+    file_join(dir->path, "identity", identity);
     int status = access(identity, F_OK) < 0 ? -errno : 0;
     if (status < 0)
         snprintf(why, DATADIR_WHY_BYTES, "%s is not a raftfs data directory: %s", path,
@@ -372,7 +367,7 @@ static int remove_all(const struct datadir *dir, const char *const *names, size_
 {
     for (size_t i = 0; i < count; i++) {
         char path[PATH_BYTES];
-        path_in(dir, names[i], path);
+        file_join(dir->path, names[i], path);
         if (access(path, F_OK) == 0 && nftw(path, remove_one, 8, FTW_DEPTH | FTW_PHYS) < 0)
             return -errno;
     }
@@ -410,7 +405,7 @@ bool datadir_is_unmade(const struct datadir *dir)
     char path[PATH_BYTES], own[UNMADE_BYTES], found[UNMADE_BYTES] = "";
     if (dir->state != DATADIR_JOINING)
         return dir->state == DATADIR_FOUNDING;
-    path_in(dir, UNMADE, path);
+    file_join(dir->path, UNMADE, path);
     put_unmade(dir->identity.id, own);
     return dir->identity.cluster == 0 ||
            (file_load(path, found, sizeof(found) - 1) > 0 && strcmp(found, own) == 0);
@@ -419,7 +414,7 @@ bool datadir_is_unmade(const struct datadir *dir)
 int datadir_note_made(const struct datadir *dir)
 {
     char path[PATH_BYTES];
-    path_in(dir, UNMADE, path);
+    file_join(dir->path, UNMADE, path);
     if (unlink(path) < 0)
         return errno == ENOENT ? 0 : -errno;
     return file_sync_dir(dir->path);
@@ -457,7 +452,7 @@ static int set_aside(const struct datadir *dir, const char *aside)
 {
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
         char from[PATH_BYTES], to[PATH_BYTES];
-        path_in(dir, parts[i], from);
+        file_join(dir->path, parts[i], from);
         snprintf(to, sizeof(to), "%s/%s", aside, parts[i]);
         if (rename(from, to) < 0 && errno != ENOENT)
             return -errno;
@@ -469,7 +464,7 @@ static int set_aside(const struct datadir *dir, const char *aside)
 static int keep_identity(const struct datadir *dir, const char *aside)
 {
     char from[PATH_BYTES], to[PATH_BYTES];
-    path_in(dir, "identity", from);
+    file_join(dir->path, "identity", from);
     snprintf(to, sizeof(to), "%s/identity", aside);
     return link(from, to) < 0 ? -errno : file_sync_dir(aside);
 }

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "base/map.h"
+#include "base/number.h"
 #include "formats/level.h"
 
 enum {
@@ -109,9 +110,7 @@ static uint64_t reached(void *ctx, uint64_t seconds)
     const struct expiring *e = ctx;
     uint64_t age_us = seconds * 1000 * 1000;
     age_us += age_us / CLOCK_ERROR;
-    uint64_t own = ages_reached(&e->ages, age_us, e->asked_us),
-             replicated = ticks_reached(e, age_us);
-    return own > replicated ? own : replicated;
+    return max_of(ages_reached(&e->ages, age_us, e->asked_us), ticks_reached(e, age_us));
 }
 
 static void find(uv_work_t *work)

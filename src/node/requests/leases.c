@@ -77,11 +77,6 @@ void leases_close(struct leases *l)
 
 /* ---- The leader ---- */
 
-static uint64_t minus(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
-
 static void on_ended(struct backend_change *change, int status, const struct store_result *result)
 {
     (void)status; /* if it failed, the next check finds it again */
@@ -96,7 +91,7 @@ static void end_lease(struct leases *l, struct lease_contact *c, const struct st
 {
     bool lapses = !holder->has_lapsed && store_level(l->store) >= LEVEL_LAPSES;
     uint64_t silent_ns = (clock_mono_us() - c->proven_us) * 1000;
-    uint64_t heard_ns = min_of(minus(clock_real_ns(), silent_ns), c->proven_stamp);
+    uint64_t heard_ns = min_of(excess_of(clock_real_ns(), silent_ns), c->proven_stamp);
     struct command end = {.op = lapses ? COMMAND_LAPSE : COMMAND_END_LEASE,
                           .owner = holder->session,
                           .ended = holder->lease,
@@ -135,7 +130,7 @@ static uint64_t silence_us(struct leases *l, const struct raft_driver_status *st
         const struct raft_driver_member_status *m = &status->members[i];
         member = member || m->member.id == node;
         if (m->member.id == node && m->contact_ms >= 0)
-            c->proven_us = minus(now_us, (uint64_t)m->contact_ms * 1000);
+            c->proven_us = excess_of(now_us, (uint64_t)m->contact_ms * 1000);
     }
     if (c->proven_us && l->latest.at_us < c->proven_us + 2 * LOOK_US)
         c->proven_stamp = l->latest.stamp;
@@ -145,7 +140,7 @@ static uint64_t silence_us(struct leases *l, const struct raft_driver_status *st
         c->heard_us = now_us;
     c->member = member;
     uint64_t since_us = c->heard_us > c->confirmed_us ? c->heard_us : c->confirmed_us;
-    return minus(now_us, since_us);
+    return excess_of(now_us, since_us);
 }
 
 static void check_holders(struct leases *l, struct raft_driver *driver, uint64_t now_us)
@@ -196,7 +191,7 @@ static uint64_t lead(struct leases *l, struct raft_driver *driver, uint64_t now_
     if (!l->asking && l->holders.bytes > 0)
         check_holders(l, driver, now_us);
     if (!l->asking && !l->closing && now_us >= l->check_us) {
-        forget_contacts(l, minus(now_us, l->length_us));
+        forget_contacts(l, excess_of(now_us, l->length_us));
         l->check_us = now_us + LOOK_US;
         l->asking = true;
         uv_queue_work(l->loop, &l->query, ask_for_holders, on_holders);

@@ -337,8 +337,7 @@ void snapshots_received(struct snapshots *s, const struct snapshot *received)
         s->newest = *received;
         s->log_bytes = 0;
     }
-    if (received->index > s->applied_index)
-        s->applied_index = received->index;
+    raise_to(&s->applied_index, received->index);
     s->arrived = true;
     pthread_cond_signal(&s->changed);
     pthread_mutex_unlock(&s->lock);

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/report.h"
 #include "raft/driver/driver_state.h"
 
@@ -63,9 +64,7 @@ void raft_driver_feed(struct raft_driver *d)
     struct raft_entry entries[RAFT_MAX_APPEND_ENTRIES];
     while (can_feed(d)) {
         uint64_t first = d->handed_index + 1, commit = raft_commit_index(d->core);
-        uint32_t count = commit - d->handed_index < RAFT_MAX_APPEND_ENTRIES
-                             ? (uint32_t)(commit - d->handed_index)
-                             : RAFT_MAX_APPEND_ENTRIES;
+        uint32_t count = (uint32_t)min_of(commit - d->handed_index, RAFT_MAX_APPEND_ENTRIES);
         if (!raft_entry_cache_get(&d->cache, first, count, entries)) {
             d->apply_fetching = true;
             raft_driver_fetch(d, first, first + count - 1, NULL);
@@ -116,10 +115,7 @@ void raft_driver_installed(struct raft_driver *d, uint64_t index, uint64_t term,
 
 void raft_driver_compact(struct raft_driver *d, uint64_t index)
 {
-    uint64_t durable = raft_durable_index(d->core);
-    uint64_t most = d->applied_index < durable ? d->applied_index : durable;
-    if (index > most)
-        index = most;
+    index = min_of(index, min_of(d->applied_index, raft_durable_index(d->core)));
     if (index <= raft_base_index(d->core))
         return;
     raft_compacted(d->core, index);

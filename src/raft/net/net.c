@@ -473,9 +473,7 @@ bool raft_net_upload_advances(struct raft_net *net, raft_id peer)
 
 const char *raft_net_reached_at(const struct raft_net *net, raft_id peer)
 {
-    const struct net_peer *p = net->peers;
-    while (p && p->id != peer)
-        p = p->next;
+    const struct net_peer *p = net_peer_find(net, peer);
     return p && p->up ? route_address(&p->route) : NULL;
 }
 
