@@ -266,7 +266,7 @@ void connection_pass(struct connection *c, uint64_t read_index)
     c->claimed_index = 0;
     c->barrier = BARRIER_PASSED;
     c->pass_at = v->changed;
-    sessions_note_passed(c);
+    c->writer.passed_token = c->token;
     server_schedule(c);
 }
 

@@ -306,7 +306,6 @@ void sessions_resend(struct server *s);
 void sessions_note_checked(struct server *s, const struct client_check *check);
 
 /* A heartbeat renews the lock lease, with the next tick. */
-void sessions_note_passed(struct connection *c);
 void sessions_renew(struct server *s);
 void sessions_note_renewed(struct server *s, uint64_t tick);
 

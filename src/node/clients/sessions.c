@@ -66,13 +66,6 @@ static void reply(struct connection *c, struct array *message)
         connection_refuse(c, FEED_BY_TEXT, "it does not read its replies");
 }
 
-static void reply_number(struct connection *c, enum feed_type type, uint64_t number)
-{
-    struct array message = {0};
-    feed_put_number(&message, type, number);
-    reply(c, &message);
-}
-
 bool sessions_put_reply(struct connection *c)
 {
     struct list *replies = &c->writer.replies;
@@ -374,8 +367,10 @@ void sessions_resend(struct server *s)
     commands_forget_in_flight(s);
     map_for_each (link, &s->sessions) {
         struct connection *c = map_entry(link, struct connection, writer.by_session);
+        struct array message = {0};
         commands_drop_waiting(c);
-        reply_number(c, FEED_RESEND, 0);
+        feed_put_number(&message, FEED_RESEND, 0);
+        reply(c, &message);
     }
 }
 
@@ -403,11 +398,6 @@ void sessions_note_checked(struct server *s, const struct client_check *check)
     uint32_t volume = (uint32_t)c->credential->volume->link.key;
     if (store_find_volume_lock(s->store, volume, &check->lock, &found) == -ENOENT)
         send_at_once(c, FEED_LOCK_CHECKED, check->token);
-}
-
-void sessions_note_passed(struct connection *c)
-{
-    c->writer.passed_token = c->token;
 }
 
 /*

@@ -98,26 +98,11 @@ bool offline_find_tail(const struct datadir *dir, struct raft_log_tail *tail)
         &(struct raft_log_options){.dir = log_dir, .incarnation = dir->identity.id}, tail);
 }
 
-int offline_cut_tail(const struct datadir *dir, const struct raft_log_tail *tail,
-                     char why[NODE_WHY_BYTES])
-{
-    char log_dir[DATADIR_PATH_BYTES];
-    snprintf(log_dir, sizeof(log_dir), "%s/log", dir->path);
-    return raft_log_cut_tail(log_dir, tail, why);
-}
-
 bool offline_log_lacks_segments(const struct datadir *dir)
 {
     char log_dir[DATADIR_PATH_BYTES];
     snprintf(log_dir, sizeof(log_dir), "%s/log", dir->path);
     return raft_log_lacks_segments(log_dir);
-}
-
-int offline_salvage_log(const struct datadir *dir, uint64_t applied_index, char why[NODE_WHY_BYTES])
-{
-    char log_dir[DATADIR_PATH_BYTES];
-    snprintf(log_dir, sizeof(log_dir), "%s/log", dir->path);
-    return raft_log_salvage(log_dir, applied_index, why);
 }
 
 static void add_option(struct text *t, const char *option, const char *value)

@@ -20,15 +20,9 @@ int offline_last_applied(const struct datadir *dir, uint64_t *index, uint64_t *t
 /* Replaces the content of store.db with that snapshot's. 0 or a negative errno with `why`. */
 int offline_install(const struct datadir *dir, const char *snapshot_path, char why[NODE_WHY_BYTES]);
 
-/* raft_log_find_tail() and raft_log_cut_tail() of the directory's log. */
+/* raft_log_find_tail() and raft_log_lacks_segments() of the directory's log. */
 bool offline_find_tail(const struct datadir *dir, struct raft_log_tail *tail);
-int offline_cut_tail(const struct datadir *dir, const struct raft_log_tail *tail,
-                     char why[NODE_WHY_BYTES]);
-
-/* raft_log_lacks_segments() and raft_log_salvage() of that log. */
 bool offline_log_lacks_segments(const struct datadir *dir);
-int offline_salvage_log(const struct datadir *dir, uint64_t applied_index,
-                        char why[NODE_WHY_BYTES]);
 
 /*
  * Logs the options with which to start this node and its future members, quoted for a shell.

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/report.h"
+#include "disk/file.h"
 #include "node/history/recorder.h"
 #include "node/identity/datadir.h"
 #include "node/identity/keyed.h"
@@ -89,6 +90,8 @@ static int cut_tail(struct datadir *dir, const struct raft_log_tail *tail, bool 
                     char why[NODE_WHY_BYTES])
 {
     uint64_t applied_index = 0, applied_term = 0;
+    char log_dir[PATH_MAX];
+    file_join(dir->path, "log", log_dir);
     int status = offline_last_applied(dir, &applied_index, &applied_term, why);
     if (status < 0)
         return status;
@@ -110,7 +113,7 @@ static int cut_tail(struct datadir *dir, const struct raft_log_tail *tail, bool 
      */
     status = leave_cluster(dir, why);
     if (status == 0)
-        status = offline_cut_tail(dir, tail, why);
+        status = raft_log_cut_tail(log_dir, tail, why);
     if (status == 0)
         report_warn("cut %u corrupt bytes from the end of the log: any write after entry %ju or "
                     "after term %ju is lost, even an acknowledged one",
@@ -122,11 +125,13 @@ static int cut_tail(struct datadir *dir, const struct raft_log_tail *tail, bool 
 static int salvage_log(struct datadir *dir, char why[NODE_WHY_BYTES])
 {
     uint64_t index = 0, term = 0;
+    char log_dir[PATH_MAX];
+    file_join(dir->path, "log", log_dir);
     int status = offline_last_applied(dir, &index, &term, why);
     if (status == 0)
         status = leave_cluster(dir, why); /* first, as for a cut */
     if (status == 0)
-        status = offline_salvage_log(dir, index, why);
+        status = raft_log_salvage(log_dir, index, why);
     if (status >= 0)
         report_warn("%s/log %s: store.db is at entry %ju of term %ju, and any later write may be "
                     "lost, even an acknowledged one. Keep the other members' directories until "

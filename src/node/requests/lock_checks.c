@@ -37,15 +37,10 @@ void lock_checks_init(struct lock_checks *all, struct barriers *barriers, struct
     list_init(&all->pending);
 }
 
-static struct lock_check *check_at(struct list_link *link)
-{
-    return list_entry(link, struct lock_check, link);
-}
-
 void lock_checks_close(struct lock_checks *all)
 {
-    for (struct lock_check *check; (check = check_at(list_first(&all->pending)));)
-        barriers_cancel(&check->barrier);
+    for (struct list_link *link; (link = list_first(&all->pending));)
+        barriers_cancel(&list_entry(link, struct lock_check, link)->barrier);
 }
 
 /* ---- The leader ---- */

@@ -270,8 +270,9 @@ void raft_driver_on_durable(void *ctx, uint64_t write_id)
     uv_async_send(&d->log_async);
 }
 
-static void collect(struct raft_driver *d)
+static void on_log_async(uv_async_t *async)
 {
+    struct raft_driver *d = async->data;
     for (struct fetch *f = raft_driver_take_fetched(d), *next; f; f = next) {
         next = f->next;
         if (f->msg.kind)
@@ -285,11 +286,6 @@ static void collect(struct raft_driver *d)
         raft_driver_step(d, &(struct raft_event){.kind = RAFT_PERSISTED, .persisted = {durable}});
     raft_driver_tell_disk(d);
     raft_driver_file_addresses(d);
-}
-
-static void on_log_async(uv_async_t *async)
-{
-    collect(async->data);
 }
 
 /*
