@@ -44,11 +44,11 @@ struct net_peer *net_peer_add(struct raft_net *net, raft_id id, const char *name
 
 /* ---- Losing ---- */
 
-static void hang_up(struct net_peer *peer)
+static void hang_up(struct net_conn *lanes[WIRE_LANES])
 {
     for (int lane = 0; lane < WIRE_LANES; lane++)
-        if (peer->dialled[lane])
-            net_conn_close(peer->dialled[lane], 0);
+        if (lanes[lane])
+            net_conn_close(lanes[lane], 0);
 }
 
 static void set_refusal(struct net_peer *peer, const char *why)
@@ -111,7 +111,7 @@ static void on_broken(struct net_conn *c, int status)
         report_refused_key(peer, next_key);
     peer->dialled[c->lane] = NULL;
     peer->up = false;
-    hang_up(peer);
+    hang_up(peer->dialled);
     if (was_up && !net->closing)
         net->callbacks.on_peer_down(net->callbacks.ctx, peer->id);
     if (status == UV_ECONNREFUSED && !net->closing && !peer->told_lost) {
@@ -323,7 +323,7 @@ void net_peer_name(struct net_peer *peer, const char *address)
 {
     if (!route_name(&peer->route, address))
         return;
-    hang_up(peer);
+    hang_up(peer->dialled);
     net_peer_dial(peer);
 }
 
@@ -357,7 +357,7 @@ void net_peers_sweep(struct raft_net *net)
         struct net_peer *peer = *at;
         bool wanted = peer->member || peer->accepted[WIRE_CONTROL] || peer->accepted[WIRE_BULK];
         if (!wanted)
-            hang_up(peer);
+            hang_up(peer->dialled);
         if (!wanted && !is_connected(peer))
             free_peer(net, at);
         else
@@ -379,15 +379,8 @@ static void update_member(struct raft_net *net, const struct raft_member *m)
     peer->member = true;
     snprintf(peer->name, sizeof(peer->name), "%s", m->name);
     if (route_file(&peer->route, m->address))
-        hang_up(peer);
+        hang_up(peer->dialled);
     net_peer_dial(peer);
-}
-
-static void hang_up_on(struct net_peer *peer)
-{
-    for (int lane = 0; lane < WIRE_LANES; lane++)
-        if (peer->accepted[lane])
-            net_conn_close(peer->accepted[lane], 0);
 }
 
 void raft_net_set_level(struct raft_net *net, uint32_t level)
@@ -396,8 +389,8 @@ void raft_net_set_level(struct raft_net *net, uint32_t level)
     net->level = level;
     for (struct net_peer *peer = net->peers; peer; peer = peer->next)
         if (peer->has_handshake && net_is_outdated(net, &peer->run, why)) {
-            hang_up(peer);
-            hang_up_on(peer);
+            hang_up(peer->dialled);
+            hang_up(peer->accepted);
         }
 }
 
@@ -406,7 +399,7 @@ void raft_net_expel_removed(struct raft_net *net)
     for (struct net_peer *peer = net->peers; peer; peer = peer->next)
         if (!peer->member &&
             net->callbacks.is_removed(net->callbacks.ctx, peer->id, peer->config_index))
-            hang_up_on(peer);
+            hang_up(peer->accepted);
 }
 
 void raft_net_set_members(struct raft_net *net, const struct raft_config *config, uint64_t index)
@@ -418,7 +411,7 @@ void raft_net_set_members(struct raft_net *net, const struct raft_config *config
         bool was_member = peer->member;
         peer->member = raft_config_find(config, peer->id) != NULL;
         if (was_member && !peer->member)
-            hang_up_on(peer);
+            hang_up(peer->accepted);
     }
     for (uint32_t i = 0; i < config->count; i++)
         if (config->members[i].id != net->identity.id)
