@@ -12,6 +12,7 @@
 #include "access/txn_client.h"
 #include "access/volume_statfs.h"
 #include "base/text.h"
+#include "formats/names.h"
 #include "http/client_limits.h"
 #include "http/consul/parameters.h"
 #include "http/consul/readout.h"
@@ -170,7 +171,7 @@ static int by_name(const void *a, const void *b)
 static bool is_listed(const char *name, bool in_root)
 {
     return strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
-           !(in_root && key_is_special(name, strlen(name)));
+           !(in_root && name_is_reserved(name, strlen(name)));
 }
 
 /*

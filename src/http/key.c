@@ -7,18 +7,13 @@
 #include "base/escape.h"
 #include "base/memory.h"
 #include "base/utf8.h"
+#include "formats/names.h"
 
 static const char too_long[] = "the key is longer than 4,095 bytes";
 
 static bool equals(const char *name, size_t bytes, const char *word)
 {
     return bytes == strlen(word) && memcmp(name, word, bytes) == 0;
-}
-
-bool key_is_special(const char *name, size_t bytes)
-{
-    return equals(name, bytes, ".raft") || equals(name, bytes, ".status") ||
-           equals(name, bytes, ".leader");
 }
 
 static const char *check_name(const char *name, size_t bytes, bool in_root)
@@ -29,7 +24,7 @@ static const char *check_name(const char *name, size_t bytes, bool in_root)
         return "the key has the component . or ..";
     if (bytes > NAME_MAX)
         return "the key has a component longer than 255 bytes";
-    if (in_root && key_is_special(name, bytes))
+    if (in_root && name_is_reserved(name, bytes))
         return "special files are not keys";
     return NULL;
 }

@@ -24,9 +24,6 @@ const char *key_from_url(const char *url, char key[KEY_BYTES]);
 /* Decodes %XX into at most `capacity` bytes, and adds no NUL. Returns NULL, or why it cannot. */
 const char *key_percent_decode(const char *url, char *out, size_t capacity, size_t *bytes);
 
-/* Whether this name in the root belongs to a special file. */
-bool key_is_special(const char *name, size_t bytes);
-
 /* Whether the key is the prefix or beneath it, by whole components. */
 bool key_is_within(const char *key, const char *prefix);
 

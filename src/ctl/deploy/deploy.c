@@ -38,16 +38,6 @@ char *deploy_normalize(const char *key)
     return path;
 }
 
-bool deploy_is_reserved(const char *name)
-{
-    static const char *const reserved[] = {".raft", ".status", ".leader"};
-    size_t bytes = strcspn(name, "/");
-    for (size_t i = 0; i < sizeof(reserved) / sizeof(reserved[0]); i++)
-        if (bytes == strlen(reserved[i]) && memcmp(name, reserved[i], bytes) == 0)
-            return true;
-    return false;
-}
-
 bool deploy_is_staging(const char *path)
 {
     const char *slash = strrchr(path, '/');

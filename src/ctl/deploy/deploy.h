@@ -147,9 +147,6 @@ void deploy_free(struct deploy *deploy);
 struct stat;
 bool deploy_is_source(const struct deploy_entry *entry, const struct stat *st);
 
-/* Whether a mount's or a volume's root reserves the name, which ends at a slash or a NUL. */
-bool deploy_is_reserved(const char *name);
-
 /* Whether a file with these attributes is held by one. */
 bool deploy_is_held(const struct deploy_xattr *xattrs, size_t count);
 

@@ -21,6 +21,7 @@
 #include "ctl/ctl.h"
 #include "ctl/deploy/exclude.h"
 #include "formats/consul_files.h"
+#include "formats/names.h"
 
 enum {
     PIECE_BYTES = 1024 * 1024,
@@ -388,7 +389,8 @@ static struct pair *make_pairs(const struct planner *p, const char *dir, const s
 static int check_unreserved(struct deploy *d, struct place *place, const char *key)
 {
     const char *name = key + strlen(place->key);
-    if (!deploy_is_reserved(name + (*name == '/')))
+    name += *name == '/';
+    if (!name_is_reserved(name, strcspn(name, "/")))
         return 0;
     bool is_top = !*place->key;
     int error = is_top ? 0 : deploy_find_volume(d, place);

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "ctl/deploy/deploy_plan.h"
+#include "formats/names.h"
 
 static bool is_capable(int capability)
 {
@@ -74,16 +75,6 @@ static bool may_chown(const struct deploy *d, const struct task *task, bool new_
                      : task->found->entry.gid == wanted->gid;
 }
 
-static bool leads_outside(const struct deploy_entry *link)
-{
-    const char *target = link->data;
-    for (size_t at = 0; at + 2 <= link->bytes; at++)
-        if ((at == 0 || target[at - 1] == '/') && memcmp(target + at, "..", 2) == 0 &&
-            (at + 2 == link->bytes || target[at + 2] == '/'))
-            return true;
-    return link->bytes && target[0] == '/';
-}
-
 /*
  * Only the members know whether the volume allows such a link. A transaction that creates it and
  * then fails asks them, and changes nothing. Any other answer than a refusal is left to the task.
@@ -115,7 +106,7 @@ static int check_confinement(struct deploy *d, const struct task *task, bool *ha
     if (S_ISREG(task->mode) && (task->mode & (S_ISUID | S_ISGID)) && task->cost.chmods)
         return deploy_fail(d, -EPERM, task->key, "a client may not give a file a set-ID bit");
     if (*has_probed || !S_ISLNK(task->mode) || !task->wanted || task->kind == TASK_ATTRIBUTES ||
-        !leads_outside(task->wanted))
+        !target_leads_outside(task->wanted->data, task->wanted->bytes))
         return 0;
     *has_probed = true;
     return probe_link(d, task);

@@ -10,6 +10,7 @@
 #include "ctl/paths.h"
 #include "ctl/question.h"
 #include "formats/consul_files.h"
+#include "formats/names.h"
 
 static size_t count_names(int mount_fd, const char *key)
 {
@@ -18,7 +19,8 @@ static size_t count_names(int mount_fd, const char *key)
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     for (const struct dirent *entry; dir && (entry = readdir(dir));) {
         const char *name = entry->d_name;
-        bool is_reserved = !key[0] && (deploy_is_reserved(name) || consul_is_session_path(name));
+        bool is_reserved =
+            !key[0] && (name_is_reserved(name, strlen(name)) || consul_is_session_path(name));
         count += !is_reserved && strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
     }
     if (dir)

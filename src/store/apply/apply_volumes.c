@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "formats/level.h"
+#include "formats/names.h"
 #include "store/apply/apply.h"
 #include "store/apply/session.h"
 #include "store/locks/tombstones.h"
@@ -25,11 +26,7 @@ int apply_check_same_volume(struct txn *t, const struct inode *a, const struct i
 
 static bool is_reserved(struct name name)
 {
-    static const char *const reserved[] = {".status", ".leader", ".raft"};
-    for (size_t i = 0; i < sizeof(reserved) / sizeof(reserved[0]); i++)
-        if (name.bytes == strlen(reserved[i]) && memcmp(name.text, reserved[i], name.bytes) == 0)
-            return true;
-    return false;
+    return name_is_reserved(name.text, name.bytes);
 }
 
 int apply_check_unreserved(struct txn *t, const struct inode *dir, struct name name)

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "formats/names.h"
 #include "store/apply/claim_table.h"
 #include "store/apply/operations.h"
 #include "store/apply/session.h"
@@ -173,21 +174,12 @@ int confine_check_mode(const struct txn *t, uint32_t mode)
     return t->client.volume && is_trap ? -EPERM : 0;
 }
 
-static bool leads_up(const char *target, size_t bytes)
-{
-    for (size_t at = 0; at + 2 <= bytes; at++)
-        if ((at == 0 || target[at - 1] == '/') && memcmp(target + at, "..", 2) == 0 &&
-            (at + 2 == bytes || target[at + 2] == '/'))
-            return true;
-    return false;
-}
-
 int confine_check_target(struct txn *t, const char *target, size_t bytes)
 {
     const struct store_volume *volume = volumes_get(t, t->client.volume);
     if (!volume || volume->any_symlinks)
         return 0;
-    return (bytes > 0 && target[0] == '/') || leads_up(target, bytes) ? -EPERM : 0;
+    return target_leads_outside(target, bytes) ? -EPERM : 0;
 }
 
 int confine_check_move(struct txn *t, const struct inode *inode)

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "formats/names.h"
 #include "store/apply/acl.h"
 #include "store/apply/command.h"
 
@@ -43,7 +44,7 @@ int steps_check_path(struct slice path)
         return -ENAMETOOLONG;
     if (!steps_next_name(&path, &name))
         return -EINVAL;
-    if (equals(name, ".status") || equals(name, ".leader") || equals(name, ".raft"))
+    if (name_is_reserved(name.data, name.bytes))
         return -EPERM;
     do {
         if (equals(name, "..") || memchr(name.data, '\0', name.bytes))
