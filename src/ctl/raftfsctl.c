@@ -227,6 +227,18 @@ static int parse(struct ctl *ctl, int argc, char **argv, bool anywhere)
         {"p", no_argument, NULL, 'p'},
         {"t", required_argument, NULL, 'W'},
         {NULL, 0, NULL, 0}};
+    bool *const flags[UCHAR_MAX + 1] = {
+        ['a'] = &ctl->if_absent, ['p'] = &ctl->parents,  ['E'] = &ctl->delete_extra,
+        ['Y'] = &ctl->dry_run,   ['Z'] = &ctl->last,     ['K'] = &ctl->skip_missing,
+        ['A'] = &ctl->atomic,    ['M'] = &ctl->no_perms, ['D'] = &ctl->deep,
+        ['R'] = &ctl->reread,    ['y'] = &ctl->yes,      ['^'] = &ctl->prefix,
+        ['h'] = &ctl->help,
+    };
+    const char **const texts[UCHAR_MAX + 1] = {
+        ['m'] = &ctl->given,    ['x'] = &ctl->exec,  ['r'] = &ctl->if_revision, ['W'] = &ctl->to,
+        ['S'] = &ctl->since,    ['n'] = &ctl->lines, ['Q'] = &ctl->quota,       ['F'] = &ctl->files,
+        ['L'] = &ctl->symlinks, ['~'] = &ctl->ttl,
+    };
     int option, status = CTL_DONE;
     optind = 0;
     while (status == CTL_DONE &&
@@ -234,62 +246,20 @@ static int parse(struct ctl *ctl, int argc, char **argv, bool anywhere)
                 argc, argv, anywhere ? ":hm:n:o:pt:" : "+:hm:n:o:pt:", long_options, NULL)) != -1) {
         if (is_long_option(option, argv[optind - 1], long_options))
             return refuse_option(option, argv, long_options);
-        if (option == 'm')
-            ctl->given = optarg;
+        if (flags[option])
+            *flags[option] = true;
+        else if (texts[option])
+            *texts[option] = optarg;
         else if (option == 't')
             status = set_timeout(ctl, optarg);
         else if (option == 'o' && strcmp(optarg, "json") == 0)
             ctl->json = true;
         else if (option == 'o')
             status = ctl_fail(CTL_USAGE, "-o %s: the only format is json", optarg);
-        else if (option == 'x')
-            ctl->exec = optarg;
-        else if (option == 'r')
-            ctl->if_revision = optarg;
-        else if (option == 'a')
-            ctl->if_absent = true;
-        else if (option == 'p')
-            ctl->parents = true;
-        else if (option == 'E')
-            ctl->delete_extra = true;
-        else if (option == 'Y')
-            ctl->dry_run = true;
-        else if (option == 'W')
-            ctl->to = optarg;
-        else if (option == 'Z')
-            ctl->last = true;
-        else if (option == 'S')
-            ctl->since = optarg;
-        else if (option == 'K')
-            ctl->skip_missing = true;
-        else if (option == 'n')
-            ctl->lines = optarg;
-        else if (option == 'A')
-            ctl->atomic = true;
         else if (option == 'X')
             add_exclude(ctl, optarg);
-        else if (option == 'M')
-            ctl->no_perms = true;
-        else if (option == 'Q')
-            ctl->quota = optarg;
-        else if (option == 'F')
-            ctl->files = optarg;
-        else if (option == 'L')
-            ctl->symlinks = optarg;
         else if (option == '%')
             ctl->cached = optarg ? optarg : "yes";
-        else if (option == 'D')
-            ctl->deep = true;
-        else if (option == 'R')
-            ctl->reread = true;
-        else if (option == 'y')
-            ctl->yes = true;
-        else if (option == '^')
-            ctl->prefix = true;
-        else if (option == '~')
-            ctl->ttl = optarg;
-        else if (option == 'h')
-            ctl->help = true;
         else if (option == 'V')
             return printf("raftfsctl %s\n", build_text), -1;
         else if (!ctl->help)
