@@ -299,8 +299,7 @@ static int catch_up(const struct ctl *ctl, ctl_command_fn *run)
                  run == ctl_volume || run == ctl_client;
     if (!reads && run != ctl_snapshot && !(run == ctl_members && ctl->args[0]))
         return CTL_DONE;
-    file.ctl = ctl;
-    int status = status_file_read(&file);
+    int status = status_file_read(ctl, &file);
     if (status == CTL_DONE && (run == ctl_undo || run == ctl_diff) &&
         facts_has_quorum(&file.facts) && ctl_barrier(ctl) == 0)
         return CTL_DONE; /* they stat files, which may be in a cached volume */
@@ -318,8 +317,7 @@ static int catch_up(const struct ctl *ctl, ctl_command_fn *run)
 static void warn_of_stale_log(const struct ctl *ctl)
 {
     static struct status_file file;
-    file.ctl = ctl;
-    if (status_file_read(&file) == CTL_DONE && !facts_has_quorum(&file.facts) &&
+    if (status_file_read(ctl, &file) == CTL_DONE && !facts_has_quorum(&file.facts) &&
         strcmp(facts_get(&file.facts, "consistency"), "local") != 0)
         ctl_warn_if_stale(ctl, -ETIMEDOUT);
 }

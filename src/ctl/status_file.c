@@ -60,9 +60,9 @@ static bool read_facts(struct status_file *f)
     return facts_read(f->fd, &f->facts) || (errno == ESTALE && open_and_read(f));
 }
 
-int status_file_read(struct status_file *f)
+int status_file_read(const struct ctl *ctl, struct status_file *f)
 {
-    const struct ctl *ctl = f->ctl;
+    f->ctl = ctl;
     const bool was_read = read_facts(f);
     if (!was_read && errno == ENOENT && ctl->is_data_dir)
         return has_exited(ctl);

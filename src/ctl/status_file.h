@@ -11,7 +11,7 @@
 #include "access/facts.h"
 #include "ctl/ctl.h"
 
-/* Large: make it static. Set `ctl`, and leave the rest zero. It stays open until the exit. */
+/* Large: make it static, and leave it zero. It stays open until the exit. */
 struct status_file {
     const struct ctl *ctl;
     bool is_open;
@@ -20,7 +20,7 @@ struct status_file {
 };
 
 /* Fills in `facts`, or prints why not. Returns an exit status. */
-int status_file_read(struct status_file *file);
+int status_file_read(const struct ctl *ctl, struct status_file *file);
 
 /* After a read: waits until it may have changed, or for that long (negative: no limit). */
 void status_file_await(const struct status_file *file, int at_most_ms);

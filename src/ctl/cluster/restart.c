@@ -208,8 +208,7 @@ static int report(const struct ctl *ctl, int error, const struct facts *before,
 int ctl_restart(const struct ctl *ctl)
 {
     static struct status_file file;
-    file.ctl = ctl;
-    int daemon = -1, status = status_file_read(&file);
+    int daemon = -1, status = status_file_read(ctl, &file);
     if (status != CTL_DONE)
         return status;
     close(file.fd);

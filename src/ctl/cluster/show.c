@@ -193,15 +193,9 @@ static void print_all(const struct facts *f)
 
 static struct status_file file;
 
-static int read_status(const struct ctl *ctl)
-{
-    file.ctl = ctl;
-    return status_file_read(&file);
-}
-
 int ctl_status(const struct ctl *ctl)
 {
-    int status = read_status(ctl);
+    int status = status_file_read(ctl, &file);
     if (status != CTL_DONE)
         return status;
     (ctl->json ? put_all : print_all)(&file.facts);
@@ -211,7 +205,7 @@ int ctl_status(const struct ctl *ctl)
 int ctl_explain_standby(const struct ctl *ctl, const char *name)
 {
     struct facts_member m;
-    int status = read_status(ctl);
+    int status = status_file_read(ctl, &file);
     for (int k = 0; status == CTL_DONE && facts_member(&file.facts, k, &m); k++)
         if (m.standby && strcmp(m.name, name) == 0)
             return ctl_fail(
@@ -226,7 +220,7 @@ int ctl_explain_standby(const struct ctl *ctl, const char *name)
 int ctl_list_members(const struct ctl *ctl)
 {
     struct facts_member m;
-    int status = read_status(ctl);
+    int status = status_file_read(ctl, &file);
     if (status != CTL_DONE)
         return status;
     if (ctl->json) {
@@ -240,7 +234,7 @@ int ctl_list_members(const struct ctl *ctl)
 
 int ctl_print_json_status(const struct ctl *ctl)
 {
-    int status = ctl->json ? read_status(ctl) : CTL_DONE;
+    int status = ctl->json ? status_file_read(ctl, &file) : CTL_DONE;
     if (ctl->json && status == CTL_DONE)
         put_all(&file.facts);
     return status;
@@ -251,7 +245,7 @@ int ctl_watch_status(const struct ctl *ctl)
 {
     bool terminal = isatty(STDOUT_FILENO) && !ctl->json;
     int status;
-    while ((status = read_status(ctl)) == CTL_DONE) {
+    while ((status = status_file_read(ctl, &file)) == CTL_DONE) {
         if (terminal)
             printf("\033[H\033[J");
         (ctl->json ? put_all : print_all)(&file.facts);
@@ -326,11 +320,12 @@ int ctl_wait(const struct ctl *ctl)
 {
     double end_s = now_s() + ctl->timeout_s;
     int status;
-    while ((status = read_status(ctl)) == CTL_DONE && !serves_its_replica(&file.facts)) {
+    while ((status = status_file_read(ctl, &file)) == CTL_DONE &&
+           !serves_its_replica(&file.facts)) {
         int barrier = 0;
         if (is_ready(&file.facts)) {
             barrier = try_barrier(ctl, end_s - now_s());
-            status = read_status(ctl);
+            status = status_file_read(ctl, &file);
             if (status != CTL_DONE || (barrier == 0 && is_ready(&file.facts)))
                 break;
         }

@@ -83,12 +83,12 @@ static bool is_scrubbing(struct comparison *c, const struct facts *f, bool await
     return progress.used > 0;
 }
 
-static int await_scrubs(struct status_file *file, struct comparison *c)
+static int await_scrubs(const struct ctl *ctl, struct status_file *file, struct comparison *c)
 {
     int status;
-    for (uint64_t polls = 0; (status = status_file_read(file)) == CTL_DONE; polls++) {
+    for (uint64_t polls = 0; (status = status_file_read(ctl, file)) == CTL_DONE; polls++) {
         double waited_s = (double)polls * POLL_MS / 1000;
-        bool timed_out = file->ctl->timeout_s >= 0 && waited_s >= file->ctl->timeout_s;
+        bool timed_out = ctl->timeout_s >= 0 && waited_s >= ctl->timeout_s;
         if (!is_scrubbing(c, &file->facts, waited_s < DEFAULT_TIMEOUT_S) || timed_out)
             break;
         usleep(POLL_MS * 1000);
@@ -221,12 +221,11 @@ int ctl_verify(const struct ctl *ctl)
         ctl->timeout_s < 0 ? DEFAULT_TIMEOUT_S * (1 + ctl->is_data_dir) : ctl->timeout_s;
     int status =
         ctl->deep ? ctl_admin_request(ctl, ".raft/scrub", "now", "start a scrub") : CTL_DONE;
-    file.ctl = ctl;
     if (status == CTL_DONE)
-        status = ctl->deep ? await_scrubs(&file, &comparison) : status_file_read(&file);
+        status = ctl->deep ? await_scrubs(ctl, &file, &comparison) : status_file_read(ctl, &file);
     if (status == CTL_DONE && ctl->is_data_dir) { /* it must cover what is applied by now */
         status_file_await(&file, -1);
-        status = status_file_read(&file);
+        status = status_file_read(ctl, &file);
     }
     uint64_t since_index = index_to_cover(&file.facts);
     for (int turns = (int)(timeout_s * 1000 / POLL_MS) + 1; status == CTL_DONE && turns > 0;
@@ -236,7 +235,7 @@ int ctl_verify(const struct ctl *ctl)
             break;
         ctl_progress("%d of %d nodes still to be compared …", open, comparison.count);
         usleep(POLL_MS * 1000);
-        status = status_file_read(&file);
+        status = status_file_read(ctl, &file);
     }
     ctl_progress("%s", "");
     if (status != CTL_DONE)
