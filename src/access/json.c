@@ -13,18 +13,12 @@ static bool needs_comma;
 
 /* ---- Strings ---- */
 
-/* 0 if it is invalid. */
-static size_t sequence_bytes(const uint8_t *at, size_t left)
-{
-    uint32_t code;
-    return utf8_decode(at, left, &code);
-}
-
 static bool is_utf8(const uint8_t *data, size_t bytes)
 {
     size_t at = 0, taken = 1;
     while (at < bytes && taken) {
-        taken = sequence_bytes(data + at, bytes - at);
+        uint32_t code;
+        taken = utf8_decode(data + at, bytes - at, &code);
         at += taken;
     }
     return at == bytes;
@@ -33,7 +27,8 @@ static bool is_utf8(const uint8_t *data, size_t bytes)
 static void print_escaped(const uint8_t *data, size_t bytes)
 {
     for (size_t at = 0, taken; at < bytes; at += taken ? taken : 1) {
-        taken = sequence_bytes(data + at, bytes - at);
+        uint32_t code;
+        taken = utf8_decode(data + at, bytes - at, &code);
         if (taken == 0)
             fputs("\\ufffd", stdout);
         else if (data[at] == '"' || data[at] == '\\')

@@ -225,11 +225,8 @@ void deploy_free(struct deploy *d)
     struct deploy_plan *plan = d->plan;
     if (!plan)
         return;
-    for (size_t at = 0; at < plan->owned.bytes; at += sizeof(void *)) {
-        void *block;
-        memcpy(&block, plan->owned.data + at, sizeof(block));
-        memory_free(block);
-    }
+    for (size_t i = 0; i < plan->owned.bytes / sizeof(void *); i++)
+        memory_free(((void **)plan->owned.data)[i]);
     array_free(&plan->owned);
     array_free(&plan->tasks);
     array_free(&plan->changes);

@@ -382,7 +382,7 @@ static int forget(struct forget *f)
 int ctl_forget(const struct ctl *ctl)
 {
     struct forget f = {0};
-    int status = history_open(&f.history, ctl, "forget", ctl->args[0]);
+    int status = history_open(&f.history, ctl, ctl->args[0]);
     if (status == CTL_DONE)
         status = forget(&f);
     for (enum finding_kind kind = FOUND_PATH; kind < FOUND_KINDS; kind++) {

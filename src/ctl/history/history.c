@@ -76,10 +76,9 @@ static int fail_open(const struct history_path *h)
                     strerror(errno));
 }
 
-int history_open(struct history_path *h, const struct ctl *ctl, const char *command,
-                 const char *argument)
+int history_open(struct history_path *h, const struct ctl *ctl, const char *argument)
 {
-    *h = (struct history_path){.ctl = ctl, .command = command, .fd = -1};
+    *h = (struct history_path){.ctl = ctl, .command = ctl->command, .fd = -1};
     int status = argument ? resolve(h, argument) : CTL_DONE;
     if (status != CTL_DONE)
         return status;

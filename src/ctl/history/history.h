@@ -23,8 +23,7 @@ struct history_path {
 };
 
 /* `argument` is the user's; NULL is the root. */
-int history_open(struct history_path *h, const struct ctl *ctl, const char *command,
-                 const char *argument);
+int history_open(struct history_path *h, const struct ctl *ctl, const char *argument);
 void history_close(struct history_path *h);
 
 /* Opens @NAME of the path; -1 with errno. */

@@ -270,7 +270,7 @@ int ctl_diff(const struct ctl *ctl)
     struct past past = {0};
     struct latest latest;
     int mount_fd = -1;
-    int status = history_open(&h, ctl, "diff", ctl->args[0]);
+    int status = history_open(&h, ctl, ctl->args[0]);
     if (status == CTL_DONE)
         status = ctl->last ? latest_read(&h, &latest, &past) : past_read(&h, &past);
     if (status == CTL_DONE)

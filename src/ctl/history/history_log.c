@@ -174,7 +174,7 @@ int ctl_log(const struct ctl *ctl)
         ctl->since ? moment_parse_start(ctl->since, clock_real_ns(), &listing.since) : NULL;
     if (wrong)
         return ctl_fail(CTL_USAGE, "--since %s: %s", ctl->since, wrong);
-    int status = history_open(&h, ctl, "log", ctl->args[0]);
+    int status = history_open(&h, ctl, ctl->args[0]);
     if (status == CTL_DONE)
         status = history_read_log(&h, listing.left, print_line, &listing);
     if (status == CTL_DONE && ctl->json) {
