@@ -42,16 +42,31 @@ unsigned txn_line(struct txn_script *script, const char *keyword, const char *pa
     return ++script->lines;
 }
 
-void txn_words(struct txn_script *script, const char *format, ...)
+__attribute__((format(printf, 2, 0))) static void add_words(struct txn_script *script,
+                                                            const char *format, va_list args)
 {
     char words[WORDS_BYTES];
-    va_list args;
-    va_start(args, format);
     int bytes = vsnprintf(words, sizeof(words), format, args);
-    va_end(args);
     assert(bytes >= 0 && bytes < WORDS_BYTES);
     add_plain(script, " ");
     add_plain(script, words);
+}
+
+void txn_words(struct txn_script *script, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    add_words(script, format, args);
+    va_end(args);
+}
+
+void txn_if(struct txn_script *script, const char *path, const char *format, ...)
+{
+    va_list args;
+    txn_line(script, "if", path);
+    va_start(args, format);
+    add_words(script, format, args);
+    va_end(args);
 }
 
 void txn_value(struct txn_script *script, const void *data, size_t bytes)

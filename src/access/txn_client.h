@@ -5,8 +5,7 @@
  * docs/reference/transactions.md has the grammar.
  *
  *     struct txn_script script = {0};
- *     txn_line(&script, "if", key);
- *     txn_words(&script, "revision %" PRIu64, revision);
+ *     txn_if(&script, key, "revision %" PRIu64, revision);
  *     txn_line(&script, "put", key);
  *     txn_value(&script, data, bytes);
  *     int error = txn_run(mount_fd, &script, &reply);
@@ -33,6 +32,10 @@ struct txn_script {
 
 /* Starts a line, and returns its number. `path` is escaped; "" is the root, NULL none. */
 unsigned txn_line(struct txn_script *script, const char *keyword, const char *path);
+
+/* Adds the line `if PATH CONDITION`. The condition is not escaped. */
+void txn_if(struct txn_script *script, const char *path, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 
 /* Each appends to the line, after a space. */
 void txn_words(struct txn_script *script, const char *format, ...) /* not escaped: no user's text */

@@ -75,8 +75,7 @@ static bool is_ours(const struct record *record)
 static struct txn_script if_unchanged(const struct record *record)
 {
     struct txn_script script = {0};
-    txn_line(&script, "if", record->path);
-    txn_words(&script, "revision %" PRIu64, record->revision);
+    txn_if(&script, record->path, "revision %" PRIu64, record->revision);
     return script;
 }
 
@@ -95,8 +94,7 @@ static bool erase(const struct volume *v, const struct record *record, const cha
     if (is_ours(record)) {
         txn_line(&script, verb, v->id);
     } else {
-        txn_line(&script, "if", v->id);
-        txn_words(&script, "absent");
+        txn_if(&script, v->id, "absent");
     }
     txn_line(&script, "delete", record->path);
     add_owner_line(&script, "rmtree", v); /* there may be none */
@@ -127,14 +125,12 @@ static bool begin(struct volume *v, struct record *record, struct reply *reply)
 {
     struct txn_script script = {0};
     struct reply first = {0};
-    txn_line(&script, "if", CLAIMS);
-    txn_words(&script, "absent");
+    txn_if(&script, CLAIMS, "absent");
     add_mkdir(&script, "mkdir", CLAIMS, 0700);
     if (!volume_transact(v, "create", &script, NULL, &first) && first.status != GRPC_ABORTED)
         return reply_fail(reply, first.status, "%s", first.why);
 
-    txn_line(&script, "if", v->id);
-    txn_words(&script, "absent");
+    txn_if(&script, v->id, "absent");
     add_mkdir(&script, "mkdirs", RECORDS, 0700);
     add_mkdir(&script, "mkdir", v->id, 0777);
     txn_line(&script, "put", record->path);
@@ -196,8 +192,7 @@ bool claim_create(struct volume *v, struct claim_size size, struct reply *reply)
 bool claim_set_owner(const struct volume *v, const char *owner, struct reply *reply)
 {
     struct txn_script script = {0};
-    txn_line(&script, "if", v->id);
-    txn_words(&script, "exists");
+    txn_if(&script, v->id, "exists");
     add_mkdir(&script, "mkdirs", OWNERS, 0700);
     add_owner_line(&script, "put", v);
     txn_value(&script, owner, strlen(owner));

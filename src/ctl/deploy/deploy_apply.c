@@ -137,11 +137,10 @@ static void add_guard(struct batch *b, const struct task *task)
 {
     if (!task->guards || is_fresh(b, task->key))
         return;
-    txn_line(&b->script, "if", task->key);
     if (task->found)
-        txn_words(&b->script, "tag %" PRIu64, task->tag);
+        txn_if(&b->script, task->key, "tag %" PRIu64, task->tag);
     else
-        txn_words(&b->script, "absent");
+        txn_if(&b->script, task->key, "absent");
 }
 
 /* Follows the removal of a hard link, which changes the tag of the file's other names. */
@@ -399,8 +398,7 @@ static int publish(struct batch *b, const struct task *task, int dir, int fd, si
     char *staged = memory_alloc(dir_bytes + NAME_BYTES);
     snprintf(staged, dir_bytes + NAME_BYTES, "%.*s%s", (int)dir_bytes, task->key, name);
     if (task->deletes_first) {
-        txn_line(&b->script, "if", task->key);
-        txn_words(&b->script, "absent");
+        txn_if(&b->script, task->key, "absent");
     } else {
         add_guard(b, task);
         if (task->found && S_ISDIR(task->found->entry.mode))

@@ -512,10 +512,8 @@ static int rename_back(struct undo *u)
         error = check_parent(u, d->changes[i].key);
     int status = error ? CTL_DONE : check_log(u);
     if (status == CTL_DONE && error == 0 && !u->ctl->dry_run) {
-        txn_line(&script, "if", from);
-        txn_words(&script, "tag %" PRIu64, now.tag);
-        txn_line(&script, "if", to);
-        txn_words(&script, "absent");
+        txn_if(&script, from, "tag %" PRIu64, now.tag);
+        txn_if(&script, to, "absent");
         txn_line(&script, "rename", from);
         txn_name(&script, to);
         error = run_script(u, &script, &reply);

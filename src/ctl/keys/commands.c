@@ -115,8 +115,7 @@ static int try_large_get(struct job *job, struct large_values *values, int *erro
         int status = large_values_read(values, job->ctl, *key, revision);
         if (status != CTL_DONE)
             return status;
-        txn_line(&job->script, "if", *key);
-        txn_words(&job->script, "%s%s", *revision ? "revision " : "absent", revision);
+        txn_if(&job->script, *key, "%s%s", *revision ? "revision " : "absent", revision);
     }
     *error = txn_run(job->mount_fd, &job->script, &job->reply);
     if (*error == 0)
@@ -241,11 +240,9 @@ static int add_condition(struct job *job)
         unsigned long long revision = strtoull(digits, &end, 10);
         if (!isdigit((unsigned char)*digits) || errno || end[strspn(end, " \t\r\n")])
             return ctl_fail(CTL_USAGE, "--if-revision: give the number that get -o json shows");
-        txn_line(&job->script, "if", job->ctl->args[0]);
-        txn_words(&job->script, "revision %llu", revision);
+        txn_if(&job->script, job->ctl->args[0], "revision %llu", revision);
     } else if (ctl->if_absent) {
-        txn_line(&job->script, "if", job->ctl->args[0]);
-        txn_words(&job->script, "absent");
+        txn_if(&job->script, job->ctl->args[0], "absent");
     }
     return CTL_DONE;
 }

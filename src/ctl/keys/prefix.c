@@ -89,8 +89,7 @@ static int read_large_values(struct attempt *a)
             return status;
         if (strtoull(revision, NULL, 10) != file->revision)
             return CHANGED;
-        txn_line(&a->conditions, "if", file->path);
-        txn_words(&a->conditions, "revision %" PRIu64, file->revision);
+        txn_if(&a->conditions, file->path, "revision %" PRIu64, file->revision);
     }
     if (a->conditions.lines == 0)
         return CTL_DONE;

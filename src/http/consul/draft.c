@@ -117,16 +117,9 @@ static const struct section *run_read(struct draft *draft, struct readout *reado
     return draft->refusal.status ? NULL : readout->sections;
 }
 
-static void require(struct draft *draft, const char *path, const char *condition)
-{
-    txn_line(&draft->readout->script, "if", path);
-    txn_words(&draft->readout->script, "%s", condition);
-}
-
 static void require_tag(struct draft *draft, const struct item *file)
 {
-    txn_line(&draft->readout->script, "if", file->path);
-    txn_words(&draft->readout->script, "tag %" PRIu64, file->tag);
+    txn_if(&draft->readout->script, file->path, "tag %" PRIu64, file->tag);
 }
 
 /* Its type only, so that overwriting never conflicts. With a slash, only a directory exists. */
@@ -138,9 +131,9 @@ static void assume(struct draft *draft, struct note *fact)
         return;
     fact->kind = NOTE_ASSUMED;
     if (!S_ISDIR(fact->item.mode))
-        require(draft, fact->path, fact->item.mode ? "exists" : "absent");
+        txn_if(&draft->readout->script, fact->path, fact->item.mode ? "exists" : "absent");
     if (fact->item.mode && fits)
-        require(draft, with_slash, S_ISDIR(fact->item.mode) ? "exists" : "absent");
+        txn_if(&draft->readout->script, with_slash, S_ISDIR(fact->item.mode) ? "exists" : "absent");
 }
 
 /* NULL: no line has touched the path. */
@@ -212,8 +205,7 @@ void draft_require_revision(struct draft *draft, const struct item *file)
     file = as_read(file);
     if (!file->revision)
         return;
-    txn_line(&draft->readout->script, "if", file->path);
-    txn_words(&draft->readout->script, "revision %" PRIu64, file->revision);
+    txn_if(&draft->readout->script, file->path, "revision %" PRIu64, file->revision);
     if (file->session) /* the end of its session may keep the revision */
         require_tag(draft, file);
 }

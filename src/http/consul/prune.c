@@ -115,8 +115,7 @@ static bool require_as_made(int root, const char *path, struct txn_script *commi
             known = false;
     }
     bool as_made = known && is_as_made(&both[0], &both[1]);
-    txn_line(commit, "if", path);
-    txn_words(commit, "tag %" PRIu64, both[0].entry.tag);
+    txn_if(commit, path, "tag %" PRIu64, both[0].entry.tag);
     txn_reply_free(&reply);
     txn_script_free(&script);
     return as_made;
@@ -178,8 +177,7 @@ static void add_removal(struct txn_script *script, const struct contents *conten
     }
     for (size_t i = contents->count; i-- > 0;) {
         snprintf(value, sizeof(value), "%s/", contents->directories[i]); /* never a file */
-        txn_line(script, "if", value);
-        txn_words(script, "exists");
+        txn_if(script, value, "exists");
         txn_line(script, "delete", contents->directories[i]);
     }
     if (contents->has_value) {

@@ -233,8 +233,7 @@ static void put_text(struct txn_script *script, const char *path, const char *te
 void session_require(struct txn_script *script, const char *id)
 {
     char path[PATH_BYTES];
-    txn_line(script, "if", session_path(id, "info", path));
-    txn_words(script, "exists");
+    txn_if(script, session_path(id, "info", path), "exists");
 }
 
 /*
@@ -296,11 +295,10 @@ static void add_creation(struct txn_script *script, const struct session *sessio
 {
     char path[PATH_BYTES];
     const char *identity = session->id + SESSION_ID_BYTES - SESSION_IDENTITY_BYTES;
-    txn_line(script, "if", session_identity_path(path));
     if (is_first)
-        txn_words(script, "absent");
+        txn_if(script, session_identity_path(path), "absent");
     else
-        txn_words(script, "equals %s", identity);
+        txn_if(script, session_identity_path(path), "equals %s", identity);
     txn_line(script, "mkdirs", scope_sessions());
     put_text(script, path, identity);
     forbid_expiry(script, path);

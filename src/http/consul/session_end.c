@@ -127,8 +127,7 @@ static struct reply commit_step(struct ending *ending, const struct session *ses
         if (file)
             draft_probe_quota(&draft, file->path);
     }
-    txn_line(script, "if", session_path(session->id, NULL, path));
-    txn_words(script, "tag %" PRIu64, tag);
+    txn_if(script, session_path(session->id, NULL, path), "tag %" PRIu64, tag);
     if (is_last) {
         txn_line(script, "rmtree", path);
     } else if (session_is_valid(session)) {
