@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "options/checks.h"
 
-#include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "options/message.h"
 #include "raft/net/net.h"
 
@@ -11,21 +11,14 @@
 #define LIST_SEPARATORS ";|"
 #define NOT_IN_HOST     LIST_SEPARATORS "=\"'"
 
-static void append_text(char *out, size_t out_bytes, const char *text, size_t bytes)
-{
-    size_t used = strlen(out);
-    snprintf(out + used, out_bytes - used, "%.*s", (int)bytes, text);
-}
-
 /* With commas, and without names or quotes. */
-static void append_corrected_list(char *out, size_t out_bytes, const char *list)
+static void append_corrected_list(struct text *out, const char *list)
 {
     const char *comma = "";
     for (const char *at = list; *at; at += *at != '\0') {
         size_t bytes = strcspn(at, "," NOT_IN_HOST);
         if (bytes > 0 && at[bytes] != '=') {
-            append_text(out, out_bytes, comma, strlen(comma));
-            append_text(out, out_bytes, at, bytes);
+            text_add(out, "%s%.*s", comma, (int)bytes, at);
             comma = ",";
         }
         at += bytes;
@@ -38,10 +31,11 @@ enum options_list options_judge_list(const struct options *o, char why[NODE_WHY_
     const char *list = o->node.connect ? o->node.connect : o->node.join;
     if (!list || !strpbrk(list, NOT_IN_HOST))
         return OPTIONS_LIST_GOOD;
-    snprintf(why, NODE_WHY_BYTES,
+    struct text text = {.out = why, .bytes = NODE_WHY_BYTES};
+    text_add(&text,
              "%s '%.400s': give only HOST:PORT of each member, separated by commas: write %s ",
              option, list, option);
-    append_corrected_list(why, NODE_WHY_BYTES, list);
+    append_corrected_list(&text, list);
     for (const char *at = list; *at; at += *at != '\0') {
         if (strcspn(at, ",") <= strcspn(at, NOT_IN_HOST))
             return OPTIONS_LIST_PARTLY_USABLE;

@@ -160,15 +160,12 @@ static void warn_of_xattrs(const struct past_entry *entry)
         }
 }
 
-static bool has_xattr(const struct deploy_entry *version, const char *name)
-{
-    return deploy_find_xattr(version->xattrs, version->xattr_count, name);
-}
-
 /* It says that its node lives, and would come back under this node's lease. */
 static bool is_ephemeral(const struct past_entry *entry)
 {
-    return !S_ISDIR(entry->version.mode) && has_xattr(&entry->version, "user.raftfs.lease");
+    return !S_ISDIR(entry->version.mode) &&
+           deploy_find_xattr(entry->version.xattrs, entry->version.xattr_count,
+                             "user.raftfs.lease");
 }
 
 /* What undo passes over in silence. A staging file was a step of a sync. */
