@@ -247,6 +247,13 @@ bool sql_finds(struct sql *sql, sqlite3_stmt *s)
     return found;
 }
 
+uint64_t sql_first(struct sql *sql, sqlite3_stmt *s)
+{
+    uint64_t number = sql_step(sql, s) ? sql_u64(s, 0) : 0;
+    sql_done(s);
+    return number;
+}
+
 void sql_run(struct sql *sql, sqlite3_stmt *s)
 {
     bool row = sql_step(sql, s);
@@ -261,9 +268,7 @@ uint64_t sql_number(struct sql *sql, const struct sql_statement *which, uint64_t
     sqlite3_stmt *s = sql_get(sql, which);
     for (int i = 0; i < 2 && i < sqlite3_bind_parameter_count(s); i++)
         sql_bind_u64(sql, s, i + 1, parameters[i]);
-    uint64_t number = sql_step(sql, s) ? sql_u64(s, 0) : 0;
-    sql_done(s);
-    return number;
+    return sql_first(sql, s);
 }
 
 uint64_t sql_page_count(struct sql *sql)

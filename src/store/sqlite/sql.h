@@ -103,13 +103,13 @@ sqlite3_stmt *sql_bound(struct sql *sql, const struct sql_statement *which, cons
 /* Whether the statement gives a row: step and done. */
 bool sql_finds(struct sql *sql, sqlite3_stmt *s);
 
+/* The first column of the first row, or 0 if there is none: step and done. */
+uint64_t sql_first(struct sql *sql, sqlite3_stmt *s);
+
 /* A statement without rows: step and done. */
 void sql_run(struct sql *sql, sqlite3_stmt *s);
 
-/*
- * Runs a whole statement, with as many of these parameters as it has. Returns the first column of
- * its first row, or 0 if there is none.
- */
+/* sql_first() of a statement, with as many of these parameters as it has. */
 uint64_t sql_number(struct sql *sql, const struct sql_statement *which, uint64_t first,
                     uint64_t second);
 

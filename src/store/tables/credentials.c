@@ -73,10 +73,9 @@ bool credentials_find(struct sql *sql, struct name name, struct store_credential
 
 bool credentials_have_secret(struct sql *sql, const uint8_t secret[STORE_SECRET_BYTES])
 {
-    struct store_credential credential;
     sqlite3_stmt *s = sql_get(sql, SQL_CREDENTIAL_BY_SECRET);
     sql_bind_blob(sql, s, 1, secret, STORE_SECRET_BYTES);
-    return only_row(sql, s, &credential);
+    return sql_finds(sql, s);
 }
 
 void credentials_list(struct sql *sql, store_credential_fn *each, void *ctx)

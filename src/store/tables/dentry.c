@@ -90,8 +90,7 @@ static struct scrubbed_row scrub_by_cookie(struct sql *sql, sqlite3_stmt *row)
 
 bool dentry_table_find(struct sql *sql, uint64_t parent, struct name name, struct dentry *dentry)
 {
-    sqlite3_stmt *s = SQL_BOUND(sql, SQL_DENTRY_GET, parent);
-    sql_bind_blob(sql, s, 2, name.text, name.bytes);
+    sqlite3_stmt *s = tree_bind_key(sql, SQL_DENTRY_GET, parent, name);
     bool found = sql_step(sql, s);
     if (found)
         *dentry = (struct dentry){.ino = sql_u64(s, 0), .cookie = sql_u64(s, 1)};
@@ -120,17 +119,12 @@ bool dentry_table_lookup(struct sql *sql, uint64_t parent, const char *name, siz
 
 uint64_t dentry_table_first_from(struct sql *sql, uint64_t parent, struct name from)
 {
-    sqlite3_stmt *s = SQL_BOUND(sql, SQL_DENTRY_FROM, parent);
-    sql_bind_blob(sql, s, 2, from.text, from.bytes);
-    uint64_t found = sql_step(sql, s) ? sql_u64(s, 0) : 0;
-    sql_done(s);
-    return found;
+    return sql_first(sql, tree_bind_key(sql, SQL_DENTRY_FROM, parent, from));
 }
 
 void dentry_table_add(struct txn *t, uint64_t parent, struct name name, const struct dentry *dentry)
 {
-    sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_DENTRY_PUT, parent);
-    sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
+    sqlite3_stmt *s = tree_bind_key(t->sql, SQL_DENTRY_PUT, parent, name);
     sql_bind_u64(t->sql, s, 3, dentry->ino);
     sql_bind_u64(t->sql, s, 4, dentry->cookie);
     sql_run(t->sql, s);
@@ -140,9 +134,7 @@ void dentry_table_add(struct txn *t, uint64_t parent, struct name name, const st
 void dentry_table_remove(struct txn *t, uint64_t parent, struct name name,
                          const struct dentry *dentry)
 {
-    sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_DENTRY_DELETE, parent);
-    sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
-    sql_run(t->sql, s);
+    sql_run(t->sql, tree_bind_key(t->sql, SQL_DENTRY_DELETE, parent, name));
     count_dentry(t, parent, name, dentry, -1);
 }
 

@@ -199,16 +199,9 @@ sqlite3_stmt *lock_table_list_shm_users(struct sql *sql, const struct lock_row *
     return SQL_BOUND(sql, SQL_LOCK_SHM_USER, wanted->ino, wanted->session);
 }
 
-static uint64_t get_number(struct sql *sql, sqlite3_stmt *s)
-{
-    uint64_t number = sql_step(sql, s) ? sql_u64(s, 0) : 0;
-    sql_done(s);
-    return number;
-}
-
 uint64_t lock_table_get_note(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t session)
 {
-    return get_number(sql, SQL_BOUND(sql, SQL_NOTE_GET, ino, kind, session));
+    return sql_first(sql, SQL_BOUND(sql, SQL_NOTE_GET, ino, kind, session));
 }
 
 void lock_table_set_note(struct txn *t, uint64_t ino, uint64_t kind, uint64_t session,
@@ -235,7 +228,7 @@ bool lock_table_is_lapsed(struct sql *sql, uint64_t session)
 
 uint64_t lock_table_next_session(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t session)
 {
-    return get_number(sql, SQL_BOUND(sql, SQL_LOCK_NEXT_SESSION, ino, kind, session));
+    return sql_first(sql, SQL_BOUND(sql, SQL_LOCK_NEXT_SESSION, ino, kind, session));
 }
 
 sqlite3_stmt *lock_table_list_parents(struct sql *sql, uint64_t session, bool indexed)

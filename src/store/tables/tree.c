@@ -55,6 +55,14 @@ void tree_count_row(struct txn *t, struct row_key key, uint64_t change)
         t->state.scrubbed += change;
 }
 
+sqlite3_stmt *tree_bind_key(struct sql *sql, const struct sql_statement *which, uint64_t id,
+                            struct name name)
+{
+    sqlite3_stmt *s = SQL_BOUND(sql, which, id);
+    sql_bind_blob(sql, s, 2, name.text, name.bytes);
+    return s;
+}
+
 struct name tree_name_column(sqlite3_stmt *row, int column)
 {
     const char *text = sqlite3_column_blob(row, column);

@@ -141,6 +141,10 @@ bool row_key_is_before(const struct row_key *a, const struct row_key *b);
 /* Adds to the fingerprint for a row of a large table: its hash, or minus that if it is deleted. */
 void tree_count_row(struct txn *t, struct row_key key, uint64_t change);
 
+/* sql_get(), and binds the number and the name as the first two parameters. */
+sqlite3_stmt *tree_bind_key(struct sql *sql, const struct sql_statement *which, uint64_t id,
+                            struct name name);
+
 /* Valid until the statement moves on. */
 struct name tree_name_column(sqlite3_stmt *row, int column);
 

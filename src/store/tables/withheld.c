@@ -106,17 +106,9 @@ void withheld_take(struct sql *sql, uint64_t ino, struct array *effects)
 
 /* ---- Names ---- */
 
-static sqlite3_stmt *get_name(struct sql *sql, const struct sql_statement *which, uint64_t parent,
-                              struct name name)
-{
-    sqlite3_stmt *s = SQL_BOUND(sql, which, parent);
-    sql_bind_blob(sql, s, 2, name.text, name.bytes);
-    return s;
-}
-
 bool withheld_find_name(struct sql *sql, uint64_t parent, struct name name, struct dentry *dentry)
 {
-    sqlite3_stmt *s = get_name(sql, SQL_WITHHELD_NAME_GET, parent, name);
+    sqlite3_stmt *s = tree_bind_key(sql, SQL_WITHHELD_NAME_GET, parent, name);
     bool found = sql_step(sql, s);
     if (found && dentry)
         *dentry = (struct dentry){.ino = sql_u64(s, 0), .cookie = sql_u64(s, 1)};
@@ -135,7 +127,7 @@ void withheld_put_name(struct sql *sql, uint64_t ino, const struct effect *effec
     uint64_t parent = effect->numbers[1];
     if (!withheld_find_name(sql, parent, withheld_name_of(effect), NULL))
         count_name(sql, parent, 1);
-    sqlite3_stmt *s = get_name(sql, SQL_WITHHELD_NAME_PUT, parent, withheld_name_of(effect));
+    sqlite3_stmt *s = tree_bind_key(sql, SQL_WITHHELD_NAME_PUT, parent, withheld_name_of(effect));
     sql_bind_u64(sql, s, 3, ino);
     sql_bind_u64(sql, s, 4, effect->numbers[2]);
     run_with_effect(sql, s, effect);
@@ -146,7 +138,7 @@ void withheld_remove_name(struct sql *sql, uint64_t parent, struct name name)
     if (!withheld_find_name(sql, parent, name, NULL))
         return;
     count_name(sql, parent, -1);
-    sql_run(sql, get_name(sql, SQL_WITHHELD_NAME_DELETE, parent, name));
+    sql_run(sql, tree_bind_key(sql, SQL_WITHHELD_NAME_DELETE, parent, name));
 }
 
 void withheld_list_names(struct sql *sql, uint64_t ino, struct array *effects)

@@ -58,17 +58,9 @@ static struct scrubbed_row scrub_row(struct sql *sql, sqlite3_stmt *row)
     return (struct scrubbed_row){.hash = row_hash(sql_u64(row, 0), tree_name_column(row, 1), hash)};
 }
 
-static sqlite3_stmt *get(struct sql *sql, const struct sql_statement *which, uint64_t ino,
-                         struct name name)
-{
-    sqlite3_stmt *s = SQL_BOUND(sql, which, ino);
-    sql_bind_blob(sql, s, 2, name.text, name.bytes);
-    return s;
-}
-
 ssize_t xattrs_get(struct sql *sql, uint64_t ino, struct name name, void *value, size_t capacity)
 {
-    sqlite3_stmt *s = get(sql, SQL_XATTR_GET, ino, name);
+    sqlite3_stmt *s = tree_bind_key(sql, SQL_XATTR_GET, ino, name);
     ssize_t bytes = -ENODATA;
     if (sql_step(sql, s)) {
         bytes = sqlite3_column_bytes(s, 1);
@@ -177,7 +169,7 @@ int xattrs_admit(struct txn *t, const struct inode *inode, struct name name, siz
 /* The value's size, or -ENODATA. */
 static ssize_t find(struct txn *t, uint64_t ino, struct name name, uint64_t *value_hash)
 {
-    sqlite3_stmt *s = get(t->sql, SQL_XATTR_GET, ino, name);
+    sqlite3_stmt *s = tree_bind_key(t->sql, SQL_XATTR_GET, ino, name);
     ssize_t bytes = -ENODATA;
     if (sql_step(t->sql, s)) {
         *value_hash = sql_u64(s, 0);
@@ -196,7 +188,7 @@ static bool take_out(struct txn *t, const struct inode *inode, struct name name)
     adjust_total(t, ino, name, (size_t)bytes, -1);
     volumes_count_bytes(t, inode, -quota_bytes(name, bytes));
     count_row(t, ino, name, -row_hash(ino, name, hash));
-    sql_run(t->sql, get(t->sql, SQL_XATTR_DELETE, ino, name));
+    sql_run(t->sql, tree_bind_key(t->sql, SQL_XATTR_DELETE, ino, name));
     return true;
 }
 
@@ -205,7 +197,7 @@ void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void
 {
     uint64_t hash = XXH3_64bits(value, bytes);
     take_out(t, inode, name);
-    sqlite3_stmt *s = get(t->sql, SQL_XATTR_PUT, inode->attr.ino, name);
+    sqlite3_stmt *s = tree_bind_key(t->sql, SQL_XATTR_PUT, inode->attr.ino, name);
     sql_bind_u64(t->sql, s, 3, hash);
     sql_bind_blob(t->sql, s, 4, value, bytes);
     sql_run(t->sql, s);
