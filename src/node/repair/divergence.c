@@ -44,12 +44,9 @@ void divergence_follow_leader(const struct replicas *r, struct store_mark *mark)
 {
     if (r->raft->leader == r->self || !divergence_find_member(r))
         return;
-    for (uint32_t i = 0; i < r->raft->member_count; i++) {
-        const struct raft_driver_member_status *m = &r->raft->members[i];
-        if (m->member.id == r->raft->leader && m->report.index &&
-            store_fingerprint_at(r->own, m->report.index, &mark->fingerprint))
-            mark->index = m->report.index;
-    }
+    const struct raft_driver_member_status *m = raft_status_find(r->raft, r->raft->leader);
+    if (m && m->report.index && store_fingerprint_at(r->own, m->report.index, &mark->fingerprint))
+        mark->index = m->report.index;
 }
 
 bool divergence_allows_source(const struct replicas *r, const struct majority *majority,
@@ -59,9 +56,7 @@ bool divergence_allows_source(const struct replicas *r, const struct majority *m
     for (uint32_t i = 0; i < majority->count; i++) {
         if (majority->ids[i] == member)
             return true;
-        for (uint32_t k = 0; k < r->raft->member_count; k++)
-            majority_remains =
-                majority_remains || r->raft->members[k].member.id == majority->ids[i];
+        majority_remains = majority_remains || raft_status_find(r->raft, majority->ids[i]);
     }
     if (majority_remains || (majority->count && member == r->self))
         return false;

@@ -125,13 +125,9 @@ static struct lease_contact *contact_of(struct leases *l, uint64_t session, uint
 static uint64_t silence_us(struct leases *l, const struct raft_driver_status *status,
                            struct lease_contact *c, uint64_t node, uint64_t now_us)
 {
-    bool member = false;
-    for (uint32_t i = 0; i < status->member_count; i++) {
-        const struct raft_driver_member_status *m = &status->members[i];
-        member = member || m->member.id == node;
-        if (m->member.id == node && m->contact_ms >= 0)
-            c->proven_us = excess_of(now_us, (uint64_t)m->contact_ms * 1000);
-    }
+    const struct raft_driver_member_status *member = raft_status_find(status, node);
+    if (member && member->contact_ms >= 0)
+        c->proven_us = excess_of(now_us, (uint64_t)member->contact_ms * 1000);
     if (c->proven_us && l->latest.at_us < c->proven_us + 2 * LOOK_US)
         c->proven_stamp = l->latest.stamp;
     if (member)

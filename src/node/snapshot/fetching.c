@@ -378,10 +378,8 @@ static void list_members(struct fetching *f, const struct raft_driver_status *st
 
 static void tell(struct fetching *f, const struct raft_driver_status *status, raft_id from)
 {
-    const char *name = "the leader"; /* a node that joins may know no member yet */
-    for (uint32_t i = 0; i < status->member_count; i++)
-        if (status->members[i].member.id == from)
-            name = status->members[i].member.name;
+    const struct raft_driver_member_status *m = raft_status_find(status, from);
+    const char *name = m ? m->member.name : "the leader"; /* a joining node may know no member */
     report_info("receiving the snapshot of entry %" PRIu64 " from %s, from byte %" PRIu64
                 " of %" PRIu64 " on",
                 f->what.index, name, f->offset, f->what.bytes);

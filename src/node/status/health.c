@@ -113,10 +113,8 @@ static bool has_evicted(const struct health_facts *f, struct text *t)
 
 static bool own_disk(const struct health_facts *f, struct text *t)
 {
-    struct raft_disk_state disk = {0};
-    for (uint32_t i = 0; i < f->raft->member_count; i++)
-        if (f->raft->members[i].member.id == f->self->id)
-            disk = f->raft->members[i].disk;
+    const struct raft_driver_member_status *self = raft_status_find(f->raft, f->self->id);
+    struct raft_disk_state disk = self ? self->disk : (struct raft_disk_state){0};
     if (f->log_error.name)
         health_add_log_error(f, t);
     else if (disk.full)

@@ -14,14 +14,6 @@ enum { LABELS_BYTES = 128 };
 
 /* ---- Single numbers ---- */
 
-static struct raft_disk_state own_disk(const struct metrics_source *s)
-{
-    for (uint32_t i = 0; i < s->raft->member_count; i++)
-        if (s->raft->members[i].member.id == s->identity->id)
-            return s->raft->members[i].disk;
-    return (struct raft_disk_state){0};
-}
-
 static void add_consensus(struct metrics_page *p, const struct metrics_source *s)
 {
     const struct raft_driver_status *raft = s->raft;
@@ -48,7 +40,8 @@ static void add_consensus(struct metrics_page *p, const struct metrics_source *s
 
 static void add_space(struct metrics_page *p, const struct metrics_source *s)
 {
-    struct raft_disk_state disk = own_disk(s);
+    const struct raft_driver_member_status *self = raft_status_find(s->raft, s->identity->id);
+    struct raft_disk_state disk = self ? self->disk : (struct raft_disk_state){0};
     const struct metric_number numbers[] = {
         {"keys", "gauge", "Files and symbolic links in the tree.", s->store->keys},
         {"content_bytes", "gauge", "Total size of the files in the tree.", s->store->bytes},

@@ -9,17 +9,6 @@
 
 enum { LOST_AFTER_US = 3 * 1000 * 1000 };
 
-static void tell_leader(struct node *n, const struct raft_driver_status *status)
-{
-    for (uint32_t i = 0; i < status->member_count; i++) {
-        const struct raft_member *member = &status->members[i].member;
-        if (member->id != status->leader)
-            continue;
-        report_info("%s is the leader in term %ju", member->name, (uintmax_t)status->term);
-        event_lines_leader(n, member->name);
-    }
-}
-
 bool quorum_watch_note_leader(struct node *n, const struct raft_driver_status *status)
 {
     struct quorum_watch *w = &n->status->quorum;
@@ -27,8 +16,11 @@ bool quorum_watch_note_leader(struct node *n, const struct raft_driver_status *s
         return false;
     w->leader = status->leader;
     w->term = status->term;
-    if (status->leader)
-        tell_leader(n, status);
+    const struct raft_driver_member_status *leader = raft_status_find(status, status->leader);
+    if (status->leader && leader) {
+        report_info("%s is the leader in term %ju", leader->member.name, (uintmax_t)status->term);
+        event_lines_leader(n, leader->member.name);
+    }
     return true;
 }
 

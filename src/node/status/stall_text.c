@@ -22,10 +22,8 @@ static uint8_t own_stalls(const struct stall_facts *f)
 
 static const char *leader_name(const struct stall_facts *f)
 {
-    for (uint32_t i = 0; i < f->raft->member_count; i++)
-        if (f->raft->members[i].member.id == f->raft->leader)
-            return f->raft->members[i].member.name;
-    return "(unknown)";
+    const struct raft_driver_member_status *leader = raft_status_find(f->raft, f->raft->leader);
+    return leader ? leader->member.name : "(unknown)";
 }
 
 /* Adds "node2, node3" for the members that have this stall; returns how many there are. */

@@ -26,10 +26,8 @@ const char *status_role(const struct raft_driver_status *raft)
 
 static const struct raft_member *leader_of(const struct raft_driver_status *raft)
 {
-    for (uint32_t i = 0; raft->leader && i < raft->member_count; i++)
-        if (raft->members[i].member.id == raft->leader)
-            return &raft->members[i].member;
-    return NULL;
+    const struct raft_driver_member_status *leader = raft_status_find(raft, raft->leader);
+    return raft->leader && leader ? &leader->member : NULL;
 }
 
 static void add_quorum(struct text *t, const struct raft_driver_status *raft)

@@ -392,6 +392,16 @@ struct raft_driver_status {
     struct raft_driver_member_status members[RAFT_MAX_MEMBERS];
 };
 
+/* NULL if it is no member. */
+static inline const struct raft_driver_member_status *
+raft_status_find(const struct raft_driver_status *status, raft_id id)
+{
+    for (uint32_t i = 0; i < status->member_count; i++)
+        if (status->members[i].member.id == id)
+            return &status->members[i];
+    return NULL;
+}
+
 /* As it is now; the caller frees it. */
 struct raft_driver_status *raft_driver_status(struct raft_driver *driver);
 
