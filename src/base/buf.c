@@ -38,3 +38,9 @@ void buf_unref(struct buf *b)
     if (before == 1)
         memory_free(b);
 }
+
+void buf_drop(struct buf **b)
+{
+    buf_unref(*b);
+    *b = NULL;
+}

@@ -29,5 +29,6 @@ struct buf *buf_ref(struct buf *b);
 
 /* Gives one reference back; the last one frees the block. NULL is allowed. */
 void buf_unref(struct buf *b);
+void buf_drop(struct buf **b); /* the same, and sets `*b` to NULL */
 
 #endif

@@ -284,8 +284,7 @@ void inflow_reset(struct client *c)
 {
     struct inflow *in = &c->inflow;
     in->staged.exists = false;
-    buf_unref(in->record);
-    in->record = NULL;
+    buf_drop(&in->record);
     in->item.bytes = in->received = 0;
 }
 

@@ -99,8 +99,7 @@ void changes_continue(struct changes *c, uint64_t session, uint64_t next_seq)
 
 static void finish(struct backend_change *change, int status, const struct store_result *result)
 {
-    buf_unref(change->command);
-    change->command = NULL;
+    buf_drop(&change->command);
     change->done(change, status, result);
 }
 

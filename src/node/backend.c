@@ -57,8 +57,7 @@ static void backend_change(void *ctx, struct backend_change *change)
     node_rerun(n);
     if (store_is_suspect(n->store) &&
         !store_repair_is_running(n)) { /* during a repair it waits for the snapshot */
-        buf_unref(change->command);
-        change->command = NULL;
+        buf_drop(&change->command);
         change->done(change, -EROFS, NULL);
         return;
     }

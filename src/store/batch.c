@@ -173,8 +173,7 @@ static void drop_events(struct store_result *results, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         store_free_events(results[i].events);
         results[i].events = NULL;
-        buf_unref(results[i].output);
-        results[i].output = NULL;
+        buf_drop(&results[i].output);
     }
 }
 

@@ -363,10 +363,8 @@ int store_getxattr(struct store *s, uint64_t ino, const char *name, struct buf *
     if (status == -ENODATA)
         status = get_orphan_value(s, ino, name, value);
     status = query_end(s, sql, status);
-    if (status) {
-        buf_unref(*value);
-        *value = NULL;
-    }
+    if (status)
+        buf_drop(value);
     return status;
 }
 
@@ -400,10 +398,8 @@ int store_listxattr(struct store *s, uint64_t ino, bool trusted, struct buf **na
     *names = sql || status ? NULL : buf_new(0);
     if (sql)
         status = query_end(s, sql, get_names(s, sql, ino, trusted, names));
-    if (status) {
-        buf_unref(*names);
-        *names = NULL;
-    }
+    if (status)
+        buf_drop(names);
     return status;
 }
 
@@ -432,10 +428,8 @@ int store_read_transaction(struct store *s, const struct command *c, uint64_t mu
         .command = c, .must_show = may_withhold ? must_show : 0, .result = result};
     *result = (struct store_result){0};
     int error = long_query_run(s, read_transaction, &reading);
-    if (error) {
-        buf_unref(result->output);
-        result->output = NULL;
-    }
+    if (error)
+        buf_drop(&result->output);
     return error;
 }
 
@@ -565,10 +559,8 @@ int store_readlink(struct store *s, uint64_t ino, struct buf **target)
         query_end(s, sql,
                   inode_table_get(sql, ino, &inode) ? read_target(sql, &inode, target)
                                                     : read_orphan_target(s, sql, ino, target));
-    if (status) {
-        buf_unref(*target);
-        *target = NULL;
-    }
+    if (status)
+        buf_drop(target);
     return status;
 }
 
@@ -657,8 +649,7 @@ int store_config(struct store *s, struct buf **config, uint64_t *index)
     *config = config_table_get(sql, index);
     error = query_end(s, sql, 0);
     if (error) {
-        buf_unref(*config);
-        *config = NULL;
+        buf_drop(config);
         *index = 0;
     }
     return error;

@@ -372,8 +372,7 @@ static void await_deferred(struct request *r)
     if (deferred_hold_paths(r, reads_only(r) ? DEFERRED_LOOK : DEFERRED_CHANGE, may_name,
                             await_deferred))
         return;
-    buf_unref(r->result.value);
-    r->result.value = NULL;
+    buf_drop(&r->result.value);
     if (reads_only(r))
         read_when_current(r);
     else

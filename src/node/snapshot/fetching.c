@@ -167,8 +167,7 @@ static void receive(struct fetching *f, const struct snapshot *what, uint64_t of
 
 static int read_back(struct fetching *f)
 {
-    buf_unref(f->config);
-    f->config = NULL;
+    buf_drop(&f->config);
     int status = store_config(f->options.store, &f->config, &f->config_index);
     if (status == 0)
         status = f->options.on_replaced(f->options.ctx);

@@ -139,8 +139,7 @@ static int read_piece(struct serving *s, const struct raft_net_snapshot_ask *ask
     *data = buf_new(bytes);
     status = snapshot_source_read(p->source, offset, bytes, (*data)->data);
     if (status < 0) {
-        buf_unref(*data);
-        *data = NULL;
+        buf_drop(data);
         unpin(p); /* another may take its name */
     }
     return status;

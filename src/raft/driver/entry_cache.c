@@ -27,8 +27,7 @@ static void release(struct raft_entry_cache *cache, uint64_t index)
 {
     struct raft_entry *entry = slot(cache, index);
     cache->payload_bytes -= payload_bytes(entry);
-    buf_unref(entry->payload);
-    entry->payload = NULL;
+    buf_drop(&entry->payload);
 }
 
 void raft_entry_cache_init(struct raft_entry_cache *cache, uint64_t last)
