@@ -337,11 +337,6 @@ void uplink_confirm(struct client *c)
 
 /* ---- Dialling ---- */
 
-static void on_writable(struct link *link)
-{
-    (void)link; /* nothing waits to send: a client sends little */
-}
-
 static void on_closed(struct link *link)
 {
     memory_free(link);
@@ -351,7 +346,7 @@ static void dial(struct client *c, const struct sockaddr_storage *address,
                  const struct feed_position *position)
 {
     static const struct link_callbacks callbacks = {
-        .received = on_received, .writable = on_writable, .broken = on_broken, .closed = on_closed};
+        .received = on_received, .broken = on_broken, .closed = on_closed};
     struct uplink *u = &c->uplink;
     struct feed_hello hello = {.oldest_version = FEED_OLDEST_VERSION,
                                .version = FEED_VERSION,

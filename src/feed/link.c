@@ -136,7 +136,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     } else if (events & UV_WRITABLE) {
         link->blocked = false;
         link_flush(link);
-        if (!link->blocked)
+        if (!link->blocked && link->callbacks->writable)
             link->callbacks->writable(link);
     }
 }

@@ -29,7 +29,7 @@ enum {
 
 struct link_callbacks {
     void (*received)(struct link *link, uint8_t type, struct bytes_reader *body);
-    void (*writable)(struct link *link);           /* no longer blocked, or after link_yield() */
+    void (*writable)(struct link *link);           /* optional: unblocked, or after link_yield() */
     void (*broken)(struct link *link, int status); /* a negative errno; call link_close() */
     void (*closed)(struct link *link);             /* the owner may free it */
 };

@@ -23,6 +23,7 @@
 #include "store/locks/tombstones.h"
 #include "store/orphans/orphans.h"
 #include "store/tables/content.h"
+#include "store/tables/dentry.h"
 #include "store/tables/inode_names.h"
 #include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
@@ -360,7 +361,7 @@ static int check_removable(struct txn *t, const struct inode *dir)
 {
     if (volumes_is_root(t, dir))
         return -EBUSY;
-    return tree_is_empty(t, dir->attr.ino) ? 0 : -ENOTEMPTY;
+    return dentry_table_is_empty(t->sql, dir->attr.ino) ? 0 : -ENOTEMPTY;
 }
 
 int apply_rmdir(struct txn *t, const struct command *c, struct store_result *r)

@@ -275,8 +275,3 @@ void tree_rename(struct txn *t, const struct rename_end *from, const struct rena
     table_hooks.add_rename_effect(t, from, to, exchange, cookie);
     table_hooks.renamed(t, from, to, exchange);
 }
-
-bool tree_is_empty(struct txn *t, uint64_t dir)
-{
-    return dentry_table_is_empty(t->sql, dir);
-}

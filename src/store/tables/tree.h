@@ -177,7 +177,6 @@ bool tree_find(struct txn *t, uint64_t parent, struct name name, struct dentry *
 void tree_link(struct txn *t, uint64_t parent, struct name name, const struct inode *inode);
 void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct dentry *dentry,
                  const struct inode *inode);
-bool tree_is_empty(struct txn *t, uint64_t dir);
 
 /* One end of a rename: a name, the directory it is in, and what it stands for, if anything. */
 struct rename_end {

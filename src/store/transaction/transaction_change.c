@@ -7,6 +7,7 @@
 #include "store/apply/confine.h"
 #include "store/apply/operations.h"
 #include "store/apply/permit.h"
+#include "store/tables/dentry.h"
 #include "store/tables/volumes.h"
 #include "store/transaction/transaction.h"
 #include "store/transaction/transaction_run.h"
@@ -217,7 +218,7 @@ static int make_dirs(struct run *run, struct slice path)
 static bool leads_to_volume(struct run *run, const struct inode *inode)
 {
     return S_ISDIR(inode->attr.mode) &&
-           (volumes_is_root(run->t, inode) || !tree_is_empty(run->t, inode->attr.ino));
+           (volumes_is_root(run->t, inode) || !dentry_table_is_empty(run->t->sql, inode->attr.ino));
 }
 
 static int remove_visited(struct run *run, const struct step *step, const struct target *target,
@@ -235,7 +236,8 @@ static int remove_visited(struct run *run, const struct step *step, const struct
 static int remove_or_descend(struct run *run, const struct step *step, const struct target *target,
                              bool is_top)
 {
-    if (!S_ISDIR(target->inode.attr.mode) || tree_is_empty(run->t, target->inode.attr.ino))
+    if (!S_ISDIR(target->inode.attr.mode) ||
+        dentry_table_is_empty(run->t->sql, target->inode.attr.ino))
         return remove_visited(run, step, target, is_top);
     int error = run_permit(run, &target->inode, PERMIT_READ | PERMIT_EXECUTE);
     return error ? error : RUN_DESCEND;
