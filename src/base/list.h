@@ -87,6 +87,13 @@ static inline void list_remove(struct list_link *link)
     link->next = link->prev = NULL;
 }
 
+/* Removes the link if it is in a list. */
+static inline void list_unlink(struct list_link *link)
+{
+    if (list_is_linked(link))
+        list_remove(link);
+}
+
 /* Removes and returns the first link; NULL if the list is empty. */
 static inline struct list_link *list_pop_front(struct list *list)
 {

@@ -69,8 +69,7 @@ static struct admission_account *get_account(struct admission_control *a, uint64
 /* Puts it last in the list that it belongs in, if any. */
 static void file_account(struct admission_control *a, struct admission_account *account)
 {
-    if (list_is_linked(&account->link))
-        list_remove(&account->link);
+    list_unlink(&account->link);
     if (!list_is_empty(&account->queue))
         list_push_back(&a->waiting, &account->link);
     else if (account->tickets == 0)

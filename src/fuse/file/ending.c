@@ -90,8 +90,7 @@ static void enter_state(struct ending *e, bool lingered)
     struct mount *m = e->inode->mount;
     switch (e->state) {
     case ENDING_NONE:
-        if (list_is_linked(&e->unconfirmed))
-            list_remove(&e->unconfirmed);
+        list_unlink(&e->unconfirmed);
         inode_put(e->inode);
         memory_free(e);
         break;
@@ -122,8 +121,7 @@ static void step(struct ending *e, enum ending_event event)
     bool lingered = e->state == ENDING_LINGERING;
     assert(lingered == (e->inode->ending == e));
     assert(list_is_linked(&e->link) == (lingered || e->state == ENDING_FAILED));
-    if (list_is_linked(&e->link))
-        list_remove(&e->link);
+    list_unlink(&e->link);
     if (lingered) {
         e->inode->ending = NULL;
         m->files.endings.count--;

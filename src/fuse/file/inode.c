@@ -55,8 +55,7 @@ void inode_put(struct inode *inode)
     map_remove(&m->files.inodes, &inode->link);
     pthread_mutex_unlock(&m->files.open_lock);
     m->cache.paged_inodes -= inode->counted;
-    if (list_is_linked(&inode->of_paged))
-        list_remove(&inode->of_paged);
+    list_unlink(&inode->of_paged);
     inode_set_cache(inode, 0);
     memory_free(inode);
     kept_unused(m, ino);

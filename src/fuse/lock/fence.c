@@ -68,8 +68,7 @@ void fence_lose(struct handle *handle)
 
 void fence_release(struct handle *handle)
 {
-    if (list_is_linked(&handle->of_lost))
-        list_remove(&handle->of_lost);
+    list_unlink(&handle->of_lost);
     handle->fenced = handle->fenced || handle->lost; /* its deferred change outlives it */
     handle->lost = false;
     handle->released = true;

@@ -25,8 +25,7 @@ void waiter_poll(struct waiter *w, struct timers *timers, enum timer_delay delay
 
 void waiter_remove(struct waiter *w)
 {
-    if (list_is_linked(&w->link))
-        list_remove(&w->link);
+    list_unlink(&w->link);
     timer_stop(&w->poll);
 }
 

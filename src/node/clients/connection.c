@@ -33,12 +33,6 @@ static struct connection *connection_of(struct link *link)
 
 /* ---- Closing ---- */
 
-static void unlink_if_linked(struct list_link *link)
-{
-    if (list_is_linked(link))
-        list_remove(link);
-}
-
 void connection_end(struct connection *c)
 {
     struct server *s = c->server;
@@ -46,8 +40,8 @@ void connection_end(struct connection *c)
         return;
     link_close(&c->link);
     list_remove(&c->of_server);
-    unlink_if_linked(&c->runnable);
-    unlink_if_linked(&c->of_round);
+    list_unlink(&c->runnable);
+    list_unlink(&c->of_round);
     if (!c->credential) {
         s->handshake_count--;
         return;

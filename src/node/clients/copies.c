@@ -274,8 +274,7 @@ static void add_copy(struct server *s, struct volume *v, const struct copy *made
 /* `failure` is NULL if they may ask again. */
 static void notify_waiters(struct volume *v, const char *failure)
 {
-    if (list_is_linked(&v->wanted))
-        list_remove(&v->wanted); /* clients that need a newer copy ask again */
+    list_unlink(&v->wanted); /* clients that need a newer copy ask again */
     list_for_each (link, &v->connections) {
         struct connection *c = list_entry(link, struct connection, of_volume);
         if (c->needs_copy && failure)

@@ -199,10 +199,8 @@ void served_volumes_remove(struct server *s, struct volume *v)
     assert(list_is_empty(&v->connections));
     drop_all(s, v);
     copies_expire(s, v, true);
-    if (list_is_linked(&v->dirty))
-        list_remove(&v->dirty);
-    if (list_is_linked(&v->wanted))
-        list_remove(&v->wanted);
+    list_unlink(&v->dirty);
+    list_unlink(&v->wanted);
     map_remove(&s->volumes, &v->link);
     array_free(&v->records);
     memory_free(v);

@@ -606,8 +606,7 @@ int checkpoint_open_shadow(struct checkpoint *c, const atomic_bool *cancel, stru
     pthread_cond_broadcast(&c->changed);
     while (list_is_linked(&request.link) && !*cancel)
         thread_wait_until(&c->changed, &c->lock, clock_mono_us() + SHADOW_RETRY_MS * 1000);
-    if (list_is_linked(&request.link))
-        list_remove(&request.link);
+    list_unlink(&request.link);
     pthread_mutex_unlock(&c->lock);
     if (request.status < 0)
         return checkpoint_close_shadow(c, request.shadow, request.status);

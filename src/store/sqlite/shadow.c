@@ -162,8 +162,7 @@ int shadow_error(const struct shadow *shadow)
 void shadow_close(struct shadow *shadow)
 {
     pthread_mutex_lock(&shadow->shadows->lock);
-    if (list_is_linked(&shadow->link))
-        list_remove(&shadow->link);
+    list_unlink(&shadow->link);
     pthread_mutex_unlock(&shadow->shadows->lock);
     sqlite3_vfs_unregister(&shadow->vfs);
     close(shadow->fd);
