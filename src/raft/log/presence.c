@@ -46,7 +46,6 @@ static bool is_gone(const struct raft_log *log, uint64_t number, uint64_t inode)
 
 static void mark_end(const struct raft_log *log, uint64_t newest)
 {
-    char path[SEGMENT_PATH_BYTES];
     uint64_t *numbers;
     uint32_t count;
     if (log_inode_of(AT_FDCWD, log->dir) != log->dir_inode ||
@@ -54,8 +53,7 @@ static void mark_end(const struct raft_log *log, uint64_t newest)
         return;
     bool looks_whole = count > 0 && numbers[count - 1] < newest;
     memory_free(numbers);
-    segment_path(log->dir, newest, path);
-    int fd = looks_whole ? open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
+    int fd = looks_whole ? segment_open(log->dir, newest, O_WRONLY | O_CREAT | O_EXCL) : -1;
     if (fd < 0)
         return; /* the next check tries again */
     close(fd);

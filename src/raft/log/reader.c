@@ -29,13 +29,11 @@ enum { IMAGE_BYTES = RAFT_MAX_ENTRY_BYTES + RAFT_MAX_ENTRY_BYTES / 64 + 8192 };
 
 static int open_segment(struct reading *r, uint32_t segment)
 {
-    char path[SEGMENT_PATH_BYTES];
     if (r->fd >= 0 && r->segment == segment)
         return 0;
     if (r->fd >= 0)
         close(r->fd);
-    segment_path(r->log->dir, segment, path);
-    r->fd = open(path, O_RDONLY | O_CLOEXEC);
+    r->fd = segment_open(r->log->dir, segment, O_RDONLY);
     r->segment = segment;
     if (r->fd < 0)
         return errno == ENOENT ? -ESTALE : -errno;

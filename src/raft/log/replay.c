@@ -307,9 +307,7 @@ bool log_replay_to_tail(struct raft_log *log, const uint64_t *numbers, uint32_t 
 int raft_log_cut_tail(const char *dir, const struct raft_log_tail *tail,
                       char why[RAFT_LOG_WHY_BYTES])
 {
-    char path[SEGMENT_PATH_BYTES];
-    segment_path(dir, tail->segment, path);
-    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    int fd = segment_open(dir, tail->segment, O_WRONLY);
     int status = fd < 0 ? -errno : 0;
     if (status == 0) {
         size_t pages = (tail->bytes + MEMORY_PAGE_BYTES - 1) / MEMORY_PAGE_BYTES;

@@ -21,10 +21,8 @@
 /* What the file lacks reads as zeroes. 0 or a negative errno. */
 static int read_header(const char *dir, uint64_t number, uint8_t sector[FORMAT_SECTOR_BYTES])
 {
-    char path[SEGMENT_PATH_BYTES];
-    segment_path(dir, number, path);
     memset(sector, 0, FORMAT_SECTOR_BYTES);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = segment_open(dir, number, O_RDONLY);
     if (fd < 0)
         return -errno;
     int status = segment_read(fd, sector, FORMAT_SECTOR_BYTES, 0);

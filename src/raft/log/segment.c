@@ -27,6 +27,13 @@ void segment_path(const char *dir, uint64_t number, char path[SEGMENT_PATH_BYTES
     snprintf(path, SEGMENT_PATH_BYTES, "%s/%08" PRIu64 ".seg", dir, number);
 }
 
+int segment_open(const char *dir, uint64_t number, int flags)
+{
+    char path[SEGMENT_PATH_BYTES];
+    segment_path(dir, number, path);
+    return open(path, flags | O_CLOEXEC, 0600);
+}
+
 int segment_read(int fd, void *out, uint32_t bytes, uint32_t offset)
 {
     for (uint32_t done = 0; done < bytes;) {
@@ -78,12 +85,6 @@ int segment_write(int fd, const void *data, uint32_t bytes, uint32_t offset)
     return 0;
 }
 
-static void name_path(const char *dir, const char *name, const char *suffix,
-                      char path[SEGMENT_PATH_BYTES])
-{
-    snprintf(path, SEGMENT_PATH_BYTES, "%s/%s%s", dir, name, suffix);
-}
-
 /* A look at the free space, so that a full disk is not written to in vain again and again. */
 static bool has_room(const char *dir, uint32_t bytes)
 {
@@ -132,8 +133,8 @@ int segment_make(const char *dir, const char *name, uint32_t bytes,
                  enum segment_pace (*ask)(void *ctx), void *ctx)
 {
     char aside[SEGMENT_PATH_BYTES], path[SEGMENT_PATH_BYTES];
-    name_path(dir, name, ".new", aside);
-    name_path(dir, name, "", path);
+    snprintf(aside, sizeof(aside), "%s/%s.new", dir, name);
+    file_join(dir, name, path);
     bool recycled = strcmp(name, SEGMENT_RESERVE) == 0 && segment_is_made(dir, RECYCLED, bytes);
     if (!recycled && !has_room(dir, bytes))
         return -ENOSPC;
@@ -158,7 +159,7 @@ bool segment_is_made(const char *dir, const char *name, uint32_t bytes)
 {
     char path[SEGMENT_PATH_BYTES];
     struct stat st;
-    name_path(dir, name, "", path);
+    file_join(dir, name, path);
     return stat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_size == bytes;
 }
 
@@ -167,7 +168,7 @@ void raft_log_make_room(const char *dir)
     static const char *const names[] = {SEGMENT_SPARE, SEGMENT_RESERVE, RECYCLED};
     char path[SEGMENT_PATH_BYTES];
     for (int i = 0; i < 3 && disk_space(dir).free_bytes < SPACE_START_BYTES; i++) {
-        name_path(dir, names[i], "", path);
+        file_join(dir, names[i], path);
         if (unlink(path) == 0)
             return; /* one is enough, though XFS and btrfs show its room only later */
     }
@@ -179,7 +180,7 @@ void segment_sweep(const char *dir, uint32_t bytes)
                                         RECYCLED};
     char path[SEGMENT_PATH_BYTES];
     for (uint32_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
-        name_path(dir, names[i], "", path);
+        file_join(dir, names[i], path);
         if (strcmp(names[i], RECYCLED) != 0 || !segment_is_made(dir, RECYCLED, bytes))
             unlink(path);
     }
@@ -189,7 +190,7 @@ int segment_begin(const char *dir, const char *name, uint64_t number, const void
                   uint32_t bytes)
 {
     char from[SEGMENT_PATH_BYTES], to[SEGMENT_PATH_BYTES];
-    name_path(dir, name, "", from);
+    file_join(dir, name, from);
     segment_path(dir, number, to);
     int fd = open(from, O_RDWR | O_CLOEXEC);
     int status = fd < 0 ? -errno : segment_write(fd, beginning, bytes, 0);
@@ -235,7 +236,7 @@ int segment_remove(const char *dir, uint64_t number, bool recycle)
 {
     char path[SEGMENT_PATH_BYTES], aside[SEGMENT_PATH_BYTES];
     segment_path(dir, number, path);
-    name_path(dir, RECYCLED, "", aside);
+    file_join(dir, RECYCLED, aside);
     if (recycle && rename(path, aside) == 0)
         return 0;
     return unlink(path) < 0 ? -errno : 0;

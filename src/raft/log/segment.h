@@ -15,6 +15,7 @@
 enum { SEGMENT_PATH_BYTES = 4096 };
 
 void segment_path(const char *dir, uint64_t number, char path[SEGMENT_PATH_BYTES]);
+int segment_open(const char *dir, uint64_t number, int flags); /* as open(2): -1 and errno */
 
 /* The names of segments made ahead. */
 #define SEGMENT_SPARE   "spare"   /* the next one */

@@ -137,14 +137,12 @@ static void restore_contents(struct raft_log *log, const struct handover *h)
 
 bool log_summary_restore(struct raft_log *log, const uint64_t *numbers, uint32_t count)
 {
-    char path[SEGMENT_PATH_BYTES];
     struct handover_log record;
     const struct handover *h = log->options.predecessor;
     if (!h || !handover_get(h, HANDOVER_LOG, record) || numbers[0] != record.oldest_file ||
         numbers[count - 1] != record.newest_file || numbers[0] + count - 1 != record.newest_file)
         return false;
-    segment_path(log->dir, record.newest_file, path);
-    int fd = open(path, O_RDWR | O_CLOEXEC);
+    int fd = segment_open(log->dir, record.newest_file, O_RDWR);
     if (fd < 0)
         return false;
     if (!ends_as_summarized(log, fd, &record)) {
@@ -168,9 +166,7 @@ bool log_summary_restore(struct raft_log *log, const uint64_t *numbers, uint32_t
 static void read_segment(const char *dir, uint64_t number)
 {
     enum { PIECE_BYTES = 1024 * 1024 };
-    char path[SEGMENT_PATH_BYTES];
-    segment_path(dir, number, path);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = segment_open(dir, number, O_RDONLY);
     if (fd < 0)
         return;
     void *piece = memory_alloc(PIECE_BYTES);
