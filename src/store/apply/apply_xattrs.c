@@ -28,11 +28,6 @@ static struct name name_of(const struct command *c)
     return (struct name){.text = c->attribute, .bytes = (uint8_t)c->attribute_bytes};
 }
 
-static bool is_named(struct name name, const char *text)
-{
-    return name.bytes == strlen(text) && memcmp(name.text, text, name.bytes) == 0;
-}
-
 static bool is_in(struct name name, const char *space)
 {
     size_t bytes = strlen(space);
@@ -41,7 +36,7 @@ static bool is_in(struct name name, const char *space)
 
 static bool is_acl(struct name name)
 {
-    return is_named(name, ACL_ACCESS) || is_named(name, ACL_DEFAULT);
+    return xattrs_is_named(name, ACL_ACCESS) || xattrs_is_named(name, ACL_DEFAULT);
 }
 
 /* ---- Access control lists ---- */
@@ -129,7 +124,7 @@ static int set_acl(struct txn *t, const struct command *c, struct inode *inode)
         xattrs_remove(t, inode, name_of(c));
         return 0;
     }
-    if (is_named(name_of(c), ACL_ACCESS))
+    if (xattrs_is_named(name_of(c), ACL_ACCESS))
         return set_access(t, c, inode, &acl);
     return S_ISDIR(inode->attr.mode) ? put_new_acl(t, inode, ACL_DEFAULT, &acl) : -EACCES;
 }
@@ -209,10 +204,10 @@ static int change(struct txn *t, const struct command *c, struct store_result *r
         error = how(t, c, &after);
     if (error)
         return error;
-    if (is_named(name_of(c), ACL_ACCESS))
+    if (xattrs_is_named(name_of(c), ACL_ACCESS))
         confine_clear_set_id(t, &after.attr);
     if (is_in(name_of(c), EXPIRY_SPACE))
-        expiry_follow(t, &after, is_named(name_of(c), EXPIRY_LEASE));
+        expiry_follow(t, &after, xattrs_is_named(name_of(c), EXPIRY_LEASE));
     after.attr.ctime_ns = t->stamp;
     tree_update(t, &before, &after);
     change_set_classify(t, STORE_CHANGE_ATTRIB, &after);

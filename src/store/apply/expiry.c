@@ -116,22 +116,13 @@ static uint64_t parse_ttl(const struct txn *t, const char *text, size_t bytes)
     return valid ? (ms + 999) / 1000 : 0;
 }
 
-static struct name name_of(const struct command *c)
-{
-    return (struct name){.text = c->attribute, .bytes = (uint8_t)c->attribute_bytes};
-}
-
-static bool is_named(struct name name, const char *text)
-{
-    return name.bytes == strlen(text) && memcmp(name.text, text, name.bytes) == 0;
-}
-
 int expiry_check(struct txn *t, const struct command *c, const struct inode *inode)
 {
-    if (is_named(name_of(c), EXPIRY_TTL)) {
+    const struct name name = {.text = c->attribute, .bytes = (uint8_t)c->attribute_bytes};
+    if (xattrs_is_named(name, EXPIRY_TTL)) {
         if (c->data_bytes > TTL_TEXT_BYTES || parse_ttl(t, c->data, c->data_bytes) == 0)
             return -EINVAL;
-    } else if (!is_named(name_of(c), EXPIRY_LEASE)) {
+    } else if (!xattrs_is_named(name, EXPIRY_LEASE)) {
         return -EOPNOTSUPP;
     } else if (c->data_bytes) {
         return -EINVAL;

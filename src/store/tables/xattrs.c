@@ -32,6 +32,11 @@ struct name xattrs_name(const char *text)
     return (struct name){.text = text, .bytes = (uint8_t)strlen(text)};
 }
 
+bool xattrs_is_named(struct name name, const char *text)
+{
+    return name.bytes == strlen(text) && memcmp(name.text, text, name.bytes) == 0;
+}
+
 bool xattrs_is_hidden(struct name name)
 {
     size_t bytes = strlen(XATTRS_HIDDEN);

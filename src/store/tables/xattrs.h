@@ -25,6 +25,7 @@ enum {
 #define XATTRS_HIDDEN "raftfs."
 
 struct name xattrs_name(const char *text);
+bool xattrs_is_named(struct name name, const char *text);
 bool xattrs_is_hidden(struct name name);
 
 /* What an inode's attributes, without hidden ones, count against the limits. */
