@@ -16,7 +16,7 @@
 #include "raft/net/keyring.h"
 #include "store/sqlite/vfs.h"
 
-enum { UNREADABLE_US = 60 * 1000 * 1000, LABELS_BYTES = RAFT_NAME_BYTES + 3 * PATH_MAX + 64 };
+enum { LABELS_BYTES = RAFT_NAME_BYTES + 3 * PATH_MAX + 64 };
 
 int64_t client_age_ms(const struct client *c)
 {
@@ -136,7 +136,6 @@ static void add_problem(const struct client *c, struct text *t)
 {
     char degraded[DEGRADED_BYTES];
     struct mount_stuck stuck = {0};
-    uint64_t read_failed_us = vfs_read_failed_us();
     if (c->mount)
         stuck = mount_stuck(c->mount, clock_mono_us());
     if (add_feed_problem(c, t))
@@ -160,7 +159,7 @@ static void add_problem(const struct client *c, struct text *t)
                  name_of(c));
     else if (c->writes && !c->session.renewed)
         text_add(t, "opening a session through %s: changes wait for it", c->notes.welcome.member);
-    else if (read_failed_us && clock_mono_us() < read_failed_us + UNREADABLE_US)
+    else if (vfs_read_failed_recently())
         text_add(t, "%s/store.db cannot be read, so some reads fail: check this machine's disk",
                  c->options->data_dir);
     else if (stall_has_lasted(&c->session.stall, STALL_S))

@@ -25,7 +25,6 @@
 
 enum {
     SLOWEST_PIECE_US = 30 * 1000 * 1000, /* of a snapshot that still counts as arriving */
-    UNREADABLE_US = 60 * 1000 * 1000,
     FORMER_MEMBER_US = 10 * 1000 * 1000, /* it redials twice a second */
 };
 
@@ -33,12 +32,6 @@ static uint64_t no_leader_ms(struct node *n, uint64_t now_us)
 {
     uint64_t since_us = n->requests->contact.no_leader_since_us;
     return since_us && since_us < now_us ? (now_us - since_us) / 1000 : 0;
-}
-
-static bool store_is_unreadable(uint64_t now_us)
-{
-    uint64_t failed_us = vfs_read_failed_us();
-    return failed_us && now_us < failed_us + UNREADABLE_US;
 }
 
 static const char *former_member_at(const struct node *n, uint64_t now_us)
@@ -122,7 +115,7 @@ void vitals_describe(struct node *n, const struct raft_driver_status *raft, char
             .disk_low = mount && keep_free_is_low(0),
             .log_error = raft_driver_log_error(n->driver),
             .identity_unwritable = n->identity->persisting.warned,
-            .unreadable = store_is_unreadable(now_us) || raft->log_unreadable,
+            .unreadable = vfs_read_failed_recently() || raft->log_unreadable,
             .other_tree = divergence_find_member(&replicas),
             .outvoted = evidence.outvoted,
             .scrub = scrubber_state(n->integrity->scrubber),

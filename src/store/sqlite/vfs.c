@@ -588,9 +588,11 @@ int vfs_take_write_error(int status)
     return error && (status == -EIO || status == -ENOSPC) ? -error : status;
 }
 
-uint64_t vfs_read_failed_us(void)
+bool vfs_read_failed_recently(void)
 {
-    return read_failed_us;
+    enum { RECENT_US = 60 * 1000 * 1000 };
+    uint64_t failed_us = read_failed_us;
+    return failed_us && clock_mono_us() < failed_us + RECENT_US;
 }
 
 /* Before SQLite tries again to get a lock. */

@@ -76,8 +76,8 @@ int vfs_take_write_error(int status);
 /* The pages that are committed to the write-ahead log. Once it has read, and while none writes. */
 int vfs_wal_pages(sqlite3 *db);
 
-/* When the disk last failed to read a database, on clock_mono_us(); 0: never. Any thread. */
-uint64_t vfs_read_failed_us(void);
+/* Whether the disk has failed to read a database within the last minute. Any thread. */
+bool vfs_read_failed_recently(void);
 
 /*
  * Grows with each write to a database or its write-ahead log, and with each page that a thread
