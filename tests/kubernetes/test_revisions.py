@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What Helm refuses and keeps from one revision to the next. There is only an API server, so no pod runs."""
+import re
+
 import pytest
 
 import disks
@@ -12,7 +14,10 @@ DISKS = f"disks.storageClass={disks.CLASS}"
 @pytest.fixture(scope="module")
 def user(built, tmp_path_factory):
     kube = Kubernetes(tmp_path_factory.mktemp("kube"), Network("127.0.0.", 24, ""), [], "")
-    kube.start_api("--endpoint-reconciler-type none --service-cluster-ip-range 10.96.0.0/24")
+    kube.start_api("--endpoint-reconciler-type none --service-cluster-ip-range 10.96.0.0/24 "
+                   # No controller would remove their finalizers.
+                   "--enable-garbage-collector=false "
+                   "--disable-admission-plugins StorageObjectInUseProtection")
     for k, system in enumerate(["linux"] * 3 + ["windows"]):
         kube.request("POST", "/api/v1/nodes",
                      {"metadata": {"name": f"host{k}", "labels": {"kubernetes.io/os": system}}})
@@ -27,8 +32,20 @@ def helm(user, values=""):
 
 
 def refused(user, values, message):
-    with pytest.raises(AssertionError, match=f"execution error.*{message}"):
+    with pytest.raises(AssertionError, match=f"execution error.*{message}") as error:
         helm(user, values)
+    return str(error.value)
+
+
+def advice(user, values, message):
+    return re.findall("`(.*?)`", refused(user, values, message))[0]
+
+
+def create_disk_claim(user, number, **more):
+    user.kube.request("POST", "/api/v1/namespaces/raftfs/persistentvolumeclaims", {
+        "metadata": {"name": f"disk-raftfs-voter-{number}"},
+        "spec": {"storageClassName": disks.CLASS, "accessModes": ["ReadWriteOnce"],
+                 "resources": {"requests": {"storage": "10Gi"}}, **more}})
 
 
 def voters(user):
@@ -97,10 +114,7 @@ def test_another_image_changes_nothing_that_is_immutable(user):
 
 
 def test_the_disks_outlive_the_release(user):
-    user.kube.request("POST", "/api/v1/namespaces/raftfs/persistentvolumeclaims", {
-        "metadata": {"name": "disk-raftfs-voter-2"},
-        "spec": {"storageClassName": disks.CLASS, "accessModes": ["ReadWriteOnce"],
-                 "resources": {"requests": {"storage": "10Gi"}}}})
+    create_disk_claim(user, 2)
     user.follow(GUIDE, "Uninstalling")
     assert voters(user) == []
     refused(user, "", f"--set {DISKS}")
@@ -111,3 +125,20 @@ def test_the_driver_applies_groups_in_a_new_installation_and_its_upgrades(user):
     for _ in "install", "upgrade":
         helm(user, f"{DISKS},backup.storageClass={disks.CLASS}")
         assert driver_applies_groups(user)
+
+
+def test_a_corrected_class_replaces_only_the_claims_that_got_no_disk(user):
+    user.kube.request("POST", "/apis/storage.k8s.io/v1/storageclasses",
+                      {"metadata": {"name": "other"}, "provisioner": "kubernetes.io/no-provisioner"})
+    create_disk_claim(user, 0, volumeName="bound")
+    refused(user, "disks.size=20Gi", "still wait for disks")
+    user.sh(advice(user, "disks.storageClass=other", "still wait for disks"))
+    helm(user, "disks.storageClass=other")
+    claims = user.sh("kubectl -n raftfs get pvc -o jsonpath={.items[*].metadata.name}")
+    assert claims == "disk-raftfs-voter-0 raftfs-backups"
+
+
+def test_the_class_of_the_backups_changes_only_with_a_new_claim(user):
+    user.sh(advice(user, "backup.storageClass=other", f"--set backup.storageClass={disks.CLASS}"))
+    helm(user, "backup.storageClass=other")
+    assert user.sh("kubectl -n raftfs get pvc raftfs-backups -o jsonpath={.spec.storageClassName}") == "other"

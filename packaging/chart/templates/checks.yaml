@@ -51,16 +51,24 @@ Refuses values that do not fit this Kubernetes or the installed release, before 
 {{- $oldCount := dig "spec" "replicas" 0 $voters | int }}
 {{- $oldDisks := dig "metadata" "annotations" "raftfs/disks" "{}" $voters | fromJson }}
 {{- $oldClass := $oldDisks.storageClass }}
+{{- $stuck := list }}
 {{- range $k := until 9 }}
 {{- with lookup "v1" "PersistentVolumeClaim" $namespace (printf "disk-%s-voter-%d" $name $k) }}
 {{- $oldCount = max $oldCount (add1 $k) }}
 {{- $oldClass = $oldClass | default .spec.storageClassName }}
+{{- /* A claim that never got a disk holds no data, and would go on asking for the old kind. */}}
+{{- $differs := or (ne (toString .spec.storageClassName) $disks.storageClass) (ne ($oldDisks.size | default $disks.size) $disks.size) }}
+{{- if and $differs (not (or .spec.volumeName .spec.dataSourceRef .spec.selector)) }}
+{{- $stuck = append $stuck (printf "pvc/%s pod/%s-voter-%d" .metadata.name $name $k) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- if and $oldCount (not $disks.storageClass) }}
 {{- fail (printf "The votes are on disks, and the hosts have no quorum without them. Add --set disks.storageClass=%v" $oldClass) }}
 {{- else if lt $count $oldCount }}
 {{- fail (printf "voters cannot be lowered, since the others' votes would stay on their disks. Add --set voters=%d" $oldCount) }}
+{{- else if $stuck }}
+{{- fail (printf "Voters still wait for disks of the earlier class or size. To replace their empty claims, first run `kubectl -n %s delete --ignore-not-found --cascade=orphan statefulset/%s-voter && kubectl -n %[1]s delete --ignore-not-found %[3]s`" $namespace $name (join " " $stuck)) }}
 {{- end }}
 {{- range $key, $old := $oldDisks }}
 {{- if ne $old (get $disks $key) }}
@@ -104,6 +112,13 @@ Refuses values that do not fit this Kubernetes or the installed release, before 
 {{- else if and $seesKubernetes (not $found) (hasSuffix "Class" $key) }}
 {{- fail (printf "%s: Kubernetes has no class %s. Choose one from `kubectl get storageclass`" $key $class) }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The pods of finished jobs keep a claim from being deleted. */}}
+{{- with and $backup.storageClass (lookup "v1" "PersistentVolumeClaim" $namespace (print $name "-backups")) }}
+{{- if ne (toString .spec.storageClassName) $backup.storageClass }}
+{{- fail (printf "Kubernetes lets no claim change its class. Add --set backup.storageClass=%v. Or, to DELETE the backups in %s, first run `kubectl -n %s delete job,pvc -l app.kubernetes.io/component=backup,app.kubernetes.io/instance=%s`" .spec.storageClassName .metadata.name $namespace $.Release.Name) }}
 {{- end }}
 {{- end }}
 
