@@ -99,7 +99,7 @@ static void await_shell(struct guard *g)
 
 /* ---- The whole ---- */
 
-void guard_stop(struct guard *g, bool aborts)
+static void end(struct guard *g, bool aborts)
 {
     if (!g)
         return;
@@ -108,6 +108,16 @@ void guard_stop(struct guard *g, bool aborts)
     lifeline_release(&g->lifeline);
     await_shell(g);
     memory_free(g);
+}
+
+void guard_stop(struct guard *g)
+{
+    end(g, false);
+}
+
+void guard_abort(struct guard *g)
+{
+    end(g, true);
 }
 
 struct guard *guard_start(const char *mountpoint)

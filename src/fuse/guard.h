@@ -16,7 +16,6 @@
 #ifndef RAFTFS_FUSE_GUARD_H
 #define RAFTFS_FUSE_GUARD_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 struct guard;
@@ -24,8 +23,11 @@ struct guard;
 /* Once the mount is there. NULL, after a warning, if it cannot be guarded. */
 struct guard *guard_start(const char *mountpoint);
 
-/* Once the connection is closed. `aborts` ends one that a blocked thread keeps open. Takes NULL. */
-void guard_stop(struct guard *guard, bool aborts);
+/* Once the connection is closed. NULL is allowed. */
+void guard_stop(struct guard *guard);
+
+/* The same, but it aborts the connection, which a blocked thread keeps open. */
+void guard_abort(struct guard *guard);
 
 /* An O_PATH descriptor of fusectl's root directory, or -1 with errno. */
 int guard_open_fusectl(void);

@@ -619,7 +619,8 @@ static void on_rights_read(struct inquiry *inquiry, bool known)
     q->done(q->ctx, 0, &caller, q->umask);
 }
 
-void caller_ask_rights(fuse_req_t req, const struct fuse_in_header *writer,
+/* `writer` is NULL for a reader. */
+static void ask_rights(fuse_req_t req, const struct fuse_in_header *writer,
                        const struct command_caller *opener, caller_rights_fn *done, void *ctx)
 {
     const struct mount *m = fuse_req_userdata(req);
@@ -640,6 +641,18 @@ void caller_ask_rights(fuse_req_t req, const struct fuse_in_header *writer,
         q->sent_without_fsetid =
             ((const struct fuse_write_in *)(writer + 1))->write_flags & FUSE_WRITE_KILL_SUIDGID;
     inquiry_start(&q->inquiry, m->inbox, sender->uid);
+}
+
+void caller_ask_reader(fuse_req_t req, const struct command_caller *opener, caller_rights_fn *done,
+                       void *ctx)
+{
+    ask_rights(req, NULL, opener, done, ctx);
+}
+
+void caller_ask_writer(fuse_req_t req, const struct fuse_in_header *raw,
+                       const struct command_caller *opener, caller_rights_fn *done, void *ctx)
+{
+    ask_rights(req, raw, opener, done, ctx);
 }
 
 _Static_assert((int)COMMAND_ID_RANGES == (int)HANDOVER_ID_RANGES, "the handover has them all");

@@ -123,12 +123,15 @@ void caller_init_opener(struct command_caller *opener, fuse_req_t req);
 typedef void caller_rights_fn(void *ctx, int status, const struct command_caller *caller,
                               uint32_t umask);
 
+/* The request's own rights; the opener's must be tested as well. */
+void caller_ask_reader(fuse_req_t req, const struct command_caller *opener, caller_rights_fn *done,
+                       void *ctx);
+
 /*
  * For a command: the rights that both the request and the opener have. -EPERM also if the opener
- * could not act under the request's ids (permit_may_act_as()). `writer` is the request as read.
- * A reader passes NULL and gets the request's own rights; it must test the opener's as well.
+ * could not act under the request's ids (permit_may_act_as()). `raw` is the request as read.
  */
-void caller_ask_rights(fuse_req_t req, const struct fuse_in_header *writer,
+void caller_ask_writer(fuse_req_t req, const struct fuse_in_header *raw,
                        const struct command_caller *opener, caller_rights_fn *done, void *ctx);
 
 void caller_save_opener(const struct command_caller *opener, uint64_t handle, struct handover *h);

@@ -130,7 +130,7 @@ static int offer(struct tether *t)
 static void set_holder(struct tether *t, int now)
 {
     if (now != NO_KEEPER) {
-        guard_stop(t->guard, false);
+        guard_stop(t->guard);
         t->guard = NULL;
         degraded_clear(FEATURE_KEEPER);
     } else if (!t->is_guarded) {
@@ -275,7 +275,10 @@ void tether_stop(struct tether *t, bool is_stuck)
     const bool lingers = t->state == TETHER_WATCHES;
     if (lingers)
         stop_watching(t);
-    guard_stop(t->guard, t->state == TETHER_RELEASED || (is_stuck && !lingers));
+    if (t->state == TETHER_RELEASED || (is_stuck && !lingers))
+        guard_abort(t->guard);
+    else
+        guard_stop(t->guard);
     if (t->link >= 0 && !(is_stuck && lingers))
         close(t->link);
     if (t->state != TETHER_GUARDS)

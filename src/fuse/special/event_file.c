@@ -321,7 +321,7 @@ static void read_events(struct request *r)
     }
     struct events_request *op = request_state(r, struct events_request);
     if (!op->knows_caller) {
-        caller_ask_rights(r->fuse, NULL, special_opener(r->handle), on_rights, op);
+        caller_ask_reader(r->fuse, special_opener(r->handle), on_rights, op);
         return;
     }
     take_events(r);

@@ -428,7 +428,7 @@ static void on_rights(void *ctx, int status, const struct command_caller *caller
  */
 static void ask_rights(struct request *r)
 {
-    caller_ask_rights(r->fuse, r->raw, special_opener(r->handle), on_rights, op_of(r));
+    caller_ask_writer(r->fuse, r->raw, special_opener(r->handle), on_rights, op_of(r));
 }
 
 static bool level_suffices(const struct request *r)
