@@ -347,7 +347,7 @@ def test_a_new_holder_is_fenced_if_its_pages_are(node):
 def test_a_lock_waits_until_discarded_bytes_have_left_the_mapping(node):
     """The file has not changed since its last lock, which is no reason to trust its pages."""
     with program(node) as ask:
-        assert ask(f"{MAP}; lockf(fd, LOCK_EX); lockf(fd, LOCK_UN); m[:3]") == "old"
+        assert ask(f"{MAP}; m[0]; lockf(fd, LOCK_EX); lockf(fd, LOCK_UN); m[:3]") == "old"
         with delayed_calls(node, "writev", 1, thread="notifier"):
             fail_writeback(node, ask, store=STORE)
             assert ask("lockf(fd, LOCK_EX); m[:3]") == stored(node) == "old"
