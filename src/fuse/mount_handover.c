@@ -109,6 +109,7 @@ static void restore_counters(struct mount *m, const struct handover_mount *recor
         (struct revocations){.made = record->revocations_made,
                              .queued = record->revocations_made,
                              .replaced_us = clock_mono_us(),
+                             .replaced_index = store_applied_index(m->store),
                              .invalidated = record->revocations_invalidated,
                              .invalidated_us = record->revocations_invalidated_us};
     m->cache.notifier.everything = record->invalidate_everything;

@@ -268,7 +268,6 @@ static bool is_path_revoked_since(const struct request *r, uint64_t index)
     struct notifier *n = &r->mount->cache.notifier;
     pthread_mutex_lock(&n->lock);
     const bool revoked = n->revocations.replaced_index >= index ||
-                         is_recent_time(n->revocations.replaced_us) ||
                          kernel_cache_is_revoked_above(&n->cache, r->nodeid, index);
     pthread_mutex_unlock(&n->lock);
     return revoked;

@@ -272,6 +272,8 @@ def test_sync_and_undo_act_on_the_current_tree(cluster, user):
 @pytest.mark.parametrize("consistency", ["local", "linearizable"])
 def test_closing_another_directory_fails_no_read(cluster, user, consistency):
     there, here = start(cluster, f"timeout=30,consistency={consistency}")
+    restart(here)  # the second after a start is no exception
+    shell(there, "web", "touch later")
     wait_applied(here, there)
     program = user(here.path("web"))
     for change in "chmod 700 b", "mv b c":
