@@ -9,8 +9,10 @@ import contextlib
 import ctypes
 import glob
 import os
+import sys
 import tempfile
 import threading
+import traceback
 from collections.abc import Iterator
 
 from cluster import Cluster
@@ -83,9 +85,12 @@ def abort_mounts(cluster: Cluster) -> list[str]:
 def watchdog(cluster: Cluster, seconds: float, what: str) -> Iterator[None]:
     """Raises Hang if the block takes longer; the cluster's mounts are then unusable."""
     report: list[str] = []
+    caller = threading.get_ident()
 
     def expire() -> None:
         report.append(f"{what} did not return within {seconds:.0f} s")
+        stack = traceback.extract_stack(sys._current_frames()[caller], limit=8)
+        report.append("in " + " > ".join(f"{frame.name}:{frame.lineno}" for frame in stack))
         report.extend(abort_mounts(cluster))
 
     timer = threading.Timer(seconds, expire)
