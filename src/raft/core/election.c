@@ -156,9 +156,17 @@ static void ask_all(struct raft *r, enum raft_msg_kind kind, uint64_t term, uint
     }
 }
 
+/* An election takes two syncs in a row. If two terms gave no leader, those may need more time. */
+static void back_off(struct raft *r)
+{
+    if (r->hard.term > logview_last_term(&r->log) + 2)
+        r->election_at_us += 4 * (uint64_t)r->options.election_us;
+}
+
 static void campaign(struct raft *r, bool transferred)
 {
     become_candidate(r, transferred);
+    back_off(r);
     ask_all(r, RAFT_MSG_VOTE, r->hard.term, r->hard_write);
 }
 
@@ -293,8 +301,10 @@ void election_on_vote(struct raft *r, const struct raft_msg *m)
         r->hard.vote = m->from;
         effects_write_hard(r);
     }
-    if (grant)
+    if (grant) {
         election_reset_timer(r);
+        back_off(r);
+    }
     answer(r, m, grant, r->hard_write);
 }
 

@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from cluster import run, write_until_done
+from cluster import run, until_done, write_until_done
 from commands import CTL, fails
-from faults import FaultyDisk
+from faults import FaultyDisk, delayed_calls
 from links import Links
 from released import FIFTH, released
 from same_options import wait_voters
@@ -154,6 +154,18 @@ def test_a_slow_link_causes_no_election(cluster):
         status = leader.status()
         assert (status["term"], status["health"]) == (term, "ok")
         assert not [line for line in leader.lines if "no entries" in line]
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("sync_s", [0.8, 1.5])
+def test_voters_with_slow_disks_elect_a_leader(three, sync_s):
+    """The candidate's sync and then the voter's take longer than an election timeout."""
+    leader = three.leader()
+    a, b = three.others(leader)
+    with delayed_calls(a, "fdatasync", sync_s), delayed_calls(b, "fdatasync", sync_s):
+        leader.kill()
+        write_until_done(a, "key", "value")
+    assert until_done(lambda: b.read("key")) == "value"
 
 
 @pytest.mark.long

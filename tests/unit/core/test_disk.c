@@ -212,6 +212,36 @@ static void a_lost_leader_leads_only_while_no_sound_majority_can(void **state)
     rig_stop(&g);
 }
 
+static void a_third_election_waits_for_slow_disks(void **state)
+{
+    (void)state;
+    struct rig candidate, voter;
+    rig_start(&candidate, 0, 10, "vvv");
+    rig_start(&voter, 0, 10, "vvv");
+    for (uint64_t term = 2; term <= 4; term++) {
+        while (raft_role(candidate.core) != RAFT_PRE_CANDIDATE)
+            rig_campaign(&candidate);
+        rig_message(&candidate,
+                    (struct raft_msg){.kind = RAFT_MSG_PREVOTE_REPLY,
+                                      .from = 2,
+                                      .term = term - 1,
+                                      .vote_reply = {.election_term = term, .granted = true}});
+        rig_message(&voter, (struct raft_msg){.kind = RAFT_MSG_VOTE,
+                                              .from = 2,
+                                              .term = term,
+                                              .vote = {.last_index = 10, .last_term = 1}});
+        for (int i = 0; i < 2; i++) {
+            struct rig *g = i ? &voter : &candidate;
+            rig_persist(g);
+            assert_int_equal(g->core->hard.term, term);
+            assert_int_equal((g->core->election_at_us - g->now_us) / RIG_ELECTION_US,
+                             term < 4 ? 1 : 5);
+        }
+    }
+    rig_stop(&candidate);
+    rig_stop(&voter);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -223,6 +253,7 @@ int main(void)
         cmocka_unit_test(a_lost_follower_neither_appends_nor_votes_nor_campaigns),
         cmocka_unit_test(a_lost_leader_leads_only_while_no_sound_majority_can),
         cmocka_unit_test(a_slow_disk_is_not_still),
+        cmocka_unit_test(a_third_election_waits_for_slow_disks),
         cmocka_unit_test(its_own_absence_is_not_the_disks),
     };
     return cmocka_run_group_tests_name("disk", tests, NULL, NULL);
