@@ -137,16 +137,16 @@ def crash_right_after(node, p, statements):
 
 
 def test_an_unchanged_mapping_outlives_crashes_without_a_quorum(start_pair, program):
-    node, other = start_pair("timeout=2")
+    node, other = start_pair()
     other.write("code", "code")
     other.write("key", "old")
-    p = program(node.mount)
-    eventually("the opens", lambda: p("text, key = open('code', O_RDONLY), open('key', O_RDWR)") is None)
+    p = program(node.mount, "text, key = open('code', O_RDONLY), open('key', O_RDWR)")
     p.do("pages = mmap.mmap(text, 0, mmap.MAP_PRIVATE)")
     restart(node)  # which commits the store
-    eventually("a write", lambda: p("pwrite(key, b'old', 0)") == 3)
+    assert p("pwrite(key, b'old', 0)") == 3
     crash_right_after(node, p, "pwrite(key, b'new', 0)")
     other.pause()
+    node.start_argv = node.argv(other.address, ["-o", f"{LINGER},timeout=2"])  # the read of key waits it out
     for next_daemon in take_over, crash:
         next_daemon(node)
         assert p("pread(text, 9, 0), pages[:]") == (b"code", b"code")
