@@ -158,7 +158,7 @@ def test_an_open_walks_again_after_a_long_wait(cluster, user):
     def read():
         with paused(there), paused(cluster.others(there)[1]):
             time.sleep(EXPIRED_S)
-            begin(program, "cat('link/file')")
+            program.put_in_flight(here, "cat('link/file')")  # the node times the wait from its read
             time.sleep(EXPIRED_S)
         assert program.result() == b"old"
 

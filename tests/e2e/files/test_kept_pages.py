@@ -12,11 +12,12 @@ import threading
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, until_done
 from faults import delayed_calls
 from locking import applied, opened
 from restarts import eventually
 from surroundings import KERNEL
+from threads import stopped_thread
 
 PAGE = mmap.PAGESIZE
 PAGES = 64
@@ -173,19 +174,16 @@ def test_a_write_that_was_applied_but_timed_out_shows_in_a_mapping(cluster):
 
 @pytest.mark.long
 def test_a_write_that_lands_after_its_timeout_shows_in_a_mapping(cluster):
-    cluster.start(2, ["-o", "timeout=1"])
+    cluster.start(2, ["-o", "timeout=4"])  # which every other call must meet
     node = cluster.leader()
     [other] = cluster.others(node)
     with cached_file(node) as (_, writer, mapping):
         before = applied(node)
-        other.pause()
-        try:
+        with stopped_thread(other, "log-writer"):  # heartbeats go on, so the leader takes the write
             with pytest.raises(OSError) as failure:
                 os.pwrite(writer, b"w", PAGE)
             assert failure.value.errno == errno.ETIMEDOUT
             assert mapping[PAGE] == ord("x")  # cached again
-        finally:
-            other.resume()
         node.wait("the write", lambda _: applied(node) > before and node.read(".raft/local/f")[PAGE] == "w")
-        control(node, "current")
+        until_done(lambda: control(node, "current"))  # barriers are refused until a probe is answered
         assert mapping[PAGE] == ord("w")
