@@ -255,6 +255,7 @@ struct handover_handle {
     uint64_t admitted_index;
     uint64_t doubted;
     uint64_t cache;
+    uint64_t writeback_failed;
 };
 
 /* Of some handle. */

@@ -146,6 +146,7 @@ void handle_save_all(struct mount *m, struct handover *h)
             .lost = handle->lost,
             .cache = handle->cache,
             .fenced = handle->fenced,
+            .writeback_failed = handle->inode->writeback_failed,
             .admitted_us = handle->admission.at_us,
             .admitted_revocations = handle->admission.revocations,
             .admitted_version = handle->admission.version,
@@ -175,6 +176,7 @@ void handle_restore_all(struct mount *m, const struct handover *h)
             handle->opening_process = process_id(handle->opener);
         handle->copied = record.copied;
         handle->fenced = record.fenced;
+        handle->inode->writeback_failed = record.writeback_failed;
         handle->admission = (struct admission){.at_us = record.admitted_us,
                                                .revocations = record.admitted_revocations,
                                                .version = record.admitted_version,

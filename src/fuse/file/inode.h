@@ -33,6 +33,7 @@ struct inode {
     struct list orphan_changes; /* submit.c: of its handles; the first one runs */
 
     atomic_bool paged;         /* the kernel may have pages of it */
+    bool writeback_failed;     /* a close(2) may report that, and send no FLUSH (fuse_flush) */
     uint8_t cache;             /* the cache number of its new handles (epoch.h) */
     bool counted;              /* in mount->cache.paged_inodes */
     struct list_link of_paged; /* in mount->cache.newly_paged */

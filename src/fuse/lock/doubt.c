@@ -61,7 +61,10 @@ static bool has_same_holders(const struct mount *m, const struct fence_origin *o
 static void on_all_read(struct timer *timer)
 {
     struct check *c = map_entry(timer, struct check, all_read);
-    conclude(c, has_same_holders(c->mount, &c->origin));
+    bool may_miss_close = false;
+    list_for_each_entry (const struct handle, h, &c->mount->files.handles, of_mount)
+        may_miss_close |= (h->doubted || h->lost) && h->inode->writeback_failed;
+    conclude(c, !may_miss_close && has_same_holders(c->mount, &c->origin));
 }
 
 static void on_poll(struct timer *timer)

@@ -16,6 +16,7 @@
  *   - it arrived in doubt;
  *   - /proc shows that its process would not be fenced if the doubted handles were lost, and
  *     that neither it nor an ancestor is exiting, or has a close(2) that is yet to send its FLUSH;
+ *   - no writeback of such a handle's file has failed, after which a close(2) may send no FLUSH;
  *   - no such handle was closed since it arrived, so that /proc has shown the holders of then. All
  *     requests that wait in the kernel are read before that is concluded.
  *

@@ -389,6 +389,7 @@ static void write_start(struct request *r)
 /* It may also fail while it is parked. */
 static void end_writeback(struct request *r)
 {
+    r->handle->inode->writeback_failed |= r->status < 0;
     if (r->status < 0)
         retained_add(r);
     flusher_note_answered(r);

@@ -15,11 +15,11 @@ import time
 
 import pytest
 
-from cluster import until_done, write_until_done
+from cluster import PATIENCE_S, until_done, write_until_done
 from disks import MIB, small_disks
 from faults import delayed_calls
 from locking import is_free, opened, python, wait_free
-from restarts import eventually, restart, try_restart
+from restarts import eventually, proc_text, restart, try_restart
 
 # Runs each line, and prints its value or its errno.
 OBEY = """
@@ -620,3 +620,38 @@ def test_beyond_the_bound_the_largest_file_loses_its_bytes(small):
         assert [is_fenced(greedy), is_fenced(ask), mapped(ask)] == [True, False, "new"]
         assert ask("lockf(fd, LOCK_UN)") is None
     assert (stored(node), stored(node, "large")[:3]) == ("new", "old")
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_holder_whose_close_reports_the_failure_is_no_bystander(cluster, restarts):
+    """That close sends no FLUSH. The lock's opener has exited, and a child prevents the RELEASE."""
+    cluster.start(3, ["-o", f"lock_lease=3,timeout={10 * PATIENCE_S}"])
+    node, other = cluster.others(cluster.leader())
+    node.wait_level()
+    for name in "f", "data":
+        node.write(name, "old")
+    with program(node) as holder, program(node) as mapper, opened(node.mount, os.O_RDONLY) as root:
+        opener = holder("fd = os.open('f', os.O_RDONLY); flock(fd, LOCK_EX); os.getpid()")
+        assert holder("os.fork() and os._exit(0)") == 0
+        os.waitpid(opener, 0)
+        holder("r, w = os.pipe(); os.fork() or (os.close(w), os.read(r, 1), os._exit(0))")
+        thread = holder("import concurrent.futures as c, threading; pool = c.ThreadPoolExecutor(1); "
+                        "pool.submit(threading.get_native_id).result()")
+        assert holder("data = os.open('data', os.O_WRONLY); os.pwrite(data, b'old', 0)") == 3
+        assert mapper("m = mmap.mmap(os.open('f', os.O_RDWR), 0); m[:]") == "old"
+        hook(node, "refuse")
+        write_back_in_vain(node, root, lambda: mapper("m[:] = b'new'; 0"))
+        if restarts:
+            restart(node)
+        node.pause()
+        try:
+            with opened(other.path("f")) as fd:
+                wait_free(fd)
+            holder("writing = pool.submit(os.pwrite, data, b'new', 0); 0")
+            eventually("the write", lambda: any(word in proc_text(f"/proc/{thread}/wchan")
+                                                for word in ("request_wait", "fuse_")))
+            assert holder("os.close(fd)") == errno.ENOSPC
+        finally:
+            node.resume()
+        assert (holder("writing.result()"), other.read("data")) == (errno.EIO, "old")
