@@ -188,6 +188,7 @@ struct handover_mount {
     uint64_t epoch_base, epoch_highest;
     uint64_t caches_names;
     uint64_t last_inherited_handle, inherited_index; /* fuse/keeper/inherited.h */
+    uint64_t revocations_after_index;
 };
 
 /* A directory with the kernel ID of an earlier epoch (fuse/epoch.h). */

@@ -304,6 +304,7 @@ static void on_replaced(struct inbox_item *item)
     struct array stale = {0};
     notify_forget_all_but(m, carried, &stale);
     epoch_advance(&m->epoch, carried);
+    m->requests.rewalks = (struct walk){0}; /* their inode numbers and indexes are void */
     recording_note_epoch(m);
     relay_note_stale(&m->relay, &stale);
     array_free(&stale);

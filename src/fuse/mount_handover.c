@@ -63,6 +63,7 @@ void mount_save(struct mount *m, struct handover *h)
                                           .lock_checked_us = m->locks.held.checked_us,
                                           .needs_survey = m->locks.fence.surveys > 0,
                                           .revocations_made = revocations->made,
+                                          .revocations_after_index = revocations->after_index,
                                           .revocations_invalidated = revocations->invalidated,
                                           .revocations_invalidated_us = revocations->invalidated_us,
                                           .invalidate_everything =
@@ -108,6 +109,7 @@ static void restore_counters(struct mount *m, const struct handover_mount *recor
     m->cache.notifier.revocations =
         (struct revocations){.made = record->revocations_made,
                              .queued = record->revocations_made,
+                             .after_index = record->revocations_after_index,
                              .replaced_us = clock_mono_us(),
                              .replaced_index = store_applied_index(m->store),
                              .invalidated = record->revocations_invalidated,
