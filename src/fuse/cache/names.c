@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/cache/names.h"
 
-#include <string.h>
-
 #include "base/rare.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/prune.h"

@@ -9,7 +9,6 @@
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/sharing.h"
 
 enum { MOST_LOOKALIKES = 8 }; /* that a close(2) compares, or it would cost what is open */
 

@@ -14,7 +14,6 @@
 #include "fuse/cache/recheck.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
-#include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
 #include "fuse/nodeid.h"

@@ -1,16 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/request/request.h"
 
-#include <assert.h>
 #include <errno.h>
-#include <linux/fuse.h>
 #include <string.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/stretch.h"
-#include "fuse/caller/caller.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/fallback.h"
 #include "fuse/request/share.h"

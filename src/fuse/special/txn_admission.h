@@ -16,7 +16,6 @@
 #include "fuse/request/timer.h"
 #include "load/admission.h"
 
-struct mount;
 struct request;
 struct store_result;
 

@@ -9,7 +9,6 @@
 #include "base/escape.h"
 #include "base/random.h"
 #include "http/monitor.h"
-#include "http/mount.h"
 
 enum { RELATIVE_BYTES = 3 * KEY_BYTES, CREATE_ATTEMPTS = 4 };
 

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <pthread.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"

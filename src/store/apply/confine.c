@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/apply/confine.h"
 
-#include <string.h>
 #include <sys/stat.h>
 
 #include "formats/names.h"

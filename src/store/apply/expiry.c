@@ -3,7 +3,6 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "base/duration.h"

@@ -3,7 +3,6 @@
 
 #include <errno.h>
 
-#include "base/memory.h"
 #include "formats/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/rewrites.h"
