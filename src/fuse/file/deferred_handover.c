@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "fuse/caller/caller.h"
 #include "fuse/file/deferred_change.h"
 #include "store/handover_attr.h"
 

@@ -4,7 +4,6 @@
 #include <errno.h>
 
 #include "base/memory.h"
-#include "fuse/caller/caller.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/rewrite.h"
 

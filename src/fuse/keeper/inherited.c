@@ -4,7 +4,6 @@
 #include <linux/fuse.h>
 
 #include "base/clock.h"
-#include "fuse/caller/caller.h"
 #include "fuse/epoch_change.h"
 #include "fuse/file/handle.h"
 #include "fuse/special/special.h"

@@ -12,7 +12,6 @@
 
 #include "formats/level.h"
 #include "fuse/cache/recheck.h"
-#include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
