@@ -253,6 +253,8 @@ static void on_poll(struct timer *timer)
         m->intake.holds_back = true;
         notify_hold_back(m, true);
     }
+    if (m->locks.held.probed_mark && !m->backend->has_leader(m->backend->ctx)) /* it is repeated */
+        m->backend->cancel_change(m->backend->ctx, m->locks.held.probe_change);
     s->needs_requests = !s->committed && needs_requests(m, &census, now_us);
     if (s->needs_requests && s->is_for_stop)
         review_held_back(m);

@@ -438,7 +438,7 @@ void deferred_commit_alone(struct deferred *d)
         return;
     deferred_begin_commit(d);
     if (state_of(d) == DEFERRED_RESOLVING)
-        submit(d->handle->mount, &nothing, on_resolved, d);
+        submit(d->handle->mount, &nothing, on_resolved, d, NULL);
     else
         send_alone(d);
 }

@@ -82,7 +82,7 @@ static void send_alone(struct ending *e, bool carries)
                           .ended = e->claim};
     const struct command discard = {.op = COMMAND_DISCARD, .ino = end.ino};
     e->next = carries ? load(m, &end, most_per_command(m) - 1) : NULL;
-    submit(m, e->claim ? &end : &discard, on_sent, e);
+    submit(m, e->claim ? &end : &discard, on_sent, e, NULL);
 }
 
 static void enter_state(struct ending *e, bool lingered)

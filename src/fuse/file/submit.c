@@ -333,11 +333,14 @@ static void start(struct submission *s, const struct command *command)
         refuse(s, refusal ? refusal : -EINVAL);
 }
 
-void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx)
+void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx,
+            struct backend_change **change)
 {
     struct submission *s = memory_alloc(sizeof(*s));
     *s = (struct submission){.mount = m, .options.passed_fence = true, .done = done, .ctx = ctx};
     s->options.lease = command->lease;
+    if (change)
+        *change = &s->change;
     start(s, command);
 }
 

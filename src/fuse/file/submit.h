@@ -26,6 +26,7 @@
 
 #include <errno.h>
 
+#include "backend.h"
 #include "fuse/request/hooks.h"
 #include "fuse/request/waiter.h"
 #include "store/apply/command.h"
@@ -75,8 +76,9 @@ struct submit_pause {
     struct list held;
 };
 
-/* Both copy the command. */
-void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx);
+/* Both copy the command. `change` may be NULL; it can be cancelled until `done` runs. */
+void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx,
+            struct backend_change **change);
 void submit_change(struct mount *m, const struct command *command,
                    const struct submit_options *options, submit_fn *done, void *ctx);
 

@@ -110,7 +110,7 @@ static void send_behind_retained(struct delivery *d)
 {
     d->behind.resume = on_retained_settled;
     if (!retained_await(d->mount, &d->command, &d->behind, &d->retained_ino))
-        submit(d->mount, &d->command, on_delivered, d);
+        submit(d->mount, &d->command, on_delivered, d, NULL);
 }
 
 /* Unlocking works on full disks. */
@@ -132,7 +132,7 @@ static void send_again(struct delivery *d)
     d->failed = false;
     d->behind.resume = on_deferred_settled;
     if (d->command.op != COMMAND_UNLOCK)
-        submit(d->mount, &d->command, on_delivered, d);
+        submit(d->mount, &d->command, on_delivered, d, NULL);
     else if (!deferred_await_all(d->mount, d->horizon, &d->behind))
         send_behind_retained(d);
 }

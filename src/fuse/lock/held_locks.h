@@ -56,6 +56,7 @@ struct held_locks {
     uint64_t doubt_mark;       /* grows when /proc may cease to show a holder */
     uint64_t first_doubt_mark; /* when the doubt began */
     uint64_t probed_mark;      /* that, of the probe in flight; or 0 */
+    struct backend_change *probe_change;
     struct timer probe;
     struct list checks; /* holders' GETLKs that wait for its answer */
 };

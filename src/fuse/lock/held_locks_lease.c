@@ -133,7 +133,8 @@ static void probe(struct timer *timer)
         return;
     }
     locks->probed_mark = locks->first_doubt_mark;
-    submit(m, &(struct command){.op = COMMAND_UNLOCK, .lease = locks->lease}, on_probed, m);
+    const struct command nothing = {.op = COMMAND_UNLOCK, .lease = locks->lease};
+    submit(m, &nothing, on_probed, m, &locks->probe_change);
 }
 
 void held_locks_doubt(struct mount *m)

@@ -6,6 +6,7 @@ import pytest
 
 from cluster import PATIENCE_S, RAFTFS, until_done
 from commands import ctl_json
+from faults import delayed_calls
 from lingering import Programs
 from locking import is_free, opened, wait_free
 from released import SEVENTH, released
@@ -217,3 +218,22 @@ def test_one_contended_lock_fences_all_holders_and_each_is_named(fleet, programs
         return all(str(holder.process.pid) in status["health"] for holder in holders)
     assert node.wait("their names", names_both)["health"].startswith("fenced")
     assert states(node) == ["lost"] * 2
+
+
+@pytest.mark.release
+def test_a_probe_that_has_lost_its_leader_holds_up_no_restart(fleet, programs):
+    """Only a restart with other options may bring the quorum back."""
+    fleet.start(2, ["-o", PATIENT])
+    leader = fleet.leader()
+    [node] = fleet.others(leader)
+    node.wait_level()
+    holder = programs(node.mount, HOLD)
+    with delayed_calls(leader, "fdatasync", PATIENCE_S, thread="log-writer") as has_begun:
+        restart(node)
+        eventually("the successor's probe", has_begun)
+        leader.process.kill()
+    leader.kill()
+    restart(node)
+    leader.restart()
+    assert holder(WRITE) == 1
+    assert states(leader) == ["held"]
