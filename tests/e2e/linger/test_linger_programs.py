@@ -13,6 +13,7 @@ import pytest
 from client_cluster import ClientCluster
 from cluster import PATIENCE_S, PLAIN
 from costs import system_calls, threads
+from dirty_pages import allow_dirty_pages
 from inotify import children, wait_applied
 from lingering import LINGER, crash, take_over, wait_keeper
 from locking import holder, opened, wait_free
@@ -353,6 +354,7 @@ def test_a_directory_of_a_snapshot_stays_that_snapshot(lone, program):
 def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
     """Its notifier waits, unkillably, for the writeback of a page, which has no quorum."""
     node, other = start_pair()
+    allow_dirty_pages(node)
     sh(node, "printf 0123 >mapped; touch lock")
     mapper = program(node.mount, "pages = mmap.mmap(open('mapped', O_RDWR), 0); pages[0]")
     waiter = program(node.mount, "fd = open('lock', O_RDWR)")
@@ -361,7 +363,7 @@ def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
         wait_applied(node, other)
         other.pause()
         waiter.put_in_flight(node, "fcntl.flock(fd, fcntl.LOCK_EX)")
-        mapper.do("pages[:1] = b'a'")  # last, since the kernel may write it back within 5 s
+        mapper.do("pages[:1] = b'a'")  # last, since the kernel writes it back in time
     (notifier,) = threads(node, "notifier")
     eventually("the notifier's wait", lambda: "State:\tD" in proc_text(f"{notifier}/status"))
     node.kill()
