@@ -143,6 +143,7 @@ def test_a_holder_that_is_closing_an_inherited_lock_is_no_bystander(fleet, progr
         node.write(name, "old")
     holder = programs(node.mount, f"import concurrent.futures; {HOLD}; data = open('data', O_WRONLY)")
     holder.do("fork() and _exit(0)")
+    holder.process.wait(PATIENCE_S)  # its FLUSH drops the pages of mapped files
     holder.do("pool = concurrent.futures.ThreadPoolExecutor(2); pwrite(data, b'old', 0)")
     tasks = f"/proc/{holder('getpid()')}/task/*"
     mapper = programs(node.mount, "m = mmap.mmap(open('lock', O_RDWR), 0); m[0]")
