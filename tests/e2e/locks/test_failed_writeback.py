@@ -16,6 +16,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, until_done, write_until_done
+from dirty_pages import allow_dirty_pages
 from disks import MIB, small_disks
 from faults import delayed_calls
 from locking import is_free, opened, python, wait_free
@@ -40,6 +41,7 @@ for line in sys.stdin:
 @contextlib.contextmanager
 def program(node, script=OBEY):
     """Yields a function that sends it a line. It is no part of this process, since it may be fenced."""
+    allow_dirty_pages(node)
     process = python(script, node.mount, stdin=subprocess.PIPE)
 
     def ask(line):
