@@ -253,6 +253,8 @@ def test_helm_deletes_neither_voters_nor_backups(cloud):
     ("backup.storageClass=raftfs-cached", "stored in raftfs itself"),
     ("backup.storageClass=hdd,backup.existingClaim=mine", "only one of"),
     ("backup.keep=0", "keep"),
+    ("backup.schedule=daily", "five fields"),
+    ("backup.schedule=0 30 3 * * *", "five fields"),
     ("disks.storageClassName=ssd", "storageClassName"),
     ("disks.size=10GB", "size"),
     ("keepFree=100%", "keepFree"),
