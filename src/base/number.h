@@ -26,4 +26,10 @@ static inline void raise_to(uint64_t *value, uint64_t least)
     *value = max_of(*value, least);
 }
 
+static inline int compare_u64(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
 #endif

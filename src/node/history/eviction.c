@@ -235,16 +235,10 @@ void eviction_run(struct archive *a)
 
 /* ---- Forgetting ---- */
 
-static int compare_numbers(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static bool has_ino(const struct array *inos, uint64_t ino)
 {
     return ino && inos->bytes &&
-           bsearch(&ino, inos->data, inos->bytes / sizeof(ino), sizeof(ino), compare_numbers);
+           bsearch(&ino, inos->data, inos->bytes / sizeof(ino), sizeof(ino), compare_u64);
 }
 
 static void add_ino(struct array *inos, uint64_t ino)
@@ -307,7 +301,7 @@ static void find_inos(struct archive *a, const char *forgotten, struct array *in
     if (forgotten[0])
         aliases_visit(a, forgotten, add_inos_of_alias, inos);
     if (inos->bytes)
-        qsort(inos->data, inos->bytes / sizeof(uint64_t), sizeof(uint64_t), compare_numbers);
+        qsort(inos->data, inos->bytes / sizeof(uint64_t), sizeof(uint64_t), compare_u64);
     array_free(&records);
 }
 

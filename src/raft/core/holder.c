@@ -14,6 +14,7 @@
  * what was left of the last lease on arrival: rare on a short link, pipelined on a long one. It
  * grows again when no usable lease comes back.
  */
+#include "base/number.h"
 #include "raft/core/core.h"
 
 enum { RENEWALS_PER_LEASE = 3 };
@@ -88,17 +89,12 @@ void holder_drop(struct raft *r)
     begin_renewing(r, r->now_us);
 }
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* An acknowledgement leaves only when its entries are durable, or part of a snapshot. */
 struct raft_grant raft_grant(const struct raft *r)
 {
-    uint64_t acknowledged = larger(r->log.durable_index, r->commit_index);
+    uint64_t acknowledged = max_of(r->log.durable_index, r->commit_index);
     return (struct raft_grant){.until_us = r->holder.grant.until_us,
-                               .index = larger(r->holder.grant.index, acknowledged)};
+                               .index = max_of(r->holder.grant.index, acknowledged)};
 }
 
 uint64_t holder_read_index(const struct raft *r)

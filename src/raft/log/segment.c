@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "disk/file.h"
 #include "disk/pace.h"
 #include "disk/space.h"
@@ -204,12 +205,6 @@ int segment_begin(const char *dir, const char *name, uint64_t number, const void
     return status;
 }
 
-static int compare(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 int segment_list(const char *dir, uint64_t **numbers, uint32_t *count)
 {
     DIR *d = opendir(dir);
@@ -228,7 +223,7 @@ int segment_list(const char *dir, uint64_t **numbers, uint32_t *count)
     }
     closedir(d);
     if (*count)
-        qsort(*numbers, *count, sizeof(**numbers), compare);
+        qsort(*numbers, *count, sizeof(**numbers), compare_u64);
     return 0;
 }
 

@@ -19,18 +19,11 @@
  * protocol 5, and the handshake is repeated in that at once. A handshake in protocol 5 is answered
  * in protocol 5.
  */
-#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "raft/net/wire.h"
-
-static size_t finish(const struct bytes_writer *w)
-{
-    assert(!w->bad);
-    return bytes_written(w);
-}
 
 static bool ends(const struct bytes_reader *r, uint16_t version)
 {
@@ -100,7 +93,7 @@ size_t wire_put_hello(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct wire_he
         bytes_put_u64(&w, h->known_boot_id);
     if (h->version > RAFT_NET_PROTOCOL_OLDEST && h->understood_level)
         bytes_put_u32(&w, h->understood_level);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_hello(struct wire_hello *h, const uint8_t *body, size_t bytes)
@@ -130,7 +123,7 @@ size_t wire_put_welcome(uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t version,
 {
     struct bytes_writer w = bytes_writer(out, WIRE_MAX_GREETING_BYTES);
     put_run(&w, version, run);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_welcome(struct raft_net_run *run, uint16_t version, const uint8_t *body, size_t bytes)
@@ -164,7 +157,7 @@ size_t wire_put_join(uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t version,
             bytes_put(&w, join->ips, join->ip_count * sizeof(join->ips[0]));
         }
     }
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 /* What is missing or malformed is no list. */
@@ -211,7 +204,7 @@ size_t wire_put_invitation(uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t versio
     bytes_put_string(&w, invitation->name);
     if (version > RAFT_NET_PROTOCOL_OLDEST)
         bytes_put_u64(&w, invitation->member);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_invitation(struct raft_net_invitation *invitation, uint16_t *version,
@@ -282,7 +275,7 @@ size_t wire_put_join_reply(uint8_t out[WIRE_MAX_GREETING_BYTES],
     bytes_put_string(&w, reply->why);
     if (reply->newcomer.member.id)
         put_newcomer(&w, &reply->newcomer);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_join_reply(struct raft_net_join_reply *reply, const uint8_t *body, size_t bytes)
@@ -305,7 +298,7 @@ size_t wire_put_denial(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct wire_d
     struct bytes_writer w = bytes_writer(out, WIRE_MAX_GREETING_BYTES);
     bytes_put_u8(&w, (uint8_t)denial->reason);
     bytes_put_string(&w, denial->why);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_denial(struct wire_denial *denial, const struct wire_header *header,

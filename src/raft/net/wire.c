@@ -48,7 +48,7 @@ struct buf *wire_frame(enum wire_type type, const void *body, size_t body_bytes,
     return head;
 }
 
-static size_t finish(const struct bytes_writer *w)
+size_t wire_finish(const struct bytes_writer *w)
 {
     assert(!w->bad);
     return bytes_written(w);
@@ -157,7 +157,7 @@ size_t wire_put_message(uint8_t out[WIRE_MAX_HEAD_BYTES], const struct raft_msg 
         bytes_put_u32(&w, msg->grant.for_us);
         break;
     }
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 static void get_append(struct bytes_reader *r, struct raft_msg *msg,
@@ -302,7 +302,7 @@ size_t wire_put_forward(uint8_t out[WIRE_MAX_HEAD_BYTES], uint64_t seq, struct b
     bytes_put_u32(&w, count);
     for (uint32_t i = 0; i < count; i++)
         bytes_put_u32(&w, payloads[i]->bytes);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_forward(struct wire_forward *forward, struct buf *payloads[RAFT_MAX_PROPOSE],
@@ -334,7 +334,7 @@ size_t wire_put_forward_reply(uint8_t out[WIRE_MAX_HEAD_BYTES], const struct wir
     bytes_put_u64(&w, reply->seq);
     bytes_put_u32(&w, reply->count);
     bytes_put_u8(&w, (uint8_t)reply->status);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_forward_reply(struct wire_forward *reply, const uint8_t *body, size_t bytes)
@@ -361,7 +361,7 @@ size_t wire_put_change(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct raft_n
         bytes_put_u8(&w, change->voter_limit);
     if (change->kind == RAFT_CHANGE_REMOVE_AFTER)
         bytes_put_u32(&w, change->remove_after_s);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_change(struct raft_net_change *change, const uint8_t *body, size_t bytes)
@@ -390,7 +390,7 @@ size_t wire_put_change_reply(uint8_t out[WIRE_MAX_GREETING_BYTES], uint64_t seq,
     struct bytes_writer w = bytes_writer(out, WIRE_MAX_GREETING_BYTES);
     bytes_put_u64(&w, seq);
     bytes_put_u8(&w, (uint8_t)refusal);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_change_reply(uint64_t *seq, enum raft_refusal *refusal, const uint8_t *body,
@@ -413,7 +413,7 @@ size_t wire_put_snapshot_ask(uint8_t out[WIRE_MAX_GREETING_BYTES],
     bytes_put_u64(&w, ask->min_index);
     bytes_put_u64(&w, ask->offset);
     bytes_put_u32(&w, ask->bytes);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_snapshot_ask(struct raft_net_snapshot_ask *ask, const uint8_t *body, size_t bytes)
@@ -432,7 +432,7 @@ size_t wire_put_found(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct wire_fo
     struct bytes_writer w = bytes_writer(out, WIRE_MAX_GREETING_BYTES);
     bytes_put_u64(&w, found->id);
     bytes_put_string(&w, found->address);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_found(struct wire_found *found, const uint8_t *body, size_t bytes)
@@ -459,14 +459,14 @@ size_t wire_put_snapshot_piece(uint8_t out[WIRE_MAX_GREETING_BYTES],
     bytes_put_u64(&w, piece->seq);
     bytes_put_u8(&w, status);
     if (status != PIECE_OK)
-        return finish(&w);
+        return wire_finish(&w);
     bytes_put_u64(&w, piece->id);
     bytes_put_u64(&w, piece->index);
     bytes_put_u64(&w, piece->term);
     bytes_put_u64(&w, piece->total_bytes);
     bytes_put_u64(&w, piece->offset);
     bytes_put_u32(&w, piece->bytes);
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 static bool lies_within(const struct raft_net_snapshot_piece *p)
@@ -514,7 +514,7 @@ size_t wire_put_report(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct raft_n
         bytes_put_u64(&w, report->scrub_requested);
         bytes_put_u64(&w, report->scrub_answered);
     }
-    return finish(&w);
+    return wire_finish(&w);
 }
 
 bool wire_get_report(struct raft_net_report *report, const uint8_t *body, size_t bytes)

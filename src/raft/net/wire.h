@@ -197,4 +197,7 @@ bool wire_get_snapshot_piece(struct raft_net_snapshot_piece *piece, struct buf *
 size_t wire_put_report(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct raft_net_report *report);
 bool wire_get_report(struct raft_net_report *report, const uint8_t *body, size_t bytes);
 
+struct bytes_writer;
+size_t wire_finish(const struct bytes_writer *w); /* the size of a body, which must have fitted */
+
 #endif

@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <stdint.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
@@ -32,13 +31,6 @@ struct map {
     uint32_t pages;
 };
 
-static uint32_t load(const uint8_t *p)
-{
-    uint32_t v;
-    memcpy(&v, p, sizeof(v));
-    return __builtin_bswap32(v);
-}
-
 static int read_page(int fd, uint32_t number, uint8_t page[VFS_PAGE_BYTES])
 {
     ssize_t n = pread(fd, page, VFS_PAGE_BYTES, (off_t)(number - 1) * VFS_PAGE_BYTES);
@@ -59,7 +51,7 @@ bool holes_are_due(int fd)
     struct stat st;
     if (fstat(fd, &st) != 0 || read_page(fd, 1, header) != 0)
         return false;
-    int64_t used = st.st_size - (int64_t)load(header + HEADER_FREE_PAGES_AT) * VFS_PAGE_BYTES;
+    int64_t used = st.st_size - (int64_t)vfs_u32(header + HEADER_FREE_PAGES_AT) * VFS_PAGE_BYTES;
     return (int64_t)st.st_blocks * 512 - used >
            (int64_t)space_free_pages_kept(disk_space_unreserved(fd));
 }
@@ -68,11 +60,11 @@ bool holes_are_due(int fd)
 
 static int add_leaves(struct map *map, const uint8_t trunk[VFS_PAGE_BYTES])
 {
-    uint32_t count = load(trunk + TRUNK_COUNT_AT);
+    uint32_t count = vfs_u32(trunk + TRUNK_COUNT_AT);
     if (count > TRUNK_MOST_LEAVES)
         return -EUCLEAN;
     for (uint32_t i = 0; i < count; i++) {
-        uint32_t page = load(trunk + TRUNK_LEAVES_AT + 4 * i);
+        uint32_t page = vfs_u32(trunk + TRUNK_LEAVES_AT + 4 * i);
         if (page < 2 || page > map->pages)
             return -EUCLEAN;
         map->bits[page / 8] |= (uint8_t)(1 << page % 8);
@@ -85,12 +77,12 @@ static int read_free_list(int fd, struct map *map)
 {
     uint8_t page[VFS_PAGE_BYTES];
     int status = read_page(fd, 1, page);
-    uint32_t next = load(page + HEADER_FIRST_TRUNK_AT);
+    uint32_t next = vfs_u32(page + HEADER_FIRST_TRUNK_AT);
     for (uint32_t trunks = 0; status == 0 && next != 0; trunks++) {
         status = next > map->pages || trunks == map->pages ? -EUCLEAN : read_page(fd, next, page);
         if (status == 0)
             status = add_leaves(map, page);
-        next = load(page + TRUNK_NEXT_AT);
+        next = vfs_u32(page + TRUNK_NEXT_AT);
     }
     return status;
 }

@@ -93,4 +93,10 @@ int vfs_register(void);
 void vfs_register_copy(sqlite3_vfs *copy, const char *name,
                        int (*open_file)(sqlite3_vfs *, const char *, sqlite3_file *, int, int *));
 
+/* A number as SQLite's files store it: big-endian. */
+static inline uint32_t vfs_u32(const uint8_t *p)
+{
+    return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 | (uint32_t)p[2] << 8 | p[3];
+}
+
 #endif

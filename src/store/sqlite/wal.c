@@ -19,16 +19,9 @@ struct sum {
     uint32_t b;
 };
 
-static uint32_t load_big(const uint8_t *p)
-{
-    uint32_t v;
-    memcpy(&v, p, sizeof(v));
-    return __builtin_bswap32(v);
-}
-
 static struct sum load_sum(const uint8_t *p)
 {
-    return (struct sum){.a = load_big(p), .b = load_big(p + 4)};
+    return (struct sum){.a = vfs_u32(p), .b = vfs_u32(p + 4)};
 }
 
 /* SQLite's own: of words in the byte order of whoever made the file. */
@@ -65,7 +58,7 @@ int64_t wal_frame_of_header(int bytes, int64_t offset)
 
 bool wal_header_commits(const uint8_t header[WAL_FRAME_HEADER_BYTES])
 {
-    return load_big(header + FRAME_COMMIT_AT) != 0;
+    return vfs_u32(header + FRAME_COMMIT_AT) != 0;
 }
 
 /* ---- The transaction that is under way ---- */
