@@ -252,6 +252,7 @@ static int parse(struct ctl *ctl, int argc, char **argv, bool anywhere)
             *texts[option] = optarg;
         else if (option == 't')
             status = set_timeout(ctl, optarg);
+        /* NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): getopt has set optarg */
         else if (option == 'o' && strcmp(optarg, "json") == 0)
             ctl->json = true;
         else if (option == 'o')

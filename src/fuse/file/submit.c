@@ -143,9 +143,9 @@ static void send_to_orphan(struct submission *s)
         kept_replace_missing(s->mount, handle_ino(handle));
         s->orphan.link = (struct list_link){0};
         list_push_back(&handle->inode->orphan_changes, &s->orphan.link);
+        if (s->claims)
+            mark_orphan(handle);
     }
-    if (s->claims)
-        mark_orphan(handle);
     if (!handle || first_orphan_change(handle->inode) == s)
         run_on_orphan(s);
 }

@@ -2,6 +2,8 @@
 /* doubt.c - finds bystanders. held_locks_lease.c begins and ends the doubt. */
 #include "fuse/lock/doubt.h"
 
+#include <assert.h>
+
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
@@ -116,6 +118,7 @@ static void add_thread(struct array *threads, const struct handle *through, pid_
 static struct array list_threads(const struct fence_origin *origin)
 {
     struct array threads = {0};
+    assert(origin->handle || !(origin->deferred || origin->writeback));
     add_thread(&threads, origin->handle,
                origin->deferred || origin->writeback ? handle_opener(origin->handle)
                                                      : origin->caller);
