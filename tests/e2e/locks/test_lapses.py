@@ -166,6 +166,16 @@ def test_a_holder_that_is_closing_an_inherited_lock_is_no_bystander(fleet, progr
     assert (written, other.read("data")) == ("EIO", "old")
 
 
+def wait_relayed(fleet, member):
+    """
+    A member relays heartbeats in batches, and a client's silence begins when the leader gets its last
+    one. A new client is healthy once its own batch is confirmed. It takes two, since a heartbeat may
+    have to wait for the confirmation of the one before.
+    """
+    for name in "first", "second":
+        fleet.client(fleet.volume(name, "rw"), [member], ["-o", PATIENT])
+
+
 def test_a_change_before_an_election_counts(fleet, programs):
     fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
     leader = fleet.leader()
@@ -176,7 +186,8 @@ def test_a_change_before_an_election_counts(fleet, programs):
     holders = [programs(client.mount, HOLD) for client in clients]
     for client in clients:
         client.pause()
-    other.write("changed/lock", "a successor")  # it has then read their last heartbeats
+    wait_relayed(fleet, other)
+    other.write("changed/lock", "a successor")
     leader.stop()
     eventually("the lapses", lambda: "held" not in states(other))
     for client in clients:
