@@ -12,6 +12,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "disk/file.h"
+
 enum { RECEIVE_MS = 5000, BACKLOG = 16 };
 
 union control {
@@ -102,13 +104,17 @@ void keeper_remove_socket(const char *dir)
     unlink(path);
 }
 
+/* Without the lock, a caller could take the number of a socket that has just replaced its own. */
 int keeper_listen(const char *dir, uint64_t *socket_ino)
 {
+    const int lock = file_lock_dir(dir);
+    if (lock < 0)
+        return lock;
     if (keeper_socket_ino(dir))
         keeper_remove_socket(dir);
     int fd = open_socket(dir, true);
     *socket_ino = keeper_socket_ino(dir);
-    return fd;
+    return close_with(lock, fd);
 }
 
 /* ---- Messages ---- */

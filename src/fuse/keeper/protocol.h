@@ -61,7 +61,7 @@ void keeper_close_fds(struct keeper_parcel *parcel, enum keeper_fd first);
 /* -ECONNREFUSED: no keeper runs. -EPERM: another user's does. Never waits. */
 int keeper_connect(const char *dir);
 
-/* After -ECONNREFUSED. */
+/* After -ECONNREFUSED. Of two callers, the first finds later that keeper_socket_ino() differs. */
 int keeper_listen(const char *dir, uint64_t *socket_ino);
 int keeper_accept(int listener);
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """-o linger: the keeper, and the ways in which a lingering mount ends."""
+import concurrent.futures
 import os
 import shutil
 import signal
@@ -372,6 +373,25 @@ def test_a_standalone_keeper_may_come_first_and_the_path_may_be_long(cluster, pr
         assert p("write(log, b'c')") in ENDED
         node.restart()
         assert node.status()["keeper"] == "standalone"
+
+
+@pytest.mark.long
+def test_a_standalone_keeper_may_start_together_with_the_daemon(cluster, program):
+    """The daemon finds a socket that does not listen yet, and takes it for a dead keeper's."""
+    node = cluster.add()
+    slowly = ["strace", "-D", "-o", "/dev/null", "-e", "trace=listen", "-e", "inject=listen:delay_enter=2s"]
+
+    def start_daemon():
+        eventually("the keeper's socket", lambda: os.path.exists(f"{node.data}/keeper"))
+        node.start(options=["-o", LINGER])
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        started = pool.submit(start_daemon)
+        with standalone_keeper(node, slowly):
+            started.result()
+            wait_keeper(node, "standalone")
+            p = program(node.mount, OPEN_LOG)
+            crash(node)
+            assert p("write(log, b'b')") == 1
 
 
 def test_keepers_replace_each_other(lone, program):
