@@ -97,6 +97,35 @@ def test_a_failed_downgrade_is_corrected_in_place(cluster, top):
 
 
 @pytest.mark.long
+@pytest.mark.release
+def test_nodes_without_a_conf_file_go_there_and_back_under_lock_holders(cluster):
+    options = ["-o", f"{LINGER},stop=linger,lock_lease={PATIENCE_S},timeout={PATIENCE_S}"]
+    for node in [cluster.add() for _ in range(3)]:
+        node.program = f"{node.data}.installed"
+        install(node.program, released(PREVIOUS))
+    cluster.start_all(options)
+    programs = Programs()
+    try:
+        holders = [programs(node.mount, f"fd = open({node.name!r}, O_RDWR | O_CREAT); "
+                                        "fcntl.flock(fd, fcntl.LOCK_EX)") for node in cluster.nodes]
+        for node in cluster.nodes:
+            install(node.program, RAFTFS)
+            restart(node)
+            node.stop()
+            node.start(options=[*options, *holding()])
+            assert [holder("write(fd, b'x')") for holder in holders] == [1] * 3
+        for node in cluster.nodes:
+            node.stop()
+            node.start(options=options)
+            install(node.program, released(PREVIOUS))
+            restart(node)
+            assert [holder("write(fd, b'x')") for holder in holders] == [1] * 3
+            assert node.status()["version"].startswith(VERSIONS[PREVIOUS])
+    finally:
+        programs.close(cluster.nodes)
+
+
+@pytest.mark.long
 def test_a_member_that_is_down_may_return_with_the_option(cluster):
     first, second, third = (cluster.add() for _ in range(3))
     unit = Unit(first, shlex.join(holding()))
