@@ -13,6 +13,9 @@
 # The KERNELs `arm64` (6.1) and `arm64-16k` (6.12, with pages of 16 KiB) are those of the root directory
 # that arm64.sh has made, and the guest sees that one. Set RAFTFS to build/arm64/src/raftfs.
 #
+# Run one guest for each two idle cores. Its processors spin while they wait for each other, so a wakeup
+# takes over ten times as long on a busy machine.
+#
 # COMMAND runs in the top directory of the source. Environment:
 #   RAFTFS         the daemon (default: build/none/src/raftfs)
 #   QEMU_ACCEL     kvm is much faster, where it works (default: tcg)
@@ -28,6 +31,7 @@ modules=(virtio_pci virtio_blk virtio_net 9pnet_virtio 9p crc32c_generic ext4 lo
 results=build/kernels/results
 usage="usage: kernels.sh oldest|6.1|6.12|arm64|arm64-16k|RELEASE... -- COMMAND..."
 patience_s=300
+x86_cpu=max,-erms,-fsrm,-la57,-smap # these are slow when emulated
 
 die() { echo "kernels.sh: $*" >&2; exit 2; }
 
@@ -60,7 +64,7 @@ unpack() {
 choose() {
     if [ -z "${arm64_kernels[$1]:-}" ]; then
         unpack "$1"
-        system=/ console=ttyS0 machine=(qemu-system-x86_64 -accel "${QEMU_ACCEL:-tcg}" -cpu max)
+        system=/ console=ttyS0 machine=(qemu-system-x86_64 -accel "${QEMU_ACCEL:-tcg}" -cpu "$x86_cpu")
     else
         root=$PWD/build/arm64-root
         [ -f "$root/etc/passwd" ] || die "first run tests/arm64.sh"
@@ -121,7 +125,8 @@ INIT
 }
 
 # boot LOG: succeeds if the job did. With randomized addresses QEMU would translate each program
-# anew at every start, and get slower as the translations pile up.
+# anew at every start, and get slower as the translations pile up. Without the TSC, each reading of
+# the clock would go to an emulated device.
 boot() {
     rm -f "$work/disk"
     truncate -s 8G "$work/disk"
@@ -130,7 +135,7 @@ boot() {
         "${machine[@]}" -smp 2 -m 3G -nodefaults -no-reboot \
         -display none -serial stdio -nic "${QEMU_NIC:-none}" \
         -kernel "$root/boot/vmlinuz-$release" -initrd "$work/initrd.cpio" \
-        -append "console=$console quiet panic=-1 mitigations=off norandmaps" \
+        -append "console=$console quiet panic=-1 mitigations=off norandmaps tsc=reliable" \
         -drive "file=$work/disk,format=raw,if=virtio,cache=unsafe" \
         -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
         -virtfs local,path=$results,mount_tag=results,security_model=none \
