@@ -177,7 +177,7 @@ def wait_relayed(fleet, member):
 
 
 def test_a_change_before_an_election_counts(fleet, programs):
-    fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
+    fleet.start(3, ["-o", f"lock_lease=10,{PATIENT}"])  # the first leader must not let them lapse
     leader = fleet.leader()
     leader.wait_level()
     other = fleet.others(leader)[0]
