@@ -9,7 +9,6 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/statvfs.h>
@@ -51,17 +50,6 @@ int file_sync_dir(const char *path)
     file_sync(fd, path);
     close(fd);
     return 0;
-}
-
-int file_lock_dir(const char *path)
-{
-    enum { POLLS = 300, POLL_US = 10 * 1000 };
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    for (int i = 0; i < POLLS && flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK; i++)
-        usleep(POLL_US);
-    return fd;
 }
 
 void file_join(const char *dir, const char *name, char path[PATH_MAX])

@@ -26,12 +26,6 @@ void file_sync(int fd, const char *path);
  */
 int file_sync_dir(const char *path);
 
-/*
- * Opens a directory and takes its flock(2) lock. A descriptor or a negative errno. Goes on without
- * the lock after some seconds: any user who can read the directory could hold it.
- */
-int file_lock_dir(const char *path);
-
 /* DIR/NAME, cut off at PATH_MAX. */
 void file_join(const char *dir, const char *name, char path[PATH_MAX]);
 

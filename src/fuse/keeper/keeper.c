@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "disk/file.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/protocol.h"
 
@@ -182,8 +183,10 @@ static void close_socket(struct keeper *k)
 {
     if (k->held.fds[KEEPER_LISTENER] < 0)
         return;
+    char path[PATH_MAX];
+    file_join(k->dir, KEEPER_SOCKET_NAME, path);
     if (keeper_socket_ino(k->dir) == k->held.message.socket_ino)
-        keeper_remove_socket(k->dir);
+        unlink(path);
     close(k->held.fds[KEEPER_LISTENER]);
     k->held.fds[KEEPER_LISTENER] = -1;
 }
@@ -348,7 +351,7 @@ int keeper_main_standalone(const char *dir)
     report_set_node("keeper");
     report_start_writer();
     int status = mkdir(dir, 0700) < 0 && errno != EEXIST ? -errno : claim_socket(&k);
-    if (status == 0)
+    if (status == 0 || (status == -EADDRINUSE && keeper_socket_ino(dir)))
         return run(&k, signals);
     report_error("cannot listen on %s/" KEEPER_SOCKET_NAME ": %s. Give --keeper the daemon's -data "
                  "directory, and run both as the same user",

@@ -49,16 +49,16 @@ static int close_with(int fd, int status)
 }
 
 /* sun_path is short, so a long DIR is named by a descriptor. */
-static int open_socket(const char *dir, bool binds)
+static int open_socket(const char *dir, const char *name, int type, bool binds)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     const size_t room = sizeof(address.sun_path);
     int dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0)
         return -errno;
-    if ((size_t)snprintf(address.sun_path, room, "%s/" KEEPER_SOCKET_NAME, dir) >= room)
-        snprintf(address.sun_path, room, "/proc/self/fd/%d/" KEEPER_SOCKET_NAME, dir_fd);
-    int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if ((size_t)snprintf(address.sun_path, room, "%s/%s", dir, name) >= room)
+        snprintf(address.sun_path, room, "/proc/self/fd/%d/%s", dir_fd, name);
+    int fd = socket(AF_UNIX, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)
         return close_with(dir_fd, -errno);
     if (binds
@@ -79,7 +79,7 @@ static int check_peer(int fd)
 
 int keeper_connect(const char *dir)
 {
-    int fd = open_socket(dir, false);
+    int fd = open_socket(dir, KEEPER_SOCKET_NAME, SOCK_SEQPACKET, false);
     return fd >= 0 ? check_peer(fd) : fd == -ENOENT ? -ECONNREFUSED : fd == -EACCES ? -EPERM : fd;
 }
 
@@ -93,28 +93,29 @@ uint64_t keeper_socket_ino(const char *dir)
 {
     char path[PATH_MAX];
     struct stat st;
-    snprintf(path, sizeof(path), "%s/" KEEPER_SOCKET_NAME, dir);
+    file_join(dir, KEEPER_SOCKET_NAME, path);
     return lstat(path, &st) == 0 && S_ISSOCK(st.st_mode) ? st.st_ino : 0;
 }
 
-void keeper_remove_socket(const char *dir)
-{
-    char path[PATH_MAX];
-    snprintf(path, sizeof(path), "%s/" KEEPER_SOCKET_NAME, dir);
-    unlink(path);
-}
-
-/* Without the lock, a caller could take the number of a socket that has just replaced its own. */
+/*
+ * A keeper whose socket was replaced just after bind(2) would take the new one for its own, and
+ * wait for ever. Only a live socket refuses another type with EPROTOTYPE, also before listen(2).
+ * It is moved aside first, so that the one removed is the one tested: 0.6.0's keeper takes no lock.
+ */
 int keeper_listen(const char *dir, uint64_t *socket_ino)
 {
-    const int lock = file_lock_dir(dir);
-    if (lock < 0)
-        return lock;
-    if (keeper_socket_ino(dir))
-        keeper_remove_socket(dir);
-    int fd = open_socket(dir, true);
+    char path[PATH_MAX], aside[PATH_MAX];
+    file_join(dir, KEEPER_SOCKET_NAME, path);
+    file_join(dir, KEEPER_SOCKET_NAME ".old", aside);
+    if (keeper_socket_ino(dir) && rename(path, aside) == 0) {
+        if (open_socket(dir, basename(aside), SOCK_STREAM, false) == -EPROTOTYPE)
+            rename(aside, path);
+        else
+            unlink(aside);
+    }
+    int fd = open_socket(dir, KEEPER_SOCKET_NAME, SOCK_SEQPACKET, true);
     *socket_ino = keeper_socket_ino(dir);
-    return close_with(lock, fd);
+    return fd;
 }
 
 /* ---- Messages ---- */

@@ -61,13 +61,12 @@ void keeper_close_fds(struct keeper_parcel *parcel, enum keeper_fd first);
 /* -ECONNREFUSED: no keeper runs. -EPERM: another user's does. Never waits. */
 int keeper_connect(const char *dir);
 
-/* After -ECONNREFUSED. Of two callers, the first finds later that keeper_socket_ino() differs. */
+/* After -ECONNREFUSED. -EADDRINUSE: another keeper may be starting, so connect again later. */
 int keeper_listen(const char *dir, uint64_t *socket_ino);
 int keeper_accept(int listener);
 
 /* 0 if there is no such socket. */
 uint64_t keeper_socket_ino(const char *dir);
-void keeper_remove_socket(const char *dir);
 
 int keeper_send(int socket, const struct keeper_parcel *parcel);
 int keeper_receive(int socket, struct keeper_parcel *parcel); /* waits for some seconds */

@@ -321,7 +321,8 @@ static int check_nothing_in(const struct datadir *dir, char why[DATADIR_WHY_BYTE
     DIR *d = opendir(dir->path);
     int status = d ? 0 : -errno;
     for (struct dirent *e; status == 0 && (e = readdir(d));) {
-        static const char *const ours[] = {".", "..", "lock", "keeper", "lost+found", NULL};
+        static const char *const ours[] = {".",          "..",         "lock", "keeper",
+                                           "keeper.old", "lost+found", NULL};
         if (!text_is_one_of(e->d_name, ours))
             status = -ENOTEMPTY;
     }

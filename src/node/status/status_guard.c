@@ -2,13 +2,30 @@
 #include "node/status/status_guard.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
+#include <stdio.h>
+#include <sys/file.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "disk/file.h"
 #include "fuse/guard.h"
+
+enum { LOCK_POLLS = 300, POLL_US = 10 * 1000 };
+
+/* Goes on without the lock at last: any user who can read the directory could hold it. */
+static int lock_directory(const char *data_dir)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/.raft", data_dir);
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    for (int i = 0; i < LOCK_POLLS && flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK; i++)
+        usleep(POLL_US);
+    return fd;
+}
 
 int status_guard_start(struct status_guard *g, const char *data_dir, const char *node_name)
 {
@@ -22,9 +39,7 @@ int status_guard_start(struct status_guard *g, const char *data_dir, const char 
                     "health: the daemon has exited: start it again\\n' \"$0\" "
                     "3<.status >/proc/self/fd/3";
     char *argv[] = {name, option, script, (char *)node_name, NULL};
-    char path[PATH_MAX];
-    file_join(data_dir, ".raft", path);
-    int lock = file_lock_dir(path);
+    int lock = lock_directory(data_dir);
     if (lock < 0)
         return lock;
     g->pipe = guard_spawn_shell(&g->shell, argv, lock, data_dir);

@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: MIT
 """-o linger: the keeper, and the ways in which a lingering mount ends."""
-import concurrent.futures
 import os
 import shutil
 import signal
 import socket
+import subprocess
 import sys
 
 import pytest
@@ -17,7 +17,8 @@ from key_files import put_keys
 from lingering import LINGER, crash, own_keepers, resume, standalone_keeper, take_over, wait_keeper
 from locking import holder, opened, wait_free
 from machine import run_on_machine
-from restarts import children, eventually, restart
+from released import SEVENTH, released
+from restarts import children, eventually, proc_text, restart
 from syscall_abi import POLL
 
 ENDED = "ENOTCONN", "ECONNABORTED"
@@ -376,22 +377,41 @@ def test_a_standalone_keeper_may_come_first_and_the_path_may_be_long(cluster, pr
 
 
 @pytest.mark.long
-def test_a_standalone_keeper_may_start_together_with_the_daemon(cluster, program):
-    """The daemon finds a socket that does not listen yet, and takes it for a dead keeper's."""
+@pytest.mark.parametrize("version", ["this", "0.6.0"])
+def test_a_daemon_starts_while_a_keeper_does_not_listen_yet(cluster, program, version):
+    """The chart's keeper is 0.6.0's."""
     node = cluster.add()
-    slowly = ["strace", "-D", "-o", "/dev/null", "-e", "trace=listen", "-e", "inject=listen:delay_enter=2s"]
-
-    def start_daemon():
-        eventually("the keeper's socket", lambda: os.path.exists(f"{node.data}/keeper"))
-        node.start(options=["-o", LINGER])
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        started = pool.submit(start_daemon)
-        with standalone_keeper(node, slowly):
-            started.result()
-            wait_keeper(node, "standalone")
+    trace = f"{node.data}.trace"
+    argv = ["strace", "-D", "-o", trace, "-e", "trace=bind", "-e", "inject=bind:signal=STOP:when=1",
+            PLAIN if version == "this" else released(SEVENTH), "--keeper", node.data]
+    with subprocess.Popen(argv) as keeper:
+        try:
+            eventually("the keeper's pause", lambda: "stopped by SIGSTOP" in proc_text(trace))
+            node.start(options=["-o", LINGER])
+            keeper.send_signal(signal.SIGCONT)
+            node.wait("that keeper", lambda s: (s["keeper"], s["health"]) == ("standalone", "ok"))
             p = program(node.mount, OPEN_LOG)
             crash(node)
             assert p("write(log, b'b')") == 1
+        finally:
+            keeper.kill()
+
+
+@pytest.mark.long
+def test_a_keeper_starts_while_another_does_not_listen_yet(top):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as first:
+        first.bind(f"{top}/keeper")
+        trace = f"{top}/trace"
+        argv = ["strace", "-D", "-o", trace, "-e", "trace=bind", PLAIN, "--keeper", top]
+        with subprocess.Popen(argv) as second:
+            try:
+                eventually("its bind", lambda: ") = " in proc_text(trace))
+                first.listen()
+                first.settimeout(PATIENCE_S)
+                with first.accept()[0] as call:
+                    assert call.recv(64)
+            finally:
+                second.kill()
 
 
 def test_keepers_replace_each_other(lone, program):
