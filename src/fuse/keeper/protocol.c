@@ -100,18 +100,20 @@ uint64_t keeper_socket_ino(const char *dir)
 /*
  * A keeper whose socket was replaced just after bind(2) would take the new one for its own, and
  * wait for ever. Only a live socket refuses another type with EPROTOTYPE, also before listen(2).
- * It is moved aside first, so that the one removed is the one tested: 0.6.0's keeper takes no lock.
+ * A dead one is moved aside and tested again: 0.6.0's keeper may replace it, and takes no lock.
  */
 int keeper_listen(const char *dir, uint64_t *socket_ino)
 {
     char path[PATH_MAX], aside[PATH_MAX];
     file_join(dir, KEEPER_SOCKET_NAME, path);
     file_join(dir, KEEPER_SOCKET_NAME ".old", aside);
-    if (keeper_socket_ino(dir) && rename(path, aside) == 0) {
+    if (keeper_socket_ino(dir) &&
+        open_socket(dir, KEEPER_SOCKET_NAME, SOCK_STREAM, false) != -EPROTOTYPE) {
+        if (rename(path, aside) < 0 && errno != ENOENT && unlink(path) < 0) /* needs no space */
+            return -errno;
         if (open_socket(dir, basename(aside), SOCK_STREAM, false) == -EPROTOTYPE)
             rename(aside, path);
-        else
-            unlink(aside);
+        unlink(aside);
     }
     int fd = open_socket(dir, KEEPER_SOCKET_NAME, SOCK_SEQPACKET, true);
     *socket_ino = keeper_socket_ino(dir);

@@ -87,10 +87,11 @@ static int start_keeper(const char *dir, bool is_interim)
     int listener = keeper_listen(dir, &socket_ino);
     if (listener < 0)
         return listener;
-    int socket = keeper_connect(dir);
-    int status = socket < 0 ? socket : spawn_keeper(dir, listener, socket_ino, is_interim);
+    int socket = keeper_connect(dir), status = 0; /* may reach a keeper that replaced the socket */
+    if (socket >= 0 && poll(&(struct pollfd){.fd = listener, .events = POLLIN}, 1, 0) != 0)
+        status = spawn_keeper(dir, listener, socket_ino, is_interim);
     close(listener);
-    if (socket >= 0 && status < 0)
+    if (status < 0)
         close(socket);
     return status < 0 ? status : socket;
 }

@@ -4,6 +4,7 @@ import os
 import shutil
 import signal
 import socket
+import stat
 import subprocess
 import sys
 
@@ -402,16 +403,62 @@ def test_a_keeper_starts_while_another_does_not_listen_yet(top):
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as first:
         first.bind(f"{top}/keeper")
         trace = f"{top}/trace"
-        argv = ["strace", "-D", "-o", trace, "-e", "trace=bind", PLAIN, "--keeper", top]
+        argv = ["strace", "-D", "-o", trace, "-e", "trace=bind,/^rename", PLAIN, "--keeper", top]
         with subprocess.Popen(argv) as second:
             try:
-                eventually("its bind", lambda: ") = " in proc_text(trace))
+                eventually("its bind", lambda: "EADDRINUSE" in proc_text(trace))
+                assert "rename" not in proc_text(trace), "the first could find its socket missing"
                 first.listen()
                 first.settimeout(PATIENCE_S)
                 with first.accept()[0] as call:
                     assert call.recv(64)
             finally:
                 second.kill()
+
+
+@pytest.mark.long
+def test_an_old_keeper_starts_while_the_daemon_does_not_listen_yet(lone, program):
+    """0.6.0's replaces that socket. A keeper of the daemon's would remove the new one as its own."""
+    p = program(lone.mount, OPEN_LOG)
+    trace = f"{lone.data}.trace"
+    argv = ["strace", "-f", "-o", trace, "-e", "trace=bind", "-e", "inject=bind:signal=STOP:when=1",
+            "-p", str(lone.process.pid)]
+    with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True) as tracer:
+        try:
+            assert "attached" in tracer.stderr.readline()
+            os.kill(own_keepers(lone)[0], signal.SIGKILL)
+            eventually("the daemon's pause", lambda: "stopped by SIGSTOP" in proc_text(trace))
+        finally:
+            tracer.terminate()
+            tracer.communicate()
+    with standalone_keeper(lone, program=released(SEVENTH)):
+        os.link(f"{lone.data}/keeper", f"{lone.data}.socket")
+        lone.process.send_signal(signal.SIGCONT)
+        wait_keeper(lone, "standalone")
+        wait_no_keeper(lone)
+        assert os.path.samefile(f"{lone.data}/keeper", f"{lone.data}.socket")
+        crash(lone)
+        assert p("write(log, b'b')") == 1
+
+
+@pytest.mark.long
+def test_a_dead_socket_is_replaced_on_a_full_disk(cluster):
+    node = cluster.add()
+    os.makedirs(node.data, exist_ok=True)
+    os.mknod(f"{node.data}/keeper", stat.S_IFSOCK | 0o700)
+    with standalone_keeper(node, ["strace", "-D", "-o", os.devnull, "-e", "inject=/^rename:error=ENOSPC"], PLAIN):
+        node.start(options=["-o", LINGER])
+        assert node.status()["keeper"] == "standalone"
+
+
+@pytest.mark.long
+def test_a_keeper_that_cannot_replace_a_dead_socket_says_why(cluster):
+    data = cluster.add().data
+    os.makedirs(data, exist_ok=True)
+    os.mknod(f"{data}/keeper", stat.S_IFSOCK | 0o700)
+    os.chmod(data, 0o500)
+    done = subprocess.run([*POD, PLAIN, "--keeper", data], capture_output=True, text=True, timeout=PATIENCE_S)
+    assert done.returncode == 1 and "Permission denied" in done.stderr, done
 
 
 def test_keepers_replace_each_other(lone, program):

@@ -125,9 +125,10 @@ def wait_keeper(node: Node, kind: str) -> None:
 
 
 @contextlib.contextmanager
-def standalone_keeper(node: Node, wrapper: Sequence[str] = ()) -> Iterator["subprocess.Popen[str]"]:
+def standalone_keeper(node: Node, wrapper: Sequence[str] = (),
+                      program: str = "") -> Iterator["subprocess.Popen[str]"]:
     """It has the directory's socket when the block begins."""
-    argv = [*wrapper, node.program, "--keeper", node.data]
+    argv = [*wrapper, program or node.program, "--keeper", node.data]
     keeper = subprocess.Popen(argv, stderr=subprocess.PIPE, text=True)
     try:
         assert keeper.stderr and readable(keeper.stderr)
