@@ -109,8 +109,8 @@ int keeper_listen(const char *dir, uint64_t *socket_ino)
     file_join(dir, KEEPER_SOCKET_NAME ".old", aside);
     if (keeper_socket_ino(dir) &&
         open_socket(dir, KEEPER_SOCKET_NAME, SOCK_STREAM, false) != -EPROTOTYPE) {
-        if (rename(path, aside) < 0 && errno != ENOENT && unlink(path) < 0) /* needs no space */
-            return -errno;
+        if (rename(path, aside) < 0 && errno != ENOENT && unlink(path) < 0 && errno != ENOENT)
+            return -errno; /* on a full disk only unlink(2) may work, without the second test */
         if (open_socket(dir, basename(aside), SOCK_STREAM, false) == -EPROTOTYPE)
             rename(aside, path);
         unlink(aside);

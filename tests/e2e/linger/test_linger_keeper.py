@@ -419,6 +419,7 @@ def test_a_keeper_starts_while_another_does_not_listen_yet(top):
 @pytest.mark.long
 def test_an_old_keeper_starts_while_the_daemon_does_not_listen_yet(lone, program):
     """0.6.0's replaces that socket. A keeper of the daemon's would remove the new one as its own."""
+    old = released(SEVENTH)
     p = program(lone.mount, OPEN_LOG)
     trace = f"{lone.data}.trace"
     argv = ["strace", "-f", "-o", trace, "-e", "trace=bind", "-e", "inject=bind:signal=STOP:when=1",
@@ -429,9 +430,8 @@ def test_an_old_keeper_starts_while_the_daemon_does_not_listen_yet(lone, program
             os.kill(own_keepers(lone)[0], signal.SIGKILL)
             eventually("the daemon's pause", lambda: "stopped by SIGSTOP" in proc_text(trace))
         finally:
-            tracer.terminate()
-            tracer.communicate()
-    with standalone_keeper(lone, program=released(SEVENTH)):
+            tracer.kill()  # the daemon stays stopped
+    with standalone_keeper(lone, program=old):
         os.link(f"{lone.data}/keeper", f"{lone.data}.socket")
         lone.process.send_signal(signal.SIGCONT)
         wait_keeper(lone, "standalone")
