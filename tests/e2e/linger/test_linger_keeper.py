@@ -446,7 +446,8 @@ def test_a_dead_socket_is_replaced_on_a_full_disk(cluster):
     node = cluster.add()
     os.makedirs(node.data, exist_ok=True)
     os.mknod(f"{node.data}/keeper", stat.S_IFSOCK | 0o700)
-    with standalone_keeper(node, ["strace", "-D", "-o", os.devnull, "-e", "inject=/^rename:error=ENOSPC"], PLAIN):
+    no_space = ["strace", "-D", "-o", os.devnull, "-e", "inject=/^rename:error=ENOSPC"]
+    with standalone_keeper(node, no_space, PLAIN):
         node.start(options=["-o", LINGER])
         assert node.status()["keeper"] == "standalone"
 
