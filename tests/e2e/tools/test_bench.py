@@ -11,6 +11,7 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -80,7 +81,8 @@ def test_operations_on_files(one, top):
     figure = bench("file-write", mount, "-b", 4096, "--file-bytes", 100000)
     assert figure["ops"] == 25 and os.path.getsize(f"{mount}/large") == 100000
     assert bench("file-read", mount, "-b", 100000, "--file-bytes", 100000)["mib_per_s"] > 0
-    assert bench("put", mount, "-t", 0.2, "-c", 2)["ops"] > 0
+    # The time may be over before a client gets a processor.
+    eventually("a timed put", lambda: bench("put", mount, "-t", 0.2, "-c", 2)["ops"] > 0)
 
 
 @pytest.mark.common_paths
@@ -178,18 +180,20 @@ def test_the_page_is_made_of_what_was_measured(top, no_plots):
     os.makedirs(f"{top}/docs/reference/performance")
     readme = pathlib.Path(shutil.copy(f"{BENCH_SCRIPTS}/../../README.md", top))
     text = page(top, no_plots)
-    for part in "links", "work", "reads", "keys", "values", "members", "writers", "snapshots", "size", "http":
+    for part in ("links", "work", "reads", "writes", "keys", "values", "members", "writers", "snapshots",
+                 "size", "http"):
         assert f"`tests/bench/publish.sh {part}` does it" in text
     assert "| memory with 10,000 keys | - | - |" in readme.read_text()
 
     write_figures(top, {"raftfs-txn": [measured(us) for us in (9000, 1000, 2000)],  # the median counts
-                        "reads, cached": [{"value": 1.25}],
+                        "reads, cached": [{"value": 1.25}], "writes, buffered": [{"value": 2.5}],
                         **{f"writers-{n}-raftfs": [measured(n * 100)] for n in (64, 4, 8)}})
     text = page(top, no_plots)
     assert "2 cores of abacus" in text
     assert "| transaction of 100 keys, 1 ms apart | 2.0 ms | 0.10 ms |" in readme.read_text()
     assert "| read, follower | 2 | 0.1 | 0.1 | 0.1 | 1 | 1 | 1 |" in text
     assert "| as a multiple of bindfs | - | - | - | 1.25 |" in text
+    assert "| the first seven, as a multiple of bindfs | - | - | - | 2.50 | - |" in text
     assert "| rename | 1.50 | 1.50 | 1.50 |" in text
     rows = [line.split(" | ")[:2] for line in text.split("## Writers")[1].split("##")[0].splitlines()
             if line.startswith("|")][2:]

@@ -14,7 +14,7 @@ import pytest
 import costs
 from cluster import PATIENCE_S, PLAIN, Cluster, Node
 from costs import MIB
-from restarts import eventually
+from waiting import eventually
 
 pytestmark = pytest.mark.common_paths
 

@@ -1,0 +1,224 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: MIT
+"""Plants each bug of mutants.txt in a copy of a test build. The test that it names must catch it.
+
+A mutant is a file of src/ with one piece of text replaced, which must occur once, blanks aside:
+
+    mutant NAME FILE
+    test KIND WORD...
+    - old text
+    + new text
+
+The kinds of tests:
+
+    test unit MESON-TEST CASE      a cmocka case
+    test pytest FILE::TEST         one test, so with its parameter if it has several
+    test command PROGRAM WORD...   fails with the status 1 and a line that starts with FAILED
+
+A mutant is caught if its test passes without it, and fails by an assertion with it. A crash of the
+test, a skip and a failed build do not count. Commands search for races, so they get five runs.
+Neither the sources nor BUILD are changed. BUILD must be up to date.
+"""
+import argparse
+import fnmatch
+import functools
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, NamedTuple
+from xml.etree import ElementTree
+
+HERE = Path(__file__).resolve().parent
+TOP = HERE.parents[1]
+sys.path.insert(1, str(HERE.parent / "sim"))
+
+from mutate import Mutant, mutate, read_mutants  # noqa: E402
+
+INSTALLED = "src/raftfs", "src/ctl/raftfsctl", "src/http/raftfs-http", "src/csi/raftfs-csi"
+COMMAND_RUNS = 5
+
+
+class NoVerdict(Exception):
+    """The test has neither passed nor failed by an assertion."""
+
+
+# ---- Building ----
+
+def link_copy(build: Path, copy: Path) -> None:
+    """Tests find the other programs and the fault libraries beside the daemon."""
+    for folder in "src", "tests":
+        shutil.copytree(build / folder, copy / folder, copy_function=os.symlink,
+                        ignore=shutil.ignore_patterns("*.p"))
+
+
+def plant(mutant: Mutant, build: Path, programs: list[str], copy: Path) -> None:
+    """Repeats those of ninja's commands that depend on the file, with their outputs in `copy`."""
+    source = TOP / "src" / mutant.file
+    changed = copy / source.name
+    changed.write_text(mutate(source.read_text(), mutant))
+    replaced = {os.path.relpath(source, build): str(changed)}
+    commands = subprocess.check_output(["ninja", "-t", "commands", *programs], cwd=build, text=True)
+    for line in commands.splitlines():
+        if replaced.keys().isdisjoint(line.split()):
+            continue
+        words = shlex.split(re.sub(r" -MD -MQ \S+ -MF \S+", " -w", line.rpartition(" && ")[2]))
+        if "-o" in words:
+            output = words[words.index("-o") + 1]
+        else:  # an archive, which must not be thin: its other members are elsewhere
+            words[1], output = "csrD", words[2]
+        replaced[output] = str(copy / output)
+        (copy / output).parent.mkdir(exist_ok=True)
+        (copy / output).unlink(missing_ok=True)
+        if subprocess.run([replaced.get(word, word) for word in words], cwd=build).returncode:
+            raise NoVerdict(f"{output} cannot be built")
+    if replaced.keys().isdisjoint(programs):
+        raise NoVerdict(f"the test's programs are not built from {mutant.file}")
+
+
+# ---- Testing. Each kind returns the assertion that failed, or None if the test passed. ----
+
+def run(argv: list[str], copy: Path, **environment: str) -> "subprocess.CompletedProcess[str]":
+    daemon = str(copy / INSTALLED[0])
+    return subprocess.run(argv, cwd=TOP, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                          errors="replace",
+                          env={**os.environ, "RAFTFS": daemon, "RAFTFS_PLAIN": daemon, **environment})
+
+
+def judge(report: Path, selector: str, assertion: str, output: str) -> str | None:
+    """By the one case of a JUnit report that the selector finds."""
+    cases = ElementTree.parse(report).findall(f".//testcase{selector}") if report.exists() else []
+    if len(cases) != 1:
+        raise NoVerdict(f"{len(cases)} tests have run, not one\n{output}")
+    failure = cases[0].find("failure")
+    if failure is None and cases[0].find("error") is None and cases[0].find("skipped") is None:
+        return None
+    message = "" if failure is None else failure.get("message") or failure.text or ""
+    if not re.search(assertion, message):
+        raise NoVerdict(f"the test was skipped or has crashed: {message}\n{output}")
+    return message
+
+
+def meson_test(build: Path, name: str) -> dict[str, Any]:
+    for test in json.loads((build / "meson-info/intro-tests.json").read_text()):
+        if test["name"] == name:
+            return {**test, "program": os.path.relpath(test["cmd"][0], build)}
+    raise NoVerdict(f"meson has no test {name}")
+
+
+def run_unit(build: Path, copy: Path, words: list[str]) -> str | None:
+    test, report = meson_test(build, words[0]), copy / "report.xml"
+    done = run([str(copy / test["program"]), *test["cmd"][1:]], copy, **test["env"],
+               CMOCKA_MESSAGE_OUTPUT="xml", CMOCKA_XML_FILE=str(report))
+    return judge(report, f"[@name='{words[1]}']", r"\.[ch]:\d+: error: Failure!", done.stdout)
+
+
+def run_pytest(_: Path, copy: Path, words: list[str]) -> str | None:
+    report = copy / "report.xml"
+    done = run([sys.executable, "-m", "pytest", *words, f"--junitxml={report}", "-o", f"cache_dir={copy}"],
+               copy, PYTEST_DISABLE_PLUGIN_AUTOLOAD="1")
+    return judge(report, "", r"^(assert |AssertionError|Failed: |waiting\.Timeout)", done.stdout)
+
+
+def run_command(_: Path, copy: Path, words: list[str]) -> str | None:
+    done = run(words, copy)
+    failure = re.search(r"^FAILED.*\n.*", done.stdout, re.MULTILINE)
+    if done.returncode != (1 if failure else 0):
+        raise NoVerdict(f"the command exits with {done.returncode}\n{done.stdout}")
+    return failure[0] if failure else None
+
+
+class Kind(NamedTuple):
+    run: Callable[[Path, Path, list[str]], str | None]
+    tries: int
+
+
+KINDS = {"unit": Kind(run_unit, 1), "pytest": Kind(run_pytest, 1), "command": Kind(run_command, COMMAND_RUNS)}
+
+
+@functools.cache  # mutants share the run without any
+def failure_of(test: str, build: Path, mutant: Mutant | None) -> str | None:
+    kind, *words = shlex.split(test)
+    with tempfile.TemporaryDirectory(prefix="raftfs-mutant-") as directory:
+        copy = Path(directory)
+        copy.chmod(0o755)  # some tests run the programs as other users
+        link_copy(build, copy)
+        if mutant:
+            programs = ([meson_test(build, words[0])["program"]] if kind == "unit" else
+                        [program for program in INSTALLED if (build / program).exists()])
+            plant(mutant, build, programs, copy)
+        runs = (KINDS[kind].run(build, copy, words) for _ in range(KINDS[kind].tries if mutant else 1))
+        return next(filter(None, runs), None)
+
+
+def is_caught(build: Path, mutant: Mutant) -> bool:
+    try:
+        if failure := failure_of(mutant.test, build, None):
+            raise NoVerdict(f"its test fails without it: {failure}")
+        if not (failure := failure_of(mutant.test, build, mutant)):
+            raise NoVerdict("its test passes")
+    except NoVerdict as why:
+        print(f"{mutant.name}: NOT CAUGHT: {why}", flush=True)
+        return False
+    print(f"{mutant.name}: caught: {' '.join(failure.split())[:160]}", flush=True)
+    return True
+
+
+# ---- The list ----
+
+def check(mutants: list[Mutant]) -> None:
+    """Exits if a mutant no longer fits the sources, or names a test that is gone."""
+    unit_tests = "".join(path.read_text() for path in TOP.glob("tests/unit/*/test_*.c"))
+    for mutant in mutants:
+        mutate((TOP / "src" / mutant.file).read_text(), mutant)
+        match re.split(r" |::|\[", mutant.test):
+            case ["unit", _, name]:
+                exists = f" {name}(" in unit_tests
+            case ["pytest", file, name, *_]:
+                exists = (TOP / file).is_file() and f"def {name}(" in (TOP / file).read_text()
+            case ["command", program, *_]:
+                exists = os.access(TOP / program, os.X_OK)
+            case _:
+                exists = False
+        if not exists:
+            sys.exit(f"mutant {mutant.name}: there is no test '{mutant.test}'")
+        if sum(other.name == mutant.name for other in mutants) > 1:
+            sys.exit(f"mutant {mutant.name}: another has the same name")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("build", nargs="?", type=Path, metavar="BUILD", help="such as build/none")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="only these; * and ? are wildcards")
+    parser.add_argument("--list", action="store_true", help="print the names; needs no BUILD")
+    parser.add_argument("--check", action="store_true",
+                        help="only check that each mutant's text and test exist; needs no BUILD")
+    args = parser.parse_args()
+    mutants = read_mutants(HERE / "mutants.txt")
+    if args.check:
+        check(mutants)
+        return 0
+    for name in args.names:
+        if not fnmatch.filter([mutant.name for mutant in mutants], name):
+            parser.error(f"no mutant is named {name}")
+    chosen = [m for m in mutants if any(fnmatch.fnmatch(m.name, name) for name in args.names or ["*"])]
+    if args.list:
+        print(*(mutant.name for mutant in chosen), sep="\n")
+        return 0
+    if not args.build or not (args.build / "build.ninja").exists():
+        parser.error("give a build directory, such as build/none")
+    check(chosen)
+    caught = sum(is_caught(args.build.resolve(), mutant) for mutant in chosen)
+    print(f"{caught} of {len(chosen)} mutants were caught")
+    return int(caught < len(chosen))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
