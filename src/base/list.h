@@ -12,6 +12,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "base/debug_assert.h"
+
 struct list_link {
     struct list_link *next; /* NULL: in no list */
     struct list_link *prev;
@@ -61,8 +63,10 @@ static inline struct list_link *list_last(const struct list *list)
     return list_is_empty(list) ? NULL : list->head.prev;
 }
 
+/* The link must be in no list. */
 static inline void list_insert_before(struct list_link *position, struct list_link *link)
 {
+    debug_assert(!list_is_linked(link));
     link->next = position;
     link->prev = position->prev;
     position->prev->next = link;
@@ -82,6 +86,8 @@ static inline void list_push_front(struct list *list, struct list_link *link)
 /* The link must be in a list. */
 static inline void list_remove(struct list_link *link)
 {
+    debug_assert(list_is_linked(link));
+    debug_assert(link->next->prev == link && link->prev->next == link);
     link->next->prev = link->prev;
     link->prev->next = link->next;
     link->next = link->prev = NULL;

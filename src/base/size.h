@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * size.h - sizes as people type them. As in coreutils, 64M and 64MiB are binary, and 64MB is
- * decimal.
+ * decimal. 64Mi is binary too, as in Kubernetes.
  *
  * Pure; any thread.
  */
@@ -28,7 +28,8 @@ static inline uint64_t size_parse(const char *text, uint64_t most)
     const char *unit = *end ? strchr(units, toupper((unsigned char)*end)) : NULL;
     const char *suffix = unit ? end + 1 : end;
     bool decimal = strcasecmp(suffix, "B") == 0;
-    if (*suffix && !decimal && !(unit && strcasecmp(suffix, "iB") == 0))
+    bool binary = unit && (strcasecmp(suffix, "iB") == 0 || strcasecmp(suffix, "i") == 0);
+    if (*suffix && !decimal && !binary)
         return 0;
     for (const char *u = units; unit && u <= unit; u++)
         size *= decimal ? 1000 : 1024;

@@ -13,6 +13,9 @@
  *
  * A change that was given up is no longer awaited, so the next one's lowest_awaited mark is above
  * it and the store will ignore it should it still arrive: it never lands after a later one.
+ * A cancelled change need not be the oldest, so none is sealed until those before it have ended.
+ * Counterexample: 5 waits, 6 is cancelled, and its holder's UNLOCK 7 gets the mark 5. A copy of 6
+ * that was delayed would land under the next holder's lock.
  * A change with COMMAND_FOLLOWS that was asked for before then, but not yet sealed, may depend on
  * the one that was given up. It gets the mark 0, for which the store refuses it (rewrites.h).
  *

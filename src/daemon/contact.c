@@ -1,12 +1,22 @@
 /* SPDX-License-Identifier: MIT */
 #include "daemon/contact.h"
 
-enum { AWAY_US = 4 * CONTACT_POLL_MS * 1000 };
+#include "base/timeout_cap.h"
+
+enum { AWAY_US = 4 * CONTACT_POLL_MS * 1000, LONG_TIMEOUT_US = 20 * 1000 * 1000 };
+
+/* Each pause starts the count again, so under load a test would never outwait a long timeout. */
+#ifdef RAFTFS_HOOKS
+enum { LONG_AWAY_US = 20 * AWAY_US };
+#else
+enum { LONG_AWAY_US = AWAY_US };
+#endif
 
 /* When a silence that began at since_us starts to count: not while this process was paused. */
 static uint64_t counted_from_us(const struct contact *c, uint64_t since_us, uint64_t now_us)
 {
-    uint64_t back_us = now_us > c->polled_us + AWAY_US ? now_us : c->back_us;
+    const uint64_t away_us = c->timeout_us >= LONG_TIMEOUT_US ? LONG_AWAY_US : AWAY_US;
+    uint64_t back_us = now_us > c->polled_us + away_us ? now_us : c->back_us;
     return since_us > back_us ? since_us : back_us;
 }
 
@@ -34,6 +44,12 @@ bool contact_is_lost(const struct contact *c)
 bool contact_waited(const struct contact *c, uint64_t asked_us, uint64_t now_us)
 {
     return now_us >= counted_from_us(c, asked_us, now_us) + c->timeout_us;
+}
+
+bool contact_waited_capped(const struct contact *c, uint64_t asked_us, uint64_t now_us)
+{
+    return contact_waited(c, asked_us, now_us) ||
+           now_us >= counted_from_us(c, asked_us, now_us) + TIMEOUT_CAP_MS * 1000ull;
 }
 
 void contact_progress(struct contact *c, uint64_t now_us)
@@ -68,4 +84,10 @@ bool contact_refuses(const struct contact *c, uint64_t now_us)
 {
     uint64_t since_us = c->no_leader_since_us;
     return c->stalled || (since_us != 0 && contact_waited(c, since_us, now_us));
+}
+
+bool contact_refuses_capped(const struct contact *c, uint64_t now_us)
+{
+    uint64_t since_us = c->no_leader_since_us;
+    return c->stalled || (since_us != 0 && contact_waited_capped(c, since_us, now_us));
 }

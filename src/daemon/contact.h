@@ -42,6 +42,9 @@ bool contact_is_lost(const struct contact *contact);
 /* Whether a request that was made at asked_us has waited for the timeout. */
 bool contact_waited(const struct contact *contact, uint64_t asked_us, uint64_t now_us);
 
+/* The same for the capped timeout (base/timeout_cap.h). */
+bool contact_waited_capped(const struct contact *contact, uint64_t asked_us, uint64_t now_us);
+
 /* Another leader, or none. One that was found, or took over, deserves a full timeout. */
 void contact_leader(struct contact *contact, bool known, uint64_t now_us);
 
@@ -56,5 +59,8 @@ bool contact_expired(const struct contact *contact, uint64_t asked_us, uint64_t 
 
 /* Whether a new request must fail at once. */
 bool contact_refuses(const struct contact *contact, uint64_t now_us);
+
+/* Whether it would with the capped timeout. */
+bool contact_refuses_capped(const struct contact *contact, uint64_t now_us);
 
 #endif

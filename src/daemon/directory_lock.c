@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -13,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "disk/file.h"
 
 enum {
     ANNOUNCEMENT_WAIT_US = 3 * 1000 * 1000,
@@ -44,11 +46,32 @@ static int make_directories(const char *dir)
     return mkdir(part, 0700) < 0 && errno != EEXIST ? -errno : 0;
 }
 
+/*
+ * The names that lead to a new directory are not durable yet, also if a keeper or `mkdir -p` has
+ * made them: a power cut could lose all of it. A parent that cannot be read is left out.
+ */
+static void sync_parents(const char *dir)
+{
+    char path[PATH_MAX];
+    struct stat own, parent;
+    if (!realpath(dir, path) || stat(path, &own) < 0)
+        return;
+    for (char *slash; (slash = strrchr(path, '/'));) {
+        *slash = '\0';
+        const char *above = *path ? path : "/";
+        if (stat(above, &parent) < 0 || parent.st_dev != own.st_dev)
+            return;
+        (void)file_sync_dir(above);
+    }
+}
+
 int directory_lock_open(const char *path, char *why, size_t why_bytes)
 {
     char file[PATH_MAX + sizeof("/lock")];
     snprintf(file, sizeof(file), "%s/lock", path);
     int status = make_directories(path);
+    if (status == 0 && access(file, F_OK) < 0)
+        sync_parents(path);
     int fd = status < 0 ? -1 : open(file, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (fd >= 0)
         return fd;

@@ -12,7 +12,10 @@
 
 #include <stddef.h>
 
-/* Opens the lock file, and creates what is missing. A negative errno comes with a line in `why`. */
+/*
+ * Opens the lock file, and creates what is missing. At a directory's first use, it syncs the names
+ * that lead to it. A negative errno comes with a line in `why`.
+ */
 int directory_lock_open(const char *path, char *why, size_t why_bytes);
 
 /*

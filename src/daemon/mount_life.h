@@ -38,6 +38,8 @@ struct mount_life {
     struct handover successor;   /* the caller's own records at first, */
     size_t own_bytes;            /* of this size */
     struct ledger *deposit;      /* in LIFE_WITHDRAWN */
+    struct ledger *given_up;     /* of a lingering mount, until a new one has its queues */
+    enum mount_unsent unsent;    /* at the last stop */
 };
 
 /* NULL: there is none, or it is restored. */
@@ -93,7 +95,10 @@ void mount_life_stop(struct mount_life *life, struct mount *mount, enum life_sto
 /* This run has no successor. A mount that is in either handover ends, or lingers. */
 void mount_life_abandon(struct mount_life *life);
 
-/* Once the store is closed. If the mount is suspended, it executes the successor or exits. */
-void mount_life_finish(struct mount_life *life, int exit_status);
+/*
+ * Once the store is closed. If the mount is suspended, it executes the successor or exits. Returns
+ * the exit status, which is not 0 if the stop has dropped buffered changes.
+ */
+int mount_life_finish(struct mount_life *life, int exit_status);
 
 #endif

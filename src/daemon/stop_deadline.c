@@ -9,9 +9,13 @@
 
 #include "base/report.h"
 #include "base/thread.h"
+#include "base/timeout_cap.h"
 #include "host/service.h"
 
-/* With the default timeout that is less than the 90 s after which systemd kills. */
+/*
+ * With the default timeout that is less than the 90 s after which systemd kills, and with any, less
+ * than the chart's grace period.
+ */
 enum { BASE_S = 60, TIMEOUTS = 4 };
 
 static atomic_uint limit_s;
@@ -39,17 +43,17 @@ static void *watch(void *arg)
         waited_s = is_signalled() || is_stopping ? waited_s + 1 : 0;
         if (watchdog_s && !is_stopping && service_count_silence() > watchdog_s)
             report_fatal("the event loop has hung for %" PRIu64 " s, so the daemon exits. No "
-                         "acknowledged change is lost. Check the disk of the data directory",
+                         "durable change is lost. Check the disk of the data directory",
                          watchdog_s);
     }
     report_fatal("the stop has not finished after %u s, so the daemon exits without it. No "
-                 "acknowledged change is lost. Check the disk of the data directory",
+                 "durable change is lost. Check the disk of the data directory",
                  limit_s);
 }
 
-void stop_deadline_init(uint64_t timeout_ms)
+void stop_deadline_init(uint32_t timeout_ms)
 {
-    limit_s = BASE_S + (unsigned)(TIMEOUTS * timeout_ms / 1000);
+    limit_s = BASE_S + TIMEOUTS * timeout_capped_ms(timeout_ms) / 1000;
     watchdog_s = service_own_watchdog_s();
     thread_start_detached("stop", watch, NULL);
 }

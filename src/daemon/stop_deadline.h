@@ -16,8 +16,8 @@
 
 #include <stdint.h>
 
-/* Once, after signals_block(). `timeout_ms` is that of requests. */
-void stop_deadline_init(uint64_t timeout_ms);
+/* Once, after signals_block(). `timeout_ms` is that of requests, which a stop caps. */
+void stop_deadline_init(uint32_t timeout_ms);
 
 /* The process is to exit. Any thread. */
 void stop_deadline_start(void);

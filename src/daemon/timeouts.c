@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/report.h"
+#include "base/timeout_cap.h"
 
 enum { SECOND_US = 1000 * 1000, LEAST_FAILURES = 5 };
 
@@ -43,7 +44,7 @@ void timeouts_excuse(struct timeouts *t)
 
 static bool only_fails(const struct stall *s)
 {
-    return s->has_failed && stall_has_lasted(s, STALL_S);
+    return stall_has_lasted(s, s->has_failed ? STALL_S : TIMEOUT_CAP_S);
 }
 
 struct timing_out timeouts_found(const struct timeouts *t)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * timeouts.h - tells whether a node's changes or reads *time out*: for STALL_S none of that kind
- * has succeeded, and at least one has been given up.
+ * has succeeded, and at least one has been given up, or would have been with the capped timeout.
  *
  * A stall (stall.h) moves the lead, so any progress beneath the requests excuses it. Nothing of
  * that sort excuses timeouts, since a program gains nothing from a busy link or disk. In turn they

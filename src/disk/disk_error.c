@@ -34,9 +34,11 @@ int disk_error_probe(const char *dir)
     return has_remedy ? status : 0;
 }
 
-static const char *remedy_for(int status)
+const char *disk_error_remedy(int status)
 {
     switch (status) {
+    case -ENOSPC:
+        return "free up space";
     case -EMFILE:
         return "raise its limit of open files (LimitNOFILE, ulimit -n)";
     case -ENFILE:
@@ -59,5 +61,5 @@ struct disk_error disk_error_of(int status)
         return (struct disk_error){"No free inodes", "delete other files on its disk (see df -i)"};
     if (status == 0 || status == -ENOSPC)
         return (struct disk_error){0};
-    return (struct disk_error){strerror(-status), remedy_for(status)};
+    return (struct disk_error){strerror(-status), disk_error_remedy(status)};
 }

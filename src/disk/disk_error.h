@@ -26,6 +26,9 @@ int disk_error_refine(int status, const char *dir);
  */
 int disk_error_probe(const char *dir);
 
+/* What to do about this negative errno, for any file of a node; begins in lower case. Pure. */
+const char *disk_error_remedy(int status);
+
 /* `status` is 0, a negative errno or -DISK_NO_INODES. Pure. */
 struct disk_error disk_error_of(int status);
 

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/stretch.h"
+#include "disk/disk_error.h"
 
 static const uint64_t SECOND_US = 1000000;
 
@@ -81,8 +82,8 @@ bool disk_watch_describe(struct text *t, uint64_t now_us)
         text_add(t, "disk stalled: a call on %s has not completed for over %d s; check the disk",
                  stalled->path, DISK_STALL_S);
     else if (failing)
-        text_add(t, "disk failing: %s: %s, repeatedly; check the disk", failures.path,
-                 strerror(-failures.status));
+        text_add(t, "disk failing: %s: %s, repeatedly; %s", failures.path,
+                 strerror(-failures.status), disk_error_remedy(failures.status));
     pthread_mutex_unlock(&lock);
     return stalled || failing;
 }

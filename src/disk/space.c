@@ -11,6 +11,7 @@ enum {
     RECORDING_FREE_BYTES = 16 * SPACE_MIB,
     RECORDING_LEAD_BYTES = 8 * SPACE_MIB, /* before the next threshold; also the hysteresis */
     RECORDING_GROWTH_BYTES = 64 * SPACE_MIB,
+    RECORDING_ROOM_LEAD_BYTES = 16 * SPACE_MIB, /* before keep_free refuses changes */
 };
 
 static uint64_t eighth_of(uint64_t disk_bytes, uint64_t least_bytes)
@@ -24,15 +25,28 @@ bool space_disk_is_below(struct disk_space disk, uint64_t bytes)
     return disk.total_bytes > 0 && disk.total_bytes < bytes;
 }
 
+static int64_t beyond_reserve(int64_t available_bytes, bool has_reserves)
+{
+    return available_bytes - (has_reserves ? STORE_RESERVE_BYTES : SPACE_MIB);
+}
+
 /* A change is written twice, to the WAL and to the database, which cannot use the WAL's blocks. */
 int64_t space_headroom(int64_t available_bytes, int64_t wal_unused_bytes, bool has_reserves,
                        bool *is_low)
 {
-    int64_t bytes = available_bytes - (has_reserves ? STORE_RESERVE_BYTES : SPACE_MIB);
+    int64_t bytes = beyond_reserve(available_bytes, has_reserves);
     *is_low = bytes < SPACE_RETURN_BYTES;
     if (wal_unused_bytes > bytes)
         return bytes;
     return (bytes + (wal_unused_bytes > 0 ? wal_unused_bytes : 0)) / 2;
+}
+
+/* It leaves a headroom of SPACE_SNAPSHOT_BYTES. */
+int64_t space_for_snapshot(int64_t available_bytes, int64_t wal_unused_bytes, bool has_reserves)
+{
+    uint64_t unused_bytes = wal_unused_bytes > 0 ? (uint64_t)wal_unused_bytes : 0;
+    return beyond_reserve(available_bytes, has_reserves) - SPACE_SNAPSHOT_BYTES -
+           (int64_t)excess_of(SPACE_SNAPSHOT_BYTES, unused_bytes);
 }
 
 bool space_allows_reserves(struct disk_space disk)
@@ -87,6 +101,11 @@ bool space_allows_snapshot(struct disk_space disk, uint64_t tree_bytes)
     return disk.total_bytes == 0 || tree_bytes < disk.free_bytes;
 }
 
+uint64_t space_snapshot_need(uint64_t stored_bytes)
+{
+    return stored_bytes + min_of(stored_bytes / 4, 24 * SPACE_MIB);
+}
+
 /* The margin exceeds SPACE_COMPACT_BYTES, so that history goes before the log does. */
 bool space_allows_history(struct disk_space disk, uint64_t tree_bytes, uint64_t newest_bytes)
 {
@@ -107,6 +126,8 @@ static bool recording_fits(struct disk_space disk, const struct space_recording 
         return false; /* it shrinks by being copied */
     /* A limit far above the file's size takes no space yet. */
     uint64_t size_bytes = min_of(bytes, r->file_bytes + RECORDING_GROWTH_BYTES);
+    if (size_bytes + (grows ? 3 : 1) * RECORDING_ROOM_LEAD_BYTES > r->room_bytes)
+        return false;
     uint64_t snapshot_bytes = r->takes_snapshot && !grows ? 0 : r->tree_bytes;
     uint64_t lead_bytes = grows ? 2 * RECORDING_LEAD_BYTES : RECORDING_LEAD_BYTES;
     disk.free_bytes += r->file_bytes;

@@ -21,6 +21,10 @@
  *
  * For the first two, copies of volumes count as free space: they only borrow it.
  *
+ * A voter must be able to take a snapshot, or no member could join. Its *surplus* is the space that
+ * one would leave (snapshot_surplus()). Below SPACE_COMPACT_BYTES the node gives up its older
+ * log, and when a snapshot is asked for, the older snapshots too: each only if one then fits.
+ *
  * The callers measure (disk_space()) and act; this module only decides. A disk whose size is 0 has
  * not reported one, and counts as large enough.
  *
@@ -65,6 +69,9 @@ bool space_disk_is_below(struct disk_space disk, uint64_t bytes);
 int64_t space_headroom(int64_t available_bytes, int64_t wal_unused_bytes, bool has_reserves,
                        bool *is_low);
 
+/* How much of `available_bytes` a snapshot may take before it is abandoned; may be negative. */
+int64_t space_for_snapshot(int64_t available_bytes, int64_t wal_unused_bytes, bool has_reserves);
+
 /* Whether a member's store may keep its ballast and its full reserve beside two log segments. */
 bool space_allows_reserves(struct disk_space disk);
 
@@ -96,6 +103,9 @@ bool space_is_cramped(struct disk_space disk, uint64_t segment_bytes);
 /* Whether it is worth starting one. */
 bool space_allows_snapshot(struct disk_space disk, uint64_t tree_bytes);
 
+/* What one needs at most, with a margin for the changes and the log's next segment meanwhile. */
+uint64_t space_snapshot_need(uint64_t stored_bytes);
+
 /* Whether those retained by -o keep may all stay. */
 bool space_allows_history(struct disk_space disk, uint64_t tree_bytes, uint64_t newest_bytes);
 
@@ -118,6 +128,7 @@ struct space_recording {
     uint64_t limit_bytes;  /* so far */
     uint64_t file_bytes;
     uint64_t tree_bytes;
+    uint64_t room_bytes; /* that -o keep_free leaves for it and for changes */
     bool takes_snapshot; /* which is using the space that is otherwise kept free for it */
 };
 

@@ -17,8 +17,9 @@
  *                                      <-   PASSED, and RENEWED: the leader has heard of it
  *
  * SESSION, RESULT and LOCK_NEWS follow the items with their effects. RENEWED and LOCK_CHECKED
- * overtake them, and PASSED too. The client numbers its commands as a member does, and sends them
- * again on its next connection: they are applied once. Errors are Linux's generic errno values.
+ * overtake them. So does PASSED, but not the news of a lease's lapse or end. The client numbers its
+ * commands as a member does, and sends them again on its next connection: they are applied once.
+ * Errors are Linux's generic errno values.
  * Pure; any thread.
  */
 #ifndef RAFTFS_FEED_SESSIONS_H

@@ -35,6 +35,13 @@ enum unit_conf_verdict unit_conf_open(char **argv);
 void unit_conf_resume(char **argv, const struct handover *predecessor);
 void unit_conf_save(struct handover *successor);
 
+/*
+ * For --check-conf, after unit_conf_open(). Prints each line of that file that would have
+ * no effect, and then returns false. Otherwise appends the words of `$OPTIONS $MOUNTPOINT`, each
+ * with its NUL.
+ */
+bool unit_conf_read_words(const char *path, struct array *words);
+
 /* Reads the file again. */
 void unit_conf_check(void);
 

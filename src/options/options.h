@@ -27,8 +27,10 @@ struct options {
     bool cut_log;             /* recover even if that takes cutting a corrupt tail of the log */
     const char *restore;      /* a snapshot file, or NULL; then there is no mount point */
     const char *check_backup; /* a snapshot file, or NULL; then nothing else counts */
+    const char *check_conf;   /* a conf file, or NULL; likewise */
     bool is_reread;           /* by options_reread() */
     bool is_read_only_client; /* likewise; then consistency=local is the default */
+    bool is_of_conf;          /* by options_reread() or options_parse_conf() */
     struct {
         const char *name, *data, *key, *mountpoint;
     } given; /* as on the command line, or NULL */
@@ -47,6 +49,9 @@ extern const char options_usage[];
  * thread.
  */
 int options_parse(struct options *options, int argc, char **argv);
+
+/* The same for the command line that a conf file gives, which must run a node. */
+int options_parse_conf(struct options *options, int argc, char **argv);
 
 /*
  * Whether the addresses of -join or -connect can be hosts at all; if not, `why` has the right form.

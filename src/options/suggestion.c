@@ -28,6 +28,8 @@ static const char *equivalent_of(const char *name)
                                                  {"key-file", "key"},
                                                  {"keyfile", "key"},
                                                  {"verify", "check-backup"},
+                                                 {"configtest", "check-conf"},
+                                                 {"validate", "check-conf"},
                                                  {"foreground", "-f"},
                                                  {"d", "-o log=debug"},
                                                  {"debug", "-o log=debug"},

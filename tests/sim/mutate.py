@@ -31,7 +31,7 @@ FIRST_SEEDS = 100  # they catch most mutants, and take less time than the slow w
 
 class Mutant:
     def __init__(self, name, file):
-        self.name, self.file, self.old, self.new = name, file, [], []
+        self.name, self.file, self.old, self.new, self.test = name, file, [], [], ''
 
 
 def read_mutants(path):
@@ -45,6 +45,8 @@ def read_mutants(path):
             mutants[-1].old.append(line[2:])
         elif line.startswith('+ ') or line == '+':
             mutants[-1].new.append(line[2:])
+        elif line.startswith('test '):  # only tests/mutants/run.py uses it
+            mutants[-1].test = line[5:]
         elif line and not line.startswith('#'):
             sys.exit(f'{path}:{number}: not a mutant: {line}')
     return mutants
@@ -56,7 +58,7 @@ def mutate(text, mutant):
     found = pattern.findall(text)
     if len(found) != 1:
         sys.exit(f'mutant {mutant.name}: its text occurs {len(found)} times in {mutant.file}: '
-                 'adapt mutants.txt to the core')
+                 'adapt mutants.txt to the code')
     return pattern.sub(lambda _: '\n'.join(mutant.new), text)
 
 

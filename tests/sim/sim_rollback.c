@@ -54,7 +54,9 @@ static bool terms_are_past(const struct sim_world *w, const struct sim_slot *by)
     uint64_t term = by->node.disk.hard.term;
     for (uint32_t i = 0; i < w->swarm.slots; i++) {
         const struct sim_slot *s = &w->slots[i];
-        bool stands = s->node.up && s->role == RAFT_CANDIDATE && s->term <= term;
+        bool counts_votes = s->node.up && s->role != RAFT_FOLLOWER && s->role != RAFT_LEADER &&
+                            raft_vote(s->node.core) == s->node.id;
+        bool stands = counts_votes && s->term <= term;
         if (s != by && s->node.disk.hard.term != 0 && (s->node.disk.hard.term < term || stands))
             return false;
     }

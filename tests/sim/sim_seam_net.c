@@ -86,6 +86,18 @@ bool raft_net_is_receiving(const struct raft_net *net, raft_id peer)
     return n->hooks->is_receiving && n->hooks->is_receiving(n->hooks->ctx, n, peer);
 }
 
+/* Reports are advisory, and not simulated. */
+const struct details *raft_net_details(const struct raft_net *net, raft_id id)
+{
+    (void)net, (void)id;
+    return NULL;
+}
+
+void raft_net_report_now(struct raft_net *net)
+{
+    (void)net;
+}
+
 uint64_t raft_net_bad_inputs(const struct raft_net *net)
 {
     (void)net;

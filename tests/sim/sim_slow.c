@@ -10,6 +10,7 @@
  *     nobody doubts the leader        for two minutes, while it goes on like this
  *     a leader that dies is replaced  within the longest patience and a few tries
  *     and at the old pace again       after two quiet minutes
+ *     and at all                      however long the syncs take, on some disks or on all
  *
  *     every member reads              within a user's patience, also over links that take longer to
  *                                     and fro than a heartbeat and an election timeout
@@ -28,6 +29,7 @@ enum {
     PATIENT_TIMEOUTS = 10, /* the longest timer is five; then a vote may be split */
     BASE_TIMEOUTS = 4,     /* and here two */
     READ_S = 5,
+    SLOW_SYNCS = 500, /* an election takes two, but sim_delay() has a long tail */
 };
 
 static void draw_slow(struct sim_swarm *s, struct sim_rng *rng)
@@ -141,6 +143,21 @@ static void replace_the_leader(struct sim_world *w, uint32_t timeouts)
     sim_slot_boot(w, dead);
 }
 
+/* Only a bare majority is left, so each vote is needed. */
+static void replace_on_slow_disks(struct sim_world *w)
+{
+    uint64_t sync_us = sim_between(&w->rng, 2, 8) * SECOND_US;
+    w->swarm.net_us = 1000;
+    live(w, 10, 0, false);
+    const struct sim_slot *leader = sure_leader(w);
+    if (leader && w->swarm.slots == 5)
+        sim_slot_crash(w, &w->slots[(leader->index + 1) % 5]);
+    for (uint32_t i = 0; i < w->swarm.slots; i++)
+        if (sim_chance(&w->rng, 600))
+            w->slots[i].disk_us = sync_us;
+    replace_the_leader(w, (uint32_t)(SLOW_SYNCS * sync_us / w->swarm.election_us));
+}
+
 /* ---- Distance ---- */
 
 static void read_at(struct sim_world *w, struct sim_slot *s)
@@ -179,4 +196,5 @@ void sim_slow(struct sim_world *w, uint64_t seed)
     replace_the_leader(w, BASE_TIMEOUTS);
     live(w, 2, 0, false);
     read_from_afar(w);
+    replace_on_slow_disks(w);
 }

@@ -17,6 +17,10 @@
  * while it leads, nobody answers what it never asked. So after an absence silence counts anew, once
  * until the others are heard again: a node that is away all the time still finds a dead leader out.
  *
+ * An election takes two syncs in a row, the candidate's and then each voter's, and no timeout suits
+ * all disks. So none ends it: a node whose vote is on its way to its disk neither asks for nor
+ * grants a pre-vote, and a candidate that has timed out still counts votes while it asks again.
+ *
  * Votes are given without a look at the local configuration, which may be older than the
  * candidate's (thesis 4.1); a learner that was promoted without knowing it must vote.
  */
@@ -134,9 +138,17 @@ static bool log_is_durable(const struct raft *r)
     return r->log.durable_index == r->log.last_index && effects_write_room(r);
 }
 
-static bool won(const struct raft *r)
+static bool vote_is_pending(const struct raft *r)
 {
-    return quorum_reached(&r->config, r->granted);
+    return r->hard.vote != 0 && r->log.durable_write_id < r->hard_write;
+}
+
+static void count_vote(struct raft *r, int slot)
+{
+    if (slot >= 0)
+        r->votes[slot] = true;
+    if (quorum_reached(&r->config, r->votes))
+        become_leader(r);
 }
 
 static void ask_all(struct raft *r, enum raft_msg_kind kind, uint64_t term, uint64_t after_write)
@@ -156,7 +168,7 @@ static void ask_all(struct raft *r, enum raft_msg_kind kind, uint64_t term, uint
     }
 }
 
-/* An election takes two syncs in a row. If two terms gave no leader, those may need more time. */
+/* If two terms gave no leader, give syncs more time: before 0.8.0, nodes do not wait for them. */
 static void back_off(struct raft *r)
 {
     if (r->hard.term > logview_last_term(&r->log) + 2)
@@ -181,9 +193,14 @@ static void ask_again_soon(struct raft *r)
     r->election_at_us = soon_us(r) + random_below(r, r->options.heartbeat_us / 2);
 }
 
+static bool won_pre_vote(const struct raft *r)
+{
+    return quorum_reached(&r->config, r->pre_votes);
+}
+
 static void pre_campaign(struct raft *r)
 {
-    if (!may_campaign(r) || stall_defers_campaign(r)) {
+    if (!may_campaign(r) || vote_is_pending(r) || stall_defers_campaign(r)) {
         set_leader(r, 0);
         election_reset_timer(r);
         return;
@@ -199,8 +216,8 @@ static void pre_campaign(struct raft *r)
     r->transferred = false;
     int self = membership_slot(r, r->options.id);
     if (self >= 0)
-        r->granted[self] = true; /* a pre-vote promises nothing, so nothing need be durable */
-    if (won(r))
+        r->pre_votes[self] = true; /* a pre-vote promises nothing, so nothing need be durable */
+    if (won_pre_vote(r))
         campaign(r, false);
     else
         ask_all(r, RAFT_MSG_PREVOTE, r->hard.term + 1, 0);
@@ -215,13 +232,8 @@ void election_tick(struct raft *r)
 /* A candidate's vote for itself counts when it is durable, like any other. */
 void election_on_durable(struct raft *r)
 {
-    int self = membership_slot(r, r->options.id);
-    if (r->role != RAFT_CANDIDATE || r->log.durable_write_id < r->hard_write)
-        return;
-    if (self >= 0)
-        r->granted[self] = true;
-    if (won(r))
-        become_leader(r);
+    if (r->role == RAFT_CANDIDATE && !vote_is_pending(r))
+        count_vote(r, membership_slot(r, r->options.id));
 }
 
 /* Thesis 3.6.1; against all of our log, durable or not, since we may acknowledge it any moment. */
@@ -287,7 +299,7 @@ void election_on_vote(struct raft *r, const struct raft_msg *m)
         return;
     }
     if (pre) {
-        bool grant = up_to_date(r, m);
+        bool grant = up_to_date(r, m) && !vote_is_pending(r);
         if (grant)
             give_way(r, m);
         answer(r, m, grant, 0);
@@ -318,15 +330,15 @@ void election_on_vote_reply(struct raft *r, const struct raft_msg *m)
     }
     int slot = membership_slot(r, m->from);
     if (slot < 0 || !m->vote_reply.granted || m->vote_reply.election_term != asked ||
-        r->role != (pre ? RAFT_PRE_CANDIDATE : RAFT_CANDIDATE))
+        !(pre ? r->role == RAFT_PRE_CANDIDATE : r->counts_votes))
         return;
-    r->granted[slot] = true;
-    if (!won(r))
+    if (!pre) {
+        count_vote(r, slot);
         return;
-    if (pre)
+    }
+    r->pre_votes[slot] = true;
+    if (won_pre_vote(r))
         campaign(r, false);
-    else
-        become_leader(r);
 }
 
 /* The leader wants us to take over at once (thesis 3.10): no pre-vote, and no stickiness. */

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
-/* role.c - changes of role: the only writer of r->role. Each leaves nothing of the old role behind.
+/*
+ * role.c - changes of role: the only writer of r->role. Each leaves nothing of the old role behind,
+ * except that a candidate keeps its votes when it asks for pre-votes again.
  */
 #include <string.h>
 
@@ -27,7 +29,11 @@ static void enter(struct raft *r, enum raft_role role)
     r->role_since_us = r->now_us;
     r->transfer_to = 0;
     r->transfer_sent = false;
-    memset(r->granted, 0, sizeof(r->granted));
+    memset(r->pre_votes, 0, sizeof(r->pre_votes));
+    if (role != RAFT_PRE_CANDIDATE) {
+        memset(r->votes, 0, sizeof(r->votes));
+        r->counts_votes = role == RAFT_CANDIDATE;
+    }
 }
 
 static void set_term(struct raft *r, uint64_t term, raft_id vote)
@@ -73,7 +79,7 @@ void become_candidate(struct raft *r, bool transferred)
 
 void become_leader(struct raft *r)
 {
-    assert(r->role == RAFT_CANDIDATE);
+    assert(r->counts_votes);
     enter(r, RAFT_LEADER);
     set_leader(r, r->options.id);
     /* What it knew when it led before is worth nothing, also of who is no member at the moment. */

@@ -7,6 +7,8 @@
 enum { STALLED_MS = 3000 }; /* beyond the core's longest adaptive timeout */
 enum { REFUSES_MS = 3000 }; /* a node without a leader asks at least twice in that time */
 enum { UNREADABLE_US = 60 * 1000 * 1000 };
+enum { SILENT_MS = 2 * RAFT_DRIVER_ELECTION_US / 1000 };
+enum { REPORT_AGE_MS = RAFT_NET_REPORT_MS + 1000 }; /* how far a report may lag behind the facts */
 
 /* A leader that cannot read an entry for a member transfers leadership, and stops reading. */
 static bool is_log_unreadable(const struct raft_driver *d)
@@ -89,10 +91,31 @@ static uint64_t since_ms(uint64_t at_us, uint64_t now_us)
     return at_us < now_us ? (now_us - at_us) / 1000 : 0;
 }
 
+/*
+ * Followers send each other nothing that needs an answer, so only the leader notices a hung member.
+ * Its report lists the members that answer. One that has just joined or restarted may be missing
+ * only because the report is older than that.
+ */
+static bool leader_misses(const struct raft_driver *d, const struct member_heard *heard,
+                          uint64_t now_us)
+{
+    raft_id leader = raft_leader(d->core);
+    if (leader == 0 || leader == d->identity.id || heard->down_us ||
+        since_ms(heard->up_us, now_us) < REPORT_AGE_MS)
+        return false;
+    const struct details *report = raft_net_details(d->net, leader);
+    if (!report || report->lags.term != raft_term(d->core))
+        return false;
+    for (uint32_t i = 0; i < report->lags.count; i++)
+        if (report->lags.members[i] == heard->id)
+            return false;
+    return true;
+}
+
 static void member_status(struct raft_driver *d, const struct raft_member *m, uint64_t now_us,
                           struct raft_driver_member_status *out)
 {
-    const struct member_heard *heard = raft_driver_heard(d, m->id);
+    struct member_heard *heard = raft_driver_heard(d, m->id);
     struct raft_peer_status peer = raft_peer_status(d->core, m->id, now_us);
     *out = (struct raft_driver_member_status){.member = *m,
                                               .contact_ms = -1,
@@ -122,8 +145,11 @@ static void member_status(struct raft_driver *d, const struct raft_member *m, ui
     uint64_t silent_ms = peer.silence_us / 1000;
     if (raft_leader(d->core) == 0 && heard->asked_us)
         silent_ms = since_ms(heard->asked_us, now_us);
-    bool silent = silent_ms >= 2 * RAFT_DRIVER_ELECTION_US / 1000;
-    out->up = heard->down_us == 0 && !silent;
+    out->leader_misses = leader_misses(d, heard, now_us);
+    heard->missed_us = !out->leader_misses ? 0 : heard->missed_us ? heard->missed_us : now_us;
+    if (out->leader_misses)
+        silent_ms = SILENT_MS + since_ms(heard->missed_us, now_us);
+    out->up = heard->down_us == 0 && silent_ms < SILENT_MS;
     out->lost_data = heard->lost_data;
     out->refuses_vote = heard->refused_us && since_ms(heard->refused_us, now_us) < REFUSES_MS;
     if (!out->up)

@@ -18,6 +18,14 @@ struct member_heard *raft_driver_heard(struct raft_driver *d, raft_id peer)
     return NULL;
 }
 
+/* Until the next report, the followers would go on saying that the member is down. */
+static void report_return(struct raft_driver *d, raft_id member)
+{
+    const struct member_heard *heard = raft_driver_heard(d, member);
+    if (heard && heard->unlisted && heard->down_us == 0 && raft_driver_leads(d))
+        raft_driver_report_now(d);
+}
+
 static void on_message(void *ctx, const struct raft_msg *msg, struct buf **payloads)
 {
     struct raft_driver *d = ctx;
@@ -35,6 +43,8 @@ static void on_message(void *ctx, const struct raft_msg *msg, struct buf **paylo
             d, &(struct raft_event){.kind = RAFT_MESSAGE, .message = msg},
             (struct payload_source){.payloads = payloads, .metas = msg->append.entries});
     }
+    if (runs(d) && msg->kind == RAFT_MSG_HEARTBEAT_REPLY)
+        report_return(d, msg->from);
     /* Before the next append: one turn of the loop may bring more than the store's reserve. */
     if (runs(d) && msg->kind == RAFT_MSG_APPEND)
         raft_driver_tell_disk(d);
@@ -70,6 +80,7 @@ static void set_up(struct raft_driver *d, raft_id peer, bool up)
     if (heard && (up || heard->down_us == 0))
         heard->down_us = up ? 0 : clock_boot_us();
     if (heard && up) {
+        heard->up_us = clock_boot_us();
         heard->lost_data = false;
         heard->asked_us = 0;
     }

@@ -27,15 +27,16 @@ static struct raft_entry config_found(const struct raft_log *log, uint32_t older
 
 static int open_segments(struct raft_log *log, bool *torn, char why[RAFT_LOG_WHY_BYTES])
 {
-    uint64_t *numbers;
-    uint32_t count;
+    uint64_t *numbers = NULL;
+    uint32_t count = 0;
     if (log->options.create && mkdir(log->dir, 0700) < 0 && errno != EEXIST) {
         int error = errno;
         snprintf(why, RAFT_LOG_WHY_BYTES, "%s cannot be created: %s", log->dir, strerror(error));
         return -error;
     }
     log->is_cramped = space_is_cramped(disk_space(log->dir), log->options.segment_bytes);
-    int status = segment_list(log->dir, &numbers, &count);
+    log->dir_fd = open(log->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int status = log->dir_fd < 0 ? -errno : segment_list(log->dir, &numbers, &count);
     segment_sweep(log->dir, log->options.segment_bytes);
     log->has_spare = segment_is_made(log->dir, SEGMENT_SPARE, log->options.segment_bytes);
     log->has_reserve = segment_is_made(log->dir, SEGMENT_RESERVE, log->options.segment_bytes);
@@ -68,6 +69,8 @@ static void free_log(struct raft_log *log)
     log_index_close(&log->index);
     if (log->fd >= 0)
         close(log->fd);
+    if (log->dir_fd >= 0)
+        close(log->dir_fd);
     pthread_mutex_destroy(&log->lock);
     pthread_cond_destroy(&log->writer_wanted);
     pthread_cond_destroy(&log->read_asked);
@@ -99,7 +102,7 @@ static struct raft_log *new_log(const struct raft_log_options *options)
         log->options.block_bytes = FORMAT_BLOCK_BYTES;
     log->job_bytes = largest_job(&log->options);
     log->dir = memory_strdup(options->dir);
-    log->fd = -1;
+    log->fd = log->dir_fd = -1;
     log->next_batch = 1;
     log->batch = memory_alloc_pages(log->options.segment_bytes);
     log->jobs_end = &log->jobs;

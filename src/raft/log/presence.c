@@ -108,9 +108,9 @@ bool log_confirm_segment(struct raft_log *log)
 
 void log_sync_dir(struct raft_log *log)
 {
-    int status = file_sync_dir(log->dir);
-    if (status == -ENOENT && log->dir_inode)
+    struct statx found;
+    if (log->dir_inode && look_up(AT_FDCWD, log->dir, &found) == -ENOENT)
         lose(log);
-    else if (status < 0)
-        file_sync_failed(log->dir, status);
+    else
+        file_sync(log->dir_fd, log->dir);
 }
