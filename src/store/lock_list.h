@@ -28,10 +28,10 @@ typedef bool store_listed_lock_fn(void *ctx, const struct store_listed_lock *loc
 
 /*
  * File by file: the holders, then the waiters of each kind in order. -EOPNOTSUPP below
- * LEVEL_LOCK_QUEUES, where the store does not know them all. The caller's `lost` locks follow,
- * with their paths.
+ * LEVEL_LOCK_QUEUES, where the store does not know them all. The caller's `own` locks, which only
+ * its node knows, get their paths. The lost ones come last.
  */
-int store_list_locks(struct store *store, const struct store_listed_lock *lost, size_t lost_count,
+int store_list_locks(struct store *store, const struct store_listed_lock *own, size_t own_count,
                      store_listed_lock_fn *each, void *ctx);
 
 #endif

@@ -292,7 +292,9 @@ static uint64_t estimate_bytes(struct store *store)
 
 static int start(struct store *store)
 {
+    pthread_mutex_lock(&store->writer_lock); /* store.db is not swapped meanwhile */
     int status = open_scrub(&store->scrub, store->path, &store->scrub_is_interrupted);
+    pthread_mutex_unlock(&store->writer_lock);
     if (status < 0)
         return status;
     store->scrub->total_bytes = estimate_bytes(store);
@@ -311,9 +313,9 @@ void store_scrub_cancel(struct store *store)
         return;
     pthread_mutex_lock(&store->writer_lock);
     store->scrub_cursor = store->txn.scrub_cursor = NULL;
-    pthread_mutex_unlock(&store->writer_lock);
     close_scrub(store->scrub);
     store->scrub = NULL;
+    pthread_mutex_unlock(&store->writer_lock);
 }
 
 void store_scrub_interrupt(struct store *store)

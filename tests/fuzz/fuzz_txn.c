@@ -50,6 +50,11 @@ static void print_argument(struct array *out, const struct step *step)
         snprintf(numbers, sizeof(numbers), " %u:%u", uid, gid);
     } else if (step->kind == STEP_CHOWN) {
         snprintf(numbers, sizeof(numbers), gid == STEP_SAME_ID ? " %u" : " :%u", uid & gid);
+    } else if (step->kind == STEP_MTIME) {
+        bool is_negative = (int64_t)step->number < 0;
+        uint64_t ns = is_negative ? -step->number : step->number;
+        snprintf(numbers, sizeof(numbers), " %s%" PRIu64 ".%09" PRIu64, is_negative ? "-" : "",
+                 ns / 1000000000, ns % 1000000000);
     } else if (step->kind == STEP_LIST || step->kind == STEP_RMTREE) {
         print_options(out, step);
     } else if (step->kind == STEP_SETXATTR) {
@@ -66,9 +71,9 @@ static void print_argument(struct array *out, const struct step *step)
 static void print_step(struct array *out, const struct step *step)
 {
     static const char *const names[] = {
-        "",       " exists", " absent", " revision", " equals", "get",      "put",
-        "delete", "mkdir",   "rename",  "",          "",        " tag",     "stat",
-        "rmtree", "mkdirs",  "chmod",   "chown",     "symlink", "setxattr", "removexattr"};
+        "",      " exists", " absent", " revision", " equals",     "get",  "put",    "delete",
+        "mkdir", "rename",  "",        "",          " tag",        "stat", "rmtree", "mkdirs",
+        "chmod", "chown",   "symlink", "setxattr",  "removexattr", "mtime"};
     const char *name = names[step->kind];
     if (step->kind == STEP_LIST && (step_options(step) & STEP_NAMES))
         name = step_options(step) & STEP_DEEP ? "tree" : "list";

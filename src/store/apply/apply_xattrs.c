@@ -181,8 +181,7 @@ static int remove_one(struct txn *t, const struct command *c, struct inode *inod
     struct name name = name_of(c);
     if (is_acl(name) && !permit_is_owner(&c->caller, &inode->attr))
         return -EPERM;
-    ssize_t bytes = xattrs_get(t->sql, inode->attr.ino, name, NULL, 0);
-    if (bytes < 0)
+    if (!inode->attr.has_xattrs || xattrs_get(t->sql, inode->attr.ino, name, NULL, 0) < 0)
         return is_acl(name) ? 0 : -ENODATA;
     xattrs_remove(t, inode, name);
     if (is_in(name, EXPIRY_SPACE))

@@ -20,6 +20,9 @@
  * A session's ephemeral files are deleted by the command that ends its lease or the session. That
  * blocks other commands, so it deletes at most EXPIRY_AT_ONCE; the leader expires the rest. If one
  * of those is changed first, it stays, held by the session that changed it.
+ *
+ * A file in a delegated volume is left to the leader too, and EXPIRE fails with -EBUSY until the
+ * holder has returned the volume (delegation.h).
  */
 #ifndef RAFTFS_STORE_APPLY_EXPIRY_H
 #define RAFTFS_STORE_APPLY_EXPIRY_H

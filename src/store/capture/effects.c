@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/capture/effects.h"
 
+#include "base/debug_assert.h"
 #include "store/apply/change_set.h"
 #include "store/apply/session.h"
 #include "store/tables/inode.h"
@@ -42,6 +43,7 @@ void effects_free(struct effects *effects)
 
 void effects_notify(const struct effects *effects, const struct store_options *options)
 {
+    debug_assert(effects->visible_bytes <= effects->changes.bytes);
     if (effects->credentials_changed && options->credentials_changed)
         options->credentials_changed(options->ctx);
     for (size_t at = 0; at < effects->visible_bytes; at += sizeof(struct store_volume_change))
@@ -82,6 +84,7 @@ static struct buf *make_record(const struct array *log, size_t at,
 
 void effects_end_entry(struct txn *t)
 {
+    debug_assert(sql_applies(t->sql));
     if (!t->changes)
         return;
     struct effects *effects = &t->changes->effects;
@@ -107,6 +110,7 @@ void effects_end_entry(struct txn *t)
 
 void effects_note_volume(struct txn *t, const struct store_volume *before)
 {
+    debug_assert(sql_applies(t->sql));
     struct array *log = log_of(t, before);
     const struct item first = {
         .volume = before->id, .previous = before->changed, .previous_stamp = before->stamp};
@@ -116,6 +120,7 @@ void effects_note_volume(struct txn *t, const struct store_volume *before)
 
 void effects_note_credentials(struct txn *t)
 {
+    debug_assert(sql_applies(t->sql));
     if (t->changes)
         t->changes->effects.credentials_changed = true;
 }
@@ -150,7 +155,7 @@ static void append(struct txn *t, const struct store_volume *volume, struct effe
 void effects_add(struct txn *t, const struct inode *inode, struct effect effect)
 {
     struct store_volume volume;
-    if (!begin(t, inode->volume, &volume))
+    if (!begin(t, inode->attr.volume, &volume))
         return;
     effect.numbers[0] = inode->attr.ino;
     if (effect.kind == EFFECT_CLASSIFY && change_set_is_partial(t, inode))
@@ -161,7 +166,7 @@ void effects_add(struct txn *t, const struct inode *inode, struct effect effect)
 void effects_add_row(struct txn *t, enum effect_kind kind, const struct inode *inode)
 {
     struct store_volume volume;
-    if (!begin(t, inode->volume, &volume))
+    if (!begin(t, inode->attr.volume, &volume))
         return;
     struct effect effect = {.kind = kind};
     struct inode seen = *inode;
@@ -175,7 +180,7 @@ void effects_add_name(struct txn *t, enum effect_kind kind, uint64_t parent, str
                       const struct inode *inode, uint64_t cookie)
 {
     struct store_volume volume;
-    if (parent == 0 || !begin(t, inode->volume, &volume) || inode->attr.ino == volume.root)
+    if (parent == 0 || !begin(t, inode->attr.volume, &volume) || inode->attr.ino == volume.root)
         return;
     append(t, &volume,
            (struct effect){.kind = kind,
@@ -188,7 +193,7 @@ void effects_add_rename(struct txn *t, const struct rename_end *from, const stru
                         bool exchange, uint64_t cookie)
 {
     struct store_volume volume;
-    if (!begin(t, from->dir.volume, &volume))
+    if (!begin(t, from->dir.attr.volume, &volume))
         return;
     uint64_t new_parent = volume_record_ino(&volume, to->dir.attr.ino);
     append(t, &volume,
@@ -204,7 +209,7 @@ void effects_add_unclosed(struct txn *t, enum store_change_kind kind, uint64_t i
     struct inode inode;
     if (!t->changes || t->changes->effects.log.bytes == 0 || !tree_get(t, ino, &inode))
         return;
-    const struct store_volume *volume = volumes_get(t, inode.volume);
+    const struct store_volume *volume = volumes_get(t, inode.attr.volume);
     if (volume && volume->changed == t->index)
         effects_add(t, &inode, (struct effect){.kind = EFFECT_UNCLOSED, .numbers = {0, kind}});
 }
@@ -213,7 +218,7 @@ void effects_add_rewrite_end(struct txn *t, const struct inode *inode,
                              const struct store_rewrite_end *end)
 {
     struct store_volume volume;
-    if (!begin(t, inode ? inode->volume : session_volume(t, end->next_session), &volume))
+    if (!begin(t, inode ? inode->attr.volume : session_volume(t, end->next_session), &volume))
         return;
     append(t, &volume,
            (struct effect){.kind = EFFECT_REWRITE_END,

@@ -18,6 +18,9 @@
  * When stamps go back, those before and after cannot be compared. Each holder's sum then replaces
  * its last use, and LAPSE ends the lease if that has changed.
  *
+ * From level 8 on, a successor takes only one file, and stamps are compared for each file
+ * (taken_files.h). Otherwise a lease with an ephemeral file does not lapse, but ends.
+ *
  * Feature level 7. Thread: the one that applies.
  */
 #ifndef RAFTFS_STORE_LOCKS_LAPSES_H
@@ -32,7 +35,7 @@ bool lapses_begin(struct txn *t, uint64_t session, int64_t heard_ns);
 /* Before each command: resumes or ends the lapsed lease of its session. */
 void lapses_note_command(struct txn *t);
 
-/* The command names its session's running lease, or has got a lock under it. */
+/* The command names its session's running lease, has got a lock under it, or is a BATCH. */
 void lapses_note_use(struct txn *t);
 
 /* The next stamp will be earlier than t->stamp. */
@@ -44,6 +47,6 @@ void lapses_end(struct txn *t, uint64_t session);
 /* What a successor may do. `wanted` is about to be granted. */
 void lapses_note_grant(struct txn *t, const struct lock_row *wanted);
 void lapses_note_rename(struct txn *t, uint64_t dir);
-void lapses_note_removal(struct txn *t, const struct store_attr *removed);
+bool lapses_note_removal(struct txn *t, const struct store_attr *removed); /* true: it is locked */
 
 #endif

@@ -4,8 +4,10 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/debug_assert.h"
 #include "store/locks/conflicts.h"
 #include "store/locks/shm_names.h"
+#include "store/locks/wal_claims.h"
 
 /* Added to the entry's index, except for waiters that jump the queue. */
 #define ORDINARY_PLACE ((uint64_t)1 << 62)
@@ -24,11 +26,13 @@ static bool take_any(struct txn *t, uint64_t session, uint64_t least, uint64_t m
 
 bool lock_queue_take(struct txn *t, uint64_t session, uint64_t ticket, struct lock_waiter *w)
 {
+    debug_assert(sql_applies(t->sql));
     return take_any(t, session, ticket, ticket, w);
 }
 
 bool lock_queue_end_session(struct txn *t, uint64_t session)
 {
+    debug_assert(sql_applies(t->sql));
     struct lock_waiter w;
     bool any = false;
     while (t->sql->error == 0 && take_any(t, session, 0, INT64_MAX, &w))
@@ -145,7 +149,8 @@ static bool holds_what_is_awaited(struct sql *sql, const struct lock_row *wanted
     for (size_t i = 0; i < count_of(&all) && !found; i++) {
         const struct lock_row *other = &waiter_at(&all, i)->wanted;
         found = conflicts_between(other, wanted, false) &&
-                lock_table_find(sql, wanted, other->first, other->last, &own);
+                (lock_table_find(sql, wanted, other->first, other->last, &own) ||
+                 wal_claims_exclude(sql, wanted, other));
     }
     array_free(&all);
     return found;
@@ -279,6 +284,7 @@ static bool is_vacant(struct txn *t, const struct lock_row *wanted, uint64_t pla
 /* If turns stayed, one that was passed on at each CANCEL_WAIT would never come back. */
 bool lock_queue_return(struct txn *t, const struct lock_row *wanted, uint64_t place)
 {
+    debug_assert(sql_applies(t->sql));
     struct array later = {0};
     struct lock_waiter w;
     if (!is_vacant(t, wanted, place))
@@ -326,6 +332,7 @@ static void advance(struct txn *t, uint64_t ino, uint64_t kind, struct store_tur
 
 void lock_queue_advance(struct txn *t, uint64_t ino, struct store_result *r)
 {
+    debug_assert(sql_applies(t->sql));
     bool all = ino == STORE_ANY_INO;
     for (ino = all ? lock_wait_next_inode(t->sql, 0) : ino; ino;
          ino = all ? lock_wait_next_inode(t->sql, ino) : 0) {

@@ -8,8 +8,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/debug_assert.h"
 #include "base/memory.h"
 #include "disk/disk_watch.h"
+#include "store/sqlite/waiting.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
 
@@ -188,6 +190,7 @@ static int read_pieces(const struct orphan_data *r, struct sql *sql, int fd, uin
 int orphan_data_read(const struct orphan_data *r, struct sql *sql, uint64_t offset, size_t bytes,
                      uint8_t *out)
 {
+    debug_assert(waiting_is_allowed());
     int fd = r->has_file ? open_file(r, O_RDONLY) : -1;
     if (r->has_file && fd < 0)
         return fd;
@@ -244,6 +247,7 @@ int orphan_data_move_next(struct orphan_data *r, struct sql *sql, uint64_t *n)
 int orphan_data_write(struct orphan_data *r, struct sql *sql, uint64_t offset, const uint8_t *data,
                       size_t bytes)
 {
+    debug_assert(waiting_is_allowed());
     int fd = open_to_write(r);
     if (fd < 0)
         return fd;
@@ -276,6 +280,7 @@ static int clear_chunks(struct orphan_data *r, uint64_t first, uint64_t end)
 
 int orphan_data_clear(struct orphan_data *r, struct sql *sql, uint64_t from, uint64_t to)
 {
+    debug_assert(waiting_is_allowed());
     static const uint8_t zeroes[STORE_CHUNK_BYTES];
     uint64_t first = (from + STORE_CHUNK_BYTES - 1) / STORE_CHUNK_BYTES;
     uint64_t end = to / STORE_CHUNK_BYTES;
@@ -293,6 +298,7 @@ int orphan_data_clear(struct orphan_data *r, struct sql *sql, uint64_t from, uin
 
 int orphan_data_truncate(struct orphan_data *r, uint64_t size_bytes)
 {
+    debug_assert(waiting_is_allowed());
     if (r->has_file) {
         int fd = open_to_write(r);
         if (fd < 0)

@@ -10,10 +10,10 @@
  * with -ENOSPC long before the node could stall (disk/space.h). And the orphans of one volume that
  * were written to may together be as large as its quota; beyond that, -EDQUOT.
  *
- * Threads: orphans are added by the thread that applies; everything else is any thread's. No I/O is
- * done under the lock of the table, so a thread that never waits may ask for attributes; to read,
- * change or free an orphan's content is for others, who wait only for those that are at the same
- * one.
+ * Threads: orphans with content are added by the thread that applies; the rest is any thread's. No
+ * I/O is done under the lock of the table, so a thread that never waits may ask for attributes; to
+ * read, change or free an orphan's content is for others, who wait only for those that are at the
+ * same one.
  */
 #ifndef RAFTFS_STORE_ORPHANS_H
 #define RAFTFS_STORE_ORPHANS_H

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/replica/redo.h"
 
+#include "base/debug_assert.h"
 #include "store/replica/withhold.h"
 #include "store/tables/volumes.h"
 #include "store/tables/withheld.h"
@@ -59,6 +60,7 @@ static bool redo(struct txn *t, struct bytes_reader *r, uint64_t self, bool keep
 
 void redo_record(struct txn *t, const struct buf *record, uint64_t self, bool keeps_previous)
 {
+    debug_assert(sql_applies(t->sql));
     struct bytes_reader r = bytes_reader(record->data, record->bytes);
     t->is_replica = true;
     if (!redo(t, &r, self, keeps_previous))
@@ -68,6 +70,7 @@ void redo_record(struct txn *t, const struct buf *record, uint64_t self, bool ke
 /* It counts as part of the last record, since the replica's position must stay. */
 void redo_withheld(struct txn *t, uint64_t ino)
 {
+    debug_assert(sql_applies(t->sql));
     struct store_volume volume = {0};
     bool fits = volumes_read_next(t->sql, &volume);
     struct redo p = {.t = t, .volume = volume.id};

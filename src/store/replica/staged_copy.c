@@ -4,8 +4,10 @@
  *
  * The file has no journal and is not synced: after an error or a crash it is discarded.
  */
+#include "base/debug_assert.h"
 #include "store/fleet.h"
 #include "store/replica/redo.h"
+#include "store/sqlite/waiting.h"
 #include "store/tables/progress.h"
 #include "store/tables/volumes.h"
 #include "store/tables/withheld.h"
@@ -30,6 +32,7 @@ static int redo_all(struct sql *sql, struct buf *const *records, uint32_t count,
 int store_redo_on_copy(const char *path, struct buf *const *records, uint32_t count, uint64_t self,
                        uint64_t *marks)
 {
+    debug_assert(waiting_is_allowed());
     struct sql sql;
     int status = sql_open(&sql, path, SQLITE_OPEN_READWRITE);
     if (status < 0)

@@ -3,6 +3,7 @@
 
 #include <sys/stat.h>
 
+#include "base/debug_assert.h"
 #include "store/apply/apply.h"
 #include "store/apply/change_set.h"
 #include "store/tables/inode.h"
@@ -212,6 +213,7 @@ static bool reveal_names(struct redo *p, uint64_t ino)
 /* The names come as soon as there is a row, as they do on a member. */
 bool withhold_reveal(struct redo *p, uint64_t ino)
 {
+    debug_assert(sql_applies(p->t->sql) && p->t->is_replica);
     struct effect e;
     struct array effects = {0};
     bool fits = true, named = false;
@@ -368,6 +370,7 @@ static bool follow_row(struct redo *p, const struct effect *e)
 
 bool withhold_or_redo(struct redo *p, const struct effect *e, const struct bytes_reader *rest)
 {
+    debug_assert(sql_applies(p->t->sql) && p->t->is_replica);
     struct txn *t = p->t;
     if (e->kind == EFFECT_LINK || e->kind == EFFECT_UNLINK || e->kind == EFFECT_RENAME)
         return t->withholds ? redo_name(p, e) : redo_effect(p, e);

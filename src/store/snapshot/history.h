@@ -8,6 +8,10 @@
  * So an open file stays readable even if its snapshot is removed; the rest of that tree does not.
  * An open snapshot has a second hard link, by which a restart in place can then open it again.
  *
+ * An open directory keeps the whole tree, for a program that walks it. If its file is removed, the
+ * snapshot is *displaced*: it stays open, listed and readable until history_trim() lets it go. It
+ * is no longer in DIR/snapshots, so it is never sent and takes no retained snapshot's place.
+ *
  * Threads: any. Functions that wait for the disk say so; the others hold a lock for microseconds.
  */
 #ifndef RAFTFS_STORE_SNAPSHOT_HISTORY_H
@@ -21,6 +25,7 @@ struct history;
 enum {
     HISTORY_TREES = 256,
     HISTORY_IDLE = 4, /* that many stay open */
+    HISTORY_DISPLACED = 2,
 };
 
 /* The links go into `links_dir`, which an ordinary start empties. */
@@ -46,8 +51,14 @@ struct history_number history_describe(struct history *history, unsigned tree);
 void history_claim(struct history *history, unsigned tree, struct history_number number);
 bool history_has(struct history *history, unsigned tree);
 
-/* Sets the list of snapshots, newest first. Waits for the disk. */
-void history_set(struct history *history, const struct snapshot *all, int count);
+/* Sets the list of snapshots, newest first. Waits for the disk. Returns how many are displaced. */
+unsigned history_set(struct history *history, const struct snapshot *all, int count);
+
+/*
+ * Lets go of the displaced snapshots that have no open directory, and of those beyond the
+ * HISTORY_DISPLACED that were used last; or of all. Waits for the disk. Returns how many remain.
+ */
+unsigned history_trim(struct history *history, bool is_disk_low);
 
 /*
  * Returns, once, the name of a removed tree that the kernel still caches; false: there is none. Its
@@ -68,6 +79,13 @@ void history_add_lookups(struct history *history, unsigned tree, int64_t times);
 /* Call when a file in the tree is opened, and when it is closed; the latter waits for the disk. */
 void history_hold(struct history *history, unsigned tree);
 void history_release(struct history *history, unsigned tree);
+
+/* The size of the snapshots in DIR/snapshots with an open file; with `name`, of that one only. */
+uint64_t history_held_bytes(struct history *history, const char *name);
+
+/* Like history_hold(), for a directory, before its first query. Neither waits. */
+void history_hold_directory(struct history *history, unsigned tree);
+void history_release_directory(struct history *history, unsigned tree);
 
 /*
  * The tree as a store for queries, until history_end(). 0 or a negative errno: -ESTALE if the

@@ -13,13 +13,16 @@
  * a crash. Synced when it returns 0. Files open on this node that the new state lacks become
  * orphans.
  *
- * On the apply thread, while nothing is applied; the file must stay meanwhile. 0; -EUCLEAN: the
- * snapshot is damaged or none (reported); or another negative errno, as -ENOSPC. After an error the
- * state is the old one, but for an error of the last sync, when it is the new one and not durable.
- * Then the next call for the same snapshot only syncs. On a full disk that sync removes the file,
- * which frees space only if the caller has closed it.
+ * On a thread that may wait, while nothing is applied; the file must stay meanwhile. 0; -EUCLEAN:
+ * the snapshot is damaged or none (reported); or another negative errno, as -ENOSPC. After an error
+ * the state is the old one, but for an error of the last sync, when it is the new one and not
+ * durable. Then the next call for the same snapshot only syncs. On a full disk that sync removes
+ * the file, which frees space only if the caller has closed it.
  */
 int store_install(struct store *store, const char *snapshot_path, uint64_t *index, uint64_t *term);
+
+/* The inode by which an installation has replaced store.db, or is about to; or 0. Any thread. */
+uint64_t store_swapped_inode(const struct store *store);
 
 /*
  * The old cluster went on after the snapshot, and its clients may remember those indexes. A

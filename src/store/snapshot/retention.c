@@ -6,7 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/debug_assert.h"
 #include "store/snapshot/snapshot_dir.h"
+#include "store/sqlite/waiting.h"
 
 static const char letters[RETENTION_UNITS + 1] = "hdw";
 
@@ -65,6 +67,7 @@ static bool is_first(const struct snapshot *all, int count, int i, int unit)
 int retention_prune(const struct retention *k, const char *dir, struct snapshot *all, int count,
                     bool again)
 {
+    debug_assert(waiting_is_allowed());
     char path[SNAPSHOT_PATH_BYTES];
     bool stays[SNAPSHOT_MOST_LISTED] = {false};
     int newest = again && !retention_any(k) ? 1 : SNAPSHOT_KEPT, left = 0;

@@ -16,44 +16,17 @@
 #include "base/report.h"
 #include "disk/file.h"
 #include "store/apply/claim_table.h"
+#include "store/apply/delegation.h"
 #include "store/apply/session.h"
 #include "store/scrub.h"
 #include "store/snapshot/install.h"
 #include "store/snapshot/snapshot_dir.h"
+#include "store/snapshot/swap.h"
 #include "store/sqlite/vfs.h"
 #include "store/tables/config.h"
 #include "store/tables/inode_names.h"
 #include "store/tables/progress.h"
 #include "store/tables/schema.h"
-
-static int copy(struct sql *to, const char *path)
-{
-    struct sql from;
-    int status = sql_open(&from, path, SQLITE_OPEN_READONLY);
-    if (status < 0)
-        return status;
-    sqlite3_backup *backup = sqlite3_backup_init(to->db, "main", from.db, "main");
-    int rc = backup ? sqlite3_backup_step(backup, -1) : sqlite3_extended_errcode(to->db);
-    int end = sqlite3_backup_finish(backup);
-    sql_close(&from);
-    if (rc != SQLITE_DONE)
-        return sql_errno(rc);
-    return end == SQLITE_OK ? 0 : sql_errno(end);
-}
-
-/* The copy without a journal: nothing reads it before it is whole. */
-static int make(const char *made, const char *path)
-{
-    struct sql to;
-    int status = sql_open(&to, made, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE);
-    if (status < 0)
-        return status;
-    status = sql_exec(&to, "PRAGMA journal_mode=OFF");
-    if (status == 0)
-        status = copy(&to, path);
-    sql_close(&to);
-    return status;
-}
 
 /* Its transactions sync the whole file. */
 static int adopt(const char *made, uint64_t incarnation)
@@ -76,6 +49,7 @@ static int adopt(const char *made, uint64_t incarnation)
         t.level = progress_load_level(&sql);
         t.names = inode_names_state(&sql);
         session_table_begin(&sessions, &sql);
+        delegation_remove_all(&t);
         session_end_all(&t);
         claim_table_save(&claims, &sql);
         config_table_delete(&sql);
@@ -108,7 +82,8 @@ static const char *wrong_file_type(const char *path)
 {
     static const char sqlite[16] = "SQLite format 3";
     static const char *const compressed[] = {"\x1f\x8b", "\xfd\x37zXZ", "\x28\xb5\x2f\xfd", "BZh"};
-    char header[sizeof(sqlite)] = "";
+    enum { RESERVED_BYTES_AT = 20 };
+    char header[RESERVED_BYTES_AT + 1] = "";
     struct stat st;
     if (stat(path, &st) == 0 && S_ISFIFO(st.st_mode))
         return "it is a pipe; save it to a file first";
@@ -116,8 +91,13 @@ static const char *wrong_file_type(const char *path)
     if (bytes == -EISDIR)
         return "it is a directory; give a file, such as the newest in a data directory's "
                "snapshots/";
-    if (bytes < 0 || memcmp(header, sqlite, sizeof(sqlite)) == 0)
+    if (bytes < 0)
         return NULL;
+    if (memcmp(header, sqlite, sizeof(sqlite)) == 0)
+        return header[RESERVED_BYTES_AT] == VFS_RESERVED_BYTES
+                   ? NULL
+                   : "it is another program's SQLite file, or corrupt; give a snapshot, as written "
+                     "by raftfsctl backup";
     for (size_t i = 0; i < sizeof(compressed) / sizeof(compressed[0]); i++)
         if (memcmp(header, compressed[i], strlen(compressed[i])) == 0)
             return "it is compressed; decompress it first";
@@ -140,7 +120,7 @@ int store_restore(const char *path, const char *dir, uint64_t incarnation,
 {
     char made[SNAPSHOT_PATH_BYTES], final[SNAPSHOT_PATH_BYTES];
     struct snapshot found;
-    snapshot_path(made, dir, "store.db.restoring");
+    snapshot_path(made, dir, STORE_STAGED);
     snapshot_path(final, dir, "store.db");
     if (access(final, F_OK) == 0) {
         snprintf(why, STORE_WHY_BYTES, "%s already exists; restore into an empty directory", final);
@@ -157,7 +137,7 @@ int store_restore(const char *path, const char *dir, uint64_t incarnation,
     if (status == 0 && unlink(made) < 0 && errno != ENOENT)
         status = -errno;
     if (status == 0)
-        status = make(made, path);
+        status = swap_copy(path, made, NULL);
     if (status == 0)
         status = adopt(made, incarnation);
     if (status == 0)

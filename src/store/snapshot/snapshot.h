@@ -75,10 +75,20 @@ int snapshot_open_dir(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED]
 
 /*
  * Takes one of what is applied now. Waits for the disk; one thread at a time. 0; -ECANCELED once
- * *cancel is set; or a negative errno (-ENOSPC, -EIO, -EUCLEAN).
+ * *cancel is set; or a negative errno (-ENOSPC, -EIO, -EUCLEAN). The caller resets
+ * KEEP_FREE_NEW_SNAPSHOT.
  */
 int snapshot_take(struct store *store, const char *dir, const atomic_bool *cancel,
                   struct snapshot *out);
+
+/*
+ * The free space that one taken now would leave, by a cautious estimate; negative: so much is
+ * missing. Any thread; does not wait for the disk.
+ */
+int64_t snapshot_surplus(struct store *store);
+
+/* Whether taking one is worth a try once so many bytes have been freed. Likewise. */
+bool snapshot_may_fit(struct store *store, uint64_t freed_bytes);
 
 /* made_ns as people read it: 2026-12-18T09:00:00Z. */
 void snapshot_time(const struct snapshot *snapshot, char out[SNAPSHOT_TIME_BYTES]);

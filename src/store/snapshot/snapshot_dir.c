@@ -7,13 +7,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "base/debug_assert.h"
 #include "base/report.h"
 #include "disk/file.h"
 #include "formats/level.h"
+#include "store/sqlite/waiting.h"
 #include "store/tables/progress.h"
 #include "store/tables/schema.h"
 
@@ -60,6 +63,7 @@ static int read_rows(struct sql *sql, struct snapshot *out)
 
 int snapshot_look(const char *path, struct snapshot *out)
 {
+    debug_assert(waiting_is_allowed());
     struct sql sql;
     struct stat st;
     *out = (struct snapshot){0};
@@ -131,6 +135,7 @@ static void note_fault(const char *dir, const char *name, int status, struct sna
 int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED],
                   struct snapshot_fault *fault)
 {
+    debug_assert(waiting_is_allowed());
     if (fault)
         *fault = (struct snapshot_fault){0};
     DIR *d = opendir(dir);
@@ -257,4 +262,17 @@ int snapshot_publish(const char *dir, const char *made, struct snapshot *s)
         return -errno;
     int status = file_sync_dir(dir);
     return status < 0 ? status : snapshot_look(to, s);
+}
+
+bool snapshot_remove_unused(const char *dir, const char *name)
+{
+    char path[SNAPSHOT_PATH_BYTES];
+    snapshot_path(path, dir, name);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_used = flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+    bool is_gone = !is_used && unlink(path) == 0;
+    close(fd);
+    return is_gone;
 }

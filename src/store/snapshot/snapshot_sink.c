@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/debug_assert.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "disk/disk_watch.h"
@@ -22,6 +23,7 @@
 #include "store/scrub.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/vfs.h"
+#include "store/sqlite/waiting.h"
 
 #define NAME_FORMAT "incoming-%016" PRIx64 "-%" PRIu64 "-%" PRIu64 "-%" PRIu64
 
@@ -114,6 +116,7 @@ static int keep_good(struct snapshot_sink *sink)
 
 int snapshot_sink_open(struct snapshot_sink **out, const char *dir, const struct snapshot *what)
 {
+    debug_assert(waiting_is_allowed());
     char path[SNAPSHOT_PATH_BYTES];
     if (what->id == 0 || what->index == 0 || what->bytes == 0 || what->bytes % VFS_PAGE_BYTES)
         return -EINVAL;
@@ -170,6 +173,7 @@ static int write_synced(struct snapshot_sink *sink, uint64_t offset, const uint8
 int snapshot_sink_write(struct snapshot_sink *sink, uint64_t offset, const void *data,
                         uint32_t bytes)
 {
+    debug_assert(waiting_is_allowed());
     if (offset != sink->offset || bytes % VFS_PAGE_BYTES || bytes > sink->what.bytes - offset)
         return -EINVAL;
     if (count_good(data, offset, bytes) != bytes)
@@ -213,6 +217,7 @@ static int check(const struct snapshot_sink *sink)
 
 int snapshot_sink_finish(struct snapshot_sink *sink, struct snapshot *out)
 {
+    debug_assert(waiting_is_allowed());
     if (sink->offset != sink->what.bytes)
         return -EINVAL;
     int status = check(sink);

@@ -3,12 +3,15 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/file.h>
 #include <unistd.h>
 
+#include "base/debug_assert.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/vfs.h"
+#include "store/sqlite/waiting.h"
 
 struct snapshot_source {
     struct snapshot info;
@@ -35,6 +38,7 @@ static int find(const char *dir, uint64_t id, uint64_t min_index, struct snapsho
 int snapshot_source_open(struct snapshot_source **out, const char *dir, uint64_t id,
                          uint64_t min_index)
 {
+    debug_assert(waiting_is_allowed());
     char path[SNAPSHOT_PATH_BYTES];
     struct snapshot info, now;
     int status = find(dir, id, min_index, &info);
@@ -44,6 +48,7 @@ int snapshot_source_open(struct snapshot_source **out, const char *dir, uint64_t
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
+    (void)flock(fd, LOCK_SH | LOCK_NB); /* snapshot_remove_unused() */
     /* One of the same state may have taken its name between the two. */
     status = snapshot_look(path, &now);
     if (status < 0 || now.id != info.id) {
@@ -64,6 +69,7 @@ const struct snapshot *snapshot_source_info(const struct snapshot_source *source
 
 int snapshot_source_read(struct snapshot_source *source, uint64_t offset, uint32_t bytes, void *out)
 {
+    debug_assert(waiting_is_allowed());
     uint64_t total = source->info.bytes;
     if (offset % VFS_PAGE_BYTES || bytes % VFS_PAGE_BYTES || offset > total ||
         bytes > total - offset)

@@ -35,10 +35,12 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/report.h"
 #include "base/thread.h"
 #include "disk/disk_watch.h"
 #include "disk/file.h"
+#include "disk/keep_free.h"
 #include "disk/pace.h"
 #include "disk/space.h"
 #include "store/sqlite/ballast.h"
@@ -56,6 +58,7 @@ enum {
     PROGRESS_PAGES = 64,                 /* are moved before the apply thread is woken */
     PARTING_PAGES = 256,                 /* the most that is moved before a restart in place */
     INHERITED_GROWTH_DIVISOR = 8,
+    SMALL_BYTES = 16 * SPACE_MIB, /* more than an empty log preallocates */
     SECOND_WAIT_MS = 10,
     WAIT_MS = 10, /* before SQLite is asked anew */
     FREED_RETRY_MS = 100,
@@ -434,6 +437,13 @@ int checkpoint_max_pages(const char *path)
     return pages < CHECKPOINT_PAGES ? CHECKPOINT_PAGES : (int)pages;
 }
 
+static void configure_connection(struct checkpoint *c)
+{
+    vfs_set_ballast(c->sql.db, c->ballast);
+    if (holes_need_small_extents(c->file_fd))
+        vfs_set_small_extents(c->sql.db, c->file_fd);
+}
+
 int checkpoint_open(struct checkpoint **out, const char *path, const struct store_options *options,
                     struct ballast *ballast, const _Atomic(uint64_t) *saved_index,
                     const _Atomic(uint32_t) *level)
@@ -447,9 +457,7 @@ int checkpoint_open(struct checkpoint **out, const char *path, const struct stor
     }
     c->max_pages = checkpoint_max_pages(path);
     c->ballast = ballast;
-    vfs_set_ballast(c->sql.db, ballast);
-    if (holes_need_small_extents(c->file_fd))
-        vfs_set_small_extents(c->sql.db, c->file_fd);
+    configure_connection(c);
     c->saved_index = saved_index;
     c->level = level;
     c->from_pages = CHECKPOINT_PAGES;
@@ -489,22 +497,51 @@ bool checkpoint_has_room(const struct checkpoint *c, int pages)
     return pages <= c->room_pages;
 }
 
+/* The arguments of space_headroom(). */
+struct disk_room {
+    struct disk_space disk;
+    int64_t available_bytes;
+    int64_t unused_bytes;
+    bool has_reserves;
+};
+
+/* False: it is unknown. */
+static bool measure_room(const struct checkpoint *c, struct disk_room *r)
+{
+    struct stat log;
+    r->disk = disk_space_unreserved(c->log_fd);
+    if (r->disk.total_bytes == 0 || fstat(c->log_fd, &log) != 0)
+        return false;
+    if (!c->options->replica) /* a client never truncates it for that */
+        keep_free_set_spare(KEEP_FREE_WAL, excess_of((uint64_t)log.st_blocks * 512, SMALL_BYTES));
+    r->has_reserves = c->options->replica || space_allows_reserves(r->disk);
+    /* The next change starts a moved log over. The smallest disks would refuse that change. */
+    int used_pages = r->has_reserves || waiting_bytes(c) > 0 ? c->pages : 0;
+    r->unused_bytes = (int64_t)log.st_blocks * 512 - (int64_t)used_pages * WAL_FRAME_BYTES;
+    r->available_bytes = (int64_t)r->disk.free_bytes + ballast_bytes(c->ballast) - waiting_bytes(c);
+    return true;
+}
+
 int64_t checkpoint_room_bytes(struct checkpoint *c)
 {
-    struct disk_space disk = disk_space_unreserved(c->log_fd);
-    struct stat log;
+    struct disk_room r;
     bool is_low;
-    if (disk.total_bytes == 0 || fstat(c->log_fd, &log) != 0)
+    if (!measure_room(c, &r))
         return INT64_MAX;
-    bool has_reserves = c->options->replica || space_allows_reserves(disk);
-    /* The next change starts a moved log over. The smallest disks would refuse that change. */
-    int used_pages = has_reserves || waiting_bytes(c) > 0 ? c->pages : 0;
-    int64_t unused = (int64_t)log.st_blocks * 512 - (int64_t)used_pages * WAL_FRAME_BYTES;
-    int64_t available = (int64_t)disk.free_bytes + ballast_bytes(c->ballast) - waiting_bytes(c);
-    int64_t headroom = space_headroom(available, unused, has_reserves, &is_low);
-    if (is_low || ballast_is_due(c->ballast, disk))
+    int64_t headroom = space_headroom(r.available_bytes, r.unused_bytes, r.has_reserves, &is_low);
+    if (is_low || ballast_is_due(c->ballast, r.disk) || keep_free_is_low(0))
         checkpoint_freed(c);
     return headroom;
+}
+
+int64_t checkpoint_snapshot_room_bytes(const struct checkpoint *c)
+{
+    struct disk_room r;
+    if (!measure_room(c, &r))
+        return INT64_MAX / 2;
+    int64_t bytes = space_for_snapshot(r.available_bytes, r.unused_bytes, r.has_reserves);
+    int64_t without_ballast = (int64_t)r.disk.free_bytes - waiting_bytes(c);
+    return bytes < without_ballast ? bytes : without_ballast;
 }
 
 /* Under the lock: the log has started over. */
@@ -634,7 +671,7 @@ void checkpoint_freed(struct checkpoint *c)
     pthread_mutex_unlock(&c->lock);
 }
 
-static int run_now(struct checkpoint *c, int mode)
+static void take_connection(struct checkpoint *c)
 {
     pthread_mutex_lock(&c->lock);
     c->pace.gentle = false;
@@ -642,14 +679,24 @@ static int run_now(struct checkpoint *c, int mode)
     while (c->due || c->running)
         await_progress(c);
     c->pace.hurry = false;
-    c->running = true; /* the connection is ours */
+    c->running = true;
     pthread_mutex_unlock(&c->lock);
-    vfs_set_pace(c->sql.db, &pace_steady);
-    int status = run_waiting(c, mode, SQL_BUSY_MS);
-    vfs_set_pace(c->sql.db, NULL);
+}
+
+static void give_connection(struct checkpoint *c)
+{
     pthread_mutex_lock(&c->lock);
     end_running(c);
     pthread_mutex_unlock(&c->lock);
+}
+
+static int run_now(struct checkpoint *c, int mode)
+{
+    take_connection(c);
+    vfs_set_pace(c->sql.db, &pace_steady);
+    int status = run_waiting(c, mode, SQL_BUSY_MS);
+    vfs_set_pace(c->sql.db, NULL);
+    give_connection(c);
     return status;
 }
 
@@ -665,6 +712,36 @@ int checkpoint_truncate(struct checkpoint *c)
     if (status == 0)
         checkpoint_grown(c, 0);
     return status;
+}
+
+/* Other threads use log_fd at any time, so that stays. */
+void checkpoint_disconnect(struct checkpoint *c)
+{
+    take_connection(c);
+    file_sync(c->log_fd, c->path);
+    sql_close(&c->sql);
+    close(c->file_fd);
+    c->file_fd = -1;
+}
+
+int checkpoint_reconnect(struct checkpoint *c)
+{
+    if (c->file_fd >= 0)
+        return 0;
+    int error = c->sql.db ? 0 : sql_open(&c->sql, c->path, SQLITE_OPEN_READWRITE);
+    if (error == 0)
+        error = sql_exec(&c->sql, "SELECT 1 FROM meta");
+    if (error == 0)
+        error = file_sync_dir(c->options->dir);
+    if (error == 0 && (c->file_fd = open(c->path, O_RDWR | O_CLOEXEC)) < 0)
+        error = -errno;
+    if (error)
+        return error;
+    c->shadows.database_fd = c->file_fd;
+    configure_connection(c);
+    vfs_set_write_hook(c->sql.db, before_page_write, c);
+    give_connection(c);
+    return 0;
 }
 
 uint64_t checkpoint_durable_index(const struct checkpoint *c)
@@ -692,6 +769,11 @@ void checkpoint_leave(struct checkpoint *c)
     c->is_leaving = true;
     pthread_cond_broadcast(&c->changed);
     pthread_mutex_unlock(&c->lock);
+}
+
+bool checkpoint_has_inherited(const struct checkpoint *c)
+{
+    return c->inherited_pages != 0;
 }
 
 bool checkpoint_close(struct checkpoint *c)

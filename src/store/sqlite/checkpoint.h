@@ -53,6 +53,9 @@ bool checkpoint_has_room(const struct checkpoint *c, int pages);
  */
 int64_t checkpoint_room_bytes(struct checkpoint *c);
 
+/* Likewise: how large a snapshot the disk has room for. */
+int64_t checkpoint_snapshot_room_bytes(const struct checkpoint *c);
+
 /*
  * An entry of this size was applied. After CHECKPOINT_ENTRY_BYTES a checkpoint is due even if they
  * changed little, as refused commands do: the Raft log is compacted only up to the durable index.
@@ -85,6 +88,14 @@ int checkpoint_all(struct checkpoint *c);
 int checkpoint_truncate(struct checkpoint *c);
 
 /*
+ * Around a rename that replaces the database, under the apply thread's lock and without shadows.
+ * The first follows checkpoint_truncate(), and syncs the empty log. The second syncs the directory;
+ * no checkpoint runs until it has returned 0, so after an error it must be called again.
+ */
+void checkpoint_disconnect(struct checkpoint *c);
+int checkpoint_reconnect(struct checkpoint *c);
+
+/*
  * Pages have been freed, and no more are for now: soon the disk gets back what is not needed
  * (holes.h), however little the write-ahead log holds. Any thread.
  */
@@ -103,6 +114,9 @@ void checkpoint_prefetch(struct checkpoint *c);
  * has much to move ends with -ECANCELED. Any thread.
  */
 void checkpoint_leave(struct checkpoint *c);
+
+/* Whether a predecessor's log is still being moved. Any thread. */
+bool checkpoint_has_inherited(const struct checkpoint *c);
 
 /* A last checkpoint, and the end of the thread. False: the log is left to the successor. */
 bool checkpoint_close(struct checkpoint *c);

@@ -10,6 +10,8 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "base/number.h"
+#include "disk/keep_free.h"
 #include "disk/space.h"
 #include "store/sqlite/vfs.h"
 
@@ -52,8 +54,10 @@ bool holes_are_due(int fd)
     if (fstat(fd, &st) != 0 || read_page(fd, 1, header) != 0)
         return false;
     int64_t used = st.st_size - (int64_t)vfs_u32(header + HEADER_FREE_PAGES_AT) * VFS_PAGE_BYTES;
-    return (int64_t)st.st_blocks * 512 - used >
-           (int64_t)space_free_pages_kept(disk_space_unreserved(fd));
+    uint64_t kept_bytes = space_free_pages_kept(disk_space_unreserved(fd));
+    if (keep_free_room(KEEP_FREE_LOG) < (int64_t)kept_bytes)
+        kept_bytes = min_of(kept_bytes, SPACE_MIB);
+    return (int64_t)st.st_blocks * 512 - used > (int64_t)kept_bytes;
 }
 
 /* ---- The free list ---- */

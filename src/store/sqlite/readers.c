@@ -15,17 +15,27 @@ struct readers {
     unsigned idle_count;
     unsigned open_count;
     bool held;
+    bool refuses;
     bool serves_loop; /* a thread that never waits has asked for one */
 };
+
+/* Nobody looks at the connections while they are held. */
+void readers_disconnect(struct readers *r)
+{
+    for (unsigned i = 0; i < r->idle_count; i++) {
+        sql_close(r->idle[i]);
+        memory_free(r->idle[i]);
+    }
+    pthread_mutex_lock(&r->lock);
+    r->idle_count = r->open_count = 0;
+    pthread_mutex_unlock(&r->lock);
+}
 
 void readers_close(struct readers *r)
 {
     if (!r)
         return;
-    for (unsigned i = 0; i < r->idle_count; i++) {
-        sql_close(r->idle[i]);
-        memory_free(r->idle[i]);
-    }
+    readers_disconnect(r);
     pthread_cond_destroy(&r->given);
     pthread_mutex_destroy(&r->lock);
     memory_free(r->path);
@@ -47,33 +57,43 @@ static struct sql *open_reader(struct readers *r, int *error)
     return NULL;
 }
 
-int readers_open(struct readers **out, const char *path)
+int readers_reconnect(struct readers *r)
 {
     int error;
+    struct sql *sql = open_reader(r, &error);
+    pthread_mutex_lock(&r->lock);
+    r->idle[0] = sql;
+    r->idle_count = r->open_count = sql ? 1 : 0;
+    pthread_mutex_unlock(&r->lock);
+    return error;
+}
+
+int readers_open(struct readers **out, const char *path)
+{
     struct readers *r = memory_zalloc(sizeof(*r));
     pthread_mutex_init(&r->lock, NULL);
     pthread_cond_init(&r->given, NULL);
     r->path = memory_strdup(path);
     *out = r;
-    r->idle[0] = open_reader(r, &error);
-    r->idle_count = r->open_count = r->idle[0] ? 1 : 0;
-    return error;
+    return readers_reconnect(r);
 }
 
 /*
  * An idle one; NULL: one may be opened, and is counted already. The last idle one is left to a
  * thread that never waits: it cannot open one, and would queue a cached query behind the slow ones.
  */
-static struct sql *take_idle(struct readers *r, bool may_open)
+static struct sql *take_idle(struct readers *r, bool may_open, int *error)
 {
     struct sql *sql = NULL;
     pthread_mutex_lock(&r->lock);
-    while (r->held || (r->idle_count == 0 && (!may_open || r->open_count == READERS_MOST)))
+    while (!r->refuses &&
+           (r->held || (r->idle_count == 0 && (!may_open || r->open_count == READERS_MOST))))
         pthread_cond_wait(&r->given, &r->lock);
     unsigned left = r->serves_loop && may_open && r->open_count < READERS_MOST ? 1 : 0;
-    if (r->idle_count > left)
+    *error = r->refuses ? -EIO : 0;
+    if (*error == 0 && r->idle_count > left)
         sql = r->idle[--r->idle_count];
-    else
+    else if (*error == 0)
         r->open_count++;
     pthread_mutex_unlock(&r->lock);
     return sql;
@@ -109,17 +129,14 @@ struct sql *readers_take(struct readers *r, int *error)
 {
     if (!waiting_is_allowed())
         return take_at_once(r, error);
-    *error = 0;
-    struct sql *sql = take_idle(r, true);
-    if (!sql)
-        sql = open_reader(r, error);
+    struct sql *sql = take_idle(r, true, error);
+    if (sql || *error)
+        return sql;
+    sql = open_reader(r, error);
     if (sql)
         return sql;
     count_off(r);
-    if (!may_share(*error))
-        return NULL;
-    *error = 0;
-    return take_idle(r, false);
+    return may_share(*error) ? take_idle(r, false, error) : NULL;
 }
 
 void readers_give(struct readers *r, struct sql *sql)
@@ -139,10 +156,18 @@ void readers_hold(struct readers *r)
     pthread_mutex_unlock(&r->lock);
 }
 
+void readers_refuse(struct readers *r)
+{
+    pthread_mutex_lock(&r->lock);
+    r->refuses = true;
+    pthread_cond_broadcast(&r->given);
+    pthread_mutex_unlock(&r->lock);
+}
+
 void readers_let_go(struct readers *r)
 {
     pthread_mutex_lock(&r->lock);
-    r->held = false;
+    r->held = r->refuses = false;
     pthread_cond_broadcast(&r->given);
     pthread_mutex_unlock(&r->lock);
 }

@@ -30,4 +30,12 @@ void readers_give(struct readers *r, struct sql *sql);
 void readers_hold(struct readers *r);
 void readers_let_go(struct readers *r);
 
+/*
+ * While they are held: closes all connections, and opens the first one again (0 or a negative
+ * errno). After readers_refuse(), readers_take() fails with -EIO until they are released.
+ */
+void readers_disconnect(struct readers *r);
+int readers_reconnect(struct readers *r);
+void readers_refuse(struct readers *r);
+
 #endif

@@ -14,6 +14,7 @@
 #include "base/memory.h"
 #include "base/rare.h"
 #include "base/report.h"
+#include "base/thread.h"
 #include "store/sqlite/vfs.h"
 #include "store/sqlite/waiting.h"
 
@@ -79,7 +80,7 @@ static void fail(struct sql *sql, int rc)
 
 int sql_open(struct sql *sql, const char *path, int flags)
 {
-    *sql = (struct sql){0};
+    *sql = (struct sql){.is_reader = flags & SQLITE_OPEN_READONLY};
     int rc = sqlite3_open_v2(path, &sql->db, flags | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE,
                              VFS_NAME);
     if (rc == SQLITE_OK) {
@@ -124,6 +125,11 @@ int sql_exec(struct sql *sql, const char *text)
 {
     int rc = sqlite3_exec(sql->db, text, NULL, NULL, NULL);
     return rc == SQLITE_OK ? 0 : sql_error_of(sql, rc);
+}
+
+bool sql_applies(const struct sql *sql)
+{
+    return sql->lock ? thread_holds(sql->lock) : !sql->is_reader;
 }
 
 void sql_begin(struct sql *sql, bool write)
@@ -179,6 +185,9 @@ void sql_release(struct sql *sql, bool roll_back)
 
 sqlite3_stmt *sql_get(struct sql *sql, const struct sql_statement *which)
 {
+    debug_assert(!sql->lock || thread_holds(sql->lock));
+    if (!sql->db && sql->error == 0) /* a draft's (tables/draft.h) */
+        sql->error = -EOPNOTSUPP;
     if (!sql->statements[which->slot] && sql->error == 0) {
         int rc = sqlite3_prepare_v3(sql->db, which->text, -1, SQLITE_PREPARE_PERSISTENT,
                                     &sql->statements[which->slot], NULL);

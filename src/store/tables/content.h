@@ -38,8 +38,9 @@ int content_check_range(uint32_t mode, uint64_t offset, uint64_t size_bytes);
 /* SEEK_DATA or SEEK_HOLE from `offset`, which is within the file, at chunk granularity. */
 uint64_t content_seek(struct sql *sql, const struct inode *inode, uint64_t offset, bool hole);
 
-/* Sets attr.blocks by size and holes. */
+/* Sets attr.blocks by size and holes; and the reverse. */
 void content_count_blocks(struct inode *inode);
+void content_count_holes(struct inode *inode);
 
 /* Copies a range that is not empty and lies within the file. For queries, too. */
 void content_read(struct sql *sql, const struct inode *inode, uint64_t offset, size_t bytes,

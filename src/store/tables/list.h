@@ -30,7 +30,8 @@
     X(progress_views) /* progress.c: its rows in their logical form */                  \
     X(garbage)        /* garbage.c: rows of `body` that are still to be freed */        \
     X(path)           /* paths.c: from an inode to its names, in memory */              \
-    X(withheld)       /* withheld.c: what a replica does not show yet */
+    X(withheld)       /* withheld.c: what a replica does not show yet */                \
+    X(delegation)     /* delegations.c: which node buffers the changes of a volume */
 
 #define TABLE_DECLARATION(name) extern const struct table name##_table;
 TABLE_LIST(TABLE_DECLARATION)
@@ -55,6 +56,7 @@ enum tree_row {
     TREE_ROW_VOLUME,
     TREE_ROW_CREDENTIAL,
     TREE_ROW_DOWNTIME,
+    TREE_ROW_DELEGATION,
 };
 
 /* The order in which a scrub visits the rows of the large tables. Dentries have two B-trees. */

@@ -162,7 +162,7 @@ static int64_t quota_bytes(struct name name, ssize_t value_bytes)
 
 int xattrs_admit(struct txn *t, const struct inode *inode, struct name name, size_t bytes)
 {
-    if (!inode->volume)
+    if (!inode->attr.volume)
         return 0;
     ssize_t old_bytes = xattrs_get(t->sql, inode->attr.ino, name, NULL, 0);
     return volumes_admit(t, inode, quota_bytes(name, (ssize_t)bytes) - quota_bytes(name, old_bytes),
@@ -232,7 +232,7 @@ bool xattrs_remove(struct txn *t, struct inode *inode, struct name name)
 void xattrs_remove_all(struct txn *t, const struct inode *inode)
 {
     uint64_t ino = inode->attr.ino;
-    if (inode->volume)
+    if (inode->attr.volume)
         volumes_count_bytes(t, inode, -(int64_t)xattrs_bytes(t, inode));
     drop_total(t, ino);
     sqlite3_stmt *s = SQL_BOUND(t->sql, SQL_XATTR_HASHES, ino);

@@ -49,6 +49,8 @@ enum step_kind {
     STEP_SYMLINK,     /* argument: the target */
     STEP_SETXATTR,    /* argument: the name, a NUL and the value */
     STEP_REMOVEXATTR, /* argument: the name */
+
+    STEP_MTIME, /* from LEVEL_MTIME_STEP on; argument: signed nanoseconds since the epoch */
 };
 
 /* Sets of kinds, in which bit k stands for kind k. */
@@ -59,9 +61,9 @@ enum {
     STEPS_REMOVING = 1 << STEP_DELETE | 1 << STEP_RMTREE,
     STEPS_GROWING = 1 << STEP_PUT | 1 << STEP_MKDIR | 1 << STEP_RENAME | 1 << STEP_MKDIRS |
                     1 << STEP_CHMOD | 1 << STEP_CHOWN | 1 << STEP_SYMLINK | 1 << STEP_SETXATTR |
-                    1 << STEP_REMOVEXATTR,
+                    1 << STEP_REMOVEXATTR | 1 << STEP_MTIME,
     STEPS_CHANGING = STEPS_REMOVING | STEPS_GROWING,
-    STEPS_OF_TREES = (2 << STEP_REMOVEXATTR) - (1 << STEP_IF_TAG), /* need LEVEL_TREE_STEPS */
+    STEPS_OF_TREES = (2 << STEP_MTIME) - (1 << STEP_IF_TAG), /* need LEVEL_TREE_STEPS or more */
 };
 
 enum step_options {
@@ -143,6 +145,9 @@ bool steps_set_short(struct array *steps, bool is_short);
 
 /* The set of their kinds. */
 unsigned steps_kinds(const void *data, size_t bytes);
+
+/* The feature level that a command with this set of kinds needs. */
+uint32_t steps_level(unsigned kinds);
 
 /* 0; -EINVAL: it has ".." or a NUL, or is the root; -EPERM: a special file; -ENAMETOOLONG. */
 int steps_check_path(struct slice path);

@@ -153,7 +153,7 @@ static int set_attribute(struct run *run, const struct step *step, const struct 
 {
     if (!target->exists)
         return -ENOENT;
-    if (S_ISLNK(target->inode.attr.mode) && step->kind != STEP_CHOWN)
+    if (S_ISLNK(target->inode.attr.mode) && step->kind != STEP_CHOWN && step->kind != STEP_MTIME)
         return -ELOOP;
     struct command c = {.op = COMMAND_SETATTR,
                         .session = run->c->session,
@@ -164,6 +164,9 @@ static int set_attribute(struct run *run, const struct step *step, const struct 
         c.mode = (uint32_t)step->number;
     } else if (step->kind == STEP_CHOWN) {
         set_owner(&c, step->number);
+    } else if (step->kind == STEP_MTIME) {
+        c.set = COMMAND_SET_MTIME;
+        c.mtime_ns = (int64_t)step->number;
     } else {
         set_xattr(&c, step);
     }

@@ -357,6 +357,7 @@ void disk_forget(void)
 
 typedef int open_fn(const char *, int, ...);
 typedef int close_fn(int);
+typedef ssize_t write_fn(int, const void *, size_t);
 typedef ssize_t pwrite_fn(int, const void *, size_t, off_t);
 typedef int ftruncate_fn(int, off_t);
 typedef int unlink_fn(const char *);
@@ -438,6 +439,20 @@ ssize_t pwrite(int fd, const void *data, size_t bytes, off_t offset)
                 (size_t)offset + at);
     }
     pthread_mutex_unlock(&lock);
+    return n;
+}
+
+/* Not under the lock, since a write to a pipe may wait. */
+ssize_t write(int fd, const void *data, size_t bytes)
+{
+    pthread_mutex_lock(&lock);
+    bool ours = is_ours(fd);
+    pthread_mutex_unlock(&lock);
+    if (!ours)
+        return REAL(write_fn *, "write")(fd, data, bytes);
+    ssize_t n = pwrite(fd, data, bytes, lseek(fd, 0, SEEK_CUR));
+    if (n > 0)
+        lseek(fd, n, SEEK_CUR);
     return n;
 }
 

@@ -18,7 +18,7 @@ endforeach
 
 # The tests with threads of their own, and those that keep the checkpointer busy.
 threaded = ['batch', 'cache-races', 'checkpoint', 'content', 'full', 'history', 'install', 'long-query', 'open', 'shadow',
-  'snapshot', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'wal-reset']
+  'predict-races', 'snapshot', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'wal-reset']
 slow = ['cache', 'cache-races', 'confine', 'content', 'events', 'evict', 'expiry', 'feed', 'full',
   'garbage', 'garbage-whenever', 'install', 'lock-queue', 'locks', 'open',
   'rot', 'saved-later', 'scrub', 'snapshot', 'unsaved-races']
@@ -33,9 +33,10 @@ groups = [ # the fixtures, and the tests that use them
     'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'listings',
     'lock-queue', 'locks', 'long-query', 'lost-files', 'open', 'orphans', 'retention', 'rewrites', 'rot',
     'saved-later', 'scrub', 'session', 'shadow', 'snapshot', 'transaction', 'transfer', 'unsavable',
-    'unsaved-races', 'vfs', 'waiting', 'wal-buffer', 'wal-reset', 'xattrs']],
+    'unsaved-races', 'vfs', 'waiting', 'wal-buffer', 'wal-claims', 'wal-reset', 'xattrs']],
   [['expiry_fixture.c'], ['ephemeral', 'expiry', 'setter']],
-  [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'feed', 'lapses', 'lies', 'tombstones', 'volumes', 'withhold']],
+  [['predict_fixture.c', 'volume_fixture.c'], ['predict', 'predict-races', 'predict-random']],
+  [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'delegation', 'feed', 'lapses', 'lies', 'tombstones', 'volumes', 'withhold']],
 ]
 foreach group : groups
   foreach name : group[1]

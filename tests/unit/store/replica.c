@@ -4,6 +4,7 @@
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "store/sqlite/sql.h"
 #include "store/tables/body.h"
@@ -69,6 +70,18 @@ void replica_open(const char *dir)
     if (dir != top)
         snprintf(top, sizeof(top), "%s", dir);
     harness_open_options(&options, top, false);
+    if (store_open(&options, &store, why) != 0)
+        fail_msg("%s", why);
+}
+
+void replica_make_empty(void)
+{
+    struct store_options options;
+    char why[STORE_WHY_BYTES] = "", path[REPLICA_PATH_BYTES];
+    store_close(store);
+    snprintf(path, sizeof(path), "%s/store.db", top);
+    assert_int_equal(unlink(path), 0);
+    harness_open_options(&options, top, true);
     if (store_open(&options, &store, why) != 0)
         fail_msg("%s", why);
 }

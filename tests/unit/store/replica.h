@@ -37,6 +37,9 @@ int replica_teardown(void **state);
 /* Opens the harness's `store` in this directory, and says so to the harness. */
 void replica_open(const char *dir);
 
+/* The harness's store becomes a new member's, which has applied nothing. */
+void replica_make_empty(void);
+
 void replica_remove_dir(const char *dir);
 
 /* The store or snapshot in this closed file becomes one of format 2; nothing of it is garbage. */

@@ -227,6 +227,38 @@ static void its_root_is_the_volume(void **state)
     assert_int_equal(CLIENT(.op = COMMAND_END_LEASE, .owner = member.session, .ended = 1), -EPERM);
 }
 
+static int rename_as_client(uint64_t from, const char *name, uint64_t to)
+{
+    return CLIENT(.op = COMMAND_RENAME, .parent = from, NAMED(name), .new_parent = to,
+                  .new_name = "new", .new_name_bytes = 3);
+}
+
+/* Later checks refuse some of these too, but their errno would tell that the inode exists. */
+static void a_foreign_inode_is_like_a_missing_one(void **state)
+{
+    (void)state;
+    const uint64_t own = new_file(feed.root, "own", 0644), missing = member.session << 32 | 99;
+    const uint64_t foreign[] = {new_dir(ROOT, "dir"), new_volume("other", 1000, 10), outside};
+    new_file(foreign[0], "f", 0644);
+    new_file(foreign[1], "f", 0644);
+    for (size_t i = 0; i <= 3; i++) {
+        const uint64_t ino = i < 3 ? foreign[i] : missing;
+        assert_int_equal(rename_as_client(ROOT, "own", ino), -ESTALE);
+        assert_int_equal(rename_as_client(ino, "f", ROOT), -ESTALE);
+        assert_int_equal(CLIENT(.op = COMMAND_LINK, .ino = own, .parent = ino, NAMED("l")),
+                         -ESTALE);
+        assert_int_equal(CLIENT(.op = COMMAND_LINK, .ino = ino, .parent = ROOT, NAMED("l")),
+                         -ESTALE);
+        assert_int_equal(CLIENT(.op = COMMAND_CREATE, .parent = ino, NAMED("f")), -ESTALE);
+        assert_int_equal(CLIENT(.op = COMMAND_UNLINK, .parent = ino, NAMED("f")), -ESTALE);
+        assert_int_equal(CLIENT(.op = COMMAND_SETATTR, .ino = ino, .set = COMMAND_SET_MODE),
+                         -ESTALE);
+        assert_int_equal(lock(&client, COMMAND_LOCK, ino), -ESTALE);
+    }
+    assert_int_equal(rename_as_client(ROOT, "own", ROOT), 0);
+    assert_int_equal(ino_of(feed.root, "new"), own);
+}
+
 static void it_lays_no_trap(void **state)
 {
     (void)state;
@@ -635,14 +667,14 @@ static uint64_t outside_rows(void)
         " (SELECT total(hash %% 1009) FROM xattr WHERE " OUT ") +"
         " (SELECT total(changed) FROM expiry WHERE " OUT ") +"
         " (SELECT count(*) FROM lock WHERE session>0 AND ino IN (SELECT ino FROM inode) AND " OUT
-        ") +"
+        " AND kind<%3$d) +" /* a forged time makes notes for all holders */
         " (SELECT count(*) FROM lock_wait WHERE ino IN (SELECT ino FROM inode) AND " OUT ") +"
         " (SELECT total(since+1) FROM rewrite WHERE ino IN (SELECT ino FROM inode) AND " OUT ") +"
         " (SELECT sum(quota_bytes+quota_files+"
         "  iif(id=%1$u, any_symlinks&1, any_symlinks %% 1000003+changed)) FROM volume) +"
         " (SELECT count(*) FROM credential) + (SELECT count(*) FROM tick) +"
         " (SELECT sum(number) FROM lease WHERE session<>%2$" PRIu64 ")",
-        feed.volume, client.session);
+        feed.volume, client.session, LOCK_LAPSED);
 }
 
 /* Any operation, with any flags, and a few bits flipped. False: the member would drop it. */
@@ -739,6 +771,7 @@ int main(void)
         TEST(a_restarted_client_takes_its_ephemeral_file_over),
         TEST(restarts_leave_no_leases_behind),
         TEST(its_root_is_the_volume),
+        TEST(a_foreign_inode_is_like_a_missing_one),
         TEST(it_lays_no_trap),
         TEST(it_locks_only_its_volume),
         TEST(it_locks_deleted_files_of_its_volume),

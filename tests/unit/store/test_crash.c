@@ -90,14 +90,14 @@ static void put_and_mark(unsigned count)
     }
 }
 
-static void work(void)
+static void work(unsigned first_puts)
 {
     struct snapshot s;
     char dir[128];
     snprintf(dir, sizeof(dir), "%s/snapshots", top);
     replica_open(top);
     mark();
-    put_and_mark(3);
+    put_and_mark(first_puts);
     receive(dir, &s);
     now.snapshot_ids[0] = s.id;
     mark();
@@ -220,25 +220,46 @@ static void each_step(void (*check)(unsigned step, enum disk_crash crash))
             check(step, (enum disk_crash)crash);
 }
 
-static void old_or_new_and_never_less_than_promised(void **state)
+static void check_work(unsigned first_puts, void (*check)(unsigned step, enum disk_crash crash))
 {
-    (void)state;
     struct snapshot found[SNAPSHOT_MOST_LISTED];
     char dir[128], before[sizeof(top)];
     memcpy(before, top, sizeof(top));
     snprintf(dir, sizeof(dir), "%s/snapshots", top);
     assert_int_equal(snapshot_open_dir(dir, found, NULL, why), 0);
     load_original();
+    mark_count = 0;
+    now = (struct mark){0};
     store_close(store);
     fingerprints[replica.snapshot.index] = replica.fingerprint;
     disk_record(top);
-    work();
+    work(first_puts);
     disk_stop();
     print_message("%u steps\n", disk_steps());
-    each_step(check_image);
+    each_step(check);
     disk_forget();
     free(original);
     replica_open(before);
+}
+
+static void old_or_new_and_never_less_than_promised(void **state)
+{
+    (void)state;
+    check_work(3, check_image);
+}
+
+/* From when the snapshot is received until after the first changes that follow it. */
+static void check_installation(unsigned step, enum disk_crash crash)
+{
+    if (step >= marks[1].step && step <= marks[5].step + 20)
+        check_image(step, crash);
+}
+
+static void so_is_an_empty_store_whose_file_is_swapped(void **state)
+{
+    (void)state;
+    replica_make_empty();
+    check_work(0, check_installation);
 }
 
 /* ---- Cutting off and freeing ---- */
@@ -417,6 +438,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, replica_teardown)
         T(old_or_new_and_never_less_than_promised),
+        T(so_is_an_empty_store_whose_file_is_swapped),
         T(what_is_half_freed_is_freed_later),
         T(no_page_is_lost_by_a_hole),
         T(restored_whole_or_not_at_all),

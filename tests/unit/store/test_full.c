@@ -10,10 +10,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mount.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "store/cache/unsaved.h"
+#include "store/fleet.h"
+#include "store/snapshot/snapshot.h"
 #include "store/sqlite/vfs.h"
 
 #define ROOT STORE_ROOT_INO
@@ -343,6 +346,57 @@ static void a_quota_releases_the_ballast(void **state)
     check_fingerprint();
 }
 
+static void the_ballast_spared_for_a_snapshot_leaves_room_for_changes(void **state)
+{
+    (void)state;
+    need_mount();
+    reopen(); /* the write-ahead log's file is gone, with the room that it had */
+    leave_room(0);
+    uint64_t promised = store_spare_bytes(store);
+    assert_true(promised >= STORE_SPARE_BYTES);
+    assert_true(store_spare_room(store));
+    assert_in_range(disk_space(mount_point).free_bytes, 1, promised - 1);
+    while (store_spare_room(store))
+        ;
+    assert_int_equal(disk_space(mount_point).free_bytes, promised);
+
+    static char value[60000];
+    memset(value, 'v', sizeof(value) - 1);
+    leave_room(0);
+    for (uint64_t seq = 1; seq <= KEYS; seq++)
+        assert_int_equal(put(seq, value), 0);
+    check_fingerprint();
+}
+
+/* ---- Snapshots ---- */
+
+static int take_snapshot(off_t room_bytes, uint64_t lent_bytes)
+{
+    char dir[128];
+    struct snapshot taken;
+    atomic_bool cancel = false;
+    snprintf(dir, sizeof(dir), "%s/snapshots", mount_point);
+    assert_true(mkdir(dir, 0700) == 0 || errno == EEXIST);
+    leave_room(room_bytes);
+    store_lend_space(store, lent_bytes);
+    return snapshot_take(store, dir, &cancel, &taken);
+}
+
+static void a_snapshot_recalls_the_space_of_clients_copies_only_if_it_needs_it(void **state)
+{
+    (void)state;
+    enum { MIB = 1024 * 1024 };
+    need_mount();
+    assert_int_equal(put(1, "value"), 0);
+    assert_int_equal(take_snapshot(40L * MIB, MIB), 0);
+    assert_false(store_space_was_recalled(store));
+    assert_int_equal(take_snapshot(8L * MIB, 0), 0);
+    assert_false(store_space_was_recalled(store));
+    assert_int_equal(take_snapshot(8L * MIB, MIB), 0);
+    assert_true(store_space_was_recalled(store));
+    assert_false(store_space_was_recalled(store));
+}
+
 /* ---- Checkpoints ---- */
 
 static void append_pieces(uint64_t ino, uint64_t first, uint64_t end)
@@ -386,6 +440,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_checkpoint_ends_though_the_disk_fills_at_once,
                                         setup_bigger, teardown),
         cmocka_unit_test_setup_teardown(a_quota_releases_the_ballast, setup_quota, teardown_quota),
+        cmocka_unit_test_setup_teardown(the_ballast_spared_for_a_snapshot_leaves_room_for_changes,
+                                        setup_bigger, teardown),
+        cmocka_unit_test_setup_teardown(
+            a_snapshot_recalls_the_space_of_clients_copies_only_if_it_needs_it, setup_bigger,
+            teardown),
     };
     return cmocka_run_group_tests_name("full", tests, NULL, NULL);
 }

@@ -52,6 +52,29 @@ static void the_state_is_the_snapshots(void **state)
     assert_int_equal(store_applied_index(store), replica.snapshot.index + 1);
 }
 
+static struct stat stat_of(const char *name)
+{
+    char path[PATH_BYTES];
+    struct stat st = {0};
+    snprintf(path, sizeof(path), "%s/%s", top, name);
+    (void)stat(path, &st);
+    return st;
+}
+
+static void an_empty_store_takes_it_without_the_write_ahead_log(void **state)
+{
+    replica_make_empty();
+    ino_t log_inode = stat_of("store.db-wal").st_ino;
+    install();
+    assert_int_equal(stat_of("store.db").st_ino, store_swapped_inode(store));
+    assert_int_equal(stat_of("store.db").st_mode & 0777, 0600);
+    assert_int_equal(stat_of("store.db-wal").st_ino, log_inode);
+    assert_in_range(stat_of("store.db-wal").st_size, 0, replica.snapshot.bytes / 16);
+    assert_int_equal(store_durable_index(store), replica.snapshot.index);
+    assert_int_equal(stat_of("store.db.restoring-wal").st_ino, 0);
+    the_state_is_the_snapshots(state);
+}
+
 static uint64_t any_time(void *ctx, uint64_t seconds)
 {
     (void)ctx;
@@ -386,11 +409,25 @@ static void rubbish_is_not_restored(void **state)
     assert_int_equal(rmdir(fresh), 0); /* nothing is left behind */
 }
 
+static void an_empty_store_refuses_a_damaged_one(void **state)
+{
+    uint64_t index, term;
+    replica_make_empty();
+    flip(replica.file, 100 * VFS_PAGE_BYTES);
+    assert_int_equal(store_install(store, replica.file, &index, &term), -EUCLEAN);
+    assert_int_equal(stat_of("store.db.restoring").st_ino, 0);
+    assert_int_equal(ino_of(ROOT, "kept"), 0);
+    flip(replica.file, 100 * VFS_PAGE_BYTES);
+    the_state_is_the_snapshots(state);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, replica_teardown)
         T(the_state_is_the_snapshots),
+        T(an_empty_store_takes_it_without_the_write_ahead_log),
+        T(an_empty_store_refuses_a_damaged_one),
         T(what_expires_there_expires_here),
         T(what_is_unsaved_here_gives_way),
         T(it_is_durable_when_it_returns),

@@ -64,7 +64,7 @@ static struct step any_step(unsigned line)
                                              {"user.a", 6},
                                              {EXPIRY_LEASE, sizeof(EXPIRY_LEASE)}};
     const char *path = PICK(paths);
-    return (struct step){.kind = 1 + random_below(STEP_REMOVEXATTR),
+    return (struct step){.kind = 1 + random_below(STEP_MTIME),
                          .line = (uint16_t)line,
                          .path = {path, strlen(path)},
                          .argument = PICK(arguments),

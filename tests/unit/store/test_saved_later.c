@@ -17,6 +17,7 @@
 
 #include "store/apply/operations.h"
 #include "store/store_state.h"
+#include "store/transaction/steps.h"
 
 #define ROOT STORE_ROOT_INO
 
@@ -38,7 +39,8 @@ static char at_once_top[128];
 static char names[NAMES][COMMAND_NAME_BYTES + 1];
 static char value[VALUE_BYTES];
 static uint64_t inodes[INODES], next_number;
-static unsigned later_count, cold_reads, killed_lost; /* so that this tests something */
+static unsigned later_count, cold_reads, killed_lost,
+    unsaved_reads; /* so that this tests something */
 
 static struct logged {
     struct buf *data;
@@ -375,6 +377,26 @@ static void ask_directory(void)
     assert_int_equal(got_parent, want_parent);
 }
 
+static void ask_transaction(void)
+{
+    struct array steps = {0};
+    struct store_result got, want;
+    const char *name = some_name();
+    steps_add(&steps, &(struct step){.kind = STEP_GET, .line = 1, .path = {name, strlen(name)}});
+    const struct command query = {.data = steps.data, .data_bytes = (uint32_t)steps.bytes};
+    int status = store_read_transaction(at_once, &query, 0, &want);
+    assert_int_equal(WHOEVER_CAN(store_read_transaction(store, &query, 0, &got)), status);
+    if (status == 0) {
+        assert_int_equal(got.offset, want.offset);
+        assert_int_equal(got.output->bytes, want.output->bytes);
+        assert_memory_equal(got.output->data, want.output->data, got.output->bytes);
+        unsaved_reads += !store_is_saved(store);
+    }
+    buf_unref(got.output);
+    buf_unref(want.output);
+    array_free(&steps);
+}
+
 static void ask_configuration(void)
 {
     uint64_t got_index = 0, want_index = 0;
@@ -408,6 +430,9 @@ static void ask_something(void)
         break;
     case 2:
         ask_target();
+        break;
+    case 36 ... 39:
+        ask_transaction();
         break;
     case 3:
     case 4:
@@ -523,7 +548,7 @@ static void nothing_comes_out_differently(uint64_t seed, uint32_t at_level)
     if (level)
         raise_level();
     who = (struct caller){.session = 1, .boot = 1};
-    next_number = later_count = cold_reads = killed_lost = 0;
+    next_number = later_count = cold_reads = killed_lost = unsaved_reads = 0;
     for (unsigned i = 0; i < INODES; i++)
         new_inode();
     for (int k = 0; k < BATCHES; k++) {
@@ -537,6 +562,7 @@ static void nothing_comes_out_differently(uint64_t seed, uint32_t at_level)
     ask_how_it_stands();
     assert_true(later_count > BATCHES / 4);
     assert_true(killed_lost > 0);
+    assert_true(unsaved_reads > 0);
     assert_true(cold_reads > BATCHES / 100);
 }
 
