@@ -32,7 +32,7 @@ static void count_quorumless(struct client *c)
 static enum outage_sample sample(const struct client *c)
 {
     const struct client_fallback *f = &c->fallback;
-    uint32_t timeout_ms = c->options->timeout_ms;
+    uint32_t timeout_ms = c->backend.timeout_ms;
     if (!is_fit(c))
         return OUTAGE_OVER;
     if (!client_has_quorum(c) && f->quorumless_ms >= timeout_ms &&
@@ -57,7 +57,7 @@ enum backend_fallback client_fallback(const struct client *c)
 {
     if (!is_fit(c))
         return BACKEND_FALLBACK_NEVER;
-    return outage_falls_back(&c->fallback.outage, c->options->timeout_ms * 1000ull)
+    return outage_falls_back(&c->fallback.outage, c->backend.timeout_ms * 1000ull)
                ? BACKEND_FALLBACK_ACTIVE
                : BACKEND_FALLBACK_READY;
 }

@@ -278,6 +278,7 @@ static void clean_up_after(struct replica *r, struct job *job, int status)
 /* Under the lock, which it gives up meanwhile. */
 static void run_batch(struct replica *r)
 {
+    debug_assert_thread("apply");
     struct job *jobs[BATCH_JOBS];
     uint32_t count = 0;
     uint64_t growth_bytes = 0;
@@ -331,6 +332,7 @@ static void *run(void *arg)
 
 void replica_begin_mounting(struct replica *r)
 {
+    debug_assert_thread("main");
     if (pthread_mutex_trylock(&r->mounting) == 0)
         return;
     report_info("mounts once the new copy is installed");
@@ -346,6 +348,7 @@ void replica_end_mounting(struct replica *r)
 
 void replica_add(struct replica *r, struct job *job)
 {
+    debug_assert_thread("loop");
     job->replica = r;
     r->pending_bytes += job_bytes(job);
     pthread_mutex_lock(&r->lock);
@@ -361,6 +364,7 @@ size_t replica_pending_bytes(const struct replica *r)
 
 void replica_resume(struct replica *r)
 {
+    debug_assert_thread("loop");
     assert(r->pending_bytes == 0);
     r->failed = false;
 }
@@ -388,6 +392,7 @@ struct replica *replica_open(const struct replica_options *options)
 
 void replica_close(struct replica *r)
 {
+    debug_assert_thread("loop");
     pthread_mutex_lock(&r->lock);
     r->closing = true;
     pthread_cond_signal(&r->added);

@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/thread.h"
 #include "daemon/signals.h"
 
 static void on_rerun(uv_idle_t *idle)
@@ -14,6 +15,7 @@ static void on_rerun(uv_idle_t *idle)
 
 void node_rerun(struct node *n)
 {
+    debug_assert_thread("loop");
     if (n->phase == NODE_RUNNING)
         uv_idle_start(&n->rerun, on_rerun);
 }
@@ -25,6 +27,7 @@ void node_wake(struct node *n)
 
 void node_announce_status(struct node *n)
 {
+    debug_assert_thread("loop");
     struct mount *mount = n->mount;
     if (mount)
         mount_state_changed(mount);

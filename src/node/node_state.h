@@ -60,6 +60,7 @@ struct node {
 
     struct raft_driver *driver;
     struct store *store;
+    struct backend *backend;
     struct mount *_Atomic mount;
 
     /* The rooms, from the top. */

@@ -130,6 +130,7 @@ static void describe(const struct clients *c, const struct raft_driver_status *r
 
 void clients_cluster_changed(struct clients *c)
 {
+    debug_assert_thread("loop");
     struct raft_driver_status *raft = node_raft_status(c->node);
     struct feed_cluster *cluster = memory_zalloc(sizeof(*cluster));
     struct array message = {0}, *last = &c->cluster_message;
@@ -241,6 +242,7 @@ int clients_open(struct node *n)
 
 void clients_start(struct clients *c)
 {
+    debug_assert_thread("main");
     c->server.store = c->node->store;
     clients_cluster_changed(c);
     thread_start(&c->thread, "clients", server_run, &c->server);
@@ -248,6 +250,7 @@ void clients_start(struct clients *c)
 
 void clients_stop(struct clients *c)
 {
+    debug_assert_thread("main");
     clients_post(c, (struct news){.kind = NEWS_STOP});
     pthread_join(c->thread, NULL);
 }

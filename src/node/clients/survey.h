@@ -4,7 +4,7 @@
  *
  * A *survey* asks every member, this one included. The member's server thread lists its
  * connections at that moment, so nothing is kept or sent between reads. A member that is down,
- * or has not answered after -o timeout, is named instead:
+ * or has not answered within the capped timeout, is named instead:
  *
  *     NAME ADDRESS member=MEMBER lag=N version=TEXT
  *     unknown: MEMBER

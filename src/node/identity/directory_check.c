@@ -12,6 +12,7 @@
 #include "node/node_state.h"
 #include "node/requests/requests.h"
 #include "raft/driver/member_details.h"
+#include "store/snapshot/install.h"
 
 enum { NOTICE_US = 3 * 1000 * 1000 }; /* for another member's next check, and its report */
 
@@ -28,7 +29,7 @@ static bool is_gone(const struct node *n, size_t k, uint64_t *inode)
     node_path(n, watched[k].name, path);
     if (stat(path, &st) < 0)
         return *inode && (errno == ENOENT || errno == ENOTDIR);
-    if (*inode == 0 || watched[k].is_rewritten)
+    if (*inode == 0 || watched[k].is_rewritten || st.st_ino == store_swapped_inode(n->store))
         *inode = st.st_ino;
     return *inode != st.st_ino;
 }

@@ -6,6 +6,8 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "base/thread.h"
+#include "disk/disk_error.h"
 #include "node/identity/identity_state.h"
 #include "node/node_state.h"
 #include "store/snapshot/snapshot.h"
@@ -27,20 +29,11 @@ static void note_boot_id(struct node *n)
     p->boot_id_recorded = p->status == 0;
     if (p->boot_id_recorded)
         n->dir.boot = p->copy.boot;
-    else if (!p->warned)
-        report_warn(
-            "%s/identity cannot be written: %s. Retrying; this node accepts no changes until then",
-            n->dir.path, strerror(-p->status));
-    p->warned = !p->boot_id_recorded;
-}
-
-static void note_joined(struct node *n)
-{
-    if (n->identity->persisting.status < 0)
-        report_fatal("%s/identity cannot be written: %s. Free up space or repair the disk, then "
-                     "restart this node",
-                     n->dir.path, strerror(-n->identity->persisting.status));
-    report_info("this node is a member now");
+    else if (!p->boot_error)
+        report_warn("%s/identity cannot be written: %s; %s. Retrying; this node accepts no changes "
+                    "until then",
+                    n->dir.path, strerror(-p->status), disk_error_remedy(p->status));
+    p->boot_error = p->status;
 }
 
 static void begin(struct node *n, bool has_boot_id);
@@ -55,11 +48,13 @@ static void on_written(uv_work_t *work, int status)
         p->retry_us = clock_mono_us() + RETRY_US;
     if (p->has_boot_id)
         note_boot_id(n);
-    if (p->joins)
-        note_joined(n);
-    else if (!p->has_boot_id && p->status < 0 && report_is_due(&p->reported_us))
-        report_warn("%s/identity cannot be updated: %s. Retrying", n->dir.path,
-                    strerror(-p->status));
+    else if (p->status < 0 && report_is_due(&p->reported_us))
+        report_warn("%s/identity cannot be updated: %s; %s. Retrying", n->dir.path,
+                    strerror(-p->status), disk_error_remedy(p->status));
+    if (p->joins && p->status == 0) {
+        p->joins = false;
+        report_info("this node is a member now");
+    }
     if (p->outdated)
         begin(n, false);
 }
@@ -68,7 +63,7 @@ static void begin(struct node *n, bool has_boot_id)
 {
     struct persisting *p = &n->identity->persisting;
     assert(!p->writing);
-    p->joins = n->dir.state == DATADIR_MEMBER && p->copy.state == DATADIR_JOINING;
+    p->joins = n->dir.state == DATADIR_MEMBER && (p->joins || p->copy.state == DATADIR_JOINING);
     p->copy = n->dir;
     p->has_boot_id = has_boot_id;
     p->outdated = false;
@@ -78,22 +73,23 @@ static void begin(struct node *n, bool has_boot_id)
 }
 
 /* Synced to disk before anything is accepted from the cluster, and while nothing else happens. */
-bool node_adopt_cluster(struct node *n, uint64_t cluster)
+int node_adopt_cluster(struct node *n, uint64_t cluster)
 {
     assert(n->dir.state == DATADIR_JOINING);
     uint64_t before = n->dir.identity.cluster;
     n->dir.identity.cluster = cluster;
-    bool saved = datadir_save(&n->dir) == 0;
-    if (saved)
+    int status = datadir_save(&n->dir);
+    if (status == 0)
         raft_driver_set_cluster(n->driver, cluster);
     else
         n->dir.identity.cluster = before;
     snapshot_set_own_cluster(n->dir.identity.cluster);
-    return saved;
+    return status;
 }
 
 void node_persist_identity(struct node *n)
 {
+    debug_assert_thread("loop");
     if (n->identity->persisting.writing)
         n->identity->persisting.outdated = true;
     else
@@ -109,7 +105,7 @@ bool node_record_boot_id(struct node *n, uint64_t now_us, uint64_t *again_us)
             begin(n, false);
         return true;
     }
-    *again_us = p->warned && now_us < p->retry_us ? p->retry_us : UINT64_MAX;
+    *again_us = p->boot_error && now_us < p->retry_us ? p->retry_us : UINT64_MAX;
     if (!p->writing && now_us >= p->retry_us && n->fault == FAULT_NONE &&
         raft_driver_leader(n->driver) != 0)
         begin(n, true);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/memory.h"
+#include "base/thread.h"
 
 enum {
     ROUNDS = 4,          /* read indexes asked for at a time: more only makes batches smaller */
@@ -102,6 +103,7 @@ static void wait_for_repair(struct barriers *b, struct backend_barrier *barrier)
 
 void barriers_submit(struct barriers *b, struct backend_barrier *barrier)
 {
+    debug_assert_thread("loop");
     bool local = b->local && !barrier->need_quorum;
     barrier->asked_us = clock_mono_us();
     if (barrier->need_repaired)
@@ -118,6 +120,7 @@ void barriers_submit(struct barriers *b, struct backend_barrier *barrier)
 
 void barriers_cancel(struct backend_barrier *barrier)
 {
+    debug_assert_thread("loop");
     if (!list_is_linked(&barrier->link))
         return;
     list_remove(&barrier->link);
@@ -216,6 +219,7 @@ void barriers_read_done(struct barriers *b, uint64_t token, uint64_t index, bool
 
 void barriers_applied(struct barriers *b, uint64_t index)
 {
+    debug_assert_thread("loop");
     if (index > b->applied_index)
         b->applied_index = index;
     struct list_link *link;

@@ -17,6 +17,9 @@
  * When many files are due at once, as after a node's death, they expire in batches, one at a time,
  * so that other changes can run in between.
  *
+ * A delegation refuses EXPIRE, and is thereby recalled (store/apply/delegation.h). A busy holder
+ * soon takes the next one, so the leader tries again whenever the delegations have changed.
+ *
  * Thread: the loop's, except for the query.
  */
 #ifndef RAFTFS_NODE_REQUESTS_EXPIRING_H
@@ -49,7 +52,9 @@ struct expiring {
     uint64_t applied_index; /* as of the last loop iteration */
     uint64_t note_us;       /* when to take the next sample */
     uint64_t asked_us;
-    uint64_t check_us; /* when to query the store next */
+    uint64_t check_us;          /* when to query the store next */
+    bool is_refused;            /* a removal, by a delegation */
+    uint64_t buffering_version; /* before the last query */
     struct store_elapsed elapsed;
     uint64_t since_tick_us;     /* from the newest of those until `asked_us` */
     struct backend_change tick; /* is pending while it has a command */

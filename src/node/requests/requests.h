@@ -11,12 +11,14 @@
 #include "load/bulk.h"
 #include "node/requests/barriers.h"
 #include "node/requests/expiring.h"
+#include "node/requests/forfeiting.h"
 #include "node/requests/freshness.h"
 #include "node/requests/leader_transfer.h"
 #include "node/requests/leases.h"
 #include "node/requests/lock_checks.h"
 #include "node/requests/members.h"
 #include "node/requests/overdue.h"
+#include "node/requests/revoking.h"
 
 struct requests {
     struct contact contact;
@@ -26,6 +28,8 @@ struct requests {
     struct lock_checks lock_checks;
     struct expiring expiring;
     struct overdue overdue;
+    struct revoking revoking;
+    struct forfeiting forfeiting;
     struct freshness freshness;
     struct leader_transfer leader_transfer;
     struct members *members;

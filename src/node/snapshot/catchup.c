@@ -6,11 +6,14 @@
 #include "base/build.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/report.h"
+#include "base/shrink.h"
 #include "disk/file.h"
 #include "disk/space.h"
 #include "node/node_state.h"
 #include "node/requests/requests.h"
+#include "raft/log/log.h"
 
 enum { LOOK_US = 10 * 1000 };
 
@@ -127,17 +130,27 @@ static void follow_throttle(struct node *n)
     n->catchup->callbacks->on_throttle(n);
 }
 
+static uint64_t spare_log_bytes(struct node *n)
+{
+    uint64_t kept_bytes = 2 * (uint64_t)shrunk(RAFT_LOG_SEGMENT_BYTES);
+    bool is_held = compaction_is_held(n->catchup->compaction);
+    return is_held ? 0 : excess_of(raft_driver_log_bytes(n->driver), kept_bytes);
+}
+
 static uint64_t pump(struct node *n, bool repairs, uint64_t now_us)
 {
     struct catchup *c = n->catchup;
     uint64_t taking_index = snapshots_taking_index(c->snapshots); /* first: it may end meanwhile */
     struct snapshot newest = snapshots_newest(c->snapshots);
+    snapshots_set_sound(c->snapshots, c->callbacks->may_take(n));
+    room_check(&c->room, n->store, c->snapshots, spare_log_bytes(n), now_us);
     struct compaction_needs needs = {.durable_index = store_durable_index(n->store),
                                      .snapshot_index = newest.index,
                                      .taking_index = taking_index,
                                      .snapshot_bytes = newest.bytes,
                                      .tree_bytes = store_tree_bytes(n->store),
-                                     .needs_room = raft_driver_needs_space(n->driver)};
+                                     .needs_room = raft_driver_needs_space(n->driver),
+                                     .wants_room = c->room.wants_log};
     c->callbacks->on_newest(n, newest.index);
     snapshots_answer(c->snapshots);
     serving_pump(c->serving, n->driver);

@@ -18,6 +18,7 @@
 #include "node/snapshot/compaction.h"
 #include "node/snapshot/fetching.h"
 #include "node/snapshot/rescue.h"
+#include "node/snapshot/room.h"
 #include "node/snapshot/serving.h"
 #include "node/snapshot/snapshots.h"
 
@@ -42,9 +43,10 @@ struct catchup {
     struct snapshots *snapshots;
     struct compaction *compaction;
     struct rescue rescue;
+    struct room room;
     struct serving *serving;
     struct fetching *fetching;
-    atomic_bool news;   /* for one of these five */
+    atomic_bool news;   /* for one of these */
     uint64_t pumped_us; /* when they had their last turn, */
     uint64_t again_us;  /* and want the next */
     uint64_t throttle_reported_us;

@@ -34,6 +34,7 @@ struct compaction {
     uint64_t snapshot_index;
     uint64_t led_since_us; /* 0: does not lead */
     uint64_t pinned_index; /* 0: none */
+    bool is_held;
 
     uint64_t applied_index;
     uint64_t marked_bytes; /* of log since the newest mark */
@@ -182,22 +183,27 @@ uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,
     bool replays = replayed > 0 && replayed < old; /* a new leader assumes 0 of every member */
     bool is_tight = waiter == WAITER_SOUND && c->pinned_index && log_bytes >= c->share_bytes / 2;
     raft_driver_throttle(driver, is_tight || (replays && too_large));
-    if (too_large || needs->needs_room)
-        old = max_of(old, raft_driver_log_old_index(driver));
-    uint64_t index = min_of(old, needs->durable_index);
     bool below_limit =
         log_bytes < c->share_bytes + needs->tree_bytes + raft_driver_unapplied_bytes(driver);
+    uint64_t index = UINT64_MAX; /* as far as members are concerned */
     if (!too_large || log_bytes < needs->snapshot_bytes)
-        index = min_of(index, allowed);
+        index = allowed;
     else if (below_limit)
-        index = min_of(index, min_of(replayed, c->pinned_index ? c->pinned_index : UINT64_MAX));
-    if (!too_large && !needs->needs_room)
-        index = min_of(index, needs->snapshot_index);
+        index = min_of(replayed, c->pinned_index ? c->pinned_index : UINT64_MAX);
     uint64_t moving_index = least_moving_index(c, status, now_us);
     if (moving_index < index && below_limit && raft_driver_is_crowded(driver))
         index = moving_index;
     memory_free(status);
-    raft_driver_compact(driver, index);
+    uint64_t older_segments = raft_driver_log_old_index(driver);
+    c->is_held = index < older_segments;
+    bool is_short = needs->needs_room || needs->wants_room;
+    old = too_large || is_short ? max_of(old, older_segments) : min_of(old, needs->snapshot_index);
+    raft_driver_compact(driver, min_of(index, min_of(old, needs->durable_index)));
     c->next_us = now_us + EVERY_US;
-    return needs->needs_room ? c->next_us : UINT64_MAX;
+    return is_short ? c->next_us : UINT64_MAX;
+}
+
+bool compaction_is_held(const struct compaction *c)
+{
+    return c->is_held;
 }

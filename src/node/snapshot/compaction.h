@@ -35,7 +35,8 @@
  * also reports after every few MiB, so that nothing more is kept for one that keeps up.
  *
  * When the disk is full, or soon will be, only the newest two segments stay, and what a member
- * lacks.
+ * lacks. The same goes for a node that needs the space for a snapshot or for -o keep_free, except
+ * that it still pins the log.
  *
  * Thread: the loop's.
  */
@@ -61,6 +62,7 @@ struct compaction_needs {
     uint64_t snapshot_index; /* of the newest */
     uint64_t snapshot_bytes;
     bool needs_room;       /* the disk is full, or soon will be */
+    bool wants_room;       /* for a snapshot, or for -o keep_free */
     uint64_t tree_bytes;   /* what a new snapshot would take */
     uint64_t taking_index; /* snapshots_taking_index() */
 };
@@ -71,5 +73,8 @@ struct compaction_needs {
  */
 uint64_t compaction_pump(struct compaction *compaction, struct raft_driver *driver,
                          const struct compaction_needs *needs, uint64_t now_us);
+
+/* Whether a member lacks more than the newest two segments, which are kept for it. */
+bool compaction_is_held(const struct compaction *compaction);
 
 #endif

@@ -230,6 +230,7 @@ void intake_close(struct intake *in)
 
 void intake_start(struct intake *in, const struct intake_job *job)
 {
+    debug_assert_thread("loop");
     pthread_mutex_lock(&in->lock);
     assert(!in->running);
     in->running = true;

@@ -2,6 +2,7 @@
 #include "node/snapshot/snapshots.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -14,6 +15,7 @@
 #include "base/number.h"
 #include "base/report.h"
 #include "base/thread.h"
+#include "disk/disk_error.h"
 #include "disk/file.h"
 #include "disk/keep_free.h"
 #include "disk/space.h"
@@ -22,8 +24,10 @@
 #include "store/snapshot/snapshot_dir.h"
 
 enum {
-    RETRY_S = 5, /* after one that failed, unless one is ordered */
-    WATCH_S = 1, /* with -o keep or keep_free: how often clock and disk are looked at */
+    RETRY_S = 5,  /* after one that failed, unless one is ordered */
+    WATCH_S = 1,  /* with -o keep or keep_free: how often clock and disk are looked at */
+    FRESH_S = 10, /* in which its requester opens it */
+    GRACE_S = 2,  /* the same, while another request waits for its space */
 };
 
 struct snapshots {
@@ -33,10 +37,13 @@ struct snapshots {
     pthread_t thread;
     atomic_bool closing;
     atomic_bool is_taking;
+    atomic_bool is_sound;
+    _Atomic uint64_t bytes;
 
     pthread_mutex_t lock;
     pthread_cond_t changed;
     struct snapshot newest; /* index 0: none */
+    uint64_t newest_us;     /* when it was taken, received or found */
     uint64_t applied_index;
     uint64_t log_bytes;    /* since the newest was begun */
     uint64_t taking_index; /* the one that is being taken holds at least this; 0: none is */
@@ -46,6 +53,7 @@ struct snapshots {
     struct snapshot_fault fault; /* at the last look; there is another every RETRY_S */
     bool arrived;                /* one was received: those that need not stay are to go */
     int count;                   /* how many there are */
+    unsigned displaced;          /* history.h; only for the snapshot thread */
     int64_t period;              /* the last one that was looked at (retention_period()) */
     bool begins;                 /* a period, and the one before has changed something */
     bool told;                   /* that it failed, and none was taken since */
@@ -57,7 +65,12 @@ struct snapshots {
 /* -o keep_free leaves no room for another, and for as many bytes of changes meanwhile. */
 static bool is_crowded(const struct snapshots *s)
 {
-    return keep_free_is_low(2 * store_stored_bytes(s->options.store));
+    return keep_free_room(KEEP_FREE_SNAPSHOTS) < 2 * (int64_t)store_stored_bytes(s->options.store);
+}
+
+static bool is_wanted(const struct snapshots *s)
+{
+    return s->wanted_index > s->newest.index && s->wanted_index <= s->applied_index;
 }
 
 static bool is_due(const struct snapshots *s)
@@ -68,7 +81,7 @@ static bool is_due(const struct snapshots *s)
         return true;
     if (s->applied_index <= s->newest.index)
         return false;
-    if (s->wanted_index > s->newest.index && s->wanted_index <= s->applied_index)
+    if (is_wanted(s))
         return true;
     uint64_t entries = s->options.entries;
     return entries > 0 && s->applied_index >= s->newest.index + entries &&
@@ -88,6 +101,7 @@ static void end(struct snapshots *s, struct list *queue, int status)
 
 void snapshots_answer(struct snapshots *s)
 {
+    debug_assert_thread("loop");
     struct list ended;
     struct list_link *link;
     list_init(&ended);
@@ -99,6 +113,16 @@ void snapshots_answer(struct snapshots *s)
 }
 
 /* ---- Which ones stay ---- */
+
+static void note_bytes(struct snapshots *s, const struct snapshot *all, int count)
+{
+    uint64_t bytes = 0;
+    for (int i = 0; i < count; i++)
+        bytes += all[i].bytes;
+    s->bytes = bytes;
+    keep_free_set_spare(KEEP_FREE_SNAPSHOTS, bytes);
+    keep_free_set_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
+}
 
 static bool is_short_of_space(const struct snapshots *s)
 {
@@ -117,6 +141,23 @@ static void remove_oldest(const struct snapshots *s, const struct snapshot *olde
                 time, s->dir);
 }
 
+/*
+ * Without the lock. Lets go of displaced snapshots (history.h), and tells the mount of all that are
+ * gone. The displaced ones give way before any that is retained.
+ */
+static void trim_history(struct snapshots *s, bool is_low)
+{
+    char name[SNAPSHOT_TIME_BYTES];
+    if (s->displaced) {
+        pthread_mutex_lock(&s->lock);
+        is_low = is_low || is_short_of_space(s) || is_crowded(s);
+        pthread_mutex_unlock(&s->lock);
+        s->displaced = history_trim(s->history, is_low);
+    }
+    while (history_next_removed(s->history, name))
+        s->options.on_removed(s->options.ctx, name);
+}
+
 /* Without the lock. Returns how many there are. */
 static int look_over(struct snapshots *s, bool again, bool short_of_space)
 {
@@ -129,14 +170,17 @@ static int look_over(struct snapshots *s, bool again, bool short_of_space)
     s->fault = fault;
     pthread_mutex_unlock(&s->lock);
     count = retention_prune(&s->options.retention, s->dir, all, count, again);
+    s->displaced = history_set(s->history, all, count);
+    trim_history(s, false);
     bool crowds_out_log =
         count == 2 && !space_allows_two_snapshots(disk_space(s->dir), all[0].bytes + all[1].bytes);
-    if ((short_of_space && count > SNAPSHOT_KEPT) || crowds_out_log || (count > 1 && is_crowded(s)))
+    if ((short_of_space && count > SNAPSHOT_KEPT) || crowds_out_log ||
+        (count > 1 && is_crowded(s))) {
         remove_oldest(s, &all[--count]);
-    history_set(s->history, all, count);
-    char name[SNAPSHOT_TIME_BYTES];
-    while (history_next_removed(s->history, name))
-        s->options.on_removed(s->options.ctx, name);
+        s->displaced = history_set(s->history, all, count);
+        trim_history(s, true);
+    }
+    note_bytes(s, all, count);
     return count;
 }
 
@@ -161,26 +205,97 @@ static void watch(struct snapshots *s)
         tidy(s, true);
 }
 
-/* Likewise with -o keep_free. Only the newest stays, and is replaced once it is mostly deleted. */
+/* Under the lock. A request that it has met must not have it taken again, to be deleted again. */
+static void forget_newest(struct snapshots *s)
+{
+    if (s->wanted_index <= s->newest.index)
+        s->wanted_index = 0;
+    s->newest = (struct snapshot){0};
+}
+
+/*
+ * Deletes the oldest that can be spared; false: none can. One with an open file would keep its
+ * space, and the program that reads it would lose the rest. Without the lock.
+ */
+static bool give_up_one(struct snapshots *s, const char *purpose)
+{
+    char time[SNAPSHOT_TIME_BYTES];
+    struct snapshot all[SNAPSHOT_MOST_LISTED];
+    int i = s->is_sound ? snapshot_list(s->dir, all, NULL) : 0;
+    while (--i >= 0 && (all[i].index > store_applied_index(s->options.store) ||
+                        history_held_bytes(s->history, all[i].name) ||
+                        !snapshot_remove_unused(s->dir, all[i].name)))
+        continue;
+    if (i < 0)
+        return false;
+    snapshot_time(&all[i], time);
+    report_info("deleted the snapshot of %s to free space for %s", time, purpose);
+    pthread_mutex_lock(&s->lock);
+    if (strcmp(s->newest.name, all[i].name) == 0)
+        forget_newest(s);
+    tidy(s, false);
+    pthread_mutex_unlock(&s->lock);
+    return true;
+}
+
+/*
+ * With -o keep_free, every WATCH_S. Under the lock, which it may give up meanwhile. SQLite's WAL is
+ * truncated here too, since this thread may wait for that.
+ */
 static void make_room(struct snapshots *s)
 {
+    if (!keep_free_is_on())
+        return;
     if (s->count > 1 && is_crowded(s))
         tidy(s, true);
-    else if (store_stored_bytes(s->options.store) < s->newest.bytes / 2 && keep_free_is_low(0))
-        s->wanted_index = max_of(s->wanted_index, s->applied_index);
+    bool is_fresh = clock_mono_us() < s->newest_us + FRESH_S * 1000000u;
+    pthread_mutex_unlock(&s->lock);
+    if (keep_free_wants(KEEP_FREE_WAL))
+        store_truncate_wal(s->options.store);
+    if (!is_fresh && keep_free_wants(KEEP_FREE_SNAPSHOTS))
+        give_up_one(s, "-o keep_free");
+    pthread_mutex_lock(&s->lock);
 }
 
 /* ---- Taking one ---- */
 
+/* Two backups at once would delete each other's snapshot before it is locked. Without the lock. */
+static void wait_for_grace(struct snapshots *s)
+{
+    pthread_mutex_lock(&s->lock);
+    uint64_t until_us = s->newest_us + GRACE_S * 1000000u;
+    while (!s->closing && clock_mono_us() < until_us)
+        thread_wait_until(&s->changed, &s->lock, until_us);
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* Without the lock. btrfs frees the space of a deleted file only when it commits. */
+static void make_way(struct snapshots *s)
+{
+    struct store *store = s->options.store;
+    if (s->bytes && snapshot_surplus(store) < 0)
+        wait_for_grace(s);
+    while (snapshot_surplus(store) < 0 && snapshot_may_fit(store, s->bytes) &&
+           give_up_one(s, "a new one")) {
+        int fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        if (fd >= 0 && snapshot_surplus(store) < 0)
+            (void)syncfs(fd);
+        if (fd >= 0)
+            close(fd);
+    }
+}
+
 /* Without the lock. With -o keep, a state of which there is one keeps the time of that. */
 static int take_one(struct snapshots *s, const struct snapshot *newest, bool damaged,
-                    struct snapshot *taken)
+                    bool is_asked_for, struct snapshot *taken)
 {
     bool same = newest->index > 0 && newest->index == store_applied_index(s->options.store);
     *taken = *newest;
     if (same && !damaged && retention_any(&s->options.retention))
         return 0;
     (void)mkdir(s->dir, 0700); /* in case it was deleted */
+    if (is_asked_for)
+        make_way(s);
     return snapshot_take(s->options.store, s->dir, &s->closing, taken);
 }
 
@@ -190,12 +305,14 @@ static void take(struct snapshots *s)
     struct snapshot taken, newest = s->newest;
     uint64_t log_bytes = s->log_bytes;
     bool damaged = s->damaged;
+    bool is_asked_for = damaged || is_wanted(s) || !list_is_empty(&s->asked);
     list_splice(&s->taking, &s->asked);
     s->taking_index = s->applied_index;
     pthread_mutex_unlock(&s->lock);
     s->is_taking = true;
-    int status = take_one(s, &newest, damaged, &taken);
+    int status = take_one(s, &newest, damaged, is_asked_for, &taken);
     int count = status == 0 ? look_over(s, taken.index == newest.index, false) : 0;
+    keep_free_set_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
     s->is_taking = false;
     pthread_mutex_lock(&s->lock);
     s->taking_index = 0;
@@ -205,12 +322,12 @@ static void take(struct snapshots *s)
     if (status == -EUCLEAN)
         s->wanted_index = 0; /* a retry would meet the same page */
     if (s->failed && !s->told && status != -ECANCELED)
-        report_error("a snapshot cannot be taken in %s: %s. Free up space or repair the disk; this "
-                     "node continues without it",
-                     s->dir, strerror(-status));
+        report_error("a snapshot cannot be taken in %s: %s; %s. This node continues without it",
+                     s->dir, strerror(-status), disk_error_remedy(status));
     s->told = s->failed;
     if (status == 0 && taken.index >= s->newest.index) { /* else one was received meanwhile */
         s->newest = taken;
+        s->newest_us = clock_mono_us();
         s->damaged = false;
         s->log_bytes -= log_bytes < s->log_bytes ? log_bytes : s->log_bytes;
     }
@@ -223,10 +340,15 @@ static void wait_for_work(struct snapshots *s)
     bool watches = retention_any(&s->options.retention);
     bool retries = s->failed || s->fault.status;
     uint64_t until_us = clock_mono_us() + (retries ? RETRY_S : WATCH_S) * 1000000u;
-    bool wakes = retries || watches || keep_free_is_on();
+    bool wakes = retries || watches || keep_free_is_on() || s->displaced;
     if (!thread_wait_until(&s->changed, &s->lock, wakes ? until_us : UINT64_MAX)) {
         s->failed = false;
         s->arrived = s->arrived || s->fault.status;
+    }
+    if (s->displaced) {
+        pthread_mutex_unlock(&s->lock);
+        trim_history(s, false);
+        pthread_mutex_lock(&s->lock);
     }
     if (watches)
         watch(s);
@@ -294,9 +416,11 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
     s->history = history_open(s->dir, options->links_dir);
     if (options->handover)
         history_restore(s->history, options->handover);
-    history_set(s->history, all, count);
+    s->displaced = history_set(s->history, all, count);
     s->count = count;
     s->fault = fault;
+    s->newest_us = clock_mono_us();
+    note_bytes(s, all, count);
     if (count > 0)
         s->newest = all[0];
     s->period = retention_period(&options->retention, s->newest.made_ns);
@@ -335,6 +459,7 @@ void snapshots_received(struct snapshots *s, const struct snapshot *received)
     pthread_mutex_lock(&s->lock);
     if (received->index > s->newest.index) {
         s->newest = *received;
+        s->newest_us = clock_mono_us();
         s->log_bytes = 0;
     }
     raise_to(&s->applied_index, received->index);
@@ -367,12 +492,29 @@ void snapshots_renew_if_gone(struct snapshots *s)
     char path[SNAPSHOT_PATH_BYTES];
     struct snapshot newest = snapshots_newest(s);
     snapshot_path(path, s->dir, newest.name);
-    if (access(path, F_OK) < 0)
-        snapshots_renew(s);
+    if (access(path, F_OK) == 0)
+        return;
+    pthread_mutex_lock(&s->lock);
+    if (is_crowded(s))
+        forget_newest(s);
+    s->arrived = true;
+    pthread_mutex_unlock(&s->lock);
+    snapshots_renew(s);
+}
+
+void snapshots_set_sound(struct snapshots *s, bool is_sound)
+{
+    s->is_sound = is_sound;
+}
+
+uint64_t snapshots_bytes(const struct snapshots *s)
+{
+    return s->bytes;
 }
 
 void snapshots_applied(struct snapshots *s, uint64_t index, uint64_t log_bytes)
 {
+    debug_assert_thread("loop");
     pthread_mutex_lock(&s->lock);
     s->applied_index = index;
     s->log_bytes += log_bytes;
@@ -383,6 +525,7 @@ void snapshots_applied(struct snapshots *s, uint64_t index, uint64_t log_bytes)
 
 void snapshots_order(struct snapshots *s, struct backend_order *order)
 {
+    debug_assert_thread("loop");
     pthread_mutex_lock(&s->lock);
     bool taken = !s->closing;
     if (taken)

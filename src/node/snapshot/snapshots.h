@@ -11,6 +11,10 @@
  * some are kept) and something has changed, and kept ones go, the oldest first, before the disk is
  * so full that the node would have to save on anything else.
  *
+ * One that is asked for takes the space of older ones, if it fits only so. With -o keep_free, all
+ * go before the node refuses changes. Both spare a snapshot that is being copied or is yet to be
+ * installed, and those of a corrupt store, which may be its last sound copies.
+ *
  * Threads: one of its own takes them, at normal priority: on busy processors a lower one would let
  * the log outgrow every snapshot. snapshots_stop() any; all else the loop's.
  */
@@ -53,8 +57,14 @@ void snapshots_want(struct snapshots *snapshots, uint64_t index);
 /* The newest is damaged: takes another. */
 void snapshots_renew(struct snapshots *snapshots);
 
-/* The same if installing it has taken its room. Any thread that may wait. */
+/* The same if installing it has taken its room, and keep_free allows. Any thread that may wait. */
 void snapshots_renew_if_gone(struct snapshots *snapshots);
+
+/* Whether the store is fit for taking one; false until it is said. */
+void snapshots_set_sound(struct snapshots *snapshots, bool is_sound);
+
+/* The size of those that are there. Any thread. */
+uint64_t snapshots_bytes(const struct snapshots *snapshots);
 
 /* Up to index is applied; those entries took log_bytes in the log. */
 void snapshots_applied(struct snapshots *snapshots, uint64_t index, uint64_t log_bytes);

@@ -145,7 +145,7 @@ static bool is_shown(const struct raft_driver_member_status *m)
 static void add_members(struct metrics_page *p, const struct raft_driver_status *raft)
 {
     const struct raft_driver_member_status *end = raft->members + raft->member_count, *m;
-    metric_begin(p, "member_up", "gauge", "Whether a member is reachable from this node.");
+    metric_begin(p, "member_up", "gauge", "Whether this node and the leader reach a member.");
     for (m = raft->members; m < end; m++)
         if (is_shown(m))
             metric_add_labelled(p, "member_up", "member", m->member.name, m->up);

@@ -181,6 +181,9 @@ static void add_replica(struct text *t, const struct status_source *source, uint
     add_member_scrub(t, source, m);
     add_key_ids(t, source->details[k].keys);
     add_clock(t, source->clocks->members[k]);
+    if (m->up && m->report.disk_total_bytes)
+        text_add(t, " disk_free_bytes=%" PRIu64 " disk_total_bytes=%" PRIu64,
+                 m->report.disk_free_bytes, m->report.disk_total_bytes);
     text_add(t, "\n");
 }
 

@@ -5,7 +5,10 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
+#include "base/thread.h"
 #include "disk/file.h"
+#include "disk/keep_free.h"
 #include "disk/space.h"
 #include "node/clients/clients.h"
 #include "node/fallback.h"
@@ -26,6 +29,7 @@ static uint8_t stalls_of(struct node *n, const struct raft_driver_status *raft)
 
 size_t texts_status(void *ctx, char *out, size_t out_bytes)
 {
+    debug_assert_thread("loop");
     struct node *n = ctx;
     struct raft_driver_status *raft = node_raft_status(n);
     struct store_totals totals;
@@ -86,11 +90,12 @@ uint64_t texts_free_bytes(void *ctx)
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     uint64_t bytes = majority_free_bytes(raft, disk_space(n->dir.path).free_bytes);
     memory_free(raft);
-    return space_writable(bytes, store_stored_bytes(n->store));
+    return min_of(space_writable(bytes, store_stored_bytes(n->store)), keep_free_writable());
 }
 
 size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size_t out_bytes)
 {
+    debug_assert_thread("loop");
     struct node *n = ctx;
     struct raft_driver_status *raft = node_raft_status(n);
     struct store_totals totals;

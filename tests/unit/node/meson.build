@@ -25,6 +25,11 @@ foreach name, units : node_tests
   test('node-' + name, exe, suite: 'unit')
 endforeach
 
+exe = executable('test-node-power-cuts', 'test_power_cuts.c', '../store/disk.c',
+  override_options: unoptimized, include_directories: inc, link_with: [node_lib, daemon_lib, common],
+  dependencies: [cmocka, uv, isal, threads, cc.find_library('dl', required: false)])
+test('node-power-cuts', exe, suite: 'unit')
+
 if not sanitized
   test('node-cycles', find_program('../cycles.py'), suite: 'unit',
     args: [meson.project_source_root() / 'src/node', '8', node_lib])

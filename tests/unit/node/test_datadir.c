@@ -254,6 +254,31 @@ static uint64_t start_once(uint64_t *last)
     return start;
 }
 
+/* The file aside cannot be written, as on a full disk. */
+static void a_start_is_counted_on_a_full_disk(void **state)
+{
+    (void)state;
+    struct datadir dir;
+    char aside[160];
+    uint64_t last, first = start_once(&last);
+    snprintf(aside, sizeof(aside), "%s/identity.new", path);
+    assert_int_equal(symlink("/dev/full", aside), 0);
+    uint64_t second = start_once(&last);
+    assert_int_equal(last, first);
+
+    assert_int_equal(open_as(&dir, "node1", false), 0);
+    assert_int_equal(dir.boot, second);
+    snprintf(dir.peers, sizeof(dir.peers), "127.0.0.1:8002"); /* a longer text could be torn */
+    assert_int_equal(datadir_record_boot_id(&dir), -ENOSPC);
+    assert_int_equal(dir.boot, second);
+    datadir_close(&dir);
+
+    assert_int_equal(open_as(&dir, "node1", false), 0);
+    assert_int_equal(dir.boot, second);
+    assert_string_equal(dir.peers, "");
+    datadir_close(&dir);
+}
+
 static void each_start_has_a_number_above_all_earlier_ones(void **state)
 {
     (void)state;
@@ -307,6 +332,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(starting_over_sets_all_aside_and_joins, setup, teardown),
         cmocka_unit_test_setup_teardown(starting_over_keeps_the_cluster_and_gives_one_new_log,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(a_start_is_counted_on_a_full_disk, setup, teardown),
         cmocka_unit_test_setup_teardown(each_start_has_a_number_above_all_earlier_ones, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_lost_identity_is_not_replaced, setup, teardown),

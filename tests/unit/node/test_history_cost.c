@@ -294,6 +294,31 @@ static void other_bulk_changes_cost_a_bounded_amount_each(void **state)
     }
 }
 
+static int count_survey(unsigned type, void *surveys, void *statement, void *text)
+{
+    (void)type, (void)statement;
+    *(unsigned *)surveys += strstr(text, "ORDER BY path") != NULL;
+    return 0;
+}
+
+static void a_large_busy_file_does_not_cause_a_survey_for_each_eviction(void **state)
+{
+    const struct record_head write = {.kind = RECORD_WRITE, .before = file_of(1024)};
+    unsigned surveys = 0, evictions = 0;
+    (void)state;
+    fill();
+    sqlite3_trace_v2(archive.db, SQLITE_TRACE_STMT, count_survey, &surveys);
+    while (evictions < 64) {
+        archive.has_evicted = false;
+        for (int i = 0; i < 48; i++)
+            change("/one", "", write);
+        write_records();
+        evictions += archive.has_evicted;
+    }
+    sqlite3_trace_v2(archive.db, 0, NULL, NULL);
+    assert_in_range(surveys, 1, evictions / 2);
+}
+
 /* ---- Forgetting, whose work is also outside SQLite ---- */
 
 static uint64_t comparisons;
@@ -356,6 +381,7 @@ int main(void)
         TEST(an_overdue_stop_still_forgets),
         TEST(deleting_a_tree_is_linear),
         TEST(other_bulk_changes_cost_a_bounded_amount_each),
+        TEST(a_large_busy_file_does_not_cause_a_survey_for_each_eviction),
         TEST(forgetting_is_linear_in_the_renames_of_directories),
     };
     vfs_register();

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * forfeiting.h - a node without a mount returns the delegations that an earlier daemon has left
+ * (store/apply/delegation.h). A mount does that itself (fuse/buffer/delegation.h). The leader would
+ * never revoke them, since the node is not silent, and their volumes would stay blocked.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_NODE_REQUESTS_FORFEITING_H
+#define RAFTFS_NODE_REQUESTS_FORFEITING_H
+
+#include "daemon/changes.h"
+#include "store/store.h"
+
+/* All zero at first. */
+struct forfeiting {
+    uint64_t version;  /* a store_buffering_version() at which the node had no delegation */
+    uint64_t retry_us; /* after a RETURN has failed */
+    bool is_sent;
+    struct backend_change change;
+};
+
+/* Once per loop iteration, unless the node has a mount point; returns when to call again. */
+uint64_t forfeiting_pump(struct forfeiting *forfeiting, struct store *store,
+                         struct changes *changes, uint64_t now_us);
+
+/* Before `changes` is closed. */
+void forfeiting_close(struct forfeiting *forfeiting, struct changes *changes);
+
+#endif
