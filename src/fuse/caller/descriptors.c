@@ -21,6 +21,7 @@
 enum {
     INFO_BYTES = 256,
     AT_EACH_END = 32,
+    USUAL_COUNT = 256,
     KERNEL_MINOR_BITS = 20, /* fdinfo shows the kernel's own dev_t */
 };
 
@@ -53,7 +54,33 @@ static uint64_t read_field(const char *text, const char *key, int base, uint64_t
     return at ? strtoull(at + strlen(key), NULL, base) : missing;
 }
 
-static bool read_info(pid_t thread, struct descriptor *d)
+/* A mount has the same id in every process that sees it. */
+struct mount_search {
+    uint64_t id;
+    dev_t device; /* 0: not found */
+};
+
+static bool take_mount(void *ctx, const char *line)
+{
+    struct mount_search *search = ctx;
+    unsigned long long id;
+    unsigned major, minor;
+    if (sscanf(line, "%llu %*u %u:%u", &id, &major, &minor) == 3 && id == search->id)
+        search->device = makedev(major, minor);
+    return !search->device;
+}
+
+/* The process may have left the mount's namespace or root since it opened the file. */
+static dev_t find_device(pid_t thread, uint64_t mount_id)
+{
+    struct mount_search search = {.id = mount_id};
+    proc_read_lines(thread, "mountinfo", take_mount, &search);
+    if (!search.device)
+        proc_read_lines(getpid(), "mountinfo", take_mount, &search);
+    return search.device;
+}
+
+static bool read_info(pid_t thread, struct descriptor *d, uint64_t *mount_id)
 {
     char name[PROC_PATH_BYTES], text[INFO_BYTES];
     snprintf(name, sizeof(name), "fdinfo/%d", d->number);
@@ -62,6 +89,7 @@ static bool read_info(pid_t thread, struct descriptor *d)
     d->position = read_field(text, "pos:", 10, 0);
     d->flags = (int)read_field(text, "\nflags:", 8, 0);
     d->file.ino = read_field(text, "\nino:", 10, d->file.ino);
+    *mount_id = read_field(text, "\nmnt_id:", 10, UINT64_MAX);
     return true;
 }
 
@@ -70,10 +98,16 @@ static void add_if_wanted(struct descriptors *list, struct array *found, int num
                           struct file_filter filter)
 {
     struct descriptor d = {.number = number};
+    uint64_t mount_id;
     int status = list->executes ? -EAGAIN : follow_link(list->thread, number, &d.file);
     if (status == -ENOENT || (status == 0 && !filter.wants(filter.ctx, d.file)))
         return;
-    if (!read_info(list->thread, &d) || (d.flags & O_PATH) || !filter.wants(filter.ctx, d.file))
+    if (!read_info(list->thread, &d, &mount_id) || (d.flags & O_PATH) ||
+        !filter.wants(filter.ctx, d.file))
+        return;
+    if (status < 0 &&
+        !filter.wants(filter.ctx, (struct file_id){.device = find_device(list->thread, mount_id),
+                                                   .ino = d.file.ino}))
         return;
     array_append(found, &d, sizeof(d));
     list->items = (struct descriptor *)(void *)found->data;
@@ -94,9 +128,10 @@ struct descriptors descriptors_find(pid_t thread, enum descriptors_range range,
         list.extent = phase == PROCESS_EXITS ? DESCRIPTORS_COMPLETE : DESCRIPTORS_HIDDEN;
         return list;
     }
+    const int lowest = range == DESCRIPTORS_MOST ? USUAL_COUNT : AT_EACH_END;
     int number = proc_listing_next(&numbers);
     for (int searched = 0; number >= 0; searched++) {
-        if (range == DESCRIPTORS_ALL || searched != AT_EACH_END)
+        if (range == DESCRIPTORS_ALL || searched != lowest)
             add_if_wanted(&list, &found, number, filter);
         else if (proc_listing_skip_to_last(&numbers, number, AT_EACH_END))
             list.extent = DESCRIPTORS_PARTIAL;

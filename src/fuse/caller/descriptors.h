@@ -4,7 +4,8 @@
  *
  * The link /proc/TID/fd/N names the file, and only if that is wanted is its fdinfo read, so that
  * the lock of an epoll is not needed. In execve(2) it is the other way round: there the link may
- * need the lock that the process holds, so fdinfo has to do, and the device stays unknown.
+ * need the lock that the process holds, so fdinfo has to do, and the device stays unknown. A filter
+ * is then also asked with the device of the descriptor's mount, if mountinfo lists that.
  *
  * Thread: an inquiry's, but for descriptors_probe().
  */
@@ -19,6 +20,7 @@ enum descriptors_range {
     DESCRIPTORS_ALL,
     DESCRIPTORS_ENDS, /* 32 each of the lowest, which shells use, and the highest, often the newest
                        */
+    DESCRIPTORS_MOST, /* likewise, but the 256 lowest: all that most processes have */
 };
 
 struct file_id {

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/stretch.h"
 #include "base/thread.h"
 #include "fuse/caller/process.h"
 
@@ -163,8 +164,9 @@ static bool is_stalled(struct inquiry *inquiry)
 
 static void count_tick(struct inquiry *inquiry)
 {
+    const bool is_stretched = inquiry->is_stretched && inquiry->state == INQUIRY_ASKING;
     inquiry->stalled_ticks = is_stalled(inquiry) ? inquiry->stalled_ticks + 1 : 0;
-    if (inquiry->stalled_ticks < STALLED_TICKS)
+    if (inquiry->stalled_ticks < (is_stretched ? stretched(STALLED_TICKS) : STALLED_TICKS))
         return;
     if (inquiry->state == INQUIRY_QUEUED)
         list_remove(&inquiry->link);

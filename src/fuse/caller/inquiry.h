@@ -34,6 +34,7 @@
 /* No process has these users, so a search of all processes uses up no user's threads. */
 #define INQUIRY_FOR_SURVIVORS ((uid_t)-1)
 #define INQUIRY_FOR_WATCHES   ((uid_t)-2)
+#define INQUIRY_FOR_CENSUS    ((uid_t)-3)
 
 enum inquiry_state { INQUIRY_QUEUED, INQUIRY_ASKING, INQUIRY_ANSWERED, INQUIRY_ABANDONED };
 
@@ -42,6 +43,7 @@ struct inquiry {
     /* Unless `known`, `ask` may still be running: what it writes must not be read. */
     void (*answered)(struct inquiry *inquiry, bool known);
     void (*destroy)(struct inquiry *inquiry); /* frees what the block owns; or NULL */
+    bool is_stretched;                        /* tests give a read longer (base/stretch.h) */
 
     /* inquiry.c's */
     enum inquiry_state state;

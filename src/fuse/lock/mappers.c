@@ -11,6 +11,7 @@
 
 struct mapper_lock {
     struct map_link link; /* in mappers.locks */
+    uint64_t ino;         /* of the locked file */
     uint64_t handle_id;   /* 0: it is on the mapped file */
     enum mapper_verdict verdict;
     bool has_lost_stores;     /* while it was undecided */
@@ -171,7 +172,8 @@ static void add_lock(struct mappers *mappers, const struct lock_owner *o, struct
     if (map_find(&mappers->locks, key))
         return;
     struct mapper_lock *lock = memory_alloc(sizeof(*lock));
-    *lock = (struct mapper_lock){.handle_id = locked == mapped ? 0 : o->handle->id.key,
+    *lock = (struct mapper_lock){.ino = locked->link.key,
+                                 .handle_id = locked == mapped ? 0 : o->handle->id.key,
                                  .verdict = MAPPER_UNDECIDED};
     map_insert(&mappers->locks, key, &lock->link);
     const pid_t thread = handle_opener(o->handle), process = process_id(thread);
@@ -213,6 +215,14 @@ enum mapper_verdict mappers_verdict(const struct mappers *mappers, const struct 
 {
     const struct map_link *link = map_find(&mappers->locks, key_of(lock->ino, lock->owner));
     return link ? map_entry(link, struct mapper_lock, link)->verdict : MAPPER_STRANGER;
+}
+
+bool mappers_have_lock_on(const struct mappers *mappers, uint64_t ino)
+{
+    map_for_each (link, &mappers->locks)
+        if (map_entry(link, struct mapper_lock, link)->ino == ino)
+            return true;
+    return false;
 }
 
 void mappers_fence(struct mappers *mappers)

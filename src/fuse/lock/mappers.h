@@ -34,7 +34,7 @@ struct mappers {
     struct inode *inode;
     struct map locks; /* all but strangers', also once they are released */
     uint32_t inquiries;
-    bool has_lost_locks; /* for which fence_survey() is due; its user resets it */
+    bool has_lost_locks; /* for which loss_survey_start() is due; its user resets it */
     void (*decided)(struct mappers *mappers); /* after the last inquiry */
 };
 
@@ -46,6 +46,9 @@ void mappers_find(struct mappers *mappers);
 
 /* Of the lock that a LOCK or UNLOCK names. */
 enum mapper_verdict mappers_verdict(const struct mappers *mappers, const struct command *lock);
+
+/* Whether a lock on that file is or may be a mapper's. */
+bool mappers_have_lock_on(const struct mappers *mappers, uint64_t ino);
 
 /*
  * The stores are lost, and so are the locks on other files: each undecided one once it is

@@ -3,15 +3,20 @@
 #ifndef RAFTFS_FUSE_LOCK_ROOM_H
 #define RAFTFS_FUSE_LOCK_ROOM_H
 
+#include "fuse/lock/exits.h"
 #include "fuse/lock/fence.h"
+#include "fuse/lock/fenced_processes.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/retained.h"
+#include "fuse/lock/suspects.h"
 
 struct lock_room {
     struct held_locks held;
     struct fence fence;
     struct retained retained;
-    struct map refused; /* refused.h */
+    struct exits exits;
+    struct fenced_processes fenced;
+    struct suspects suspects;
 };
 
 static inline void lock_room_init(struct lock_room *room)
@@ -24,7 +29,9 @@ static inline void lock_room_init(struct lock_room *room)
     map_init(&room->held.interrupted);
     fence_init(&room->fence);
     retained_init(&room->retained);
-    map_init(&room->refused);
+    list_init(&room->exits.behind);
+    map_init(&room->fenced.members);
+    suspects_init(&room->suspects);
 }
 
 #endif

@@ -189,13 +189,18 @@ void survivors_examine(const struct survivors *survivors, pid_t thread, bool wit
 
 /* ---- All processes ---- */
 
-static bool is_survivor(void *survivors, pid_t process)
+uint64_t survivors_file_of(const struct survivors *survivors, pid_t process)
 {
     struct array evidence = {0};
-    survivors_examine(survivors, process, true, &evidence);
-    bool found = evidence.bytes > 0;
+    survivors_examine(survivors, process_live_thread(process), true, &evidence);
+    const uint64_t ino = evidence.bytes ? ((const struct evidence *)(void *)evidence.data)->ino : 0;
     array_free(&evidence);
-    return found;
+    return ino;
+}
+
+static bool is_survivor(void *survivors, pid_t process)
+{
+    return survivors_file_of(survivors, process) != 0;
 }
 
 /* Twice, because a survivor may fork and exit during a search. */

@@ -10,7 +10,7 @@
  *
  * No RELEASE says when the last survivor has gone, so /proc is searched for them.
  *
- * Thread: an inquiry's for survivors_examine() and survivors_find(); otherwise any. The list never
+ * Thread: an inquiry's for the functions that look at processes; otherwise any. The list never
  * changes.
  */
 #ifndef RAFTFS_FUSE_LOCK_SURVIVORS_H
@@ -42,6 +42,9 @@ bool survivors_concern(const struct survivors *survivors, struct file_id file);
 /* Appends a `struct evidence` (findings.h) for each lock that the thread's process has lost. */
 void survivors_examine(const struct survivors *survivors, pid_t thread, bool with_mappings,
                        struct array *evidence);
+
+/* The file of one such lock; 0: the process is no survivor. */
+uint64_t survivors_file_of(const struct survivors *survivors, pid_t process);
 
 /* Any survivor, or 0. `likely` is examined first, to save the search. */
 pid_t survivors_find(struct survivors *survivors, pid_t likely);

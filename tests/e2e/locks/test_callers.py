@@ -11,7 +11,7 @@ import threading
 
 import pytest
 
-from cluster import PATIENCE_S, readable, until_done
+from cluster import PATIENCE_S, STRETCH, readable, until_done
 from locking import opened, release, wait_free
 
 FEW, MANY = 200, 2000
@@ -115,8 +115,9 @@ def repeat(one, expression, expected):
 # ---- Fencing ----------------------------------------------------------------------------------------
 
 @pytest.fixture
-def lose(cluster):
+def lose(cluster, monkeypatch):
     """A node, and a function that makes it lose its locks. One of those must be on `lock`."""
+    monkeypatch.setenv(STRETCH, "1000")  # what was found of a process outlasts the test
     cluster.start(3, ("-o", "lock_lease=3"))
     other = cluster.leader()
     lost = cluster.others(other)[0]
@@ -133,6 +134,12 @@ def lose(cluster):
     return lost, pause
 
 
+def count_searches(node, one, action):
+    """Of its mappings, and of a descriptor that is neither among its lowest nor among its highest."""
+    pattern = rf'/proc/{one.process.pid}/(maps|fd/{MANY // 2})"'
+    return count_calls(node, "statx,openat", pattern, action)
+
+
 @pytest.mark.long
 def test_a_process_is_searched_for_lost_locks_once(lose, worker):
     node, pause = lose
@@ -144,7 +151,7 @@ def test_a_process_is_searched_for_lost_locks_once(lose, worker):
     for pair, expected in (bystanders, "1"), (holders, FENCED):
         for one in pair:
             assert one("append('data')") == expected
-        check_costs(*(cost(node, lambda: repeat(one, "append('data')", expected)) for one in pair))
+            assert count_searches(node, one, lambda: repeat(one, "append('data')", expected)) == 0
 
     # What was found of a process does not outlast the facts.
     moves, reopens = holders
@@ -159,6 +166,26 @@ def test_a_process_is_searched_for_lost_locks_once(lose, worker):
     assert bystanders[1]("append('data')") == "1"
 
 
+@pytest.mark.long
+def test_a_strangers_pages_and_children_cost_no_further_search(lose, worker):
+    """Also while children of the holder close the lost descriptor."""
+    node, pause = lose
+    node.write("mapped", "x")
+    holder, mapper, parent = worker(node), worker(node, MANY), worker(node, MANY)
+    assert holder("fcntl.flock(open('lock', O_RDWR), fcntl.LOCK_EX)") == "None"
+    assert mapper("(pages := mmap.mmap(open('mapped', O_RDWR), 0))[0]") == str(ord("x"))
+    assert parent("fork() and wait()") == "0"  # its child answers from now on
+    pause()
+
+    def change():
+        assert holder("waitpid(fork() or _exit(0), 0)[1]") == "0"
+        assert mapper("pages.seek(0) or pages.write(b'y') and pages.flush()") == "None"
+        assert parent("append('data')") == "1"
+    change()
+    assert count_searches(node, mapper, change) == 0
+    assert count_calls(node, "statx,openat", f"/proc/{parent.process.pid}/(maps|fd)", change) == 0
+
+
 # Executes another program with dirty pages, once it is sent a line. Its child appends when it is
 # sent a second one. They share a pipe, and with PYTHONUNBUFFERED print() writes a line in two parts.
 STUCK = """
@@ -170,6 +197,7 @@ if os.fork() == 0:
     os.read(int(sys.argv[3]), 1)
     print(os.write(os.open(sys.argv[2], os.O_WRONLY | os.O_APPEND), b"."), flush=True)
     os._exit(0)
+os.open(sys.argv[4], os.O_RDWR)
 pages = mmap.mmap(fd, 0)
 pages[0] = 1
 for number in range(3, 20):  # so that it sends no FLUSH first
@@ -189,7 +217,10 @@ def is_blocked(pid):
 
 @pytest.mark.old_kernel
 def test_a_change_does_not_wait_for_a_parent_that_is_stuck_in_execve(cluster, lose, worker):
-    """Linux 6.1 and 6.12 write its pages back under the lock that /proc needs: tests/kernels.sh."""
+    """
+    Linux 6.1 and 6.12 write its pages back under the lock that /proc needs: tests/kernels.sh.
+    It has the lost file open on another mount, where the inode number is the same.
+    """
     node, pause = lose
     assert worker(node)("fcntl.flock(open('lock', O_RDWR), fcntl.LOCK_EX)") == "None"
     pause()
@@ -197,8 +228,8 @@ def test_a_change_does_not_wait_for_a_parent_that_is_stuck_in_execve(cluster, lo
     stalled.write("mapped", "x")
     wait, go = os.pipe()
     with subprocess.Popen([sys.executable, "-S", "-c", STUCK, stalled.path("mapped"), node.path("data"),
-                           str(wait)], pass_fds=[wait], text=True, stdin=subprocess.PIPE,
-                          stdout=subprocess.PIPE) as parent:
+                           str(wait), stalled.path("lock")], pass_fds=[wait], text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as parent:
         try:
             assert [parent.stdout.readline() for _ in range(2)] == ["ready\n"] * 2
             stalled.pause()

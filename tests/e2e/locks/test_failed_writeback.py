@@ -20,7 +20,8 @@ from dirty_pages import allow_dirty_pages
 from disks import MIB, small_disks
 from faults import delayed_calls
 from locking import is_free, opened, python, wait_free
-from restarts import eventually, proc_text, restart, try_restart
+from restarts import proc_text, restart, try_restart
+from waiting import eventually
 
 # Runs each line, and prints its value or its errno.
 OBEY = """
@@ -325,7 +326,7 @@ def test_the_bytes_are_never_committed_after_the_lease_has_ended(cluster):
             wait_free(fd, fcntl.lockf)
             os.pwrite(fd, b"far", 0)
         node.resume()
-        node.hear("are lost because the lock lease has ended")
+        node.hear("are lost because another node has taken their lock")
         cluster.wait_whole()
         assert until_done(lambda: node.read("f")) == "far"
         assert is_fenced(ask)

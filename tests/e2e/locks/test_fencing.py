@@ -2,6 +2,7 @@
 """A holder that has lost its lock changes nothing, and blocks no other process."""
 import contextlib
 import errno
+import fcntl
 import glob
 import os
 import signal
@@ -12,9 +13,10 @@ import sys
 import pytest
 
 from cluster import PATIENCE_S, until_done
-from commands import CTL
+from commands import CTL, ctl_json
 from locking import holder, opened, release, wait_free
-from restarts import eventually, restart
+from restarts import restart
+from waiting import eventually
 
 LEASE = ("-o", "lock_lease=3")
 
@@ -116,10 +118,11 @@ def scene(request, cluster):
     other = cluster.others(lost)[0]
     lost.wait_level()
 
-    def lose(lock, keys):
+    def lose(keys=()):
         cluster.cut(lost) if request.param == "partition" else lost.pause()
-        with opened(other.path(lock)) as fd:
-            wait_free(fd)
+        for lock in until_done(lambda: ctl_json(other.mount, "locks")):
+            with opened(other.mount + lock["path"]) as fd:
+                wait_free(fd, fcntl.flock if lock["kind"] == "flock" else fcntl.lockf)
         for key in keys:
             other.write(key, "newer\n")
         cluster.mend(lost) if request.param == "partition" else lost.resume()
@@ -154,7 +157,7 @@ def test_a_job_that_has_lost_its_lock_changes_nothing(scene):
             jobs.locked("itself-slow", "(sleep 1.2; echo stale) > itself-slow"),
             jobs.start("bash", "-c", "exec 9<> itself-same-mode; flock 9; echo ready; read line;"
                        "echo stale 1<> itself-same-mode")]
-        lose("itself", keys)
+        lose(keys)
         names = sorted(os.listdir(other.mount))
         for job in started:
             release(job)
@@ -173,7 +176,7 @@ def test_the_next_job_on_that_node_works_while_the_old_one_lives(scene):
         again = jobs.start("bash", "-c", "exec 9> mine; flock 9; echo ready; read line;"
                            "echo stale > data && exit 1;"
                            "exec 9> mine; flock 9 && echo again > reacquired")
-        lose("lock", ["data"])
+        lose(["data"])
         new = jobs.locked("lock", "echo child > data && sh -c 'echo grandchild >> data'")
         assert finish(old)[0] != 0, "a sound descriptor of the same file must not excuse it"
         assert finish(again)[0] == 0
@@ -188,7 +191,7 @@ def test_the_next_job_works_before_the_old_one_has_ended(scene):
     lost, other, lose = scene
     with Jobs(lost) as jobs, opened(other.path("lock"), os.O_RDONLY | os.O_CREAT):
         jobs.locked("lock", "true")
-        lose("lock", [])
+        lose()
         lost.write("data", "the same inode on another mount is another descriptor")
         for shell in "sh", "bash":
             job = jobs.locked("lock", f"exec 8<&3; echo {shell} > data; /bin/echo child >> data", shell)
@@ -208,7 +211,7 @@ def test_mapped_pages_of_a_lost_lock_are_never_written(scene):
                               key if where == "own" else f"{key}.lock", end)
                    for key, where, end in cases]
         innocent = jobs.start(sys.executable, "-c", INNOCENT, "innocent")
-        lose(keys[0], keys)
+        lose(keys)
         for job, (_, _, end) in zip(started, cases):
             status, out, err = finish(job)
             failed = out == f"{errno.EIO}\n" or f"[Errno {errno.EIO}]" in err
@@ -225,7 +228,7 @@ def test_a_child_without_the_descriptor_is_free_once_it_has_the_lock(scene):
     with Jobs(lost) as jobs:
         job = jobs.start("flock", "-o", "lock", "sh", "-c", "echo ready; read line;"
                          "echo stale > data || flock lock sh -c 'echo fresh >> data'")
-        lose("lock", ["data"])
+        lose(["data"])
         assert finish(job)[0] == 0
     assert other.read("data") == "newer\nfresh\n"
 
@@ -253,7 +256,7 @@ def test_a_lock_that_only_a_mapping_keeps_open(scene):
     lost, other, lose = scene
     with Jobs(lost) as jobs:
         started = start_mapped(jobs)
-        lose("holder.lock", [])
+        lose()
         check_mapped(other, started)
 
 
@@ -317,7 +320,7 @@ def test_a_job_that_lost_its_lock_stays_fenced_on_a_replaced_node(scene, cluster
     lost, other, lose = scene
     with Jobs(lost) as jobs:
         job = jobs.locked("lock", f"echo stale > {lost.path('data')}")
-        lose("lock", ["data"])
+        lose(["data"])
         lost.kill()
         os.rename(lost.data, f"{lost.data}.old")
         lost.start(join=other.address, options=LEASE)
@@ -385,7 +388,7 @@ def test_only_former_lock_holders_are_fenced(scene, last_bytes):
         release(unlocked)
         assert unlocked.stdout.readline() == "unlocked\n"
         eventually("the end of the restart's doubt", lambda: is_recorded(lost, "ranges") == (last_bytes < 10))
-        lose("lock", [])
+        lose()
         assert finish(jobs.start(sys.executable, "-c", OPENED_BY_THREAD)) == (0, "", "")
         status, _, error = finish(unlocked)
         assert (status, "Input/output error" in error) == ((0, False) if last_bytes == 10 else (1, True))

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Silence alone costs no lock. The model's phase `lapses` has the rules on successors."""
 import glob
+import mmap
+import os
 
 import pytest
 
@@ -9,8 +11,9 @@ from commands import ctl_json
 from faults import delayed_calls
 from lingering import Programs
 from locking import is_free, opened, wait_free
-from released import SEVENTH, released
-from restarts import eventually, proc_text, restart
+from released import V0_6, V0_7, released, since
+from restarts import proc_text, restart
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -29,6 +32,11 @@ def programs(fleet):
 
 def states(node):
     return [lock["state"] for lock in ctl_json(node.mount, "locks")]
+
+
+def check(holder):
+    """A check times out after 3/4 of the lease, and a node may need longer to regain contact."""
+    return eventually("a check's verdict", lambda: holder(CHECK), lambda result: result != "ETIMEDOUT")
 
 
 def lapse(node, other):
@@ -50,7 +58,7 @@ def test_an_outage_fails_checks_before_the_timeout_and_costs_no_lock(fleet, prog
         assert holder.result() == "ETIMEDOUT"
         holder.block(WRITE)
     other.resume()
-    assert [(holder.result(), holder(CHECK)) for holder in holders] == [(1, 32)] * 2
+    assert [(holder.result(), check(holder)) for holder in holders] == [(1, 32)] * 2
     assert states(other) == ["held"] * 2
 
 
@@ -65,24 +73,39 @@ def test_an_idle_holder_gets_its_lock_back_and_the_node_says_so(fleet, programs)
     assert node.metric("lock_lease_lapses_total") == node.metric("lock_lease_resumptions_total") > 0
     with opened(other.path("lock")) as fd:
         assert not is_free(fd)
-    assert holder(CHECK) == 32 and holder(WRITE) == 1
+    assert check(holder) == 32 and holder(WRITE) == 1
 
 
-@pytest.mark.parametrize("version", ["this", "0.6.0"])
+def test_a_file_that_is_locked_after_its_removal_stays_in_its_volume(fleet, programs):
+    fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
+    node, other = fleet.others(fleet.leader())
+    node.wait_level()
+    for name in "own", "other":
+        fleet.ctl("volume", "create", name)
+    hold = HOLD.replace("; ", "; unlink('lock'); ")
+    holders = {name: programs(node.path(name), hold) for name in ("own", "other", ".")}
+    holders["own"].do("setxattr(open('ephemeral', O_RDWR | O_CREAT), 'user.raftfs.lease', b'')")
+    node.pause()
+    eventually("its end", lambda: not os.path.exists(other.path("own/ephemeral")))
+    node.resume()
+    assert {name: check(holder) for name, holder in holders.items()} == {"own": "EIO", "other": 32, ".": 32}
+
+
+@pytest.mark.parametrize("version", ["this", *since(V0_6)])
 def test_a_paused_client(fleet, programs, version):
     """One of 0.6.0 gives its locks up, and leaves none behind."""
     fleet.start(1, ["-o", "lock_lease=3"])
     (member,) = fleet.nodes
     client = fleet.new_client(fleet.volume("v", "rw"))
-    client.program = RAFTFS if version == "this" else released(SEVENTH)
+    client.program = RAFTFS if version == "this" else released(version)
     client.start(options=["-o", PATIENT])
     client.wait_healthy()
     member.write("v/lock", "a change just before the silence")
     holder = programs(client.mount, HOLD)
     lapse(client, member)
     client.resume()
-    eventually("the lapse's end", lambda: states(member) == ["held"] * (version == "this"))
-    assert holder(WRITE) == (1 if version == "this" else "EIO")
+    eventually("the lapse's end", lambda: states(member) == ["held"] * (version != V0_6))
+    assert holder(WRITE) == ("EIO" if version == V0_6 else 1)
 
 
 def test_pages_in_doubt_are_written_only_for_a_bystander(fleet, programs):
@@ -107,14 +130,15 @@ def test_pages_in_doubt_are_written_only_for_a_bystander(fleet, programs):
 
 @pytest.mark.parametrize("when", ["in doubt", "after the loss"])
 def test_a_worker_is_fenced_from_a_mapping_that_it_has_inherited(fleet, programs, when):
-    """Its parent has opened both files, and has no lock. The worker only keeps one of them mapped."""
+    """Its parent has opened both files, and has no lock. The worker only keeps one of them, mapped."""
     fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
     node, other = fleet.others(fleet.leader())
     node.wait_level()
     names = "shared", "own"
     for name in names:
         node.write(name, "old")
-    program = programs(node.mount, f"shared, own = (mmap.mmap(open(name, O_RDWR), 0) for name in {names})")
+    program = programs(node.mount, f"fds = [open(name, O_RDWR) for name in {names}];"
+                       "shared, own = (mmap.mmap(fd, 0) for fd in fds); closerange(fds[0], fds[1] + 1)")
     program.do("fork() and wait()")  # the worker answers until it exits
     program.do(f"own.close(); {HOLD}; shared[0]")
     store = "shared[:] = b'new'; shared.flush()"
@@ -166,6 +190,34 @@ def test_a_holder_that_is_closing_an_inherited_lock_is_no_bystander(fleet, progr
     assert (written, other.read("data")) == ("EIO", "old")
 
 
+def test_all_pages_of_a_daemon_that_is_closing_its_lock_are_refused(fleet, programs):
+    """The kernel launders one page after another, so only the first has been sent at the loss."""
+    fleet.add_namespaces(3)
+    fleet.start_all(["-o", f"lock_lease=3,{PATIENT}"])
+    node, other = fleet.others(fleet.leader())
+    node.wait_level()
+    names, old = ("first", "second", "third"), "-" * 3 * mmap.PAGESIZE
+    for name in names:
+        node.write(name, old)
+    holder = programs(node.mount, HOLD)
+    holder.do("fork() and _exit(0)")
+    holder.process.wait(PATIENCE_S)
+    holder.do(f"maps = [mmap.mmap(open(name, O_RDWR), 0) for name in {names}]; [m[:] for m in maps]")
+    fleet.cut(node)
+    holder.do("[m.write(b'x' * len(m)) for m in maps]")
+    waits = f"/proc/{holder('getpid()')}/wchan"
+    holder.start("close(fd)")
+    eventually("the close", lambda: any(word in proc_text(waits) for word in ("request_wait", "fuse_")))
+    with opened(other.path("lock")) as fd:
+        wait_free(fd)
+    fleet.mend(node)
+    holder.result()
+    assert [holder(f"maps[{k}].flush()") for k in range(len(names))] == ["EIO"] * len(names)
+    assert [other.read(name).count("x") for name in names] == [0] * len(names)
+    holder.do(f"{HOLD}; maps[0][:3] = b'new'; maps[0].flush()")
+    assert other.read("first").startswith("new-")
+
+
 def wait_relayed(fleet, member):
     """
     A member relays heartbeats in batches, and a client's silence begins when the leader gets its last
@@ -215,21 +267,101 @@ def test_a_holder_that_has_unlocked_in_doubt_is_fenced_after_a_restart_in_place(
     assert holder("mkdir('conclusion')") == "EIO"
 
 
-def test_one_contended_lock_fences_all_holders_and_each_is_named(fleet, programs):
-    fleet.start(3, ["-o", f"lock_lease=3,{PATIENT}"])
+@pytest.mark.parametrize("level", [7, 8])
+def test_a_contended_lock_fences_all_holders_only_below_level_8(fleet, programs, level):
+    for _ in range(3):
+        fleet.add()
+    fleet.start_all(["-o", f"lock_lease=3,max_level={level},{PATIENT}"], level)
     node, other = fleet.others(fleet.leader())
-    node.wait_level()
     holders = [programs(node.mount, HOLD.replace("'lock'", repr(name))) for name in ("lock", "unwanted")]
+    bystander = programs(node.mount, "fd = open('log', O_WRONLY | O_CREAT | O_EXCL)")
     lapse(node, other)
+    for program in *holders, bystander:
+        program.block(WRITE)
     with opened(other.path("lock")) as fd:
         assert is_free(fd)
     node.resume()
+    assert [program.result() for program in (*holders, bystander)] == ["EIO", "EIO" if level == 7 else 1, 1]
+    losers = holders if level == 7 else holders[:1]
+    health = node.wait("their names", lambda s: all(str(p.process.pid) in s["health"] for p in losers))
+    assert health["health"].startswith("fenced")
+    assert states(node) == (["lost", "lost"] if level == 7 else ["held", "lost"])
+    assert node.metric("locked_files_taken_total") == (level == 8)
 
-    def names_both(status):
-        assert [holder(WRITE) for holder in holders] == ["EIO"] * 2
-        return all(str(holder.process.pid) in status["health"] for holder in holders)
-    assert node.wait("their names", names_both)["health"].startswith("fenced")
-    assert states(node) == ["lost"] * 2
+
+@pytest.mark.parametrize("version", ["this", "0.7.0"])
+def test_a_client_loses_one_file_only_if_it_understands_that(fleet, programs, version):
+    fleet.start(1, ["-o", "lock_lease=3"])
+    (member,) = fleet.nodes
+    member.wait_level()
+    client = fleet.new_client(fleet.volume("v", "rw"))
+    client.program = RAFTFS if version == "this" else released(V0_7)
+    client.start(options=["-o", PATIENT])
+    client.wait_healthy()
+    holders = [programs(client.mount, HOLD.replace("'lock'", repr(name))) for name in ("lock", "unwanted")]
+    lapse(client, member)
+    with opened(member.path("v/lock")) as fd:
+        assert is_free(fd)
+    client.resume()
+    keeps = version == "this"
+    assert [check(holder) for holder in holders] == ["EIO", 32 if keeps else "EIO"]
+    assert [holder(WRITE) for holder in holders] == ["EIO", 1 if keeps else "EIO"]
+    assert states(member) == ["held"] * keeps
+    if keeps:
+        (lost,) = eventually("the lost lock", lambda: ctl_json(client.mount, "locks"))
+        assert (lost["path"], lost["state"], lost["pid"]) == ("/lock", "lost", holders[0].process.pid)
+        assert lost["client"]
+
+
+def test_a_write_fails_if_its_lock_was_released_early_in_a_partition(fleet, programs):
+    """The mount still trusts its lease then, and holds no other lock. The write follows in the log."""
+    fleet.add_namespaces(3)
+    fleet.start_all(["-o", f"lock_lease=3,{PATIENT}"])
+    node, other = fleet.others(fleet.leader())
+    node.wait_level()
+    holder, stranger = (
+        programs(node.mount, f"data = open({name!r}, O_WRONLY | O_CREAT | O_EXCL); write(data, b'old')")
+        for name in ("holder", "stranger"))
+    holder.do(f"import concurrent.futures; pool = concurrent.futures.ThreadPoolExecutor(1); {HOLD}")
+    fleet.cut(node)
+    holder.do("writing = pool.submit(pwrite, data, b'new', 0)")
+    eventually("the write", lambda: any(word in proc_text(path) for word in ("request_wait", "fuse_")
+                                        for path in glob.glob(f"/proc/{holder.process.pid}/task/*/wchan")))
+    stranger.put_in_flight(node, "pwrite(data, b'new', 0)")
+    holder.do("close(fd)")
+    with opened(other.path("lock")) as fd:
+        wait_free(fd)
+    fleet.mend(node)
+    assert (holder("writing.result()"), stranger.result()) == ("EIO", 3)
+    assert (other.read("holder"), other.read("stranger")) == ("old", "new")
+
+
+def test_a_neighbour_keeps_its_truncation_and_its_retained_pages(fleet, programs):
+    fleet.add_namespaces(3)
+    _, node, other = fleet.nodes
+    for each in fleet.nodes:
+        each.own_options += ["-o", "timeout=2" if each is node else PATIENT]
+    fleet.start_all(["-o", "lock_lease=3"])
+    node.wait_level()
+    started = {}
+    for name in "holder", "neighbour":
+        for key in f"{name}.pages", f"{name}.emptied":
+            node.write(key, "old")
+        started[name] = programs(node.mount, HOLD.replace("'lock'", repr(name)))
+        started[name].do(f"m = mmap.mmap(open('{name}.pages', O_RDWR), 0); m[0];"
+                         f"emptied = open('{name}.emptied', O_WRONLY | O_TRUNC)")
+    fleet.cut(node)
+    for program in started.values():
+        program.start("m.write(b'new') and m.flush()")
+    assert all(program.result() in ("EIO", "ETIMEDOUT", "EROFS") for program in started.values())
+    with opened(other.path("holder")) as fd:
+        wait_free(fd)
+    fleet.mend(node)
+    node.hear("lock lease resumed")
+    assert [program("fsync(emptied)") for program in started.values()] == ["EIO", None]
+    started["neighbour"].do("fcntl.flock(fd, fcntl.LOCK_UN)")
+    assert [other.read(f"{name}.{kind}") for name in started for kind in ("pages", "emptied")] == [
+        "old", "old", "new", ""]
 
 
 @pytest.mark.release

@@ -13,7 +13,7 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, until_done
-from commands import CTL
+from commands import CTL, errno_of
 from costs import MIB, put
 from locking import is_free, opened, wait_free
 from threads import stopped_thread
@@ -26,12 +26,6 @@ def check(fd):
     """The type of the lock that is in the way."""
     query = struct.pack("hhqqi4x", fcntl.F_RDLCK, 0, 0, 0, 0)
     return struct.unpack("hhqqi4x", fcntl.fcntl(fd, fcntl.F_GETLK, query))[0]
-
-
-def check_error(fd):
-    with pytest.raises(OSError) as raised:
-        check(fd)
-    return raised.value.errno
 
 
 def has_backlog(status):
@@ -83,7 +77,7 @@ def test_a_check_does_not_miss_a_lock_behind_the_backlog(cluster):
         fcntl.flock(fd, fcntl.LOCK_EX)
         with backlog(other, holder):
             fcntl.lockf(rival, fcntl.LOCK_EX)
-            assert check_error(fd) == errno.ETIMEDOUT
+            assert errno_of(check, fd) == errno.ETIMEDOUT
         assert until_done(lambda: check(fd)) == fcntl.F_WRLCK
 
 
@@ -107,9 +101,9 @@ def test_a_check_does_not_pass_the_end_of_its_lease_behind_the_backlog(cluster, 
                 until_done(lambda: other.write(".leader", other.name))
             committed = int(other.status()["commit_index"])
             holder.wait("the END_LEASE in its log", lambda s: int(s["commit_index"]) >= committed)
-            assert check_error(fd) == errno.ETIMEDOUT
+            assert errno_of(check, fd) == errno.ETIMEDOUT
         holder.hear("lock lease ended")
-        assert check_error(fd) == errno.EIO
+        assert errno_of(check, fd) == errno.EIO
 
 
 @pytest.mark.long

@@ -6,11 +6,12 @@ import subprocess
 
 import pytest
 
-from cluster import RAFTFS, run
-from commands import CTL, ctl_json, fails
+from cluster import RAFTFS
+from commands import CTL, ctl, ctl_json, fails
 from locking import HOLD, enqueue, holder, opened, python
-from released import SIXTH, released
-from restarts import eventually, install, restart
+from released import V0_5, released
+from restarts import install, restart
+from waiting import eventually
 
 
 def listed(node, *path, fields=("path", "state", "node")):
@@ -34,7 +35,7 @@ def test_holders_and_waiters_of_all_nodes(three):
                     {**same, "state": "held", "node": a.name, "pid": first.pid},
                     {**same, "state": "waiting", "node": c.name, "pid": waiters[0].pid},
                     {**same, "state": "waiting", "node": b.name, "pid": waiters[1].pid}]
-            rows = [row.split() for row in run(CTL, "-m", b.mount, "locks").stdout.splitlines()]
+            rows = [row.split() for row in ctl(b, "locks").stdout.splitlines()]
             assert rows[:2] == [["NODE", "PID", "STATE", "KIND", "MODE", "RANGE", "PATH"],
                                 [a.name, str(first.pid), "held", "flock", "exclusive", "0-EOF", "/job"]]
             first.kill()
@@ -69,7 +70,7 @@ def test_ranges_and_paths(cluster):
         assert listed(node, "link") == [("/apple", "held", node.name)]
         assert listed(node, "/") == listed(node, node.mount) == listed(node)
         assert [path for path, _, _ in listed(node)] == [f"/{odd}", f"/{odd}", "/apple", None]
-        assert len(run(CTL, "-m", node.mount, "locks").stdout.splitlines()) == 5
+        assert len(ctl(node, "locks").stdout.splitlines()) == 5
         fails([CTL, "-m", node.mount, "locks", "absent"], 1, "No such file")
     eventually("all are released", lambda: listed(node) == [])
 
@@ -83,9 +84,9 @@ def test_clients_are_listed_and_see_no_list(fleet):
     with holder(client.path("job"), "lockf") as process:
         assert listed(member, fields=("path", "node", "client", "pid")) == [
             ("/apps/web/job", None, "web1", process.pid)]
-        assert "client:web1 " in run(CTL, "-m", member.mount, "locks").stdout
-        assert not os.path.exists(f"{client.mount}/.raft/locks")
-        fails([CTL, "-m", client.mount, "locks"], 1, "run this on a member")
+        assert "client:web1 " in ctl(member, "locks").stdout
+        on_client = ctl(client, "locks")
+        assert "job" not in on_client.stdout and "a client lists only its lost locks" in on_client.stderr
     fails(["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "cat", member.path(".raft/locks")],
           1, "Permission denied")
     with pytest.raises(PermissionError):
@@ -100,15 +101,15 @@ def test_no_list_without_a_quorum(cluster, consistency):
     fails([CTL, "-m", cluster.nodes[0].mount, "locks"], 4, "no quorum")
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_an_older_daemon_gives_no_empty_list(cluster):
     older, node = cluster.add(), cluster.add()
-    older.program = released(SIXTH)  # it keeps the feature level at which there is a way back
+    older.program = released(V0_5)  # it keeps the feature level at which there is a way back
     node.program = f"{cluster.top}/raftfs"
     install(node.program, RAFTFS)
     cluster.start_all()
     node.wait_level(5)
     assert listed(node) == []
-    install(node.program, released(SIXTH))
+    install(node.program, released(V0_5))
     restart(node)
     fails([CTL, "-m", node.mount, "locks"], 1, "0.6.0 or later")

@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: MIT
+"""A change that waits in the mount, behind another program's rewrite, while its caller loses a lock."""
+import os
+
+import pytest
+
+from cluster import PATIENCE_S, STRETCH, until_done
+from lingering import Programs
+from locking import opened, wait_free
+from restarts import restart, try_restart
+from waiting import eventually
+
+pytestmark = pytest.mark.long
+
+HOLD = "fd = open('lock', O_RDWR | O_CREAT); fcntl.flock(fd, fcntl.LOCK_EX)"
+FILES = {"holder-now": "O_RDWR", "holder-deferred": "O_WRONLY", "stranger": "O_WRONLY"}
+ONLY_THE_STRANGERS = {"holder-now": ("EIO", "old"), "holder-deferred": ("EIO", "old"), "stranger": (None, "")}
+
+
+@pytest.fixture
+def programs(fleet, monkeypatch):
+    monkeypatch.setenv(STRETCH, "1000")  # the rewrites outlast the test
+    started = Programs()
+    yield started
+    started.close([*fleet.nodes, *fleet.clients])
+
+
+class Truncations:
+    """Two of a lock's holder and one of a stranger, each in an open(2) that waits for its turn."""
+
+    def __init__(self, node, programs):
+        self.node = node
+        pool = "import concurrent.futures; pool = concurrent.futures.ThreadPoolExecutor(2); calls = {}"
+        self.holder, stranger = programs(node.mount, f"{pool}; {HOLD}"), programs(node.mount, pool)
+        self.callers = {name: stranger if name == "stranger" else self.holder for name in FILES}
+        self.rewriter = programs(node.mount, "fds = [open(name, O_WRONLY | O_CREAT | O_TRUNC)"
+                                 f" for name in {list(FILES)}]; [write(fd, b'old') for fd in fds]")
+        for name, mode in FILES.items():
+            self.callers[name].do(
+                f"calls[{name!r}] = pool.submit(lambda: close(open({name!r}, {mode} | O_TRUNC)))")
+        eventually("their waits", lambda: self.count_parked() == len(FILES))
+
+    def count_parked(self):
+        return int(os.getxattr(self.node.path(".status"), "trusted.raftfs.state").split()[1])
+
+    def finish(self):
+        self.node.hear("lock lease ended")
+        until_done(lambda: self.node.write("unrelated", "this process has lost nothing"))
+        eventually("their waits", lambda: self.count_parked() == len(FILES))  # a successor serves them again
+        self.rewriter.do("[close(fd) for fd in fds]")
+        return {name: (caller(f"calls[{name!r}].result()"), self.node.read(name))
+                for name, caller in self.callers.items()}
+
+
+@pytest.mark.parametrize("restarts", [0, 2])
+def test_it_fails_although_the_lost_lock_is_closed(fleet, programs, restarts):
+    fleet.start(1, ["-o", "lock_lease=3"])
+    (member,) = fleet.nodes
+    member.wait_level()
+    node = fleet.client(fleet.volume("v", "rw"), [member], ["-o", f"timeout={10 * PATIENCE_S}"])
+    waiting = Truncations(node, programs)
+    node.pause()
+    with opened(member.path("v/lock")) as fd:
+        wait_free(fd)
+    node.resume()
+    node.hear("lock lease ended")
+    waiting.holder.do("close(fd)")
+    for _ in range(restarts):
+        assert try_restart(node.mount).returncode == 0
+    assert waiting.finish() == ONLY_THE_STRANGERS
+
+
+def test_an_unlock_that_is_handed_over_fails_only_its_own_session(fleet, programs):
+    fleet.add_namespaces(3)
+    _, node, other = fleet.nodes
+    for each in fleet.nodes:
+        each.own_options += ["-o", f"timeout={2 if each is node else 10 * PATIENCE_S}"]
+    fleet.start_all(["-o", "lock_lease=3"])
+    node.wait_level()
+    waiting = Truncations(node, programs)
+    fleet.cut(node)
+    waiting.holder.do("close(fd)")
+    with opened(other.path("lock")) as fd:
+        wait_free(fd)
+    restart(node)
+    fleet.mend(node)
+    assert waiting.finish() == ONLY_THE_STRANGERS
