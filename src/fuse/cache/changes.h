@@ -16,6 +16,7 @@
 #ifndef RAFTFS_FUSE_CACHE_CHANGES_H
 #define RAFTFS_FUSE_CACHE_CHANGES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct mount;
@@ -24,5 +25,11 @@ struct store_change;
 /* Invalidates what these visible changes have outdated; or all that is cached. Any thread. */
 void notify_changes(struct mount *m, const struct store_change *items, uint32_t count);
 void notify_everything(struct mount *m);
+
+/*
+ * While the kernel's names are trusted, none is checked against the tree, which lacks changes that
+ * the kernel has seen (buffer/delegation.h). Afterwards all are. The loop.
+ */
+void notify_trust_names(struct mount *m, bool trusts);
 
 #endif

@@ -11,7 +11,7 @@
  * FUSE_NOTIFY_PRUNE (Linux 6.18) evicts as memory pressure does. An older kernel is left alone:
  * invalidating names instead would detach mounts on them.
  *
- * Thread: the notifier's, since evicting an inode may wait for its pages.
+ * Thread: the notifier's or the relay's, since evicting an inode may wait for its pages.
  */
 #ifndef RAFTFS_FUSE_PRUNE_H
 #define RAFTFS_FUSE_PRUNE_H

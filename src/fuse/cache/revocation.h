@@ -25,7 +25,7 @@
  *
  * Only the first ESTALE is hidden from programs, so the other two need a revocation of a directory
  * above the file. In a cached volume they are needless, since the repeated walk passes barriers;
- * and a revocation there counts for that volume alone.
+ * a revocation there counts for that volume alone, and cached_volumes.h says which opens it fails.
  *
  * A chmod that only adds bits counts too. Added sticky and set-ID bits restrict access, and a reply
  * with the wider mode may be on its way to the kernel when the next chmod takes it back.

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/stretch.h"
+#include "fuse/buffer/buffer.h"
 #include "fuse/file/rewrite.h"
 #include "fuse/request/request.h"
 
@@ -50,7 +51,7 @@ static int obey(struct mount *m, const char *word)
     else if (strcmp(word, "disarm") == 0)
         m->files.next_fault = SUBMIT_FAULT_NONE;
     else if (strcmp(word, "state") != 0)
-        return -ENODATA;
+        return buffer_obey(m, word);
     return 0;
 }
 

@@ -11,6 +11,9 @@
  *     lose       the next change times out, and is never applied
  *     refuse     the next change with data fails with ENOSPC
  *     disarm     the next change is left alone
+ *     keep       a batch of buffered changes is sent only if it is waited for
+ *     stall      none is sent; fails with EBUSY while one is still in flight
+ *     forfeit    all buffered changes are lost, and later batches are sent as usual
  *     current    waits until this replica and the kernel's caches have all that is committed
  *     state      does nothing
  *

@@ -111,7 +111,7 @@ def test_getlk(pair):
 def test_without_a_quorum_only_the_mount_point_itself_answers(cluster):
     cluster.start(2, options=["-o", "timeout=2"])
     node, other = cluster.nodes
-    os.setxattr(node.mount, "user.a", b"1")
+    until_done(lambda: os.setxattr(node.mount, "user.a", b"1"))
     with opened(node.mount) as fd:
         other.kill()
         node.wait("no quorum", lambda s: s["leader"] == "-")

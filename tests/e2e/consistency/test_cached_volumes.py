@@ -3,17 +3,22 @@
 import contextlib
 import json
 import os
+import subprocess
+import sys
 import time
 
 import pytest
 
 import costs
-from cluster import readable
-from fleets import ctl, refused
+from cluster import readable, run
+from commands import ctl_ok
+from fleets import refused
 from inotify import Watcher, wait_applied
-from lingering import LINGER, Programs, crash, resume, wait_keeper
-from restarts import eventually, restart
+from lingering import LINGER, Programs, crash, resume, wait_keeper, waits_for_mount
+from name_races import unseeing_pair
+from restarts import restart
 from transactions import commit
+from waiting import eventually
 
 EXPIRED_S = 1.2  # names and attributes, and the time in which opens walk again
 TREE = "mkdir a b; printf old > a/file; printf newer > b/file; ln -s a link; ln -s b next"
@@ -42,7 +47,7 @@ def shell(node, directory, script):
 
 
 def plant(node, volume, option="--cached"):
-    ctl(node, "volume", "create", volume, option)
+    ctl_ok(node, "volume", "create", volume, option)
     shell(node, volume, TREE)
 
 
@@ -72,9 +77,12 @@ def paused(node):
 
 
 def begin(program, line):
-    """Returns once it waits for its node, or has not needed that."""
+    """Returns once it or its io_uring's worker waits for its node, or it has not needed that."""
+    def waits():
+        return any(map(waits_for_mount, os.listdir(f"/proc/{program.process.pid}/task")))
+
     program.start(line)
-    eventually("a request or the result", lambda: program.waits() or readable(program.process.stdout, 0))
+    eventually("a request or the result", lambda: waits() or readable(program.process.stdout, 0))
 
 
 def test_the_flag_is_switched_under_a_program_in_a_subdirectory(cluster, user):
@@ -87,15 +95,16 @@ def test_the_flag_is_switched_under_a_program_in_a_subdirectory(cluster, user):
     uncached = requests(node, neighbour)
     assert uncached["lookup"] and not uncached["readlink"]
     for end in "set web --cached=OFF", "remove web":
-        ctl(node, "volume", "set", "web", "--cached")
-        ctl(node, "volume", "set", "web", "--symlinks", "any")
-        assert [v["cached"] for v in json.loads(ctl(node, "-o", "json", "volume", "list"))] == [True, False]
+        ctl_ok(node, "volume", "set", "web", "--cached")
+        ctl_ok(node, "volume", "set", "web", "--symlinks", "any")
+        listed = json.loads(ctl_ok(node, "-o", "json", "volume", "list"))
+        assert [v["cached"] for v in listed] == [True, False]
         warm(node, program, "file")
         assert requests(node, neighbour)["lookup"] == uncached["lookup"]
-        ctl(node, "volume", *end.split())
+        ctl_ok(node, "volume", *end.split())
         time.sleep(EXPIRED_S)
         assert all(requests(node, program, "file")["lookup"] for _ in range(5))
-    ctl(node, "volume", "create", "web")
+    ctl_ok(node, "volume", "create", "web")
     assert "cached=yes" not in node.read(".raft/volumes")
     refused(node, "volume set web --cached=perhaps", 2, "yes or no")
     refused(node, "volume remove web --cached", 2, "--cached")
@@ -114,6 +123,20 @@ def test_an_open_is_current_on_a_node_that_lags(cluster, user):
             shell(there, f"v{number}", change)
             begin(program, "cat('link/file')")
         assert program.result() == value, change
+
+
+@pytest.mark.long
+def test_a_directory_that_was_replaced_is_listed(cluster, user):
+    there, here = start(cluster)
+    for number, (change, names) in enumerate([("mv -T b empty", ["file"]), ("rmdir empty", "ENOENT")]):
+        plant(there, f"v{number}")
+        shell(there, f"v{number}", "mkdir empty")
+        program = user(here.path(f"v{number}"))
+        warm(here, program, "empty")
+        with paused(here):
+            shell(there, f"v{number}", change)
+            begin(program, "listdir('empty')")
+        assert program.result() == names, change
 
 
 @pytest.mark.long
@@ -149,11 +172,11 @@ def test_a_refused_walk_does_not_vouch_for_the_next(cluster, user):
 
 
 @pytest.mark.long
-def test_an_open_walks_again_after_a_long_wait(cluster, user):
-    """The node may have applied a change of the path at the start of that wait."""
+def test_an_open_does_not_walk_again_only_for_a_long_wait(cluster, user):
     there, here = start(cluster)
     program = user(here.path("web"))
     warm(here, program)
+    time.sleep(EXPIRED_S)  # since the start, after which any path may have changed
 
     def read():
         with paused(there), paused(cluster.others(there)[1]):
@@ -162,7 +185,151 @@ def test_an_open_walks_again_after_a_long_wait(cluster, user):
             time.sleep(EXPIRED_S)
         assert program.result() == b"old"
 
-    assert costs.requests_of(here, read)["open"] == 2
+    assert costs.requests_of(here, read)["open"] == 1
+
+
+@pytest.mark.long
+def test_an_open_is_not_repeated_for_new_content(cluster, user):
+    there, here = start(cluster)
+    program = user(here.path("web"))
+    time.sleep(EXPIRED_S)  # since the start
+    warm(here, program)
+    shell(there, "web", "printf longer > a/file")
+    assert costs.requests_of(here, lambda: program.do("cat('link/file')"))["open"] == 1
+
+
+SCANNER = """
+import ctypes, os, struct, sys
+libc, class_content, open_perm, allow = ctypes.CDLL(None), 4, ctypes.c_uint64(0x10000), 1
+fd = libc.fanotify_init(class_content, os.O_RDONLY)
+print(libc.fanotify_mark(fd, 1, open_perm, -100, sys.argv[1].encode()), flush=True)
+while True:
+    try:
+        (file,) = struct.unpack("16xi4x", os.read(fd, 24))
+    except OSError:  # the kernel has refused the open itself
+        continue
+    os.write(fd, struct.pack("iI", file, allow))
+    os.close(file)
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("callers", ["seen", "unseen"])
+def test_a_scanned_file_opens_after_a_change(cluster, user, callers):
+    """The kernel opens the file for a virus scanner by no path, so it cannot walk again."""
+    with contextlib.ExitStack() as stack:
+        if callers == "seen":
+            there, here = start(cluster)
+        else:
+            there, here = stack.enter_context(unseeing_pair(cluster, "plain"))
+            plant(there, "web")
+        program = user(here.path("web"))
+        argv = [sys.executable, "-I", "-S", "-c", SCANNER, here.path("web/a/file")]
+        scanner = stack.enter_context(subprocess.Popen(argv, stdout=subprocess.PIPE, text=True))
+        stack.callback(scanner.kill)
+        if scanner.stdout.readline() != "0\n":
+            pytest.skip("this kernel has no permission events of fanotify")
+        for change in "printf new > a/file", "mv -T next link", "chmod 700 b":
+            wait_applied(here, there)
+            warm(here, program)
+            shell(there, "web", change)
+            assert program("cat('a/file')") == b"new", change
+
+
+# Like open(), but /proc does not show their flags.
+OPENS = """
+import ctypes, struct
+libc = ctypes.CDLL(None, use_errno=True)
+
+def checked(result):
+    if result < 0:
+        raise OSError(ctypes.get_errno(), "")
+    return result
+
+def openat2(name, flags):
+    how = struct.pack("3Q", flags, 0o666 if flags & O_CREAT else 0, 0)
+    return checked(libc.syscall(437, -100, name.encode(), how, ctypes.c_size_t(len(how))))
+
+def io_uring(name, flags):
+    params, name = ctypes.create_string_buffer(120), ctypes.create_string_buffer(name.encode())
+    ring = checked(libc.syscall(425, 1, params))
+    tail, first_result = struct.unpack_from("44xI52xI", params)
+    with mmap.mmap(ring, 64, offset=0x10000000) as entry, mmap.mmap(ring, first_result + 16) as queues:
+        struct.pack_into("B3xi8xQII", entry, 0, 18, -100, ctypes.addressof(name), 0o666, flags)
+        struct.pack_into("I", queues, tail, 1)
+        checked(libc.syscall(426, ring, 1, 1, 1, None, None))
+        (result,) = struct.unpack_from("8xi", queues, first_result)
+    close(ring)
+    ctypes.set_errno(-result)
+    return checked(result)
+"""
+
+
+def opener(user, directory, call):
+    program = user(directory)
+    program.do(f"exec({OPENS!r})")
+    if (error := program(f"close({call}('/', O_RDONLY))")) in ("ENOSYS", "EPERM"):
+        pytest.skip(f"no {call} here: {error}")
+    return program
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("call", ["openat2", "io_uring"])
+@pytest.mark.repeats
+def test_an_open_with_unknown_flags_is_current(cluster, user, call):
+    there, here = start(cluster)
+    program = opener(user, here.path("web"), call)
+    for change, value in ("mv -T next link", b"newer"), ("ln -s a next; mv -T next link", b"old"):
+        warm(here, program)
+        with paused(here):
+            shell(there, "web", change)
+            begin(program, f"read({call}('link/file', O_RDONLY), 10)")
+        assert program.result() == value
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("change", ["mv -T next link", "chmod 700 a"], ids=["link", "mode"])
+@pytest.mark.parametrize("call", ["open", "openat2", "io_uring"])
+@pytest.mark.repeats("open-mode", "openat2-link")
+def test_overlayfs_copies_up_after_a_change_elsewhere(cluster, user, tmp_path, call, change):
+    """One call opens the lower file three times and each parent twice, and is repeated only once."""
+    there, here = start(cluster)
+    opens = {"new": "O_CREAT", "write": "O_WRONLY", "both": "O_RDWR", "empty": "O_RDONLY | O_TRUNC"}
+    shell(there, "web", f"for d in {' '.join(opens)}; do mkdir -p lower/$d/d; echo > lower/$d/d/file; done;"
+                        "rm lower/new/d/file; chmod -R a+w lower")
+    for name in "upper", "work", "merged":
+        (tmp_path / name).mkdir()
+    layers = f"lowerdir={here.path('web/lower')},upperdir={tmp_path}/upper,workdir={tmp_path}/work"
+    mounted = run("mount", "-t", "overlay", "-o", layers, "overlay", f"{tmp_path}/merged", check=False)
+    if mounted.returncode != 0:
+        pytest.skip(f"no overlayfs here: {mounted.stderr.strip()}")
+    try:
+        program = opener(user, f"{tmp_path}/merged", call)
+        warm(here, user(here.path("web")))
+        with paused(here):
+            shell(there, "web", change)
+            calls = (f"close({call}('{name}/d/file', {flags}))" for name, flags in opens.items())
+            begin(program, "; ".join(["cat('write/d/file')", *calls]))
+        assert program.result() is None
+        copies = [(tmp_path / f"upper/{name}/d/file").read_text() for name in opens]
+        assert copies == ["", "\n", "\n", ""]
+    finally:
+        run("umount", "--lazy", f"{tmp_path}/merged")
+
+
+@pytest.mark.long
+def test_an_open_that_may_change_its_file_is_current(cluster, user):
+    """None of these is mistaken for a copy-up."""
+    there, here = start(cluster)
+    for number, flags in enumerate(["O_WRONLY", "O_RDWR", "O_RDONLY | O_TRUNC", "O_RDONLY | O_CREAT"]):
+        plant(there, f"v{number}")
+        shell(there, f"v{number}", "chmod 666 a/file b/file")
+        program = user(here.path(f"v{number}"))
+        warm(here, program)
+        with paused(here):
+            shell(there, f"v{number}", "mv -T next link")
+            begin(program, f"fstat(open('link/file', {flags})).st_ino")
+        assert program.result() == os.stat(there.path(f"v{number}/b/file")).st_ino, flags
 
 
 @pytest.mark.long
@@ -261,10 +428,10 @@ def test_sync_and_undo_act_on_the_current_tree(cluster, user):
     program = user(here.path("web"))
     warm(here, program)
     shell(there, "web", "printf longer > a/file")
-    ctl(here, "sync", here.path("web/a"), "web/copy")
+    ctl_ok(here, "sync", here.path("web/a"), "web/copy")
     warm(here, program)
     shell(there, "web", "rm a/file")
-    ctl(here, "undo", here.path("web/a/file"))
+    ctl_ok(here, "undo", here.path("web/a/file"))
     assert there.read("web/copy/file") == there.read("web/a/file") == "longer"
 
 

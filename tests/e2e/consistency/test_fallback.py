@@ -8,21 +8,15 @@ import subprocess
 
 import pytest
 
-from clients import fails_with
 from cluster import PATIENCE_S, free_port, no_quorum, until_done, write_until_done
-from commands import CTL
+from commands import CTL, ctl, fails_with
 from key_files import put_keys
-from released import SIXTH, released
-from restarts import eventually
+from released import V0_5, released
 from snapshots import fill as outrun_log, match
+from waiting import eventually
 from web import Server
 
 FALLBACK = ["-o", "consistency=fallback,timeout=1"]
-
-
-def ctl(node, *args):
-    return subprocess.run([CTL, "-m", node.mount, *args], capture_output=True, text=True,
-                          timeout=PATIENCE_S)
 
 
 def fill(node, directory="app"):
@@ -57,7 +51,7 @@ def check_nothing_else(node, directory):
             fcntl.flock(f, fcntl.LOCK_SH)
         with no_quorum():
             fcntl.fcntl(f, fcntl.F_GETLK, bytes(32))
-    answer = ctl(node, "get", f"{directory}/key")
+    answer = ctl(node, "get", f"{directory}/key", status=None, timeout=PATIENCE_S)
     assert answer.returncode != 0 and answer.stdout == "", answer
 
 
@@ -69,7 +63,7 @@ def test_a_member_reads_its_replica_in_an_outage(cluster, top):
     assert until_done(lambda: b.read("app/key")) == "value"
     writer = until_done(lambda: os.open(b.path("app/key"), os.O_WRONLY))
     with Server(top, b.mount) as server:
-        assert server.key("app/key").status == 200
+        eventually("an answer within the timeout", lambda: server.key("app/key").status == 200)
         a.kill()
         b.wait("the loss of the leader", lambda s: s["leader"] == "-")
         check_reads(b, "app")
@@ -110,7 +104,7 @@ def test_a_client_reads_its_replica_in_an_outage(fleet):
     client.kill()
     client.restart()
     check_reads(client, "app")
-    assert ctl(client, "wait").returncode == 0
+    ctl(client, "wait")
 
     empty = fleet.new_client(key)
     empty.start(options=FALLBACK)
@@ -126,7 +120,7 @@ def test_a_client_reads_its_replica_in_an_outage(fleet):
     assert client.status()["fallback"] == "no"
 
 
-@pytest.mark.parametrize("release", [None, pytest.param(SIXTH, marks=pytest.mark.release)])
+@pytest.mark.parametrize("release", [None, pytest.param(V0_5, marks=pytest.mark.release)])
 def test_a_client_outlasts_a_blank_member_and_remembers_a_revocation(fleet, release):
     """With a release, the client runs that until it is revoked, and again at the end."""
     def reboot(program):
@@ -220,9 +214,10 @@ def test_a_member_reads_its_replica_while_it_catches_up(cluster, links, by):
     """The backlog takes longer than any wait of this test, until the link's limit is lifted."""
     link = links(2, 0, rate=100000)
     a, b = cluster.nodes
-    cluster.start_all([*FALLBACK, "-o", "snapshot=200"])
+    b.own_options += FALLBACK
+    cluster.start_all(["-o", "snapshot=200"])
     b.wait_level()
-    assert ctl(a, "members", "demote", b.name).returncode == 0
+    ctl(a, "members", "demote", b.name)
     write_until_done(a, "key", "old")
     assert until_done(lambda: b.read("key")) == "old"
     write_until_done(b, "own", "")  # with a session, a creation could be deferred
@@ -265,8 +260,9 @@ def test_a_node_that_has_never_joined_does_not_fall_back(cluster):
 
 @pytest.mark.long
 def test_a_file_in_the_midst_of_a_rewrite_still_fails(cluster):
-    cluster.start(2, FALLBACK)
-    a, b = cluster.nodes
+    a, b = cluster.add(), cluster.add()
+    b.own_options += FALLBACK
+    cluster.start_all()
     b.wait_level()
     fill(a)
     writer = subprocess.Popen(["bash", "-c", "exec >half; printf first; echo >&2; read"], cwd=a.mount,

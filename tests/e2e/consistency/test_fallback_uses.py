@@ -6,7 +6,6 @@ The tests share one outage, and check the two tables under "Fallback" in docs/de
 import json
 import os
 import shutil
-import subprocess
 import tempfile
 import types
 
@@ -14,7 +13,7 @@ import pytest
 
 from clients import Fleet
 from cluster import PATIENCE_S, until_done, write_until_done
-from commands import CTL
+from commands import ctl
 from key_files import new_key
 from web import TOKEN, Server
 
@@ -28,8 +27,9 @@ def outage():
     top = tempfile.mkdtemp(prefix="raftfs-e2e-")
     fleet = Fleet(top)
     try:
-        fleet.start(2, FALLBACK)
-        lost, member = fleet.nodes
+        lost, member = fleet.add(), fleet.add()
+        member.own_options += FALLBACK
+        fleet.start_all()
         client = fleet.client(fleet.volume("v", "rw"), [member], FALLBACK)
         for value in "first", "value":
             write_until_done(member, "v/key", value)
@@ -48,21 +48,20 @@ def outage():
         shutil.rmtree(top)
 
 
-def ctl(outage, node, line):
-    return subprocess.run([CTL, "-m", getattr(outage, node).mount, *line.split()], cwd=outage.fleet.top,
-                          stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE_S)
+def run_line(outage, node, line):
+    return ctl(getattr(outage, node), *line.split(), status=None, cwd=outage.fleet.top, timeout=PATIENCE_S)
 
 
 def fails(node, line, status=NO_QUORUM):
     def check(outage):
-        answer = ctl(outage, node, line)
+        answer = run_line(outage, node, line)
         assert (answer.returncode, answer.stdout) == (status, ""), answer
     return pytest.param(check, id=f"{node}: {line}")
 
 
 def prints(node, line, text, status=0):
     def check(outage):
-        answer = ctl(outage, node, line)
+        answer = run_line(outage, node, line)
         assert answer.returncode == status and text in answer.stdout, answer
     return pytest.param(check, id=f"{node}: {line}")
 
@@ -75,7 +74,7 @@ def answers(path, status, text=""):
 
 
 def backup_may_be_stale(outage):
-    answer = ctl(outage, "member", "-o json backup backup.db")
+    answer = run_line(outage, "member", "-o json backup backup.db")
     assert json.loads(answer.stdout)["may_be_stale"] and "may be stale" in answer.stderr, answer
 
 

@@ -7,8 +7,8 @@ import os
 import pytest
 
 from cluster import PATIENCE_S
+from commands import ctl
 from costs import MIB, put
-from histories import ctl
 from slowness import SlowLink
 from threads import stopped_thread
 

@@ -231,7 +231,7 @@ def of_a_client(fault):
     return lambda fleet, node, dice: fault(fleet, dice.choice(fleet.clients), dice)
 
 
-@pytest.mark.long
+@pytest.mark.release
 @pytest.mark.parametrize("seed", [1])
 def test_histories_on_clients_are_linearizable(fleet, seed):
     """Each is told of one member."""

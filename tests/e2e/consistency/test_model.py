@@ -59,10 +59,14 @@ def in_release(*parameters):
     in_release("lingering", 101, 9, "--local"),
     ("fencing", 3, 1, ""),
     ("lapses", 0, 5, ""),
-    in_release("lapses", 5, 14, ""),
-    ("lapses", 19, 2, ""),  # planned stops
-    in_release("lapses", 21, 17, ""),
+    in_release("lapses", 5, 16, ""),
+    ("lapses", 21, 2, ""),  # planned stops
+    in_release("lapses", 23, 19, ""),
     ("watchers", 3, 1, ""),
+    ("buffered", 1, 1, ""),
+    ("turns", 4, 1, "--buffered"),
+    ("concurrent", 9, 2, "--buffered"),
+    ("watchers", 4, 1, "--buffered --cached"),
     in_release("watchers", 101, 2, "--local"),
 ])
 def test_they_keep_it_with_more_seeds(phase, first, count, options):

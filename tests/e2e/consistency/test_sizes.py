@@ -17,7 +17,8 @@ from costs import requests_of
 from faults import WrongClock, delayed_calls
 from locking import opened
 from processes import iterations, processes
-from restarts import eventually, restart
+from restarts import restart
+from waiting import eventually
 
 PAGE = mmap.PAGESIZE
 SIZES = [3, 9, 2 * PAGE + 1, 3 * PAGE, PAGE, 5, 0, 7, 6, 3 * PAGE + 2]
