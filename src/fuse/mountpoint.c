@@ -130,14 +130,13 @@ static void warn_of_hidden_files(const char *mountpoint)
     closedir(dir);
 }
 
-int mount_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
+int mountpoint_check(const char *mountpoint, char why[MOUNT_WHY_BYTES])
 {
     struct stat stat_now;
-    int status = detach_dead(mountpoint, why);
-    if (status < 0)
-        return status;
+    if (mountpoint_device(mountpoint))
+        return 0;
     if (stat(mountpoint, &stat_now) < 0) {
-        status = -errno;
+        const int status = -errno;
         if (status == -ENOENT)
             return fail(status, why, mountpoint,
                         "does not exist: make it with mkdir -p; for commands such as status, use "
@@ -146,6 +145,16 @@ int mount_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
     }
     if (!S_ISDIR(stat_now.st_mode))
         return fail(-ENOTDIR, why, mountpoint, "is not a directory: choose one, or make it");
+    return 0;
+}
+
+int mount_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
+{
+    int status = detach_dead(mountpoint, why);
+    if (status == 0)
+        status = mountpoint_check(mountpoint, why);
+    if (status < 0)
+        return status;
     if (mountpoint_device(mountpoint))
         return fail(-EBUSY, why, mountpoint,
                     "has a raftfs mounted already: choose another, or umount that one first");

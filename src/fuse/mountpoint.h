@@ -10,6 +10,14 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+#include "fuse/mount.h"
+
+/*
+ * Whether it is a directory: 0, or a negative errno with a line in `why`. A raftfs that is mounted
+ * there passes unasked, since it may not answer.
+ */
+int mountpoint_check(const char *mountpoint, char why[MOUNT_WHY_BYTES]);
+
 /* Takes the topmost mount away from its path; files open in it stay open. A negative errno, or 0.
  */
 int mountpoint_detach(const char *mountpoint);

@@ -65,7 +65,8 @@ def node_of(program: str, name: str, data: pathlib.Path) -> Iterator[Node]:
         yield node
 
 
-def ctl(node: Node, *words: str) -> None:
+def run_its_ctl(node: Node, *words: str) -> None:
+    """Each build that is compared has its own raftfsctl."""
     subprocess.run([f"{os.path.dirname(node.program)}/ctl/raftfsctl", "-m", node.mount, *words],
                    check=True, stdout=subprocess.DEVNULL)
 
@@ -85,7 +86,7 @@ def fill(kept: pathlib.Path) -> None:
     with node_of(args.programs[0], "voter", kept / "cut") as voter:
         voter.start(options=["-o", "snapshot=1"])
         voter.write("key", "value")
-        ctl(voter, "snapshot")
+        run_its_ctl(voter, "snapshot")
         level = voter.wait("a cut log", lambda _: first_index(voter) > 1)["feature_level"]
     (kept / "level").write_text(level)
 
@@ -136,7 +137,7 @@ def catch_up(voter: Node, by: str, writes: bool, work: str) -> dict[str, float]:
         if by == "log" and any("is installed" in line for line in standby.lines):
             sys.exit("the voter has cut its log, which holds at most 1 GiB: use fewer files")
         standby.kill()
-    ctl(voter, "members", "remove", "standby")
+    run_its_ctl(voter, "members", "remove", "standby")
     return result
 
 
@@ -158,7 +159,7 @@ def measure(program: str, kept: pathlib.Path, figure: str) -> dict[str, float]:
             if what == "copy":
                 copy(data / "store.db", f"{work}/copy")
             else:
-                ctl(voter, "backup", f"{work}/backup")
+                run_its_ctl(voter, "backup", f"{work}/backup")
         return result
 
 

@@ -8,6 +8,7 @@ are measured in turns, the first of a round second in the next one. So what the 
 meets both. Printed for each figure: the median of each, and the median of the rounds' ratios NEW / OLD
 with its 95 % confidence interval, which takes at least six rounds.
 OLD may also be the word etcd, for etcd 3.5 (etcd_nodes.py).
+The figures marked "aged" come last, after 140,000 small changes have filled the nodes' history.
 A FIGURE, such as "64 writers", picks those that have it in their names.
 $BENCH is raftfs-bench (build/none/tests/bench/raftfs-bench).
 """
@@ -25,6 +26,7 @@ from collections.abc import Sequence
 
 from etcd_nodes import EtcdNodes
 from three_nodes import BENCH, ThreeNodes
+from transactions import commit
 
 Nodes = ThreeNodes | EtcdNodes
 
@@ -40,6 +42,15 @@ FIGURES: dict[str, tuple[str, int, bool, list[str]]] = {
     "lock on the leader": ("lock", 20, True, []),
     "lock through a follower": ("lock", 20, False, []),
 }
+AGED = ", aged"
+FIGURES.update({name + AGED: FIGURES[name]
+                for name in ("write on the leader", "64 writers", "value of 1 MiB")})
+
+
+def age(cluster: Nodes) -> None:
+    """Costs that grow with a full history or a large tree do not show on a new cluster."""
+    for d in range(200):
+        commit(str(cluster.leader), f"mkdir d{d}", *(f"put d{d}/f{i} {i:0100}" for i in range(700)))
 
 
 def lock(ops: int, target: pathlib.Path | str) -> dict[str, float]:
@@ -89,14 +100,14 @@ def compare(clusters: Sequence[Nodes], figure: str, rounds: int) -> None:
     for unit in taken[0][0]:
         old, new = ([m[unit] for m in side] for side in taken)
         ratios = [b / a for a, b in zip(old, new) if a]
-        print(f"{figure:26}{unit:8}{statistics.median(old):10.0f}{statistics.median(new):10.0f}"
+        print(f"{figure:27}{unit:8}{statistics.median(old):10.0f}{statistics.median(new):10.0f}"
               f"{statistics.median(ratios):9.3f}{interval(ratios)}", flush=True)
 
 
 def main() -> int:
     figures = [name for name in FIGURES if any(part in name for part in sys.argv[4:] or [""])]
     if "etcd" in sys.argv[1:3]:
-        figures = [name for name in figures if FIGURES[name][0] != "lock"]
+        figures = [name for name in figures if FIGURES[name][0] != "lock" and AGED not in name]
     if len(sys.argv) < 3 or not figures:
         print(__doc__, "Figures:", *FIGURES, sep="\n", file=sys.stderr)
         return 2
@@ -107,8 +118,12 @@ def main() -> int:
             top = pathlib.Path(work) / name
             clusters.append(EtcdNodes(top) if program == "etcd" else ThreeNodes(program, top))
             end.callback(clusters[-1].close)
-        print(f"{'':26}{'':8}{'old':>10}{'new':>10}{'new/old':>9}")
+        print(f"{'':27}{'':8}{'old':>10}{'new':>10}{'new/old':>9}")
+        first_aged = next((figure for figure in figures if AGED in figure), None)
         for figure in figures:
+            if figure == first_aged:
+                for cluster in clusters:
+                    age(cluster)
             compare(clusters, figure, rounds)
     return 0
 

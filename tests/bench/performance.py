@@ -48,13 +48,15 @@ HOW = """## How to repeat it
     tests/bench/publish.sh -s /tmp/trial   # try the scripts with tiny sizes
 
 The parts are {parts}; `report` writes [docs/report/](../report/report.md). They need root, /dev/fuse and the
-Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox; `reads` needs nginx and php-cli, `http` needs `consul` in PATH, and
+Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox; `reads` needs nginx and php-cli,
+`writes` rsync and sqlite3, `http` `consul` in PATH, and
 `size` 50 GB of disk. etcd 3.5 is unpacked from Debian 13's
 packages into `build/etcd`, also on Debian 12. Each part
 runs in a temporary directory and cleans up; one that fails keeps its earlier figures. publish.sh shows the script behind each part. These take any
 builds of the daemon, and measure them in turns:
 
     tests/bench/work.py OLD NEW            # tar, git, ls, cp and others
+    tests/bench/writes.py NEW --old OLD    # programs that write; --help has larger and concurrent runs
     tests/bench/counts.py OLD NEW          # commands, calls and bytes per write
     tests/bench/changes.py OLD NEW         # each kind of small change
     tests/bench/pairs.py OLD NEW           # writes, reads and locks, with their CPU time
@@ -64,9 +66,9 @@ builds of the daemon, and measure them in turns:
 
 `raftfs-bench` (see its `--help`) measures any directory or etcd, and prints text or JSON."""
 
-PARTS = ("links", "work", "reads", "changes", "transactions", "locks", "watching", "fleet", "killed", "pulled",
-         "ten-thousand", "busy", "writers", "values", "members", "keys", "snapshots", "size", "history", "sync",
-         "http", "scrub", "restart")
+PARTS = ("links", "work", "reads", "writes", "changes", "transactions", "locks", "watching", "fleet", "killed",
+         "pulled", "ten-thousand", "busy", "writers", "values", "members", "keys", "snapshots", "size", "history",
+         "sync", "http", "scrub", "restart")
 ROUND_TRIPS_MS = (1, 2, 40)
 
 
@@ -235,6 +237,37 @@ row is the geometric mean, over the programs, of the median of the rounds' ratio
 {table(["FUSE requests, median", *READ_TARGETS.values()], rows(lambda name: whole(f.get(name, "requests"))))}"""
 
 
+WRITERS = {"tar": "`tar -x`", "cp": "`cp -a`", "rsync": "`rsync -a`", "clone": "`git clone`",
+           "checkout": "`git checkout`", "rm": "`rm -r`", "stream": "1,000 writes of 4 KiB",
+           "echo": "100 rewrites of one file", "insert": "SQLite, 100 INSERTs", "select": "SQLite, 1,000 SELECTs"}
+WRITE_TARGETS = {"bindfs": "bindfs", "glusterfs": "GlusterFS", "plain": "plain volume", "buffered": "`--buffered`",
+                 "cached": "`--buffered --cached`"}
+
+
+def writes(f, _):
+    def rows(cell, targets):
+        return [[what, *(cell(f"writes {writer}, {target}") for target in targets)]
+                for writer, what in WRITERS.items()]
+
+    def counts(heading, field, targets):
+        return table([heading, *map(WRITE_TARGETS.get, targets)],
+                     rows(lambda name: whole(f.get(name, field)), targets))
+    times = rows(lambda name: " / ".join(number(f.get(name, f"{which}_ms")) for which in ("mean", "median")),
+                 WRITE_TARGETS)
+    means = ["the first seven, as a multiple of bindfs",
+             *(digits(f.get(f"writes, {target}")) for target in WRITE_TARGETS)]
+    return f"""The tree has 200 files, ten to a directory, and SQLite is in WAL mode. The last three columns are raftfs on a
+follower, where each program is followed by an fsync, so its time includes its last commit. The file systems took turns
+for {whole(f.get("writes tar, buffered", "rounds"))} rounds. The last row is the geometric mean, over the programs, of the median of
+the rounds' ratios.
+
+{table(["mean / median, ms", *WRITE_TARGETS.values()], [*times, means])}
+
+{counts("commits, median", "commits", ("plain", "buffered", "cached"))}
+
+{counts("FUSE requests, median", "requests", WRITE_TARGETS)}"""
+
+
 def changes(f, _):
     multiples = figures.changes(f)
     slowest = max(multiples, key=multiples.get)
@@ -345,11 +378,13 @@ def writers(f, folder):
 def values(f, _):
     rows = [[whole(n), *latency(f, f"values-{n}-put"), ms(f, f"values-{n}-get", "mean_us"),
              digits(f.get(f"values-{n}-put", "disk_bytes_per_op"), n, 1)] for n in series(f, "values", "-get")]
+    aged = [[f"{whole(n)}, after 140,000 small files", *latency(f, f"aged-{n}-put"), "-",
+             digits(f.get(f"aged-{n}-put", "disk_bytes_per_op"), n, 1)] for n in series(f, "aged", "-put")]
     return f"""Times are in milliseconds. The last column counts all three nodes. Each writes a value to its log, to
 SQLite's write-ahead log and to the database, unless it is overwritten before that. With
 [history](../history.md), it also keeps the value that was replaced.
 
-{table(["bytes", "write, mean", "median", "p99", "read on a follower, mean", "bytes to disk per byte"], rows)}"""
+{table(["bytes", "write, mean", "median", "p99", "read on a follower, mean", "bytes to disk per byte"], rows + aged)}"""
 
 
 def members(f, _):
@@ -460,6 +495,7 @@ SECTIONS = (
     ("Writes and reads over a network", links, {"links": "2-raftfs-get-follower"}),
     ("Real programs", work, {"work": "work untar, 1 leader"}),
     ("Reading trees of small files", reads, {"reads": "reads, cached"}),
+    ("Writing trees of small files", writes, {"writes": "writes, buffered"}),
     ("Small changes", changes, {"changes": "change overwrite, 1"}),
     ("Transactions", transactions, {"transactions": "raftfs-txn-16"}),
     ("Locks", locks, {"locks": "lock handover"}),

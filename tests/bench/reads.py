@@ -26,6 +26,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -158,6 +159,32 @@ def system_calls(task: pathlib.Path, field: str) -> int:
     return int(re.findall(rf"{field}: (\d+)", (task / "io").read_text())[0])
 
 
+def gluster_requests(mount: pathlib.Path) -> Callable[[], int]:
+    tasks = (daemon_of(mount) / "task").iterdir()
+    [reader] = (task for task in tasks if "fuseproc" in (task / "comm").read_text())
+    return functools.partial(system_calls, reader, "syscr")
+
+
+@contextlib.contextmanager
+def renaming(volume: pathlib.Path) -> Iterator[None]:
+    """Of a directory that no reader needs, once a second."""
+    ended = threading.Event()
+
+    def rename() -> None:
+        path = volume / "spare"
+        path.mkdir()
+        while not ended.wait(1):
+            path = path.rename(volume / f"spare{time.monotonic_ns()}")
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        renames = pool.submit(rename)
+        try:
+            yield
+        finally:
+            ended.set()
+        renames.result()
+
+
 def start_targets(args: argparse.Namespace, top: pathlib.Path,
                   end: contextlib.ExitStack) -> dict[str, Target]:
     targets = {}
@@ -173,19 +200,19 @@ def start_targets(args: argparse.Namespace, top: pathlib.Path,
     # First, or its mount namespace would hold copies of the other mounts.
     if "glusterfs" in args.on:
         mount = end.enter_context(glusterfs(top / "glusterfs", args.round_trip_ms))
-        [reader] = (task for task in (daemon_of(mount) / "task").iterdir()
-                    if "fuseproc" in (task / "comm").read_text())
-        add("glusterfs", mount, functools.partial(system_calls, reader, "syscr"))
+        add("glusterfs", mount, gluster_requests(mount))
     mount = end.enter_context(bindfs(top))
     add("bindfs", mount, functools.partial(system_calls, daemon_of(mount), "syscw"))  # each is a reply
     nodes = end.enter_context(contextlib.closing(ThreeNodes(args.program, top / "nodes", args.round_trip_ms)))
     if "ordinary" in args.on:
         add("ordinary", nodes.follower, functools.partial(raftfs_requests, nodes.follower))
     if "cached" in args.on:
-        nodes.cluster.leader().wait_level()
+        nodes.cluster.leader().wait("feature level 7", lambda s: int(s["feature_level"]) >= 7)
         run(pathlib.Path(shlex.split(args.program)[0]).parent / "ctl/raftfsctl", "-m", nodes.leader,
             "volume", "create", "cached", "--cached")
         add("cached", nodes.follower, functools.partial(raftfs_requests, nodes.follower))
+        if args.rename:
+            end.enter_context(renaming(nodes.leader / "cached"))
     time.sleep(2.5)  # git reads files that are as new as its index, and caches distrust new ones
     for target in targets.values():
         run("git", "-C", target.tree, "status")
@@ -228,6 +255,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=float, default=120, help="after which no round begins (120)")
     parser.add_argument("--on", nargs="+", choices=TARGETS, default=TARGETS, help="beside bindfs")
     parser.add_argument("--round-trip-ms", type=float, default=0, help="between nodes")
+    parser.add_argument("--rename", action="store_true",
+                        help="the leader renames a directory in the cached volume each second")
     parser.add_argument("--json", action="store_true", help="a line for each figure")
     args = parser.parse_args()
     if not (args.seconds >= 0 and args.round_trip_ms >= 0):

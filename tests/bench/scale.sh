@@ -4,7 +4,8 @@
 #
 #   keys      RAFTFS_BENCH_MAX_KEYS (1,000,000) and a tenth of that, in eight directories. Making
 #             them may take RAFTFS_BENCH_FILL_S (240): what has been reached by then is measured
-#   values    of 64 KiB and 1 MiB; changes.py has the small ones
+#   values    of 64 KiB and 1 MiB; changes.py has the small ones. Then writes on an aged cluster,
+#             whose history is full of 140,000 small files
 #   members   1, 5 and 7; links.sh has three
 #   writers   4 to 1,000, beside etcd; links.sh has one
 #
@@ -77,6 +78,17 @@ by_keys() {
     cluster_stop "${nodes[@]}"
 }
 
+age() {
+    local d
+    for d in $(seq $((max_keys < 140000 ? 1 : 200))); do
+        awk -v d="$d" 'BEGIN {
+            print "mkdir aged" d
+            for (i = 0; i < 700; i++) printf "put aged%d/f%d %0100d\n", d, i, i
+            print "commit"
+        }' >"$mount/.raft/txn"
+    done
+}
+
 by_values() {
     local bytes n
     start s4 s5 s6
@@ -84,6 +96,10 @@ by_values() {
         n=$((bytes > 65536 ? 100 : 500))
         bench "values-$bytes-put" put -b "$bytes" -n "$n" "${uses[@]}" "$mount"
         bench "values-$bytes-get" get -b "$bytes" -n "$n" "${node_mount[s5]}"
+    done
+    age
+    for bytes in 16 65536 1048576; do
+        bench "aged-$bytes-put" put -b "$bytes" -n $((bytes > 65536 ? 100 : 500)) "${uses[@]}" "$mount"
     done
     cluster_stop "${nodes[@]}"
 }

@@ -16,7 +16,7 @@ from client import FAULT_ERRORS, LINGER_ERRORS, Client, Event
 from cluster import until_done
 from data import Violation, describe
 from nemesis import Fault
-from rig import NODES, Rig
+from rig import NODES, Rig, empty_directory
 from syscalls import read_file
 from workloads import History, Setting, Workload
 from workloads.blocks import Blocks
@@ -64,12 +64,11 @@ class Round:
             self.workload.check(History(events, self.setting, self._final))
         rig.counts["operations checked"] += sum(not e.error for e in events)
         with rig.guard("removing the result"):
-            shutil.rmtree(self.directories[0], ignore_errors=self.setting.faults)
+            rig.remove_directory(self.directories[0], ignore_errors=self.setting.faults)
 
     def _prepare(self) -> None:
         """From the start each time: just after a fault, a change may still time out."""
-        for entry in os.scandir(self.directories[0]):
-            shutil.rmtree(entry) if entry.is_dir(follow_symlinks=False) else os.unlink(entry)
+        empty_directory(self.directories[0])
         self.workload.prepare(self.directories[0])
 
     def _catch_up(self, marker: str) -> None:

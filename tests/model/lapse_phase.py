@@ -1,10 +1,18 @@
 # SPDX-License-Identifier: MIT
-"""lapse_phase.py - a silent node keeps its locks, unless it has had a successor.
+"""lapse_phase.py - a silent node keeps each lock, unless that has had a successor.
 
-Two processes hold a lock each, and a bystander has none. Their node is paused, or stopped with
--o stop=linger, for longer than its lease. Another node does one thing before the silence, early in it,
-or after the lapse. All three processes write meanwhile. If the scenario keeps the locks, all writes
-must succeed and both locks exclude again. Otherwise only the bystander's may.
+A node is paused, or stopped with -o stop=linger, for longer than its lease. It has two volumes, and
+these processes, each in a session of its own:
+
+    holder     has the lock that another node may want, and shares a second one in the other volume
+    partner    shares that second lock
+    neighbour  has a lock in the holder's volume
+    tenant     has a lock in the other volume, and stores to a mapping
+    bystander  has no lock
+
+Another node does one thing before the silence, early in it, or after the lapse. All processes write
+meanwhile. The scenario says who loses. Their writes must fail and their locks be free. The others'
+writes must succeed and their locks exclude again. So no lock has two writers.
 """
 import contextlib
 import functools
@@ -15,14 +23,20 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from cluster import Node, until_done
+from commands import ctl_ok
 from data import Violation
 from fencing_phase import write
 from lingering import Program, Programs, take_over
-from restarts import eventually, proc_text
+from restarts import proc_text
 from rig import Rig
 from syscalls import LOCK_KINDS, lock, opened, read_file
+from waiting import eventually
 
-LOCK = "a/b/lock"
+LOCK = "ours/a/b/lock"
+OTHER_LOCKS = {"partner": "theirs/second.lock", "neighbour": "ours/other.lock", "tenant": "theirs/other.lock"}
+FILES = {"holder": "theirs/holder", "partner": "ours/partner", "neighbour": "ours/neighbour",
+         "tenant": "theirs/tenant", "bystander": "ours/bystander"}
+LEVEL_TAKEN_FILES = 8
 
 
 def try_lock(path: str, kind: str, mode: str = "exclusive") -> bool:
@@ -40,19 +54,25 @@ def take(directory: str, kind: str, mode: str = "exclusive") -> None:
 
 
 def rename_above(directory: str) -> None:
-    os.rename(f"{directory}/a", f"{directory}/stale")
-    os.mkdir(f"{directory}/stale/new")  # its timestamps no longer show the rename
+    os.rename(f"{directory}/ours/a", f"{directory}/ours/stale")
+    os.mkdir(f"{directory}/ours/stale/new")  # its timestamps no longer show the rename
+
+
+def take_two(directory: str, kind: str) -> None:
+    take(directory, kind)
+    expect("a call for a lapsed lock", try_lock(f"{directory}/{OTHER_LOCKS['neighbour']}", "flock"), True)
 
 
 ACTS: dict[str, Callable[[str, str], object]] = {
     "nothing": lambda d, _: None,
     "lock": take,
+    "lock two": take_two,
     "share": functools.partial(take, mode="shared"),
     "write": lambda d, _: write(f"{d}/{LOCK}", "WRONLY"),
-    "write beside": lambda d, _: write(f"{d}/a/b/new", "WRONLY|CREAT"),
+    "write beside": lambda d, _: write(f"{d}/ours/a/b/new", "WRONLY|CREAT"),
     "remove": lambda d, _: os.unlink(f"{d}/{LOCK}"),
-    "replace": lambda d, _: os.rename(f"{d}/spare", f"{d}/{LOCK}"),
-    "rename": lambda d, _: os.rename(f"{d}/{LOCK}", f"{d}/stale"),
+    "replace": lambda d, _: os.rename(f"{d}/ours/spare", f"{d}/{LOCK}"),
+    "rename": lambda d, _: os.rename(f"{d}/{LOCK}", f"{d}/ours/stale"),
     "rename above": lambda d, _: rename_above(d),
 }
 
@@ -62,6 +82,25 @@ class Scenario(NamedTuple):
     act: str
     when: str = "lapsed"
     holder: str = "writes"
+
+    @property
+    def has_second_lock(self) -> bool:
+        """A holder that closes the lost lock may be gone before it is fenced."""
+        return self.holder not in ("closes", "dies")
+
+    @property
+    def has_mapping(self) -> bool:
+        """An unlock would wait for its pages, and so come after the loss."""
+        return self.holder != "unlocks"
+
+    def losers(self, level: int) -> set[str]:
+        if self.keeps:
+            return set()
+        if level < LEVEL_TAKEN_FILES:
+            return {"holder", *OTHER_LOCKS}
+        loses = {"holder": True, "partner": self.has_second_lock,
+                 "neighbour": self.act == "lock two" or self.holder == "registers"}
+        return {name for name in loses if loses[name]}
 
 
 SCENARIOS = [
@@ -78,6 +117,8 @@ SCENARIOS = [
     Scenario(False, "nothing", holder="registers"),
     *(Scenario(False, act) for act in ("write", "remove", "replace", "rename", "rename above")),
     *(Scenario(False, act, "silent") for act in ("write", "remove", "rename above")),
+    Scenario(False, "lock two"),
+    Scenario(False, "lock", holder="idles"),
 ]
 FAULTS = "pause", "stop"
 
@@ -105,6 +146,7 @@ def fork_writer():
     _exit(0)
 """
 WRITE = "pwrite(data, b'2', 0)"
+STORE = "pages.write(b'2') and pages.flush() or 1"
 
 
 def expect(what: str, got: object, wanted: object) -> None:
@@ -134,6 +176,9 @@ def begin_write(holder: Program, how: str, kind: str) -> None:
         eventually("its exit", lambda: not os.listdir(f"/proc/{holder.process.pid}/fd"))
     elif how == "unlocks":
         holder.block(f"lock(held, {kind!r}, 'unlock') or {WRITE}")
+    elif how == "stores":
+        holder.do("pass")
+        holder.start(STORE)  # its writeback comes from the kernel's threads, too
     else:
         holder.block(WRITE)
 
@@ -141,8 +186,8 @@ def begin_write(holder: Program, how: str, kind: str) -> None:
 def start_programs(programs: Programs, directory: str, scenario: Scenario, kind: str,
                    mode: str) -> dict[str, Program]:
     started = {name: programs(directory, f"sys.path.append({os.path.dirname(os.path.abspath(__file__))!r});"
-                              f"exec({PRELUDE!r}); data = open({name!r}, O_WRONLY); pwrite(data, b'1', 0)")
-               for name in ("holder", "neighbour", "bystander")}
+                              f"exec({PRELUDE!r}); data = open({file!r}, O_WRONLY); pwrite(data, b'1', 0)")
+               for name, file in FILES.items()}
     holder = started["holder"]
     if scenario.holder == "dies":  # its exit closes these first, so the node hears late of the lock
         holder.do("[dup(data) for _ in range(900)]")
@@ -150,11 +195,16 @@ def start_programs(programs: Programs, directory: str, scenario: Scenario, kind:
     holder.do(f"held = in_thread(open, {LOCK!r}, {access}).result()")
     locking = f"lock(held, {kind!r}, {mode!r})"
     holder.do(locking if kind == "posix" else f"waitpid(fork() or {locking} or _exit(0), 0)")
-    started["neighbour"].do("lock(open('other.lock', O_RDWR), 'flock', 'exclusive')")
+    for name, path in OTHER_LOCKS.items():
+        started[name].do(f"lock(open({path!r}, O_RDWR), 'flock', 'shared')")
+    if scenario.has_second_lock:
+        holder.do(f"lock(open({OTHER_LOCKS['partner']!r}, O_RDWR), 'flock', 'shared')")
+    if scenario.has_mapping:
+        started["tenant"].do(f"pages = mmap.mmap(open({FILES['tenant']!r}, O_RDWR), 0); pages[0]")
     if scenario.holder == "dies":
         holder.do("child, go = fork_writer()")
     if scenario.holder == "registers":
-        holder.do("setxattr('spare', 'user.raftfs.lease', b'')")
+        holder.do("setxattr('ours/spare', 'user.raftfs.lease', b'')")
     return started
 
 
@@ -171,8 +221,11 @@ def run_seed(rig: Rig, seed: int) -> None:
         node = rng.choice((leader, *rig.cluster.others(leader)))
         other = rng.choice(rig.cluster.others(node))
         here, there = directories[node], directories[other]
-        os.makedirs(f"{here}/a/b")
-        for name in LOCK, "other.lock", "spare", "holder", "neighbour", "bystander":
+        for volume in "ours", "theirs":
+            os.mkdir(f"{here}/{volume}")
+            ctl_ok(node.mount, "volume", "create", f"{here}/{volume}")
+        os.makedirs(f"{here}/ours/a/b")
+        for name in LOCK, "ours/spare", *OTHER_LOCKS.values(), *FILES.values():
             write(f"{here}/{name}", "WRONLY|CREAT", b"0")
         started = start_programs(programs, here, scenario, kind, mode)
         inode = os.stat(f"{here}/{LOCK}").st_ino
@@ -192,21 +245,26 @@ def run_seed(rig: Rig, seed: int) -> None:
             expect("the list of locks", states(other, inode), ["state=lapsed"])
         for name, program in started.items():
             if scenario.holder != "idles":
-                begin_write(program, scenario.holder if name == "holder" else "writes", kind)
+                how = {"holder": scenario.holder, "tenant": "stores" if scenario.has_mapping else None}
+                begin_write(program, how.get(name) or "writes", kind)
         act("lapsed")
         node.resume() if fault == "pause" else take_over(node)
-        if not rig.eventually(lambda: states(other, inode) != ["state=lapsed"]):
+        if not rig.eventually(lambda: b"state=lapsed" not in read_file(other.path(".raft/locks"))):
             raise Violation("the lease of a node that is back stays lapsed")
+        losers = scenario.losers(rig.level)
         for name, program in started.items():
-            writes = scenario.keeps or name == "bystander"
             got = program(WRITE) if scenario.holder == "idles" else program.result()
-            if name == "bystander" and scenario.holder in ("closes", "dies"):
-                writes = got != "EIO"  # it may not have been told from a holder
-            expect(f"the {name}'s write", got, 1 if writes else "EIO")
+            expect(f"the {name}'s write", got, "EIO" if name in losers else 1)
             states(other, inode)  # a barrier, also with consistency=local
-            expect(f"the {name}'s file", read_file(f"{there}/{name}"), b"2" if writes else b"1")
+            expect(f"the {name}'s file", read_file(f"{there}/{FILES[name]}"),
+                   b"1" if name in losers else b"2")
         expect("the list of locks", states(other, inode), ["state=held"] * scenario.keeps)
-        is_free = until_done(lambda: try_lock(f"{there}/other.lock", "flock"))
-        expect("a call for the neighbour's lock", is_free, not scenario.keeps)
+        for name, path in OTHER_LOCKS.items():
+            is_free = functools.partial(until_done, functools.partial(try_lock, f"{there}/{path}", "flock"))
+            if name in losers:  # the node releases it a moment after it has fenced its holders
+                eventually(f"the release of the {name}'s lock", is_free)
+            else:
+                expect(f"a call for the {name}'s lock", is_free(), False)
+            expect(f"the {name}'s next write", started[name](WRITE), "EIO" if name in losers else 1)
         rig.cluster.wait_whole()
-        rig.counts["leases resumed" if scenario.keeps else "leases ended"] += 1
+        rig.counts["leases resumed" if scenario.keeps else "locks taken"] += 1

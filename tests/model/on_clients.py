@@ -4,14 +4,10 @@
 on_clients.py [run.py's options] - the model test on three rw clients of one volume.
 
 Faults hit their three members, which are also partitioned; in the phase `lingering`, the clients are
-killed instead. The phases with fencing, lapses and restarts are left out: they need the mounts to be members.
+killed instead. The phases with fencing, lapses, buffering and restarts need members, and are left out.
 """
-import collections
-import itertools
-import os
 import random
 import sys
-import tempfile
 
 import run  # first: it sets the import path
 from clients import Fleet
@@ -38,34 +34,21 @@ class Mounts(Cluster):
 
 
 class ClientRig(Rig):
-    def __init__(self, options: str, patience: float, rare_seed: int | None, level: int,
-                 stretched: bool) -> None:
-        self.rare_seed = rare_seed
-        self.stretched = stretched
-        self.local = "consistency=local" in options
-        self.lingers = "linger=" in options
-        self.patience = patience
-        self.top = tempfile.mkdtemp(prefix="raftfs-model-")
-        os.chmod(self.top, 0o755)
-        self.pool = []
-        self.numbers = itertools.count()
-        self.counts = collections.Counter()
+    def start(self, options: str) -> None:
+        if self.volume_flags:
+            sys.exit("--buffered and --cached have no effect on clients")
         fleet = Fleet(self.top)
         self.cluster = Mounts(fleet)
         own = [option for option in options.split(",")
                if option.startswith(("timeout=", "consistency=", "linger="))]
-        try:
-            fleet.add_namespaces(NODES)
-            fleet.start_all(["-o", options])
-            fleet.ctl("volume", "create", "model", "--symlinks", "any")
-            for k in range(NODES):
-                client = fleet.new_client(fleet.credential(f"client{k}", "model", "rw"), [fleet.nodes[k]])
-                client.environment[RARE] = "" if rare_seed is None else str(rare_seed + k)
-                client.start(options=["-o", ",".join(own)])
-                client.wait_healthy()
-        except BaseException:
-            self.discard()
-            raise
+        fleet.add_namespaces(NODES)
+        fleet.start_all(["-o", options])
+        fleet.ctl("volume", "create", "model", "--symlinks", "any")
+        for k in range(NODES):
+            client = fleet.new_client(fleet.credential(f"client{k}", "model", "rw"), [fleet.nodes[k]])
+            client.environment[RARE] = "" if self.rare_seed is None else str(self.rare_seed + k)
+            client.start(options=["-o", ",".join(own)])
+            client.wait_healthy()
 
 
 def inject(fault: Fault, mounts: Mounts, rng: random.Random) -> None:
@@ -79,7 +62,8 @@ def inject(fault: Fault, mounts: Mounts, rng: random.Random) -> None:
 
 if __name__ == "__main__":
     ACTIONS[:] = "kill", "pause", "partition"
-    del run.PHASES["fencing"], run.PHASES["lapses"], run.PHASES["restarts"], run.PHASES["restarted-turns"]
+    for phase in "fencing", "lapses", "buffered", "restarts", "restarted-turns":
+        del run.PHASES[phase]
     setattr(Fault, "inject", inject)
     setattr(run, "Rig", ClientRig)
     sys.exit(run.main())

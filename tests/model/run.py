@@ -8,7 +8,8 @@ Phases:
   faults           the same while nodes are killed and paused
   lingering        the same with -o linger: the mounts outlive each kill -9
   fencing          a holder loses its lock with its node, and then tries every kind of change
-  lapses           a holder's node is paused or stopped, and keeps its locks unless it has a successor
+  lapses           a holder's node is paused or stopped, and keeps each lock that has no successor
+  buffered         writers in buffered volumes lose only what they may, and hear of it: 13 faults a seed
   watchers         one node changes names and files; inotify on another must report the same
   restarts         concurrent, while the nodes restart in place: 10 times for each workload
   restarted-turns  turns, while they restart 10 times
@@ -37,6 +38,7 @@ from typing import NamedTuple
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
 import async_io  # noqa: E402
+import buffered_phase  # noqa: E402
 import cluster  # noqa: E402
 import concurrent_phase  # noqa: E402
 import fencing_phase  # noqa: E402
@@ -44,6 +46,7 @@ import lapse_phase  # noqa: E402
 import restart_phase  # noqa: E402
 import sequential_phase  # noqa: E402
 import watcher_phase  # noqa: E402
+from buffered_faults import FAULTS, BufferedRig  # noqa: E402
 from rig import Rig  # noqa: E402
 
 
@@ -51,6 +54,7 @@ class Phase(NamedTuple):
     run_seed: Callable[[Rig, int], None]
     options: str
     stretched: bool
+    seeds_per_cluster: int = 40  # then other rare paths get their turn
 
 
 # Without injected faults no error is allowed, so a slow machine must not cause a timeout.
@@ -67,11 +71,14 @@ PHASES = {
                        "timeout=2,lock_lease=3,snapshot=300,linger=1h", stretched=True),
     "fencing": Phase(fencing_phase.run_seed, "timeout=2,lock_lease=3", stretched=False),
     "lapses": Phase(lapse_phase.run_seed, "timeout=60,lock_lease=3,linger=1h,stop=linger", stretched=False),
+    "buffered": Phase(buffered_phase.run_seed, f"{CALM},snapshot=40", stretched=False, seeds_per_cluster=2),
     "watchers": Phase(watcher_phase.run_seed, CALM, stretched=True),
     "restarts": Phase(restart_phase.run_seed, CALM, stretched=True),
     "restarted-turns": Phase(restart_phase.run_seed_in_turns, CALM, stretched=False),
 }
-SEEDS_PER_CLUSTER = 40  # then other rare paths get their turn
+# The other phases lose buffered changes, or make volumes of their own.
+IN_VOLUMES = "turns", "concurrent", "lingering", "watchers", "restarts", "restarted-turns"
+BUFFERED_STRETCH = 4  # in turns a writer may then pause for 1 s, and a delegation's holder for 16 s
 
 
 def obeys(program: str, variable: str) -> bool:
@@ -93,11 +100,16 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, help="the first seed (default: random)")
     parser.add_argument("--count", type=int, default=1, help="seeds per phase (default: 1)")
     parser.add_argument("--seconds", type=float, help="instead of --count: run for this long in all")
-    parser.add_argument("--phase", nargs="+", choices=PHASES, default=list(PHASES))
+    parser.add_argument("--phase", nargs="+", choices=PHASES, help="default: all")
     parser.add_argument("--workload", choices=sorted(set(concurrent_phase.WORKLOAD_NAMES)),
                         help="in the concurrent phases, use only this workload")
     parser.add_argument("--restarts", type=int, default=restart_phase.RESTARTS_PER_WORKLOAD,
                         help="in the phase 'restarts', so many for each workload (default: %(default)s)")
+    parser.add_argument("--fault", choices=sorted({fault.action for fault in FAULTS}),
+                        help="in the phase 'buffered', inject only this one")
+    for flag, more in ("--buffered", ", which is delegated at every change"), ("--cached", ""):
+        parser.add_argument(flag, dest="volume_flags", action="append_const", const=flag, default=[],
+                            help=f"run each workload in a {flag[2:]} volume{more}")
     parser.add_argument("--local", action="store_true", help="mount with -o consistency=local")
     parser.add_argument("--real-deadlines", action="store_true",
                         help="do not stretch them in the concurrent phases, so that rewrites end by time")
@@ -115,25 +127,36 @@ def parse_arguments() -> argparse.Namespace:
         parser.error(f"{cluster.RAFTFS} is not executable; build it, or set RAFTFS to the daemon")
     if args.count < 1 or (args.seconds is not None and args.seconds <= 0):
         parser.error("--count and --seconds must be positive")
+    possible = [phase for phase in PHASES if phase in IN_VOLUMES or not args.volume_flags]
+    args.phase = args.phase or [phase for phase in possible
+                                if phase != "buffered" or args.level == cluster.LEVEL_HIGHEST]
+    if not set(args.phase) <= set(possible):
+        parser.error(f"--buffered and --cached suit only these phases: {' '.join(possible)}")
+    if "--buffered" in args.volume_flags and (args.real_deadlines or not can_stretch()):
+        parser.error("--buffered needs a test build (-Dhooks=true), and excludes --real-deadlines")
     return args
 
 
 def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int:
     """Returns the number of failures. After each, the cluster is replaced."""
-    run_seed, options, stretched = PHASES[phase]
+    run_seed, options, stretched, seeds_per_cluster = PHASES[phase]
     if phase == "restarts":
         run_seed = functools.partial(restart_phase.run_seed, workload=args.workload, restarts=args.restarts)
+    elif phase == "buffered":
+        run_seed = functools.partial(buffered_phase.run_seed, only=args.fault)
     stretched = stretched and can_stretch() and (phase == "watchers" or not args.real_deadlines)
-    os.environ[cluster.STRETCH] = str(cluster.STRETCH_FACTOR if stretched else 1)
+    least_stretch = BUFFERED_STRETCH if "--buffered" in args.volume_flags else 1
+    os.environ[cluster.STRETCH] = str(cluster.STRETCH_FACTOR if stretched else least_stretch)
     options += ",consistency=local" if args.local else ""
     counts: collections.Counter[str] = collections.Counter()
     rig = None
     try:
         for seed in seeds:
-            if rig and counts["seeds"] % SEEDS_PER_CLUSTER == 0 and rig.rare_seed != rare_seed(seed):
+            if rig and counts["seeds"] % seeds_per_cluster == 0 and rig.rare_seed != rare_seed(seed):
                 used, rig = rig, None
                 used.close()
-            rig = rig or Rig(options, args.patience, rare_seed(seed), args.level, stretched)
+            rig = rig or (BufferedRig if phase == "buffered" else Rig)(
+                options, args.patience, rare_seed(seed), args.level, stretched, args.volume_flags)
             rig.counts = counts
             counts["seeds"] += 1
             try:
@@ -145,10 +168,13 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
                 counts["failed"] += 1
                 rare = "" if rig.rare_seed is None else f" with {cluster.RARE}={rig.rare_seed}"
                 flags = " --local" * args.local + " --real-deadlines" * args.real_deadlines
+                flags += "".join(f" {flag}" for flag in args.volume_flags)
                 print(f"FAILED: --phase {phase} --seed {seed}{flags}{rare}\n  {e}")
                 for node in rig.cluster.nodes:
                     if node.process and node.process.poll():
                         print(f"  {node.name} exited:", *node.lines[-40:], sep="\n    ")
+                    elif phase == "buffered":
+                        print(f"  {node.name} said:", *node.lines[-8:], sep="\n    ")
                 sys.stdout.flush()
                 rig.discard()
                 rig = None

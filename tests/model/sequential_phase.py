@@ -3,7 +3,7 @@
 
 With consistency=local only one node's own history is promised. So all processes that change files
 or keep descriptors share a node, and the others are *observers*, whose reads by path must become
-right eventually.
+right eventually. The same goes for a cached volume.
 
 Replicas rarely lag by a whole turn. So stall() stops the process's node, if it is a follower, for a
 few turns or until a request for it is under way: a read that lacks a barrier then shows old data.
@@ -34,6 +34,7 @@ from watchdog import Hang
 
 STEPS = 150
 STALL_STEPS = 5
+RECALL_S = 0.05
 SHRINK_S = 30
 
 
@@ -70,7 +71,7 @@ class Run:
             for worker in self.workers:
                 worker.call(calls.end)
             shutil.rmtree(self.oracle.reference)
-            shutil.rmtree(self.directories[self.nodes[0]], ignore_errors=violation is not None)
+            self.rig.remove_directory(self.directories[self.nodes[0]], ignore_errors=violation is not None)
         return violation
 
     def _step(self, op: Op) -> None:
@@ -100,6 +101,8 @@ class Run:
         worker.submit(calls.execute, "mount", made)
         if self.stalled == self.nodes[op.process] or len(self.done) > self.stalled_at + STALL_STEPS:
             self._resume()
+        elif "--buffered" in self.rig.volume_flags and not worker.is_done(RECALL_S):
+            self._resume()  # the call may be waiting for that node's delegation
         got = worker.result()
         if op.name == "rollback":
             if got is None:

@@ -111,6 +111,9 @@ class Run:
         """The watcher's and the reference's, since the last call."""
         marker = f"marker{len(self.history)}"
         os.mkdir(f"{self.changed}/{marker}")
+        if "--buffered" in self.rig.volume_flags:  # a batch's deadline is stretched too
+            with opened(self.changed, "RDONLY") as fd:
+                os.fsync(fd)
         got = self.watcher.wait(("create dir", marker))[:-1]
         while self.expected.take():
             pass
@@ -219,5 +222,5 @@ def run_seed(rig: Rig, seed: int) -> None:
         except (AssertionError, OSError) as e:
             raise Violation("\n    ".join([str(e), *run.history])) from e
     with rig.guard("cleaning up"):
-        shutil.rmtree(run.changed)
+        rig.remove_directory(run.changed)
         shutil.rmtree(run.reference)

@@ -3,12 +3,16 @@
 
 Locks, rewrites and pinned versions belong to processes, so threads would not do.
 """
+import functools
 import multiprocessing
 import os
+import sys
 import traceback
 from collections.abc import Callable
+from multiprocessing import forkserver
 from multiprocessing.connection import Connection
 from typing import Any
+from unittest import mock
 
 from data import Violation
 
@@ -28,10 +32,18 @@ def _serve(pipe: Connection) -> None:
             pipe.send((None, RuntimeError(traceback.format_exc())))
 
 
+@functools.cache
+def _start_server() -> None:
+    """It ignores this process's import path and `__main__`, so each worker would import all again."""
+    forkserver.set_forkserver_preload(["run"])
+    with mock.patch.dict(os.environ, PYTHONPATH=os.pathsep.join(sys.path)):
+        forkserver.ensure_running()
+
+
 class Worker:
     def __init__(self) -> None:
+        _start_server()
         context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload(["__main__", "calls", "concurrent_phase"])
         self.pipe, theirs = context.Pipe()
         self.process = context.Process(target=_serve, args=(theirs,), daemon=True)
         self.process.start()
@@ -39,6 +51,9 @@ class Worker:
 
     def submit(self, function: Callable[..., Any], *args: Any) -> None:
         self.pipe.send((function, args))
+
+    def is_done(self, wait_s: float) -> bool:
+        return self.pipe.poll(wait_s)
 
     def result(self) -> Any:
         value, error = self.pipe.recv()

@@ -16,18 +16,20 @@ from collections.abc import Iterator
 
 # From the top. A name is a folder, or a file without its suffix; "." is all other loose files.
 LAYERS = {
-    "ctl": ["raftfsctl help", "sync", "history", "deploy", "keys", "cluster", "fleet", "."],
-    "csi": ["main", "services identity controller node", "arguments busy claim group target", "removal",
-            "server volume", "reply"],
+    "ctl": ["raftfsctl", "dispatch usage help parser", "command_table flag_table", "sync restore", "history",
+            "deploy", "keys", "cluster", "fleet", "."],
+    "csi": ["main", "services identity controller node", "arguments busy claim group target",
+            "flush removal", "server volume", "reply"],
     "fuse": ["mount keeper/deposit", "keeper/takeover", "connection mount_handover",
              "keeper/inherited keeper/tether",
-             "epoch_change suspension keeper/keeper", "channel", "ops", "special inotify", "lock",
-             "file cache", "request", "keeper/recording", "epoch guard keeper/ledger",
+             "epoch_change suspension keeper/keeper", "channel", "ops", "special inotify", "buffer",
+             "lock", "file cache", "request", "keeper/recording keeper/spool", "epoch guard keeper/ledger",
              "caller request/timer mountpoint nodeid lifeline keeper/protocol"],
     "node": ["node", "dispatch", "opening advertising backend node_backend", "loop", "status restart",
              "fallback", "repair", "clients snapshot identity", "applier reconcile requests history",
              "node_state alarm identity/datadir"],
-    "store": [". snapshot replica", "apply transaction capture locks orphans", "cache", "tables", "sqlite"],
+    "store": [". predict snapshot replica", "apply transaction capture locks orphans", "cache", "tables",
+              "sqlite"],
 }
 HOOKS = {"table_hooks"}
 

@@ -1,10 +1,11 @@
 # A part's unit tests live in unit/PART, each listed by its own meson.build. The short run
 # leaves out the suites `slow` and `repeat`, and the build with ThreadSanitizer the suite
-# `sequential`. The long run has the suites `slow-asan` and `slow-tsan` only in that build.
+# `sequential`. The long run has the suites `slow-asan` and `slow-tsan` only in that build, and
+# `repeat` only without a sanitizer.
 if cmocka.found()
   # For a test's own file, which takes longer to optimize than to run.
   unoptimized = ['optimization=0']
-  parts = ['base', 'log', 'net', 'store', 'fuse', 'daemon', 'node']
+  parts = ['base', 'disk', 'formats', 'load', 'log', 'net', 'store', 'fuse', 'daemon', 'node']
   foreach part : parts + (only_threaded ? [] : ['core', 'driver', 'http'])
     subdir(part)
   endforeach

@@ -4,17 +4,20 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/deferred_change.h"
 #include "store/handover_attr.h"
 
 static void save(const struct deferred *d, struct handover *h)
 {
+    const struct mount *m = d->handle->mount;
     struct handover_deferred record = {.handle = d->handle->id.key,
                                        .failed = deferred_has_failed(state_of(d)),
                                        .unreported =
                                            deferred_has_failed(state_of(d)) && d->duty == DUTY_OWED,
                                        .never_applied = state_of(d) == DEFERRED_FAILED,
                                        .lease = d->lease,
+                                       .follows_losses = d->loss_mark == m->hooks->loss_mark(m),
                                        .version = d->version,
                                        .uid = d->caller.uid,
                                        .gid = d->caller.gid,
@@ -58,6 +61,8 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
         deferred_add(handle, &caller, TIMER_STRETCHED_1_S);
     struct deferred *d = handle->deferred;
     d->lease = record->lease;
+    if (!record->follows_losses) /* their suspects are not handed over (lock/suspects.h) */
+        d->loss_mark = 0;
     d->version = record->version;
     d->is_paged = true; /* perhaps */
     if (record->failed) {

@@ -60,7 +60,7 @@ void failed_write_check(struct request *r, struct truncation_doubt *doubt, reque
 int failed_write_settle(const struct truncation_doubt *doubt, uint64_t size_bytes, int status,
                         const struct store_result *result)
 {
-    if (!doubt->if_version || status == REWRITES_QUEUED)
+    if (!doubt->if_version || status == REWRITES_QUEUED || status == -EROFS)
         return status;
     doubt->request->handle->inode->write_error = 0;
     /* A command whose condition is false changes nothing, and succeeds. */

@@ -3,10 +3,13 @@
 
 #include "base/memory.h"
 #include "fuse/mount_state.h"
+#include "fuse/nodeid.h"
+#include "store/snapshot/history.h"
 
 struct listing {
     struct map_link link; /* in mount->files.listings, by key */
     uint64_t end_cookie;
+    uint64_t snapshot_nodeid; /* 0: it holds none */
 };
 
 /* Handles count up from 1, and never reach the highest bit. */
@@ -37,27 +40,37 @@ void listings_set_end(struct mount *m, uint64_t key, uint64_t end_cookie)
         listing->end_cookie = end_cookie;
 }
 
+void listings_hold_snapshot(struct mount *m, uint64_t key, uint64_t nodeid)
+{
+    listings_set_end(m, key, 0);
+    find(m, key)->snapshot_nodeid = nodeid;
+    history_hold_directory(m->history, nodeid_snapshot(nodeid));
+}
+
 void listings_forget(struct mount *m, uint64_t key)
 {
     struct listing *listing = find(m, key);
     if (!listing)
         return;
+    if (listing->snapshot_nodeid)
+        history_release_directory(m->history, nodeid_snapshot(listing->snapshot_nodeid));
     map_remove(&m->files.listings, &listing->link);
     memory_free(listing);
 }
 
+/* The history keeps its counts, for a successor. */
 void listings_free(struct mount *m)
 {
-    for (struct map_link *link; (link = map_any(&m->files.listings));)
-        listings_forget(m, link->key);
-    map_close(&m->files.listings);
+    map_free_all(&m->files.listings, offsetof(struct listing, link));
 }
 
 void listings_save(struct mount *m, struct handover *h)
 {
     map_for_each (link, &m->files.listings) {
-        const struct handover_listing record = {
-            .key = link->key, .end_cookie = map_entry(link, struct listing, link)->end_cookie};
+        const struct listing *listing = map_entry(link, struct listing, link);
+        const struct handover_listing record = {.key = link->key,
+                                                .end_cookie = listing->end_cookie,
+                                                .snapshot_nodeid = listing->snapshot_nodeid};
         handover_add(h, HANDOVER_LISTING, record);
     }
 }
@@ -65,6 +78,8 @@ void listings_save(struct mount *m, struct handover *h)
 void listings_restore(struct mount *m, const struct handover *h)
 {
     struct handover_listing record;
-    handover_for_each (cursor, h, HANDOVER_LISTING, record)
+    handover_for_each (cursor, h, HANDOVER_LISTING, record) {
         listings_set_end(m, record.key, record.end_cookie);
+        find(m, record.key)->snapshot_nodeid = record.snapshot_nodeid;
+    }
 }

@@ -11,6 +11,10 @@
  * is read, at any offset, and those that version 0.2.0 opened without a handle share one for each
  * inode.
  *
+ * A snapshot never changes, so a directory in one has no end. Instead it holds its snapshot
+ * (store/snapshot/history.h), from OPENDIR to RELEASEDIR. One that an earlier daemon has opened
+ * holds nothing, unless the handover says so.
+ *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_FILE_LISTINGS_H
@@ -26,6 +30,7 @@ uint64_t listings_key(uint64_t nodeid, uint64_t handle);
 
 uint64_t listings_end(struct mount *m, uint64_t key); /* 0: it has none */
 void listings_set_end(struct mount *m, uint64_t key, uint64_t end_cookie);
+void listings_hold_snapshot(struct mount *m, uint64_t key, uint64_t nodeid);
 void listings_forget(struct mount *m, uint64_t key);
 void listings_free(struct mount *m);
 

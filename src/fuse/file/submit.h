@@ -12,6 +12,13 @@
  * sent again at once, which puts it behind that end. If the end is still unconfirmed after the
  * timeout, the change fails with -EROFS. Locks follow no end: they show nothing in the tree.
  *
+ * The store also refuses a change whose lease number has ended. A request's then passes the fence
+ * again, and is sent under the next number (lock/suspects.h).
+ *
+ * In a buffered volume a change may be answered before it reaches the log (buffer/buffer.h). One
+ * that a delegation has refused is sent again after that has ended, or fails with -EROFS at the
+ * timeout.
+ *
  * A file that has left the tree lives on as this node's *orphan* (store/orphans/orphans.h). A
  * change through a descriptor means that very file, so it is applied to the orphan instead.
  *
@@ -61,7 +68,7 @@ enum submit_fault {
 
 struct submit_options {
     enum submit_target target;
-    uint64_t lease;             /* if it has ended, the status is -EIO; for a lock -EOWNERDEAD */
+    uint64_t lease;             /* a refusal for it gives -EIO; for a lock -EOWNERDEAD */
     struct fence_origin origin; /* its handle is also that of a claim or an orphan */
     bool passed_fence;          /* already, or it changes nothing */
     bool ignores_pause;         /* it is what the others are paused for */

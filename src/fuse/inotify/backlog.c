@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/debug_assert.h"
 #include "base/memory.h"
 
 enum { FIRST_CAPACITY = 16, LOOK_AHEAD = 64 };
@@ -47,6 +48,7 @@ static bool merge(struct backlog *b, const struct store_change *change)
 
 static void put(struct backlog *b, const struct store_change *change)
 {
+    debug_assert(b->count < b->capacity && b->capacity <= BACKLOG_MAX);
     uint32_t place = b->first + b->count++;
     *at(b, place) = *change;
     if (store_change_is_of_inode(change))

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "fuse/cache/prune.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount_state.h"
@@ -56,6 +57,7 @@ static bool evict(struct mount *m, uint64_t ino, unsigned attempt)
 
 int evict_and_replay(struct mount *m, const struct store_change *link, evict_replay_fn *replay)
 {
+    debug_assert_thread("relay");
     struct budget *budget = &m->relay.evicting;
     unsigned attempts = budget_wait_us(budget) ? HURRIED_ATTEMPTS : MOST_ATTEMPTS;
     uint64_t begun_us = clock_mono_us();

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "base/thread.h"
 #include "fuse/cache/names.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
@@ -41,6 +42,7 @@ static bool add_name(void *ctx, const char *text, size_t bytes, uint64_t cookie,
 /* A directory that cannot be listed still gets the relay's IN_ATTRIB. */
 struct array removals_list_names(struct mount *m)
 {
+    debug_assert_thread("apply");
     struct name_list list = {0};
     struct array directories = {0};
     add_directory(&directories, STORE_ROOT_INO, (struct kernel_name){0});
@@ -59,6 +61,7 @@ struct array removals_list_names(struct mount *m)
  */
 void removals_report(struct mount *m, struct array *names)
 {
+    debug_assert_thread("apply");
     struct listed_name name;
     struct store_attr attr;
     struct store_change change = {

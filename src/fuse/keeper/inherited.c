@@ -1,12 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/keeper/inherited.h"
 
+#include <fcntl.h>
 #include <linux/fuse.h>
 
 #include "base/clock.h"
+#include "base/number.h"
+#include "base/thread.h"
+#include "base/timeout_cap.h"
+#include "fuse/caller/caller.h"
 #include "fuse/epoch_change.h"
 #include "fuse/file/handle.h"
 #include "fuse/special/special.h"
+
+enum { BACKGROUND_WAIT_US = 10 * 1000 * 1000 };
 
 static bool is_behind(struct mount *m)
 {
@@ -31,11 +38,23 @@ static bool reads_current_file(struct mount *m, const struct fuse_in_header *in)
            in->opcode != FUSE_COPY_FILE_RANGE;
 }
 
+static uint64_t longest_wait_us(const struct mount *m, const struct fuse_in_header *in)
+{
+    const struct fuse_write_in *write = (const void *)(in + 1);
+    const uint64_t most_us = 2000ull * timeout_capped_ms(m->backend->timeout_ms);
+    if (in->opcode == FUSE_WRITE &&
+        ((write->write_flags & FUSE_WRITE_CACHE) || (write->flags & O_DIRECT)))
+        return min_of(most_us, BACKGROUND_WAIT_US);
+    return in->opcode == FUSE_FLUSH || in->opcode == FUSE_INTERRUPT ? 0 : most_us;
+}
+
 /* A stop waits for the notifier, and that may wait for a lock of this request. */
 bool inherited_holds(struct mount *m, const struct fuse_in_header *in)
 {
+    debug_assert_thread("loop");
     return is_behind(m) && epoch_change_concerns_tree(in) && !m->cache.notifier.closing &&
-           clock_mono_us() < m->inherited.wait_until_us && !reads_current_file(m, in);
+           clock_mono_us() < m->inherited.since_us + longest_wait_us(m, in) &&
+           !reads_current_file(m, in);
 }
 
 uint64_t inherited_handle_of(const struct fuse_in_header *in)
@@ -95,6 +114,7 @@ static bool refuse(struct mount *m, const struct fuse_in_header *in, int status)
 
 bool inherited_admit(struct mount *m, const struct fuse_in_header *in)
 {
+    debug_assert_thread("loop");
     if (is_of_dead_replayer(m, in))
         return refuse(m, in, -EINTR);
     const uint64_t handle = m->inherited.last_handle ? inherited_handle_of(in) : 0;

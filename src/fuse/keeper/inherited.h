@@ -9,6 +9,8 @@
  *                    Requests wait for it. If that takes too long they are served, but no handle of
  *                    that daemon's can read until the store has caught up. Neither applies to reads
  *                    of an open file whose own last change the store has.
+ *                    No signal interrupts a FLUSH, writeback or AIO. The first needs no store,
+ *                    and such a WRITE is served early, so that a process can end (lock/exits.h).
  *     its replayer   It is killed with its daemon (inotify/replayer.h), but may be in the middle of
  *                    a call, which this daemon would take for a real change.
  *
@@ -25,8 +27,8 @@ struct mount;
 
 /* A mount's; all zero unless it was taken over. */
 struct inherited {
-    uint64_t last_handle;   /* constant; any thread */
-    uint64_t wait_until_us; /* for the store */
+    uint64_t last_handle; /* constant; any thread */
+    uint64_t since_us;
 };
 
 /* Whether the request must wait for the store. */

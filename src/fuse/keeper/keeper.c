@@ -17,6 +17,7 @@
 #include "disk/file.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/protocol.h"
+#include "fuse/keeper/spool.h"
 
 enum {
     TICK_MS = 1000,
@@ -36,8 +37,9 @@ struct keeper {
     bool is_stopping;          /* it exits once it has no mount */
     struct keeper_parcel held; /* its socket, and its mount if it has one */
     uint64_t died_us;          /* when the daemon did; 0: it lives */
-    uint64_t shown_us; /* when a successor may last have begun to take the mount over; or 0 */
-    bool is_stuck;     /* and that was logged */
+    uint64_t shown_us;     /* when a successor may last have begun to take the mount over; or 0 */
+    bool is_stuck;         /* and that was logged */
+    bool has_lost_changes; /* buffered ones, with the last mount */
 };
 
 static bool has_mount(const struct keeper *k)
@@ -47,9 +49,13 @@ static bool has_mount(const struct keeper *k)
 
 static void close_mount(struct keeper *k, const char *why)
 {
-    if (why && k->died_us)
+    if (why && k->died_us) {
+        struct ledger *ledger = ledger_open(k->held.fds[KEEPER_LEDGER]);
         report_warn("closing the mount of %s: %s. Its open files and bind mounts get ENOTCONN",
                     k->dir, why);
+        k->has_lost_changes = spool_report_losses(ledger, why);
+        ledger_close(ledger);
+    }
     keeper_close_fds(&k->held, KEEPER_FUSE);
     k->died_us = k->shown_us = 0;
     k->is_stuck = false;
@@ -58,6 +64,7 @@ static void close_mount(struct keeper *k, const char *why)
 static void take_mount(struct keeper *k, struct keeper_parcel *parcel)
 {
     close_mount(k, NULL);
+    k->has_lost_changes = false;
     for (enum keeper_fd i = KEEPER_FUSE; i < KEEPER_FDS; i++) {
         k->held.fds[i] = parcel->fds[i];
         parcel->fds[i] = -1;
@@ -312,7 +319,7 @@ static int run(struct keeper *k, int signals)
     ledger_close(ledger);
     close_socket(k); /* before a daemon that runs learns that it needs another keeper */
     close_mount(k, NULL);
-    return 0;
+    return k->has_lost_changes;
 }
 
 /* A pipe or a terminal may have a reader that waits for the daemon's end. */

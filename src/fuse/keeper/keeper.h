@@ -21,6 +21,9 @@
  * systemd stops it once no daemon runs or is due, and at a shutdown.
  *
  * A keeper whose socket has left the directory can be found by no daemon, so it closes its mount.
+ *
+ * Closing a lingering mount loses the buffered changes in its ledger (spool.h). The keeper logs
+ * that, and exits with the status 1 unless it gets another mount first.
  */
 #ifndef RAFTFS_FUSE_KEEPER_KEEPER_H
 #define RAFTFS_FUSE_KEEPER_KEEPER_H

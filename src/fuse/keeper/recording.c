@@ -8,6 +8,8 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/debug_assert.h"
+#include "base/thread.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/mount.h"
 #include "fuse/mount_state.h"
@@ -45,6 +47,7 @@ static void record_carried(struct mount *m)
 
 void recording_begin(struct mount *m, const struct mount_options *options)
 {
+    debug_assert_thread("main");
     if (!m->ledger)
         return;
     struct ledger_head *head = m->ledger->head;
@@ -61,6 +64,7 @@ void recording_begin(struct mount *m, const struct mount_options *options)
 
 void recording_note_init(struct mount *m, const struct fuse_in_header *init)
 {
+    debug_assert_thread("loop");
     if (m->ledger && init->len <= sizeof(m->ledger->head->init))
         memcpy(m->ledger->head->init, init, init->len);
     else if (m->ledger)
@@ -70,6 +74,7 @@ void recording_note_init(struct mount *m, const struct fuse_in_header *init)
 /* While an epoch changes the cluster is 0, so what it stands for may be stored in any order. */
 void recording_note_progress(struct mount *m)
 {
+    debug_assert_thread("loop");
     if (!m->ledger)
         return;
     struct ledger_head *head = m->ledger->head;
@@ -92,6 +97,7 @@ void recording_note_progress(struct mount *m)
 /* Its indexes may be lower than the last epoch's. */
 void recording_note_epoch(struct mount *m)
 {
+    debug_assert_thread("loop");
     m->recording.changed_index = store_applied_index(m->store);
     m->recording.inherited_index = 0;
     if (m->ledger)
@@ -131,6 +137,7 @@ int recording_spawn(struct mount *m, char *const argv[], int input, pid_t *child
 
 ssize_t recording_read(struct mount *m, int fd, void *out, size_t bytes)
 {
+    debug_assert_thread("loop");
     struct ledger_request *entry = NULL;
     ssize_t got = m->ledger ? ledger_read(m->ledger, fd, out, bytes, &entry) : read(fd, out, bytes);
     if (entry)
@@ -141,6 +148,7 @@ ssize_t recording_read(struct mount *m, int fd, void *out, size_t bytes)
 static void add_request(struct mount *m, const struct fuse_in_header *in, uint64_t kernel_id,
                         uint64_t attempt)
 {
+    debug_assert_thread("loop");
     struct ledger_request *entry = m->ledger ? ledger_add(m->ledger, LEDGER_REQUESTS) : NULL;
     if (!entry)
         return;
@@ -159,6 +167,7 @@ void recording_add_repeated(struct mount *m, const struct fuse_in_header *in)
 /* They have nodeids. Only changes have another one in their body, and those are not repeated. */
 void recording_add_handed_over(struct mount *m, const struct handover *h)
 {
+    debug_assert_thread("main");
     struct handover_request record;
     handover_for_each (cursor, h, HANDOVER_REQUEST, record) {
         const struct fuse_in_header *in = (const void *)cursor.data;
@@ -174,6 +183,7 @@ static struct ledger_request *find_request(struct mount *m, uint64_t unique)
 
 void recording_note_read(struct mount *m, const struct ledger_view *view)
 {
+    debug_assert_thread("loop");
     struct ledger_request *entry = find_request(m, m->intake.request->unique);
     if (entry)
         ledger_set_view(&entry->view, *view);
@@ -182,6 +192,7 @@ void recording_note_read(struct mount *m, const struct ledger_view *view)
 struct ledger_request *recording_end_request(struct mount *m, struct fuse_out_header *out,
                                              bool *is_withheld)
 {
+    debug_assert(!out->unique || thread_acts_as("loop")); /* any thread sends notifications */
     struct ledger_request *entry = out->unique && m->ledger ? find_request(m, out->unique) : NULL;
     *is_withheld = false;
     if (!entry)

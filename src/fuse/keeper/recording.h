@@ -6,7 +6,7 @@
  * Nothing here makes a system call of its own. Without -o linger there is no ledger, and nothing is
  * recorded.
  *
- * Thread: the loop's.
+ * Thread: the loop's, while the mount is served; before and after that, the main one.
  */
 #ifndef RAFTFS_FUSE_KEEPER_RECORDING_H
 #define RAFTFS_FUSE_KEEPER_RECORDING_H

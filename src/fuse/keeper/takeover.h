@@ -18,7 +18,8 @@
  * kill at any step leaves the takeover to the next daemon.
  *
  * A mount is *given up* if its inode numbers may mean other files now, or if it is not what this
- * daemon would mount. It is detached then, and the daemon mounts afresh.
+ * daemon would mount. It is detached then, and the daemon mounts afresh. The new mount still sends
+ * the old one's buffered changes (buffer/delegation.h).
  *
  * Thread: the main one, before the loop runs.
  */
@@ -41,8 +42,9 @@ struct takeover {
     struct handover handover;
 };
 
-/* Whether a keeper has a mount that this daemon can take over. Gives up any other. */
-bool takeover_is_due(const struct mount_options *options);
+/* Whether a keeper has a mount that this daemon can take over. Gives up any other, and sets
+ * *given_up to its ledger if that can be read. */
+bool takeover_is_due(const struct mount_options *options, struct ledger **given_up);
 
 /* Fills in t->handover. False: the mount is gone by now. */
 bool takeover_begin(struct takeover *t, const struct mount_options *options);

@@ -231,6 +231,7 @@ static int start_watching(struct tether *t)
 
 struct tether *tether_start(const struct tether_options *options)
 {
+    debug_assert_thread("main");
     struct tether *t = memory_alloc(sizeof(*t));
     *t = (struct tether){.options = *options, .link = -1, .stop_fd = -1, .lifeline_fd = -1};
     int status = options->ledger_fd >= 0 ? start_watching(t) : 0;
@@ -261,6 +262,7 @@ static void stop_watching(struct tether *t)
 
 void tether_release(struct tether *t, bool is_mounted)
 {
+    debug_assert_thread("main");
     if (t->state != TETHER_WATCHES)
         return;
     stop_watching(t);
@@ -273,6 +275,7 @@ void tether_release(struct tether *t, bool is_mounted)
 /* A released keeper that is frozen has not closed its descriptor, so the guard aborts then too. */
 void tether_stop(struct tether *t, bool is_stuck)
 {
+    debug_assert_thread("main");
     const bool lingers = t->state == TETHER_WATCHES;
     if (lingers)
         stop_watching(t);

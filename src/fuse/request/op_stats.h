@@ -38,8 +38,12 @@ struct op_stats {
     uint64_t fenced_processes; /* whose changes keep being refused (lock/refused.h) */
     uint64_t fallback_reads;   /* requests that were answered without a quorum (fallback.h) */
     uint64_t rewrite_timeouts; /* rewrites that this mount has ended by time (file/rewrite.h) */
-    uint64_t lease_lapses;     /* of its lock lease, that it has heard of (lock/doubt.h) */
+    uint64_t lease_lapses;     /* of its lock lease, that it has heard of (lock/held_locks.h) */
     uint64_t lease_resumptions;
+    uint64_t taken_files;
+    uint64_t wal_locks; /* granted without a command (lock/wal_locks.h) */
+
+    uint64_t buffered_losses; /* buffer/loss.h */
 };
 
 void op_stats_add(struct op_stats *op_stats, uint32_t opcode, uint64_t since_us);

@@ -39,6 +39,10 @@ struct request_room {
     struct walk refused;    /* it has found in a root that it may not search */
     struct walk retried_at; /* not a nodeid: the applied index when it was told ESTALE */
     struct walk rewalks;    /* likewise, with a stage, by user and inode: of unidentified callers */
+
+    /* cache/rename_race.h: by thread, the name that */
+    struct walk found;   /* its last request has looked up */
+    struct walk doubted; /* made the kernel repeat its call; by name: a decoy may have it */
 };
 
 static inline void request_room_init(struct request_room *room, uv_loop_t *loop)
@@ -47,6 +51,17 @@ static inline void request_room_init(struct request_room *room, uv_loop_t *loop)
     map_init(&room->allowances.users);
     query_lanes_init(&room->query_lanes, loop);
     map_init(&room->senders);
+}
+
+static inline void request_room_clear_walks(struct request_room *room)
+{
+    walk_clear(&room->looked);
+    walk_clear(&room->retried);
+    walk_clear(&room->refused);
+    walk_clear(&room->retried_at);
+    walk_clear(&room->rewalks);
+    walk_clear(&room->found);
+    walk_clear(&room->doubted);
 }
 
 #endif

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/stretch.h"
+#include "base/thread.h"
 
 enum { LATE_US = 5 * 1000 }; /* the loop was away: it looks sooner even on busy machines */
 
@@ -125,6 +126,7 @@ void timers_close(struct timers *timers)
 
 void timer_start(struct timers *timers, struct timer *timer, enum timer_delay delay)
 {
+    debug_assert_thread("loop");
     timer_stop(timer);
     timer->delay = delay;
     timer->started_over = false;

@@ -6,7 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/debug_assert.h"
 #include "base/memory.h"
+#include "base/thread.h"
 #include "fuse/caller/credentials.h"
 #include "fuse/file/handle.h"
 #include "fuse/mount_state.h"
@@ -89,6 +91,7 @@ static void started(struct request *r)
 
 void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
 {
+    debug_assert_thread("loop");
     struct request *r = request_new(req, nodeid);
     r->opcode = 0; /* not to be counted */
     r->fi = *fi;
@@ -104,7 +107,7 @@ void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
 void event_file_release(struct handle *handle)
 {
     struct events *events = &handle->mount->special.events;
-    events->readers--;
+    count_down(events->readers);
     events->left = events->ring.next;
     if (handle->events)
         memory_free(handle->events->rest);
@@ -330,6 +333,7 @@ static void read_events(struct request *r)
 
 void event_file_read(fuse_req_t req, uint64_t nodeid, size_t bytes, const struct fuse_file_info *fi)
 {
+    debug_assert_thread("loop");
     struct request *r = &request_new_with(struct events_request, req, nodeid)->request;
     r->opcode = 0; /* waiting for an event is not latency */
     r->handle = handle_of(req, fi);
@@ -373,6 +377,7 @@ static void wake_soon(struct mount *m)
 /* The store's tree may have been replaced while the last events of the old one are on their way. */
 void mount_event(struct mount *m, struct event *event)
 {
+    debug_assert_thread("loop");
     event_ring_miss(&m->special.events.ring, store_events_from(m->store));
     event_ring_add(&m->special.events.ring, event);
     wake_soon(m);
@@ -382,11 +387,13 @@ void mount_event(struct mount *m, struct event *event)
 
 void mount_events_missed(struct mount *m)
 {
+    debug_assert_thread("loop");
     wake_soon(m);
 }
 
 void mount_events_rewound(struct mount *m)
 {
+    debug_assert_thread("loop");
     event_ring_miss(&m->special.events.ring, UINT64_MAX);
     m->special.events.ring.from = 0;
     wake_soon(m);
@@ -394,6 +401,7 @@ void mount_events_rewound(struct mount *m)
 
 void event_file_leave(struct mount *m)
 {
+    debug_assert_thread("loop");
     m->special.events.ended = true;
     read_on(m);
 }

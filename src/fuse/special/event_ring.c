@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/special/event_ring.h"
 
+#include "base/debug_assert.h"
 #include "base/grow.h"
 #include "base/memory.h"
 
@@ -30,7 +31,7 @@ static struct event **slot(const struct event_ring *ring, uint64_t place)
 static void drop_first(struct event_ring *ring)
 {
     struct event *event = *slot(ring, ring->first++);
-    ring->bytes -= event_bytes(event);
+    count_down_by(ring->bytes, event_bytes(event));
     memory_free(event);
 }
 

@@ -5,7 +5,11 @@
  *
  * Opened for reading only, each has its list as of that open, after a barrier. Each write is one
  * request (fleet_text.h), which becomes one command. After a refusal the same descriptor reads
- * "error: REASON".
+ * "error: REASON". The volumes' totals have all buffered changes only with O_RSYNC, which recalls
+ * every delegation (buffer/buffer.h).
+ *
+ * .raft/usage has the lines of .raft/volumes for any user, from this node's replica. It leaves out
+ * the volumes that the opener could not find: df(1) tells it as much of the others.
  *
  * .raft/connections is only read. Its open asks the members (node/clients/survey.h), also
  * without a quorum.

@@ -13,7 +13,8 @@
  *
  * A nodeid is a hash of its path. The paths of recent lookups are remembered; any other nodeid is
  * stale, so the kernel looks it up again. A file's text is made once, when it is opened, and then
- * belongs to the handle like that of any special file.
+ * belongs to the handle like that of any special file. Before that, and before forgetting, the
+ * buffered changes that concern PATH are recalled (buffer/buffer.h).
  *
  * Thread: the loop's. Queries run on threads that may wait.
  */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
+#include "base/thread.h"
 #include "fuse/special/history_files.h"
 
 enum { SLOTS = 1024, LOG_LINES = 10000, MOST_LOG_LINES = 100000 };
@@ -71,6 +72,7 @@ bool history_name_parse(const char *file, struct history_query *query)
 
 struct history_name *history_name_find(const struct mount *m, uint64_t nodeid)
 {
+    debug_assert_thread("loop");
     struct history_name *name =
         m->special.history_names ? m->special.history_names[nodeid % SLOTS] : NULL;
     return name && name->nodeid == nodeid ? name : NULL;

@@ -8,7 +8,8 @@
 #include "base/array.h"
 #include "base/escape.h"
 #include "base/text.h"
-#include "fuse/lock/refused.h"
+#include "base/thread.h"
+#include "fuse/lock/wal_locks.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 #include "store/lock_list.h"
@@ -42,8 +43,8 @@ static bool draft_lock(void *ctx, const struct store_listed_lock *l)
     if (l->lost)
         snprintf(words, sizeof(words),
                  " inode=%" PRIu64 " state=lost kind=- mode=- start=0 end=EOF pid=%" PRIu32
-                 " node=",
-                 l->ino, l->lock.pid);
+                 " %s=%s",
+                 l->ino, l->lock.pid, l->of_client ? "client" : "node", l->client);
     size_t path_bytes = escape_length(path, strlen(path));
     const struct draft_line line = {l->writer, !l->of_client, 1 + path_bytes + strlen(words)};
     array_append(draft, &line, sizeof(line));
@@ -94,25 +95,41 @@ static void on_listed(struct request *r)
     array_free(&text);
 }
 
+static void add_lost(void *lost, struct fenced_process fenced)
+{
+    const struct store_listed_lock lock = {
+        .lock.pid = (uint32_t)fenced.process, .ino = fenced.ino, .lost = true};
+    array_append(lost, &lock, sizeof(lock));
+}
+
+static void add_local(void *own, uint64_t ino, const struct store_lock *local)
+{
+    const struct store_listed_lock lock = {.lock = *local, .ino = ino};
+    array_append(own, &lock, sizeof(lock));
+}
+
 static void list(struct request *r)
 {
     const struct backend *backend = r->mount->backend;
-    struct array lost = {0};
-    map_for_each (link, &r->mount->locks.refused) {
-        const struct lost_holder holder = map_entry(link, struct refused, link)->holder;
-        const struct store_listed_lock lock = {.lock.pid = (uint32_t)holder.process,
-                                               .ino = holder.ino,
-                                               .writer = backend->own_writer(backend->ctx),
-                                               .lost = true};
-        array_append(&lost, &lock, sizeof(lock));
+    struct array own = {0};
+    wal_locks_each(r->mount, add_local, &own);
+    fenced_processes_each(r->mount, add_lost, &own);
+    struct store_listed_lock *all = (void *)own.data;
+    for (size_t i = 0; i < own.bytes / sizeof(*all); i++) {
+        all[i].lapsed = r->mount->locks.held.has_lapsed;
+        all[i].of_client = backend->is_client;
+        all[i].writer = backend->own_writer(backend->ctx);
+        if (backend->is_client)
+            backend->writer(backend->ctx, all[i].writer, all[i].client, sizeof(all[i].client));
     }
-    r->kept = lost.data;
-    r->bytes = lost.bytes;
+    r->kept = own.data;
+    r->bytes = own.bytes;
     request_ask(r, list_query, on_listed);
 }
 
 void lock_file_open(fuse_req_t req, const struct fuse_file_info *fi)
 {
+    debug_assert_thread("loop");
     struct request *r = request_new(req, SPECIAL_LOCKS);
     r->fi = *fi;
     request_confirm(r, list);

@@ -2,11 +2,13 @@
 /* special_poll.c - poll(2) on special files, and waking those who wait in it. */
 #include <poll.h>
 
+#include "base/thread.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special_state.h"
 
 unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph)
 {
+    debug_assert_thread("loop");
     struct special_file *file = handle->special;
     if (ph && file->poll)
         fuse_pollhandle_destroy(file->poll);
@@ -38,6 +40,7 @@ static void wake_pollers(struct mount *m, bool of_events)
 
 void mount_health_changed(struct mount *m)
 {
+    debug_assert_thread("loop");
     list_for_each_entry (struct special_file, file, &m->special.files, link) {
         if (file->nodeid != SPECIAL_STATUS)
             continue;
@@ -48,6 +51,7 @@ void mount_health_changed(struct mount *m)
 
 void mount_state_changed(struct mount *m)
 {
+    debug_assert_thread("loop");
     m->counters.state++;
     wake_pollers(m, false);
 }
@@ -59,6 +63,7 @@ void special_wake_event_pollers(struct mount *m)
 
 void special_wake_all_pollers(struct mount *m)
 {
+    debug_assert_thread("loop");
     wake_pollers(m, false);
     wake_pollers(m, true);
 }

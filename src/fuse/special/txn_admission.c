@@ -2,6 +2,7 @@
 #include "fuse/special/txn_admission.h"
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "fuse/request/request.h"
 
 /* A sender is a lane, above a uid. */
@@ -35,6 +36,7 @@ void txn_admission_init(struct txn_admission *all)
 void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, uint64_t weight,
                        enum txn_kind kind, request_fn *then)
 {
+    debug_assert_thread("loop");
     struct mount *m = r->mount;
     bool is_heavy = kind == TXN_LARGE_CHANGE || weight > ADMISSION_LIGHT;
     enum lane lane = kind == TXN_QUERY ? LANE_QUERIES : is_heavy ? LANE_HEAVY : LANE_LIGHT;
@@ -55,6 +57,7 @@ void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, ui
 /* The command of a caller that was killed is still in the log, but its work is never reported. */
 void txn_admission_end(struct txn_ticket *t, int status, const struct store_result *result)
 {
+    debug_assert_thread("loop");
     if (t->ticket.state == TICKET_NONE)
         return;
     struct mount *m = t->request->mount;

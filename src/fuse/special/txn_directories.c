@@ -64,3 +64,33 @@ int txn_directories_find(struct store *store, const struct txn_text *text, bool 
         return found;
     return with_files ? find_files(store, text, &result->value) : 0;
 }
+
+/* Where a name is missing, `attr` stays that of its directory. */
+static int add_volume(struct store *store, struct slice path, struct array *volumes)
+{
+    struct store_attr attr = {.ino = STORE_ROOT_INO, .mode = S_IFDIR}, next;
+    struct slice name;
+    int status = 0;
+    while (!attr.volume && S_ISDIR(attr.mode) && steps_next_name(&path, &name) &&
+           (status = store_lookup(store, attr.ino, name.data, name.bytes, &next)) == 0)
+        attr = next;
+    array_append(volumes, &attr.volume, sizeof(attr.volume));
+    return status == -ENOENT || status == -ESTALE ? 0 : status;
+}
+
+/* No rename leaves a volume, so its source tells. */
+int txn_directories_find_volumes(struct store *store, const struct txn_text *text,
+                                 struct query_result *result)
+{
+    struct bytes_reader steps = bytes_reader(text->steps.data, text->steps.bytes);
+    struct step step;
+    struct array volumes = {0};
+    int status = 0;
+    while (status == 0 && steps_next(&steps, &step))
+        if (step_changes(&step))
+            status = add_volume(store, step.path, &volumes);
+    if (status == 0 && volumes.bytes)
+        result->value = buf_copy(volumes.data, (uint32_t)volumes.bytes);
+    array_free(&volumes);
+    return status;
+}

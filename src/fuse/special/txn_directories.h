@@ -19,7 +19,7 @@
 
 enum {
     TXN_DIRECTORY_STEPS = STEPS_REMOVING | 1 << STEP_RENAME | 1 << STEP_CHMOD | 1 << STEP_CHOWN |
-                          1 << STEP_SETXATTR | 1 << STEP_REMOVEXATTR
+                          1 << STEP_SETXATTR | 1 << STEP_REMOVEXATTR | 1 << STEP_MTIME
 };
 
 /*
@@ -28,5 +28,9 @@ enum {
  */
 int txn_directories_find(struct store *store, const struct txn_text *text, bool with_files,
                          struct query_result *result);
+
+/* Likewise. result->value: the u32 volumes that the steps change, with 0 for outside any. */
+int txn_directories_find_volumes(struct store *store, const struct txn_text *text,
+                                 struct query_result *result);
 
 #endif

@@ -6,7 +6,9 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/debug_assert.h"
 #include "base/escape.h"
+#include "base/thread.h"
 #include "fuse/file/handle.h"
 #include "fuse/request/share.h"
 #include "fuse/special/special.h"
@@ -113,6 +115,8 @@ static void note_error(struct txn_file *file, int error, uint64_t line, const ch
 
 static void fail(struct request *r, int error, uint64_t line, const char *why)
 {
+    if (error == -EROFS && request_leave_to_successor(r))
+        return;
     note_error(file_of(r), error, line, why);
     update_charge(file_of(r));
     request_reply(r, error);
@@ -213,6 +217,7 @@ static void write_start(struct request *r)
 
 void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct fuse_file_info *fi)
 {
+    debug_assert_thread("loop");
     struct handle *handle = handle_of(req, fi);
     struct request *r = txn_commit_new_request(req, handle->nodeid);
     r->handle = handle;
@@ -243,12 +248,13 @@ void txn_file_ioctl(fuse_req_t req, fuse_ino_t nodeid, unsigned command, void *a
 
 void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_t bytes)
 {
+    debug_assert_thread("loop");
     if (file->read_error) {
         fuse_reply_err(req, file->read_error);
         return;
     }
     if (offset > file->read_start && offset < file->read_end)
-        file->cursor -= file->read_end - offset;
+        count_down_by(file->cursor, file->read_end - offset);
     size_t left = file->output.bytes - file->cursor, got = bytes < left ? bytes : left;
     fuse_reply_buf(req, got ? file->output.data + file->cursor : "", got);
     file->cursor += got;

@@ -7,6 +7,8 @@
 #include "base/escape.h"
 #include "store/apply/command.h"
 
+enum { NS_PER_SECOND = 1000 * 1000 * 1000 };
+
 static const char byte_order_mark[] = "\xef\xbb\xbf";
 
 struct keyword {
@@ -30,6 +32,7 @@ static const struct keyword operations[] = {{"put", STEP_PUT, 0},
                                             {"symlink", STEP_SYMLINK, 0},
                                             {"setxattr", STEP_SETXATTR, 0},
                                             {"removexattr", STEP_REMOVEXATTR, 0},
+                                            {"mtime", STEP_MTIME, 0},
                                             {0}};
 
 static const struct keyword conditions[] = {
@@ -151,6 +154,29 @@ static bool parse_owner(struct txn_text *text, struct cursor *line, uint64_t *nu
     return true;
 }
 
+/* [@][-]SECONDS[.FRACTION], as stat(1), find(1) and date(1) print it. Excess digits are dropped. */
+static bool to_time(struct slice word, uint64_t *number)
+{
+    const char *at = word.data, *end = at + word.bytes;
+    at += at < end && *at == '@';
+    bool is_negative = at < end && *at == '-';
+    at += is_negative;
+    const char *point = memchr(at, '.', (size_t)(end - at));
+    uint64_t ns, unit = NS_PER_SECOND;
+    if (!to_number((struct slice){at, (size_t)((point ? point : end) - at)}, 10, INT64_MAX / unit,
+                   &ns))
+        return false;
+    ns *= unit;
+    for (at = point ? point + 1 : end; at < end; at++) {
+        if (*at < '0' || *at > '9')
+            return false;
+        unit /= 10;
+        ns += (uint64_t)(*at - '0') * unit;
+    }
+    *number = is_negative ? -ns : ns;
+    return ns <= (uint64_t)INT64_MAX + is_negative;
+}
+
 static bool parse_target(struct txn_text *text, struct cursor *line, struct slice *target)
 {
     if (!parse_value(text, line, target))
@@ -218,7 +244,7 @@ static const struct keyword *parse_head(struct txn_text *text, struct cursor *li
     if (!keyword && !is_word(first, "if"))
         fail(text, -EINVAL,
              "expected if, put, delete, mkdir, rename, get, stat, list, tree, mkdirs, rmtree, "
-             "chmod, chown, symlink, setxattr, removexattr, stale or commit");
+             "chmod, chown, symlink, setxattr, removexattr, mtime, stale or commit");
     if (text->error || !parse_path(text, line, path))
         return NULL;
     if (!keyword)
@@ -249,6 +275,11 @@ static bool parse_argument(struct txn_text *text, struct cursor *line, struct st
                fail(text, -EINVAL, "a mode is an octal number up to 7777, such as 644");
     case STEP_CHOWN:
         return parse_owner(text, line, &step->number);
+    case STEP_MTIME:
+        return to_time(next_word(line), &step->number) ||
+               fail(text, -EINVAL,
+                    "give the time as seconds since 1970, such as 1700000000.5, for a year from "
+                    "1678 to 2261");
     case STEP_SYMLINK:
         return parse_target(text, line, &step->argument);
     case STEP_SETXATTR:

@@ -5,7 +5,7 @@
  *     if PATH exists | absent | revision N | equals VALUE | tag N
  *     put PATH VALUE      delete PATH      mkdir PATH      rename FROM TO      symlink PATH TARGET
  *     mkdirs PATH         rmtree PATH [prefix [NAME]]      chmod PATH MODE     chown PATH UID:GID
- *     setxattr PATH NAME VALUE             removexattr PATH NAME
+ *     setxattr PATH NAME VALUE             removexattr PATH NAME               mtime PATH SECONDS
  *     get PATH            stat | list | tree PATH [values] [xattrs] [prefix [NAME]]
  *     stale               commit
  *

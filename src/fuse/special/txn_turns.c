@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/special/txn_turns.h"
 
+#include "base/thread.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
 #include "store/transaction/steps.h"
@@ -45,6 +46,7 @@ static void note_blocker(struct txn_turns *turns, uint64_t ino)
 
 void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino)
 {
+    debug_assert_thread("loop");
     note_blocker(turns, ino);
     struct txn_turn *next = turn_at(turns, turns->taken++);
     r->handle = next->handle = handle_open(r->mount, next->ino, O_WRONLY, 0);

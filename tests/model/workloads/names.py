@@ -14,6 +14,7 @@ from syscalls import opened, read_file, rewind_and_list, write_all
 from workloads import History, Job, Setting, Workload
 
 NAMES = 300
+JOBS = 40  # that are renamed, by all racers with equal arguments
 
 
 class Names(Workload):
@@ -21,16 +22,25 @@ class Names(Workload):
 
     def __init__(self, setting: Setting) -> None:
         rng = setting.rng
-        self.call = rng.choice(("open", "open", "mkdir", "link", "symlink"))
+        self.call = rng.choice(("open", "open", "mkdir", "link", "symlink", "rename", "rename"))
         self.racers = rng.randint(2, 6)
         self.lists_per_open = rng.choice((1, 10 ** 6))
         self.name_bytes = rng.choice((3, 200))  # a listing takes one request, or many
         self.local = setting.local
+        self.renames_directories = rng.random() < 0.3
 
     def prepare(self, directory: str) -> None:
         os.mkdir(f"{directory}/names")
         with opened(f"{directory}/source", "WRONLY|CREAT"):
             pass
+        for number in range(JOBS if self.call == "rename" else 0):
+            if self.renames_directories:
+                os.mkdir(f"{directory}/job{number}")
+            else:
+                os.mknod(f"{directory}/job{number}")
+
+    def _lost_errno(self) -> int:
+        return errno.ENOENT if self.call == "rename" else errno.EEXIST
 
     def jobs(self) -> Sequence[Job]:
         return [self.race] * self.racers + [self.list_names] * 2
@@ -46,18 +56,23 @@ class Names(Workload):
                     write_all(fd, data[start:end])
         elif self.call == "mkdir":
             os.mkdir(path)
+        elif self.call == "rename":
+            os.rename(f"job{event.value}", path)
         elif self.call == "link":
             os.link("source", path)
         else:
             os.symlink("source", path)
 
     def race(self, c: Client) -> None:
-        while c.running() and (number := sum(e.kind == "create" for e in c.events)) < NAMES:
+        names = JOBS if self.call == "rename" else NAMES
+        while c.running() and (number := sum(e.kind == "create" for e in c.events)) < names:
             path = f"names/{number:0{self.name_bytes}}"
             try:
                 with c.event("create", number) as event:
                     self._create(c, event, path)
-            except FileExistsError:
+            except OSError as e:
+                if e.errno != self._lost_errno():
+                    raise
                 if self.call == "open":  # as the loser reads a pid file
                     self._read(c, number, path)
 
@@ -82,7 +97,7 @@ class Names(Workload):
     def check(self, history: History) -> None:
         created = history.returned("create")
         winners = collections.Counter(e.value for e in created)
-        undecided = {e.value for e in history.attempted("create") if e.error != errno.EEXIST}
+        undecided = {e.value for e in history.attempted("create") if e.error != self._lost_errno()}
         for e in history.attempted("create"):
             if winners[e.value] > 1 or e.value not in undecided:
                 raise Violation(f"a race has not one winner: {winners[e.value]} created name {e.value}")

@@ -26,7 +26,7 @@ static void fill(struct list *list, const char *names)
 {
     list_init(list);
     for (; *names; names++) {
-        letters[*names - 'a'].name = *names;
+        letters[*names - 'a'] = (struct letter){.name = *names};
         list_push_back(list, link_of(*names));
     }
 }

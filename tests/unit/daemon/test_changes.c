@@ -374,6 +374,43 @@ static void the_dead_are_answered_at_every_stage(void **state)
     assert_int_equal(sent.done, 1);
 }
 
+/* Otherwise a delayed copy of a killed holder's write could land after its UNLOCK. */
+static void a_later_change_has_a_mark_above_a_cancelled_one(void **state)
+{
+    (void)state;
+    struct request older, cancelled, later;
+    open_session();
+    ask(&older);
+    ask(&cancelled);
+    pump();
+    const uint64_t seq = driver.last.seq;
+    changes_cancel(changes, &cancelled.change);
+    ask(&later);
+    pump();
+    assert_int_equal(driver.last.seq, seq);
+    apply(seq - 1);
+    assert_true(changes_runnable(changes, clock_mono_us()));
+    pump();
+    assert_int_equal(driver.last.seq, seq + 1);
+    assert_int_equal(driver.last.lowest_awaited, seq + 1);
+    apply(seq + 1);
+}
+
+/* A client numbers the changes of its next session from 1 again. */
+static void a_cancelled_change_does_not_hold_up_the_next_session(void **state)
+{
+    (void)state;
+    struct request cancelled, later;
+    open_session();
+    ask(&cancelled);
+    pump();
+    changes_cancel(changes, &cancelled.change);
+    changes_continue(changes, changes_session(changes) + 1, 1);
+    ask(&later);
+    assert_true(changes_runnable(changes, clock_mono_us()));
+    changes_cancel(changes, &later.change);
+}
+
 static void more_than_a_window_waits_its_turn(void **state)
 {
     (void)state;
@@ -435,6 +472,8 @@ int main(void)
         T(removals_are_sent_apart),
         T(a_lost_copy_is_sent_again_under_the_same_number),
         T(what_was_given_up_is_no_longer_awaited),
+        T(a_later_change_has_a_mark_above_a_cancelled_one),
+        T(a_cancelled_change_does_not_hold_up_the_next_session),
         T(a_follower_that_is_sealed_after_a_failure_gets_no_mark),
         T(a_stalled_cluster_refuses_at_once),
         T(the_dead_are_answered_at_every_stage),

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/timeout_cap.h"
 #include "daemon/timeouts.h"
 
 static struct timeouts timeouts;
@@ -32,11 +33,18 @@ static void a_long_wait_counts_only_once_it_fails(void **state)
 {
     (void)state;
     sample.changes.waits = sample.has_backlog = true;
-    assert_false(timing_out_any(after(60)));
+    assert_false(timing_out_any(after(TIMEOUT_CAP_S - 2)));
     sample.changes.failed++;
     assert_true(after(1).changes);
     sample.changes.advanced++;
-    assert_false(timing_out_any(after(60)));
+    assert_false(timing_out_any(after(TIMEOUT_CAP_S - 2)));
+}
+
+static void a_long_timeout_does_not_delay_the_finding(void **state)
+{
+    (void)state;
+    sample.changes.waits = sample.has_backlog = true;
+    assert_true(after(TIMEOUT_CAP_S + 1).changes);
 }
 
 static void reads_that_succeed_excuse_no_changes(void **state)
@@ -105,6 +113,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_long_wait_counts_only_once_it_fails, setup),
+        cmocka_unit_test_setup(a_long_timeout_does_not_delay_the_finding, setup),
         cmocka_unit_test_setup(reads_that_succeed_excuse_no_changes, setup),
         cmocka_unit_test_setup(they_last_as_long_as_the_backlog_that_they_met, setup),
         cmocka_unit_test_setup(a_quarter_and_at_least_five_are_reported, setup),

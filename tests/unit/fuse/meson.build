@@ -1,7 +1,7 @@
 # The mount over a store that this process changes by itself: no Raft, but a real kernel.
 solo = static_library('solo', 'solo.c', 'solo_apply.c', 'solo_backend.c', 'solo_child.c',
   'rewrite_fixture.c', include_directories: inc, dependencies: [cmocka, fuse, uv, threads])
-foreach name : ['cache', 'deferred', 'loop', 'read', 'rewrite_ends', 'rewrite_readers',
+foreach name : ['cache', 'deferred', 'delivery', 'loop', 'read', 'rewrite_ends', 'rewrite_readers',
                 'rewrite_writers', 'special', 'watchdog']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', override_options: unoptimized,
     include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
@@ -13,13 +13,22 @@ endforeach
 
 foreach name : ['backlog', 'event_ring', 'overlay', 'pins', 'ranges', 'walk']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', include_directories: inc,
-    link_with: [mount_lib, common], dependencies: [cmocka])
+    link_with: [mount_lib, common], dependencies: [cmocka],
+    link_args: name == 'walk' ? '-Wl,--wrap=clock_gettime' : [])
   test('fuse-' + name, exe, suite: 'unit')
 endforeach
+
+exe = executable('test-fuse-buffer', 'test_buffer.c', include_directories: inc,
+  link_with: [mount_lib, store_lib, common], dependencies: [cmocka, isal, sqlite, xxhash, threads])
+test('fuse-buffer', exe, suite: 'unit')
 
 exe = executable('test-fuse-ledger', 'test_ledger.c', include_directories: inc,
   link_with: [mount_lib, common], dependencies: [cmocka, threads])
 test('fuse-ledger', exe, suite: 'unit')
+
+exe = executable('test-fuse-loss-record', 'test_loss_record.c', include_directories: inc,
+  link_with: [mount_lib, common], link_args: '-Wl,--wrap=process_has_exited', dependencies: [cmocka])
+test('fuse-loss-record', exe, suite: 'unit')
 
 exe = executable('test-fuse-epoch', 'test_epoch.c', include_directories: inc,
   link_with: [mount_lib, store_lib, common],
@@ -36,6 +45,17 @@ exe = executable('test-fuse-mappings', 'test_mappings.c', include_directories: i
   link_args: ['-Wl,--wrap=notify_drop_pages', '-Wl,--wrap=request_reply'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-mappings', exe, suite: 'unit')
+
+exe = executable('test-fuse-cached-volumes', 'test_cached_volumes.c', include_directories: inc,
+  link_with: [mount_lib, store_lib, common], link_args: '-Wl,--wrap=clock_gettime',
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-cached-volumes', exe, suite: 'unit')
+
+exe = executable('test-fuse-deposit', 'test_deposit.c', include_directories: inc,
+  link_with: [mount_lib, store_lib, common],
+  link_args: ['-Wl,--wrap=keeper_ask', '-Wl,--wrap=mount_is_kept'],
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-deposit', exe, suite: 'unit')
 
 exe = executable('test-fuse-timer', 'test_timer.c', include_directories: inc,
   link_with: [mount_lib, common], dependencies: [cmocka, uv, threads])

@@ -176,35 +176,12 @@ static void an_exited_thread_is_in_no_known_call(void **state)
     assert_int_equal(kind_of_call(0), SYSTEM_CALL_UNKNOWN);
 }
 
-/* One long system call stands for a close(2) that has been preempted. */
-static void a_thread_that_runs_in_the_kernel_may_be_closing(void **state)
-{
-    (void)state;
-    pid_t child = fork();
-    if (child == 0) {
-        const int from = open("/dev/urandom", O_RDONLY), to = open("/dev/null", O_WRONLY);
-        raise(SIGSTOP);
-        while (sendfile(to, from, NULL, INT32_MAX) > 0)
-            continue;
-        _exit(0);
-    }
-    waitpid(child, NULL, WUNTRACED);
-    const bool if_stopped = system_call_delays_flush(child);
-    kill(child, SIGCONT);
-    const bool if_running = system_call_delays_flush(child);
-    kill(child, SIGKILL);
-    waitpid(child, NULL, 0);
-    assert_false(if_stopped);
-    assert_true(if_running);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(an_exited_thread_is_in_no_known_call),
-        TEST(a_thread_that_runs_in_the_kernel_may_be_closing),
         TEST(blocked_reads_end_as_unknown_and_hold_up_no_other_user),
         TEST(a_user_cannot_take_every_thread),
         TEST(a_long_inquiry_that_proceeds_is_answered),

@@ -351,12 +351,6 @@ static void unmounting_loses_no_answer(void **state)
     }
 }
 
-static void *unmount(void *solo)
-{
-    solo_unmount(solo);
-    return NULL;
-}
-
 static bool leaving;
 
 static void check_whether_it_leaves(struct solo *s)
@@ -365,11 +359,28 @@ static void check_whether_it_leaves(struct solo *s)
     leaving = fs->leaving;
 }
 
+static void *release_once_it_leaves(void *s)
+{
+    for (leaving = false; !leaving; pause_ms(1))
+        solo_on_loop(s, check_whether_it_leaves);
+    solo_hold_barriers(s, false);
+    solo_hold(s, false);
+    return NULL;
+}
+
+/* What is held goes on once the mount reads no more requests. Only the main thread may unmount. */
+static void unmount_and_release(struct solo *s)
+{
+    pthread_t releaser;
+    assert_int_equal(pthread_create(&releaser, NULL, release_once_it_leaves, s), 0);
+    solo_unmount(s);
+    pthread_join(releaser, NULL);
+}
+
 /* They arrive after the mount has stopped reading requests, while their callers still wait. */
 static void unmounting_waits_for_answers(void **state)
 {
     NEEDS_MOUNT(s);
-    pthread_t unmounter;
     make_files(s);
     solo_hold(s, true);
     struct solo_child *writer = solo_start(s, "bash", "echo new > f1; echo $?");
@@ -377,12 +388,7 @@ static void unmounting_waits_for_answers(void **state)
     solo_hold_barriers(s, true);
     struct solo_child *reader = solo_start(s, "bash", "stat -c %s f0");
     solo_await_barriers(s, 1);
-    assert_int_equal(pthread_create(&unmounter, NULL, unmount, s), 0);
-    for (leaving = false; !leaving; pause_ms(1))
-        solo_on_loop(s, check_whether_it_leaves);
-    solo_hold_barriers(s, false);
-    solo_hold(s, false);
-    pthread_join(unmounter, NULL);
+    unmount_and_release(s);
     assert_string_equal(solo_hear(writer), "0");
     solo_wait(writer);
     solo_wait(reader);
@@ -393,7 +399,6 @@ static void unmounting_waits_for_answers(void **state)
 static void unmounting_empties_nothing_that_is_opened_meanwhile(void **state)
 {
     NEEDS_MOUNT(s);
-    pthread_t unmounter;
     make_files(s);
     struct solo_child *writer =
         solo_start(s, "bash", "echo in; read; echo new 2> /dev/null > f0; echo $?");
@@ -408,11 +413,7 @@ static void unmounting_empties_nothing_that_is_opened_meanwhile(void **state)
         pause_ms(1);
     solo_say(reader, ""); /* LOOKUP, which will meet the truncation */
     solo_await_barriers(s, 2);
-    assert_int_equal(pthread_create(&unmounter, NULL, unmount, s), 0);
-    for (leaving = false; !leaving; pause_ms(1))
-        solo_on_loop(s, check_whether_it_leaves);
-    solo_hold_barriers(s, false);
-    pthread_join(unmounter, NULL);
+    unmount_and_release(s);
     assert_string_equal(solo_hear(writer), "1");
     solo_wait(writer);
     solo_wait(reader);

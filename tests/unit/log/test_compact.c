@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "fixture.h"
@@ -244,12 +245,33 @@ static void a_restart_at_the_log_s_end_survives_any_crash(void **state)
     old_files_mean_nothing_behind_a_restart(*state, 38, 4);
 }
 
+/* The second file goes only after the removal of the first has been synced. */
+static void compaction_needs_no_descriptor(void **state)
+{
+    struct fixture *f = *state;
+    char second[FIXTURE_PATH_BYTES * 2];
+    struct rlimit limit;
+    f->segment_bytes = SMALL;
+    fixture_open(f, true);
+    append_many(f, 1, 30);
+    fixture_segment(f, 2, second);
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){3, limit.rlim_max}), 0);
+    raft_log_compact(f->log, 25);
+    while (access(second, F_OK) == 0)
+        sched_yield();
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
+    fixture_close(f);
+    fixture_open_compacted(f, 25);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
         TEST(whole_segments_go_and_the_rest_stays),
         TEST(more_than_there_is_leaves_the_last_segment),
+        TEST(compaction_needs_no_descriptor),
         TEST(reads_and_appends_go_on_meanwhile),
         TEST(what_truncations_left_goes_when_it_may),
         TEST(a_crash_after_any_file_leaves_a_log),

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "fixture.h"
+#include "raft/log/segment.h"
 
 static const uint32_t hundred[] = {100, 100, 100, 100, 100, 100, 100, 100, 100, 100};
 
@@ -230,6 +231,21 @@ static void a_restart_starts_over_behind_its_index(void **state)
     fixture_reopen(f);
 }
 
+/* As on a disk whose sectors are larger than the log's. */
+static void a_direct_write_that_is_refused_goes_through_the_cache(void **state)
+{
+    (void)state;
+    static const char text[] = "unaligned";
+    char found[sizeof(text)], path[] = "/tmp/raftfs-log-XXXXXX"; /* /dev/shm refuses none */
+    int fd = mkstemp(path);
+    assert_int_equal(unlink(path), 0);
+    segment_bypass_cache(fd);
+    assert_int_equal(segment_write(fd, text, sizeof(text), 1), 0);
+    assert_int_equal(segment_read(fd, found, sizeof(found), 1), 0);
+    assert_string_equal(found, text);
+    close(fd);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
@@ -247,6 +263,7 @@ int main(void)
         TEST(reads_outside_are_stale),
         TEST(a_lost_segment_is_neither_corrupt_nor_stale),
         TEST(a_restart_starts_over_behind_its_index),
+        TEST(a_direct_write_that_is_refused_goes_through_the_cache),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -52,7 +52,7 @@ static void only_lasting_failures_are_reported(void **state)
     fail_at(200 + DISK_FAILING_S, -EIO);
     uint64_t end_us = (200 + DISK_FAILING_S + DISK_RECOVERY_S) * SECOND_US;
     assert_string_equal(described_at(end_us - 1),
-                        "disk failing: store.db: Input/output error, repeatedly; check the disk");
+                        "disk failing: store.db: Input/output error, repeatedly; check its disk");
     assert_string_equal(described_at(end_us), "");
 }
 

@@ -38,6 +38,7 @@ static void test_released_fields_stay_in_place(void **state)
     ASSERT_FIELD(handover_snapshot, made_ns, 5);
     ASSERT_FIELD(handover_mount, changes_lost_after, 16);
     ASSERT_FIELD(handover_request, lock_ticket, 0);
+    ASSERT_FIELD(handover_request, loss_mark, 2);
     ASSERT_FIELD(handover_walk, nodeid, 2);
     ASSERT_FIELD(handover_kernel_inode, has_xattrs, 6);
     ASSERT_FIELD(handover_kernel_name, dir, 1);
@@ -52,6 +53,8 @@ static void test_released_fields_stay_in_place(void **state)
     ASSERT_FIELD(handover_deferred, attr, 32);
     ASSERT_FIELD(handover_lock_owner, unsure, 5);
     ASSERT_FIELD(handover_lock_command, ended, 8);
+    ASSERT_FIELD(handover_lock_command, releaser, 11);
+    ASSERT_FIELD(handover_lock_release, session, 1);
     ASSERT_FIELD(handover_special_file, seen, 1);
     ASSERT_FIELD(handover_event_reader, from, 1);
     ASSERT_FIELD(handover_transaction, output_bytes, 15);

@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: MIT
+"""What real programs cost in a buffered volume, in commits and FUSE requests (tests/bench/writes.py).
+
+Stretched deadlines keep a slow program's batches whole, and its delegation. Overload can still add commits,
+so these are not in CI.
+"""
+import json
+import pathlib
+import subprocess
+import sys
+
+import pytest
+
+from cluster import PATIENCE_S, RAFTFS
+
+pytestmark = [pytest.mark.release, pytest.mark.common_paths]
+
+WRITES = pathlib.Path(__file__).resolve().parents[2] / "bench/writes.py"
+# For 200 files. A plain volume takes from 224 (rm) to 1,300 (rsync).
+MOST_COMMITS = {"tar": 40, "cp": 40, "rsync": 40, "clone": 80, "checkout": 40, "rm": 25, "stream": 40}
+MOST_CACHED_REQUESTS = {"tar": 2500, "cp": 2000, "rsync": 4100, "rm": 600, "stream": 1100}
+
+
+def measure(target: str, programs: list[str], *options: str) -> dict[str, dict[str, float]]:
+    out = subprocess.run([sys.executable, WRITES, f"{RAFTFS} -o timeout=60", "--seconds", "0", "--json",
+                          "--on", target, "--programs", *programs, *options],
+                         stdout=subprocess.PIPE, check=True, timeout=10 * PATIENCE_S).stdout
+    figures = {figure["name"]: figure for figure in map(json.loads, out.splitlines())}
+    return {program: figures[f"writes {program}, {target}"] for program in programs}
+
+
+@pytest.mark.parametrize("volumes", [1, 4])
+def test_programs_take_few_commits(volumes: int) -> None:
+    for program, figure in measure("buffered", list(MOST_COMMITS), "--volumes", str(volumes)).items():
+        assert 0 < figure["commits"] <= volumes * MOST_COMMITS[program], program
+
+
+def test_programs_take_few_requests_in_a_cached_volume() -> None:
+    for program, figure in measure("cached", list(MOST_CACHED_REQUESTS)).items():
+        assert 0 < figure["commits"] <= MOST_COMMITS[program], program
+        assert 0 < figure["requests"] <= MOST_CACHED_REQUESTS[program], program
+
+
+def test_each_value_of_one_file_takes_one_commit() -> None:
+    """The stream takes the delegation."""
+    assert 100 <= measure("buffered", ["stream", "echo"])["echo"]["commits"] <= 120

@@ -1,0 +1,210 @@
+# SPDX-License-Identifier: MIT
+"""When a holder must not accept a change or answer a read, and when the leader must not revoke.
+
+Batches are lazy here, so a queue stays until a call needs it. A sleep only lets a deadline pass, and
+a call that must wait cannot return at any speed.
+"""
+import os
+import time
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from buffering import LONG, buffer_one, is_applied, paused, start
+from cluster import DELEGATE, STRETCH, Cluster, Node, readable
+from commands import ctl_ok
+from disks import small_disks
+from faults import WrongClock
+from lingering import LINGER, Program, Programs, crash, drain_requests, wait_keeper
+from waiting import eventually
+
+Start = Callable[[Node, str], Program]
+TRUST_S, SILENCE_S, DAY_S = 1, 4, 24 * 3600
+
+
+@pytest.fixture(autouse=True)
+def be_lazy(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(DELEGATE, "lazy")
+
+
+@pytest.fixture
+def program(cluster: Cluster) -> Iterator[Start]:
+    """In the volume. Its `fd` is a new file of that name."""
+    programs = Programs()
+    yield lambda node, name: programs(node.path("web"), f"fd = open('{name}', O_RDWR | O_CREAT); fsync(fd)")
+    programs.close(cluster.nodes)
+
+
+def waits(node: Node, caller: Program, call: str, wait_s: float = 0.3) -> bool:
+    caller.start(call)
+    eventually("a request", lambda: caller.waits() or readable(caller.process.stdout, 0))
+    drain_requests(node)
+    return not readable(caller.process.stdout, wait_s)
+
+
+@pytest.mark.long
+def test_trust_ends_before_the_leader_could_revoke(cluster: Cluster, program: Start,
+                                                   monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(STRETCH, "2")
+    monkeypatch.setenv(DELEGATE, "1")  # a lazy holder's trust has no deadline
+    here, there = start(cluster, 2)
+    reader, writer = program(here, "read"), program(here, "written")
+    os.getxattr(here.path(".status"), "trusted.raftfs.keep")
+    buffer_one(here, writer, "a")
+    with paused(there):
+        time.sleep(2 * TRUST_S)
+        assert waits(here, reader, "fstat(fd).st_size")
+        assert waits(here, writer, "write(fd, b'x')")
+    assert (reader.result(), writer.result()) == (0, 1)
+    writer.do("fsync(fd)")
+
+
+@pytest.mark.long
+def test_nothing_overtakes_a_change_that_is_not_buffered(cluster: Cluster, program: Start) -> None:
+    here, there = start(cluster, 2)
+    first, second = program(here, "first"), program(here, "second")
+    buffer_one(here, first, "a")
+    first.do("fsync(fd); fd = open('first', O_WRONLY | O_DSYNC)")
+    with paused(there):
+        assert waits(here, first, "write(fd, b'x')")
+        assert waits(here, second, "write(fd, b'x')")
+    assert (first.result(), second.result()) == (1, 1)
+    second.do("fsync(fd)")
+
+
+@pytest.mark.long
+def test_an_unknown_outcome_ends_the_trust(cluster: Cluster) -> None:
+    there, here = cluster.add(), cluster.add()
+    there.own_options, here.own_options = ["-o", LONG], ["-o", "timeout=2"]
+    cluster.start_all()
+    there.wait_level()
+    ctl_ok(there, "volume", "create", "web", "--buffered")
+    programs = Programs()
+    try:
+        writer = programs(here.mount)
+        for line in ["synced = open('web/synced', O_WRONLY | O_CREAT | O_DSYNC); fsync(synced)",
+                     "fd = open('web/file', O_WRONLY | O_CREAT); fsync(fd); pwrite(fd, b'x', 0); fsync(fd)"]:
+            eventually("calls without a timeout", lambda: writer(line) is None)
+        with paused(there):
+            assert writer("write(synced, b'x')") in ("ETIMEDOUT", "EROFS")
+            assert writer("write(fd, b'x')") in ("ETIMEDOUT", "EROFS")
+    finally:
+        programs.close(cluster.nodes)
+
+
+@pytest.mark.long
+def test_nothing_is_accepted_under_a_lock_that_may_be_lost(cluster: Cluster, program: Start) -> None:
+    here, there = start(cluster, 2, f"{LONG},lock_lease=3")
+    holder = program(here, "file")
+    holder.do("fcntl.flock(fd, fcntl.LOCK_EX)")
+    buffer_one(here, holder, "a")
+    with paused(there):
+        here.wait("the loss of the leader", lambda status: status["leader"] == "-")
+        time.sleep(3)
+        assert waits(here, holder, "write(fd, b'x')")
+    assert holder.result() == 1
+    holder.do("fcntl.flock(fd, fcntl.LOCK_UN)")
+
+
+@pytest.mark.long
+def test_a_fenced_process_adds_nothing_to_the_queue(cluster: Cluster, program: Start) -> None:
+    node, = start(cluster, 1, f"{LONG},{LINGER}")
+    wait_keeper(node, "own")
+    holder, neighbour = program(node, "locked"), program(node, "other")
+    holder.do("fcntl.flock(fd, fcntl.LOCK_EX)")
+    crash(node)
+    name = buffer_one(node, neighbour, "a")
+    assert holder("mkdir('late')") == "EIO"
+    neighbour.do("fsync(fd)")
+    assert is_applied(node, f"web/{name}") and not is_applied(node, "web/late")
+
+
+@pytest.mark.long
+def test_a_slow_holder_keeps_its_delegation(cluster: Cluster, program: Start,
+                                            monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(STRETCH, "4")
+    here, there = start(cluster, 2)
+    reader, writer = program(there, "read"), program(here, "written")
+    name = buffer_one(here, writer, "a")
+    os.getxattr(here.path(".status"), "trusted.raftfs.stall")
+    try:
+        assert waits(there, reader, f"path.isdir('{name}')", 4 * SILENCE_S + 1)
+    finally:
+        os.getxattr(here.path(".status"), "trusted.raftfs.keep")
+    assert reader.result()
+    writer.do("fsync(fd)")
+
+
+@pytest.mark.long
+def test_a_new_leader_counts_the_silence_from_its_election(cluster: Cluster, program: Start) -> None:
+    here, there, _ = start(cluster, 3)
+    reader, writer = program(there, "read"), program(here, "written")
+    name = buffer_one(here, writer, "a")
+    with paused(here):
+        assert waits(there, reader, f"path.isdir('{name}')")
+        ctl_ok(there, "lead", there.name)
+        there.write("outside", "x")
+        assert not readable(reader.process.stdout, 0.5)
+    assert reader.result()
+    writer.do("fsync(fd)")
+
+
+def test_quotas_count_what_has_landed(cluster: Cluster, program: Start) -> None:
+    node, = start(cluster, 1, LONG, "--quota", "10K")
+    writer = program(node, "file")
+    buffer_one(node, writer, "a")
+    for _ in range(2):
+        writer.do("write(fd, bytes(4096)); fsync(fd)")
+    result = writer("write(fd, bytes(4096))")
+    node.kill()  # a wrong prediction would abort its stop
+    assert result == "EDQUOT"
+
+
+def test_the_holder_reads_its_own_changes(cluster: Cluster, program: Start) -> None:
+    node, = start(cluster, 1)
+    writer = program(node, "file")
+    for i in range(3):
+        buffer_one(node, writer, f"{i}-")
+        writer.do(f"pwrite(fd, b'{i}', 100000)")
+        assert writer("pread(fd, 1, 100000)") == b"%d" % i
+        assert buffer_one(node, writer, f"listed{i}-") in writer("listdir()")
+
+
+@pytest.mark.long
+def test_nothing_is_buffered_on_a_disk_that_is_nearly_full(cluster: Cluster, program: Start) -> None:
+    with small_disks(cluster, [cluster.add()], 256) as (disk,):
+        node, = start(cluster, 0)
+        disk.fill(left_mib=60)
+        writer = program(node, "file")
+        for i in range(10):
+            writer.do(f"mkdir('{i}')")
+            assert is_applied(node, f"web/{i}")
+        disk.make_room()
+        buffer_one(node, writer, "a")
+
+
+def test_a_local_read_recalls_only_under_a_lock(cluster: Cluster, program: Start) -> None:
+    here, there = start(cluster, 2, f"{LONG},consistency=local")
+    reader, writer = program(there, "read"), program(here, "written")
+    reader.do("lock = open('../lock', O_RDWR | O_CREAT)")
+    for holds in False, True:
+        reader.do(f"fcntl.flock(lock, fcntl.{'LOCK_EX' if holds else 'LOCK_UN'})")
+        name = buffer_one(here, writer, f"{holds}-")
+        there.write("outside", "x")  # its replica now has the delegation
+        assert reader(f"path.isdir('{name}')") == holds
+    reader.do("fcntl.flock(lock, fcntl.LOCK_UN)")
+
+
+@pytest.mark.long
+def test_a_holder_stamps_by_the_leaders_clock(cluster: Cluster, program: Start) -> None:
+    """On a busy machine the holder may be elected, and its clock then counts."""
+    clocks = {node: WrongClock(node) for node in (cluster.add(), cluster.add())}
+    here, there = start(cluster, 0)
+    before = here.status()
+    clocks[here].set(3 * DAY_S)
+    writer = program(here, "file")
+    name = buffer_one(here, writer, "a")
+    shown = writer(f"stat('{name}').st_mtime_ns")
+    assert os.stat(there.path(f"web/{name}")).st_mtime_ns == shown
+    may_have_led = before["leader"] != there.name or here.status()["term"] != before["term"]
+    assert shown < time.time_ns() + DAY_S * 10 ** 9 or may_have_led

@@ -1,0 +1,460 @@
+# SPDX-License-Identifier: MIT
+"""Who gets EIO after buffered changes are lost, and what the mount shows then.
+
+The hook `keep` holds batches back until a call waits for them, and `forfeit` loses them. A change
+that is not predicted commits the earlier ones, so a test repeats its changes until all are queued.
+"""
+import errno
+import fcntl
+import glob
+import os
+import re
+import signal
+import time
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from buffering import LONG, is_applied
+from cluster import STRETCH, Cluster, Node
+from commands import ctl_ok
+from inotify import Watcher
+from lingering import LINGER, Program, Programs, crash, drain_requests, resume, take_over, wait_keeper
+from locking import is_free, opened, wait_free
+from restarts import children, proc_text, restart
+from waiting import eventually
+
+Start = Callable[..., Program]
+SYNC = "fsync(open('.', O_RDONLY))"
+DAEMONIZE = "fork() and _exit(0)"
+MAP = "fd = open('file', O_RDWR); pages = mmap.mmap(fd, 0); closerange(3, 100)"
+
+
+@pytest.fixture(autouse=True)
+def delegate_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("RAFTFS_DELEGATE", "1")
+
+
+@pytest.fixture
+def program(cluster: Cluster) -> Iterator[Start]:
+    programs = Programs()
+    yield lambda node, statements="pass": programs(node.path("web"), statements)
+    programs.close(cluster.nodes)
+
+
+def control(node: Node, word: str) -> int:
+    """Returns how many requests are parked."""
+    return int(os.getxattr(node.path(".status"), f"trusted.raftfs.{word}").split()[1])
+
+
+def stall(node: Node) -> None:
+    """From its return on, no buffered change lands."""
+    def is_quiet() -> bool:
+        try:
+            return control(node, "stall") >= 0
+        except OSError as e:
+            assert e.errno == errno.EBUSY
+            return False
+    eventually("the end of a batch", is_quiet)
+
+
+def make_file(name: str) -> str:
+    return f"fd = open({name}, O_RDWR | O_CREAT); write(fd, b'old'); fsync(fd); close(fd)"
+
+
+def prepare(node: Node, *flags: str) -> None:
+    node.wait_level()
+    ctl_ok(node, "volume", "create", "web", "--buffered", *flags)
+    os.mkdir(node.path("source"))
+    for name in "web/file", "lock":
+        with opened(node.path(name)) as fd:
+            os.write(fd, b"old")
+            os.fsync(fd)
+
+
+def start(cluster: Cluster, options: str = LONG, *flags: str) -> Node:
+    cluster.start(1, ["-o", options])
+    prepare(cluster.nodes[0], *flags)
+    return cluster.nodes[0]
+
+
+def queue(node: Node, maker: Program, first: str = "mkdir(name)", then: str = "pass", setup: str = "pass",
+          volume: str = "web") -> str:
+    """Queues the directory `name`, which it returns, and the changes of `then`. Then it stalls."""
+    def attempt() -> str:
+        name = os.urandom(4).hex()
+        control(node, "keep")
+        maker.do(f"name = {name!r}; {setup}")
+        drain_requests(node)
+        control(node, "idle")  # the end of a closed file would otherwise come at any time
+        maker.do(f"{first}; {then}")
+        stall(node)
+        return "" if is_applied(node, f"{volume}/{name}") else name
+    return str(eventually("queued changes", attempt))
+
+
+def pass_clock_tick() -> None:
+    """A process that starts in the tick of a loss counts as older."""
+    end = time.clock_gettime(time.CLOCK_BOOTTIME) + 2 / os.sysconf("SC_CLK_TCK")
+    eventually("the next tick", lambda: time.clock_gettime(time.CLOCK_BOOTTIME) > end)
+
+
+def forfeit(node: Node) -> None:
+    """Returns once the victims are known, for which any change waits."""
+    control(node, "forfeit")
+    pass_clock_tick()
+    os.utime(node.mount)
+
+
+def lose(node: Node, maker: Program) -> None:
+    queue(node, maker)
+    forfeit(node)
+
+
+def role(p: Program) -> str:
+    """What three calls show, each made twice. A bystander is told by them."""
+    p.do("new = urandom(4).hex(); mkdir(f'../{new}0'); mkdir(f'../{new}1')")
+    calls = "mkdir(new + '{}')", "rmdir('../' + new + '{}')", SYNC
+    results = [p(call.format(i)) for call in calls for i in range(2)]
+    roles = {"victim": ["EIO"] * 6, "bystander": [None] * 4 + ["EIO", None], "none": [None] * 6}
+    return next((name for name, expected in roles.items() if results == expected), str(results))
+
+
+def end(p: Program) -> None:
+    p.process.kill()
+    p.process.wait()
+
+
+def waiting_threads(p: Program) -> int:
+    return sum("request_wait" in proc_text(path) for path in glob.glob(f"/proc/{p.process.pid}/task/*/wchan"))
+
+
+def wait_named(node: Node, *processes: int) -> None:
+    def named(health: str) -> list[int]:
+        return sorted(map(int, re.findall(r"\d+", health.partition("EIO: process")[2])))
+    node.wait("the victims' IDs", lambda status: named(status["health"]) == sorted(processes))
+
+
+def test_victims_and_bystanders(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    maker = program(node, "import threading")
+    reader = program(node, "fd = open('file', O_RDONLY)")
+    mapper = program(node, MAP)
+    heir = program(node, f"fd = open('file', O_WRONLY); {DAEMONIZE}")
+    bystander = program(node, "cat('file'); top = open('.', O_RDONLY); outside = open('../lock', O_RDWR)")
+    queue(node, maker, "t = threading.Thread(target=mkdir, args=[name]); t.start(); t.join()")
+    forfeit(node)
+    victims = maker, reader, mapper, heir
+    assert [role(p) for p in victims] == ["victim"] * 4
+    assert [role(bystander), role(bystander), role(program(node))] == ["bystander", "none", "none"]
+    calls = "open('file', O_WRONLY | O_TRUNC)", "open('new', O_WRONLY | O_CREAT)", "chmod('file', 0)"
+    assert [maker(call) for call in (*calls, "unlink('../lock')", "rename('../lock', '../a')")] == ["EIO"] * 5
+    assert maker("cat('file')") == b"old"
+
+    node.hear("the volume with id=1 in .raft/volumes may be lost")
+    assert node.metric("buffered_losses_total") == 1
+    wait_named(node, *(p("getpid()") for p in victims))
+    ctl_ok(node, "wait")
+    heir.do(DAEMONIZE)
+    assert [role(heir), heir("write(fd, b'x')"), heir("fsync(fd)")] == ["none", "EIO", "EIO"]
+    for p in maker, reader, mapper:
+        p.process.kill()
+    node.wait("health", lambda status: status["health"] == "ok")
+
+
+def test_the_next_fsync_reports_an_unheard_loss(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    maker = program(node)
+    queue(node, maker)
+    end(maker)
+    forfeit(node)
+    node.wait("the advice", lambda status: re.match("buffered changes lost.*run sync", status["health"]))
+    later = program(node, "fsync(open('..', O_RDONLY)); mkdir('a')")
+    assert [later(SYNC), later(SYNC), role(program(node))] == ["EIO", None, "none"]
+    assert node.status()["health"] == "ok"
+
+
+def test_a_reused_id_is_no_victim(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    maker, parent = program(node), program(node, "import ctypes")
+    lose(node, maker)
+    assert maker(SYNC) == "EIO"
+    end(maker)
+    parent.do(f"wanted = ctypes.c_int({maker.process.pid}); words = ctypes.c_uint64 * 10")
+    parent.do("args = words(0, 0, 0, 0, 17, 0, 0, 0, ctypes.addressof(wanted), 1)")
+    parent.do("ctypes.PyDLL(None).syscall(435, args, ctypes.sizeof(args)) and _exit(0)")  # clone3(2)
+    assert [parent("getpid()"), role(parent)] == [maker.process.pid, "none"]
+
+
+def test_victims_lose_their_locks(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    hold = "fd = open({!r}, O_RDWR | O_CREAT); fcntl.{}(fd, fcntl.LOCK_EX)".format
+    maker, inside = program(node, hold("../lock", "lockf")), program(node, hold("file", "flock"))
+    bystander, shell = program(node, hold("../kept", "flock")), program(node, "import subprocess")
+    shell.do("fd = open('../shared', O_RDWR | O_CREAT); reads = open('file', O_RDONLY)")
+    shell.do("subprocess.run(['flock', str(fd)], pass_fds=[fd], check=True)")
+    lose(node, maker)
+    for name, lock in ("lock", fcntl.lockf), ("web/file", fcntl.flock), ("shared", fcntl.flock):
+        with opened(node.path(name)) as fd:
+            wait_free(fd, lock)
+    with opened(node.path("kept")) as fd:
+        assert not is_free(fd)
+    unlock = "fcntl.{}(fd, fcntl.LOCK_UN)".format
+    assert [maker(unlock("lockf")), inside(unlock("flock")), maker("mkdir('../a')")] == ["EIO"] * 3
+    assert bystander(unlock("flock")) is None
+    inside.do(f"close(fd); {hold('file', 'flock')}")
+    assert inside(unlock("flock")) == "EIO"
+
+
+def test_calls_that_wait_for_the_lost_changes_fail(cluster: Cluster, program: Start) -> None:
+    """Each call runs in a thread of its own."""
+    node = start(cluster)
+    maker = program(node, "from concurrent.futures import ThreadPoolExecutor; pool = ThreadPoolExecutor(9)")
+    bystander = program(node, "from concurrent.futures import *; pool = ThreadPoolExecutor(9)")
+    maker.do("lock = open('../lock', O_RDWR); fcntl.flock(lock, fcntl.LOCK_EX); mkdir('../a')")
+    maker.do("mkdir('../a/b')")
+    bystander.do("mkdir('dir'); tops = [open(name, O_RDONLY) for name in ('.', 'dir')]; fsync(tops[0])")
+    queue(node, maker)
+    bystander.do("rmdir('../source'); calls = [pool.submit(fsync, top) for top in tops]")
+    eventually("two waiting calls", lambda: control(node, "state") == 2)
+    maker.do("calls = [pool.submit(rmdir, '../a/b'), pool.submit(fcntl.flock, lock, fcntl.LOCK_UN)]")
+    eventually("two more", lambda: waiting_threads(maker) == 2)
+    drain_requests(node)
+    forfeit(node)
+    for p in maker, bystander:
+        assert p("[getattr(call.exception(), 'errno', 0) for call in calls]") == [errno.EIO] * 2
+    assert os.path.isdir(node.path("a/b"))
+
+
+@pytest.mark.parametrize("options, flags", [(LONG, ["--cached"]), (LONG, []),
+                                            (f"{LONG},consistency=local", [])],
+                         ids=["cached", "plain", "local"])
+def test_the_mount_shows_what_remains(cluster: Cluster, program: Start, options: str,
+                                      flags: list[str]) -> None:
+    node = start(cluster, options, *flags)
+    maker = program(node)
+    setup = "; ".join(["mkdir(name + '.d'); chdir(name + '.d')", *(make_file(repr(f)) for f in "abcd"),
+                       "b = open('b', O_WRONLY | O_APPEND); chdir('..'); d = name + '.d/'"])
+    changes = ("unlink(d + 'a'); write(b, b'er'); rename(d + 'c', d + 'e'); chmod(d + 'd', 0o600); "
+               "new = open(d + 'new', O_RDWR | O_CREAT); write(new, b'new'); "
+               "[stat(d + f) for f in ('b', 'd', 'e', 'new')]")
+    name = queue(node, maker, then=changes, setup=setup)
+    forfeit(node)
+    look = "[(f, (s := stat(d + f)).st_size, s.st_mode, s.st_nlink) for f in sorted(listdir(d))]"
+    mode = os.stat(node.path(f".raft/local/web/{name}.d/a")).st_mode
+    eventually("the old files", lambda: maker(look), lambda seen: seen == [(f, 3, mode, 1) for f in "abcd"])
+    eventually("no lost name", lambda: not maker("any(map(path.exists, [name, d + 'e', d + 'new']))"))
+    assert [maker(call) for call in ("write(b, b'x')", "write(new, b'x')", "fsync(new)")] == ["EIO"] * 3
+    assert maker("pread(new, 3, 0)") == "ESTALE"
+    later = program(node, f"chdir('{name}.d'); mkdir('../{name}'); unlink('a'); {make_file(repr('new'))}")
+    later.do("write(open('b', O_WRONLY | O_APPEND), b'!')")
+    assert later("cat('b'), cat('new')") == (b"old!", b"old")
+
+
+@pytest.mark.common_paths  # the rare ones predict no rmdir of a committed directory
+def test_a_directory_whose_removal_is_lost_works_again(cluster: Cluster, program: Start) -> None:
+    """The maker keeps the kernel's inode of it, which is dead."""
+    node = start(cluster)
+    name = queue(node, program(node), setup=f"mkdir(name + '.d'); open(name + '.d', O_RDONLY); {SYNC}",
+                 then="rmdir(name + '.d')")
+    forfeit(node)
+    assert program(node, f"chdir('{name}.d')")("mkdir('new'), listdir()") == (None, ["new"])
+
+
+def test_changes_without_a_caller_do_not_land(cluster: Cluster, program: Start) -> None:
+    """The page is written back through the newest mapping's handle."""
+    node = start(cluster)
+    maker = program(node)
+    mapper = program(node, f"{MAP}; pages[0]")
+    name = queue(node, maker, then="fd = open(name + '/deferred', O_WRONLY | O_CREAT)")
+    forfeit(node)
+    later = program(node, f"{MAP}; pages[:1] = b'o'")
+    mapper.do("pages[:3] = b'new'")
+    assert mapper("pages.flush()") == "EIO"
+    later("pages.flush()")
+    maker("close(fd)")
+    assert node.read(".raft/local/web/file") == "old"
+    assert not os.path.exists(node.path(f"web/{name}"))
+
+
+def test_a_deferred_truncation_and_a_rewrite_end_with_the_loss(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    maker, emptier = program(node), program(node)
+    names: list[str] = []
+
+    def attempt() -> bool:
+        names.append(queue(node, maker, setup=make_file("name + '.key'"),
+                           then="fd = open(name + '.new', O_WRONLY | O_CREAT | O_EXCL); write(fd, b'half')"))
+        control(node, "keep")
+        emptier.do(f"fd = open('{names[-1]}.key', O_WRONLY | O_TRUNC)")
+        stall(node)
+        return not is_applied(node, f"web/{names[-1]}")
+    eventually("a deferred truncation behind a queue", attempt)
+    forfeit(node)
+    assert [p("write(fd, b'x')") for p in (maker, emptier)] == ["EIO"] * 2
+    for p in maker, emptier:
+        p("close(fd)")
+    assert node.read(f"web/{names[-1]}.key") == "old"
+    later = program(node, f"fd = open('{names[-1]}.new', O_WRONLY | O_CREAT | O_EXCL); write(fd, b'whole')")
+    later.do("close(fd)")
+    assert node.read(f"web/{names[-1]}.new") == "whole"
+
+
+def test_watchers_are_told(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    with Watcher(node.path("web")) as watcher:
+        queue(node, program(node))
+        while watcher.take():
+            continue
+        forfeit(node)
+        eventually("an event", watcher.take)
+
+
+def test_each_volume_and_each_loss_counts(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    ctl_ok(node, "volume", "create", "db", "--buffered")
+    first, bystander = program(node), program(node)
+    lose(node, first)
+    assert role(bystander) == "bystander"
+    commit = "write(open('../.raft/txn', O_WRONLY), b'{}\\ncommit\\n') > 0".format
+    steps = "put web/key x", "delete source", "put db/key x", "put key x", "if web exists"
+    assert [first(commit(step)) for step in steps] == ["EIO", "EIO", True, True, True]
+    assert bystander(commit("put web/key x")) is True
+    first.do(f"chdir('../db'); mkdir('a'); {SYNC}; chdir('../web')")
+
+    second, in_db = program(node), program(node, "chdir('../db')")
+
+    def queue_both() -> bool:
+        name = queue(node, second)
+        queue(node, in_db, volume="db")
+        return not is_applied(node, f"web/{name}")
+    eventually("two queues", queue_both)
+    forfeit(node)
+    assert node.metric("buffered_losses_total") == 3
+    assert [role(p) for p in (first, second, in_db, bystander)] == ["victim"] * 3 + ["bystander"]
+    bystander.do("chdir('../db')")
+    assert role(bystander) == "bystander"
+    second.do("mkdir('../db/b')")
+
+
+def stop_and_resume(node: Node) -> None:
+    node.stop()
+    resume(node)
+
+
+@pytest.mark.long
+def test_later_daemons_remember(cluster: Cluster, program: Start) -> None:
+    node = start(cluster, f"{LONG},{LINGER},stop=linger")
+    events = restart, crash, crash, stop_and_resume
+    maker, heir, told = program(node), program(node, "fd = open('file', O_WRONLY)"), program(node)
+    bystanders = [program(node) for _ in events]
+    lose(node, maker)
+    heir.do(DAEMONIZE)
+    assert role(told) == "bystander"
+    for event, bystander in zip(events, bystanders):
+        wait_keeper(node, "own")
+        event(node)
+        assert [role(p) for p in (maker, bystander, told, heir)] == ["victim", "bystander", "none", "none"]
+        assert heir("write(fd, b'x')") == "EIO"
+        wait_named(node, maker.process.pid)
+    end(maker)
+    node.wait("health", lambda status: status["health"] == "ok")
+
+
+@pytest.mark.long
+def test_a_daemon_that_may_not_read_descriptors_goes_by_the_opener(cluster: Cluster, program: Start) -> None:
+    node = cluster.add()
+    node.start_argv = ["setpriv", "--bounding-set", "-sys_ptrace", *node.argv(), "-o", LONG]
+    node.restart()
+    prepare(node)
+    reader, bystander = program(node, "fd = open('file', O_RDONLY)"), program(node, "cat('file')")
+    lose(node, program(node))
+    assert [role(reader), role(bystander)] == ["victim", "bystander"]
+
+
+@pytest.mark.long
+def test_callers_in_another_pid_namespace(cluster: Cluster) -> None:
+    node, programs = cluster.add(), Programs()
+    node.start_argv = ["unshare", "--pid", "--fork", "--kill-child", *node.argv(), "-o", LONG]
+    node.restart()
+    (daemon,) = children(node.process.pid)
+    try:
+        prepare(node)
+        control(node, "keep")
+        unseen = programs(node.path("web"), "fd = open('file', O_RDWR); fcntl.flock(fd, fcntl.LOCK_EX)")
+        for i in range(10):
+            unseen.do(f"mkdir('{i}')")
+            assert is_applied(node, f"web/{i}")
+
+        def queues() -> bool:
+            name = os.urandom(4).hex()
+            control(node, "keep")
+            assert node.shell(f"nsenter --pid --target {daemon} mkdir web/{name}").returncode == 0
+            stall(node)
+            return not is_applied(node, f"web/{name}")
+        eventually("a change by a process that the daemon sees", queues)
+        forfeit(node)
+        with opened(node.path("web/file")) as fd:
+            wait_free(fd)
+        assert [unseen(call) for call in ("write(fd, b'x')", "fcntl.flock(fd, fcntl.LOCK_UN)")] == ["EIO"] * 2
+        unseen.do("close(fd)")
+        assert [role(unseen), role(unseen)] == ["bystander", "none"]
+    finally:
+        programs.close([])
+        os.kill(daemon, signal.SIGTERM)
+        assert node.reap() == 0
+
+
+def start_standbys(cluster: Cluster, count: int, *options: str) -> list[Node]:
+    """The only voter comes first."""
+    leader = start(cluster, f"{LONG},voters=1")
+    for _ in range(count):
+        cluster.add().start(leader.address, ["-o", ",".join([LONG, "voters=1", *options])])
+        eventually("the volume", lambda: is_applied(cluster.nodes[-1], "lock"))
+    return list(cluster.nodes)
+
+
+@pytest.mark.long
+def test_a_stalled_holder_reports_its_loss(cluster: Cluster, program: Start,
+                                           monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(STRETCH, "2")
+    there, here = start_standbys(cluster, 1)
+    maker, bystander = program(here), program(here)
+    name = queue(here, maker)
+    here.pause()
+    assert not os.path.exists(there.path(f"web/{name}"))
+    here.resume()
+    control(here, "keep")
+    assert [maker(SYNC), role(maker), role(bystander)] == ["EIO", "victim", "bystander"]
+    wait_named(here, maker.process.pid)
+    assert role(program(there)) == "none"
+
+
+@pytest.mark.long
+def test_a_loss_after_a_crash_knows_its_makers(cluster: Cluster, program: Start,
+                                               monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(STRETCH, "2")
+    there, here = start_standbys(cluster, 1, LINGER)
+    maker, reader, bystander = program(here), program(here, "fd = open('file', O_RDONLY)"), program(here)
+    wait_keeper(here, "own")
+    name = queue(here, maker)
+    here.kill()
+    assert not os.path.exists(there.path(f"web/{name}"))
+    take_over(here)
+    here.hear("may be lost")
+    assert [role(p) for p in (maker, reader, bystander)] == ["victim", "victim", "bystander"]
+
+
+@pytest.mark.long
+def test_the_removal_of_a_member_recalls_only_its_delegations(cluster: Cluster, program: Start) -> None:
+    leader, holder, other = start_standbys(cluster, 2)
+    maker = program(holder)
+    name = queue(holder, maker)
+    holder.pause()
+    os.unlink(leader.path(f".raft/members/{other.name}"))
+    holder.resume()
+    assert other.reap() == 1
+    control(holder, "keep")
+    os.unlink(leader.path(f".raft/members/{holder.name}"))
+    assert holder.reap() == 1
+    assert is_applied(leader, f"web/{name}")
