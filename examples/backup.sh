@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: MIT
 # backup.sh MOUNT DIRECTORY COUNT [METRICS] - adds a checked backup to DIRECTORY, and keeps the newest COUNT.
 #
+# It is installed as raftfs-backup(8).
 # Run it on a member, as root or as the node's user; raftfs-backup.timer does so every night.
 # With "-" for MOUNT, it reads the output of `raftfsctl backup -`, on any machine that has raftfs.
 # A backup is named raftfs-TIME-CLUSTER.db. Only those of its own cluster count and are deleted, so
@@ -10,13 +11,17 @@
 # If a step fails, no backup is added and none is deleted.
 set -euo pipefail
 umask 077
-die() { echo "backup.sh: $*" >&2; exit 1; }
-[[ $# = [34] && $3 =~ ^[1-9][0-9]{0,5}$ ]] || die "usage: backup.sh MOUNT DIRECTORY COUNT [METRICS]"
-[[ $1 = - || -e $1/.status ]] || die "no raftfs is mounted on $1"
+die() { echo "${0##*/}: $*" >&2; exit 1; }
+[[ $# = [34] && $3 =~ ^[1-9][0-9]{0,5}$ ]] || die "usage: ${0##*/} MOUNT DIRECTORY COUNT [METRICS]"
+[[ $1 = - || -e $1/.status ]] || die "no raftfs is mounted on $1; raftfs-backup(8) says how to name another mount"
 mount=$1 directory=$2 count=$3 metrics=${4:-}
 [ ! -d "$metrics" ] || die "$metrics is a directory: name a file in it, such as raftfs-backup.prom"
 
 mkdir -p "$directory"
+if [[ $mount != - && $(stat -Lc %d "$directory") = "$(stat -Lc %d "$mount")" ]]; then
+    echo "${0##*/}: warning: $directory is in the mount, so each backup contains the earlier ones," \
+        "and all are lost with the cluster; choose a directory on another disk" >&2
+fi
 # What a killed run has left would fill the disk.
 for old in "$directory"/.unchecked.??????; do
     if [ -d "$old" ] && (($(date +%s) - $(date -r "$old" +%s) > 24 * 3600)); then rm -rf "$old"; fi

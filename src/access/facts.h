@@ -46,6 +46,9 @@ bool facts_read(int fd, struct facts *facts);
 /* A line's value, or "". */
 const char *facts_get(const struct facts *facts, const char *key);
 
+/* N of the word KEY=N in such a value, or in another line of such words; 0 if there is none. */
+int64_t facts_number(const char *line, const char *key);
+
 /* Whether the node has a quorum and knows the leader. */
 bool facts_has_quorum(const struct facts *facts);
 

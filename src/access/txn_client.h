@@ -10,6 +10,8 @@
  *     txn_value(&script, data, bytes);
  *     int error = txn_run(mount_fd, &script, &reply);
  *
+ * A transaction is durable when it returns, also in a buffered volume.
+ *
  * It prints nothing and has no global state. Any thread; one at a time for each object.
  */
 #ifndef RAFTFS_ACCESS_TXN_CLIENT_H
@@ -89,6 +91,9 @@ int txn_run_text(int mount_fd, const char *text, size_t bytes, struct txn_reply 
  * from the replica instead. 0 or a negative errno.
  */
 int txn_barrier(int mount_fd);
+
+/* The same, and for the buffered changes of the key's volume, on any node. */
+int txn_barrier_at(int mount_fd, const char *key);
 
 /* The revision that the `put` in that line has given its file. */
 uint64_t txn_put_revision(const struct txn_reply *reply, unsigned line);

@@ -1,100 +1,214 @@
 /* SPDX-License-Identifier: MIT */
 #include "ctl/help.h"
 
+#include <assert.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "access/json.h"
-#include "base/array.h"
 
-static const struct topic {
-    const char *command;
-    const char *example;
-} topics[] = {
-    {"get", "get --prefix app/"},
-    {"put", "put -p app/port 5432"},
-    {"rm", "rm app/port"},
-    {"sync", "sync ./conf app --delete --dry-run"},
-    {"txn", "txn changes.txt"},
-    {"log", "log /app -n 20"},
-    {"diff", "diff /app/port --to 10m"},
-    {"undo", "undo /app/port"},
-    {"forget", "forget /app/password"},
-    {"status", "status -o json"},
-    {"members", "members add node4 10.0.0.4:8001"},
-    {"volume", "volume create apps/web --quota 64M"},
-    {"client", "client add web1 apps/web ro > web1.key"},
-    {"watch", "watch proxy --exec 'nginx -s reload'"},
-    {"wait", "wait -t 30"},
-    {"lead", "lead node2"},
-    {"restart", "restart -t 60"},
-    {"snapshot", "snapshot"},
-    {"backup", "backup backup.db"},
-    {"verify", "verify --deep"},
-    {"lock", "lock -t 60 nightly -- ./report.sh"},
-    {"locks", "locks app/job.lock"},
-    {"help", "help put"},
-};
+enum { LINE_BYTES = 512 };
 
-enum { TOPICS = sizeof(topics) / sizeof(topics[0]) };
+/* In characters. An entry is a term at the margin, and its description from the second column. */
+enum { MARGIN = 2, CONTINUED_TERM = 6, SECOND_COLUMN = 24, WIDTH = 80 };
 
-static bool begins_form(const char *line, const char *command)
+static const char ending[] =
+    "raftfsctl help COMMAND explains a command's options.\n"
+    "\n"
+    "Exit status: 0 success, 1 failed or refused, 2 usage error, 3 no mount or\n"
+    "several mounts, 4 timed out (no quorum, or restart -t), 5 unhealthy (status) or\n"
+    "replicas differ or are corrupt (verify), 6 a condition is false (put, rm, txn,\n"
+    "sync, undo). lock exits with the status of COMMAND; 124 if -t has passed, 125\n"
+    "if the lock was lost.\n";
+
+/* ---- Synopses ---- */
+
+void help_add_flag_name(struct text *text, enum flag flag)
 {
-    size_t bytes = strlen(command);
-    return strncmp(line, "  ", 2) == 0 && strncmp(line + 2, command, bytes) == 0 &&
-           strchr(" \n", line[2 + bytes]);
+    const struct flag_row *row = &flag_table[flag];
+    if (row->letter)
+        text_add(text, "-%c", row->letter);
+    else
+        text_add(text, "--%s", row->name);
 }
 
-/* The lines of a command, with a NUL after them. */
-static struct array find_forms(const char *usage, const char *command)
+static void add_argument(struct text *text, const struct flag_row *row)
 {
-    struct array forms = {0};
-    bool is_wanted = false;
-    for (const char *line = usage, *end; (end = strchr(line, '\n')); line = end + 1) {
-        if (strncmp(line, "   ", 3) != 0)
-            is_wanted = begins_form(line, command);
-        if (is_wanted)
-            array_append(&forms, line, (size_t)(end + 1 - line));
-    }
-    array_append(&forms, "", 1);
-    return forms;
+    if (row->argument)
+        text_add(text, row->implied ? "[=%s]" : " %s", row->argument);
 }
 
-static void print_topic(const char *usage, const struct topic *topic, bool json)
+static void add_flags(struct text *text, const struct command *form)
 {
-    char example[128];
-    struct array forms = find_forms(usage, topic->command);
-    snprintf(example, sizeof(example), "raftfsctl %s", topic->example);
-    if (json) {
-        json_begin_object(NULL);
-        json_add_string("command", topic->command);
-        json_add_string("usage", forms.data);
-        json_add_string("example", example);
-        json_end_object();
-    } else {
-        printf("usage: raftfsctl [OPTIONS] %s …\n\n%s\nExample:\n  %s\n\n"
-               "raftfsctl --help has the common OPTIONS, and raftfsctl(1) the details.\n",
-               topic->command, forms.data, example);
+    for (size_t i = 0; i < COMMAND_FLAGS && form->flags[i].flag; i++) {
+        const struct flag_use *use = &form->flags[i];
+        bool is_required = use->style == STYLE_REQUIRED;
+        bool has_alternative = i + 1 < COMMAND_FLAGS && use[1].style == STYLE_ALTERNATIVE;
+        text_add(text, "%s", use->style == STYLE_ALTERNATIVE ? " | " : is_required ? " " : " [");
+        help_add_flag_name(text, use->flag);
+        add_argument(text, &flag_table[use->flag]);
+        if (!is_required && !has_alternative)
+            text_add(text, "]%s", use->style == STYLE_REPEATED ? "…" : "");
     }
+}
+
+void help_add_synopsis(struct text *text, const struct command *form)
+{
+    bool flags_first = form->traits & COMMAND_SHOWS_FLAGS_FIRST;
+    text_add(text, "%s", form->name);
+    if (form->action)
+        text_add(text, command_is_default(form) ? " [%s]" : " %s", form->action);
+    if (flags_first)
+        add_flags(text, form);
+    if (form->operands)
+        text_add(text, " %s", form->operands);
+    if (!flags_first)
+        add_flags(text, form);
+}
+
+/* ---- Layout ---- */
+
+/* Adds words from that column on, and returns the column after them. Brackets are not broken. */
+static int add_wrapped(struct array *page, const char *words, int column, int indent)
+{
+    for (const char *word = words; *word;) {
+        int bytes = 0, characters = 0;
+        for (int depth = 0; word[bytes] && (word[bytes] != ' ' || depth > 0); bytes++) {
+            depth += (word[bytes] == '[') - (word[bytes] == ']');
+            characters += (word[bytes] & 0xc0) != 0x80; /* UTF-8 */
+        }
+        int gap = word != words;
+        if (gap && column + gap + characters > WIDTH) {
+            text_append(page, "\n");
+            column = 0;
+            gap = indent;
+        }
+        text_append(page, "%*s%.*s", gap, "", bytes, word);
+        column += gap + characters;
+        word += bytes + (word[bytes] == ' ');
+    }
+    return column;
+}
+
+static void add_entry(struct array *page, const char *term, const char *description)
+{
+    text_append(page, "%*s", MARGIN, "");
+    int column = add_wrapped(page, term, MARGIN, CONTINUED_TERM);
+    if (column + 2 > SECOND_COLUMN || MARGIN + strlen(term) > WIDTH) {
+        text_append(page, "\n");
+        column = 0;
+    }
+    text_append(page, "%*s", SECOND_COLUMN - column, "");
+    add_wrapped(page, description, SECOND_COLUMN, SECOND_COLUMN);
+    text_append(page, "\n");
+}
+
+/* ---- Parts of a page ---- */
+
+static void add_forms(struct array *page, const struct command *command)
+{
+    for (const struct command *form = command; form; form = command_next_form(form)) {
+        char synopsis[LINE_BYTES];
+        help_add_synopsis(&(struct text){.out = synopsis, .bytes = sizeof(synopsis)}, form);
+        add_entry(page, synopsis, form->summary);
+    }
+}
+
+static void explain_flag(struct array *page, enum flag flag, const char *explanation)
+{
+    const struct flag_row *row = &flag_table[flag];
+    char term[LINE_BYTES];
+    struct text text = {.out = term, .bytes = sizeof(term)};
+    help_add_flag_name(&text, flag);
+    if (row->letter && row->name)
+        text_add(&text, ", --%s", row->name);
+    add_argument(&text, row);
+    assert(explanation || row->explanation);
+    add_entry(page, term, explanation ? explanation : row->explanation);
+}
+
+/* A flag that several forms list is explained as in the first. */
+static void explain_own_flags(struct array *page, const struct command *command,
+                              bool is_explained[FLAG_END])
+{
+    for (const struct command *form = command; form; form = command_next_form(form)) {
+        for (size_t i = 0; i < COMMAND_FLAGS && form->flags[i].flag; i++) {
+            const struct flag_use *use = &form->flags[i];
+            if (!is_explained[use->flag])
+                explain_flag(page, use->flag, use->explanation);
+            is_explained[use->flag] = true;
+        }
+    }
+}
+
+static void explain_common_flags(struct array *page, const bool is_explained[FLAG_END])
+{
+    text_append(page, "Common options:\n");
+    for (enum flag flag = FLAG_FIRST; flag < FLAG_END; flag++)
+        if (flag_table[flag].is_common && !is_explained[flag])
+            explain_flag(page, flag, NULL);
+}
+
+/* ---- Pages ---- */
+
+static void add_overview(struct array *page)
+{
+    text_append(page, "usage: raftfsctl [-m DIR] [-o json] [-t SECONDS] COMMAND\n\n");
+    for (const struct command *command = command_table; command; command = command_next(command))
+        add_forms(page, command);
+    text_append(page, "\n");
+    explain_common_flags(page, (bool[FLAG_END]){false});
+    text_append(page, "\n%s", ending);
+}
+
+static void add_command(struct array *page, const struct command *command)
+{
+    struct array own = {0};
+    bool is_explained[FLAG_END] = {false};
+    explain_own_flags(&own, command, is_explained);
+    text_append(page, "usage: raftfsctl [OPTIONS] %s …\n\n", command->name);
+    add_forms(page, command);
+    if (own.data)
+        text_append(page, "\nOptions:\n%s", own.data);
+    text_append(page, "\nExample:\n  raftfsctl %s\n\n", command->example);
+    explain_common_flags(page, is_explained);
+    text_append(page, "\nraftfsctl(1) has the details.\n");
+    array_free(&own);
+}
+
+static void print_json(const struct command *command)
+{
+    struct array forms = {0}, own = {0};
+    char example[LINE_BYTES];
+    add_forms(&forms, command);
+    explain_own_flags(&own, command, (bool[FLAG_END]){false});
+    snprintf(example, sizeof(example), "raftfsctl %s", command->example);
+    json_begin_object(NULL);
+    json_add_string("command", command->name);
+    json_add_string("usage", forms.data);
+    json_add_string("options", own.data ? own.data : "");
+    json_add_string("example", example);
+    json_end_object();
     array_free(&forms);
+    array_free(&own);
 }
 
-bool help_print(const char *usage, const char *command, bool json)
+void help_print(const struct command *command, bool json)
 {
-    if (command) {
-        const struct topic *topic = topics;
-        while (topic < topics + TOPICS && strcmp(topic->command, command) != 0)
-            topic++;
-        if (topic < topics + TOPICS)
-            print_topic(usage, topic, json);
-        return topic < topics + TOPICS;
+    if (json && command) {
+        print_json(command);
+    } else if (json) {
+        json_begin_array(NULL);
+        for (command = command_table; command; command = command_next(command))
+            print_json(command);
+        json_end_array();
+    } else {
+        struct array page = {0};
+        if (command)
+            add_command(&page, command);
+        else
+            add_overview(&page);
+        fputs(page.data, stdout);
+        array_free(&page);
     }
-    if (!json) {
-        fputs(usage, stdout);
-        return true;
-    }
-    json_begin_array(NULL);
-    for (const struct topic *topic = topics; topic < topics + TOPICS; topic++)
-        print_topic(usage, topic, true);
-    json_end_array();
-    return true;
 }

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * help.h - `help [COMMAND]` and `--help`.
- *
- * A command's help is its part of the usage text, so the two cannot differ. In that text a line
- * that starts with two spaces and a command's name begins one of its forms, and lines that are
- * indented further continue it.
- */
+/* help.h - `help [COMMAND]` and `--help`, made of the tables of commands and flags. */
 #ifndef RAFTFS_CTL_HELP_H
 #define RAFTFS_CTL_HELP_H
 
-#include <stdbool.h>
+#include "base/text.h"
+#include "ctl/command_table.h"
 
-/* `command` is NULL for all. False, with nothing printed: there is no such command. */
-bool help_print(const char *usage, const char *command, bool json);
+/* `command` is its first row, or NULL for all. */
+void help_print(const struct command *command, bool json);
+
+/* As in "rm KEY… [--if-revision N]". */
+void help_add_synopsis(struct text *text, const struct command *form);
+
+/* As a synopsis has it: "-p" or "--ttl". */
+void help_add_flag_name(struct text *text, enum flag flag);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/array.h"
 #include "base/escape.h"
@@ -34,6 +35,18 @@ const char *paths_shown(const char *path)
 {
     static char shown[SHOWN_BYTES];
     return show(path, shown);
+}
+
+bool paths_is_working_directory(const char *path)
+{
+    struct stat here, there;
+    return stat(".", &here) == 0 && stat(path, &there) == 0 && here.st_dev == there.st_dev &&
+           here.st_ino == there.st_ino;
+}
+
+bool paths_is_below(const char *inner, const char *outer)
+{
+    return strcmp(inner, outer) != 0 && (!*outer || mounts_is_beneath(inner, outer));
 }
 
 /* As an absolute path, also if -m is relative. */

@@ -23,6 +23,11 @@ int paths_to_key(const struct ctl *ctl, char **argument, enum path_use use);
 int paths_to_file(const struct ctl *ctl, const char *argument, enum path_use use,
                   char out[2 * CTL_PATH_BYTES]);
 
+bool paths_is_working_directory(const char *path);
+
+/* Whether a normalized key is strictly below another, which may be the root. */
+bool paths_is_below(const char *inner, const char *outer);
+
 /* A path for messages, escaped so that it is safe for a terminal. Valid until the next call. */
 const char *paths_shown(const char *path);
 

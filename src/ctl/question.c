@@ -23,6 +23,14 @@ static int open_terminal(void)
     return tcgetpgrp(STDERR_FILENO) == getpgrp() ? open("/dev/tty", O_RDONLY | O_CLOEXEC) : -1;
 }
 
+bool question_has_terminal(void)
+{
+    int terminal = open_terminal();
+    if (terminal >= 0)
+        close(terminal);
+    return terminal >= 0;
+}
+
 /* Reads one line and no more, since what follows may be a value or a command's input. */
 static bool reads_yes(int terminal)
 {

@@ -18,6 +18,9 @@
 int question_confirm(const struct ctl *ctl, const char *format, ...)
     __attribute__((format(printf, 2, 3), warn_unused_result));
 
+/* Whether a person would be asked, without --yes and --dry-run. */
+bool question_has_terminal(void);
+
 /* The same warning, for a command that only reads. It never asks. */
 void question_warn(const struct ctl *ctl, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

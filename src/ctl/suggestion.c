@@ -6,7 +6,8 @@
 static const char list[] = "use ls on the mount, or raftfsctl get --prefix PREFIX";
 static const char undo[] = "use raftfsctl undo PATH, with --last or --to WHEN for a directory";
 static const char check[] = "use raftfs --check-backup FILE";
-static const char restore[] = "use raftfs --restore FILE -data DIR, which creates a new cluster";
+static const char restore[] = "use raftfsctl restore FILE PATH for one directory, or raftfs "
+                              "--restore FILE -data DIR, which creates a new cluster";
 
 static const struct equivalent {
     const char *name;
@@ -31,12 +32,20 @@ static const struct equivalent {
     {"leader", NULL, "raftfsctl status shows the leader, and raftfsctl lead NAME changes it"},
     {"move-leader", NULL, "use raftfsctl lead NAME"},
     {"member", NULL, "use raftfsctl members"},
+    {"backup", "restore", restore},
+    {"backup", "check", check},
+    {"backup", "verify", check},
+    {"backup", "status", check},
+    {"backup", "list", "backups are ordinary files, so use ls where you keep them"},
+    {"backup", "create", "use raftfsctl backup FILE"},
+    {"backup", "save", "use raftfsctl backup FILE"},
+    {"backup", "help", "use raftfsctl help backup"},
+    {"check-conf", NULL, "use raftfs --check-conf FILE"},
     {"snapshot", "save", "use raftfsctl backup FILE"},
     {"snapshot", "restore", restore},
     {"snapshot", "status", check},
     {"snapshot", "inspect", check},
     {"check-backup", NULL, check},
-    {"restore", NULL, restore},
     {"version", NULL, "use raftfsctl --version"},
 };
 
@@ -53,19 +62,10 @@ const char *suggestion_equivalent(const char *name, const char *next)
 const char *suggestion_option(const char *name)
 {
     static const char *const options[][2] = {
-        {"json", "-o json"},
-        {"format", "-o json"},
-        {"output", "-o json"},
-        {"write-out", "-o json"},
-        {"mount", "-m DIR"},
-        {"mountpoint", "-m DIR"},
-        {"mount-point", "-m DIR"},
-        {"endpoints", "-m DIR"},
-        {"timeout", "-t SECONDS"},
-        {"lines", "-n LINES"},
-        {"limit", "-n LINES"},
-        {"force", "--yes"},
-        {"y", "--yes"},
+        {"json", "-o json"},       {"format", "-o json"},   {"output", "-o json"},
+        {"write-out", "-o json"},  {"mount", "-m DIR"},     {"mountpoint", "-m DIR"},
+        {"mount-point", "-m DIR"}, {"endpoints", "-m DIR"}, {"timeout", "-t SECONDS"},
+        {"lines", "-n LINES"},     {"limit", "-n LINES"},   {"y", "--yes"},
         {"recurse", "--prefix"},
     };
     for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)

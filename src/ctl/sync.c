@@ -4,14 +4,12 @@
  * it, and prints each change once it is made.
  */
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "access/json.h"
-#include "base/escape.h"
 #include "ctl/deploy/deploy.h"
 #include "ctl/deploy/results.h"
 #include "ctl/deploy/rollback.h"
@@ -27,8 +25,6 @@
 
 #define NOT_ATOMIC "nothing was changed. Without --atomic it goes in batches"
 
-enum { BAR_COLUMNS = 20 };
-
 struct sync {
     const struct ctl *ctl;
     struct deploy deploy;
@@ -38,31 +34,10 @@ struct sync {
 
 /* ---- Output ---- */
 
-static void print_changes(const struct deploy *d, size_t first, size_t end)
-{
-    for (size_t i = first; i < end; i++) {
-        const struct deploy_change *change = &d->changes[i];
-        printf("%s ", deploy_action_name(change->action));
-        for (const char *at = change->key; *at; at++) {
-            char escaped[ESCAPE_BYTES];
-            fwrite(escaped, 1, (size_t)(escape_encode(escaped, at, 1) - escaped), stdout);
-        }
-        puts(S_ISDIR(change->mode) ? "/" : "");
-    }
-    fflush(stdout);
-}
-
 static void show_progress(const struct deploy *d)
 {
-    enum { CHANGE_BYTES = 4096 }; /* what a change weighs in the bar, besides its content */
     const struct sync *sync = d->ctx;
-    uint64_t done = d->bytes_done + sync->done * CHANGE_BYTES;
-    uint64_t all = d->bytes + d->change_count * CHANGE_BYTES;
-    char bar[BAR_COLUMNS + 1] = {0};
-    for (size_t i = 0; i < BAR_COLUMNS; i++)
-        bar[i] = i * all < done * BAR_COLUMNS ? '#' : '-';
-    ctl_progress("[%s] %" PRIu64 " of %" PRIu64 " bytes, %zu of %zu changes", bar, d->bytes_done,
-                 d->bytes, sync->done, d->change_count);
+    results_show_progress(d, sync->done);
 }
 
 static void on_applied(const struct deploy *d, size_t first, size_t end)
@@ -71,7 +46,7 @@ static void on_applied(const struct deploy *d, size_t first, size_t end)
     sync->done = end;
     ctl_progress("%s", "");
     if (!sync->ctl->json)
-        print_changes(d, first, end);
+        results_print_changes(d, first, end);
     if (end < d->change_count)
         show_progress(d);
 }
@@ -91,13 +66,6 @@ static void print_json(const struct sync *sync)
 }
 
 /* ---- Arguments ---- */
-
-static bool is_working_directory(const char *path)
-{
-    struct stat here, there;
-    return stat(".", &here) == 0 && stat(path, &there) == 0 && here.st_dev == there.st_dev &&
-           here.st_ino == there.st_ino;
-}
 
 /* Beside the mount point /srv/app, `app` is the whole tree. To 0.3.0 it was the key app. */
 static int confirm_shell_meaning(const struct ctl *ctl, const struct key_path *path)
@@ -127,17 +95,12 @@ static int find_destination(const struct ctl *ctl, char **key)
     bool local = path.reading == KEY_ROOTED
                      ? dest[1] && access(dest, F_OK) == 0
                      : path.reading == KEY_PLAIN && key_path_starts_with_dot(dest) &&
-                           !is_working_directory(ctl->mount);
+                           !paths_is_working_directory(ctl->mount);
     return local ? ctl_fail(CTL_USAGE,
                             "sync: %s is not in the mount %s; give DEST as a path in it, or as a "
                             "key without the leading / or ./",
                             dest, ctl->mount)
                  : CTL_DONE;
-}
-
-static bool is_below(const char *path, const char *dir)
-{
-    return strcmp(path, dir) != 0 && (!*dir || mounts_is_beneath(path, dir));
 }
 
 /* The source is read while the destination changes. */
@@ -146,7 +109,7 @@ static int check_overlap(const struct ctl *ctl, const char *dest)
     char *path = realpath(ctl->args[0], NULL);
     char *source = path ? key_path_at(ctl->mount, path) : NULL;
     char *key = deploy_normalize(dest);
-    bool overlap = source && (is_below(source, key) || is_below(key, source));
+    bool overlap = source && (paths_is_below(source, key) || paths_is_below(key, source));
     if (source) /* it may be in a cached volume; without a quorum the plan fails */
         (void)ctl_barrier(ctl);
     free(path);

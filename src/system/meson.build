@@ -1,10 +1,15 @@
 # What a system needs besides the programs.
-foreach unit : ['raftfs@.service', 'raftfs-keeper@.service']
+foreach unit : ['raftfs@.service', 'raftfs-keeper@.service', 'raftfs-backup.service']
   configure_file(input: unit + '.in', output: unit,
     configuration: {'bindir': get_option('prefix') / get_option('bindir')},
     install_dir: get_option('prefix') / 'lib/systemd/system')
 endforeach
-install_data('raftfs-keeper@.socket', install_dir: get_option('prefix') / 'lib/systemd/system')
+install_data('raftfs-keeper@.socket', 'raftfs-backup.timer',
+  install_dir: get_option('prefix') / 'lib/systemd/system')
+# Not into /usr/local/sbin: the manual of 0.7.0 has users put a copy there, which they may have edited.
+install_data('../../examples/backup.sh', rename: 'raftfs-backup', install_dir: get_option('bindir'),
+  install_mode: 'rwxr-xr-x')
+install_man('../../docs/man/raftfs-backup.8')
 # mount(8) looks for its helpers only in /sbin, and the unit for its conf files in /etc. Any other
 # prefix than the system's gets nothing outside it.
 helper_dir = get_option('sbindir')

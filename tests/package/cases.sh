@@ -39,12 +39,26 @@ three_nodes_start() {
         mkdir -p /mnt/node$k
         printf 'MOUNTPOINT=/mnt/node%s\nOPTIONS=-addr 127.0.0.1:800%s -key /etc/raftfs/key %s\n' \
             $k $k "${options[k]}" >/etc/raftfs/node$k.conf
+        raftfs --check-conf /etc/raftfs/node$k.conf
         systemctl enable --now raftfs@node$k
     done
     echo value >/mnt/node1/key
     grep -qx value /mnt/node3/key
     await_healthy
     ls /usr/share/doc/raftfs/{README.md,docs/{setup.md,troubleshooting.md,reference/performance/peers.svg}}
+}
+
+one_command_enables_the_nightly_backup() {
+    has raftfs-backup.timer UnitFileState disabled
+    has raftfs-backup.timer ActiveState inactive
+    mkdir /etc/systemd/system/raftfs-backup.service.d
+    printf '[Service]\nEnvironment=MOUNTPOINT=/mnt/node1\n' >/etc/systemd/system/raftfs-backup.service.d/override.conf
+    systemctl daemon-reload
+    systemctl enable --now raftfs-backup.timer
+    has raftfs-backup.timer ActiveState active
+    systemctl start raftfs-backup.service
+    ls /var/backups/raftfs/raftfs-*.db /var/lib/raftfs-backup/metrics
+    systemctl disable --now raftfs-backup.timer
 }
 
 # watch_as_nobody NODE: changes that are made through node2.
@@ -198,7 +212,7 @@ the_status_page_follows_its_mount() {
 # The drop-in is the one in the manual.
 a_service_follows_its_mount() {
     mkdir /etc/systemd/system/app.service.d
-    sed -n '/^    \[Unit\]/,/^[^ ]/s/^    //p' /usr/share/doc/raftfs/docs/setup.md |
+    sed -n '/^## Starting at boot/,/^## /s/^    //p' /usr/share/doc/raftfs/docs/setup.md |
         sed 's,node1,node3,; s,/mnt/raft,/mnt/node3,' >/etc/systemd/system/app.service.d/raftfs.conf
     cat >/etc/systemd/system/app.service <<'UNIT'
 [Service]
@@ -571,7 +585,8 @@ UNIT
 FSTAB
 }
 
-first_boot=(three_nodes_start another_users_watcher_sees_remote_changes a_stricter_sandbox_is_reported
+first_boot=(three_nodes_start one_command_enables_the_nightly_backup
+    another_users_watcher_sees_remote_changes a_stricter_sandbox_is_reported
     a_mistyped_name_fails a_skipped_setting_fails writes_fail_while_a_node_is_down
     reload_rereads_the_keys a_killed_node_is_restarted the_status_page_runs_as_its_own_user
     sessions_work_under_the_unit the_status_page_follows_its_mount a_service_follows_its_mount

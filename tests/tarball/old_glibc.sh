@@ -98,6 +98,8 @@ the_installed_mount_helper_mounts() {
     [ -z "$(find "$top/usr/local" "$top/sbin" ! -type l ! -perm -004)" ]
     grep -q '^ExecStart=/usr/local/bin/raftfs ' "$top/usr/local/lib/systemd/system/raftfs@.service"
     test -s "$top/usr/local/share/man/man8/raftfs.8"
+    test -x "$top/usr/local/bin/raftfs-backup"
+    test -s "$top/usr/local/lib/systemd/system/raftfs-backup.timer"
     test -s "$top/etc/needrestart/conf.d/raftfs.conf"
     inside /sbin/mount.raftfs label /mnt/node4 -o id=node4,key=/etc/key,addr=127.0.0.1:8004,join=127.0.0.1:8001
     await_healthy node{1,2,3,4}

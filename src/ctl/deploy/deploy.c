@@ -14,7 +14,8 @@
 
 #define XATTR_HOLDER "user.consul.session"
 
-#define HAS_CHANGED "it has changed meanwhile; run this again"
+#define DEPLOY_UNREADABLE "the source cannot be read"
+#define HAS_CHANGED       "it has changed meanwhile; run this again"
 
 enum { SHOWN_KEY_BYTES = 1024, REREAD_BYTES = 64 * 1024 };
 
@@ -155,6 +156,10 @@ int deploy_read(struct deploy *d, struct content *content, char *out, size_t byt
     const struct deploy_entry *entry = content->entry;
     uint64_t offset = content->done;
     content->done += bytes;
+    if (!entry->data && d->reader) {
+        int error = d->reader->read(d->reader->ctx, entry, offset, out, bytes);
+        return error ? deploy_fail(d, error, NULL, DEPLOY_UNREADABLE) : 0;
+    }
     if (entry->data || !entry->source) {
         if (entry->data)
             memcpy(out, entry->data + offset, bytes);
@@ -176,6 +181,15 @@ int deploy_read(struct deploy *d, struct content *content, char *out, size_t byt
     XXH3_64bits_update(content->hash, out, bytes);
     error = content->done == entry->bytes ? reread_source(d, content) : 0;
     return error ? error : check_source(d, content, false);
+}
+
+int deploy_seek(struct deploy *d, const struct content *content, uint64_t range[2])
+{
+    range[0] = content->done;
+    range[1] = content->entry->bytes;
+    int error =
+        d->reader ? d->reader->seek(d->reader->ctx, content->entry, content->done, range) : 0;
+    return error ? deploy_fail(d, error, NULL, DEPLOY_UNREADABLE) : 0;
 }
 
 void deploy_close(struct content *content)
@@ -212,6 +226,21 @@ bool deploy_takes_xattr(const char *name)
            strcmp(name, DEPLOY_DEFAULT_ACL) == 0;
 }
 
+/* SELinux shows a label for each file of the mount, which is not stored and cannot be removed. */
+bool deploy_covers_xattr(const struct deploy *d, const char *name)
+{
+    if (deploy_takes_xattr(name))
+        return true;
+    return d->is_exact && strcmp(name, XATTR_HOLDER) != 0 && strcmp(name, "security.selinux") != 0;
+}
+
+/* Not those that are inherited, since the names in a directory are made before it is finished. */
+bool deploy_defers_xattr(const char *name)
+{
+    return strcmp(name, DEPLOY_ACL) != 0 && strcmp(name, DEPLOY_DEFAULT_ACL) != 0 &&
+           strcmp(name, DEPLOY_TTL) != 0 && strcmp(name, DEPLOY_LEASE) != 0;
+}
+
 bool deploy_has_xattr(const struct deploy_xattr *xattrs, size_t count,
                       const struct deploy_xattr *xattr)
 {
@@ -230,9 +259,15 @@ void deploy_free(struct deploy *d)
     array_free(&plan->owned);
     array_free(&plan->tasks);
     array_free(&plan->changes);
+    array_free(&plan->extras);
+    map_free_all(&plan->first_links, offsetof(struct first_link, link));
+    map_free_all(&plan->kept_inodes, 0);
+    map_free_all(&plan->met_links, 0);
     txn_reply_free(&plan->reply);
     memory_free(plan);
     d->plan = NULL;
     d->changes = NULL;
     d->change_count = 0;
+    d->extras = NULL;
+    d->extra_count = 0;
 }

@@ -56,15 +56,20 @@ static const struct deploy_xattr *with_mode(struct deploy *d, const struct deplo
     return copy;
 }
 
+uint32_t deploy_allowed_mode(const struct deploy *d, const struct place *place)
+{
+    const struct deploy_xattr *acl = place->default_acl;
+    if (!acl)
+        return ~d->plan->umask & 0777;
+    return granted(acl, ACL_USER_OBJ) << 6 |
+           granted(acl, deploy_acl_has_mask(acl) ? ACL_MASK : ACL_GROUP_OBJ) << 3 |
+           granted(acl, ACL_OTHER);
+}
+
 /* As rsync without --perms. */
 static uint32_t default_mode(const struct deploy *d, const struct task *task)
 {
-    const struct deploy_xattr *acl = task->place->default_acl;
-    uint32_t mode = task->wanted->mode, allowed = ~d->plan->umask & 0777;
-    if (acl)
-        allowed = granted(acl, ACL_USER_OBJ) << 6 |
-                  granted(acl, deploy_acl_has_mask(acl) ? ACL_MASK : ACL_GROUP_OBJ) << 3 |
-                  granted(acl, ACL_OTHER);
+    uint32_t mode = task->wanted->mode, allowed = deploy_allowed_mode(d, task->place);
     return (mode & (S_IFMT | allowed)) | (S_ISDIR(mode) ? task->place->mode & S_ISGID : 0);
 }
 

@@ -21,12 +21,12 @@ enum order { BY_NAME, ADD_FIRST, DELETE_FIRST, SHRINK_FIRST, TIGHTEST, ORDERS };
 
 /* clang-format off */
 static const uint8_t ranks[ORDERS][ROLES] = {
-    /*                prepare add add_link shrink replace shrink_link link clear delete seal */
-    [BY_NAME] =      {0,      0,  0,       0,     0,      0,          0,   0,    0,     0},
-    [ADD_FIRST] =    {0,      1,  2,       3,     3,      4,          4,   4,    5,     6},
-    [DELETE_FIRST] = {0,      2,  3,       4,     4,      5,          5,   1,    1,     6},
-    [SHRINK_FIRST] = {0,      4,  5,       2,     3,      6,          6,   1,    1,     7},
-    [TIGHTEST] =     {0,      3,  3,       2,     3,      2,          3,   1,    1,     4},
+    /*                prepare add add_link shrink replace shrink_link link clear delete call seal */
+    [BY_NAME] =      {0,      0,  0,       0,     0,      0,          0,   0,    0,     0,   0},
+    [ADD_FIRST] =    {0,      1,  2,       3,     3,      4,          4,   4,    5,     6,   7},
+    [DELETE_FIRST] = {0,      2,  3,       4,     4,      5,          5,   1,    1,     6,   7},
+    [SHRINK_FIRST] = {0,      4,  5,       2,     3,      6,          6,   1,    1,     7,   8},
+    [TIGHTEST] =     {0,      3,  3,       2,     3,      2,          3,   1,    1,     4,   5},
 };
 /* clang-format on */
 
@@ -41,8 +41,10 @@ static struct task *tasks_of(const struct deploy *d, size_t *count)
 static enum role role_of(const struct task *task)
 {
     bool shrinks = task->cost.bytes <= 0;
-    if (task->kind == TASK_SEAL)
+    if (task->kind == TASK_SEAL || task->kind == TASK_FINISH)
         return ROLE_SEAL;
+    if (task->kind == TASK_MKNOD || task->kind == TASK_LINK)
+        return ROLE_CALL;
     if (task->kind == TASK_DELETE)
         return task->role; /* the walk knows why */
     if (task->kind == TASK_CREATE)
@@ -55,7 +57,7 @@ static enum role role_of(const struct task *task)
 }
 
 /* A directory that replaces a file or link is filled at once: its tasks follow it in the walk. */
-static void assign_roles(struct task *tasks, size_t count)
+static void assign_roles(struct task *tasks, size_t count, bool is_exact)
 {
     for (size_t first = 0, end; first < count; first = end) {
         const struct task *task = &tasks[first];
@@ -68,7 +70,8 @@ static void assign_roles(struct task *tasks, size_t count)
             role = bytes <= 0 ? ROLE_SHRINK : ROLE_REPLACE;
         }
         for (size_t i = first; i < end; i++) {
-            tasks[i].role = role;
+            enum role own = role_of(&tasks[i]);
+            tasks[i].role = is_exact && own >= ROLE_CALL ? own : role;
             tasks[i].position = i;
         }
     }
@@ -124,6 +127,7 @@ struct excess {
     int64_t files;
     int64_t possible_bytes; /* in any volume, with its margin */
     bool is_unknown;        /* something is written to a volume that may_be_exceeded */
+    int64_t disk_bytes;     /* of the free space */
 };
 
 static void add_step(struct excess *excess, struct volume *volume, int64_t bytes, int64_t files)
@@ -170,6 +174,20 @@ static void add_task(struct excess *excess, struct task *task, enum order order)
     volume->added_files += cost->files - removed;
 }
 
+/* New content is written before the old is freed. */
+static int64_t find_disk_peak(const struct task *tasks, size_t count)
+{
+    int64_t added = 0, peak = 0;
+    for (const struct task *task = tasks; task < tasks + count; task++) {
+        bool frees =
+            task->kind == TASK_DELETE || task->kind == TASK_REPLACE || task->kind == TASK_WRITE;
+        added += (int64_t)task->cost.stored_bytes;
+        peak = added > peak ? added : peak;
+        added -= frees && !task->keeps_inode ? (int64_t)task->found->stored_bytes : 0;
+    }
+    return peak;
+}
+
 static struct excess arrange(struct deploy *d, enum order order)
 {
     struct excess excess = {0};
@@ -181,6 +199,8 @@ static struct excess arrange(struct deploy *d, enum order order)
         volume->added_bytes = volume->added_files = 0;
     for (size_t i = 0; i < count; i++)
         add_task(&excess, &tasks[i], order);
+    if (d->is_exact)
+        excess.disk_bytes = find_disk_peak(tasks, count) - d->plan->free_disk_bytes;
     return excess;
 }
 
@@ -188,6 +208,12 @@ static int refuse(struct deploy *d, const struct excess *excess)
 {
     char why[256];
     bool of_bytes = excess->bytes > 0;
+    if (!excess->volume) {
+        snprintf(why, sizeof(why),
+                 "%s: it needs about %" PRId64 " bytes more than df shows as free for the mount",
+                 strerror(ENOSPC), excess->disk_bytes);
+        return deploy_fail(d, -ENOSPC, NULL, why);
+    }
     snprintf(why, sizeof(why),
              "%s: the result exceeds the volume's quota of %s by %s%" PRId64
              " (raftfsctl volume set %s raises it)",
@@ -203,10 +229,12 @@ int deploy_choose_order(struct deploy *d)
     enum order best = ORDERS;
     int64_t least = INT64_MAX;
     struct excess excess = {0};
+    bool lacks_disk = false;
     for (enum order order = d->atomic ? BY_NAME : ADD_FIRST; order < ORDERS && least > 0;
          order = order == BY_NAME ? TIGHTEST : order + 1) {
         excess = arrange(d, order);
-        if (!excess.volume && excess.possible_bytes < least) {
+        lacks_disk |= excess.disk_bytes > 0;
+        if (!excess.volume && excess.disk_bytes <= 0 && excess.possible_bytes < least) {
             best = order;
             least = excess.possible_bytes;
         }
@@ -222,8 +250,12 @@ int deploy_choose_order(struct deploy *d)
         deploy_note(d, "the result is within 8 KiB of the volume's quota; only root on a member "
                        "can tell in advance whether it fits");
     if (!d->atomic && best != ADD_FIRST)
-        deploy_note(d, "the quota has no space for both the old and the new files, so deleting "
-                       "comes first, and readers may miss files meanwhile");
+        deploy_note(d,
+                    lacks_disk
+                        ? "the disks have no space for both the old and the new files, so deleting "
+                          "comes first"
+                        : "the quota has no space for both the old and the new files, so deleting "
+                          "comes first, and readers may miss files meanwhile");
     return 0;
 }
 
@@ -234,10 +266,12 @@ int deploy_order(struct deploy *d)
     int error = 0;
     for (size_t i = 0; error == 0 && i < count; i++)
         error = deploy_find_volume(d, place_of(&tasks[i]));
+    if (error == 0 && d->is_exact)
+        error = deploy_find_disk_space(d);
     d->atomic = true;
     if (error || count == 0)
         return error;
-    assign_roles(tasks, count);
+    assign_roles(tasks, count, d->is_exact);
     chain_hard_links(tasks, count);
     d->atomic = deploy_fits(d);
     error = deploy_choose_order(d);

@@ -4,9 +4,11 @@
  *
  *     deploy_plan.c     compares the wanted entries with the mount, and lists *tasks*
  *     deploy_modes.c    the mode and ACL that each leaves
+ *     deploy_links.c    which inodes may stay, and which names become hard links
  *     deploy_rights.c   whether the caller may do them
  *     deploy_order.c    their order, within the quotas that deploy_volumes.c finds
  *     deploy_apply.c    turns them into transactions
+ *     deploy_calls.c    the system calls of an exact deployment
  */
 #ifndef RAFTFS_CTL_DEPLOY_PLAN_H
 #define RAFTFS_CTL_DEPLOY_PLAN_H
@@ -14,6 +16,7 @@
 #include <sys/stat.h>
 
 #include "access/txn_client.h"
+#include "base/map.h"
 #include "ctl/deploy/deploy.h"
 
 /* A large file has a name that starts so, for a moment. A later plan removes what is left. */
@@ -21,6 +24,10 @@
 
 #define DEPLOY_ACL         "system.posix_acl_access"
 #define DEPLOY_DEFAULT_ACL "system.posix_acl_default"
+#define DEPLOY_TTL         "user.raftfs.ttl"
+#define DEPLOY_LEASE       "user.raftfs.lease"
+
+#define DEPLOY_NS_PER_SECOND 1000000000
 
 /* A name in the mount, as the plan has seen it. Its strings are those of a listing. */
 struct found {
@@ -29,6 +36,12 @@ struct found {
     const struct deploy_xattr *xattrs;
     size_t xattr_count;
     bool denied;
+
+    /* From deploy_inspect(). */
+    uint64_t ino;
+    uint64_t rdev;
+    uint64_t stored_bytes;
+    int64_t mtime_ns;
 };
 
 struct volume {
@@ -58,10 +71,11 @@ struct place {
 
 /* What a task needs. Bytes and files are as quotas count them. */
 struct cost {
-    int64_t bytes;       /* net, if the old inode goes */
-    int64_t freed_bytes; /* of the old inode */
-    int64_t peak_bytes;  /* the most that the new one has on its way */
-    int64_t files;       /* names that it leaves */
+    int64_t bytes;         /* net, if the old inode goes */
+    int64_t freed_bytes;   /* of the old inode */
+    int64_t peak_bytes;    /* the most that the new one has on its way */
+    int64_t files;         /* names that it leaves */
+    uint64_t stored_bytes; /* that it takes on a disk, about; only if exact */
     bool is_staged;
     bool chmods;
     bool chowns;
@@ -77,6 +91,7 @@ enum role {
     ROLE_LINK,
     ROLE_CLEAR, /* empties such a directory */
     ROLE_DELETE,
+    ROLE_CALL, /* after what it links to, and after the deletions whose tags it would change */
     ROLE_SEAL,
     ROLES,
 };
@@ -90,6 +105,11 @@ enum task_kind {
     TASK_DELETE,
     TASK_OPEN_UP, /* lets a directory's owner change its names */
     TASK_SEAL,    /* gives a directory its final mode */
+
+    /* Of an exact deployment. They have no `found`: an earlier task has cleared the name. */
+    TASK_MKNOD,
+    TASK_LINK,
+    TASK_FINISH, /* sets the time, and the attributes that transactions have left out */
 };
 
 struct task {
@@ -102,6 +122,9 @@ struct task {
     const struct deploy_xattr *acl;    /* to give it, besides the entry's attributes; or NULL */
     struct place *place;               /* its directory; for the root, the nearest that exists */
     struct place *self;                /* if it is a directory that exists */
+    const char *linked_key;            /* of TASK_LINK: a name that the file has by then */
+    bool defers_xattrs;                /* deploy_defers_xattr() */
+    bool by_calls;                     /* of TASK_FINISH: a transaction cannot do it */
     struct deploy_change change;       /* without a key: none is shown */
     struct cost cost;
     enum role role;
@@ -113,9 +136,15 @@ struct task {
     struct task *next_link; /* the next task that removes a hard link of the same file */
 };
 
+static inline bool deploy_is_call(const struct task *task)
+{
+    return task->kind == TASK_MKNOD || task->kind == TASK_LINK || task->by_calls;
+}
+
 struct deploy_plan {
     struct array tasks;
     struct array changes;
+    struct array extras;
     struct array owned; /* pointers that deploy_free() frees */
     struct txn_reply reply;
     const char *root; /* normalized; the key of its tasks */
@@ -123,6 +152,10 @@ struct deploy_plan {
     uint32_t umask;
     size_t missing_parents; /* of the root */
     struct volume *volumes;
+    int64_t free_disk_bytes; /* only if exact */
+    struct map first_links;  /* deploy_links.c */
+    struct map kept_inodes;
+    struct map met_links; /* the found inodes that have several names */
 };
 
 /* Whether the last name of the path starts with DEPLOY_STAGING_PREFIX. */
@@ -156,6 +189,9 @@ struct content {
  * the last piece at the latest if it was overwritten since the first.
  */
 int deploy_read(struct deploy *d, struct content *content, char *out, size_t bytes);
+
+/* The next range from content.done on that may hold data. If there is none, both are the size. */
+int deploy_seek(struct deploy *d, const struct content *content, uint64_t range[2]);
 void deploy_close(struct content *content);
 
 /* NULL: there is none of that name. */
@@ -166,6 +202,45 @@ const struct deploy_xattr *deploy_find_xattr(const struct deploy_xattr *xattrs, 
 bool deploy_has_xattr(const struct deploy_xattr *xattrs, size_t count,
                       const struct deploy_xattr *xattr);
 
+/* Whether it is set and removed at all. */
+bool deploy_covers_xattr(const struct deploy *d, const char *name);
+
+/* Whether it is left to TASK_FINISH by a task with `defers_xattrs`, which has too many. */
+bool deploy_defers_xattr(const char *name);
+
+/* ---- deploy_links.c ---- */
+
+/* The name of a wanted file that was planned first. Its other names follow it. */
+struct first_link {
+    struct map_link link; /* in plan.first_links, by source_inode */
+    const char *key;
+    uint64_t kept_ino; /* 0: it gets a new inode, or has no other names yet */
+};
+
+const struct first_link *deploy_find_first_link(const struct deploy *d,
+                                                const struct deploy_entry *wanted);
+
+/* Whether the inode has no names that the wanted file must not have. */
+bool deploy_may_keep_inode(struct deploy *d, const struct deploy_entry *wanted,
+                           const struct found *found);
+
+/* `kept` is what stays at that key as it is, or NULL. */
+void deploy_add_first_link(struct deploy *d, const struct deploy_entry *wanted, const char *key,
+                           const struct found *kept);
+
+/* ---- deploy_calls.c. None follows a symbolic link. They return 0 or a negative errno. ---- */
+
+/* Adds what no listing shows, to names of one directory. */
+int deploy_inspect(struct deploy *d, struct found *found, size_t count);
+
+/* Does a task of an exact deployment. A special file is made without permissions. */
+int deploy_call(struct deploy *d, const struct task *task);
+
+/* For utimensat(2). */
+void deploy_times(const struct deploy_entry *wanted, struct timespec times[2]);
+
+/* ---- The others ---- */
+
 /* Whether all tasks fit one transaction. Reads no content. */
 bool deploy_fits(struct deploy *d);
 
@@ -175,6 +250,9 @@ void deploy_measure(struct deploy *d, struct task *task);
 /* Sets task.mode and task.acl from its kind, entry and place, and what was found. */
 void deploy_choose_mode(struct deploy *d, struct task *task, bool keeps_mode);
 
+/* The permission bits that its default ACL, or else the umask, leaves to a new inode. */
+uint32_t deploy_allowed_mode(const struct deploy *d, const struct place *place);
+
 /* Whether it says more than a mode can. `acl` may be NULL. */
 bool deploy_acl_has_mask(const struct deploy_xattr *acl);
 
@@ -183,6 +261,7 @@ bool deploy_is_member(uint32_t gid); /* the caller, of that group */
 
 /* These return 0 or a negative errno. The last three need measured tasks. */
 int deploy_find_volume(struct deploy *d, struct place *place); /* fills in place.volume */
+int deploy_find_disk_space(struct deploy *d);
 int deploy_check_rights(struct deploy *d);
 int deploy_order(struct deploy *d);        /* also sets deploy.atomic */
 int deploy_choose_order(struct deploy *d); /* reorders the tasks for deploy.atomic */

@@ -112,18 +112,38 @@ static int check_confinement(struct deploy *d, const struct task *task, bool *ha
     return probe_link(d, task);
 }
 
+static int check_finish(struct deploy *d, const struct task *task)
+{
+    const struct deploy_entry *wanted = task->wanted;
+    if (wanted->uid != d->plan->uid && !is_capable(CAP_FOWNER))
+        return deploy_fail(d, -EPERM, task->key, "only its owner may set its modification time");
+    for (size_t i = 0; task->by_calls && i < wanted->xattr_count; i++) {
+        const char *name = wanted->xattrs[i].name;
+        if (deploy_covers_xattr(d, name) && !deploy_takes_xattr(name) &&
+            !is_capable(strcmp(name, "security.capability") == 0 ? CAP_SETFCAP : CAP_SYS_ADMIN))
+            return deploy_fail(d, -EPERM, task->key,
+                               "only root may set its trusted.* and security.* attributes");
+    }
+    return 0;
+}
+
 static int check_task(struct deploy *d, const struct task *task)
 {
     bool in_place = task->kind == TASK_WRITE || task->kind == TASK_ATTRIBUTES;
     if (task->kind == TASK_OPEN_UP || task->kind == TASK_SEAL)
         return 0; /* planned only for the owner */
+    if (task->kind == TASK_FINISH)
+        return check_finish(d, task);
+    if (task->kind == TASK_MKNOD && (S_ISCHR(task->mode) || S_ISBLK(task->mode)) &&
+        !is_capable(CAP_MKNOD))
+        return deploy_fail(d, -EPERM, task->key, "only root may create a device");
     bool changes_name = !in_place || task->cost.is_staged;
     int error = changes_name ? check_directory(d, task->place) : 0;
     if (error == 0 && changes_name && task->found)
         error = check_removal(d, task);
     if (error || task->kind == TASK_DELETE)
         return error;
-    if (!changes_name && task->cost.chmods && !deploy_may_chmod(d, task->found))
+    if (!changes_name && (task->cost.chmods || d->is_exact) && !deploy_may_chmod(d, task->found))
         return deploy_fail(d, -EPERM, task->key,
                            task->wanted->sets_xattrs
                                ? "only its owner may change its attributes"

@@ -78,6 +78,14 @@ static int add_volume(struct deploy *d, const char *key, struct volume **out)
     return 0;
 }
 
+int deploy_find_disk_space(struct deploy *d)
+{
+    struct statvfs st = {0};
+    int status = stat_volume(d, "", &st);
+    d->plan->free_disk_bytes = (int64_t)(st.f_bavail * st.f_frsize);
+    return status < 0 ? status : 0;
+}
+
 int deploy_find_volume(struct deploy *d, struct place *place)
 {
     struct statvfs st = {0};

@@ -26,14 +26,7 @@ enum { SECRET_BYTES = 32, KEY_BYTES = 2 * SECRET_BYTES + 1, NAME_BYTES = 63 };
 int ctl_check_client(const struct ctl *ctl)
 {
     char **args = ctl->args;
-    int count = ctl->arg_count;
-    if (count == 0 || strcmp(args[0], "list") == 0)
-        return count <= 1 ? CTL_DONE : ctl_fail(CTL_USAGE, "usage: client list");
     bool adds = strcmp(args[0], "add") == 0;
-    if (!adds && strcmp(args[0], "remove") != 0)
-        return ctl_fail(CTL_USAGE, "client %s: use add, list or remove", args[0]);
-    if (count != (adds ? 4 : 2))
-        return ctl_fail(CTL_USAGE, "usage: client %s NAME%s", args[0], adds ? " VOLUME ro|rw" : "");
     /* It becomes one word of the request; the daemon checks the rest. */
     if (!args[1][0] || strpbrk(args[1], " \t\r\n") || strlen(args[1]) > NAME_BYTES)
         return ctl_fail(CTL_USAGE, "a client's name has 1 to %d characters, and no spaces",

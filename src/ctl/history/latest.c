@@ -14,6 +14,9 @@
  * succession that change no file twice, rename only staged files, and are too much for one
  * transaction. That is a guess too, so it only makes undo name the index before them. So
  * does a burst: any steps of one author without a pause, as by chmod -R, rsync or git.
+ *
+ * And so does a clearing: an earlier run of deletions, after which only new paths have changed.
+ * That is how rm -rf looks once a service has written its pid file into the directory again.
  */
 #include "ctl/history/latest.h"
 
@@ -472,6 +475,132 @@ static int find_burst(const struct history_path *h, const struct step *last,
     return status;
 }
 
+/* ---- A clearing ---- */
+
+enum {
+    CLEARING_AGE_S = 24 * 3600, /* before the latest change */
+    CLEARING_LINES = 20000,     /* that are searched for one */
+};
+
+struct deletion_run {
+    struct deletion_run *later; /* the next one that is kept, which has deleted less */
+    size_t deleted;
+    uint64_t before;
+    bool has_same_author;
+    struct map files;
+};
+
+struct clearing_search {
+    const struct step *latest;
+    uint64_t through;          /* later steps are taken back anyway */
+    uint64_t lines;            /* that were read */
+    struct deletion_run *open; /* it may have begun earlier than `oldest`; or NULL */
+    struct step oldest;
+    struct deletion_run *largest;
+};
+
+static struct deletion_run *free_run(struct deletion_run *run)
+{
+    struct deletion_run *later = run->later;
+    free_files(&run->files);
+    memory_free(run);
+    return later;
+}
+
+static void close_run(struct clearing_search *s, bool is_complete)
+{
+    if (s->open && is_complete && (!s->largest || s->open->deleted > s->largest->deleted)) {
+        s->open->later = s->largest;
+        s->largest = s->open;
+    } else if (s->open) {
+        free_run(s->open);
+    }
+    s->open = NULL;
+}
+
+/*
+ * A service may write while rm is at work, so other changes end a run only if it has deleted their
+ * file. In `rm a; echo 1 >b; rm b c`, the state before `rm a` would lack b.
+ */
+static bool ends_run(struct clearing_search *s, const struct step *step, const char *path)
+{
+    if (step->deletes)
+        return !follows(&s->oldest, step, SAVE_MS);
+    return !is_soon_after(&s->oldest, step, SAVE_MS) || find_file(&s->open->files, path);
+}
+
+static bool collect_runs(void *ctx, struct history_line *line)
+{
+    struct clearing_search *s = ctx;
+    struct step step;
+    if (is_unrecorded(line))
+        return false;
+    start_step(&step, &s->latest->file, line);
+    const char *path = history_decode_path(line->path);
+    step.deletes &=
+        step.index <= s->through && !editor_file_is_swap(path) && !consul_is_session_path(path);
+    if (s->open && ends_run(s, &step, path))
+        close_run(s, true);
+    if (!(s->open && step.deletes) &&
+        (++s->lines > CLEARING_LINES ||
+         s->latest->time_ns > step.time_ns + CLEARING_AGE_S * UINT64_C(1000000000))) {
+        close_run(s, false);
+        return false;
+    }
+    if (!step.deletes)
+        return true;
+    if (!s->open) {
+        s->open = memory_zalloc(sizeof(*s->open));
+        s->open->has_same_author = strcmp(step.author, s->latest->author) == 0;
+        map_init(&s->open->files);
+    }
+    s->open->before = step.index - 1;
+    s->open->deleted += !find_file(&s->open->files, path);
+    add_file(&s->open->files, path, &step);
+    s->oldest = step;
+    return true;
+}
+
+/* `past` is the state before the run. */
+static bool is_clearing(struct deletion_run *run, const struct past *past)
+{
+    for (const struct past_entry *e = past->entries + 1; e < past->entries + past->count; e++)
+        if (e->kind != PAST_ABSENT && !find_file(&run->files, e->path) &&
+            !editor_file_is_swap(e->path) && !consul_is_session_path(e->path))
+            return false;
+    return !past->gap_first && S_ISDIR(past->entries->version.mode);
+}
+
+static int examine_run(const struct history_path *h, struct deletion_run *run,
+                       struct latest_clearing *clearing)
+{
+    struct past past;
+    int status = past_read_at(h, run->before, &past);
+    if (status == CTL_DONE && is_clearing(run, &past)) {
+        *clearing = (struct latest_clearing){.deleted = run->deleted,
+                                             .before = run->before,
+                                             .has_same_author = run->has_same_author};
+        for (size_t i = 0; i < past.count; i++)
+            clearing->lacks += past.entries[i].kind == PAST_MISSING;
+    }
+    past_free(&past);
+    return status;
+}
+
+/* The largest one, since a service also deletes files of its own, as when it exits. */
+static int find_clearing(const struct history_path *h, const struct step *last,
+                         const struct past *taken_back, struct latest *latest)
+{
+    struct clearing_search s = {.latest = last,
+                                .through = last->deletes ? taken_back->index : last->index - 1};
+    int status = history_read_log(h, FIRST_LINES, collect_runs, &s);
+    close_run(&s, true);
+    for (struct deletion_run *run = s.largest; run; run = free_run(run))
+        if (status == CTL_DONE && !latest->clearing.deleted)
+            status = examine_run(h, run, &latest->clearing);
+    return status;
+}
+
 /* ---- Saves that changed nothing ---- */
 
 struct repeats {
@@ -564,6 +693,8 @@ int latest_read(const struct history_path *h, struct latest *latest, struct past
     if (status == CTL_DONE && step->deletes)
         status = extend_to_run(h, step, latest, past);
     past->through = step->index; /* a later change was not meant */
+    if (status == CTL_DONE && (!step->is_file || strcmp(step->file.path, h->path) != 0))
+        status = find_clearing(h, step, past, latest);
     return status == CTL_DONE && is_of_one_path(step) ? find_burst(h, step, past, latest) : status;
 }
 

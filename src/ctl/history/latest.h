@@ -17,6 +17,12 @@ struct latest {
     size_t burst_lacks; /* paths whose state before it was not kept */
     uint64_t batches;   /* indexes in the series that it ends, if that may be one sync or undo */
     uint64_t before_batches;
+    struct latest_clearing {
+        size_t deleted; /* paths; 0: there is none */
+        uint64_t before;
+        bool has_same_author;    /* as the latest change */
+        size_t lacks;            /* as burst_lacks */
+    } clearing;                  /* earlier deletions, after which only new paths have changed */
     char target[CTL_PATH_BYTES]; /* if the change is only a rename within the path, from `source` */
 };
 

@@ -47,6 +47,11 @@ static const char *describe_removal(const struct deploy *plan, const char *key)
     return empties ? "deletes everything in it, since none of that existed" : NULL;
 }
 
+bool losses_remove_all(const struct history_path *h, const struct deploy *plan)
+{
+    return describe_removal(plan, h->path[0] ? h->path + 1 : "") != NULL;
+}
+
 int losses_confirm(const struct history_path *h, const struct deploy *plan, uint64_t index)
 {
     const struct ctl *ctl = h->ctl;

@@ -8,4 +8,7 @@
 /* `plan` restores the path to `index`. Returns as question_confirm() does. */
 int losses_confirm(const struct history_path *h, const struct deploy *plan, uint64_t index);
 
+/* Whether the plan deletes the path, or all that is in it. Before it is applied. */
+bool losses_remove_all(const struct history_path *h, const struct deploy *plan);
+
 #endif

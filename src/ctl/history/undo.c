@@ -49,6 +49,7 @@ struct undo {
     bool others_may_know; /* something that is missing here */
     size_t left;          /* paths that were created later, and stay */
     size_t done;          /* changes */
+    bool removes_all;
     const char *overtaken;
     int stat_status; /* a failure, once a path could not be examined */
 };
@@ -410,6 +411,32 @@ static int report_outcome(const struct undo *u)
     return CTL_DONE;
 }
 
+static void suggest_index(const struct undo *u, const char *purpose, uint64_t index, size_t lacks)
+{
+    if (lacks)
+        ctl_fail(CTL_DONE,
+                 "undo: this node's history lacks the earlier state of %zu of the files; "
+                 "--skip-missing names them, and leaves them as they are",
+                 lacks);
+    rollback_print_undo(u->ctl, &u->deploy, purpose, u->history.path, index,
+                        lacks ? " --delete --skip-missing" : " --delete");
+}
+
+/* A single deletion is everyday work, as of a lock file, unless nothing else was there. */
+static void suggest_clearing(const struct undo *u)
+{
+    const struct latest *latest = &u->latest;
+    const struct latest_clearing *clearing = &latest->clearing;
+    const bool is_in_series = (latest->before_burst && latest->before_burst <= clearing->before) ||
+                              (latest->batches && latest->before_batches <= clearing->before);
+    if (clearing->deleted < (u->removes_all ? 1u : 2u) ||
+        (is_in_series && clearing->has_same_author))
+        return;
+    ctl_fail(CTL_DONE, "undo: --last does not cover the earlier deletion of %zu path%s",
+             clearing->deleted, clearing->deleted == 1 ? "" : "s");
+    suggest_index(u, "go back to before that deletion", clearing->before, clearing->lacks);
+}
+
 /* Names another command if this one has probably not done what was meant. */
 static void suggest_command(struct undo *u, int status)
 {
@@ -417,6 +444,7 @@ static void suggest_command(struct undo *u, int status)
     const struct latest *latest = &u->latest;
     char purpose[128] = "take back the last changes that made a difference";
     bool is_too_early = u->past.entries->kind == PAST_ABSENT || u->past.gap_first == 1;
+    suggest_clearing(u);
     if (ctl->last && status == CTL_DONE && u->deploy.change_count == 0 && !u->missing) {
         if (latest_skip_repeats(&u->history, &u->latest) != CTL_DONE)
             return;
@@ -428,13 +456,7 @@ static void suggest_command(struct undo *u, int status)
         ctl_fail(CTL_DONE, "undo: --last covers only the last of several changes in a row");
     }
     if (latest->before_burst) {
-        if (latest->burst_lacks)
-            ctl_fail(CTL_DONE,
-                     "undo: this node's history lacks the earlier state of %zu of the files; "
-                     "--skip-missing names them, and leaves them as they are",
-                     latest->burst_lacks);
-        rollback_print_undo(ctl, &u->deploy, purpose, u->history.path, latest->before_burst,
-                            latest->burst_lacks ? " --delete --skip-missing" : " --delete");
+        suggest_index(u, purpose, latest->before_burst, latest->burst_lacks);
     } else if (ctl->to && !ctl->delete_extra && is_too_early && u->deploy.change_count == 0 &&
                !history_is_unrecorded(&u->history)) {
         rollback_print_undo(ctl, &u->deploy, "take back its latest change", u->history.path,
@@ -544,6 +566,7 @@ static int restore(struct undo *u)
     bool has_batches = error == 0 && d->change_count && !d->atomic;
     if ((error == -EDQUOT || has_batches) && can_rename(u))
         return rename_back(u);
+    u->removes_all = !error && u->latest.clearing.deleted && losses_remove_all(&u->history, d);
     int status = error ? report_error(u, error) : check_log(u);
     if (status == CTL_DONE && d->change_count)
         status = latest_confirm(&u->history, &u->latest);

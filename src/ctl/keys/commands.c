@@ -22,6 +22,7 @@
 #include "ctl/keys/prefix.h"
 #include "ctl/keys/results.h"
 #include "ctl/paths.h"
+#include "ctl/question.h"
 
 /* More than .raft/txn accepts: longer input is truncated here, and refused there. */
 enum { INPUT_BYTES = ESCAPE_BYTES * TXN_TEXT_BYTES + 1 };
@@ -258,11 +259,21 @@ static void add_parents(struct job *job)
     *slash = '/';
 }
 
+/* A terminal and /dev/null are what a command gets if its input is not redirected. */
+static bool has_input(void)
+{
+    struct stat st;
+    return fstat(STDIN_FILENO, &st) == 0 && !S_ISCHR(st.st_mode);
+}
+
 static int put(struct job *job)
 {
     const struct ctl *ctl = job->ctl;
     const char *value = ctl->value ? ctl->value : ctl->args[1];
     int status = add_condition(job);
+    if (status == CTL_DONE && value && strcmp(value, "-") == 0 && has_input())
+        question_warn(ctl, "put: the value is a dash, and standard input is ignored; to store the "
+                           "input, leave the dash out");
     if (value)
         array_append(&job->input, value, strlen(value));
     else if (status == CTL_DONE)

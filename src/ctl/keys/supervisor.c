@@ -248,7 +248,18 @@ static int end_like(int status)
     return 128 + WTERMSIG(status);
 }
 
-int supervisor_run(int fd, const char *path, long lease_ms, char **command)
+/* The exit releases the lock, but neither waits for that nor learns of an error. */
+static int end_when_durable(const struct job *job, int status_fd, const char *path)
+{
+    if (fsync(status_fd) == 0)
+        return end_like(job->status);
+    return ctl_fail(errno == ETIMEDOUT ? CTL_NO_QUORUM : CTL_FAILED,
+                    "lock %s: the command has ended, but its changes may not be durable: %s", path,
+                    errno == EIO ? "this node has lost buffered changes; see its log"
+                                 : strerror(errno));
+}
+
+int supervisor_run(int fd, int status_fd, const char *path, long lease_ms, char **command)
 {
     struct job job = {.lease_ms = lease_ms};
     lock.fd = fd;
@@ -266,7 +277,7 @@ int supervisor_run(int fd, const char *path, long lease_ms, char **command)
     bool held =
         job.ended && (is_certain(&job) || (job_tree_signal(job.pid, 0) == 0 && confirm(lease_ms)));
     if (held && supervise_rest(&job))
-        return end_like(job.status);
+        return end_when_durable(&job, status_fd, path);
     terminate(&job);
     return report_loss(path, "terminated");
 }

@@ -17,7 +17,7 @@
 #ifndef RAFTFS_CTL_SUPERVISOR_H
 #define RAFTFS_CTL_SUPERVISOR_H
 
-/* `fd` holds the lock on `path`. Returns the exit status. */
-int supervisor_run(int fd, const char *path, long lease_ms, char **command);
+/* `fd` holds the lock on `path`; `status_fd` is of access/durability.h. Returns the exit status. */
+int supervisor_run(int fd, int status_fd, const char *path, long lease_ms, char **command);
 
 #endif

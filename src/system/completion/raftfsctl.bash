@@ -24,7 +24,7 @@ _raftfsctl() {
     for ((i = 1; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
         -m) mount=${COMP_WORDS[++i]} ;;
-        -o | -t | -n | --to | --since | --exclude | --quota | --files | --symlinks | --if-revision | --ttl) ((++i)) ;;
+        -o | -t | -n | --to | --since | --exclude | --quota | --files | --symlinks | --if-revision | --ttl | --from) ((++i)) ;;
         -*) ;;
         *) if [ -z "$command" ]; then command=${COMP_WORDS[i]}; else args+=("${COMP_WORDS[i]}"); fi ;;
         esac
@@ -34,10 +34,11 @@ _raftfsctl() {
     --y*) mapfile -t COMPREPLY < <(compgen -W --yes -- "$word") && return ;;
     --h*) mapfile -t COMPREPLY < <(compgen -W --help -- "$word") && return ;;
     esac
-    local words='' commands='get put rm txn sync log diff undo forget status members volume client watch wait lead restart snapshot backup verify lock locks help'
+    local words='' commands='get put rm txn sync log diff undo forget status members volume client watch wait lead restart snapshot backup restore verify lock locks help'
     case $before:$command in
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
+    --from:*) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
     --symlinks:*) words='inside any' ;;
     -t:* | -n:* | --to:* | --since:* | --exclude:* | --quota:* | --files:* | --if-revision:* | --ttl:*) return ;;
     *:) words="$commands -m -o -t --yes --help --version" ;;
@@ -62,8 +63,8 @@ _raftfsctl() {
         case ${#args[@]}:${args[0]-} in
         0:) words='create list set remove -m -o' ;;
         1:create | 1:set | 1:remove) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
-        *:create) words='--quota --files --symlinks --cached --if-absent' ;;
-        *:set) words='--quota --files --symlinks --cached' ;;
+        *:create) words='--quota --files --symlinks --cached --buffered --if-absent' ;;
+        *:set) words='--quota --files --symlinks --cached --buffered' ;;
         esac
         ;;
     *:sync)
@@ -71,6 +72,16 @@ _raftfsctl() {
             words='--delete --dry-run --atomic --exclude --no-perms -m -o'
         elif [[ ${#args[@]} -eq 0 ]]; then
             mapfile -t COMPREPLY < <(compgen -d -- "$word") && return
+        else
+            mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
+        fi
+        ;;
+    *:restore)
+        if [[ $word == -* ]]; then
+            words='--from --merge --dry-run --force -m -o'
+        elif [[ ${#args[@]} -eq 0 ]]; then
+            words="now $(_raftfsctl_keys "$mount" .raft/snapshots/ | sed 's|.*/||')"
+            mapfile -t COMPREPLY < <(compgen -f -W "$words" -- "$word") && return
         else
             mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
         fi

@@ -11,6 +11,7 @@ import pytest
 
 from cluster import PATIENCE_S, RAFTFS, Node, free_port
 from commands import CTL, fails
+from waiting import eventually
 
 
 @pytest.mark.needs_no_mount
@@ -207,9 +208,20 @@ def test_two_clusters_do_not_mix(top):
 
 def test_a_founder_that_others_know_is_told_to_join(three):
     node = three.nodes[2]
-    node.kill()
-    shutil.rmtree(node.data)
-    fails(node.argv(), 1, "-join 127.0.0.1:")
+
+    def is_claimed_in_time():
+        """It listens for only a second, and rightly founds a cluster if no member has dialed it by then."""
+        if node.process:
+            node.kill()
+        shutil.rmtree(node.data)
+        node.spawn()
+        if node.hear_either("serves", "(end of output)"):
+            return False
+        assert node.reap() == 1, node.lines
+        return not any("an empty -data directory" in line for line in node.lines)
+
+    eventually("the claim", is_claimed_in_time)
+    assert len(node.lines[:-1]) == 1 and "-join 127.0.0.1:" in node.lines[0], node.lines
     node.start(join=three.nodes[0].address)
     node.wait("membership", lambda s: s["quorum"].startswith("yes"))
     assert os.listdir(node.mount) == os.listdir(three.nodes[0].mount)

@@ -14,70 +14,58 @@ from concurrent.futures import ThreadPoolExecutor, wait
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, free_port, readable
-from commands import CTL
+from commands import CTL, ctl, ctl_ok
 
 COMPLETION = os.path.abspath(f"{__file__}/../../../../src/system/completion")
-
-
-def ctl(*args, node=None, **options):
-    mount = ["-m", node.mount] if node else []
-    return subprocess.run([CTL, *mount, *args], capture_output=True, text=True,
-                          timeout=2 * PATIENCE_S, **options)
-
-
-def done(*args, node=None, **options):
-    r = ctl(*args, node=node, **options)
-    assert r.returncode == 0 and r.stderr == "", r
-    return r.stdout
 
 
 def test_the_whole_cluster(three):
     one, two, three_ = three.nodes
     leader = three.leader()
-    rows = [line.split() for line in done("status", node=two).splitlines()]
+    rows = [line.split() for line in ctl_ok(two, "status").splitlines()]
     assert rows[0] == ["health:", "ok"]
     for node in three.nodes:
         role = "leader" if node is leader else "voter"
         assert any(row[:4] == [node.name, node.address, role, "yes"] for row in rows), rows
-    seen = json.loads(done("status", "-o", "json", node=one))
+    seen = json.loads(ctl_ok(one, "status", "-o", "json"))
     assert seen["id"] == one.name and seen["health"] == "ok" and isinstance(seen["term"], int)
     assert [m["name"] for m in seen["members"]] == [n.name for n in three.nodes]
     assert all(m["up"] == "yes" for m in seen["members"]), seen
     assert seen["members"][0]["key_ids"] == ["none"]
-    assert all(m["lag"] >= 0 for m in json.loads(done("members", "-o", "json", node=leader)))
+    assert all(m["lag"] >= 0 for m in json.loads(ctl_ok(leader, "members", "-o", "json")))
     members = "".join(f"{n.name} {n.address} voter\n" for n in three.nodes)
-    assert done("members", node=three_) == members
-    listed = json.loads(done("-o", "json", "members", node=one))
+    assert ctl_ok(three_, "members") == members
+    listed = json.loads(ctl_ok(one, "-o", "json", "members"))
     assert [m["address"] for m in listed] == [n.address for n in three.nodes]
 
     other = three.others(leader)[0]
-    done("lead", other.name, node=leader)
+    ctl_ok(leader, "lead", other.name)
     assert other.leader() == other.name
-    r = ctl("lead", "nobody", node=leader)
+    r = ctl(leader, "lead", "nobody", status=None)
     assert r.returncode == 1 and "no voter has this name" in r.stderr, r
 
     other.kill()
     leader.wait("a member that is down", lambda s: s["health"] != "ok")
-    r = ctl("status", node=leader)
+    r = ctl(leader, "status", status=None)
     row = next(line for line in r.stdout.splitlines() if line.startswith(other.name)).split()
     assert r.returncode == 5 and row[3] == "no", r
 
 
 def roles(node):
-    return {line.split()[0]: line.split()[2] for line in done("members", node=node).splitlines()}
+    return {line.split()[0]: line.split()[2] for line in ctl_ok(node, "members").splitlines()}
 
 
 def test_changing_members(cluster):
     cluster.start(1, ["-o", "timeout=60"])
     one, new = cluster.nodes[0], cluster.add()
     new.start(join=f"127.0.0.1:{free_port()}")  # nobody is there, so it waits to be added
-    done("members", "add", new.name, new.address, "nonvoter", node=one)
+    ctl_ok(one, "members", "add", new.name, new.address, "nonvoter")
     assert roles(one) == {"node1": "voter", "node2": "nonvoter"}
-    done("members", "promote", new.name, node=one)
+    ctl_ok(one, "members", "promote", new.name)
     assert roles(one) == {"node1": "voter", "node2": "voter"}
-    done("members", "demote", new.name, node=one)
+    ctl_ok(one, "members", "demote", new.name)
     assert roles(one) == {"node1": "voter", "node2": "nonvoter"}
-    done("members", "remove", new.name, node=one)
+    ctl_ok(one, "members", "remove", new.name)
     assert roles(one) == {"node1": "voter"}
     assert new.reap() == 1
 
@@ -88,10 +76,10 @@ def test_refused_member_changes_say_why(cluster):
     one.write("key", "value")
 
     def refused(reason, *args, status=1):
-        r = ctl("members", *args, node=one)
+        r = ctl(one, "members", *args, status=None)
         assert r.returncode == status and reason in r.stderr, r
         assert len(r.stderr.splitlines()) == 1 and r.stdout == "", r
-        assert done("members", node=one) == f"node1 {one.address} voter\n"
+        assert ctl_ok(one, "members") == f"node1 {one.address} voter\n"
 
     refused(f"add node2: {other.address} ", "add", "node2", other.address)  # nobody listens
     refused("it is already a member", "add", "node1", other.address)
@@ -112,14 +100,14 @@ def test_refused_member_changes_say_why(cluster):
 def test_fingerprints_of_all(three):
     one = three.nodes[0]
     one.write("key", "value")
-    rows = [line.split() for line in done("verify", node=one).splitlines()]
+    rows = [line.split() for line in ctl_ok(one, "verify").splitlines()]
     assert [row[0] for row in rows[1:]] == [n.name for n in three.nodes]
     assert {row[3] for row in rows[1:]} == {"yes"}
     last = three.others(three.leader())[0]
     last.kill()
     rest = three.others(last)[0]
     rest.wait("a member that is down", lambda s: last.name in s["health"])
-    r = ctl("verify", node=rest)
+    r = ctl(rest, "verify", status=None)
     assert r.returncode == 1 and f"{last.name} " in r.stdout and "down" in r.stdout, r
 
 
@@ -152,11 +140,11 @@ def test_verify_waits_for_the_first_connections(three):
 def test_verify_covers_the_last_change_while_more_trickle_in(three):
     one = three.nodes[0]
     one.wait_level()
-    done("verify", node=one)
+    ctl_ok(one, "verify")
     one.write("key", "value")
     written = int(one.status()["applied_index"])
     with ThreadPoolExecutor(1) as pool:
-        verifying = pool.submit(done, "verify", "-t", str(PATIENCE_S), node=one)
+        verifying = pool.submit(ctl_ok, one, "verify", "-t", str(PATIENCE_S))
         while not wait([verifying], timeout=0.5).done:
             one.write("other", "value")
     rows = [line.split() for line in verifying.result().splitlines()[1:]]
@@ -167,12 +155,12 @@ def test_a_backup_makes_a_new_cluster(cluster, top):
     cluster.start(1)
     node = cluster.nodes[0]
     node.write("key", "value")
-    assert "index: " in done("snapshot", node=node)
-    done("backup", f"{top}/backup.db", node=node)
+    assert "index: " in ctl_ok(node, "snapshot")
+    ctl_ok(node, "backup", f"{top}/backup.db")
     assert os.stat(f"{top}/backup.db").st_mode & 0o777 == 0o600
     with open(f"{top}/piped.db", "wb") as out:
         subprocess.run([CTL, "-m", node.mount, "backup", "-"], stdout=out, check=True)
-    r = ctl("backup", f"{top}/nowhere/backup.db", node=node)
+    r = ctl(node, "backup", f"{top}/nowhere/backup.db", status=None)
     assert r.returncode == 1 and "No such file or directory" in r.stderr, r
     assert sorted(os.listdir(top)) == ["backup.db", "node1", "node1.data", "piped.db"]
     for name in ("backup", "piped"):
@@ -203,7 +191,8 @@ def test_an_interrupted_backup_leaves_no_file(cluster, top):
     node.write("key", "value")
     os.mkdir(backups := f"{top}/backups")
     args = ["backup", f"{backups}/backup.db"]
-    r = ctl(*args, node=node, preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (4096, 4096)))
+    r = ctl(node, *args, status=None,
+            preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (4096, 4096)))
     assert r.returncode == 1 and "File too large" in r.stderr and os.listdir(backups) == [], r
 
     # With F_NOTIFY, the signal comes from the very call that creates the temporary file.
@@ -213,7 +202,7 @@ def test_an_interrupted_backup_leaves_no_file(cluster, top):
             os.set_inheritable(fd := os.open(backups, os.O_RDONLY), True)
             fcntl.fcntl(fd, fcntl.F_SETSIG, number)
             fcntl.fcntl(fd, fcntl.F_NOTIFY, fcntl.DN_CREATE)
-        r = ctl(*args, node=node, preexec_fn=signal_on_creation, close_fds=False)
+        r = ctl(node, *args, preexec_fn=signal_on_creation, close_fds=False, status=None)
         assert r.returncode == -number and "interrupted" in r.stderr and os.listdir(backups) == [], r
 
 
@@ -228,32 +217,32 @@ def test_one_at_a_time(cluster):
                               stdout=subprocess.PIPE, text=True)
     first.communicate("\n", PATIENCE_S)
     assert second.communicate(timeout=PATIENCE_S)[0] == "done\n"
-    assert ctl("lock", "job", "--", "sh", "-c", "exit 7", node=node).returncode == 7
-    assert ctl("lock", "job", "--", "no-such-command", node=node).returncode == 127
-    r = ctl("lock", "/tmp/job", "--", "true", node=node)
+    ctl(node, "lock", "job", "--", "sh", "-c", "exit 7", status=7)
+    ctl(node, "lock", "job", "--", "no-such-command", status=127)
+    r = ctl(node, "lock", "/tmp/job", "--", "true", status=None)
     assert r.returncode == 1 and not os.path.exists("/tmp/job"), r
 
 
 def test_which_mount(three):
     one, two, _ = three.nodes
-    assert json.loads(done("status", "-o", "json", cwd=two.mount))["id"] == two.name
-    r = ctl("status", cwd="/")
+    assert json.loads(ctl_ok(None, "status", "-o", "json", cwd=two.mount))["id"] == two.name
+    r = ctl(None, "status", cwd="/", status=None)
     assert r.returncode == 3 and f"-m {one.mount}" in r.stderr and f"-m {two.mount}" in r.stderr
-    r = ctl("-m", three.top, "status")
+    r = ctl(three.top, "status", status=None)
     assert r.returncode == 3 and "no raftfs is mounted at" in r.stderr, r
     two.kill()
-    r = ctl("status", node=two)
+    r = ctl(two, "status", status=None)
     assert r.returncode == 3 and "start it again" in r.stderr, r
 
 
 def test_without_a_quorum(three):
     leader = three.leader()
     others = three.others(leader)
-    done("wait", node=leader)
+    ctl_ok(leader, "wait")
     for node in others:
         node.kill()
     leader.wait("no quorum", lambda s: s["quorum"].startswith("no"))
-    r = ctl("wait", "-t", "0", node=leader)
+    r = ctl(leader, "wait", "-t", "0", status=None)
     assert r.returncode == 4 and "no quorum for" in r.stderr, r
     waits = subprocess.Popen([CTL, "-m", leader.mount, "wait"])
     others[0].restart()
@@ -293,7 +282,7 @@ def test_watching(cluster):
     (["status", "-m"], "-m needs a value"),
 ])
 def test_wrong_usage(args, why):
-    r = ctl(*args)
+    r = ctl(None, *args, status=None)
     assert r.returncode == 2 and why in r.stderr and len(r.stderr.splitlines()) == 1, r
 
 
@@ -325,7 +314,7 @@ def test_completion_in_bash(cluster):
     assert complete("raftfsctl put key --if-a", path) == ["--if-absent"]
     assert complete("raftfsctl status -o ", path) == ["json"]
     listed = {w for w in complete("raftfsctl ", path) if not w.startswith("-")}
-    usage = done("--help").splitlines()
+    usage = ctl_ok(None, "--help").splitlines()
     assert listed == {line.split()[0] for line in usage if line[:2] == "  " and line[2:3].isalpha()}
 
 
@@ -355,7 +344,7 @@ def test_changes_of_a_path(three):
         assert seen[-2:] == ["create node2 /conf\\040d/sites/a\n", "moved_from node2 /conf\\040d/\n"]
         one.stop()
         assert lines.wait(PATIENCE_S) == 1
-    r = ctl("watch", "/tmp", node=two)
+    r = ctl(two, "watch", "/tmp", status=None)
     assert r.returncode == 1 and "/tmp is not in the raftfs at" in r.stderr, r
 
 
@@ -380,5 +369,5 @@ def test_a_command_after_changes(cluster):
 def test_verify_before_the_node_is_a_member(cluster):
     node = cluster.add()
     node.start(join=f"127.0.0.1:{free_port()}")
-    r = ctl("verify", node=node)
+    r = ctl(node, "verify", status=None)
     assert r.returncode == 1 and "not a member yet" in r.stderr and r.stdout == "", r

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from cluster import PATIENCE_S, readable, run
-from commands import CTL, ctl_json, fails
+from commands import CTL, ctl, ctl_json, fails
 from machine import run_on_machine
 
 
@@ -129,10 +129,10 @@ def test_paths_that_reach_the_mount_through_links(cluster, top):
     os.symlink("loop", f"{top}/loop")
     for i, app in enumerate([f"{top}/absolute", f"{top}/etc/relative/app", f"{top}/chain",
                              f"/{top}/./etc/..//absolute"]):
-        run(CTL, "-m", node.mount, "put", "-p", f"{app}/dir{i}/key", app)
+        ctl(node, "put", "-p", f"{app}/dir{i}/key", app)
         assert node.read(f"app/dir{i}/key") == run(CTL, "get", f"{app}/dir{i}/key").stdout == app
-    run(CTL, "-m", node.mount, "sync", f"{top}/source", f"{top}/chain/new")
-    run(CTL, "-m", node.mount, "sync", "--delete", f"{top}/source", f"{top}/absolute")
+    ctl(node, "sync", f"{top}/source", f"{top}/chain/new")
+    ctl(node, "sync", "--delete", f"{top}/source", f"{top}/absolute")
     assert os.listdir(node.path("app")) == ["synced"]
     fails([CTL, "-m", node.mount, "put", f"{top}/etc/relative/out/key", "v"], 1, "links are not followed")
     fails([CTL, "-m", node.mount, "get", f"{top}/loop/key"], 1, "no such key")
@@ -150,7 +150,7 @@ def test_wait_does_not_end_before_the_node_has_joined(top):
     status.write_text("id: two\nleader: one\nquorum: yes 1/1\nhealth: not a member yet: it is catching up\n")
     fails([CTL, "-m", top, "wait", "-t", "0"], 4, "catching up")
     status.write_text("id: two\nleader: one\nquorum: yes 2/3\nhealth: three cannot be reached\n")
-    run(CTL, "-m", top, "wait", "-t", "0")
+    ctl(top, "wait", "-t", "0")
 
 
 def test_a_read_only_mount_is_not_taken_for_an_outage(cluster):

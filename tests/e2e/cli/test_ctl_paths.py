@@ -15,17 +15,10 @@ import pytest
 
 from clients import Fleet
 from cluster import PATIENCE_S, Cluster, Node, readable
-from commands import CTL
+from commands import CTL, ctl
 
 USER: dict[str, Any] = {"user": 1000, "group": 1000, "extra_groups": []}
 QUESTION = "Continue? [y/N]"
-
-
-def ctl(cwd: str, *args: str, status: int = 0, **options: Any) -> "subprocess.CompletedProcess[str]":
-    r = subprocess.run([CTL, *args], cwd=cwd, stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                       timeout=PATIENCE_S, **options)
-    assert r.returncode == status, r
-    return r
 
 
 def on_terminal(cwd: str, typed: str, *args: str, piped: str | None = None) -> tuple[int, str]:
@@ -83,7 +76,7 @@ def first_event(cwd: str, node: Node, path: str, key: str) -> tuple[str, str]:
 def check_file_commands(node: Node, cwd: str, path: str, key: str, says: list[str], **user: Any) -> None:
     """PATH, from CWD, is KEY to every command that needs no member. Standard error has `says`, or nothing."""
     def run(*args: str) -> str:
-        r = ctl(cwd, "-m", node.mount, *args, **user)
+        r = ctl(node, *args, cwd=cwd, **user)
         assert all(words in r.stderr for words in says) and bool(r.stderr) == bool(says), r
         return r.stdout
 
@@ -102,21 +95,21 @@ def check_file_commands(node: Node, cwd: str, path: str, key: str, says: list[st
 
 def check_fleet_commands(node: Node, cwd: str, path: str, key: str, says: list[str]) -> None:
     def run(*args: str) -> Any:
-        r = ctl(cwd, "-m", node.mount, "-o", "json", *args)
+        r = ctl(node, "-o", "json", *args, cwd=cwd)
         assert all(words in r.stderr for words in says) and bool(r.stderr) == bool(says), r
         return json.loads(r.stdout)
 
     assert run("volume", "create", path) == run("volume", "set", path, "--files", "9") == {"path": key}
     run("client", "add", "c", path, "ro")
-    assert json.loads(ctl("/", "-m", node.mount, "-o", "json", "client", "list").stdout)[0]["volume"] == key
-    ctl("/", "-m", node.mount, "client", "remove", "c")
+    assert json.loads(ctl(node, "-o", "json", "client", "list", cwd="/").stdout)[0]["volume"] == key
+    ctl(node, "client", "remove", "c", cwd="/")
     assert run("volume", "remove", path) == {"path": key}
     os.rmdir(node.path(key))
 
 
 def check_history_commands(node: Node, cwd: str, path: str, key: str) -> None:
     def run(*args: str) -> str:
-        return ctl(cwd, "-m", node.mount, *args).stdout
+        return ctl(node, *args, cwd=cwd).stdout
 
     for value in "old\n", "new\n":
         run("put", "/" + key, value)
@@ -174,17 +167,17 @@ def test_on_a_client_and_between_mounts(fleet: Fleet, top: str) -> None:
     client.shell(f"mkdir app; mkdir {top}/source; echo new >{top}/source/f")
     check_file_commands(client, top, "client1/app/x", "app/x", ["leads into the mount"])
     check_file_commands(client, client.path("app"), "x", "x", [client.path("x"), client.path("app/x")])
-    ctl(top, "put", "client1/k", "v")  # the path chooses the mount
-    assert member.read("web/k") == ctl(top, "get", "node1/web/k").stdout == "v"
-    r = ctl(top, "-m", member.mount, "get", "client1/k", status=1)
+    ctl(None, "put", "client1/k", "v", cwd=top)  # the path chooses the mount
+    assert member.read("web/k") == ctl(None, "get", "node1/web/k", cwd=top).stdout == "v"
+    r = ctl(member, "get", "client1/k", cwd=top, status=1)
     assert f"means {member.path('client1/k')}, not {client.path('k')}" in r.stderr
-    assert "is in the mount" in ctl(top, "-m", member.mount, "put", "./client1/k", "w", status=2).stderr
+    assert "is in the mount" in ctl(member, "put", "./client1/k", "w", cwd=top, status=2).stderr
 
 
 def test_a_terminal_is_asked(node: Node, top: str) -> None:
     cwd = node.path("staging")
     node.shell("mkdir web; echo 1 >web/keep; echo 1 >cfg")
-    ctl("/", "-m", node.mount, "volume", "create", "vol")
+    ctl(node, "volume", "create", "vol", cwd="/")
     before = node.status()["fingerprint"]
     for path, args in [("cfg", ["put", "cfg", "2"]), ("cfg", ["rm", "cfg"]),
                        ("job", ["lock", "job", "--", "true"]),
@@ -204,7 +197,8 @@ def test_a_terminal_is_asked(node: Node, top: str) -> None:
     assert (on_terminal(cwd, " Yes\n", "put", "cfg", piped="2")[0], node.read("cfg")) == (0, "2")
     assert (on_terminal(cwd, "y\n3\n\x04", "put", "cfg")[0], node.read("cfg")) == (0, "3\n")
     assert (on_terminal(cwd, "", "put", "cfg", "--yes", piped="4"), node.read("cfg")) == ((0, ""), "4")
-    assert ctl(cwd, "get", "--yes", "cfg").stderr == ctl(cwd, "put", "/cfg", "5").stderr == ""
+    assert ctl(None, "get", "--yes", "cfg", cwd=cwd).stderr == ""
+    assert ctl(None, "put", "/cfg", "5", cwd=cwd).stderr == ""
     assert os.listdir(cwd) == []
 
 
@@ -214,8 +208,8 @@ def test_a_bind_mount_of_a_removed_directory(node: Node, top: str) -> None:
     node.write("app/f", "old")
     with bound(node.path("app"), f"{top}/part") as part:
         shutil.rmtree(node.path("app"))
-        ctl(top, "undo", f"{part}/f")
-        ctl(top, "put", "-p", f"{part}/g", "new")
+        ctl(None, "undo", f"{part}/f", cwd=top)
+        ctl(None, "put", "-p", f"{part}/g", "new", cwd=top)
     assert sorted(os.listdir(node.path("app"))) == ["f", "g"]
 
 
@@ -226,7 +220,7 @@ def test_a_key_with_the_name_of_the_mount_point_is_asked_about(node: Node, top: 
     status, shown = on_terminal(top, "n\n", "sync", "source", "node1", "--delete")
     assert status == 1 and node.path("node1") in shown and QUESTION in shown, shown
     assert sorted(os.listdir(node.mount)) == ["app", "node1", "staging"]
-    assert "warning" not in ctl(top, "sync", "source", "node1/app", "--delete").stderr
+    assert "warning" not in ctl(None, "sync", "source", "node1/app", "--delete", cwd=top).stderr
 
 
 @pytest.mark.long

@@ -10,7 +10,8 @@ import subprocess
 import pytest
 
 from commands import CTL
-from restarts import eventually, proc_text
+from restarts import proc_text
+from waiting import eventually
 
 
 @pytest.mark.parametrize("arguments", [["watch", "/"], ["watch"]], ids=["events", "status"])

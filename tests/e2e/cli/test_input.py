@@ -9,19 +9,40 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, free_port, run, until_done
-
-CTL = f"{os.path.dirname(RAFTFS)}/ctl/raftfsctl"
+from commands import CTL, ctl
 
 
 def test_durations_and_mount_options(cluster):
     first, second = cluster.add(), cluster.add()
     first.start(options=["-o", "timeout=1min,lock_lease=1m30s,relatime,nodiratime,lazytime"])
     second.start(join=first.address, options=["-o", "nonvoter,strictatime"])
-    run(CTL, "-m", second.mount, "-t", "1min", "wait")
+    ctl(second, "-t", "1min", "wait")
     until_done(lambda: second.write("k", "v"))
     assert second.read(f".raft/members/{second.name}") == f"{second.address} nonvoter\n"
     first.wait_feature("TTL durations")
     os.setxattr(first.path("k"), "user.raftfs.ttl", b"1h30min")
+
+
+def test_sizes_as_in_kubernetes(cluster):
+    node = cluster.add()
+    node.start(options=["-o", "history=16Mi,keep_free=1Mi"])
+    node.wait_level()
+    ctl(node, "volume", "create", "v", "--quota", "10Gi")
+    assert f" quota={10 << 30} " in node.read(".raft/volumes")
+    for wrong in "10i", "10Gii", "Gi":
+        ctl(node, "volume", "set", "v", "--quota", wrong, status=2)
+
+
+def test_a_word_that_was_meant_otherwise_gets_a_warning(cluster, top):
+    cluster.start(1)
+    (node,) = cluster.nodes
+    assert "leave the dash out" in ctl(node, "put", "key", "-", input="value").stderr
+    assert node.read("key") == "-"
+    assert ctl(node, "put", "key", "-").stderr == ctl(node, "put", "--yes", "key", "-", input="").stderr == ""
+    said = ctl(node, "backup", "restore", cwd=top).stderr
+    assert "into the file ./restore" in said and "--restore FILE" in said
+    assert os.path.exists(f"{top}/restore") and ctl(node, "backup", "./restore", cwd=top).stderr == ""
+    assert "--restore FILE" in ctl(node, "backup", "restore", "backup.db", cwd=top, status=2).stderr
 
 
 def test_the_content_of_leader_is_written_back(cluster):
@@ -78,7 +99,7 @@ def test_backup_onto_a_fifo(cluster, top):
     with open(f"{top}/copy.db", "wb") as copy:
         reader = subprocess.Popen(["cat", f"{top}/fifo"], stdout=copy)
     try:
-        run(CTL, "-m", node.mount, "backup", f"{top}/fifo")
+        ctl(node, "backup", f"{top}/fifo")
         assert stat.S_ISFIFO(os.stat(f"{top}/fifo").st_mode)
         assert reader.wait(PATIENCE_S) == 0
     finally:
@@ -111,5 +132,5 @@ def test_a_full_backup_target_and_a_url_as_a_member_name_their_cause(cluster):
         done = subprocess.run([CTL, "-m", node.mount, "backup", "-"], stdout=full, stderr=subprocess.PIPE,
                               text=True)
     assert done.returncode == 1 and "No space left" in done.stderr, done
-    done = run(CTL, "-m", node.mount, "members", "add", "new", f"http://{node.address}", check=False)
+    done = ctl(node, "members", "add", "new", f"http://{node.address}", status=None)
     assert done.returncode == 1 and "not a URL" in done.stderr, done

@@ -6,8 +6,9 @@ import re
 
 import pytest
 
+from commands import ctl
 from disks import small_disks
-from histories import change, ctl, describe, exchange, index, kinds, part_of, shell
+from histories import change, describe, exchange, index, kinds, part_of, shell
 from transactions import commit
 
 MIB = 1024 * 1024
@@ -44,6 +45,20 @@ def test_a_deployment_by_exchange_is_undone_after_eviction(cluster, script):
     churn(node, 4)
     ctl(node, "undo", "live/f", "--to", then)
     assert node.read("live/f") == "1" * 2000
+
+
+def test_a_transient_file_is_known_under_its_directorys_other_name(cluster):
+    """A trace of a/f would not say that b/f has existed."""
+    (node,) = start(cluster, 1, "1M")
+    commit(node.mount, "mkdir a", "put a/stays 1")
+    commit(node.mount, "put a/f 2")
+    commit(node.mount, "rename a b")
+    then = index(node)
+    commit(node.mount, "rename b a")
+    commit(node.mount, "delete a/f")
+    churn(node, 4)
+    ctl(node, "undo", "b", "--to", then)
+    assert {name: node.read(f"b/{name}") for name in os.listdir(node.path("b"))} == {"stays": "1", "f": "2"}
 
 
 @pytest.mark.long

@@ -10,13 +10,15 @@ import time
 import pytest
 
 from cluster import RAFTFS, until_done
-from commands import fails
+from commands import ctl, fails
 from corruption import flip
 from disks import small_disks
 from faults import FaultyDisk
-from histories import (ctl, describe, files_of, index, kinds, log, shell, stored_bytes,
-                       wait_written)
-from restarts import eventually, restart
+from histories import describe, files_of, index, kinds, log, shell, stored_bytes, wait_written
+from restarts import restart
+from waiting import eventually
+
+pytestmark = pytest.mark.slow_creators
 
 MIB = 1024 * 1024
 

@@ -8,8 +8,10 @@ import subprocess
 
 import pytest
 
-from commands import CTL, ctl_json
-from histories import ctl, index, kinds, log, shell
+from commands import CTL, ctl, ctl_json
+from histories import index, kinds, log, shell
+
+pytestmark = pytest.mark.slow_creators
 
 NOBODY = {"user": 65534, "group": 65534, "extra_groups": []}
 

@@ -10,10 +10,11 @@ import time
 import pytest
 
 from cluster import LEVEL_HIGHEST, until_done
+from commands import ctl
 from corruption import flip
 from costs import MIB, flush_history
-from histories import VALUES, ctl, files_of, index, shell, stored_bytes, value_files
-from released import FIFTH, released
+from histories import VALUES, files_of, index, shell, stored_bytes, value_files
+from released import V0_4, released
 from threads import stopped_thread
 from transactions import commit
 
@@ -146,12 +147,12 @@ def test_database_and_files_together_stay_within_the_limit(cluster):
     assert sum(map(os.path.getsize, value_files(node))) < MIB
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_there_are_no_files_while_a_node_can_go_back_to_0_4_0(cluster):
     """That version would neither read them, nor delete them for `forget`."""
     node, other = cluster.add(), cluster.add()
     new = node.program
-    node.program = other.program = released(FIFTH)
+    node.program = other.program = released(V0_4)
     cluster.start_all()
     indexes = []
 
@@ -161,7 +162,7 @@ def test_there_are_no_files_while_a_node_can_go_back_to_0_4_0(cluster):
         member.start()
         cluster.wait_whole()
 
-    for word, program in ("first", released(FIFTH)), ("second", new), ("third", released(FIFTH)), ("4", new):
+    for word, program in ("first", released(V0_4)), ("second", new), ("third", released(V0_4)), ("4", new):
         switch(node, program)
         node.wait("level 4", lambda s: s["feature_level"] == "4")
         indexes += until_done(lambda: save(node, "f", word))

@@ -18,8 +18,8 @@ import termios
 import pytest
 
 from cluster import PATIENCE_S
-from commands import CTL
-from histories import ctl, describe, index, shell
+from commands import CTL, ctl
+from histories import describe, index, shell
 
 STOPS = [signal.SIGINT, signal.SIGTERM, signal.SIGQUIT]
 CLOSE = "close"
@@ -43,8 +43,7 @@ def printed(said, purpose):
 
 def run_printed(args):
     """As it stands: without -m, and outside the mount."""
-    r = subprocess.run([CTL, *args], capture_output=True, text=True, timeout=2 * PATIENCE_S)
-    assert r.returncode == 0, r.stderr
+    ctl(None, *args)
 
 
 class Site:
@@ -337,7 +336,7 @@ def test_the_printed_undo_works_in_another_directory(node, top):
     site = Site(node, top, random.Random(0))
     args, before, _ = site.prepare("sync")
     parent, name = os.path.split(node.mount)
-    r = subprocess.run([CTL, "-m", name, *args], cwd=parent, capture_output=True, text=True, check=True)
+    r = ctl(name, *args, cwd=parent)
     run_printed(printed(r.stderr, "take it back"))
     assert site.tree() == before
 

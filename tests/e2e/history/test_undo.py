@@ -9,10 +9,12 @@ import time
 
 import pytest
 
-from commands import CTL
-from histories import change, ctl, describe, index, kinds, log, part_of, shell
-from restarts import eventually
+from commands import CTL, ctl
+from histories import change, describe, index, kinds, log, part_of, shell
 from transactions import commit
+from waiting import eventually
+
+pytestmark = pytest.mark.slow_creators
 
 MISTAKES = {
     "echo": "echo oops >f",
@@ -65,6 +67,7 @@ def test_an_expiry(pair):
     restored = next(x for x in log(a, "expires") if x["kind"] == "create")
     assert restored["index"] > line["index"]
     assert a.read(f".raft/history/expires/@{restored['index']}") == "value"
+    eventually("the second expiry", lambda: not os.path.exists(b.path("expires")))
     ctl(b, "undo", "expires", "--to", created["index"])
     assert a.read("expires") == "value" and os.listxattr(a.path("expires")) == []
 

@@ -7,8 +7,8 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S
-from commands import CTL, ctl_json
-from histories import ctl, describe, index, log, on_a_terminal, shell, stored_bytes
+from commands import CTL, ctl, ctl_json
+from histories import describe, index, log, on_a_terminal, shell, stored_bytes
 from transactions import commit
 
 
@@ -25,7 +25,8 @@ def test_undo_asks_before_a_loss(pair, name, mistake, options, words):
     status, shown = on_a_terminal(b, "n", "undo", *options)
     assert status == 1 and words in shown and describe(a.path(name)) == before
     assert words in ctl(b, "undo", "--dry-run", *options).stderr
-    assert ctl(b, "undo", "--dry-run", "--yes", *options).stderr == ""
+    said = ctl(b, "undo", "--dry-run", "--yes", *options).stderr.splitlines()
+    assert len(said) == (2 if name == "all" else 0) and all(" deletion" in line for line in said)  # of all/f
     assert on_a_terminal(b, "y", "undo", *options)[0] == 0 and describe(a.path(name)) != before
     status, shown = on_a_terminal(b, "n", "undo", name, "--last")
     assert "Continue" not in shown

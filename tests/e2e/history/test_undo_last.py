@@ -7,7 +7,8 @@ import time
 import pytest
 
 from cluster import STRETCH
-from histories import ctl, describe, on_a_terminal, shell
+from commands import ctl
+from histories import describe, on_a_terminal, shell
 from transactions import commit
 
 

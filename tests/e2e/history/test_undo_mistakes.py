@@ -6,7 +6,8 @@ import shlex
 
 import pytest
 
-from histories import ctl, describe, shell
+from commands import ctl
+from histories import describe, shell
 from transactions import commit
 
 pytestmark = pytest.mark.long
@@ -134,3 +135,44 @@ def test_repeats_lead_past_no_gap(cluster):
     shell(node, "echo gap >0; echo evil >f")  # a change of so many links is not recorded
     assert "has a gap" in ctl(node, "undo", "f", status=1).stderr
     assert node.read("f") == "evil\n"
+
+
+@pytest.mark.parametrize("mistake, service", [
+    ("rm -rf app/*", "echo 1 >app/pid"),
+    ("rm -rf app", "mkdir -p app/db; echo 1 | tee app/pid >app/db/key"),
+    ("rm -rf app/db", "echo 1 >app/pid.new; mv app/pid.new app/pid"),
+    ("rm -rf app/*", "for i in 1 2 3; do echo 1 >app/pid; echo $i >>app/log; rm app/pid; done"),
+    ("rm -rf app/*", "echo default >app/conf"),
+    ("rm -r app/db; echo 1 >app/beat; rm app/conf app/draft", "echo 2 >>app/beat"),
+])
+def test_deletions_are_named_after_a_service_has_written(pair, top, mistake, service):
+    a, b = pair
+    name = os.path.basename(top)
+    path = a.path(f"{name}/app")
+    shell(b, f"mkdir -p {name}/app; cd {name}/app; {APP}; echo 1 >.hidden")
+    before = describe(path)
+    shell(a, f"cd {name}; {mistake}")
+    shell(b, f"cd {name}; {service}")
+    said = ctl(a, "undo", path, "--last").stderr
+    assert "does not cover the earlier deletion" in said
+    ctl(a, *shlex.split(re.findall(r": raftfsctl (undo .*)", said)[0]))
+    assert describe(path) == before
+
+
+def test_the_deletion_of_the_only_file_is_named(pair):
+    a, b = pair
+    shell(b, "mkdir only; echo 1 >only/state")
+    shell(a, "rm only/state")
+    shell(b, "echo 1 >only/pid")
+    run_named(a, ctl(a, "undo", "only", "--last").stderr)
+    assert os.listdir(a.path("only")) == ["state"]
+
+
+@pytest.mark.parametrize("earlier, last", [("rm draft", "echo 1 >new"), ("rm -r db", "echo bad >conf")])
+def test_everyday_deletions_are_not_named(pair, top, earlier, last):
+    a, b = pair
+    name = os.path.basename(top)
+    shell(b, f"mkdir {name}; cd {name}; {APP}")
+    shell(a, f"cd {name}; {earlier}")
+    shell(b, f"cd {name}; {last}")
+    assert "earlier deletion" not in ctl(a, "undo", name, "--last").stderr

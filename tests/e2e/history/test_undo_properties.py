@@ -14,8 +14,8 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S
-from commands import CTL
-from histories import change, ctl, describe, index
+from commands import CTL, ctl
+from histories import change, describe, index
 
 LARGE = 1024 * 1024 + 1
 NAMES = ["a", "a", "b", ".#value"]

@@ -9,8 +9,9 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, STRETCH_FACTOR
-from histories import ctl, describe, log, shell
-from restarts import eventually
+from commands import ctl
+from histories import describe, log, shell
+from waiting import eventually
 
 VIM = "vim -u NONE -N -e -c 'set backupskip= {}' -c '1s/1/new/' -c 'wq!' f"
 PYTHON = sys.executable + " -S -c 'import os, shutil; new = os.environ[\"NEW\"]; {}'"

@@ -24,6 +24,11 @@ def test_meson_install(top):
     examples = f"{staged}/usr/local/share/doc/raftfs/examples"
     assert os.path.exists(f"{examples}/prometheus-alerts.yml") and os.access(f"{examples}/cron.sh", os.X_OK)
     assert os.access(f"{examples}/quickstart.sh", os.X_OK)
+    units = f"{staged}/usr/local/lib/systemd/system"
+    assert os.access(f"{staged}/usr/local/bin/raftfs-backup", os.X_OK)
+    assert "\nExecStart=/usr/local/bin/raftfs-backup " in run("cat", f"{units}/raftfs-backup.service").stdout
+    assert os.path.exists(f"{units}/raftfs-backup.timer")
+    assert not run("find", staged, "-name", "*.wants", "-o", "-path", "*/sbin/raftfs-backup").stdout
     run_on_machine("""
         sbin=$(readlink -f /sbin)
         umount "$sbin"

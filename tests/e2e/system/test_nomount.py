@@ -5,7 +5,7 @@ import os
 import subprocess
 
 from cluster import PATIENCE_S
-from commands import CTL, ctl_json, fails
+from commands import CTL, ctl, ctl_json, fails
 from machine import run_on_machine
 from web import until
 
@@ -44,7 +44,7 @@ def test_its_status(cluster):
     status, metrics = f"{node.data}/.status", f"{node.data}/.raft/metrics"
 
     def ask():
-        return subprocess.run([CTL, "-m", node.data, "members"], capture_output=True, text=True)
+        return ctl(node.data, "members", status=None)
 
     assert ask().stdout == f"{node.name} {node.address} voter\n"
     with open(metrics) as f:

@@ -31,6 +31,9 @@ def test_remount():
 
         mount -t raftfs -o ro,noexec,id=node1 raftfs /mnt/raft
         mount -o remount /mnt/raft
+        for flag in relatime noatime; do
+            mount.raftfs raftfs /mnt/raft -o remount,ro,noexec,id=node1,$flag
+        done
         refused "option noexec cannot be removed" -o remount,exec /mnt/raft
         refused "option nosuid cannot be removed" -o remount,suid /mnt/raft
         refused "option rw cannot be set" raftfs /mnt/raft -t raftfs -o remount,rw,id=node1

@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, free_port
+from commands import CTL
 
 CANNOT = 77
 
@@ -249,3 +250,72 @@ def test_a_users_client_keeps_its_mount_for_another_credential(user, top):
         flock -w 60 ~/.local/state/raftfs/n1/lock true
     """)
     assert r.returncode == 0 and r.stdout == "1\n1\n", r.stderr
+
+
+def test_a_user_restores_what_they_may_not_write(user, top):
+    shutil.copy(f"{os.path.dirname(RAFTFS)}/ctl/raftfsctl", top)
+    r = user("""
+        set -e
+        start n1
+        ctl() { ../raftfsctl -m mnt "$@" >&2; }
+        describe() { (cd mnt/$1 && find . -printf '%p %y %m %n %T@\\n' -type f -exec cksum {} ';' | sort); }
+        mkdir -p mnt/app/dir
+        echo old >mnt/app/dir/file
+        ln mnt/app/dir/file mnt/app/link
+        chmod -R a-w mnt/app
+        describe app >saved
+        ctl backup backup.db
+        ctl restore now copy --from app
+        describe copy | diff saved -
+
+        chmod -R u+w mnt/app
+        echo new | tee mnt/app/dir/{file,later}
+        chmod -R a-w mnt/app
+        ctl restore --yes backup.db app
+        describe app | diff saved -
+
+        chmod 0 mnt/app/dir
+        ctl restore --yes backup.db app || echo refused
+        chmod -R u+rwX mnt/app
+        ctl restore --yes backup.db app
+        describe app | diff saved -
+        fusermount3 -uz mnt
+        flock -w 60 ~/.local/state/raftfs/n1/lock true
+    """)
+    assert r.returncode == 0 and r.stdout == "new\nrefused\n", r
+    assert "app/dir: Permission denied; nothing was changed" in r.stderr, r
+
+
+def test_a_user_s_mount_says_noatime(user):
+    r = user("start one -data one && findmnt --noheadings --output VFS-OPTIONS mnt && stop one")
+    assert r.returncode == 0 and "noatime" in r.stdout.strip().split(","), r
+
+
+def test_a_user_restores_attributes_that_need_write_permission(user, top):
+    """An ACL may take that permission away: a file's own, or the default one of its directory."""
+    shutil.copy(CTL, f"{top}/raftfsctl")
+    r = user("""
+        set -e
+        start n1
+        ctl() { ../raftfsctl -m "$HOME/mnt" "$@" >&2; }
+        until grep -q 'feature_level: [3-9]' mnt/.status; do sleep 0.01; done
+        cd mnt
+        mkdir -p app/{own,inherited}/dir
+        for place in app/own app/inherited; do
+            echo small >$place/small
+            truncate -s 2M $place/large
+            setfattr -n user.note -v old $place/*
+        done
+        setfacl -m u::rX,u:5:r app/own/*
+        setfacl -d -m u::rx app/inherited
+        cd ..
+        describe() { (cd "$1" && getfattr -d -m - . */ */* && stat -c '%n %a %s %y' . */ */*); }
+        ctl restore now /copy --from /app
+        diff <(describe mnt/app) <(describe mnt/copy)
+        setfacl -m u::rwX,u:6:r mnt/copy/own/*
+        setfattr -n user.note -v new mnt/copy/own/*
+        ctl restore now /copy --from /app
+        diff <(describe mnt/app) <(describe mnt/copy)
+        getfattr --only-values -n user.note mnt/copy/own/small
+    """)
+    assert (r.returncode, r.stdout) == (0, "old"), r

@@ -5,8 +5,9 @@ import os
 import stat
 import time
 
-from histories import ctl, log
-from restarts import eventually
+from commands import ctl
+from histories import log
+from waiting import eventually
 
 NEPAL = datetime.timezone(datetime.timedelta(hours=5, minutes=45))
 FOREIGN = {"TZ": "NPT-5:45", "LC_ALL": "tr_TR.UTF-8"}

@@ -11,29 +11,30 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cluster import PATIENCE_S
-from commands import CTL, fails
+from commands import CTL, ctl, fails
 from splicing import splices_by_pages
 from transactions import commit, revision
 
 
-def ctl(node, *args, status=0, stdin=b""):
-    r = subprocess.run([CTL, "-m", node.mount, *args], input=stdin, capture_output=True, timeout=PATIENCE_S)
-    assert r.returncode == status and bool(r.stderr) == bool(status), r
+def piped(node, *args, status=0, stdin=b""):
+    """The bytes that it prints. It complains exactly if it fails."""
+    r = ctl(node, *args, status=status, input=stdin, text=False, timeout=PATIENCE_S)
+    assert bool(r.stderr) == bool(status), r
     return r.stdout
 
 
 def test_keys_and_values_are_bytes(one):
     everything = bytes(range(256)) * 3 + b"\r"
     for key in "a b\\", "x\ncommit\n", "-k", "#", "é", b"\xff":
-        ctl(one, "put", "--", key, stdin=everything)
-        assert ctl(one, "get", "--", key) == everything
+        piped(one, "put", "--", key, stdin=everything)
+        assert piped(one, "get", "--", key) == everything
         assert os.path.getsize(os.fsencode(one.mount) + b"/" + os.fsencode(key)) == len(everything)
-    ctl(one, "put", "k", ' "é"\\n\t')
-    ctl(one, "put", one.path("empty"), "")
-    ctl(one, "put", "/line", stdin=b"line\n")
-    assert ctl(one, "get", "k", "empty", "line") == ' "é"\\n\t\n\nline\n'.encode()
-    assert ctl(one, "get", "none", "line", status=1) == b"\nline\n"
-    seen = json.loads(ctl(one, "get", "-o", "json", "k", "none", b"\xff"))
+    piped(one, "put", "k", ' "é"\\n\t')
+    piped(one, "put", one.path("empty"), "")
+    piped(one, "put", "/line", stdin=b"line\n")
+    assert piped(one, "get", "k", "empty", "line") == ' "é"\\n\t\n\nline\n'.encode()
+    assert piped(one, "get", "none", "line", status=1) == b"\nline\n"
+    seen = json.loads(piped(one, "get", "-o", "json", "k", "none", b"\xff"))
     assert 0 < seen["index"] <= int(one.status()["applied_index"])
     assert seen["keys"] == [
         {"key": "k", "revision": revision(one.path("k")), "value": ' "é"\\n\t'},
@@ -43,15 +44,15 @@ def test_keys_and_values_are_bytes(one):
 
 
 def test_conditions_have_an_exit_status_of_their_own(one):
-    ctl(one, "put", "k", "1", "--if-absent")
-    ctl(one, "put", "k", "2", "--if-absent", status=6)
+    piped(one, "put", "k", "1", "--if-absent")
+    piped(one, "put", "k", "2", "--if-absent", status=6)
     first = f" {revision(one.path('k'))}\n"
-    ctl(one, "put", "--if-revision", first, "k", "3")
-    ctl(one, "put", "--if-revision", first, "k", "4", status=6)
-    ctl(one, "txn", stdin=b"if k equals 4\nput k 5\ncommit\n", status=6)
-    assert ctl(one, "txn", stdin=b"if k equals 3\nget k\ncommit").endswith(b" 3\n")
+    piped(one, "put", "--if-revision", first, "k", "3")
+    piped(one, "put", "--if-revision", first, "k", "4", status=6)
+    piped(one, "txn", stdin=b"if k equals 4\nput k 5\ncommit\n", status=6)
+    assert piped(one, "txn", stdin=b"if k equals 3\nget k\ncommit").endswith(b" 3\n")
     one.write("script", "put k 6\nget k\ncommit\n")
-    assert json.loads(ctl(one, "txn", "-o", "json", one.path("script")))["keys"][0]["value"] == "6"
+    assert json.loads(piped(one, "txn", "-o", "json", one.path("script")))["keys"][0]["value"] == "6"
 
 
 def test_bad_input(one):
@@ -73,7 +74,7 @@ def test_bad_input(one):
         (["txn", one.path("bad")], 1, "txn: line 2: expected if"),
     ]:
         fails([CTL, "-m", one.mount, *args], status, words)
-    ctl(one, "put", "k", stdin=b"x" * 1024 * 1024, status=1)
+    piped(one, "put", "k", stdin=b"x" * 1024 * 1024, status=1)
     assert not os.path.exists(one.path("k"))
 
 
@@ -95,10 +96,10 @@ def test_sendfile_of_results_fails_so_that_programs_read(one, tmp_path):
 @pytest.mark.long
 def test_get_reads_whatever_put_stores(one):
     for value in bytes(1000000), random.Random(1).randbytes(1000000):
-        ctl(one, "put", "k", stdin=value)
-        assert ctl(one, "get", "k") == value
+        piped(one, "put", "k", stdin=value)
+        assert piped(one, "get", "k") == value
     one.shell("truncate -s 3M big; touch empty; ln -s k link; mkfifo fifo; mkdir d; ln -s . via")
-    keys = json.loads(ctl(one, "get", "-o", "json", "k", "none", "big", "empty", "k/none"))["keys"]
+    keys = json.loads(piped(one, "get", "-o", "json", "k", "none", "big", "empty", "k/none"))["keys"]
     assert base64.b64decode(keys[0]["value_base64"]) == value
     assert [key["value"] for key in keys[1:]] == [None, "\0" * (3 << 20), "", None]
     assert keys[2]["revision"] == revision(one.path("big"))
@@ -113,7 +114,7 @@ def test_large_values_are_of_one_moment(one):
     commit(one.mount, "put a 0", "put b 0")
     with ThreadPoolExecutor(1) as pool:
         for i in range(10):
-            getting = pool.submit(ctl, one, "get", "a", "big", "b")
+            getting = pool.submit(piped, one, "get", "a", "big", "b")
             for k in range(40):  # fewer than its attempts
                 commit(one.mount, f"put a {i}.{k}", f"put b {i}.{k}")
             a, _, b = getting.result().split()
@@ -134,7 +135,7 @@ def test_dot_paths_in_a_subdirectory(one, tmp_path):
     one.shell("mkdir -p app/sub; echo root > port")
 
     def run_in(directory, *args):
-        return subprocess.run([CTL, *args], cwd=directory, capture_output=True, text=True, timeout=PATIENCE_S)
+        return ctl(None, *args, status=None, cwd=directory)
 
     for args, meant in [(["put", "./port", "x"], "app/sub/port"), (["get", "port", "../port"], "app/port"),
                         (["lock", "./job", "--", "true"], "app/sub/job"), (["watch", "."], "app/sub"),
@@ -146,7 +147,7 @@ def test_dot_paths_in_a_subdirectory(one, tmp_path):
     subprocess.run(["mount", "--bind", one.path("app"), tmp_path], check=True)
     try:
         assert "did you mean app/port?" in run_in(tmp_path, "-m", one.mount, "get", "./port").stderr
-        ctl(one, "put", f"{tmp_path}/port", "bound")
+        piped(one, "put", f"{tmp_path}/port", "bound")
     finally:
         subprocess.run(["umount", tmp_path], check=True)
     assert (one.read("app/port"), one.read("port")) == ("bound", "root\n")
@@ -156,9 +157,9 @@ def test_the_arguments_of_put(one):
     pem = "-----BEGIN KEY-----\nsecret\n-----END KEY-----\n"
     for value in "-Xmx1g", "-1", "-", "--verbose", "-trace", "-march=native", pem:
         for args in ["k", value], ["-p", "k", value, "-o", "json"], ["k", "-o", "json", value]:
-            ctl(one, "put", *args)
+            assert ctl(one, "put", *args).stderr == ""  # with a pipe, a dash would get a warning
             assert one.read("k") == value
-    ctl(one, "put", "k", "--", "-p")
+    piped(one, "put", "k", "--", "-p")
     for args, words in [([pem], "unknown option -----BEGIN"), (["k", "a", "secret"], "unexpected argument"),
                         (["k", "--if-absnt"], "unknown option --if-absnt"),
                         (["k", "--help"], "put -- before"),
@@ -166,19 +167,19 @@ def test_the_arguments_of_put(one):
         assert "secret" not in fails([CTL, "-m", one.mount, "put", *args], 2, words)
     assert one.read("k") == "-p"
     lines = b"a\n" * 524000
-    ctl(one, "put", "k", stdin=lines)
-    assert ctl(one, "get", "k") == lines
-    ctl(one, "put", "-p", "a/b/k", "v", "--if-revision", "1", status=6)
+    piped(one, "put", "k", stdin=lines)
+    assert piped(one, "get", "k") == lines
+    piped(one, "put", "-p", "a/b/k", "v", "--if-revision", "1", status=6)
     assert not os.path.exists(one.path("a"))
     for options in ["-p", "--if-absent"], []:
-        done = json.loads(ctl(one, "put", "a/b/k", "v", "-o", "json", *options))
+        done = json.loads(piped(one, "put", "a/b/k", "v", "-o", "json", *options))
         assert done["revision"] == revision(one.path("a/b/k"))
 
 
 def test_listings_as_json(one):
     commit(one.mount, "mkdir d", "put d/k v", "setxattr d/k user.a b", "symlink d/l k")
     text = b"tree d values xattrs\nget d/k\ncommit"
-    d, k, link, got = json.loads(ctl(one, "txn", "-o", "json", stdin=text))["keys"]
+    d, k, link, got = json.loads(piped(one, "txn", "-o", "json", stdin=text))["keys"]
     assert (d["type"], d["mode"], d["revision"]) == ("dir", "0755", None)
     assert (link["target"], got["value"]) == ("k", "v")
     assert (k["value"], k["xattrs"], k["revision"]) == ("v", [{"name": "user.a", "value": "b"}],
@@ -194,14 +195,14 @@ def test_get_on_a_read_only_mount(cluster):
     node.wait_level()
     for i in range(10):
         index = int(commit(writable.mount, f"put k {i}").text.split()[1])
-        assert ctl(node, "get", "k") == b"%d" % i
+        assert piped(node, "get", "k") == b"%d" % i
     for _ in range(20):
-        last = json.loads(ctl(node, "get", "-o", "json", "k"))["index"]
+        last = json.loads(piped(node, "get", "-o", "json", "k"))["index"]
     assert index <= last < index + 10
-    assert ctl(node, "get", *["./" * 20 + "k"] * 500) == b"9\n" * 500
+    assert piped(node, "get", *["./" * 20 + "k"] * 500) == b"9\n" * 500
     with ThreadPoolExecutor(1) as pool, open(writable.path("k"), "wb", buffering=0) as writer:
         writer.write(b"half")
-        getting = pool.submit(ctl, node, "get", "k")
+        getting = pool.submit(piped, node, "get", "k")
         for _ in range(20):
             writer.write(b".")
         writer.close()

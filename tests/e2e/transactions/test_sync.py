@@ -15,8 +15,8 @@ import pytest
 
 from cluster import PATIENCE_S, free_port, until_done
 from commands import CTL, SOURCE, ctl_json, fails
-from restarts import eventually
 from transactions import commit, revision
+from waiting import eventually
 
 MIB = 1024 * 1024
 USER = 4242

@@ -11,8 +11,8 @@ import pytest
 
 from clients import Fleet
 from cluster import PATIENCE_S, Node
-from commands import CTL
-from fleets import ctl, volumes
+from commands import CTL, ctl_ok
+from fleets import volumes
 
 USER = ("setpriv", "--reuid=4242", "--regid=4242", "--groups=77")
 
@@ -62,7 +62,7 @@ def test_batches_add_then_replace_then_delete_and_can_be_undone(one: Node, src: 
         "create releases/2/", "create releases/2/f", "create releases/2/large", "create a-new",
         "update index", "update current", "delete releases/1/f", "delete releases/1/"]
     assert listing(one.path(dest)) == listing(src)
-    log = json.loads(ctl(one, "log", "-o", "json"))
+    log = json.loads(ctl_ok(one, "log", "-o", "json"))
     index = {(line["kind"], line["path"]): line["index"] for line in log}
     flipped = max(at for (_, path), at in index.items() if path.endswith("/current"))
     assert flipped < index["delete", f"/{dest}/releases/1/f"]  # a reader may have just followed the link
@@ -89,7 +89,7 @@ def test_it_names_the_user_that_can_undo_it(one: Node, src: str) -> None:
 
 @pytest.mark.parametrize("user", [(), USER], ids=["root", "user"])
 def test_quotas_are_checked_first(one: Node, src: str, user: tuple[str, ...]) -> None:
-    ctl(one, "volume", "create", "app", "--quota", "3M", "--files", "6")
+    ctl_ok(one, "volume", "create", "app", "--quota", "3M", "--files", "6")
     os.chown(one.path("app"), 4242, 4242)
     shell(src, "mkdir z; truncate -s 2M z/f; ln -s z current")
     sync(one, src, user=user)
@@ -105,10 +105,10 @@ def test_quotas_are_checked_first(one: Node, src: str, user: tuple[str, ...]) ->
 
 @pytest.mark.long
 def test_one_transaction_frees_up_space_first_and_so_does_undo(one: Node, src: str) -> None:
-    ctl(one, "volume", "create", "app", "--quota", "100K")
+    ctl_ok(one, "volume", "create", "app", "--quota", "100K")
     shell(src, "mkdir a z; truncate -s 90K z/f")
     sync(one, src)
-    index = ctl(one, "log", "app", "-o", "json").split('"index":')[1].split(",")[0].strip()
+    index = ctl_ok(one, "log", "app", "-o", "json").split('"index":')[1].split(",")[0].strip()
     shell(src, "mv z/f a")
     assert sync(one, src, "--delete", "--atomic").stderr == ""
     one.shell("mkdir app/zz; mv app/a/f app/zz")
@@ -124,14 +124,14 @@ def test_the_check_of_a_quota_is_exact(one: Node, src: str) -> None:
     """With inherited attributes, hard links and changes of type."""
     shell(src, "mkdir -p d/e was-file; seq 500 | tee d/e/f h1 h2 was-dir was-file/f; ln -s d l")
     for name in "measured", "app":
-        ctl(one, "volume", "create", name)
+        ctl_ok(one, "volume", "create", name)
         shell(one.path(name), """setfacl -m d:u:5:rwx .; setfattr -n user.raftfs.ttl -v 9999 .
             mkdir was-dir; seq 99 | tee h1 was-file was-dir/f; ln h1 h2""")
     sync(one, src, "--delete", dest="measured")
     (needed,) = (v["bytes"] for path, v in volumes(one).items() if "measured" in path)
-    ctl(one, "volume", "set", "app", "--quota", str(needed - 1))
+    ctl_ok(one, "volume", "set", "app", "--quota", str(needed - 1))
     refused(one, src, "quota of bytes by 1 ")
-    ctl(one, "volume", "set", "app", "--quota", str(needed))
+    ctl_ok(one, "volume", "set", "app", "--quota", str(needed))
     sync(one, src, "--delete")
     assert listing(one.path("app")) == listing(one.path("measured"))
 
@@ -144,7 +144,7 @@ def test_permissions_are_checked_first(one: Node, src: str) -> None:
         one.shell(f"rm -rf app; mkdir -p app/z; chown 4242 app; cd app; {setup}")
         refused(one, src, words, USER)
     one.shell("rm -r app/t")
-    ctl(one, "volume", "create", "app/volume")
+    ctl_ok(one, "volume", "create", "app/volume")
     refused(one, src, "a volume's directory")
 
 
@@ -177,7 +177,7 @@ def test_named_entries_of_an_acl_keep_their_access(one: Node, src: str) -> None:
 
 @pytest.mark.long
 def test_a_volume_and_a_shared_directory_keep_their_modes(one: Node, src: str) -> None:
-    ctl(one, "volume", "create", "volume")
+    ctl_ok(one, "volume", "create", "volume")
     one.shell("install -d -m 2775 -g 77 shared")
     shell(src, "touch f; chown -R 4242 .; chmod 700 .")
     for dest, user in ("volume", ()), ("shared", USER):
@@ -293,10 +293,10 @@ def test_undo_spares_excluded_files(one: Node, src: str) -> None:
 @pytest.mark.long
 def test_undo_leaves_the_acl_of_an_unchanged_directory(one: Node) -> None:
     one.shell("mkdir -p app/d; setfacl -m u:4242:rwx app app/d; echo 1 > app/d/f")
-    index = ctl(one, "log", "app", "-o", "json").split('"index":')[1].split(",")[0]
+    index = ctl_ok(one, "log", "app", "-o", "json").split('"index":')[1].split(",")[0]
     before = shell(one.mount, "getfacl -Rn app")
     one.write("app/d/f", "2\n")
-    assert ctl(one, "undo", one.path("app"), "--to", index) == "update /app/d/f\n"
+    assert ctl_ok(one, "undo", one.path("app"), "--to", index) == "update /app/d/f\n"
     assert shell(one.mount, "getfacl -Rn app") == before
 
 
@@ -304,9 +304,9 @@ def test_undo_leaves_the_acl_of_an_unchanged_directory(one: Node) -> None:
 @pytest.mark.parametrize("quota", [["--quota", "3M"], ["--files", "2"]], ids=["bytes", "files"])
 def test_a_user_is_warned_of_a_volume_beyond_its_quota(one: Node, src: str, quota: list[str]) -> None:
     """statfs(2) shows it as exactly full, so it seems that deleting frees up enough space."""
-    ctl(one, "volume", "create", "v")
+    ctl_ok(one, "volume", "create", "v")
     one.shell("mkdir v/app; truncate -s 4M v/other v/app/old; chown -R 4242 v")
-    ctl(one, "volume", "set", "v", *quota)
+    ctl_ok(one, "volume", "set", "v", *quota)
     shell(src, "truncate -s 2M new")
     sync(one, src, "--delete", "--dry-run", dest="v/app", status=1)
     assert "perhaps beyond" in sync(one, src, "--delete", "--dry-run", dest="v/app", user=USER).stderr
@@ -319,7 +319,7 @@ def test_what_a_client_may_not_create_is_found_first(fleet: Fleet, src: str) -> 
     refused(client, src, "app/z/3: a client may not give a file a set-ID bit")
     shell(src, "chmod u-s z/3; ln -s ../1 z/link")
     refused(client, src, "app/z/link: a client may make a symbolic link")
-    ctl(fleet.nodes[0], "volume", "set", "v", "--symlinks", "any")
+    ctl_ok(fleet.nodes[0], "volume", "set", "v", "--symlinks", "any")
     sync(client, src)
     assert os.listdir(client.mount) == ["app"] and listing(client.path("app")) == listing(src)
 
@@ -359,9 +359,18 @@ def test_a_split_plan_warns_once_and_promises_no_false_progress(fleet: Fleet, sr
     member.shell("mkdir -p v/app/d/d/d/d/d")
     for depth in range(1, 6):
         fill_attributes(member.path("v/app" + "/d" * depth), 13)
-    ctl(member, "volume", "set", "v", "--quota", str(volumes(member)["v"]["bytes"] + 100))
+    ctl_ok(member, "volume", "set", "v", "--quota", str(volumes(member)["v"]["bytes"] + 100))
     shell(src, "mkdir -p d/d/d/d/d; echo > a; echo > d/d/d/d/d/f")
     r = sync(fleet.client(key), src, "--no-perms", status=1)
     assert r.stdout == "create app/a\n"
     assert r.stderr.count("only root on a member can tell") == 1
     assert "4 MiB" in r.stderr and "1 of 2 changes were made\n" in r.stderr
+
+
+def test_a_large_file_that_cannot_be_written_replaces_nothing(one: Node, src: str) -> None:
+    shell(src, "echo old > large")
+    sync(one, src)
+    shell(src, "truncate -s 2M large")
+    r = sync(one, src, status=1, user=("env", "--ignore-signal=XFSZ", "prlimit", "--fsize=1500000"))
+    assert "large: File too large" in r.stderr, r
+    assert os.listdir(one.path("app")) == ["large"] and one.read("app/large") == "old\n"

@@ -13,7 +13,7 @@ from cluster import PATIENCE_S, until_done
 from disks import MIB, small_disks
 from faults import FaultyDisk
 from locking import opened, wait_free
-from released import SECOND, released
+from released import V0_1_LEVEL_1, released
 from snapshots import OFTEN, fill
 from transactions import attempt, check_outage, commit, read_text, revision, write_text
 
@@ -207,9 +207,9 @@ def test_full_disks_take_gets_and_deletes(cluster):
         assert commit(node.mount, "if a equals 1", "delete a", "get b").values() == {"b": b"2"}
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_an_upgraded_cluster(cluster):
-    old = released(SECOND)
+    old = released(V0_1_LEVEL_1)
     a, b = cluster.add(), cluster.add()
     a.program, b.program, new = old, old, b.program
     cluster.start_all(("-o", "timeout=30"))

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from cluster import PATIENCE_S
+from commands import as_user
 from inotify import Watcher
 from locking import opened
 from transactions import attempt, commit, read_text, revision, write_text
@@ -150,12 +150,6 @@ def test_revisions(three):
         os.setxattr(a.path("g"), "user.raftfs.revision", b"1")
 
 
-def as_user(node, script, *options, **arguments):
-    return subprocess.run(["setpriv", f"--reuid={USER}", f"--regid={USER}", *(options or ["--clear-groups"]),
-                           "sh", "-c", script], cwd=node.mount, capture_output=True, text=True,
-                          timeout=PATIENCE_S, **arguments)
-
-
 def acl(user):
     """user::rwx, user:USER:rwx, group::---, mask::rwx, other::---"""
     entries = [(1, 7, -1), (2, 7, user), (4, 0, -1), (16, 7, -1), (32, 0, -1)]
@@ -171,14 +165,15 @@ def test_the_callers_permissions_count(three):
     os.setxattr(a.path("acl"), "system.posix_acl_access", acl(USER))
     os.setxattr(a.path("acl"), "system.posix_acl_default", acl(77))
 
-    def run(lines, *options):
+    def run(lines, groups=()):
         script = f"umask 027; printf '{lines}\ncommit\n' | cat > .raft/txn"
-        return as_user(b, script, *options).stderr.rpartition(": ")[2].strip()
+        r = as_user(USER, "sh", "-c", script, groups=groups, cwd=b.mount)
+        return r.stderr.rpartition(": ")[2].strip()
 
     for line in "put closed/open/k v", "get mine/secret", "put mine/secret v", "put k v", "put group/k v":
         assert run(f"put mine/k v\n{line}") == "Permission denied", line
     assert os.listdir(a.path("mine")) == ["secret"]
-    assert run("put group/k v", f"--groups={GROUP}") == ""
+    assert run("put group/k v", groups=[GROUP]) == ""
     assert run("put mine/k v\nmkdir mine/d\nput acl/k v") == ""
     assert a.shell("stat -c '%u %a' mine/k mine/d").stdout == f"{USER} 640\n{USER} 750\n"
     assert os.getxattr(a.path("mine/k"), "user.raftfs.ttl") == b"1h"
@@ -197,7 +192,8 @@ os.write(fd, b"put k v\\ncommit")
     r = subprocess.run([sys.executable, "-c", script], cwd=one.mount, capture_output=True, text=True)
     assert "Operation not permitted" in r.stderr
     with opened(one.path(".raft/txn")) as fd:
-        r = as_user(one, "exec 3<&0; printf 'put k v\ncommit' | cat >&3", stdin=fd)
+        r = as_user(USER, "sh", "-c", "exec 3<&0; printf 'put k v\ncommit' | cat >&3", stdin=fd,
+                    cwd=one.mount)
     assert "Permission denied" in r.stderr
     assert os.listdir(one.mount) == []
 

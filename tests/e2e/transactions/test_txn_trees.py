@@ -2,15 +2,13 @@
 """Transactions on modes, owners, links, attributes and subtrees; and those that only read."""
 import os
 import stat
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from cluster import PATIENCE_S
-from commands import CTL, ctl_json, fails
+from commands import CTL, as_user, ctl_json, fails
 from inotify import Watcher
-from released import LEVELS, THIRD, released
+from released import LEVELS, V0_2, released
 from transactions import attempt, commit, revision
 
 USER = 4242
@@ -28,11 +26,10 @@ def tag(node, path):
     return results(node, f"stat {path}")[0][-1]
 
 
-def as_user(node, *lines, wrapper=()):
+def commit_as_user(node, *lines, wrapper=()):
     """The lines of the results, without the index."""
-    text = subprocess.run(["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups", *wrapper,
-                           "sh", "-c", "exec 3<> .raft/txn; cat >&3; cat <&3"], cwd=node.mount, text=True,
-                          input="\n".join([*lines, "commit"]), capture_output=True, timeout=PATIENCE_S).stdout
+    text = as_user(USER, *wrapper, "sh", "-c", "exec 3<> .raft/txn; cat >&3; cat <&3", cwd=node.mount,
+                   input="\n".join([*lines, "commit"])).stdout
     return [line for line in text.splitlines() if not line.startswith("index")]
 
 
@@ -59,6 +56,27 @@ def test_each_change_reaches_every_node_and_its_kernel(three):
     three.wait_equal()
 
 
+def test_modification_times(one):
+    times = {"1700000000": 17 * 10**17, "@1.5": 15 * 10**8, "-0.25": -25 * 10**7, "1.0000000019": 10**9 + 1,
+             "9223372036.854775807": 2**63 - 1}
+    commit(one.mount, "put k v", "symlink l k")
+    for text, ns in times.items():
+        commit(one.mount, f"MTIME k {text}")
+        assert os.stat(one.path("k")).st_mtime_ns == ns
+    commit(one.mount, "mkdir d", "put d/new v", "mtime d/new 1", "mtime d 2", "mtime l 3", "mtime / 4",
+           "mtime k 5")
+    assert attempt(one.mount, "mtime k 6", "delete none").error == "ENOENT"
+    assert one.shell("stat -c %Y d/new d l . k").stdout.split() == list("12345")
+
+
+def test_a_client_sets_modification_times(fleet):
+    fleet.start(1)
+    client = fleet.client(fleet.volume("v", "rw"))
+    commit(client.mount, "put k v", "mtime k 7", "mtime / 8")
+    assert client.shell("stat -c %Y k .").stdout == "7\n8\n"
+    assert fleet.nodes[0].shell("stat -c %Y v/k v").stdout == "7\n8\n"
+
+
 def test_a_failure_leaves_nothing(one):
     commit(one.mount, "mkdirs d/e", "put d/e/f v", "put k v", "symlink l d")
     before = results(one, "tree / values xattrs")
@@ -76,6 +94,9 @@ def test_a_failure_leaves_nothing(one):
         ("removexattr k raftfs.x", "EPERM"), ("setxattr k user.raftfs.revision 1", "EPERM"),
         ("setxattr k user.raftfs.ttl soon", "EINVAL"), ("setxattr k system.posix_acl_access x", "EINVAL"),
         (f"setxattr k user.b {'x' * 65537}", "E2BIG"), ("setxattr l user.a v", "ELOOP"),
+        ("mtime none 1", "ENOENT"), ("mtime l/e 1", "ELOOP"),
+        *((f"mtime k {time}", "EINVAL")
+          for time in ("", "1 2", "now", "1.x", "-", "--1", "9223372036.854775808", "1e9")),
         ("rmtree /", "EINVAL"),
         ("rmtree d e", "EINVAL"), ("rmtree l/e", "ELOOP"), ("rmtree l prefix", "ELOOP"),
         ("tree l/e", "ELOOP"),
@@ -124,18 +145,19 @@ def test_the_callers_permissions_count(one):
     one.shell(f"""mkdir -m 700 closed; mkdir -p own/adm; echo s > closed/k; echo s > secret; chmod 600 secret
         touch own/adm/k own/k; chown {USER}:{USER} own own/k""")
     for line, error in [("chmod secret 666", "EPERM"), (f"chown secret {USER}", "EPERM"),
+                        ("mtime secret 1", "EPERM"), ("mtime closed/k 1", "EACCES"),
                         ("chown own/k 0", "EPERM"), ("setxattr secret user.a v", "EACCES"),
                         ("mkdirs closed/d", "EACCES"), ("mkdirs d", "EACCES"), ("symlink l x", "EACCES"),
                         ("rmtree own prefix", "EACCES"), ("rmtree closed", "EACCES"),
                         ("stat closed/k", "EACCES")]:
-        assert as_user(one, line)[0].startswith(f"error 1 {error} "), line
-    assert as_user(one, "put own/k 1", "chmod own 600", "put own/k 2")[0].startswith("error 3 EACCES ")
+        assert commit_as_user(one, line)[0].startswith(f"error 1 {error} "), line
+    assert commit_as_user(one, "put own/k 1", "chmod own 600", "put own/k 2")[0].startswith("error 3 EACCES ")
     assert os.path.exists(one.path("own/k")) and stat.S_IMODE(os.stat(one.path("own")).st_mode) == 0o755
-    seen = as_user(one, "tree / values")
+    seen = commit_as_user(one, "tree / values")
     assert [line for line in seen if not line.startswith(("entry", "value own/"))] == [
         "denied closed", "denied secret"]
     assert [row.split()[8] for row in seen if row.startswith(("entry secret", "entry closed"))] == ["0"] * 2
-    assert as_user(one, "chown own/k 0", wrapper=("unshare", "-r"))[0].startswith("error 1 EPERM ")
+    assert commit_as_user(one, "chown own/k 0", wrapper=("unshare", "-r"))[0].startswith("error 1 EPERM ")
 
 
 @pytest.mark.long
@@ -184,12 +206,12 @@ def test_listed_values_are_whole(three):
         assert reading.result()[-1][-1] == "half" + "." * 20
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_beside_the_previous_release(cluster, tmp_path):
     old, new = cluster.add(), cluster.add()
-    old.program = released(THIRD)
+    old.program = released(V0_2)
     cluster.start_all(("-o", "timeout=30"))
-    new.wait_level(LEVELS[THIRD])
+    new.wait_level(LEVELS[V0_2])
     commit(new.mount, "put k " + r"\012" * 500000)
     assert paths(new, "tree /") == ["/", "k"]
     for line in "chmod k 600", "stat k", "if k tag 1":

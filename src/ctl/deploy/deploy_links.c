@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Hard links, in an exact deployment.
+ *
+ * The name of a wanted file that the walk meets first is planned like any other. Its other names
+ * become links to that one, unless they are already.
+ *
+ * An inode with several names is never changed, since one of them may be outside the root. It stays
+ * if it is as wanted, and has no more names than it should; otherwise it is replaced.
+ */
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "ctl/deploy/deploy_plan.h"
+
+const struct first_link *deploy_find_first_link(const struct deploy *d,
+                                                const struct deploy_entry *wanted)
+{
+    return map_entry(map_find(&d->plan->first_links, wanted->source_inode), struct first_link,
+                     link);
+}
+
+/* A failure counts as no, which costs only a copy of the file. */
+static bool leads_to(struct deploy *d, const struct deploy_entry *wanted, uint64_t ino)
+{
+    struct array key = {0};
+    struct stat st;
+    const char *name;
+    text_append(&key, "%s%s%s", d->plan->root, *d->plan->root ? "/" : "", wanted->path);
+    int dir = deploy_open_parent(d, key.data, &name);
+    bool does = dir >= 0 && fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == ino;
+    if (dir >= 0)
+        close(dir);
+    array_free(&key);
+    return does;
+}
+
+bool deploy_may_keep_inode(struct deploy *d, const struct deploy_entry *wanted,
+                           const struct found *found)
+{
+    uint64_t allowed = 1 + (uint64_t)wanted->outside_links;
+    if (map_find(&d->plan->kept_inodes, found->ino))
+        return false; /* for another wanted file, with equal content */
+    for (const struct deploy_entry *other = wanted->next_link;
+         other && other != wanted && allowed < found->entry.links; other = other->next_link)
+        allowed += leads_to(d, other, found->ino);
+    return found->entry.links <= allowed;
+}
+
+void deploy_add_first_link(struct deploy *d, const struct deploy_entry *wanted, const char *key,
+                           const struct found *kept)
+{
+    if (kept && kept->entry.links > 1)
+        map_insert(&d->plan->kept_inodes, kept->ino, memory_alloc(sizeof(struct map_link)));
+    if (!wanted->next_link)
+        return;
+    struct first_link *first = memory_alloc(sizeof(*first));
+    *first = (struct first_link){.key = key, .kept_ino = kept ? kept->ino : 0};
+    map_insert(&d->plan->first_links, wanted->source_inode, &first->link);
+}
+
+bool deploy_has_met_link(const struct deploy *d, uint64_t ino)
+{
+    return map_find(&d->plan->met_links, ino) != NULL;
+}
