@@ -58,7 +58,10 @@ else
     for_each_file remove
     rm -rf /usr/local/lib/raftfs /usr/local/share/doc/raftfs # with what earlier versions had there
     echo "Removed from /usr/local. /etc/raftfs, /etc/raftfs-http and /var/lib/raftfs are kept."
-    echo "So are the user raftfs-http and the units of a nightly backup. Nodes that run were not stopped."
+    echo "So are the user raftfs-http and your backups. Nodes that run were not stopped."
+    if [ -L /etc/systemd/system/timers.target.wants/raftfs-backup.timer ]; then
+        echo "The nightly backup is still enabled; end it with: systemctl disable --now raftfs-backup.timer"
+    fi
 fi
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload

@@ -77,7 +77,7 @@ needed_by() {
 # add_libraries: with their licences, and the source package of each.
 add_libraries() {
     local licences=$top/share/doc/raftfs/licenses libraries library package text
-    libraries=$(needed_by "$top"/bin/* | sort -u)
+    libraries=$(needed_by "${programs[@]}" | sort -u)
     install -D -m 644 LICENSE "$licences/raftfs"
     cat >"$licences/README" <<'EOF'
 The files in lib/raftfs are unmodified copies from Debian's packages. You may replace them with
@@ -110,10 +110,11 @@ mv "$out/stage/usr/local" "$top"
 mv "$(dirname "$(find "$out/stage" -name mount.raftfs)")" "$top/sbin"
 mv "$out/stage/etc" "$top"
 rm -r "$out/stage"
+programs=("$top"/bin/raftfs{,ctl,-http,-csi}) # raftfs-backup is a script
 add_libraries
 install -m 755 packaging/install.sh "$top"
 install -m 644 packaging/Containerfile "$top"
-packaging/check-glibc.sh "$top"/bin/* "$top"/lib/raftfs/* || die "build the tarball on Debian 12"
+packaging/check-glibc.sh "${programs[@]}" "$top"/lib/raftfs/* || die "build the tarball on Debian 12"
 
 cd "$out"
 tar --create --gzip --sort=name --owner=0 --group=0 --numeric-owner --mode=u+rw,go=u-w \

@@ -13,7 +13,7 @@
 #include "csi/reply.h"
 
 /* Calls exclude each other if both kind and name are equal. */
-enum busy_kind { BUSY_VOLUME, BUSY_TARGET, BUSY_USAGE };
+enum busy_kind { BUSY_VOLUME, BUSY_TARGET, BUSY_USAGE, BUSY_SINGLE_WRITER };
 
 struct busy {
     struct list_link link;

@@ -5,14 +5,18 @@
 #include <errno.h>
 #include <nghttp2/nghttp2.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/list.h"
 #include "base/report.h"
 #include "base/thread.h"
+#include "base/timeout_cap.h"
+#include "csi/volume.h"
 
 enum {
     MOST_CONNECTIONS = 256, /* further ones wait to be accepted */
@@ -20,7 +24,7 @@ enum {
     MOST_RUNNING = 128,     /* of a method; external-provisioner has 100 workers */
     REQUEST_BYTES = 64 * 1024,
     PREFIX_BYTES = 5, /* of a message: whether it is compressed, and its length */
-    RETRY_ACCEPT_MS = 1000,
+    RETRY_MS = 1000,  /* to accept, and to look for late calls */
 };
 
 #define CONTENT_TYPE "application/grpc"
@@ -40,6 +44,8 @@ struct call {
     bool is_grpc;
     bool too_large;
     bool running;
+    bool is_answered; /* although it runs */
+    uint64_t started_us;
     struct array data; /* the request; later, the response */
     size_t sent;
 
@@ -107,11 +113,11 @@ static int submit_message(struct call *call)
                                    &(nghttp2_data_provider){{.ptr = call}, give_data});
 }
 
-static int submit_error(struct call *call)
+static int submit_error(struct call *call, const struct reply *reply)
 {
     char status[16], why[3 * REPLY_WHY_BYTES] = "", *end = why;
-    snprintf(status, sizeof(status), "%d", (int)call->reply.status);
-    for (const unsigned char *c = (const unsigned char *)call->reply.why; *c; c++)
+    snprintf(status, sizeof(status), "%d", (int)reply->status);
+    for (const unsigned char *c = (const unsigned char *)reply->why; *c; c++)
         end += *c > '~' || *c == '%' ? sprintf(end, "%%%02X", *c) : sprintf(end, "%c", *c);
     const nghttp2_nv headers[] = {header(":status", call->is_grpc ? "200" : "415"),
                                   header("content-type", CONTENT_TYPE),
@@ -119,14 +125,16 @@ static int submit_error(struct call *call)
     return nghttp2_submit_response(call->connection->session, call->stream, headers, 4, NULL);
 }
 
-static void respond(struct call *call)
+static void respond(struct call *call, const struct reply *reply)
 {
-    bool failed = call->reply.status != GRPC_OK;
+    bool failed = reply->status != GRPC_OK;
     if (failed)
         report_warn("%s: %s", call->method ? strrchr(call->method->path, '/') + 1 : "request",
-                    call->reply.why);
-    if (call->connection && (failed ? submit_error(call) : submit_message(call)) != 0)
+                    reply->why);
+    if (call->connection && !call->is_answered &&
+        (failed ? submit_error(call, reply) : submit_message(call)) != 0)
         nghttp2_session_terminate_session(call->connection->session, NGHTTP2_INTERNAL_ERROR);
+    call->is_answered = true;
 }
 
 /* ---- Calls ---- */
@@ -148,7 +156,7 @@ static void answer_finished(void)
     struct call *call = returned;
     call->running = false;
     call->method->running--;
-    respond(call);
+    respond(call, &call->reply);
     release(call);
 }
 
@@ -195,8 +203,52 @@ static bool start(struct call *call)
     if (error)
         return reply_errno(&call->reply, error, "start", "a thread", NULL);
     call->running = true;
+    call->started_us = clock_mono_us();
     call->method->running++;
     return true;
+}
+
+/* ---- Late calls ---- */
+
+enum quorum_check { CHECK_NONE, CHECK_RUNS, CHECK_FOUND_OUTAGE };
+
+static _Atomic enum quorum_check quorum_check;
+
+static void *check_quorum(void *unused)
+{
+    quorum_check = volume_lacks_quorum() ? CHECK_FOUND_OUTAGE : CHECK_NONE;
+    return unused;
+}
+
+/* Returns whether a caller still waits. */
+static bool answer_late_calls(struct connection *const *connections, size_t count)
+{
+    static uint64_t next_check_us;
+    const uint64_t now_us = clock_mono_us();
+    const bool is_outage = quorum_check == CHECK_FOUND_OUTAGE;
+    bool has_waiting = false, has_late = false;
+    struct reply reply = {0};
+    for (size_t i = 0; i < count; i++)
+        list_for_each_entry (struct call, call, &connections[i]->calls, in_connection) {
+            if (!call->running || call->is_answered)
+                continue;
+            const bool is_late = now_us >= call->started_us + TIMEOUT_CAP_MS * 1000ull;
+            has_waiting = true;
+            has_late |= is_late;
+            if (is_late && is_outage) {
+                reply_errno(&reply, ETIMEDOUT, "finish", "the call", NULL);
+                respond(call, &reply);
+            }
+        }
+    if (is_outage) {
+        quorum_check = CHECK_NONE;
+    } else if (has_late && quorum_check == CHECK_NONE && now_us >= next_check_us) {
+        next_check_us = now_us + RETRY_MS * 1000ull;
+        quorum_check = CHECK_RUNS;
+        if (thread_try_detached("quorum", check_quorum, NULL) != 0)
+            quorum_check = CHECK_NONE;
+    }
+    return has_waiting || quorum_check != CHECK_NONE;
 }
 
 /* ---- nghttp2's callbacks ---- */
@@ -245,7 +297,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     bool ends = (frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) &&
                 (frame->hd.flags & NGHTTP2_FLAG_END_STREAM);
     if (call && ends && !(decode(call) && start(call)))
-        respond(call);
+        respond(call, &call->reply);
     return 0;
 }
 
@@ -331,6 +383,7 @@ void server_run(int listener, int stop, struct method *const *all)
     if (pipe(finished) < 0)
         report_fatal("cannot create a pipe: %s", strerror(errno));
     for (;;) {
+        const bool retries = answer_late_calls(connections, count) || accept_failed;
         bool accepts = count < MOST_CONNECTIONS && !accept_failed;
         fds[STOP] = (struct pollfd){stop, POLLIN, 0};
         fds[FINISHED] = (struct pollfd){finished[0], POLLIN, 0};
@@ -339,7 +392,7 @@ void server_run(int listener, int stop, struct method *const *all)
             short events = nghttp2_session_want_write(connections[i]->session) ? POLLOUT : POLLIN;
             fds[FIRST + i] = (struct pollfd){connections[i]->fd, events, 0};
         }
-        if (poll(fds, FIRST + count, accept_failed ? RETRY_ACCEPT_MS : -1) < 0 && errno != EINTR)
+        if (poll(fds, FIRST + count, retries ? RETRY_MS : -1) < 0 && errno != EINTR)
             report_fatal("cannot wait for requests: %s", strerror(errno));
         if (fds[STOP].revents)
             return;

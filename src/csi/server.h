@@ -5,6 +5,9 @@
  * One loop serves all connections, and never touches the mount. Each call runs on a thread of its
  * own, to its end, also if the caller has left: a system call on the mount cannot be cancelled. A
  * method has a limit of running calls to itself, so those that wait never keep out the others.
+ *
+ * A call that has run for TIMEOUT_CAP_S is *late*. If the node has no quorum, its caller gets
+ * UNAVAILABLE then, so that a long -o timeout does not hide the cause.
  */
 #ifndef RAFTFS_CSI_SERVER_H
 #define RAFTFS_CSI_SERVER_H

@@ -9,8 +9,12 @@
 #include <sys/sysmacros.h>
 
 #include "base/report.h"
+#include "csi/flush.h"
 #include "host/mount_calls.h"
 #include "host/mountinfo.h"
+
+/* On the directory beneath the bind, where it outlasts the driver and needs no daemon. */
+enum { BUFFERED_MARK = S_ISVTX };
 
 enum content {
     CONTENT_NONE, /* the target is missing, or a directory without a mount */
@@ -19,6 +23,12 @@ enum content {
     CONTENT_OTHER,
 };
 
+static bool is_volume(const struct statx *st, const struct volume *v)
+{
+    return makedev(st->stx_dev_major, st->stx_dev_minor) == v->device && st->stx_ino == v->ino;
+}
+
+/* The volume itself has just been found, and asking again would recall its delegation. */
 static bool examine(const char *path, const struct volume *v, enum content *content,
                     struct reply *reply)
 {
@@ -27,6 +37,12 @@ static bool examine(const char *path, const struct volume *v, enum content *cont
     int fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return errno == ENOENT || reply_errno(reply, errno, "open", path, NULL);
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
+        is_volume(&st, v)) {
+        close(fd);
+        *content = CONTENT_VOLUME;
+        return true;
+    }
     int flags = AT_EMPTY_PATH | AT_STATX_FORCE_SYNC;
     int error = statx(fd, "", flags, STATX_BASIC_STATS, &st) < 0 ? errno : 0;
     close(fd);
@@ -34,8 +50,6 @@ static bool examine(const char *path, const struct volume *v, enum content *cont
         *content = CONTENT_STALE;
     else if (error)
         return reply_errno(reply, error, "examine", path, NULL);
-    else if (makedev(st.stx_dev_major, st.stx_dev_minor) == v->device && st.stx_ino == v->ino)
-        *content = CONTENT_VOLUME;
     else if (!S_ISDIR(st.stx_mode) || (st.stx_attributes & STATX_ATTR_MOUNT_ROOT))
         *content = CONTENT_OTHER;
     return true;
@@ -73,19 +87,34 @@ static bool detach(const char *path, struct reply *reply)
     return found == 0 || reply_errno(reply, -found, "find the mounts at", path, NULL);
 }
 
+/* A repetition finds the directory again, so it stays while waiting can still help. */
 bool target_unpublish(const char *path, struct reply *reply)
 {
+    struct statx st;
     if (!detach(path, reply))
         return false;
+    const bool exists =
+        statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC, STATX_MODE, &st) == 0;
+    const bool is_buffered = exists && (st.stx_mode & BUFFERED_MARK);
+    const int synced = exists ? flush_changes(is_buffered) : 0;
+    if (synced == -ETIMEDOUT)
+        return reply_errno(reply, ETIMEDOUT, "commit the buffered changes of", path, NULL);
     if (rmdir(path) == 0)
         report_info("unpublished %s", path);
     else if (errno != ENOENT)
         return reply_errno(reply, errno, "remove", path,
                            errno == EBUSY ? "what is mounted there is not a raftfs volume" : NULL);
-    return true;
+    return synced == 0 || reply_errno(reply, -synced, "commit the buffered changes of", path,
+                                      "this host has lost some; see its daemon's log");
 }
 
 /* ---- Publishing ---- */
+
+static bool make_directory(const char *path, const struct volume *v)
+{
+    return (mkdir(path, 0700) == 0 || errno == EEXIST) &&
+           (!v->is_buffered || chmod(path, BUFFERED_MARK | 0700) == 0);
+}
 
 static bool attach(const char *path, const struct volume *v, uint64_t attributes,
                    struct reply *reply)
@@ -97,7 +126,7 @@ static bool attach(const char *path, const struct volume *v, uint64_t attributes
     int tree = sys_open_tree(v->dir, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
     bool attached = tree >= 0 &&
                     sys_mount_setattr(tree, "", AT_EMPTY_PATH, &attr, sizeof(attr)) == 0 &&
-                    (mkdir(path, 0700) == 0 || errno == EEXIST) &&
+                    make_directory(path, v) &&
                     sys_move_mount(tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH) == 0;
     if (attached)
         report_info("published %s at %s", v->id, path);
@@ -108,6 +137,33 @@ static bool attach(const char *path, const struct volume *v, uint64_t attributes
     if (tree >= 0)
         close(tree);
     return attached;
+}
+
+/*
+ * The mount table is the only record, so it outlasts the driver. A bind that is in place passes,
+ * since propagation can show it under a second path. Nor does a line of the table prove a bind:
+ * its directory may have been removed, and another created under that name.
+ */
+bool target_require_unused(const char *path, const struct volume *v, struct reply *reply)
+{
+    enum content content;
+    if (!examine(path, v, &content, reply))
+        return false;
+    if (content == CONTENT_VOLUME)
+        return true;
+    struct mountinfo mounts;
+    int status = mountinfo_open(&mounts);
+    bool unused = status == 0 || reply_errno(reply, -status, "find the mounts of", v->id, NULL);
+    while (unused && mountinfo_next(&mounts))
+        if (mounts.device == v->device && *mounts.root && strcmp(mounts.root + 1, v->id) == 0)
+            unused = examine(mounts.dir, v, &content, reply) &&
+                     (content != CONTENT_VOLUME ||
+                      reply_fail(reply, GRPC_FAILED_PRECONDITION,
+                                 "%.200s is for one pod (ReadWriteOncePod), and is still mounted "
+                                 "at %.400s",
+                                 v->id, mounts.dir));
+    mountinfo_close(&mounts);
+    return unused;
 }
 
 bool target_publish(const char *path, const struct volume *v, uint64_t attributes,

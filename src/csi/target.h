@@ -19,7 +19,13 @@
 bool target_publish(const char *path, const struct volume *volume, uint64_t attributes,
                     struct reply *reply);
 
-/* Sends no FUSE request, so it works on a mount that is dead or hangs. */
+/* FAILED_PRECONDITION if the volume is published on this host, and not at this target. */
+bool target_require_unused(const char *path, const struct volume *volume, struct reply *reply);
+
+/*
+ * Works on a mount that is dead or hangs. But if the volume was buffered when it was published, it
+ * succeeds only once its changes are durable, or the mount is gone (flush.h).
+ */
 bool target_unpublish(const char *path, struct reply *reply);
 
 /* NOT_FOUND unless the volume is published there. */

@@ -20,6 +20,7 @@ enum {
     LIMIT_ENTRIES = 5000,                 /* of a listing */
     LIMIT_LEVEL_BYTES = 256 * 1024 * 1024, /* the keys of ?keys&separator=/ */
     LIMIT_CHANGES = 500,                   /* in one reply */
+    LIMIT_VOLUMES = 500,                   /* likewise */
     LIMIT_SESSIONS = 1000,                 /* of the tokens with one prefix */
     LIMIT_ALL_SESSIONS = 10000,            /* in one directory */
     LIMIT_SESSION_BYTES = 4096,            /* the body that creates one */

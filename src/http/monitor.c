@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/memory.h"
 #include "base/report.h"
 #include "base/thread.h"
 #include "http/mount.h"
@@ -66,6 +67,30 @@ static json_int_t number(const struct facts *f, const char *key)
     return strtoll(facts_get(f, key), NULL, 10);
 }
 
+static json_t *disk_json(const struct facts_member *m)
+{
+    json_int_t total = facts_number(m->replica, "disk_total_bytes");
+    return total ? json_pack("{s:I, s:I}", "free_bytes",
+                             (json_int_t)facts_number(m->replica, "disk_free_bytes"), "total_bytes",
+                             total)
+                 : json_null();
+}
+
+/* From the words NAME=REASON. */
+static json_t *level_holders_json(const struct facts *f)
+{
+    json_t *holders = json_array();
+    char *words = memory_strdup(facts_get(f, "level_held_by")), *rest = words;
+    for (char *reason; (reason = strsep(&rest, " "));) {
+        const char *name = strsep(&reason, "=");
+        if (reason)
+            json_array_append_new(holders, json_pack("{s:o, s:o}", "name", reply_string(name),
+                                                     "reason", reply_string(reason)));
+    }
+    memory_free(words);
+    return holders;
+}
+
 static json_t *member_json(const struct facts *f, const struct facts_member *m)
 {
     bool leads = facts_has_quorum(f) && strcmp(m->name, facts_get(f, "leader")) == 0;
@@ -73,9 +98,9 @@ static json_t *member_json(const struct facts *f, const struct facts_member *m)
     bool knows_lag = facts_has_quorum(f) && m->up && m->lag >= 0;
     json_t *lag = knows_lag ? json_integer(m->lag) : json_null();
     json_t *version = m->version ? reply_string(m->version) : json_null();
-    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:o}", "name", reply_string(m->name), "address",
-                     reply_string(m->address), "role", role, "up", m->up, "lag", lag, "version",
-                     version);
+    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:o, s:o}", "name", reply_string(m->name),
+                     "address", reply_string(m->address), "role", role, "up", m->up, "lag", lag,
+                     "version", version, "disk", disk_json(m));
 }
 
 static json_t *client_json(const struct facts *f)
@@ -120,6 +145,7 @@ static json_t *node_json(const struct facts *f, struct period *period)
     json_object_set_new(node, "voters", json_integer(voters));
     json_object_set_new(node, "voters_up", json_integer(up));
     json_object_set_new(node, "members", members);
+    json_object_set_new(node, "level_held_by", level_holders_json(f));
     json_object_set_new(node, "client", facts_is_client(f) ? client_json(f) : json_null());
     return node;
 }

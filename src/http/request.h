@@ -41,6 +41,7 @@ handler_fn serve_health, serve_metrics;                                      /* 
 handler_fn serve_status;                                                     /* monitor.c */
 handler_fn serve_keys;                                                       /* browse.c */
 handler_fn serve_changes;                                                    /* changes.c */
+handler_fn serve_volumes;                                                    /* volumes.c */
 handler_fn serve_kv;                                                         /* consul/kv.c */
 handler_fn serve_txn;                                                        /* consul/txn.c */
 handler_fn serve_session_create, serve_session_destroy, serve_session_renew; /* session_api.c */

@@ -59,6 +59,7 @@ static const struct route {
     {"/metrics", reading, 0, serve_metrics},
     {"/api/status", reading, 0, serve_status},
     {"/api/token", reading, TOKEN, serve_token},
+    {"/api/token/volumes", reading, TOKEN, serve_volumes},
     {"/api/changes", reading, TOKEN, serve_changes},
     {"/api/keys", reading, TOKEN | SUBTREE, serve_keys},
     {"/v1/kv", "GET, HEAD, PUT, DELETE", TOKEN | CONSUL | SUBTREE, serve_kv},

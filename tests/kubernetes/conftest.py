@@ -24,7 +24,7 @@ def built():
 
 @pytest.fixture(scope="module")
 def raftfs_images(built, tmp_path_factory):
-    names = [f"{REPOSITORY}:{tag}" for tag in (VERSION, NEXT_VERSION, "0.6.0")]  # the last is the keeper's
+    names = [f"{REPOSITORY}:{tag}" for tag in (VERSION, NEXT_VERSION)]
     return [images.raftfs(tmp_path_factory.mktemp("images") / "raftfs", names, built)]
 
 
@@ -42,13 +42,14 @@ def all_images(built, raftfs_images, tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def new_kubernetes(request, all_images, tmp_path_factory):
-    """Ends the last one, and starts one without hosts, with the module's NETWORK and KUBELET_DIRECTORY."""
+    """Ends the last one, and starts one without hosts, with the module's settings."""
     from sidecars import Sidecars  # test_chart.py needs no gRPC
 
     def start():
         running.close()
         kube = Kubernetes(tmp_path_factory.mktemp("kube"), request.module.NETWORK, all_images,
-                          request.module.KUBELET_DIRECTORY)
+                          request.module.KUBELET_DIRECTORY,
+                          getattr(request.module, "POD_SECURITY", "privileged"))
         running.callback(kube.down)
         kube.up()
         sidecars = Sidecars(kube)

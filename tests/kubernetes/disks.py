@@ -47,7 +47,7 @@ def status(user: User, voter: str) -> dict[str, str]:
         return {}
 
 
-def await_voters(user: User) -> None:
+def await_voters(user: User, voters: set[str] = VOTERS) -> None:
     """They and the hosts' members are ready, and no host votes or waits for a vote."""
     hosts = user.kube.running()
 
@@ -59,8 +59,9 @@ def await_voters(user: User) -> None:
         seen = user.status(hosts[0])
         votes = {key.removeprefix("member.") for key in seen
                  if key.startswith("member.") and " voter " in seen[key]}
-        return (votes, seen.get("standbys"), seen.get("quorum")) == (VOTERS, "-", "yes 3/3")
+        whole = f"yes {len(voters)}/{len(voters)}"
+        return (votes, seen.get("standbys"), seen.get("quorum")) == (voters, "-", whole)
 
-    eventually("ready voters", lambda: len(ready("voter")) == len(VOTERS))
+    eventually("ready voters", lambda: len(ready("voter")) == len(voters))
     eventually("ready members", lambda: len(ready("member")) == len(hosts))
     eventually("the votes to be on the disks", have_the_votes)

@@ -6,46 +6,47 @@ API server listens on the first address of the Services, where pods expect it. T
 the administrator's token; ServiceAccounts are subject to RBAC.
 """
 import dataclasses
+import functools
 import json
 import os
 import secrets
 import shutil
 import ssl
 import subprocess
-import time
 import urllib.request
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
+
+import waiting
 
 PAUSE_IMAGE = "localhost/pause:1"
 LIMIT_S = int(os.environ.get("RAFTFS_KUBE_LIMIT_S", 600))  # for what hangs
 MAX_HOSTS = 20
 # As on GKE, a pod of a system priority class needs a quota of that scope.
-ADMISSION = {
-    "apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration",
-    "plugins": [{"name": "ResourceQuota", "configuration": {
-        "apiVersion": "apiserver.config.k8s.io/v1", "kind": "ResourceQuotaConfiguration",
-        "limitedResources": [{"resource": "pods", "matchScopes": [
-            {"scopeName": "PriorityClass", "operator": "In",
-             "values": ["system-node-critical", "system-cluster-critical"]}]}]}}]}
+QUOTAS = {
+    "apiVersion": "apiserver.config.k8s.io/v1", "kind": "ResourceQuotaConfiguration",
+    "limitedResources": [{"resource": "pods", "matchScopes": [
+        {"scopeName": "PriorityClass", "operator": "In",
+         "values": ["system-node-critical", "system-cluster-critical"]}]}]}
 
-T = TypeVar("T")
 Json = Any
 
-
-def eventually(what: str, get: Callable[[], T | None]) -> T:
-    end = time.monotonic() + LIMIT_S
-    while not (value := get()):
-        assert time.monotonic() < end, f"timed out: {what}"
-        time.sleep(0.5)
-    return value
+eventually = functools.partial(waiting.eventually, patience_s=LIMIT_S, pause_s=0.5)
 
 
 def run(*argv: str | Path, stdin: str = "", cwd: Path | None = None) -> str:
     done = subprocess.run(argv, input=stdin, cwd=cwd, capture_output=True, text=True, timeout=LIMIT_S)
     assert done.returncode == 0, f"{argv} exited {done.returncode}: {done.stdout}{done.stderr}"
     return done.stdout
+
+
+def admission(pod_security: str) -> Json:
+    """That level is for namespaces without a label. The tests' own pods are exempt."""
+    security = {"apiVersion": "pod-security.admission.config.k8s.io/v1", "kind": "PodSecurityConfiguration",
+                "defaults": {"enforce": pod_security}, "exemptions": {"namespaces": ["default"]}}
+    return {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AdmissionConfiguration",
+            "plugins": [{"name": "ResourceQuota", "configuration": QUOTAS},
+                        {"name": "PodSecurity", "configuration": security}]}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -144,11 +145,13 @@ class Host:
 
 
 class Kubernetes:
-    def __init__(self, top: Path, network: Network, images: list[Path], kubelet_directory: str) -> None:
+    def __init__(self, top: Path, network: Network, images: list[Path], kubelet_directory: str,
+                 pod_security: str = "privileged") -> None:
         self.top = top
         self.network = network
         self.images = images
         self.kubelet_directory = kubelet_directory
+        self.pod_security = pod_security
         self.config = top / "kubeconfig"
         self.url = f"https://{with_port(network.api, 443)}"
         self.token = secrets.token_hex(16)
@@ -194,7 +197,7 @@ class Kubernetes:
         api, length = self.network.api, self.network.length
         self.write_credentials()
         self.start_server("etcd", "--data-dir etcd --unsafe-no-fsync")
-        (self.top / "admission.json").write_text(json.dumps(ADMISSION))
+        (self.top / "admission.json").write_text(json.dumps(admission(self.pod_security)))
         self.start_server("kube-apiserver", f"""
             --admission-control-config-file admission.json
             --etcd-servers http://127.0.0.1:2379 --bind-address {api} --advertise-address {api}

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from kube import run
-from user import CHART, GUIDE, NEXT_VERSION, REPOSITORY, VERSION, commands
+from user import CHART, NEXT_VERSION, REFERENCE, REPOSITORY, VERSION, commands
 
 NEEDED = [f"image.repository={REPOSITORY}", "existingSecret=key"]
 CLOUD = ["disks.storageClass=ssd", "backup.storageClass=hdd"]
@@ -74,8 +74,8 @@ def test_the_keepers_template_is_that_of_the_first_release(chart):
     assert hashlib.sha256(template.encode()).hexdigest()[:16] == "cb8c902d77642ace"
 
 
-def test_a_registry_of_ones_own_needs_only_this_version():
-    objects = render(*re.findall(r"--set (\S+)", commands(GUIDE, "Installing", 2)))
+def test_the_manuals_rendering_needs_only_this_version():
+    objects = render(*re.findall(r"--set (\S+)", commands(REFERENCE, "The cluster key")))
     assert set(re.findall(rf'{REPOSITORY}:([^"]+)', json.dumps(list(objects.values())))) == {VERSION}
 
 
@@ -100,10 +100,15 @@ def test_a_rollout_stops_one_member_at_a_time_and_that_last_in_its_pod(chart):
     assert "readinessProbe" in containers(pod(chart, "raftfs"))["driver"]
 
 
-def test_the_grace_period_outlasts_the_deadline_of_a_stop(chart):
-    spec = pod(chart, "raftfs")
-    (timeout,) = re.findall(r"\btimeout=(\d+)", " ".join(containers(spec)["member"]["args"]))
-    assert int(timeout) == 30 and spec["terminationGracePeriodSeconds"] > 60 + 4 * int(timeout)
+def test_the_grace_period_outlasts_the_deadline_of_a_stop(cloud):
+    for spec in pod(cloud, "raftfs"), pod(cloud, "raftfs-voter", "StatefulSet"):
+        assert spec["terminationGracePeriodSeconds"] > 60 + 4 * 30
+
+
+def test_a_rendering_keeps_the_earlier_timeout_unless_it_is_told(cloud):
+    for objects, timeout in (cloud, "30"), (render(*CLOUD, "timeout=600"), "600"):
+        for daemon in daemons(objects):
+            assert re.findall(r"\btimeout=(\d+)", " ".join(daemon["args"])) == [timeout]
 
 
 @pytest.mark.parametrize("release, name", [("raftfs", "raftfs"), ("files", "files-raftfs")])
@@ -175,9 +180,10 @@ def test_hosts_keep_disk_space_free(chart):
         assert f"keep_free={amount} " in " ".join(containers(pod(objects, "raftfs"))["member"]["args"])
 
 
-def test_the_second_class_is_cached(chart):
+def test_the_other_classes_are_cached_and_buffered(chart):
     assert "parameters" not in chart["StorageClass", "raftfs"]
     assert chart["StorageClass", "raftfs-cached"]["parameters"] == {"cached": "true"}
+    assert chart["StorageClass", "raftfs-fast"]["parameters"] == {"cached": "true", "buffered": "true"}
 
 
 def test_a_rendering_leaves_fsgroup_to_the_kubelet_unless_it_is_told(chart):
@@ -189,7 +195,7 @@ def test_the_values_of_the_first_release_are_enough(chart, cloud, tmp_path):
     """With --reuse-values, Helm takes the installed chart's values.yaml."""
     copy = shutil.copytree(CHART, tmp_path / "chart")
     values = yaml.safe_load((copy / "values.yaml").read_text())
-    for key in "disks", "backup", "keepFree", "fsGroup", "maxLevel":
+    for key in "disks", "backup", "keepFree", "fsGroup", "maxLevel", "timeout":
         del values[key]
     (copy / "values.yaml").write_text(yaml.safe_dump(values))
     assert render("page.enabled=true", chart=copy) == chart
@@ -223,11 +229,43 @@ def test_the_backups_check_for_room_unless_keep_free_is_off(cloud):
     assert "check-room" not in json.dumps(render(*CLOUD, "keepFree=off")["CronJob", "raftfs-backup"])
 
 
+def test_the_job_makes_room_before_its_backup(cloud):
+    job = json.dumps(cloud["CronJob", "raftfs-backup"])
+    assert job.index("check-room") < job.index("/scripts/make-room") < job.index("exec raftfs-backup")
+    assert "make-room" in cloud["ConfigMap", "raftfs-scripts"]["data"]
+
+
 def test_founding_needs_an_answer_from_each_voter_and_the_hosts():
     member, voter = daemons(render(*CLOUD, "voters=5", "bootstrapExpect=1"))
     names = [f"raftfs-voter-{k}.raftfs-voter" for k in range(5)] + ["raftfs"]
     shared = {"-join=" + ",".join(f"{name}.storage.svc:8001" for name in names), "-bootstrap-expect=5"}
     assert shared | {"-nonvoter"} <= set(member["args"]) and shared | {"-nomount"} <= set(voter["args"])
+
+
+@pytest.mark.parametrize("has_voters", [False, True])
+def test_hosts_without_disks_look_for_the_voters_of_another_revision(chart, cloud, tmp_path, has_voters):
+    """This runs the container's command, with programs that only print their arguments."""
+    def join_list(objects, **variables):
+        member = containers(pod(objects, "raftfs"))["member"]
+        shell, flags, script, name = member["command"]
+        argv = [shell, flags, f"chmod() {{ :; }}; chown() {{ :; }}; mkdir() {{ :; }}; {script}", name]
+        said = subprocess.check_output(argv + member["args"], env={"PATH": tmp_path, **variables}, text=True)
+        return ",".join(re.findall(r"-join=(\S*)", said))
+
+    (tmp_path / "raftfs").symlink_to("/bin/echo")
+    (source,) = (variable["valueFrom"]["configMapKeyRef"] for variable in
+                 containers(pod(chart, "raftfs"))["member"]["env"] if variable["name"] == "VOTERS")
+    assert source["optional"] and ("ConfigMap", source["name"]) not in chart
+    if has_voters:
+        addresses = cloud["ConfigMap", source["name"]]["data"][source["key"]]
+        assert join_list(chart, VOTERS=addresses) == join_list(cloud)
+    else:
+        assert join_list(chart) == "raftfs.storage.svc:8001"
+
+
+def test_the_voters_claims_are_as_the_api_server_returns_them(cloud):
+    (claim,) = cloud["StatefulSet", "raftfs-voter"]["spec"]["volumeClaimTemplates"]
+    assert (claim["apiVersion"], claim["kind"]) == ("v1", "PersistentVolumeClaim")
 
 
 def test_daemons_watch_themselves_and_no_probe_asks_for_health(cloud):
@@ -239,7 +277,7 @@ def test_daemons_watch_themselves_and_no_probe_asks_for_health(cloud):
 def test_helm_deletes_neither_voters_nor_backups(cloud):
     kept = {key for key, o in cloud.items()
             if o["metadata"].get("annotations", {}).get("helm.sh/resource-policy") == "keep"}
-    assert kept == {("PersistentVolumeClaim", "raftfs-backups"),
+    assert kept == {("PersistentVolumeClaim", "raftfs-backups"), ("ConfigMap", "raftfs-voter"),
                     *((kind, "raftfs-voter") for kind in ("StatefulSet", "Service", "PodDisruptionBudget"))}
 
 
@@ -247,10 +285,14 @@ def test_helm_deletes_neither_voters_nor_backups(cloud):
     ("image.repository=", "--set image.repository=REGISTRY/raftfs"),
     ("image.repository=example.org:5000/raftfs:0.6.0", "Put that into image.tag"),
     ("existingSecret=", "--set existingSecret=NAME"),
+    ("existingSecret=", "installed already, keep its key: add --set existingSecret=raftfs-key"),
+    ("timeout=10min", "timeout"),
+    ("timeout=3601", "timeout"),
     ("image.tag=0.6.0", f"--set image.tag={VERSION}"),
     ("image.tag=v0.6.0-mirror", f"--set image.tag={VERSION}"),
     ("disks.storageClass=raftfs", "stored in raftfs itself"),
     ("backup.storageClass=raftfs-cached", "stored in raftfs itself"),
+    ("backup.storageClass=raftfs-fast", "stored in raftfs itself"),
     ("backup.storageClass=hdd,backup.existingClaim=mine", "only one of"),
     ("backup.keep=0", "keep"),
     ("backup.schedule=daily", "five fields"),

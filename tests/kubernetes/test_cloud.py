@@ -19,9 +19,9 @@ DATA = "/var/lib/raftfs-kubernetes/data"
 def test_installing(user):
     user.kube.add_hosts(3)
     disks.offer(user)
-    user.follow(GUIDE, "Installing")
+    user.follow(GUIDE, "Installing", 1)
     disks.await_voters(user)
-    eventually("good health", lambda: "health: ok" in user.follow(GUIDE, "Installing", 3, "|| true"))
+    eventually("good health", lambda: "health: ok" in user.follow(GUIDE, "Installing", 4, "|| true"))
 
 
 # ---- Pods ----
@@ -136,8 +136,16 @@ def test_one_claim_is_restored(user):
     user.start_pod("careless", "shared")
     user.in_pod("careless", "rm /data/key; echo newer >/data/new")
     user.follow(GUIDE, "Backup", 2)
-    found = user.in_pod("careless", "cd /data; cat key new; stat -c %u:%g:%a key")
-    assert found.split() == ["secret", "newer", "1001:2000:600"]
+    found = user.in_pod("careless", "cd /data; test ! -e new && cat key; stat -c %u:%g:%a key")
+    assert found.split() == ["secret", "1001:2000:600"]
+
+
+def test_a_claim_is_cloned(user):
+    user.create_claim("copy")
+    user.start_pod("cloned", "copy")
+    user.follow(GUIDE, "Backup", 3)
+    assert user.in_pod("cloned", "cat /data/key").split() == ["secret"]
+    user.sh("kubectl delete pod/cloned pvc/copy")
 
 
 def test_a_voter_that_has_data_refuses_a_backup(user):

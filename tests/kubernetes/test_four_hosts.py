@@ -13,16 +13,16 @@ NETWORK = IPV4
 KUBELET_DIRECTORY = "/var/lib/kubelet"
 
 
-def ctl(user, command):
+def exec_ctl(user, command):
     return user.sh(f"kubectl -n raftfs exec daemonset/raftfs -- raftfsctl {command}")
 
 
 def volumes(user):
-    return json.loads(ctl(user, "-o json volume list"))
+    return json.loads(exec_ctl(user, "-o json volume list"))
 
 
 def leader(user):
-    return user.kube.hosts[json.loads(ctl(user, "-o json wait"))["leader"]]
+    return user.kube.hosts[json.loads(exec_ctl(user, "-o json wait"))["leader"]]
 
 
 def containers(user, component):
@@ -32,9 +32,9 @@ def containers(user, component):
 
 def test_installing(user):
     hosts = user.kube.add_hosts(4)
-    user.follow(GUIDE, "Installing", 1)
+    user.follow(GUIDE, "Installing", 2)
     user.await_health()
-    assert "health: ok" in user.follow(GUIDE, "Installing", 3)
+    assert "health: ok" in user.follow(GUIDE, "Installing", 4)
     assert len({user.status(host)["cluster"] for host in hosts}) == 1
     assert "key" in user.status(hosts[0])["access"]
 
@@ -296,7 +296,7 @@ def test_installing_again_keeps_key_and_data(user, load):
     user.sh("kubectl delete daemonset load --cascade=foreground")
     before = user.key(), checksum(user)
     user.uninstall()
-    user.follow(GUIDE, "Installing", 1)
+    user.follow(GUIDE, "Installing", 2)
     user.await_health()
     assert (user.key(), checksum(user)) == before
 

@@ -15,10 +15,11 @@ OPTIONS = f"--set bootstrapExpect=1,kubeletDirectory={KUBELET_DIRECTORY}"
 def test_installing_says_that_hosts_are_missing(user):
     user.kube.add_hosts(1)
     with pytest.raises(AssertionError, match="Kubernetes has 1. .* --set bootstrapExpect=1"):
-        user.follow(GUIDE, "Installing", 1)
+        user.follow(GUIDE, "Installing", 2)
 
 
 def test_installing_with_a_key_of_ones_own(user):
+    user.follow(GUIDE, "Installing")
     user.sh(commands(REFERENCE, "The cluster key").replace(" | kubectl apply", f" {OPTIONS} | kubectl apply"))
     user.await_health()
     assert [s["metadata"]["name"] for s in user.kube.items("/api/v1/namespaces/raftfs/secrets")] == ["my-key"]
@@ -28,7 +29,7 @@ def test_installing_with_a_key_of_ones_own(user):
 
 def test_installing_over_data_whose_key_is_lost(user):
     user.get_chart(VERSION, repository="")
-    user.follow(GUIDE, "Installing", 2, adding=OPTIONS)
+    user.follow(GUIDE, "Installing", 3, adding=OPTIONS)
     user.await_health()
     user.create_claim("shared")
     user.start_pod("first", "shared")

@@ -8,7 +8,7 @@ import disks
 import images
 from kube import IPV4, eventually
 from load import Load
-from user import GUIDE, NEXT_VERSION, REFERENCE, RELEASED, RELEASED_CHART, REPOSITORY, VERSION, pod_spec
+from user import GUIDE, NEXT_VERSION, REFERENCE, RELEASED, REPOSITORY, VERSION, pod_spec
 
 NETWORK = IPV4
 KUBELET_DIRECTORY = "/var/lib/kubelet"
@@ -32,7 +32,7 @@ PROGRAMS = {
 @pytest.fixture(scope="module")
 def raftfs_images(built, tmp_path_factory):
     top = tmp_path_factory.mktemp("images")
-    return [images.raftfs(top / "old", [f"{REPOSITORY}:0.6.0"], RELEASED / "build/src"),
+    return [images.raftfs(top / "old", [f"{REPOSITORY}:0.6.0"], RELEASED["0.6.0"] / "build/src"),
             images.raftfs(top / "new", [f"{REPOSITORY}:{VERSION}"], built),
             images.raftfs(top / "slow", [f"{REPOSITORY}:{NEXT_VERSION}"], built, delay_s=30)]
 
@@ -49,25 +49,22 @@ def check(user, load, version):
         assert version in user.status(host)["version"]
 
 
-def uids(user, component):
-    return {pod["metadata"]["uid"] for pod in user.pods(component).values()}
-
-
 def test_installing_the_release(user):
     user.kube.add_hosts(3)
     disks.offer(user)
-    user.get_chart("0.6.0", source=RELEASED_CHART)
-    user.follow(GUIDE, "Installing", 1)
+    user.get_chart("0.6.0")
+    user.follow(GUIDE, "Installing", 2)
     user.await_health()
 
 
 def test_upgrading_with_its_values_and_recording_the_claims(user, load):
-    keepers = uids(user, "keeper")
+    keepers = user.uids("keeper")
     user.get_chart(VERSION)
     notes = user.sh("helm upgrade raftfs ./raftfs-*.tgz -n raftfs --reuse-values --wait --set maxLevel=6")
     user.await_health()
     check(user, load, VERSION)
-    assert uids(user, "keeper") == keepers
+    assert (user.uids("keeper"), user.keeper_image()) == (keepers, f"{REPOSITORY}:0.6.0")
+    assert user.timeout_s() == 30
     user.sh(textwrap.dedent(notes.split("after the rollout:")[1]))
     assert "default/load" in user.sh("kubectl -n raftfs exec daemonset/raftfs -- raftfs-claims list")
 
@@ -81,11 +78,11 @@ def test_the_votes_move_to_disks(user, load):
 
 
 def test_a_rollback_to_the_release_leaves_the_voters_running(user, load):
-    voters = uids(user, "voter")
+    voters = user.uids("voter")
     user.sh("helm rollback raftfs 1 -n raftfs --wait")
     disks.await_voters(user)
     check(user, load, "0.6.0")
-    assert uids(user, "voter") == voters
+    assert user.uids("voter") == voters
 
 
 def test_the_next_upgrade_takes_the_voters_back(user, load):
@@ -97,7 +94,7 @@ def test_the_next_upgrade_takes_the_voters_back(user, load):
 
 
 def test_an_upgrade_whose_pods_take_30_s_to_start_gives_programs_no_error(user, load):
-    errors, before = load.recorded("errors"), uids(user, "member") | uids(user, "voter")
+    errors, before = load.recorded("errors"), user.uids("member") | user.uids("voter")
     user.create_claim("programs")
     for name, script in PROGRAMS.items():
         user.create("Pod", name, pod_spec("programs", script, restartPolicy="Never"))
@@ -109,7 +106,7 @@ def test_an_upgrade_whose_pods_take_30_s_to_start_gives_programs_no_error(user, 
         user.follow(GUIDE, "Upgrading")
     disks.await_voters(user)
     check(user, load, VERSION)
-    assert not before & (uids(user, "member") | uids(user, "voter"))
+    assert not before & (user.uids("member") | user.uids("voter"))
     assert load.recorded("errors") == errors
     for name, output in ("sqlite", "wal\nok\n"), ("saver", "ok\n"):
         user.sh(f"kubectl exec {name} -- touch /tmp/stop || true")  # the container's end may kill it

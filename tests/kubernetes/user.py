@@ -8,12 +8,11 @@ import textwrap
 from pathlib import Path
 
 from kube import Host, Json, Kubernetes, eventually, has_condition, run
-from released import SEVENTH
+from released import VERSIONS
 
 SOURCE = Path(__file__).resolve().parents[2]
 CHART = SOURCE / "packaging/chart"
-RELEASED = SOURCE / "build/released" / SEVENTH  # 0.6.0, which tests/run.sh builds
-RELEASED_CHART = RELEASED / "source/packaging/chart"
+RELEASED = {version: SOURCE / "build/released" / commit for commit, version in VERSIONS.items()}  # by run.sh
 VERSION = re.findall(r"^  version: '(.*)',$", (SOURCE / "meson.build").read_text(), re.M)[0]
 NEXT_VERSION = "99.0.0"  # the same programs, for an upgrade
 REPOSITORY = "registry.example.org/raftfs"
@@ -45,10 +44,12 @@ class User:
         self.home.mkdir()
         self.get_chart(VERSION)
 
-    def get_chart(self, version: str, repository: str = REPOSITORY, source: Path = CHART) -> None:
+    def get_chart(self, version: str, repository: str = REPOSITORY) -> None:
         """A release's names its image, as packaging/release.sh has it. The source's has no repository."""
         for archive in self.home.glob("*.tgz"):
             archive.unlink()
+        is_earlier = version in RELEASED and version != VERSION
+        source = RELEASED[version] / "source/packaging/chart" if is_earlier else CHART
         chart = Path(shutil.copytree(source, self.kube.top / "chart"))
         values = chart / "values.yaml"
         values.write_text(values.read_text().replace('  repository: ""', f'  repository: "{repository}"'))
@@ -90,6 +91,21 @@ class User:
         """The chart's, by host."""
         found = self.kube.items(f"/api/v1/pods?labelSelector=app.kubernetes.io/component={component}")
         return {pod["spec"].get("nodeName"): pod for pod in found}
+
+    def uids(self, component: str) -> set[str]:
+        return {pod["metadata"]["uid"] for pod in self.pods(component).values()}
+
+    def template(self, name: str) -> Json:
+        """Of that DaemonSet's pods."""
+        found = self.kube.request("GET", f"/apis/apps/v1/namespaces/raftfs/daemonsets/{name}")
+        return found["spec"]["template"]["spec"]
+
+    def keeper_image(self) -> str:
+        return self.template("raftfs-keeper")["containers"][0]["image"]
+
+    def timeout_s(self) -> int:
+        arguments = " ".join(self.template("raftfs")["initContainers"][0]["args"])
+        return int(re.findall(r"\btimeout=(\d+)", arguments)[-1])
 
     def key(self) -> str:
         return self.kube.request("GET", "/api/v1/namespaces/raftfs/secrets/raftfs-key")["data"]["key"]

@@ -10,7 +10,7 @@ Refuses values that do not fit this Kubernetes or the installed release, before 
 {{- $count := int .Values.voters }}
 {{- $members := lookup "apps/v1" "DaemonSet" $namespace $name }}
 {{- $voters := lookup "apps/v1" "StatefulSet" $namespace (print $name "-voter") }}
-{{- $ownClasses := empty .Values.storageClass.name | ternary list (list .Values.storageClass.name (print .Values.storageClass.name "-cached")) }}
+{{- $ownClasses := empty .Values.storageClass.name | ternary list (list .Values.storageClass.name (print .Values.storageClass.name "-cached") (print .Values.storageClass.name "-fast")) }}
 
 {{- if regexMatch "^v?0\\.6\\.0" (.Values.image.tag | default "") }}
 {{- fail (printf "This chart uses options that the image 0.6.0 lacks. Add --set image.tag=%s" .Chart.AppVersion) }}
@@ -20,16 +20,8 @@ Refuses values that do not fit this Kubernetes or the installed release, before 
 
 {{- if $disks.storageClass }}
 {{- if gt $count (dig "spec" "replicas" 0 $voters | int) }}
-{{- $all := (lookup "v1" "Node" "" "").items | default list }}
-{{- $hosts := 0 }}
-{{- range $host := $all }}
-{{- $matches := 1 }}
-{{- range $key, $value := $.Values.nodeSelector }}
-{{- if ne $value (dig "metadata" "labels" $key "/" $host) }}{{ $matches = 0 }}{{ end }}
-{{- end }}
-{{- $hosts = add $hosts $matches }}
-{{- end }}
-{{- if and $all (lt $hosts $count) }}
+{{- $hosts := include "raftfs.hosts" . | fromJson | len }}
+{{- if and (lt $hosts $count) (lookup "v1" "Node" "" "").items }}
 {{- fail (printf "Each of the %d voters needs a host of its own, but nodeSelector matches %d. Add hosts, or set fewer voters" $count $hosts) }}
 {{- end }}
 {{- end }}
@@ -65,6 +57,8 @@ Refuses values that do not fit this Kubernetes or the installed release, before 
 {{- end }}
 {{- if and $oldCount (not $disks.storageClass) }}
 {{- fail (printf "The votes are on disks, and the hosts have no quorum without them. Add --set disks.storageClass=%v" $oldClass) }}
+{{- else if and (not $disks.storageClass) (lookup "v1" "ConfigMap" $namespace (print $name "-voter")) }}
+{{- fail (printf "New hosts would wait for voters that no longer exist. First run `kubectl -n %s delete configmap %s-voter`" $namespace $name) }}
 {{- else if lt $count $oldCount }}
 {{- fail (printf "voters cannot be lowered, since the others' votes would stay on their disks. Add --set voters=%d" $oldCount) }}
 {{- else if $stuck }}

@@ -5,13 +5,30 @@ The keeper holds a host's mount while the member restarts or its pod is replaced
 would end with it. If both end at once, the volumes of that host's pods give ENOTCONN for good, so
 no update replaces a keeper.
 
-Keep this template the same in every release, including the image's tag. Otherwise
-`helm upgrade --wait` waits in vain for updated pods. Later daemons work with this keeper.
+Keep this template the same in every release. Otherwise `helm upgrade --wait` waits in vain for
+updated pods. So a new installation takes the members' image, and an upgrade keeps the installed tag:
+later daemons work with every keeper. The exception is an image that runs on no host, as after a typo.
+A rendering that cannot see Kubernetes may be an upgrade of charts that always took 0.6.0.
 */ -}}
+{{- $name := include "raftfs.name" . }}
+{{- $repository := include "raftfs.repository" . }}
+{{- $installed := lookup "apps/v1" "DaemonSet" .Release.Namespace (print $name "-keeper") }}
+{{- $runsNowhere := and (dig "status" "desiredNumberScheduled" 0 $installed) (not $installed.status.numberReady) }}
+{{- $image := include "raftfs.imageName" . }}
+{{- if not (lookup "v1" "Namespace" "" "kube-system") }}
+{{- $image = print $repository ":0.6.0" }}
+{{- else if and $installed (not $runsNowhere) }}
+{{- $image = (first $installed.spec.template.spec.containers).image }}
+{{- /* If it came from the members' repository, it moves with that. */}}
+{{- with lookup "apps/v1" "DaemonSet" .Release.Namespace $name }}
+{{- $old := regexReplaceAll ":[^/]*$" (first .spec.template.spec.containers).image ":" }}
+{{- if hasPrefix $old $image }}{{ $image = print $repository ":" (trimPrefix $old $image) }}{{ end }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
-  name: {{ include "raftfs.name" . }}-keeper
+  name: {{ $name }}-keeper
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "raftfs.labels" (list . "keeper") | nindent 4 }}
 spec:
@@ -27,7 +44,7 @@ spec:
         seLinuxOptions: {type: spc_t} # a confined container may use neither a hostPath nor the member's socket
       containers:
         - name: keeper
-          image: {{ .Values.keeper.image | default (print (include "raftfs.repository" .) ":0.6.0") | quote }}
+          image: {{ .Values.keeper.image | default $image | quote }}
           imagePullPolicy: IfNotPresent
           command: [raftfs, --keeper, /var/lib/raftfs]
           resources:

@@ -9,7 +9,7 @@ spec:
   fsGroupPolicy: File # the default leaves out ReadWriteMany volumes
   volumeLifecycleModes: [Persistent]
 {{- if .Values.storageClass.name }}
-{{- range $suffix := list "" "-cached" }}
+{{- range $suffix := list "" "-cached" "-fast" }}
 ---
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
@@ -19,8 +19,10 @@ metadata:
 provisioner: {{ $.Values.driverName | quote }}
 reclaimPolicy: {{ $.Values.storageClass.reclaimPolicy }}
 allowVolumeExpansion: true
-{{- if $suffix }}
+{{- if eq $suffix "-cached" }}
 parameters: {cached: "true"}
+{{- else if eq $suffix "-fast" }}
+parameters: {cached: "true", buffered: "true"}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// keys.js - what needs a token: the browser of api/keys, and the list of api/changes. It uses
-// page.js's helpers, and offers the actions that editor.js carries out.
+// keys.js - what needs a token: the browser of api/keys, and the lists of changes and volumes. It
+// uses page.js's helpers, and offers the actions that editor.js carries out.
 "use strict";
 
 const CHANGES_EVERY_MS = 500;
@@ -239,6 +239,34 @@ async function followChanges(own) {
   }
 }
 
+// ---- Volumes ----
+
+// Rounded down, so that only a full volume shows 100 %. The daemon warns from 90 % on, too.
+function volumeRow({ path, bytes, quota, files, max_files: most, flags }) {
+  const percent = Math.floor(100 * Math.max(bytes / quota, files / most));
+  const tone = percent >= 100 ? "bad" : percent >= 90 ? "warn" : "unknown";
+  return element("li", "", element("span", `pill ${tone}`, `${percent >= 90 ? "! " : ""}${percent} %`),
+    element("span", "grow", keyButton(path, `${path}/`), ...flags.flatMap((flag) => [" ", element("span", "pill leader", flag)])),
+    usage(bytes, quota, `${size(bytes)} of ${size(quota)}`), usage(files, most, `${number(files)} of ${number(most)} files`));
+}
+
+function drawVolumes({ data, error }) {
+  $("quotas").hidden = data?.count === 0;
+  fill($("volumes"), ...(data?.volumes.map(volumeRow) ?? []));
+  fill($("volumes-note"), !data ? element("span", "error", `Unknown: ${error}`)
+    : data.count > data.volumes.length ? `The fullest ${number(data.volumes.length)} of ${number(data.count)}.`
+      : "The fullest first, as this node has them.");
+}
+
+// A client has one volume, which the browser of keys shows.
+async function followVolumes(own) {
+  for (; session === own; await sleep(REREAD_EVERY_MS)) {
+    const answer = await ask("api/token/volumes", own.token);
+    if (session !== own || answer.status === 403) return; // followChanges() logs out
+    drawVolumes(answer.status === 404 && (!lastNode || lastNode.client) ? { data: { count: 0, volumes: [] } } : answer);
+  }
+}
+
 // ---- The token ----
 
 function showPanels() {
@@ -246,8 +274,8 @@ function showPanels() {
   $("locked").hidden = session !== null;
   $("browser").hidden = $("recent").hidden = session === null;
   $("filter").value = "";
-  $("filter").hidden = $("stale").hidden = true;
-  for (const id of ["crumbs", "volume", "content", "holder", "actions", "changes", "changes-note", "login-error"]) fill($(id));
+  $("filter").hidden = $("stale").hidden = $("quotas").hidden = true;
+  for (const id of ["crumbs", "volume", "content", "holder", "actions", "changes", "changes-note", "volumes", "login-error"]) fill($(id));
 }
 
 function logout(reason = "") {
@@ -265,6 +293,7 @@ async function login(token) {
   sessionStorage.setItem("token", token);
   showPanels();
   followChanges(session);
+  followVolumes(session);
 }
 
 // A fragment is never sent to a server. It is taken out of the address bar at once.

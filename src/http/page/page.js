@@ -116,15 +116,28 @@ function versionText(version) {
   return element("span", "", `${release} `, element("small", "", commit.join(" ")));
 }
 
+function diskText({ free_bytes: free, total_bytes: total }) {
+  return element("span", "", `${size(free)} `, element("small", "", `of ${size(total)}`));
+}
+
+const HOLDS_LEVEL = { max_level: "has max_level set", version: "runs an older release", down: "is down" };
+
+function drawLevel(node) {
+  const holders = node?.level_held_by.map(({ name, reason }) => `${name} ${HOLDS_LEVEL[reason] ?? reason}`) ?? [];
+  $("level").hidden = !holders.length;
+  fill($("level"), holders.length ? `The feature level is held at ${node.feature_level}: ${holders.join(", ")}.` : "");
+}
+
 function memberRow(member, self, current) {
   const name = [element("strong", "", member.name), self ? element("span", "muted self", " this node") : "",
     element("small", "", member.address)];
   const leads = member.role === "leader";
-  const cells = !current ? [unknown(), unknown(), unknown(), unknown()] : [
+  const cells = !current ? Array.from({ length: 5 }, unknown) : [
     element("span", leads ? "pill leader" : "pill unknown", leads ? "★ leader" : member.role),
     element("span", member.up ? "state good" : "state bad", member.up ? "● up" : "✕ down"),
     member.lag === null ? unknown() : number(member.lag),
     member.version === null ? unknown() : versionText(member.version),
+    member.disk === null ? unknown() : diskText(member.disk),
   ];
   return element("tr", "", element("td", "", ...name), ...cells.map((cell) => element("td", "", cell)));
 }
@@ -136,6 +149,7 @@ function drawNode(node, clients) {
   document.body.classList.toggle("stale", !node);
   document.body.classList.toggle("client", Boolean(lastNode?.client));
   drawFacts(lastNode?.client ? CLIENT_FACTS : MEMBER_FACTS, node, clients);
+  drawLevel(node);
   if (!lastNode) return;
   const { id, cluster, members, client } = lastNode;
   const current = node !== null && client?.connected !== null;

@@ -6,7 +6,8 @@ import pathlib
 
 import pytest
 
-from csi_driver import MIB, Driver, capability, creation, ctl, decode, encode, mounts_below, refused, volumes
+from commands import ctl
+from csi_driver import MIB, Driver, capability, creation, decode, encode, mounts_below, refused, volumes
 
 
 def leftovers(node):
@@ -85,6 +86,7 @@ def test_what_a_claim_cannot_ask_for(csi):
                          ("dataSource", {6: {2: {1: "other"}}}),
                          ("parameter 'replicas'", {4: {1: "replicas", 2: "1"}}),
                          ("'cached' must be", {4: {1: "cached", 2: "perhaps"}}),
+                         ("'buffered' must be", {4: {1: "buffered", 2: "yes"}}),
                          ("'iops'", {8: {1: "iops", 2: "1"}}),
                          *(("name", {1: name}) for name in names)):
         with refused("INVALID_ARGUMENT", text):
@@ -202,3 +204,16 @@ def test_deletion_of_more_than_a_transaction_holds(csi):
     csi.delete(volume)
     assert int(node.status()["applied_index"]) - before < 100, "a commit for each file"
     assert leftovers(node) == ["kubernetes/.claims"]
+
+
+@pytest.mark.long
+def test_a_claims_owner_is_recorded_for_root_alone_until_its_deletion(csi):
+    """examples/claims.sh restores claims from these records."""
+    metadata = [{1: f"csi.storage.k8s.io/pvc/{key}", 2: value}
+                for key, value in (("namespace", "shop"), ("name", "data"))]
+    csi.call("Controller/CreateVolume", creation("pvc") | {3: capability(flags=["noexec"]), 4: metadata})
+    owners = pathlib.Path(csi.node.path("kubernetes/.owners"))
+    assert (owners / "pvc").read_text() == "shop data ReadWriteMany noexec\n"
+    assert (owners.stat().st_uid, owners.stat().st_mode & 0o777) == (0, 0o700)
+    csi.call("Controller/DeleteVolume", {1: "kubernetes/pvc"})
+    assert not (owners / "pvc").exists()

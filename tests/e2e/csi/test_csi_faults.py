@@ -9,7 +9,8 @@ import grpc
 import pytest
 
 from cluster import PATIENCE_S, run
-from csi_driver import MIB, Driver, capability, creation, ctl, mounts_below, refused, volumes
+from commands import ctl
+from csi_driver import MIB, Driver, capability, creation, mounts_below, refused, volumes
 from disks import small_disks
 from lingering import LINGER, take_over
 from web import until
@@ -132,6 +133,24 @@ def test_without_a_quorum_nothing_counts_as_missing(cluster):
             with refused("UNAVAILABLE", "raftfsctl status"):
                 call()
         assert csi.is_ready() and os.listdir(csi.pods) == ["socket"]
+
+
+def test_a_long_timeout_does_not_prolong_a_call(cluster):
+    cluster.start(2, options=["-o", "timeout=3600"])
+    one, two = cluster.nodes
+    with Driver(one) as csi:
+        two.kill()
+        with refused("UNAVAILABLE", "raftfsctl status"):
+            csi.create("pvc")
+        with refused("ABORTED", "an earlier call"):
+            csi.create("pvc")
+        two.restart()
+
+        def create():
+            with contextlib.suppress(grpc.RpcError):
+                return csi.create("pvc")
+
+        assert until("the creation", create) == ("kubernetes/pvc", MIB)
 
 
 def test_a_part_of_the_tree_or_a_read_only_mount_is_not_enough(csi):

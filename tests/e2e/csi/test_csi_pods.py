@@ -6,8 +6,8 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, run
-from commands import SOURCE
-from csi_driver import CTL, MIB, capability, creation, ctl, mounts_below, refused
+from commands import CTL, SOURCE, ctl
+from csi_driver import MIB, capability, creation, mounts_below, refused
 from protobuf_wire import encode
 
 pytestmark = pytest.mark.long

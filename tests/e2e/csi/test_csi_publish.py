@@ -3,20 +3,15 @@
 import errno
 import os
 import pathlib
-import subprocess
 
 import pytest
 
 from cluster import run
-from csi_driver import MANY_READERS, Driver, capability, ctl, mounts_below, refused, volumes
+from commands import as_user, ctl
+from csi_driver import MANY_READERS, ONE_HOST, ONE_POD, Driver, capability, mounts_below, refused, volumes
+from waiting import eventually
 
 pytestmark = pytest.mark.long
-
-
-def as_user(uid, groups, folder, script):
-    """The kubelet's directories are closed to that user, so it starts in the volume."""
-    return subprocess.run(["sh", "-ec", script], cwd=folder, user=uid, group=uid, extra_groups=groups,
-                          capture_output=True, text=True)
 
 
 def test_flags_and_repetition(csi):
@@ -28,7 +23,7 @@ def test_flags_and_repetition(csi):
         target = csi.publish(volume, pod, **options)
         csi.publish(volume, pod, **options)
         (flags,) = (flags for path, flags in mounts_below(csi.pods) if path == target)
-        assert flags - {"relatime"} == wanted | {"nosuid", "nodev"}
+        assert flags == wanted | {"nosuid", "nodev", "noatime"}
     with pytest.raises(OSError) as error:
         os.mkdir(f"{csi.pods}/readonly/new")
     assert error.value.errno == errno.EROFS
@@ -43,6 +38,52 @@ def test_flags_and_repetition(csi):
         with refused("INVALID_ARGUMENT", quoted):
             csi.publish(volume, flags=[flag])
     assert len(mounts_below(csi.pods)) == 5
+
+
+def test_a_claim_for_one_pod_is_published_once(csi):
+    volume, _ = csi.create("pvc")
+    first = csi.publish(volume, "first", mode=ONE_POD, group="2000")
+    csi.publish(csi.create("pvc2")[0], "neighbour", mode=ONE_POD)
+    csi.kill()
+    csi.start()
+    for readonly in False, True:
+        with refused("FAILED_PRECONDITION", f"still mounted at {first}"):
+            csi.publish(volume, "second", readonly, mode=ONE_POD, group="3000")
+    assert os.stat(first).st_gid == 2000 and not os.path.exists(f"{csi.pods}/second")
+    run("mount", "--mkdir", "--bind", first, f"{csi.pods}/twin")
+    csi.publish(volume, "first", mode=ONE_POD)
+    for pod in "first", "twin":
+        csi.unpublish(volume, pod)
+    csi.publish(volume, "second", mode=ONE_POD)
+
+    shared, _ = csi.create("shared")
+    for pod in "one", "two":
+        csi.publish(shared, pod, mode=ONE_HOST)
+
+
+def test_of_two_pods_that_start_at_once_one_gets_the_claim(csi):
+    volume, _ = csi.create("pvc")
+    csi.node.pause()
+    try:
+        calls = [csi.begin("Node/NodePublishVolume",
+                           {1: volume, 4: f"{csi.pods}/{pod}", 5: capability(ONE_POD)}) for pod in "ab"]
+        eventually("a refusal", lambda: any(call.done() for call in calls))
+    finally:
+        csi.node.resume()
+    assert sorted(call.code().name for call in calls) == ["ABORTED", "OK"]
+    assert len(mounts_below(csi.pods)) == 1
+
+
+def test_a_dead_bind_does_not_keep_a_claim_from_the_next_pod(csi):
+    volume, _ = csi.create("pvc")
+    csi.publish(volume, "deleted", mode=ONE_POD)
+    csi.delete(volume)
+    csi.create("pvc")
+    csi.publish(volume, "crashed", mode=ONE_POD)
+    csi.node.kill()
+    csi.node.restart()
+    csi.node.wait_quorum(1)
+    assert os.listdir(csi.publish(volume, "next", mode=ONE_POD)) == []
 
 
 def test_a_bind_reaches_the_host_with_its_flags(csi):
@@ -76,14 +117,17 @@ def test_a_kubelet_directory_that_is_bound_upon_itself(csi):
 def test_pods_of_any_user_with_fsgroup_and_subpath(csi):
     volume, _ = csi.create("pvc")
     target = csi.publish(volume)
-    assert as_user(1001, [], target, "echo one > file; ln -s /absent link; ln -s ../.. up").returncode == 0
-    assert "denied" in as_user(1001, [], csi.node.mount, f"cat {volume}/file").stderr
+    # The kubelet's directories are closed to these users, so they start in the volume.
+    assert as_user(1001, "sh", "-ec", "echo one > file; ln -s /absent link; ln -s ../.. up",
+                   cwd=target).returncode == 0
+    assert "denied" in as_user(1001, "sh", "-ec", f"cat {volume}/file", cwd=csi.node.mount).stderr
 
     # What the kubelet does.
     run("sh", "-ec", f"""cd {target}; chgrp -hR 2000 .; chmod -R g+rwX .; chmod g+s .; mkdir -m 2770 sub
         mkdir ../subpath; mount --bind sub ../subpath""")
-    assert as_user(1002, [2000], target, "echo two >> file").returncode == 0
-    assert as_user(1002, [2000], f"{csi.pods}/subpath", "echo three > file").returncode == 0
+    assert as_user(1002, "sh", "-ec", "echo two >> file", groups=[2000], cwd=target).returncode == 0
+    assert as_user(1002, "sh", "-ec", "echo three > file", groups=[2000],
+                   cwd=f"{csi.pods}/subpath").returncode == 0
     assert os.stat(csi.node.path(f"{volume}/sub/file")).st_gid == 2000
 
     assert csi.create("pvc")[0] == volume

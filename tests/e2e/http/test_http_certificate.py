@@ -30,9 +30,10 @@ def reload(server, expected):
 def test_a_renewal_keeps_connections(serve, node, files):
     old = files.issue()
     server = serve(node.mount, options=files.options)
+    # Finding an RSA key can take longer than the server keeps a silent connection.
+    new = files.issue(-DAY_S, 60 * DAY_S, key=["rsa:2048"])
     before = connect(server)
     assert before.sock.getpeercert(True) == old
-    new = files.issue(-DAY_S, 60 * DAY_S, key=["rsa:2048"])
     reload(server, RELOADED)
     for version in ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3:
         assert served(server, version) == new

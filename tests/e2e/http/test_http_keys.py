@@ -12,7 +12,7 @@ import urllib.parse
 import pytest
 
 from cluster import run, until_done
-from fleets import ctl
+from commands import ctl_ok
 from web import APP_TOKEN, HTTP, TOKEN, until
 
 NOBODY = 65534
@@ -142,7 +142,7 @@ def test_special_files_fifos_and_devices_are_not_opened(cluster, serve):
 
 
 def test_a_key_has_its_volume_and_what_consul_calls_it(node, server):
-    ctl(node, "volume", "create", "app", "--quota", "1M", "--files", "50")
+    ctl_ok(node, "volume", "create", "app", "--quota", "1M", "--files", "50")
     session = server.new_session()
     assert server.put(f"app/a?acquire={session}&flags={2**64 - 1}", b"x" * 5000).json
     assert server.put("app/a/").json and server.put("outside").json

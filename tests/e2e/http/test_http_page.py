@@ -124,7 +124,7 @@ def test_a_client_has_a_view_of_its_own(fleet, top):
         until("no editor on a read-only client", lambda: browser.text("#actions"), lambda text: text == "")
         third.kill()
         assert "every member" not in browser.wait("#banner", "Client healthy", f"{third.name} is down")
-        assert browser.text("#terms, #rate, #latency") == "" and browser.count_injected() == 0
+        assert browser.text("#terms, #rate, #latency, #quotas") == "" and browser.count_injected() == 0
         browser.fit(360, 740)
 
         outside.wait_status("its one client", lambda status: status["clients"] == 1)

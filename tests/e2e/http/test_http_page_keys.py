@@ -8,7 +8,7 @@ import pytest
 
 from browser import MARKUP, Browser
 from cluster import Node
-from fleets import ctl
+from commands import ctl_ok
 from web import APP_TOKEN, APP_WRITER, until
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("own_network")]
@@ -186,7 +186,7 @@ def key_that_moves(page: Page) -> None:
 
 def full_volume(page: Page) -> None:
     page.show()
-    ctl(page.node, "volume", "set", "app", "--quota", "8K")
+    ctl_ok(page.node, "volume", "set", "app", "--quota", "8K")
     page.browser.wait("#volume", "4 KiB of 8 KiB")
     page.begin("New key", name="more", value="x" * 9000)
     page.refused("Save", "nothing was changed")
@@ -195,7 +195,7 @@ def full_volume(page: Page) -> None:
 
 
 def test_keys_are_created_edited_and_deleted(node: Node, server: Any, top: str) -> None:
-    ctl(node, "volume", "create", "app", "--quota", "2M", "--files", "50")
+    ctl_ok(node, "volume", "create", "app", "--quota", "2M", "--files", "50")
     node.write("app/port", "5432")
     with Browser(top) as browser:
         page = Page(browser, server, node)

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-import histories
 from cluster import Node, run
-from fleets import ctl, volumes
+from commands import ctl, ctl_ok
+from fleets import volumes
 from transactions import commit, revision
 from web import APP_WRITER, operation
 
@@ -37,9 +37,9 @@ def test_undo_last_restores_the_last_key_of_a_prefix(node: Node, server: Any) ->
     assert server.put("app/db", b"above").json and server.put("app/db/port", b"5432").json
     assert server.delete("app/db/port").json and node.read("app/db") == "above"
     for path in "app/db", "app":
-        r = histories.ctl(node, "undo", node.path(path), "--last", "--dry-run")
+        r = ctl(node, "undo", node.path(path), "--last", "--dry-run")
         assert "create /app/db/port" in r.stdout and ".#moving" not in r.stdout + r.stderr
-    histories.ctl(node, "undo", node.path("app"), "--last")
+    ctl(node, "undo", node.path("app"), "--last")
     assert server.get("?recurse").values == {"app/db": b"above", "app/db/port": b"5432"}
 
 
@@ -64,7 +64,7 @@ def test_a_token_moves_no_file_outside_its_prefix(node: Node, serve: Any) -> Non
 
 @pytest.mark.long
 def test_directories_go_with_their_last_key(node: Node, server: Any) -> None:
-    ctl(node, "volume", "create", "v", "--files", "5")
+    ctl_ok(node, "volume", "create", "v", "--files", "5")
     for job in range(6):
         assert server.put(f"v/jobs/{job}/state").json is True
         assert server.delete(f"v/jobs/{job}/" + ("state" if job % 2 else "?recurse")).json
@@ -102,11 +102,11 @@ def test_a_directory_with_settings_of_its_own_stays(node: Node, server: Any) -> 
 
 @pytest.mark.long
 def test_a_full_volume_takes_an_overwrite_of_the_same_size(node: Node, server: Any) -> None:
-    ctl(node, "volume", "create", "v")
+    ctl_ok(node, "volume", "create", "v")
     session = server.new_session()
     for key in "v/plain", "v/cas", "v/flags?flags=7", f"v/lock?acquire={session}":
         assert server.put(key, b"old").json
-    ctl(node, "volume", "set", "v", "--quota", str(volumes(node)["v"]["bytes"]))
+    ctl_ok(node, "volume", "set", "v", "--quota", str(volumes(node)["v"]["bytes"]))
     assert server.put("v/plain", b"more").status == 507
     for key in ("v/plain", f"v/cas?cas={server.get('v/cas').consul_index}", "v/flags?flags=8",
                 f"v/lock?acquire={session}", f"v/lock?release={session}"):

@@ -17,8 +17,8 @@ import pytest
 
 from clients import Fleet
 from cluster import PATIENCE_S, Cluster, Node, run
-from commands import CTL
-from fleets import ctl, volumes
+from commands import CTL, ctl, ctl_ok
+from fleets import volumes
 from transactions import commit, revision
 from web import APP_TOKEN, APP_WRITER, HTTP, TOKEN, Server, operation, receive, send, until
 
@@ -332,12 +332,12 @@ def test_leaked_sessions_leave_room_for_other_prefixes(node: Node, server: Any) 
 
 @pytest.mark.parametrize("excess, sessions", [(1, "locks"), (0, "locks"), (0, "app")])
 def test_a_lock_changes_hands_in_a_full_volume(node: Node, serve: Any, excess: int, sessions: str) -> None:
-    ctl(node, "volume", "create", "app")
+    ctl_ok(node, "volume", "create", "app")
     server = serve(node.mount, options=("-sessions", node.path(sessions)))
     session = server.new_session()
     assert server.put(f"app/lock?acquire={session}&flags=7", b"holder").json
     used = volumes(node)["app"]
-    ctl(node, "volume", "set", "app", "--files", str(used["files"]), "--quota", str(used["bytes"] - excess))
+    ctl_ok(node, "volume", "set", "app", "--files", used["files"], "--quota", used["bytes"] - excess)
     for turn in range(2, 12):  # LockIndex gains a digit
         if turn % 3:
             assert server.session(f"destroy/{session}").json
@@ -349,30 +349,30 @@ def test_a_lock_changes_hands_in_a_full_volume(node: Node, serve: Any, excess: i
         entry = server.get("app/lock").json[0]
         assert (entry["Session"], entry["LockIndex"]) == (session, turn)
     assert server.put("app/more", b"x").status == 507
-    ctl(node, "volume", "set", "app", "--quota", "1M")
+    ctl_ok(node, "volume", "set", "app", "--quota", "1M")
     assert server.session(f"destroy/{session}").json
     assert "user.consul.session" not in os.listxattr(node.path("app/lock"))
 
 
 @pytest.mark.long
 def test_a_session_ends_in_a_volume_over_its_quota(node: Node, serve: Any, top: str) -> None:
-    ctl(node, "volume", "create", "app")
+    ctl_ok(node, "volume", "create", "app")
     server = serve(node.mount, options=("-sessions", node.path("app")))
     session, keys = server.new_session(TTL="1h", LockDelay="60s"), ("app/small", "app/large")
     for key in keys:
         assert server.put(f"{key}?acquire={session}").json
     node.write("app/large", "x" * 800000)
     before = [server.get(key).consul_index for key in keys]
-    ctl(node, "volume", "set", "app", "--files", "1", "--quota", "1")
+    ctl_ok(node, "volume", "set", "app", "--files", "1", "--quota", "1")
     assert server.session(f"destroy/{session}").json
     for key, index in zip(keys, before):
         assert server.holder(key) is None and server.get(key).consul_index > index
         assert server.key(key).json["consul"]["index"] == str(server.get(key).consul_index)
-    ctl(node, "volume", "set", "app", "--files", "100", "--quota", "1M")
+    ctl_ok(node, "volume", "set", "app", "--files", "100", "--quota", "1M")
     source = pathlib.Path(top, "source")
     source.mkdir()
     (source / "small").write_text("new")
-    run(CTL, "-m", node.mount, "sync", str(source), node.path("app"))  # it skips a key that is held
+    ctl(node, "sync", str(source), node.path("app"))  # it skips a key that is held
     assert node.read("app/small") == "new"
 
 
@@ -380,7 +380,7 @@ def test_sessions_take_no_history(node: Node, server: Any) -> None:
     session = server.new_session(TTL="1h", LockDelay="1s")
     assert server.put(f"lock?acquire={session}").json and server.session(f"renew/{session}").status == 200
     assert server.session(f"destroy/{session}").json
-    log = ctl(node, "log", node.mount)
+    log = ctl_ok(node, "log", node.mount)
     assert "/lock" in log and ".#sessions" not in log
     diff = [CTL, "-m", node.mount, "diff", node.path(".#sessions/identity"), "--to", log.split()[0]]
     assert subprocess.run(diff, capture_output=True, timeout=PATIENCE_S).returncode == 1  # unknown, not equal
@@ -455,7 +455,7 @@ def test_a_client_shares_locks_with_a_member_also_in_a_full_volume(top: str) -> 
         assert inside.put("b/c/key").json and inside.delete("b/c/key").json
         assert sorted(os.listdir(member.path("web"))) == [".#sessions", "a"]
         used = volumes(member)["web"]
-        ctl(member, "volume", "set", "web", "--files", str(used["files"]), "--quota", str(used["bytes"]))
+        ctl_ok(member, "volume", "set", "web", "--files", str(used["files"]), "--quota", str(used["bytes"]))
         assert inside.session("create").status == inside.put(f"new?acquire={one}").status == 507
         assert inside.session(f"renew/{one}").status == outside.session(f"renew/{one}").status == 200
         assert outside.session(f"destroy/{one}").json is True and inside.holder("a/lock") is None
@@ -538,7 +538,7 @@ def test_a_server_that_starts_after_an_outage_waits_too(node: Node, serve: Any) 
 @pytest.mark.long
 def test_a_recursive_delete_spares_the_sessions_of_other_servers(node: Node, serve: Any) -> None:
     for volume in "apps/we", "apps/web":
-        ctl(node, "volume", "create", volume)
+        ctl_ok(node, "volume", "create", volume)
     server = serve(node.mount)
     others = [serve(node.mount, options=("-sessions", path)) for path in ("apps/web", "apps/db/deep")]
     sessions = [other.new_session() for other in others]
