@@ -2,6 +2,7 @@
 """machines.py - three nodes with a raftfs-http each, their faults, and programs that run beside them."""
 import concurrent.futures
 import contextlib
+import functools
 import os
 import pathlib
 import shutil
@@ -10,22 +11,16 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any
 
 from cluster import Cluster, write_until_done
 from real_consul import environment
+from waiting import eventually
 from web import HTTP, Server, until
 
 FAULTS = "kill", "partition"
 FAILOVER_S = 180  # twice a TTL of 15 s, one more after an outage, a lock delay of 15 s, and a busy machine
 
-
-def wait_for(what: str, probe: Callable[[], Any]) -> Any:
-    end = time.monotonic() + FAILOVER_S
-    while not (result := probe()):
-        assert time.monotonic() < end, f"{what} does not happen"
-        time.sleep(0.3)
-    return result
+wait_for = functools.partial(eventually, patience_s=FAILOVER_S, pause_s=0.3)
 
 
 def keep_holding(holds: Callable[[], bool], cause: str) -> None:

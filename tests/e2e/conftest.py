@@ -5,20 +5,24 @@ import os
 import signal
 import sys
 import tempfile
+import zlib
 
 import pytest
 
-from cached_cluster import CachedCluster
+import slices
+from cached_cluster import BufferedCluster, CachedCluster
 from client_cluster import ClientCluster
 from clients import Fleet
 from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, Cluster, Timeout, rare_seed
 from lingering import remove_tree
 from links import Links
-from released import SHORT
-from schedule import make_scheduler, start_longest_first
+from mounting import obstacle
+from released import IN_CI, SHORT
+from schedule import make_scheduler, processor_seconds, start_longest_first
 from untidy_site import Site
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
+SLOW_CREATORS_FACTOR = 250  # a creation waits 5 s for its first write, instead of 0.4 s
 GIVEN_RARE_SEED = os.environ.get(RARE)  # for all tests; if it is empty, none has a seed
 # These examine the log's files, disk space or stored data, or count work.
 REAL_SEGMENTS = {"recovery", "storage", "tools", "upgrade", "test_adding.py", "test_user_disk.py"}
@@ -26,10 +30,8 @@ REAL_SEGMENTS = {"recovery", "storage", "tools", "upgrade", "test_adding.py", "t
 
 def missing():
     """Why mounts cannot be tried here, or None."""
-    if os.geteuid() != 0:
-        return "not root"
-    if not os.path.exists("/dev/fuse"):
-        return "no /dev/fuse"
+    if reason := obstacle():
+        return reason
     if not os.access(RAFTFS, os.X_OK):
         return f"{RAFTFS} is not built"
     return None
@@ -66,14 +68,16 @@ def mark_repeats(items):
 def pytest_addoption(parser):
     parser.addoption("--on-clients", action="store_true",
                      help="run the tests on rw clients instead of members, except those marked members_only")
+    parser.addoption("--slice", **slices.OPTION)
 
 
 def pytest_generate_tests(metafunc):
     places = []
     if metafunc.definition.get_closest_marker("on_clients"):
         places.append(pytest.param("clients", marks=pytest.mark.long))
-    if mark := metafunc.definition.get_closest_marker("in_cached_volume"):
-        places.append(pytest.param("cached", marks=getattr(pytest.mark, mark.kwargs.get("run", "release"))))
+    for kind in "cached", "buffered":
+        if mark := metafunc.definition.get_closest_marker(f"in_{kind}_volume"):
+            places.append(pytest.param(kind, marks=getattr(pytest.mark, mark.kwargs.get("run", "release"))))
     if places and not metafunc.config.option.on_clients:
         metafunc.parametrize("cluster", ["members", *places], indirect=True)
 
@@ -82,6 +86,7 @@ def pytest_generate_tests(metafunc):
 def pytest_collection_modifyitems(config, items):
     mark_further_parameters(items)
     mark_repeats(items)
+    items[:] = [item for item in items if config.option.slice.has(zlib.crc32(item.nodeid.encode()))]
     start_longest_first(items)
     reason = missing()
     for item in items:
@@ -105,11 +110,14 @@ def pytest_configure(config):
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
     """Before any fixture starts a node."""
+    item.processor_seconds = processor_seconds()
     seed = rare_seed(item.nodeid, "rare_paths" in item.keywords)
     seed = seed if GIVEN_RARE_SEED is None else GIVEN_RARE_SEED
     os.environ[RARE] = "" if "common_paths" in item.keywords else seed
-    os.environ[STRETCH] = "1" if "real_deadlines" in item.keywords else str(STRETCH_FACTOR)
+    factor = SLOW_CREATORS_FACTOR if "slow_creators" in item.keywords else STRETCH_FACTOR
+    os.environ[STRETCH] = "1" if "real_deadlines" in item.keywords else str(factor)
     os.environ[SHORT] = "" if item.get_closest_marker("long") else "1"
+    os.environ[IN_CI] = "" if item.get_closest_marker("release") else "1"
     # A long test may start an earlier release, which cannot read small segments.
     os.environ["RAFTFS_SHRINK"] = "" if REAL_SEGMENTS & set(item.path.parts[-2:]) else os.environ[SHORT]
 
@@ -145,6 +153,8 @@ def top():
 def pytest_runtest_makereport(item):
     """Of a test that failed, what its nodes say: before any fixture ends them."""
     report = (yield).get_result()
+    if report.when == "teardown" and hasattr(item, "processor_seconds"):
+        report.user_properties.append(("cpu", f"{processor_seconds() - item.processor_seconds:.2f}"))
     if report.failed and os.environ.get(RARE):
         report.sections.append(("Forced rare paths", f"{RARE}={os.environ[RARE]}"))
     if report.failed and report.when != "teardown" and hasattr(item, "cluster"):
@@ -154,7 +164,8 @@ def pytest_runtest_makereport(item):
 @pytest.fixture
 def cluster(top, request):
     place = "clients" if request.config.option.on_clients else getattr(request, "param", None)
-    request.node.cluster = c = {"clients": ClientCluster, "cached": CachedCluster}.get(place, Cluster)(top)
+    kinds = {"clients": ClientCluster, "cached": CachedCluster, "buffered": BufferedCluster}
+    request.node.cluster = c = kinds.get(place, Cluster)(top)
     yield c
     c.close()
 

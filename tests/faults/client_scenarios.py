@@ -12,7 +12,7 @@ import time
 
 from client_trial import CONSTANT, SECRET, ClientTrial, State
 from cluster import Node, run
-from fleets import ctl
+from commands import ctl_ok
 from key_files import new_key, put_keys
 from scenarios import Scenario, flip_page, pages
 from trial import VOLUME
@@ -37,12 +37,12 @@ def prepare(t: ClientTrial, access: str) -> None:
     t.cluster_key.touch(0o600)
     t.cluster_key.write_text(new_key())
     found(t)
-    ctl(t.leader, "volume", "create", VOLUME)
+    ctl_ok(t.leader, "volume", "create", VOLUME)
     for name, data in ("constant", CONSTANT), ("rewritten", b"old"), ("appended", b""), ("lock", b""):
         t.put(t.leader, f"{VOLUME}/{name}", data)
     t.put(t.leader, "secret", SECRET)
     t.set_generation(0)
-    put_keys(t.client, ctl(t.leader, "client", "add", CREDENTIAL, VOLUME, access))
+    put_keys(t.client, ctl_ok(t.leader, "client", "add", CREDENTIAL, VOLUME, access))
     t.client_key.with_suffix(f".{access}").touch()
     sync_server(t)
     t.start(t.client)
@@ -106,7 +106,7 @@ def restored(t: ClientTrial) -> None:
     backup = f"{t.cluster.top}/backup.db"
     t.local = True
     connected(t)
-    ctl(t.leader, "backup", backup)
+    ctl_ok(t.leader, "backup", backup)
     t.advance()
     t.until("catching up", t.is_current)
     t.client.pause()
@@ -149,7 +149,7 @@ def follow(t: ClientTrial) -> None:
 
 def replace_key(t: ClientTrial) -> None:
     def revoke() -> None:
-        ctl(t.leader, "client", "remove", CREDENTIAL)
+        ctl_ok(t.leader, "client", "remove", CREDENTIAL)
         t.advance()
 
     def is_refused() -> bool:
@@ -167,7 +167,7 @@ def replace_key(t: ClientTrial) -> None:
         raise AssertionError("a write after the revocation")
 
     def grant() -> None:
-        put_keys(t.client, ctl(t.leader, "client", "add", CREDENTIAL, VOLUME, "rw"))
+        put_keys(t.client, ctl_ok(t.leader, "client", "add", CREDENTIAL, VOLUME, "rw"))
         t.client.process.send_signal(signal.SIGHUP)
 
     t.start(t.client)

@@ -3,13 +3,13 @@
 import contextlib
 import ctypes
 import mmap
-import os
 from typing import NamedTuple
 
-from cluster import PLAIN, Node
+from cluster import PLAIN, RAFTFS, Node
+from preload import built_with, preload
 
-MODULE = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/faults/nth_call.so")
-SMALL = f"{os.path.dirname(MODULE)}/raftfs-small"  # see small_segments.c
+MODULE = built_with(RAFTFS, "nth_call.so")
+SMALL, PLAIN_SMALL = (built_with(daemon, "raftfs-small") for daemon in (RAFTFS, PLAIN))  # small_segments.c
 
 # In the order of the enums in nth_call.c, which explains them.
 CALLS = ["read", "write", "sync", "rename", "unlink", "allocate", "lookup", "send", "receive"]
@@ -66,8 +66,7 @@ class Injector:
         if point.call in CALLS:
             self.plan.call, self.plan.effect = CALLS.index(point.call), EFFECTS.index(point.effect)
             self.plan.k, self.plan.file = point.k, point.file.encode()
-        node.program = SMALL
-        node.environment = {"LD_PRELOAD": MODULE, "NTH_CALL_PLAN": self.path, "NTH_CALL_DIR": node.data}
+        preload(node, "nth_call", NTH_CALL_PLAN=self.path, NTH_CALL_DIR=node.data)
 
     def traced(self) -> list[Call]:
         with contextlib.suppress(FileNotFoundError), open(f"{self.path}.trace") as f:

@@ -27,6 +27,7 @@ import traceback
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
+import slices  # noqa: E402
 from clients import Fleet  # noqa: E402
 from cluster import PATIENCE_S, run  # noqa: E402
 from kills_trial import LIBC, Trial, check, unshare_mounts  # noqa: E402
@@ -158,7 +159,11 @@ def main() -> int:
                         help=f"default: {' '.join(VARIANTS)}")
     parser.add_argument("--seed", type=int, default=random.randrange(10 ** 6), help="default: random")
     parser.add_argument("--kills", type=int, default=50, help="for each variant (default: %(default)s)")
+    parser.add_argument("--slice", **slices.OPTION)
     args = parser.parse_args()
+    variants = [name for i, name in enumerate(args.variants) if args.slice.has(i)]
+    if not variants:
+        parser.error("there are more slices than variants")
     if os.geteuid() != 0 or not os.path.exists("/dev/fuse"):
         parser.error("mounting needs root and /dev/fuse")
     if args.kills < 1:
@@ -166,7 +171,7 @@ def main() -> int:
     sys.stdout = open(sys.stdout.fileno(), "w", buffering=1, closefd=False)  # children do not flush
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # unmount on the way out
     print(f"seed: {args.seed}")
-    return int(not all([passes(name, args.seed, args.kills) for name in args.variants]))
+    return int(not all([passes(name, args.seed, args.kills) for name in variants]))
 
 
 if __name__ == "__main__":

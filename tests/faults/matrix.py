@@ -8,8 +8,7 @@ is probed. It is named
     PLACE:FAULT[:FILE]        for example  leader:large-packets  or  follower:stall:wal
 
 matrix_cells.py lists them, matrix_probes.py has the probes, and matrix_oracle.py what is required.
-Needs root, /dev/fuse, network namespaces, nft and tc. RAFTFS names the daemon; if that has a sanitizer,
-RAFTFS_PLAIN names one without.
+Needs root, /dev/fuse, network namespaces, nft and tc. RAFTFS names the daemon, which may have sanitizers.
 """
 import argparse
 import collections
@@ -27,6 +26,7 @@ from typing import NamedTuple, TextIO
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
 import network  # noqa: E402
+import slices  # noqa: E402
 from cluster import PATIENCE_S, STRETCH  # noqa: E402
 from commands import CTL  # noqa: E402
 from injector import MODULE, SMALL  # noqa: E402
@@ -104,17 +104,19 @@ def main() -> int:
     parser.add_argument("patterns", nargs="*", default=["*"], metavar="CELL",
                         help="only these cells; * matches anything")
     parser.add_argument("--list", action="store_true", help="print the cells instead of running them")
+    parser.add_argument("--slice", **slices.OPTION)
     parser.add_argument("--jobs", type=int, default=4 * (os.cpu_count() or 1),
                         help="cells at once; they mostly wait (default: %(default)s)")
     parser.add_argument("--journal", default=os.devnull, metavar="FILE",
                         help="append each outcome there, and skip the cells that it shows as passed")
     parser.add_argument("--verbose", action="store_true", help="print the logs of cells that pass, too")
     args = parser.parse_args()
-    chosen: dict[Cell, None] = {}
+    matching: dict[Cell, None] = {}
     for pattern in args.patterns:
         if not (found := [cell for cell in cells() if fnmatch.fnmatchcase(str(cell), pattern)]):
             parser.error(f"no cell matches {pattern}; see --list")
-        chosen |= dict.fromkeys(found)
+        matching |= dict.fromkeys(found)
+    chosen = [cell for i, cell in enumerate(matching) if args.slice.has(i)]
     if args.list:
         print(*chosen, sep="\n")
         return 0
@@ -129,7 +131,7 @@ def main() -> int:
         parser.error("--jobs must be positive")
     os.environ.pop(STRETCH, None)  # the oracle's 20 s are for the real deadlines
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    return run_cells(list(chosen), args)
+    return run_cells(chosen, args)
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ import subprocess
 import threading
 from collections.abc import Callable, Iterator
 
-from cluster import PATIENCE_S, PLAIN, Node
+from cluster import PATIENCE_S, RAFTFS, Node
 from faults import WrongClock
 from injector import SMALL, Injector, Point
 from matrix_cells import CLOCK, DISK, SLOW, Cell
@@ -64,7 +64,7 @@ class Fault:
             point = Point(fault, effect=fault)
         self.hosts[node] = host
         if fault == "slow-disk":
-            self.disks[node] = SlowDisk(node, DISK_MB_PER_S)
+            self.disks[node] = SlowDisk(node)
         elif fault == "slow-dns":
             self.resolvers[node] = SlowResolver(node, HOST_NAMES)
         else:
@@ -73,7 +73,7 @@ class Fault:
             self.links[node] = SlowLink(node)
         elif fault in CLOCK:
             self.clocks[node] = WrongClock(node)
-        node.program = PLAIN if fault in BULK_MB else SMALL  # a large entry fits no small segment
+        node.program = RAFTFS if fault in BULK_MB else SMALL  # a large entry fits no small segment
 
     def has_hit(self, victim: Node) -> bool:
         """A disk fault, for one, does so only once the file is used."""
@@ -105,7 +105,7 @@ class Fault:
             offset_s = THREE_DAYS_S if self.cell.fault == "clock-ahead" else -THREE_DAYS_S
             self.clocks[node].set(offset_s if on else 0)
         elif self.disks:
-            self.disks[node].set(on)
+            self.disks[node].set(DISK_MB_PER_S if on else 0)
         elif self.resolvers:
             self.resolvers[node].set(on)
         else:

@@ -36,6 +36,7 @@ from matrix_cells import CLOCK, SLOW, Cell
 from matrix_faults import BULK_MB, HOST_NAMES, Fault, chores, copy_in
 from matrix_probes import Attempt, Mount, Probes, Repeater
 from trial import VOLUME
+from waiting import happens
 from watchdog import abort_mounts
 
 FAULT_S = 20
@@ -103,10 +104,7 @@ class Run:
         return [*self.fleet.nodes, *self.fleet.clients]
 
     def wait(self, seconds: float, condition: Callable[[], object]) -> bool:
-        end = time.monotonic() + seconds
-        while not (holds := bool(condition())) and time.monotonic() < end:
-            time.sleep(0.5)
-        return holds
+        return happens(condition, patience_s=seconds, pause_s=0.5)
 
     # ---- The cluster ----
 

@@ -23,8 +23,9 @@
  *
  * Every host name that ends in .test is 127.0.0.1; DNS is never asked. Any thread.
  */
+#include "next.h"
+
 #include <ctype.h>
-#include <dlfcn.h>
 #include <errno.h>
 #include <execinfo.h>
 #include <fcntl.h>
@@ -373,13 +374,13 @@ ssize_t read(int fd, void *buf, size_t nbytes)
     if (lags(fd) || is_unread(fd))
         return read_nothing();
     enum outcome o = count_fd(READ, fd);
-    return o == FAIL ? -1 : syscall(SYS_read, fd, buf, share(o, nbytes));
+    return o == FAIL ? -1 : NEXT(read)(fd, buf, share(o, nbytes));
 }
 
 ssize_t pread64(int fd, void *buf, size_t nbytes, off64_t offset)
 {
     enum outcome o = count_fd(READ, fd);
-    return o == FAIL ? -1 : syscall(SYS_pread64, fd, buf, share(o, nbytes), offset);
+    return o == FAIL ? -1 : NEXT(pread64)(fd, buf, share(o, nbytes), offset);
 }
 
 ssize_t preadv64v2(int fp, const struct iovec *iovec, int count, off64_t offset, int flags)
@@ -410,7 +411,8 @@ static ssize_t write_at(int fd, const void *data, size_t bytes, off64_t offset)
         if (f)
             remember(f, bytes, offset < 0 ? lseek(fd, 0, SEEK_CUR) : offset);
     }
-    ssize_t n = syscall(offset < 0 ? SYS_write : SYS_pwrite64, fd, data, share(o, bytes), offset);
+    ssize_t n = offset < 0 ? NEXT(write)(fd, data, share(o, bytes))
+                           : NEXT(pwrite64)(fd, data, share(o, bytes), offset);
     if (tracked)
         pthread_mutex_unlock(&dirty_lock);
     return n;
@@ -510,8 +512,7 @@ int open64(const char *file, int oflag, ...)
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *req,
                 struct addrinfo **pai)
 {
-    int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
-    *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
+    __typeof__(&getaddrinfo) real = NEXT(getaddrinfo);
     const struct addrinfo numeric = {.ai_flags = AI_NUMERICHOST,
                                      .ai_socktype = req ? req->ai_socktype : 0};
     const char *domain = name ? strrchr(name, '.') : NULL;

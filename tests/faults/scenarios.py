@@ -16,10 +16,10 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from cluster import PATIENCE_S, Node
+from commands import ctl_ok
 from corruption import flip
-from fleets import ctl
 from injector import EFFECTS, Point
-from released import FIRST, released
+from released import V0_1_LEVEL_0, released
 from soak_worker import root_of
 from trial import EDITED, VOLUME, Interrupted, Trial, value
 
@@ -56,8 +56,8 @@ def prepare_plain(t: Trial) -> None:
         t.do("a write", lambda: t.put(t.victim, EDITED, value(f"of {size}", size)))
         t.past[int(t.victim.read(f".raft/history/{EDITED}/@log").split()[0])] = value(f"of {size}", size)
     t.do("an attribute", lambda: os.setxattr(t.victim.path(EDITED), "user.note", b"kept"))
-    ctl(t.victim, "volume", "create", VOLUME)
-    ctl(t.victim, "client", "add", "client1", VOLUME, "ro")
+    ctl_ok(t.victim, "volume", "create", VOLUME)
+    ctl_ok(t.victim, "client", "add", "client1", VOLUME, "ro")
     t.listings.update({name: t.victim.read(name) for name in (".raft/volumes", ".raft/clients")})
     t.do("a TTL", lambda: os.setxattr(t.victim.path("medium"), "user.raftfs.ttl", b"1000d"))
     take_snapshot(t)
@@ -67,7 +67,7 @@ def prepare_plain(t: Trial) -> None:
 
 def prepare_old(t: Trial) -> None:
     for node in t.nodes:
-        node.program = released(FIRST)
+        node.program = released(V0_1_LEVEL_0)
     t.options = "timeout=1"
     found(t)
     stop(t, *t.nodes)
@@ -345,7 +345,8 @@ def restore(t: Trial) -> None:
     node = t.victim
     if not node.process:
         done = run_restore(t)
-        t.log += done.stderr.splitlines()
+        node.lines = done.stderr.splitlines()
+        t.end(node, Node.check_output)  # a sanitizer also exits with 1
         if done.returncode:
             assert t.plan.armed and t.plan.fired, "a restore fails without a fault"
             assert done.stderr if done.returncode == 1 else t.point.effect in ("kill", "power-cut"), done
@@ -378,6 +379,7 @@ SCENARIOS = {
     "compact": Scenario("long log", before_compaction, compact),
     "members": Scenario("plain", as_leader, change_members),
     "join": Scenario("plain", wiped, join),
+    "join-late": Scenario("behind", wiped, join),
     "upgrade": Scenario("old", start_others, upgrade),
     "history": Scenario("plain", as_follower, record_and_forget),
     "scrub": Scenario("plain", as_follower, scrub),

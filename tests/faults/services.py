@@ -8,18 +8,24 @@ options and its standalone keepers. A *round* has these events:
   a restart in place of each node
   planned stops of the services' node, with gaps of 1 and 30 s
   the death of a leader elsewhere
-  20 s without a quorum
-  a partition of the services' node for 20 s
+  20 s without a quorum, or as long as --outage says
+  a partition of the services' node for that time
 
-That node follows in odd rounds and leads in even ones. No service may get an error, lose anything or
-exit. After the last round its daemon gets kill -9. Each service must then go on, exit or be named
+That node follows in odd rounds and leads in even ones. It also runs *neighbours*, whose locks another
+node takes whenever it is silent for long (services_neighbours.py). No service may get an error, lose
+anything or exit.
+
+After the last round the node's daemon gets kill -9. Each service must then go on, exit or be named
 as fenced. Started again, on that node and then on another, it must find all that it acknowledged.
+
+With --buffered each service has a buffered volume to itself, which is delegated at every change.
 
 Needs root, /dev/fuse, and the programs that `tests/run.sh release services` installs. RAFTFS names
 the daemon.
 """
 import argparse
 import contextlib
+import functools
 import os
 import pathlib
 import re
@@ -29,33 +35,79 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
 import services_jobs  # noqa: E402
+import services_neighbours  # noqa: E402
 from clients import Fleet  # noqa: E402
-from cluster import LEVEL_HIGHEST, PATIENCE_S, Node, Timeout, free_port, run  # noqa: E402
+from cluster import DELEGATE, LEVEL_HIGHEST, PATIENCE_S, Node, free_port, run  # noqa: E402
 from commands import CTL  # noqa: E402
 from kills import NOBODY, let_users_mount  # noqa: E402
 from kills_trial import LIBC, unshare_mounts  # noqa: E402
 from lingering import crash, remove_tree, resume, standalone_keeper, wait_keeper  # noqa: E402
-from released import LEVELS, PREVIOUS, released  # noqa: E402
+from released import LEVELS, PREVIOUS, V0_6, WAYS_BACK, released  # noqa: E402
 from restarts import install, restart  # noqa: E402
+from waiting import eventually  # noqa: E402
 from watchdog import abort_mounts  # noqa: E402
 
-MOUNT_OPTIONS = "linger=15min,stop=linger,timeout=30"
+MOUNT_OPTIONS = "linger=15min,stop=linger,timeout=600"
 CHART_OPTIONS = f"voters=3,remove_after=1h,{MOUNT_OPTIONS}"
 AS_NOBODY = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
 VOLUME = "apps"
-OUTAGE_S = 20
+EPHEMERAL_VOLUME = "presence"
 MNT_DETACH = 2
 # A service may only log an error, and go on.
 ERROR = re.compile(r"^(failed |wrong |error:|fatal:)|\[ERROR\]|level=error|input/output error"
                    r"|connection timed out|stale file handle|read-only file system|not connected", re.I)
-# After kill -9 only: the kernel gives the file's next user the error of a fenced process's last
-# writeback (docs/reference/locks.md, "Limits of fencing").
-LEFT_BEHIND = "queries.active: input/output error"
+
+wait = functools.partial(eventually, patience_s=5 * PATIENCE_S, pause_s=0.2)
+
+
+def spawn(top: str, home: str, *argv: str) -> "subprocess.Popen[bytes]":
+    """A program of TOP/bin, in a session of its own. Its output goes to HOME/log."""
+    with open(f"{home}/log", "a") as log:
+        return subprocess.Popen(
+            [*AS_NOBODY, sys.executable, f"{top}/bin/{argv[0]}", *argv[1:]],
+            cwd=home, env={**os.environ, "HOME": home, "PATH": f"{top}/bin:{os.environ['PATH']}"},
+            stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+
+
+def kill_session(leader: "subprocess.Popen[bytes]") -> None:
+    """`raftfsctl lock` gives its command a process group of its own."""
+    def is_empty() -> bool:
+        threads = run("ps", "-L", "-o", "pid=,stat=", "--sid", str(leader.pid), check=False).stdout
+        alive = {int(pid) for pid, state in map(str.split, threads.splitlines()) if state[0] != "Z"}
+        for pid in alive:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        return not alive
+
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(leader.pid, signal.SIGKILL)
+    wait(f"the end of the session {leader.pid}", is_empty)
+    leader.wait(PATIENCE_S)
+
+
+class Neighbour:
+    """An instance of services_neighbours.py, and its output."""
+
+    def __init__(self, top: str, kind: str, role: str, node: Node, directory: str) -> None:
+        self.kind, self.role, self.node = kind, role, node
+        home = tempfile.mkdtemp(prefix=f"{kind}-{role}-", dir=top)
+        os.chown(home, NOBODY, NOBODY)
+        self.log = pathlib.Path(home, "log")
+        self.process = spawn(top, home, "neighbours.py", kind, node.mount, directory, role)
+
+    def __str__(self) -> str:
+        return f"the neighbour {self.kind} on {self.node.name}"
+
+    def steps(self) -> int:
+        return self.log.read_text(errors="replace").splitlines().count("active")
+
+    def wait_steps(self, count: int) -> None:
+        wait(f"progress of {self}", lambda: self.steps() >= count)
 
 
 class Job:
@@ -63,17 +115,12 @@ class Job:
 
     def __init__(self, top: str, name: str, node: Node, source: str) -> None:
         self.name, self.node = name, node
-        self.follows_fenced = False
         home = tempfile.mkdtemp(prefix=f"{name}-", dir=top)
         os.chown(home, NOBODY, NOBODY)
         self.data, self.log = f"{home}/data", pathlib.Path(home, "log")
         os.mkdir(self.data)
         run("mount", "--bind", source, self.data)
-        with self.log.open("a") as log:
-            self.process = subprocess.Popen(
-                [*AS_NOBODY, sys.executable, f"{top}/bin/jobs.py", name, self.data, str(free_port())],
-                cwd=home, env={**os.environ, "HOME": home, "PATH": f"{top}/bin:{os.environ['PATH']}"},
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+        self.process = spawn(top, home, "jobs.py", name, self.data, str(free_port()))
 
     def __str__(self) -> str:
         return f"{self.name} on {self.node.name}"
@@ -88,8 +135,6 @@ class Job:
         """Without an error so far."""
         stored = self.last("stored")
         errors = [line for line in self.lines() if ERROR.search(line)]
-        if self.follows_fenced and errors and LEFT_BEHIND in errors[0]:
-            del errors[0]
         assert not errors, f"{self} got errors: {errors[:5]}"
         assert self.process.poll() is None, f"{self} has exited"
         return stored >= number
@@ -107,21 +152,8 @@ class Job:
         return ""
 
     def kill(self) -> None:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.wait(PATIENCE_S)
-        wait(f"the end of {self}", lambda: all(
-            state[0] == "Z" for state in
-            run("ps", "-L", "-o", "stat=", "--sid", str(self.process.pid), check=False).stdout.split()))
+        kill_session(self.process)
         run("umount", "--lazy", "--no-canonicalize", self.data)
-
-
-def wait(what: str, condition: Callable[[], object]) -> None:
-    end = time.monotonic() + 5 * PATIENCE_S
-    while not condition():
-        if time.monotonic() > end:
-            raise Timeout(f"{what} does not happen")
-        time.sleep(0.2)
 
 
 class Trial:
@@ -131,6 +163,7 @@ class Trial:
         self.keepers = contextlib.ExitStack()
         self.new_programs: dict[Node, str] = {}
         self.jobs: list[Job] = []
+        self.neighbours: list[Neighbour] = []
 
     def say(self, text: str) -> None:
         print(f"{time.monotonic() - self.began:5.0f} s  {text}", flush=True)
@@ -141,11 +174,12 @@ class Trial:
         """The clone, and so what was unpacked or built in it, may be closed to other users."""
         os.chmod(self.top, 0o755)
         os.mkdir(f"{self.top}/bin")
-        programs = {"jobs.py": services_jobs.__file__}
+        programs = {"jobs.py": services_jobs.__file__, "neighbours.py": services_neighbours.__file__,
+                    "raftfsctl": CTL}
         if "prometheus" in self.args.services:
             programs["prometheus"] = shutil.which("prometheus") or sys.exit("prometheus is not in PATH")
         if self.args.upgrade:
-            programs["released"] = released(PREVIOUS)
+            programs["released"] = released(self.args.upgrade)
         for name, path in programs.items():
             os.chmod(shutil.copyfile(path, f"{self.top}/bin/{name}"), 0o755)
 
@@ -169,12 +203,13 @@ class Trial:
     def start_nodes(self) -> None:
         self.fleet.add_namespaces(3)
         first, second, self.bystander = self.fleet.nodes
-        options = CHART_OPTIONS + ",keep_free=20%" * (not self.args.upgrade)  # 0.6.0 lacks it
+        options = CHART_OPTIONS + ",keep_free=20%" * (self.args.upgrade != V0_6)  # 0.6.0 lacks it
         for node in self.fleet.nodes:
             node.environment["WATCHDOG_USEC"] = "120000000"
+            node.environment[DELEGATE] = "1"
             self.start_node(node, options, None if node is first else first.address)
         self.fleet.wait_whole()
-        first.wait_level(LEVELS[PREVIOUS] if self.args.upgrade else LEVEL_HIGHEST)
+        first.wait_level(LEVELS[self.args.upgrade] if self.args.upgrade else LEVEL_HIGHEST)
         self.fleet.ctl("volume", "create", VOLUME)
         if self.args.on != "member":
             key = self.fleet.credential("client1", VOLUME, "rw")
@@ -183,21 +218,27 @@ class Trial:
         members = {"member": [first], "client": [], "several": [first, second]}[self.args.on]
         self.hosts = self.fleet.clients + members
 
+    def key_of(self, service: str) -> str:
+        """Its directory on a member."""
+        return f"buffered-{service}" if self.args.buffered else f"{VOLUME}/{service}"
+
     def start_job(self, name: str, node: Node) -> Job:
-        source = node.path(name if node in self.fleet.clients else f"{VOLUME}/{name}")
+        source = node.path(name if node in self.fleet.clients else self.key_of(name))
         self.jobs.append(Job(self.top, name, node, source))
         return self.jobs[-1]
 
     def start_jobs(self) -> None:
         for i, name in enumerate(self.args.services):
-            path = self.bystander.path(f"{VOLUME}/{name}")
+            path = self.bystander.path(self.key_of(name))
             os.mkdir(path)
             os.chown(path, NOBODY, NOBODY)
+            if self.args.buffered:
+                self.fleet.ctl("volume", "create", self.key_of(name), "--buffered")
             self.start_job(name, self.hosts[i % len(self.hosts)])
         self.wait_stored(self.next_numbers())
         locks = self.fleet.ctl("locks")
         for name in set(self.args.services) - {"php", "git"}:
-            assert f"/{VOLUME}/{name}/" in locks, f"{name} holds no lock"
+            assert f"/{self.key_of(name)}/" in locks, f"{name} holds no lock"
 
     def wait_stored(self, numbers: dict[Job, int]) -> None:
         for job, number in numbers.items():
@@ -218,14 +259,55 @@ class Trial:
         for node in self.nodes:
             node.wait("health", lambda s: s["health"] == "ok")
 
+    # ---- Neighbours -------------------------------------------------------------------------
+
+    def directory_of(self, kind: str, node: Node) -> str:
+        if kind == "ephemeral":
+            return str(node.path(EPHEMERAL_VOLUME))
+        return str(node.path(("" if node in self.fleet.clients else f"{VOLUME}/") + f"neighbour-{kind}"))
+
+    def prepare_neighbours(self) -> None:
+        for kind in self.args.neighbours:
+            path = self.directory_of(kind, self.bystander)
+            if kind == "ephemeral":
+                self.fleet.ctl("volume", "create", EPHEMERAL_VOLUME)
+                os.setxattr(path, "user.raftfs.lease", b"")
+            else:
+                os.mkdir(path)
+            os.chown(path, NOBODY, NOBODY)
+
+    @contextlib.contextmanager
+    def with_neighbours(self, host: Node) -> Iterator[None]:
+        """They start anew, so that the near instances are the active ones. A client has only one volume."""
+        kinds = [kind for kind in self.args.neighbours if kind != "ephemeral" or host in self.fleet.nodes]
+        far = next(node for node in self.fleet.nodes if node not in (host, self.bystander))
+        for role, node in ("near", host), ("far", far):
+            for neighbour in self.neighbours:
+                neighbour.wait_steps(1)
+            self.neighbours += [Neighbour(self.top, kind, role, node, self.directory_of(kind, node))
+                                for kind in kinds]
+        yield
+        while self.neighbours:
+            kill_session(self.neighbours.pop().process)
+        wait("the release of the neighbours' locks", lambda: "/neighbour-" not in self.fleet.ctl("locks"))
+        for kind in kinds:
+            services_neighbours.check(kind, self.directory_of(kind, far))
+
+    def wait_takeovers(self) -> None:
+        """While their node is silent. The first of the two steps may have been under way."""
+        for neighbour, steps in [(n, n.steps()) for n in self.neighbours if n.role == "far"]:
+            neighbour.wait_steps(steps + 2)
+
     # ---- Events -----------------------------------------------------------------------------
 
     @contextlib.contextmanager
-    def event(self, what: str, leader: Node) -> Iterator[None]:
+    def event(self, what: str, leader: Node, host: Node | None = None) -> Iterator[None]:
+        """With a host, the neighbours run there."""
         self.say(what)
         run(CTL, "-m", leader.mount, "lead", leader.name)
-        yield
-        self.wait_progress()
+        with self.with_neighbours(host) if host else contextlib.nullcontext():
+            yield
+            self.wait_progress()
         self.wait_healthy()
 
     def upgrade(self) -> None:
@@ -237,34 +319,37 @@ class Trial:
                 self.wait_progress()
             self.bystander.wait_level()
 
-    def outage(self, node: Node) -> None:
-        self.fleet.cut(node)
-        time.sleep(OUTAGE_S)
-        self.fleet.mend(node)
-
     def round(self, number: int) -> None:
         host, bystander = self.hosts[number % len(self.hosts)], self.bystander
         leader = bystander if number % 2 or host in self.fleet.clients else host
         self.say(f"round {number}: {host.name}, with the leader {leader.name}")
-        with self.event("restarts in place", leader):
+        with self.event("restarts in place", leader, host):
             for node in self.nodes:
                 restart(node)
                 run(CTL, "-m", node.mount, "wait")
         for gap_s in 1, 30:
-            with self.event(f"a planned stop of {gap_s} s", leader):
+            with self.event(f"a planned stop of {gap_s} s", leader, host):
                 host.stop()
                 time.sleep(gap_s)
+                if gap_s > 1:
+                    self.wait_takeovers()
                 resume(host)
-        with self.event("the death of a leader", bystander):
+        with self.event("the death of a leader", bystander, host):
             bystander.kill()
             self.wait_progress()
             bystander.restart()
-        with self.event("no quorum", leader):
+        with self.event(f"no quorum for {self.args.outage} s", leader, host):
+            other = self.fleet.others(host)[0]
             bystander.kill()
-            self.outage(self.fleet.others(host)[0])
+            self.fleet.cut(other)
+            time.sleep(self.args.outage)
+            self.fleet.mend(other)
             bystander.restart()
-        with self.event("a partition", leader):
-            self.outage(host)
+        with self.event(f"a partition of {self.args.outage} s", leader, host):
+            self.fleet.cut(host)
+            time.sleep(self.args.outage)
+            self.wait_takeovers()
+            self.fleet.mend(host)
 
     def move(self, jobs: list[Job], node: Node) -> list[Job]:
         """Kills them, and starts them there."""
@@ -272,10 +357,8 @@ class Trial:
             self.jobs.remove(job)
             job.kill()
         wait("the release of their locks", lambda: not any(
-            f"/{VOLUME}/{job.name}/" in self.fleet.ctl("locks") for job in jobs))
+            f"/{self.key_of(job.name)}/" in self.fleet.ctl("locks") for job in jobs))
         started = [self.start_job(job.name, node) for job in jobs]
-        for old, new in zip(jobs, started):
-            new.follows_fenced = old.node is node
         self.wait_stored(dict.fromkeys(started, 1))
         for old, new in zip(jobs, started):
             found, stored = new.last("found"), old.last("stored")
@@ -296,6 +379,7 @@ class Trial:
         self.copy_programs()
         self.start_nodes()
         self.start_jobs()
+        self.prepare_neighbours()
         if self.args.upgrade:
             self.upgrade()
         for number in range(1, self.args.rounds + 1):
@@ -312,6 +396,9 @@ class Trial:
         for job in self.jobs:
             lines = [line[:500] for line in job.lines() if not line.startswith("stored ")]
             print(f"---- {job}:", *lines[-40:], sep="\n")
+        for neighbour in self.neighbours:
+            lines = neighbour.log.read_text(errors="replace").splitlines()
+            print(f"---- {neighbour}:", *[line for line in lines if line != "active"][-10:], sep="\n")
         print(self.fleet.describe(), flush=True)
 
     def close(self, has_passed: bool) -> None:
@@ -321,6 +408,8 @@ class Trial:
             stack.callback(self.end_nodes)
             for job in self.jobs:
                 stack.callback(job.kill)
+            for neighbour in self.neighbours:
+                stack.callback(kill_session, neighbour.process)
             if not has_passed:
                 self.fleet.nodes, self.fleet.clients = self.fleet.nodes + self.fleet.clients, []
                 abort_mounts(self.fleet)
@@ -349,17 +438,23 @@ def main() -> None:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--services", nargs="+", choices=services_jobs.SERVICES,
                         default=list(services_jobs.SERVICES), help="default: all")
+    parser.add_argument("--neighbours", nargs="*", choices=services_neighbours.KINDS,
+                        default=list(services_neighbours.KINDS), help="default: all")
+    parser.add_argument("--outage", type=int, default=20, metavar="SECONDS", help="default: %(default)s")
     parser.add_argument("--rounds", type=int, default=10, help="default: %(default)s")
     parser.add_argument("--on", choices=["member", "client", "several"], default="member",
                         help="where they run; several: on two members and a client, which take turns")
-    parser.add_argument("--upgrade", action="store_true",
-                        help="start on the previous release, and upgrade in place before the rounds")
+    parser.add_argument("--upgrade", nargs="?", const=PREVIOUS, choices=WAYS_BACK,
+                        help="start on the previous release, or that one, and upgrade in place first")
     parser.add_argument("--unprivileged", action="store_true", help="run the daemons as the services' user")
+    parser.add_argument("--buffered", action="store_true", help="give each service a buffered volume")
     args = parser.parse_args()
+    if args.buffered and (args.upgrade or args.on != "member"):
+        parser.error("--buffered excludes --upgrade and --on: no earlier release and no client buffers")
     if os.geteuid() != 0 or not os.path.exists("/dev/fuse"):
         parser.error("mounting needs root and /dev/fuse")
-    if args.rounds < 0:
-        parser.error("--rounds must not be negative")
+    if args.rounds < 0 or args.outage < 0:
+        parser.error("--rounds and --outage must not be negative")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # unmount on the way out
     isolate_mounts()
     if args.unprivileged:

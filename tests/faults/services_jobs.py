@@ -158,6 +158,7 @@ class Prometheus(Service):
             "static_configs": [{"targets": [f"127.0.0.1:{exporter.server_port}"]}]}]}))
         self.serve("prometheus", "--config.file=prometheus.yml", f"--storage.tsdb.path={self.data}",
                    f"--web.listen-address=127.0.0.1:{self.port}", "--storage.tsdb.min-block-duration=1m",
+                   "--query.timeout=10m",  # a query may wait through an outage
                    "--storage.tsdb.use-lockfile")  # the default, except in Debian
 
     def probe(self) -> None:

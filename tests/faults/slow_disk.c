@@ -13,6 +13,8 @@
  * 32 MiB, which is empty at first. A page that is not in it costs a seek, unless it follows the
  * thread's previous one, and preadv2(2) with RWF_NOWAIT fails for it.
  */
+#include "next.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -113,7 +115,7 @@ static bool is_uncached(int fd)
 ssize_t pwrite64(int fd, const void *data, size_t bytes, off64_t offset)
 {
     exchange_dirty(fd, (int64_t)bytes, 0);
-    return syscall(SYS_pwrite64, fd, data, bytes, offset);
+    return NEXT(pwrite64)(fd, data, bytes, offset);
 }
 
 /* Whether the page is cached; then it stays so for longer. */
@@ -161,7 +163,7 @@ ssize_t pread64(int fd, void *out, size_t bytes, off64_t offset)
         transfer(owed_bytes);
         owed_bytes = 0;
     }
-    return syscall(SYS_pread64, fd, out, bytes, offset);
+    return NEXT(pread64)(fd, out, bytes, offset);
 }
 
 int fsync(int fd)

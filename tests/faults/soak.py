@@ -29,9 +29,10 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/suppor
 
 from cluster import PATIENCE_S, RAFTFS, Cluster, Node, until_done  # noqa: E402
 from corruption import scrub  # noqa: E402
-from restarts import eventually, try_restart  # noqa: E402
+from restarts import try_restart  # noqa: E402
 from soak_worker import LAYOUT, Worker, balances  # noqa: E402
 from transactions import commit  # noqa: E402
+from waiting import eventually  # noqa: E402
 from watchdog import abort_mounts, watchdog  # noqa: E402
 
 OPTIONS = ["-o", "snapshot=50,timeout=2,lock_lease=3"]
@@ -43,6 +44,7 @@ ROUNDS_PER_CHECK = 3  # a round has each fault once
 
 def serve(worker: Worker, pause_s: float, pipe: Connection) -> None:
     """In the worker's process. Replies to each message after its next success; "end" ends it."""
+    os.setsid()  # another worker's lost lock must not concern this one
     try:
         while True:
             asked = pipe.poll(worker.rng.uniform(0, 2 * pause_s))
@@ -203,18 +205,20 @@ def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # unmount on the way out
     print(f"seed: {args.seed}", flush=True)
     top = tempfile.mkdtemp(prefix="raftfs-soak-")
-    soak = Soak(top, args.seed)
+    soak, keeps_data = Soak(top, args.seed), False
     try:
         soak.start(args.pause)
         soak.run(args.seconds)
     except (AssertionError, OSError):
+        keeps_data = True
         with watchdog(soak.cluster, PATIENCE_S, "reading .status"):
             print(soak.cluster.describe(), "---- The last faults:", *soak.history, traceback.format_exc(),
                   f"FAILED: --seed {args.seed}; the data directories are in {top}", sep="\n", flush=True)
         return 1
     finally:
         soak.discard()
-    shutil.rmtree(top)
+        if not keeps_data:
+            shutil.rmtree(top)
     print(f"passed: {', '.join(f'{n} {what}' for what, n in sorted(soak.counts.items()))}")
     return 0
 

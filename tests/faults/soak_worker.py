@@ -68,6 +68,7 @@ class Worker:
         self.versions: set[int | None] = {None}  # that its file may have; None: absent
         self.least_counter = 0
         self.expiring: tuple[str, float] | None = None  # a file, and until when it must exist
+        self.is_unlocking = False  # it has closed a locked file, and no later change has been committed
 
     def step(self) -> bool:
         """False if an outage has ended it."""
@@ -77,10 +78,13 @@ class Worker:
             with root_of(self.home) as root:
                 action(root)
         except OSError as e:
-            if e.errno not in OUTAGE:
+            # If that lock was taken meanwhile, the waiting changes of its holder's session fail.
+            if e.errno not in OUTAGE and not (e.errno == errno.EIO and self.is_unlocking):
                 raise
             self.counts["outages"] += 1
             return False
+        if action in (self.fail, self.expire, self.replace):  # the others may commit nothing
+            self.is_unlocking = False
         self.counts[action.__name__] += 1
         return True
 
@@ -111,11 +115,12 @@ class Worker:
             if e.errno != errno.ESTALE:
                 raise
             error = None  # only a success has results to lose
-        if error and getattr(errno, error) in OUTAGE:
+        if error and getattr(errno, error) in OUTAGE | {errno.EIO}:
             raise OSError(getattr(errno, error), error)
         assert error in errors, f"{error} from {[line[:40] for line in lines]}"
 
     def count(self, root: str) -> None:
+        self.is_unlocking = True
         try:
             with open(f"{root}/counter", "r+b", buffering=0) as f:
                 fcntl.lockf(f, self.rng.choice((fcntl.LOCK_SH, fcntl.LOCK_EX)), self.rng.randrange(3))

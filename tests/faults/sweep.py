@@ -17,7 +17,7 @@ that serves it, and also include a cut connection and a lagging member.
 trial.py and client_trial.py have what is checked.
 Timing moves the calls a little, so a point may not be reached, and one
 that failed may need several runs. Needs root, /dev/fuse and network namespaces. RAFTFS names the
-daemon; if that has a sanitizer, RAFTFS_PLAIN names one without.
+victim's daemon, which may have sanitizers. RAFTFS_PLAIN may name a cheaper one for the other nodes.
 """
 import argparse
 import collections
@@ -35,6 +35,7 @@ import subprocess
 import sys
 import tempfile
 import traceback
+import zlib
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple, TextIO
 
@@ -43,9 +44,10 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/suppor
 import client_scenarios  # noqa: E402
 import network  # noqa: E402
 import scenarios  # noqa: E402
+import slices  # noqa: E402
 from cluster import PATIENCE_S  # noqa: E402
 from commands import CTL  # noqa: E402
-from injector import EFFECTS_OF, MODULE, SMALL, Call, Point  # noqa: E402
+from injector import EFFECTS_OF, MODULE, PLAIN_SMALL, SMALL, Call, Point  # noqa: E402
 from trial import Contents, Interrupted, Trial  # noqa: E402
 from watchdog import abort_mounts, watchdog  # noqa: E402
 
@@ -98,6 +100,9 @@ def running(t: Trial) -> Iterator[None]:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         if t.cancelled:
             sys.exit(1)
+    for node in t.nodes:
+        if node.process:
+            node.reap()  # checks its output, such as for a sanitizer's report
 
 
 def prepare(path: str) -> Contents:
@@ -230,13 +235,14 @@ def sweep(top: str, pool: multiprocessing.pool.Pool, args: argparse.Namespace) -
     tiers = tiers_of(traces) | dict.fromkeys(flips(top) if "scrub" in names else [], 1)
     points = [point for point in sorted(tiers) if tiers[point] in args.tiers
               and any(fnmatch.fnmatchcase(str(point), f"{pattern}*") for pattern in args.patterns)]
-    if args.list:
-        print(*(f"{point} (tier {tiers[point]})" for point in points), sep="\n")
-        return 0
-    print(f"{len(points)} points; seed: {args.seed}", flush=True)
-    # Each point has its own rank, so the sample changes little when the counts do.
+    found = len(points)
+    # Each point has its own rank and slice, so these change little when the counts do.
     points.sort(key=lambda point: (tiers[point], random.Random(f"{args.seed} {point}").random()))
-    points = points[:args.sample]
+    points = [point for point in points[:args.sample] if args.slice.has(zlib.crc32(str(point).encode()))]
+    if args.list:
+        print(*(f"{point} (tier {tiers[point]})" for point in sorted(points)), sep="\n")
+        return 0
+    print(f"{found} points; seed: {args.seed}", flush=True)
     with open(args.journal, "a+") as journal:
         done = read_journal(journal)
         outcomes = collections.Counter(done[str(point)] for point in points if str(point) in done)
@@ -244,7 +250,7 @@ def sweep(top: str, pool: multiprocessing.pool.Pool, args: argparse.Namespace) -
             print(result.point, result.outcome, file=journal, flush=True)
             outcomes[result.outcome] += 1
     print(f"swept {outcomes.total()} points: {', '.join(f'{n} {what}' for what, n in outcomes.items())}")
-    return 1 if outcomes["failed"] or not points else 0
+    return 1 if outcomes["failed"] or not found else 0
 
 
 def main() -> int:
@@ -257,6 +263,7 @@ def main() -> int:
     parser.add_argument("--tiers", type=int, nargs="+", choices=(1, 2, 3), default=(1, 2, 3),
                         help="only the points of these tiers")
     parser.add_argument("--sample", type=int, metavar="COUNT", help="run only the first so many")
+    parser.add_argument("--slice", **slices.OPTION)
     parser.add_argument("--seed", type=int, default=random.randrange(10 ** 6),
                         help="of the order within a tier (default: random)")
     parser.add_argument("--jobs", type=int, default=4 * (os.cpu_count() or 1),
@@ -267,7 +274,7 @@ def main() -> int:
     args = parser.parse_args()
     if os.geteuid() != 0 or not os.path.exists("/dev/fuse"):
         parser.error("mounting needs root and /dev/fuse")
-    for path in CTL, SMALL, MODULE:
+    for path in CTL, SMALL, PLAIN_SMALL, MODULE:
         if not os.path.exists(path):
             parser.error(f"{path} is missing; build it, or set RAFTFS to the daemon")
     if args.jobs < 1 or (args.sample is not None and args.sample < 1):

@@ -27,7 +27,7 @@ from typing import NamedTuple
 
 from cluster import PATIENCE_S, Cluster, Node, Timeout
 from commands import CTL
-from injector import LASTING, Injector, Point
+from injector import LASTING, PLAIN_SMALL, SMALL, Injector, Point
 from soak_worker import OUTAGE, root_of
 
 OPTIONS = "timeout=1,snapshot=0,scrub=off"
@@ -66,6 +66,8 @@ class Trial:
         self.nodes: list[Node] = []
         self.injectors: list[Injector] = []
         self.victim, *self.others = self.add_nodes()
+        for node in self.nodes:  # sanitizers are costly, and the others take no error paths
+            node.program = SMALL if node is self.victim else PLAIN_SMALL
         self.injector = self.injectors[self.nodes.index(self.victim)]
         self.plan = self.injector.plan
         self.options = OPTIONS
@@ -135,10 +137,7 @@ class Trial:
             assert any(re.search("error: |fatal: |^raftfs: ", line) for line in self.log), "a silent exit"
             assert self.point.effect not in ("restart", "short", "slow", "cut", "lag"), (
                 "an exit, although nothing failed")
-            joins = self.point.scenario in ("join", "resync")
-            unrecorded = joins and any("identity cannot be written" in line for line in self.log)
-            assert not served or self.point.call == "sync" or unrecorded, (
-                "the victim has exited instead of trying again")
+            assert not served or self.point.call == "sync", "the victim has exited instead of trying again"
         self.victim.respawn()
 
     # ---- Waiting ----

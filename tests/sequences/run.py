@@ -13,6 +13,7 @@ import argparse
 import collections
 import contextlib
 import itertools
+import math
 import os
 import pathlib
 import random
@@ -20,7 +21,7 @@ import shutil
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from multiprocessing.connection import wait
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
@@ -31,16 +32,10 @@ import oracle  # noqa: E402
 import players  # noqa: E402
 from cases import CLOCK, UIDS, Call, Case, is_at_home  # noqa: E402
 from oracle import Event  # noqa: E402
+from waiting import eventually  # noqa: E402
 
 POLL_S = 0.002
 BLOCKED_POLLS = 50  # a wrong guess that a call is blocked only changes which interleaving is tested
-
-
-def until(what: str, condition: Callable[[], object]) -> None:
-    end = time.monotonic() + cluster.PATIENCE_S
-    while not condition():
-        if time.monotonic() > end:
-            raise cluster.Timeout(what)
 
 
 def tree_of(directory: str) -> dict[str, object]:
@@ -111,19 +106,23 @@ class Stage:
         self.collect()
         return False
 
+    def await_rest(self) -> None:
+        eventually("rest of the mounts", self.is_at_rest, pause_s=0)
+
     def await_return(self, process: str) -> None:
-        until(f"{self.outstanding.get(process)} does not return",
-              lambda: process not in self.outstanding or self.is_at_rest())
+        eventually(f"the return of {self.outstanding.get(process)}",
+                   lambda: process not in self.outstanding or self.is_at_rest(), pause_s=0)
 
     def pass_time(self, call: Call) -> None:
-        until("the mounts do not come to rest", self.is_at_rest if self.outstanding else lambda: True)
+        if self.outstanding:
+            self.await_rest()
         start = next(self.clock)
         if call.fault:
             self.home.control(call.fault)
         for _ in range(3 if call.kind == "deadline" and not call.fault else 1):  # it may be put off
             for mount in self.mounts:
                 mount.control(call.kind)
-            until("the mounts do not come to rest", self.is_at_rest)
+            self.await_rest()
         self.home.control("disarm")
         self.history.append(Event(call, start, next(self.clock), None))
 
@@ -171,7 +170,7 @@ class Stage:
                 self.stop(call)
             else:
                 self.pass_time(call) if call.process == CLOCK else self.make(call)
-        until("the mounts do not come to rest", self.is_at_rest)
+        self.await_rest()
         for mount in self.mounts:
             mount.catch_up()
         return self.history, [tree_of(f"{mount.root}/{name}") for mount in self.mounts]
@@ -265,14 +264,17 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("cases", nargs="*", type=cases.parse, help="only these")
-    parser.add_argument("--seconds", type=float, default=7200)
-    parser.add_argument("--count", type=int, help="stop after so many sequences")
+    limit = parser.add_mutually_exclusive_group()
+    limit.add_argument("--seconds", type=float, default=7200, help="stop after this time (default: 7200)")
+    limit.add_argument("--count", type=int, help="stop after so many sequences, however long they take")
+    parser.add_argument("--skip", type=int, default=0, help="leave out the seed's first so many sequences")
     parser.add_argument("--seed", type=int, default=random.randrange(10 ** 6))
     parser.add_argument("--in-turns", action="store_true", help="let time pass as soon as a call blocks")
     arguments = parser.parse_args()
     with open_stage(overlaps=not arguments.in_turns) as stage:
-        chosen = itertools.islice(arguments.cases or sample(arguments.seed), arguments.count)
-        return 1 if run(stage, chosen, arguments.seconds) else 0
+        chosen = itertools.islice(arguments.cases or sample(arguments.seed), arguments.skip, None)
+        seconds = arguments.seconds if arguments.count is None else math.inf
+        return 1 if run(stage, itertools.islice(chosen, arguments.count), seconds) else 0
 
 
 if __name__ == "__main__":

@@ -224,7 +224,6 @@ SCRIPTS = {
         "Uninstalling": THREE_UNITS + """
             for k in 2 3; do systemctl stop raftfs@node$k; done
             apt-get() { :; } # tests/package.sh purges the package
-            mount -t tmpfs tmpfs /usr/local/sbin
             BLOCK 0
             BLOCK 1
             test ! -e /mnt/raft
@@ -357,16 +356,14 @@ SCRIPTS = {
             test -s backup.db
             """,
         "A nightly backup": ONE + """
-            for dir in /usr/share/doc /usr/local/sbin /var/backups; do mount -t tmpfs tmpfs $dir; done
-            mkdir -p /var/lib/prometheus/node-exporter
-            mkdir -p /usr/share/doc/raftfs /etc/systemd/system /var/backups/raftfs
-            cp -r /run/examples /usr/share/doc/raftfs
+            mount -t tmpfs tmpfs /var/backups
+            mkdir -p /var/lib/prometheus/node-exporter /var/backups/raftfs
             systemctl() {
                 case $1 in
-                enable) grep OnCalendar= "/etc/systemd/system/$3" ;;
+                enable) grep OnCalendar= "/run/$3" ;;
                 start)
-                    mkdir -p "/var/lib/$(sed -n s/^StateDirectory=//p "/etc/systemd/system/$2")"
-                    $(sed -n s/^ExecStart=//p "/etc/systemd/system/$2") ;;
+                    mkdir -p "/var/lib/$(sed -n s/^StateDirectory=//p "/run/$2")"
+                    env $(sed -n s/^Environment=//p "/run/$2") sh -c "$(sed -n s/^ExecStart=//p "/run/$2")" ;;
                 esac
             }
             id=$(sed -n "s/^cluster: //p" /mnt/raft/.status)
@@ -398,7 +395,6 @@ SCRIPTS = {
             grep "backup.db is sound" said
             """,
         "Restoring one directory": ONE + """
-            mount -t tmpfs tmpfs /var/tmp
             await "feature_level: [3-9]"
             mkdir /mnt/raft/app
             echo value >/mnt/raft/app/key
@@ -408,21 +404,24 @@ SCRIPTS = {
             touch -d 2026-12-18T09:00:00Z /var/lib/raftfs/node1/snapshots/*.db
             touch /mnt/raft/app/new
             raftfsctl snapshot
-            raftfsctl() { command raftfsctl "${@/#1h/$then}"; }
-            unset -f raftfs
-            is_restored() {
-                grep -x value /mnt/raft/app/key
-                test -e /mnt/raft/app/new -a "$(stat -c %u /mnt/raft/app/key)" = 7
+            raftfsctl() { command raftfsctl --yes "${@/#1h/$then}"; }
+            has() {
+                grep -x value /mnt/raft/$1/key
+                test "$(stat -c %u /mnt/raft/$1/key)" = 7 -a "$(ls -m /mnt/raft/$1)" = "$2"
             }
             rm /mnt/raft/app/key
             BLOCK 0
-            is_restored
+            has app "key, new"
             echo later >/mnt/raft/app/key
             BLOCK 1
-            is_restored
-            rm /mnt/raft/app/key
+            has app key
+            mv /mnt/raft/app/{key,new}
             BLOCK 2
-            is_restored
+            has app key
+            touch /mnt/raft/app/new
+            BLOCK 3
+            has app.old key
+            has app.copy "key, new"
             await "health: ok"
             """,
         "Restoring": UNITS + """
@@ -794,6 +793,12 @@ SCRIPTS = {
             BLOCK 1
             """,
     },
+    "docs/reference/buffered.md": {
+        "Buffered volumes": IN_MOUNT + """
+            BLOCK 0
+            grep "^builds " .raft/volumes | grep -v buffered=yes
+            """,
+    },
     "docs/reference/history.md": {
         "The files": IN_MOUNT + """
             mkdir app && echo 1 >app/config && echo 2 >app/config
@@ -857,7 +862,8 @@ SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "
                                           "Moving to disks", "Backups", "Restoring"],
          "docs/consul.md": ["Moving keys from Consul"],  # tests/consul/programs.py exports and imports
          "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
-         "docs/setup.md": ["Starting at boot"]}  # tests/package/cases.sh uses that drop-in
+         "docs/setup.md": ["Starting at boot",  # tests/package/cases.sh uses that drop-in, also with Wants=
+                           "When a node stops or crashes"]}
 
 
 def sections(page):

@@ -45,3 +45,11 @@ def test_without_apt_it_names_what_is_missing():
         if PATH=$PWD/bin examples/quickstart.sh 2>said; then false; fi
         grep -F 'cannot find meson, libuv. Install' said
     """)
+
+
+def test_without_the_device_it_says_what_a_container_needs():
+    run_on_machine("""
+        mount -t tmpfs tmpfs /dev
+        if /run/examples/quickstart.sh 2>said; then false; fi
+        grep 'modprobe fuse.*--device /dev/fuse --cap-add SYS_ADMIN' said
+    """)

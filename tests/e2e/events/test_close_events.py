@@ -11,7 +11,7 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS, close_of_gone, no_quorum, until_done
 from inotify import Watcher, wait_applied
 from orders import member
-from released import LEVELS, THIRD, released
+from released import LEVELS, V0_2, released
 from restarts import install, restart
 from snapshots import OFTEN, fill
 
@@ -232,16 +232,16 @@ def test_a_close_without_a_quorum(cluster):
         watch.expect_close(there, "log")
 
 
-@pytest.mark.long
+@pytest.mark.release
 @pytest.mark.members_only("that release has no clients")
 def test_restarts_in_place_from_the_last_release(cluster):
     for _ in range(2):
         node = cluster.add()
         node.program = f"{cluster.top}/{node.name}.raftfs"
-        install(node.program, released(THIRD))
+        install(node.program, released(V0_2))
     cluster.start_all(LONG_LEASE)
     here, there = cluster.nodes
-    there.wait_level(LEVELS[THIRD])
+    there.wait_level(LEVELS[V0_2])
     with Watch(here, there) as watch:
         old = stream(there, "old")
         install(there.program, RAFTFS)

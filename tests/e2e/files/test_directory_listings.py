@@ -7,7 +7,7 @@ import pytest
 
 from cluster import RAFTFS
 from listings import Stream, libc
-from released import LEVELS, THIRD, released
+from released import LEVELS, V0_2, released
 from restarts import install, restart
 from transactions import commit
 
@@ -101,16 +101,16 @@ def test_each_stream_has_its_own_end_until_it_is_rewound(pair):
         assert list(fresh) == [*NAMES[1:], "second", "third"]
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_directories_that_the_last_release_has_opened(cluster):
     """Below feature level 3 no name is missed, and from then on their listings end."""
     for _ in range(2):
         node = cluster.add()
         node.program = f"{cluster.top}/{node.name}.raftfs"
-        install(node.program, released(THIRD))
+        install(node.program, released(V0_2))
     cluster.start_all(["-o", "timeout=30"])
     here, there = cluster.nodes
-    here.wait_level(LEVELS[THIRD])
+    here.wait_level(LEVELS[V0_2])
     fill(here, "d")
     with Stream(here.path("d")) as begun, Stream(here.path("d")) as unread:
         assert next(begun) == NAMES[0]

@@ -10,6 +10,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, write_until_done
+from commands import as_user
 from listings import names, wait_names
 
 TTL = "user.raftfs.ttl"
@@ -94,8 +95,8 @@ def test_a_ttl_runs_out_while_nodes_restart_in_turn(three):
 
 
 def as_member(uid, node, script):
-    subprocess.run(["setpriv", f"--reuid={uid}", f"--regid={uid}", f"--groups={GROUP}", "bash", "-ec",
-                    script], cwd=node.mount, check=True, timeout=PATIENCE_S)
+    r = as_user(uid, "bash", "-ec", script, groups=[GROUP], cwd=node.mount)
+    assert r.returncode == 0, r
 
 
 @pytest.mark.parametrize("attribute, value", [(TTL, "2s"), (LEASE, "")])

@@ -9,7 +9,8 @@ import pytest
 
 from cluster import run
 from file_handles import by_handle, handle_of
-from restarts import eventually, restart
+from restarts import restart
+from waiting import eventually
 
 
 def is_stale(node, handle):

@@ -15,9 +15,9 @@ import pytest
 from cluster import PATIENCE_S, until_done
 from faults import delayed_calls
 from locking import applied, opened
-from restarts import eventually
 from surroundings import KERNEL
 from threads import stopped_thread
+from waiting import eventually
 
 PAGE = mmap.PAGESIZE
 PAGES = 64

@@ -14,6 +14,7 @@ import sys
 import pytest
 
 from cluster import RAFTFS
+from commands import as_user
 
 USER = 65534
 
@@ -26,11 +27,10 @@ def outcome(function, *args, **kwargs):
         return errno.errorcode[e.errno]
 
 
-def as_user(directory, script, groups="--clear-groups"):
+def user_prints(directory, script, groups=()):
     """What an ordinary user's Python prints there."""
-    return subprocess.run(["setpriv", f"--reuid={USER}", f"--regid={USER}", groups, sys.executable,
-                           "-c", f"import os, errno\n{script}"], cwd=directory, text=True,
-                          capture_output=True, check=False).stdout
+    return as_user(USER, sys.executable, "-c", f"import os, errno\n{script}", groups=groups,
+                   cwd=directory).stdout
 
 
 def looks(path):
@@ -91,11 +91,11 @@ def lists(here, there):
         f.write("secret")
     os.chmod(path, 0o600)
     read = "try: print(open('f').read())\nexcept OSError as e: print(errno.errorcode[e.errno])"
-    yield as_user(there, read)
+    yield user_prints(there, read)
     os.setxattr(path, "system.posix_acl_access", USER_READS)
-    yield as_user(there, read), looks(seen), os.getxattr(seen, "system.posix_acl_access")
+    yield user_prints(there, read), looks(seen), os.getxattr(seen, "system.posix_acl_access")
     os.chmod(path, 0o600)
-    yield as_user(there, read), os.getxattr(seen, "system.posix_acl_access")
+    yield user_prints(there, read), os.getxattr(seen, "system.posix_acl_access")
     os.setxattr(here, "system.posix_acl_default", USER_READS)
     subprocess.run(["sh", "-c", "umask 077; echo x > new; mkdir dir; mkfifo fifo"], cwd=here, check=True)
     for name in "new", "dir", "fifo":
@@ -114,7 +114,7 @@ def privileges(here, there):
             with open(f"{here}/f", "w") as f:
                 f.write("old")
             os.chmod(f"{here}/f", mode)
-            as_user(there, change)
+            user_prints(there, change)
             yield change, looks(f"{here}/f")
     os.chmod(f"{here}/f", 0o6755)
     os.chown(f"{there}/f", 1, 1)
@@ -232,8 +232,8 @@ def test_groups_count_where_the_node_cannot_read_them(cluster):
         os.mkdir(node.path("g"))
         os.chown(node.path("g"), 0, 4321)
         os.chmod(node.path("g"), 0o770)
-        as_user(node.mount, "open('g/new', 'w').close(); os.mkdir('g/dir'); os.rename('g/new', 'g/f')",
-                "--groups=4321")
+        user_prints(node.mount, "open('g/new', 'w').close(); os.mkdir('g/dir'); os.rename('g/new', 'g/f')",
+                    groups=[4321])
         assert sorted(os.listdir(node.path("g"))) == ["dir", "f"]
     finally:
         with open(f"/proc/{node.process.pid}/task/{node.process.pid}/children") as f:

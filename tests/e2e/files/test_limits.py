@@ -9,8 +9,9 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RARE
+from commands import fails_with
 from costs import requests_of
-from orders import fails_with, order
+from orders import order
 from snapshots import files, newest
 
 

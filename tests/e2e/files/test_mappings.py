@@ -12,7 +12,8 @@ import pytest
 
 from locking import applied, opened
 from processes import iterations, processes
-from restarts import eventually, proc_text, restart
+from restarts import proc_text, restart
+from waiting import eventually
 
 
 @pytest.fixture

@@ -8,8 +8,8 @@ import time
 import pytest
 
 from cluster import PATIENCE_S
-from restarts import eventually
 from threads import stopped_thread
+from waiting import eventually
 
 FLIGHT_S = 0.8
 

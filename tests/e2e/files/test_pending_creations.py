@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: MIT
 """A file that open(2) has created exists, though its creation waits for the first write."""
+import concurrent.futures
 import errno
 import os
 
 import pytest
 
 from async_io import Ring, has_io_uring
-from locking import opened
-from restarts import eventually
+from locking import enqueue, opened
 from transactions import commit
+from waiting import eventually
 
 ROUNDS = 10  # on a loaded machine the creation may be committed before the removal is called
 
@@ -56,12 +57,13 @@ def test_a_transaction_lists_it(node):
 
 @pytest.mark.long
 def test_a_creation_beside_a_transaction_fails_or_stays(node):
-    script = """for ((i = 0; i < 200; i++)); do
+    script = """for ((i = first; i < first + 20; i++)); do
                     mkdir d$i
                     printf 'delete d%s\\ncommit' $i > .raft/txn &
                     if : > d$i/f; then wait; test -e d$i/f || exit 1; else wait; fi
                 done"""
-    assert node.shell(script).returncode == 0
+    for first in range(0, 200, 20):  # a shell's time is limited
+        assert node.shell(f"first={first}; {script}").returncode == 0
 
 
 @pytest.mark.skipif(not has_io_uring(), reason="this kernel has no io_uring")
@@ -83,3 +85,35 @@ def test_fsync_of_its_directory_makes_it_durable(node):
         node.kill()
     node.restart()
     assert node.read("f") == ""
+
+
+def test_a_creation_that_has_timed_out_is_repeated(node):
+    """The file has been shown, so it must come to exist, though its creator never writes or closes."""
+    def control(word):  # src/fuse/ops/test_control.h
+        os.getxattr(node.path(".status"), f"trusted.raftfs.{word}")
+
+    def is_committed():
+        control("deadline")
+        return node.status()["applied_index"] != before and node.status()["keys"] == "1"
+
+    before = node.status()["applied_index"]
+    control("lose")
+    with open(node.path("f"), "wb") as f:
+        eventually("the second commit", is_committed)
+        f.write(b"v")
+    assert node.read("f") == "v"
+
+
+def test_an_empty_value_waits_for_the_rewrite_of_another_node(cluster):
+    cluster.start(2)
+    node, other = cluster.nodes
+    for each in cluster.nodes:
+        each.wait_level()
+    other.write("f", "old")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        with open(other.path("f"), "wb", buffering=0) as rewrite:
+            rewrite.write(b"first half, ")
+            emptying = enqueue(node, lambda: pool.submit(node.write, "f", ""))
+            rewrite.write(b"second half")
+        emptying.result()
+    assert node.read("f") == other.read("f") == ""

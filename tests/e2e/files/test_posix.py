@@ -107,6 +107,7 @@ def test_an_open_file_outlives_its_name_on_its_node(three):
     three.wait_equal()
 
 
+@pytest.mark.in_buffered_volume
 def test_permissions_hold_on_every_node(three):
     a, b, _ = three.nodes
     os.chmod(a.mount, 0o755)

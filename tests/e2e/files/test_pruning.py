@@ -2,15 +2,15 @@
 """The kernel's cache of inodes stays bounded, and pruning it disturbs nothing that is in use."""
 import contextlib
 import os
-import time
 
 import pytest
 
-from cluster import PATIENCE_S, run
+from cluster import run
 from file_handles import by_handle, handle_of
 from inotify import Watcher
 from surroundings import KERNEL
 from transactions import commit
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -44,10 +44,8 @@ def test_only_unused_inodes_are_pruned(cluster):
         handle = handle_of(here.path("unused"))
 
         walk_many(here)
-        end = time.monotonic() + PATIENCE_S
-        while here.metric("kernel_inodes") > KEPT:
-            assert time.monotonic() < end, here.metric("kernel_inodes")
-            time.sleep(0.01)  # nothing announces a FORGET
+        # Nothing announces a FORGET.
+        eventually("pruning", lambda: here.metric("kernel_inodes"), lambda count: count <= KEPT, pause_s=0.01)
         assert here.metric("kernel_inodes") > KEPT / 2
 
         for name, fd in held.items():

@@ -15,7 +15,8 @@ from async_io import Aio, Burst
 from cluster import PATIENCE_S
 from locking import opened
 from processes import iterations, processes
-from restarts import eventually, proc_text, restart
+from restarts import proc_text, restart
+from waiting import eventually
 from watchdog import blocked_threads
 
 MIB = 1024 * 1024

@@ -13,8 +13,10 @@ import pytest
 
 from async_io import Aio
 from cluster import PATIENCE_S
+from commands import as_user
 from locking import opened
-from restarts import eventually, restart
+from restarts import restart
+from waiting import eventually
 
 USER = 65534
 ACCESS, DEFAULT = "system.posix_acl_access", "system.posix_acl_default"
@@ -42,11 +44,10 @@ def state(fd):
             {name: os.getxattr(fd, name) for name in os.listxattr(fd)})
 
 
-def as_user(fd, statement):
+def by_user(fd, statement):
     """The last line of its error message."""
-    return subprocess.run([sys.executable, "-S", "-c", f"import os; fd = {fd}; {statement}"], pass_fds=[fd],
-                          user=USER, group=USER, extra_groups=[], capture_output=True, text=True,
-                          cwd="/", timeout=PATIENCE_S).stderr.splitlines()[-1:]
+    return as_user(USER, sys.executable, "-S", "-c", f"import os; fd = {fd}; {statement}", pass_fds=[fd],
+                   cwd="/").stderr.splitlines()[-1:]
 
 
 ANY_TYPE = [
@@ -58,19 +59,19 @@ ANY_TYPE = [
     (os.removexattr, "trusted.before"), (os.removexattr, "trusted.before"),
     (os.setxattr, ACCESS, ONLY_MODE), (os.setxattr, ACCESS, USER_READS), (os.fchmod, 0o670),
     (os.setxattr, DEFAULT, USER_READS), (os.removexattr, DEFAULT), (os.removexattr, ACCESS),
-    (as_user, f"os.setxattr(fd, {ACCESS!r}, {USER_READS!r})"), (as_user, "os.setxattr(fd, 'user.a', b'')"),
+    (by_user, f"os.setxattr(fd, {ACCESS!r}, {USER_READS!r})"), (by_user, "os.setxattr(fd, 'user.a', b'')"),
     (fcntl.flock, fcntl.LOCK_EX), (fcntl.flock, fcntl.LOCK_UN), (os.fsync,),
 ]
 OF_FILE = [
     (os.pwrite, b"data", 10), (os.ftruncate, 5), (os.posix_fallocate, 0, 100), (os.pread, 200, 0),
     (fcntl.lockf, fcntl.LOCK_EX), (fcntl.lockf, fcntl.LOCK_UN),
-    (os.fchmod, 0o6777), (as_user, "os.write(fd, b'x')"),
-    (os.fchmod, 0o6777), (as_user, "os.ftruncate(fd, 1)"),
-    (os.fchmod, 0o6777), (as_user, "os.posix_fallocate(fd, 0, 9)"),
+    (os.fchmod, 0o6777), (by_user, "os.write(fd, b'x')"),
+    (os.fchmod, 0o6777), (by_user, "os.ftruncate(fd, 1)"),
+    (os.fchmod, 0o6777), (by_user, "os.posix_fallocate(fd, 0, 9)"),
     (os.fchmod, 0o6777), (os.write, b"by root"), (os.fchown, 3, 4),
     (os.setxattr, "security.capability", CAPABILITY), (os.write, b"x"),
     (os.setxattr, "security.capability", CAPABILITY), (os.fchown, USER, 4),
-    (as_user, "os.fchmod(fd, 0o2755)"),
+    (by_user, "os.fchmod(fd, 0o2755)"),
 ]
 OF_DIRECTORY = [
     (os.listdir,), (lambda fd: os.stat("absent", dir_fd=fd),), (lambda fd: os.mkdir("new", dir_fd=fd),),

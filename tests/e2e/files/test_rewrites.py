@@ -7,7 +7,7 @@ import errno
 import os
 import re
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
@@ -276,3 +276,25 @@ def test_a_chain_of_rewrites_by_two_threads_is_interrupted(cluster, how, monkeyp
     """Each value is replaced before its close, so only a pause can end one."""
     monkeypatch.setenv(STRETCH, "3")
     read_beside_two_threads(cluster, how, 1)
+
+
+def test_a_close_beside_many_other_writers_commits_and_shows_no_empty_value(three):
+    """With over eight such descriptors, the daemon does not search /proc, and guesses at the last close."""
+    here, there = three.nodes[:2]
+    here.write("key", "old")
+    others = [os.open(here.path("key"), os.O_WRONLY) for _ in range(9)]
+    try:
+        for _ in range(10):
+            os.close(os.open(here.path("key"), os.O_WRONLY | os.O_TRUNC))
+            assert os.stat(there.path("key")).st_size == 0
+            os.pwrite(others[0], b"old", 0)
+        with ThreadPoolExecutor() as pool, open(here.path("key"), "wb", buffering=0) as f:
+            os.close(os.dup(f.fileno()))  # as a shell does
+            assert os.stat(there.path("key")).st_size == 0, "the guess was that this close is the last"
+            value = pool.submit(there.read, "key")
+            wait([value], timeout=0.1)
+            f.write(b"new")
+        assert value.result() == "new"
+    finally:
+        for fd in others:
+            os.close(fd)

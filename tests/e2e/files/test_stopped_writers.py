@@ -14,6 +14,7 @@ import pytest
 from changes import commands_on
 from cluster import PATIENCE_S, STRETCH
 from syscall_abi import waits_in
+from waiting import eventually
 
 DEADLINES_MS = {"old": 1000, "fresh": 20}  # of a truncation and of a creation, for their write
 STRETCHED_MS = 2000  # so that the client stops the node in time on a slow machine
@@ -42,10 +43,7 @@ class Writer:
         """Returns once the write waits for the node."""
         self.process.stdin.write("\n")
         self.process.stdin.flush()
-        end = time.monotonic() + PATIENCE_S
-        while not waits_in(self.process.pid, "write"):
-            assert time.monotonic() < end
-            time.sleep(0.001)
+        eventually("a write", lambda: waits_in(self.process.pid, "write"), pause_s=0.001)
 
     def wait(self):
         assert self.process.wait(PATIENCE_S) == 0

@@ -18,9 +18,9 @@ import subprocess
 import pytest
 
 from clients import PATIENT, forget_records, random_command, restore, tree
-from cluster import PATIENCE_S, STRETCH, Timeout, until_done
+from cluster import PATIENCE_S, STRETCH, until_done
 from inotify import Watcher, exchange
-from restarts import eventually, restart
+from restarts import restart
 from transactions import commit
 
 LOCAL = [*PATIENT, "-o", "consistency=local"]
@@ -41,16 +41,6 @@ def unless_refused():
 def top_values(found):
     return {path: seen[-1] for path, seen in found.items()
             if path and "/" not in path and not stat.S_ISDIR(seen[1])}
-
-
-def tree_or_none(root):
-    """The kernel's cache follows the replica with a delay."""
-    try:
-        return tree(root)
-    except OSError as e:
-        if e.errno not in (errno.ENOENT, errno.ESTALE):
-            raise
-        return None
 
 
 class Follower:
@@ -220,9 +210,7 @@ class Run:
         expected = tree(self.path(""))
         for follower in self.followers:
             follower.catch_up()
-            with contextlib.suppress(Timeout):  # the assertion shows the difference
-                eventually("the same tree", lambda: tree_or_none(follower.client.mount) == expected)
-            assert tree(follower.client.mount) == expected
+            follower.client.wait_tree(expected)
         return expected
 
     def forget_events(self):

@@ -10,12 +10,14 @@ import sys
 
 import pytest
 
-from clients import PATIENT, fails_with, forget_records, restore, return_to_image, save_image
+from clients import PATIENT, forget_records, restore, return_to_image, save_image
 from cluster import PATIENCE_S, until_done, write_until_done
+from commands import fails_with
 from costs import threads
 from faults import FaultyDisk, delayed_calls
 from locking import is_free, opened
-from restarts import eventually, try_restart
+from restarts import try_restart
+from waiting import eventually
 
 NOBODY = 65534
 

@@ -6,6 +6,7 @@ import itertools
 import os
 import shutil
 import socket
+import struct
 import subprocess
 import threading
 import time
@@ -13,13 +14,14 @@ import time
 import pytest
 
 import web
-from clients import fails_with
 from cluster import PATIENCE_S, free_port, write_until_done
-from commands import CTL
+from commands import CTL, fails_with
 from corruption import flip
+from faults import WrongCheckpoint
 from inotify import Watcher
 from linearizable import Op, violation
-from restarts import eventually
+from mock_client import DATA, ITEM, PASSED, WELCOME, MockClient, MockMember, hello, message
+from waiting import eventually
 
 
 def wait_addresses(client, fleet):
@@ -191,6 +193,49 @@ def test_a_corrupt_replica_serves_what_is_sound_until_a_member_returns(fleet):
     member.restart()
     client.wait_healthy()
     assert client.read("large") == value
+
+
+@pytest.mark.long
+def test_a_replica_with_a_corrupt_wal_index_is_replaced(fleet):
+    fleet.start(1)
+    (member,) = fleet.nodes
+    client = fleet.new_client(fleet.volume("v"))
+    checkpoint = WrongCheckpoint(client)
+    member.write("v/k", "v")
+    client.start()
+    client.wait_healthy()
+    checkpoint.provoke(member, "v/filler")
+    client.hear("corrupt WAL index")
+    client.hear("restarting with a new one")
+    eventually("its second start", lambda: sum("serves" in line for line in client.lines) == 2)
+    client.wait_healthy()
+    assert client.read("k") == "v" and client.read("filler") == member.read("v/filler")
+    assert not os.path.exists(f"{client.data}/store.db-corrupt")
+
+
+@pytest.mark.long
+def test_a_malformed_message_ends_the_connection_and_leaves_the_replica(fleet):
+    fleet.start(1)
+    (member,) = fleet.nodes
+    key = fleet.volume("v")
+    member.write("v/k", "old")
+    client = fleet.client(key)
+    with MockClient(member.client_address, key) as mock:
+        mock.send(hello())
+        welcome = message(WELCOME, mock.expect(WELCOME))
+    member.stop()
+    host, _, port = member.client_address.rpartition(":")
+    with socket.create_server((host, int(port))) as listener:
+        for kind, body in (ITEM, b"short"), (DATA, b"of no item"), (PASSED, struct.pack("<Q", 1 << 60)):
+            with MockMember(listener, key) as mock:
+                mock.send(welcome + message(kind, body))
+                mock.await_end()
+            client.wait_health(f"has sent a malformed message of type {kind}")
+    assert client.read(".raft/local/k") == "old"
+    member.restart()
+    write_until_done(member, "v/k", "new")
+    client.wait_healthy()
+    client.wait_value("k", "new")
 
 
 def test_watchers_are_notified_of_changes_in_a_copy(fleet):

@@ -11,14 +11,16 @@ import subprocess
 
 import pytest
 
-from clients import PATIENT, Client, fails_with, forget_records, restore, return_to_image, save_image, tree
+from buffering import paused
+from clients import PATIENT, Client, forget_records, restore, return_to_image, save_image, tree
 from cluster import RAFTFS, free_port, run, write_until_done
-from commands import fails
+from commands import fails, fails_with
 from disks import MIB, scatter, small_disks
 from key_files import set_keys
 from links import PROXY
 from locking import is_free, opened
-from restarts import eventually, try_restart
+from restarts import try_restart
+from waiting import eventually
 
 
 def put_random(node, key, size):
@@ -89,7 +91,7 @@ def test_a_client_catches_up_once_a_file_that_was_too_large_is_deleted(fleet, di
 
         os.unlink(member.path("v/large"))
         client.wait_healthy()
-        assert tree(client.mount) == tree(member.path("v"))
+        client.wait_tree(tree(member.path("v")))
         member.write("v/key", "newer")
         client.wait_value("key", "newer")
         assert member.metric("client_copies_made_total") == 2
@@ -271,7 +273,8 @@ def test_the_mount_stays_when_the_data_directory_is_deleted(shared):
     with opened(client.path("log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND) as log:
         os.write(log, b"one\n")
         os.fsync(log)
-        shutil.rmtree(client.data)
+        with paused(client):  # or it may create files there meanwhile
+            shutil.rmtree(client.data)
         wait_restarts(client, 1)
         os.write(log, b"two\n")
     assert member.read("deleted/log") == client.read("log") == "one\ntwo\n"

@@ -13,7 +13,7 @@ import pytest
 from cluster import PATIENCE_S
 from commands import CTL, ctl_json
 from mock_client import PASSED, MockClient, barrier
-from restarts import eventually
+from waiting import eventually
 
 
 def listed(node):

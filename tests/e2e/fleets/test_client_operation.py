@@ -12,8 +12,8 @@ import time
 from blocked_logs import blocked_log
 from clients import Client
 from cluster import PATIENCE_S
-from commands import CTL, SOURCE, ctl_json, fails
-from fleets import ctl, refused
+from commands import CTL, SOURCE, ctl_json, ctl_ok, fails
+from fleets import refused
 from key_files import hang_up, new_key, put_keys
 from locking import opened
 from restarts import try_restart
@@ -32,18 +32,19 @@ def test_raftfsctl_works_or_says_why_not(shared, top):
     reader = shared.client(shared.credential("ctl-ro", "ctl"))
     os.mkdir(f"{top}/source")
     open(f"{top}/source/file", "w").close()
-    ctl(writer, "put", "key", "value")
-    ctl(writer, "sync", f"{top}/source", "dir")
-    ctl(writer, "lock", "key", "--", "true")
+    ctl_ok(writer, "put", "key", "value")
+    ctl_ok(writer, "sync", f"{top}/source", "dir")
+    ctl_ok(writer, "lock", "key", "--", "true")
     assert os.listdir(member.path("ctl/dir")) == ["file"]
     for client, mode in (writer, r"ctl \(rw, linearizable"), (reader, r"ctl-ro \(ro, local"):
-        assert ctl(client, "get", "key") == "value"
-        assert ctl(client, "members") == f"{member.name} {member.address} voter\n"
+        assert ctl_ok(client, "get", "key") == "value"
+        assert ctl_ok(client, "members") == f"{member.name} {member.address} voter\n"
         assert ctl_json(client.mount, "wait")["history"] == "off"
-        shown = ctl(client, "status")
+        shown = ctl_ok(client, "status")
         assert re.match(rf"health: ok\nclient: {mode}\) +connected: node1 \S+ +age: \d", shown)
         assert f"version: {client.status()['version']}" in shown and "unknown" not in shown
         for command in ("volume list", "volume create new", "client list", "client add a . ro", "lead node1",
+                        "volume set . --buffered",
                         "snapshot", f"backup {top}/backup", "verify", "log", "diff key", "undo key",
                         "forget key", "members remove node1"):
             refused(client, command, 1, "is a client's mount; run this on a member")
@@ -112,7 +113,7 @@ def test_health_gives_the_age_in_an_outage(fleet):
         client.restart()
         ending = f"which is {age} old" if age else "whose age is unknown"
         assert re.search(f"Serving the last known state, {ending}$", client.wait_health("no member"))
-        ctl(client, "wait", "-t", "0")
+        ctl_ok(client, "wait", "-t", "0")
     assert ctl_json(client.mount, "status", statuses=(5,))["age_ms"] is None
 
 
@@ -168,7 +169,7 @@ def test_a_restart_in_place_keeps_the_session(shared):
             open(member.path(".raft/events")) as events:
         fcntl.lockf(fd, fcntl.LOCK_EX)
         for _ in range(2):
-            ctl(client, "restart")
+            ctl_ok(client, "restart")
         os.write(fd, b"after")
         client.write("done", "")
         seen = []

@@ -8,13 +8,14 @@ import threading
 
 import pytest
 
-from clients import fails_with, forget_records, restore, return_to_image, save_image
+from clients import forget_records, restore, return_to_image, save_image
 from cluster import PATIENCE_S, STRETCH, until_done, write_until_done
+from commands import fails_with
 from corruption import flip
 from costs import io
 from inotify import Watcher
-from restarts import eventually
 from transactions import commit
+from waiting import eventually
 
 LOCAL = ["-o", "consistency=local"]
 

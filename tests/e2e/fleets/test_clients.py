@@ -11,13 +11,15 @@ import subprocess
 
 import pytest
 
-from clients import Client, fails_with, random_command, tree
+from buffering import paused
+from clients import Client, random_command, tree
 from cluster import PATIENCE_S, RAFTFS, free_port
-from commands import CTL, ctl_json, fails
+from commands import CTL, ctl_json, fails, fails_with
 from corruption import flip
 from inotify import Watcher
 from key_files import new_key, put_keys, set_keys
-from restarts import eventually, restart
+from restarts import restart
+from waiting import eventually
 
 LINEARIZABLE = ["-o", "consistency=linearizable"]
 
@@ -82,7 +84,7 @@ def test_after_a_random_workload_its_tree_equals_the_volume(shared):
         assert tree(current.mount) == expected
         index = current.status()["applied_index"]
         local.wait("the same index", lambda s: int(s["applied_index"]) >= int(index))
-        eventually("the same tree in the kernel's cache", lambda: tree(local.mount) == tree(current.mount))
+        local.wait_tree(expected)
     assert len(expected) > 5
     for client in local, current:
         assert client.count("copies") == 1 and client.count("records") > 50
@@ -232,7 +234,8 @@ def test_the_data_directory_is_only_a_cache(shared):
         client.wait_value("key", value)
         client.wait_healthy()
 
-    shutil.rmtree(client.data)
+    with paused(client):  # or it may create files there meanwhile
+        shutil.rmtree(client.data)
     client.hear("restarted in place")
     client.wait_value("key", value)
 

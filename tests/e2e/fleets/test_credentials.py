@@ -8,12 +8,12 @@ import subprocess
 
 import pytest
 
-from commands import CTL
-from fleets import ctl, refused
+from commands import CTL, ctl_ok
+from fleets import refused
 
 
 def clients(node):
-    rows = json.loads(ctl(node, "-o", "json", "client", "list"))
+    rows = json.loads(ctl_ok(node, "-o", "json", "client", "list"))
     return [(row["name"], row["volume"], row["access"]) for row in rows]
 
 
@@ -23,7 +23,7 @@ def test_changes_answer_in_json(cluster):
     node.wait_level()
 
     def answer(*args):
-        return json.loads(ctl(node, "-o", "json", *args))
+        return json.loads(ctl_ok(node, "-o", "json", *args))
 
     assert answer("volume", "create", "apps/my web") == {"path": "apps/my web"}
     assert answer("volume", "set", node.path("apps/my web"), "--quota", "1M") == {"path": "apps/my web"}
@@ -37,16 +37,16 @@ def test_credentials(cluster, top):
     cluster.start(2, ("-o", "timeout=30"))
     one, two = cluster.nodes
     one.wait_level()
-    ctl(one, "volume", "create", "apps/my web")
+    ctl_ok(one, "volume", "create", "apps/my web")
     events = os.open(two.path(".raft/events"), os.O_RDONLY)
     with open(f"{top}/web1.key", "w") as f:
         subprocess.check_call([CTL, "-m", one.mount, "client", "add", "web1", "apps/my web", "ro"], stdout=f)
     assert os.stat(f"{top}/web1.key").st_mode & 0o007 == 0
     with open(f"{top}/web1.key") as f:
         key, = re.findall(r"^[0-9a-f]{64}$", f.read(), re.M)
-    assert key not in ctl(two, "client", "add", "db.1", two.path("apps/my web"), "RW")
+    assert key not in ctl_ok(two, "client", "add", "db.1", two.path("apps/my web"), "RW")
     assert clients(two) == [("db.1", "apps/my web", "rw"), ("web1", "apps/my web", "ro")]
-    assert re.search(r"^web1 +ro .*apps/my\\040web", ctl(one, "client", "list"), re.M)
+    assert re.search(r"^web1 +ro .*apps/my\\040web", ctl_ok(one, "client", "list"), re.M)
 
     one.write("done", "")
     shown = os.read(events, 65536).decode() + cluster.describe()
@@ -74,6 +74,6 @@ def test_credentials(cluster, top):
         assert e.value.errno == error
     assert "busy" in one.shell("rmdir web").stderr
 
-    ctl(two, "client", "remove", "web1")
+    ctl_ok(two, "client", "remove", "web1")
     assert clients(one) == [("db.1", "web", "rw")]
-    ctl(one, "verify", "--deep")
+    ctl_ok(one, "verify", "--deep")

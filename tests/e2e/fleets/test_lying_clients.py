@@ -13,9 +13,11 @@ import time
 import pytest
 
 from cluster import LEVEL_FEED, PATIENCE_S
-from mock_client import (BARRIER, BUSY, COMMAND, DATA, DECLINED, FIND_LOCK, HELLO, ITEM, LOCK_FOUND, OPEN,
-                         RESULT, WELCOME, Closed, MockClient, barrier, command, hello, message)
-from restarts import eventually, proc_text
+from mock_client import (BARRIER, BUSY, COMMAND, DATA, DECLINED, FIND_LOCK, HELLO, ITEM, LOCK_FOUND,
+                         LOCK_NEWS, OPEN, PASSED, RESULT, WELCOME, Closed, MockClient, barrier, command,
+                         hello, message)
+from restarts import proc_text
+from waiting import eventually
 
 pytestmark = pytest.mark.real_deadlines
 
@@ -393,6 +395,35 @@ def test_the_leases_of_many_dead_holders_end_together(fleet):
     member.start(options=["-o", "lock_lease=3"])
     with open(member.path("v/lock")) as f:
         eventually("the end of all leases", lambda: try_lock(f))  # one a second would take too long
+
+
+@pytest.mark.long
+def test_a_barrier_does_not_overtake_the_news_of_a_lapse(fleet):
+    """Both wait behind items that the client does not read. A local WAL lock relies on that order."""
+    fleet.start(1, ["-o", "lock_lease=3"])
+    (member,) = fleet.nodes
+    key = fleet.volume("v", "rw")
+    member.write("v/lock", "")
+    with connect(fleet, key, receive_buffer=4096) as c, open(member.path("v/lock")) as f:
+        def stay_connected():
+            """Unlike a barrier, this does not renew the lease."""
+            c.send(message(OPEN, struct.pack("<Q", 1)))
+
+        c.handshake()
+        c.catch_up()
+        lock = lock_fields(os.fstat(f.fileno()).st_ino)
+        assert c.apply(command(LOCK_OP, c.open_session(1)[0], 1, lock)) == 0
+        for k in range(6):  # more than the socket holds
+            member.write("v/key", str(k) * 1000000)
+            stay_connected()
+        eventually("the lapse", lambda: stay_connected() or try_lock(f), pause_s=0.2)
+        c.send(barrier(c.token + 1))
+        kinds = []
+        while PASSED not in kinds[-1:]:
+            kinds.append(c.receive()[0])
+            if len(kinds) % 20 == 0:
+                stay_connected()
+        assert LOCK_NEWS in kinds
 
 
 def anonymous_kb(node):

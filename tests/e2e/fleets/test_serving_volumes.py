@@ -9,7 +9,8 @@ import pytest
 
 from disks import MIB, small_disks
 from mock_client import ITEM, MockClient
-from restarts import descriptors, eventually
+from restarts import descriptors
+from waiting import eventually
 
 
 def leave_free(disk, mib):

@@ -9,11 +9,13 @@ import time
 
 import pytest
 
-from clients import Client, fails_with, forget_records
-from cluster import PLAIN, free_port
+from clients import Client, forget_records
+from cluster import free_port
+from commands import fails_with
 from disks import MIB
-from faults import MODULE, FaultyDisk
-from restarts import eventually
+from faults import FaultyDisk
+from preload import preload
+from waiting import eventually
 
 FILE_MIB = 8  # more than the sockets hold
 BURST_MIB = 40  # more than the sockets and the member's records hold
@@ -56,8 +58,7 @@ def resolve(node, ip):
     os.mkdir(names)
     with open(f"{names}/member.test", "w") as f:
         f.write(ip)
-    node.program = PLAIN  # nothing can be loaded before ASan's runtime
-    node.environment = {"LD_PRELOAD": f"{os.path.dirname(MODULE)}/mock_resolver.so", "MOCK_RESOLVER": names}
+    preload(node, "mock_resolver", MOCK_RESOLVER=names)
 
 
 @pytest.mark.long
@@ -142,10 +143,7 @@ def test_a_fallback_lasts_while_the_client_fetches_a_copy_but_not_while_it_is_st
     fleet.clients.append(client)
     member.write("v/key", "old")
     disk = FaultyDisk(client, "store.db")
-    faults = client.environment
     resolve(client, RELAY_IP)
-    preload = f"{faults['LD_PRELOAD']} {client.environment['LD_PRELOAD']}"
-    client.environment = {**faults, **client.environment, "LD_PRELOAD": preload}
     with contextlib.closing(Line(port)) as line:
         client.start(options=["-o", "consistency=fallback,timeout=1"])
         client.wait_value("key", "old")

@@ -10,11 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cluster import RAFTFS, Cluster, until_done, write_until_done
-from commands import CTL
-from fleets import ctl, refused, volumes
-from released import LEVELS, THIRD, released
-from restarts import eventually
+from commands import CTL, ctl_ok, errno_of, fails_with
+from fleets import refused, volumes
+from released import LEVELS, V0_2, released
 from transactions import attempt
+from waiting import eventually
 from web import Server, operation
 
 OPTIONS = ("-o", "timeout=30")
@@ -27,21 +27,15 @@ def started(cluster, count):
     return cluster.nodes
 
 
-def error_of(call, *args):
-    with pytest.raises(OSError) as e:
-        call(*args)
-    return errno.errorcode[e.value.errno]
-
-
 def test_commands(cluster):
     node, = started(cluster, 1)
     assert volumes(node) == {}
-    ctl(node, "volume", "create", "apps/web", "--quota", "64M", "--files", "10000")
-    ctl(node, "volume", "create", node.path("a b\n/"), "--symlinks", "any", "--cached")
+    ctl_ok(node, "volume", "create", "apps/web", "--quota", "64M", "--files", "10000")
+    ctl_ok(node, "volume", "create", node.path("a b\n/"), "--symlinks", "any", "--cached")
     node.write("apps/web/key", "value")
     assert volumes(node) == {"apps/web": dict(bytes=5, quota=64 << 20, files=1, max_files=10000),
                              "a b\n": dict(bytes=0, quota=1 << 30, files=0, max_files=100000)}
-    assert [line.split() for line in ctl(node, "volume", "list").splitlines()] == [
+    assert [line.split() for line in ctl_ok(node, "volume", "list").splitlines()] == [
         ["USED", "QUOTA", "FILES", "MAX_FILES", "SYMLINKS", "VOLUME"],
         ["5", "64M", "1", "10000", "inside", "apps/web"],
         ["0", "1G", "0", "100000", "any", r"a\040b\012"]]
@@ -54,7 +48,7 @@ def test_commands(cluster):
     assert os.statvfs(node.path("apps")).f_files == os.statvfs(node.mount).f_files > 1 << 31
 
     for text, size in ("1.5g", 3 << 29), ("10 KiB", 10240), ("2MB", 2000000), ("7", 7):
-        ctl(node, "volume", "set", "./apps//web/", "--quota", text)
+        ctl_ok(node, "volume", "set", "./apps//web/", "--quota", text)
         assert volumes(node)["apps/web"] == dict(bytes=5, quota=size, files=1, max_files=10000)
     for text in "0", "-1", "1e3", "5X", "inf", "2000P", "M":
         refused(node, f"volume set apps/web --quota {text}", 2, "give a size")
@@ -78,32 +72,32 @@ def test_commands(cluster):
     refused(node, "volume set old --files 5", 1, "not a volume")
     refused(node, "volume remove missing", 1, "No such file")
     for line in "", "create", "create 0", "remove 5 quota=1", "set 5 quota=1 quota=2", "x" * 5000:
-        assert error_of(node.write, ".raft/volumes", line + "\n") == "EINVAL"
+        fails_with(errno.EINVAL, node.write, ".raft/volumes", line + "\n")
     for script in "cat .raft/volumes", "echo remove 5 >.raft/volumes":
         r = subprocess.run(script, shell=True, cwd=node.mount, user=1000, capture_output=True, text=True)
         assert "Permission denied" in r.stderr
 
     os.rename(node.path("apps"), node.path("old/apps"))
-    ctl(node, "volume", "remove", "a b\n")
+    ctl_ok(node, "volume", "remove", "a b\n")
     assert list(volumes(node)) == ["old/apps/web"]
-    ctl(node, "volume", "remove", "old/apps/web")
+    ctl_ok(node, "volume", "remove", "old/apps/web")
     assert volumes(node) == {} and node.read("old/apps/web/key") == "value"
 
 
 def test_boundary_and_quota(cluster):
     node, = started(cluster, 1)
-    ctl(node, "volume", "create", "v", "--quota", "10", "--files", "3")
+    ctl_ok(node, "volume", "create", "v", "--quota", "10", "--files", "3")
     node.write("out", "1234")
-    assert error_of(os.rename, node.path("out"), node.path("v/in")) == "EXDEV"
-    assert error_of(os.link, node.path("out"), node.path("v/in")) == "EXDEV"
+    fails_with(errno.EXDEV, os.rename, node.path("out"), node.path("v/in"))
+    fails_with(errno.EXDEV, os.link, node.path("out"), node.path("v/in"))
     assert attempt(node.mount, "rename out v/in").error == "EXDEV"
     assert node.shell("mv out v/in").returncode == 0
-    assert error_of(os.mkdir, node.path("v/.raft")) == "EPERM"
+    fails_with(errno.EPERM, os.mkdir, node.path("v/.raft"))
 
-    assert error_of(node.write, "v/in", "x" * 11) == "EDQUOT"
-    assert error_of(node.write, "v/new", "x" * 7) == "EDQUOT"
-    assert error_of(os.truncate, node.path("v/in"), 11) == "EDQUOT"
-    assert error_of(os.setxattr, node.path("v/in"), "user.a", b"1") == "EDQUOT"
+    fails_with(errno.EDQUOT, node.write, "v/in", "x" * 11)
+    fails_with(errno.EDQUOT, node.write, "v/new", "x" * 7)
+    fails_with(errno.EDQUOT, os.truncate, node.path("v/in"), 11)
+    fails_with(errno.EDQUOT, os.setxattr, node.path("v/in"), "user.a", b"1")
     assert attempt(node.mount, "put out 1", "put v/a 123", "put v/b 1234").error == "EDQUOT"
     assert os.listdir(node.path("v")) == ["in"] and node.read("v/in") == "1234"
     assert not os.path.exists(node.path("out"))
@@ -118,10 +112,10 @@ def test_boundary_and_quota(cluster):
 
 def test_only_volume_remove_ends_a_volume(cluster, top):
     node, = started(cluster, 1)
-    ctl(node, "volume", "create", "apps/web", "--quota", "10")
+    ctl_ok(node, "volume", "create", "apps/web", "--quota", "10")
     os.mkdir(node.path("plain"))
-    assert error_of(os.rmdir, node.path("apps/web")) == "EBUSY"
-    assert error_of(os.rename, node.path("plain"), node.path("apps/web")) == "EBUSY"
+    fails_with(errno.EBUSY, os.rmdir, node.path("apps/web"))
+    fails_with(errno.EBUSY, os.rename, node.path("plain"), node.path("apps/web"))
     for line in "delete apps/web", "rename plain apps/web", "rmtree apps":
         assert attempt(node.mount, line).error == "EBUSY"
     refused(node, f"sync {node.path('plain')} apps --delete", 1, "volume remove")
@@ -145,7 +139,7 @@ def test_only_volume_remove_ends_a_volume(cluster, top):
 @pytest.mark.long
 def test_racing_writers_snapshots_and_backups(cluster, top):
     nodes = started(cluster, 3)
-    ctl(nodes[0], "volume", "create", "v", "--quota", "1000")
+    ctl_ok(nodes[0], "volume", "create", "v", "--quota", "1000")
 
     def fill(node):
         for count in range(101):
@@ -159,7 +153,7 @@ def test_racing_writers_snapshots_and_backups(cluster, top):
         assert sum(pool.map(fill, nodes)) == 100
     full = {"v": dict(bytes=1000, quota=1000, files=100, max_files=100000)}
     assert [volumes(node) for node in nodes] == [full] * 3
-    ctl(nodes[1], "backup", f"{top}/backup.db")
+    ctl_ok(nodes[1], "backup", f"{top}/backup.db")
 
     new = Cluster(f"{top}/new")
     try:
@@ -172,18 +166,18 @@ def test_racing_writers_snapshots_and_backups(cluster, top):
         second.start(join=first.address, options=OPTIONS)  # the log has nothing: it installs a snapshot
         new.wait_whole()
         assert volumes(second) == full
-        assert error_of(second.write, "v/more", "x") == "EDQUOT"
+        fails_with(errno.EDQUOT, second.write, "v/more", "x")
         assert second.shell("rm v/*").returncode == 0
         assert volumes(first)["v"]["bytes"] == 0
-        ctl(first, "verify", "--deep")
+        ctl_ok(first, "verify", "--deep")
     finally:
         new.close()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_volumes_wait_for_the_last_upgrade(cluster):
     for _ in range(2):
-        cluster.add().program = released(THIRD)
+        cluster.add().program = released(V0_2)
     cluster.start_all(OPTIONS)
     first, last = cluster.nodes
 
@@ -193,7 +187,7 @@ def test_volumes_wait_for_the_last_upgrade(cluster):
         node.start(options=OPTIONS)
         cluster.wait_whole()
 
-    first.wait_level(LEVELS[THIRD])
+    first.wait_level(LEVELS[V0_2])
     assert first.shell("mkdir -p old/sub; echo value >old/sub/key; ln -s sub old/link").returncode == 0
     refused(first, "volume list", 1, "0.3.0 or later")
     run_instead(first, RAFTFS)
@@ -201,34 +195,35 @@ def test_volumes_wait_for_the_last_upgrade(cluster):
     assert volumes(first) == {} and not os.path.exists(last.path("new"))
     until_done(lambda: first.write("old/key", "1"))
     cluster.wait_equal()
-    run_instead(first, released(THIRD))
-    ctl(first, "verify", "--deep")
+    run_instead(first, released(V0_2))
+    ctl_ok(first, "verify", "--deep")
 
     for node in cluster.nodes:
         run_instead(node, RAFTFS)
     last.wait_level()
-    ctl(last, "volume", "create", "old")
+    ctl_ok(last, "volume", "create", "old")
     assert volumes(first)["old"]["bytes"] == 10 and volumes(first)["old"]["files"] == 4
-    ctl(first, "verify", "--deep")
+    ctl_ok(first, "verify", "--deep")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_temporary_file_that_is_closed_in_an_outage_leaves_the_quota(cluster, restarts):
-    cluster.start(2, ["-o", "timeout=2"])
-    node, other = cluster.nodes
-    node.wait_level()
-    until_done(lambda: os.mkdir(node.path("web")))
-    ctl(node, "volume", "create", "web")
+    node, other = cluster.add(), cluster.add()
+    node.start(options=["-o", "timeout=2"])
+    other.start(node.address, OPTIONS)
+    cluster.wait_whole()
+    other.wait_level()
+    ctl_ok(other, "volume", "create", "web")
     fd = until_done(lambda: os.open(node.path("web"), os.O_TMPFILE | os.O_WRONLY))
     until_done(lambda: os.pwrite(fd, b"staged", 0))
-    assert volumes(node)["web"]["bytes"] == 6
+    assert volumes(other)["web"]["bytes"] == 6
     other.kill()
-    eventually("the outage", lambda: error_of(os.utime, fd) == "EROFS")
+    eventually("the outage", lambda: errno_of(os.utime, fd) == errno.EROFS)
     os.close(fd)
     if restarts:
         node.process.send_signal(signal.SIGUSR2)
         node.hear("restarted in place")
     other.restart()
     write_until_done(node, "later", "")
-    eventually("the discard", lambda: volumes(node)["web"]["bytes"] == 0)
+    eventually("the discard", lambda: volumes(other)["web"]["bytes"] == 0)

@@ -8,14 +8,16 @@ import random
 import struct
 import subprocess
 
-from clients import fails_with, random_command, tree
+import pytest
+
+from clients import random_command, tree
 from cluster import PATIENCE_S
-from commands import CTL
+from commands import CTL, fails_with
 from inotify import Watcher
 from key_files import set_keys
 from locking import COUNT, finish, holder, opened, python
-from restarts import eventually
 from transactions import attempt
+from waiting import eventually
 
 
 def two_writers(fleet, volume, members=(None, None)):
@@ -68,6 +70,20 @@ def test_transactions_and_refusals(shared):
     fails_with(errno.EPERM, os.symlink, "/etc/shadow", one.path("link"))
     shared.ctl("volume", "set", "txn", "--quota", "1M")
     fails_with(errno.EDQUOT, one.write, "more", "x" * 600000)
+
+
+@pytest.mark.parametrize("call", [os.symlink, os.rename, os.link])
+def test_the_log_says_how_to_allow_a_refused_link(shared, call):
+    (member,) = shared.nodes
+    volume = call.__name__
+    (client,) = two_writers(shared, volume, [None])
+    os.symlink("../tool/cli.js", member.path(f"{volume}/old"))
+    source = "../tool/cli.js" if call is os.symlink else client.path("old")
+    options = {"follow_symlinks": False} if call is os.link else {}
+    fails_with(errno.EPERM, lambda: call(source, client.path("new"), **options))
+    client.hear("raftfsctl volume set VOLUME --symlinks any")
+    shared.ctl("volume", "set", volume, "--symlinks", "any")
+    call(source, client.path("new"), **options)
 
 
 def test_the_tag_of_the_root_guards_a_change(shared):

@@ -6,11 +6,12 @@ import signal
 
 import pytest
 
-from cluster import PATIENCE_S, run
-from commands import CTL, ctl_json
+from cluster import PATIENCE_S
+from commands import ctl, ctl_json
 from inotify import children, wait_applied
 from lingering import LINGER, crash, take_over
-from restarts import eventually, proc_text, restart
+from restarts import proc_text, restart
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -25,24 +26,24 @@ def named(node):
 
 
 @pytest.mark.on_clients
-def test_each_service_that_keeps_being_refused_is_named(lone, program):
+def test_each_service_that_has_lost_its_lock_is_named(lone, program):
     changes = {"own": "write(fd, b'x') and 0", "other": "mkdir('dir')",
                "children": "set_inheritable(fd, True) or system('mkdir dir 2>/dev/null')"}
-    services = {name: program(lone.mount, lock(name)) for name in changes}
-    program(lone.mount, lock("idle"))
+    services = {name: program(lone.mount, lock(name)) for name in (*changes, "idle")}
     pids = {p.process.pid for p in services.values()}
     crash(lone)
     eventually("their names", lambda: all(services[name](change) for name, change in changes.items())
                and named(lone) == pids)
-    assert lone.metric("fenced_processes") == 3
+    assert lone.metric("fenced_processes") == 4
     for pid in pids:
         lone.hear(f"process {pid} is fenced")
-    run(CTL, "-m", lone.mount, "wait")
+    ctl(lone, "wait")
     if lone.member is lone:
         listed = ctl_json(lone.mount, "locks")
         assert {(row["path"], row["pid"], row["node"]) for row in listed if row["state"] == "lost"} == {
             (f"/{name}", p.process.pid, lone.name) for name, p in services.items()}
     services["own"].process.kill()
+    services["idle"].process.kill()
     services["other"]("close(fd)")
     eventually("one name", lambda: named(lone) == {services["children"].process.pid})
     services["children"].process.kill()
@@ -70,11 +71,13 @@ def test_a_service_is_named_once_its_stores_are_undone(lone, program, locked):
 
 
 def test_a_service_that_has_outlived_its_mount_is_named(lone, program):
-    p = program("/", lock(lone.path("lock")))
+    idle = [program("/", lock(lone.path(name))) for name in ("lock", "second")]
     lone.stop()
     lone.restart()
-    eventually("its name", lambda: p(f"mkdir({lone.path('dir')!r})") and named(lone) == {p.process.pid})
-    p("close(fd)")
+    eventually("their names", lambda: named(lone) == {p.process.pid for p in idle})
+    for p in idle:
+        assert p(f"mkdir({lone.path('dir')!r})") == "EIO"
+        p("close(fd)")
     eventually("its recovery", lambda: not named(lone))
 
 
@@ -153,6 +156,26 @@ def test_an_unchanged_mapping_outlives_crashes_without_a_quorum(start_pair, prog
     assert p("pread(key, 9, 0)") in ("ESTALE", b"new")
     assert p("pages[:]") == b"code"
     other.resume()
+
+
+@pytest.mark.real_deadlines
+def test_kill_ends_calls_that_wait_for_the_store(start_pair, program):
+    node, other = start_pair("timeout=3600")
+    for name in "key", "mapped":
+        other.write(name, "old")
+    reader, idle = (program(node.mount, "fd = open('key', O_RDONLY)") for _ in range(2))
+    mapper = program(node.mount, "m = mmap.mmap(open('mapped', O_RDWR), 0); m[0]")
+    restart(node)  # which commits the store, so that the mapping can be read
+    crash_right_after(node, program(node.mount), "pwrite(open('key', O_RDWR), b'new', 0)")
+    other.pause()
+    take_over(node)
+    reader.put_in_flight(node, "stat('key')")
+    mapper.do("m[:] = b'new'")
+    for p in reader, idle, mapper:
+        p.process.kill()
+    assert [p.process.wait(PATIENCE_S) for p in (reader, idle, mapper)] == [-signal.SIGKILL] * 3
+    other.resume()
+    eventually("the store", lambda: other.read("mapped") == "new")
 
 
 def test_a_new_working_directory_keeps_its_path(start_pair, program):

@@ -12,15 +12,16 @@ import pytest
 
 from clients import restore
 from cluster import PATIENCE_S, PLAIN, STRETCH, run
-from commands import CTL
+from commands import ctl
 from inotify import is_guard
 from key_files import put_keys
 from lingering import LINGER, crash, own_keepers, resume, standalone_keeper, take_over, wait_keeper
 from locking import holder, opened, wait_free
 from machine import run_on_machine
-from released import SEVENTH, released
-from restarts import children, eventually, proc_text, restart
+from released import V0_6, released, since
+from restarts import children, proc_text, restart
 from syscall_abi import POLL
+from waiting import eventually
 
 ENDED = "ENOTCONN", "ECONNABORTED"
 OPEN_LOG = "log = open('log', O_WRONLY | O_CREAT | O_APPEND); write(log, b'a')"
@@ -145,7 +146,7 @@ def test_consistency_local_can_begin_under_a_mount_but_not_end(lone, program):
 def test_other_data_mounts_afresh(lone, program, top, how):
     """Its inode numbers may mean other files."""
     lone.write("key", "saved")
-    run(CTL, "-m", lone.mount, "backup", f"{top}/backup.db")
+    ctl(lone, "backup", f"{top}/backup.db")
     lone.stop()
     run("cp", "-a", lone.data, f"{top}/image")
     lone.restart()
@@ -378,13 +379,13 @@ def test_a_standalone_keeper_may_come_first_and_the_path_may_be_long(cluster, pr
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", ["this", "0.6.0"])
+@pytest.mark.parametrize("version", ["this", *since(V0_6)])
 def test_a_daemon_starts_while_a_keeper_does_not_listen_yet(cluster, program, version):
     """The chart's keeper is 0.6.0's."""
     node = cluster.add()
     trace = f"{node.data}.trace"
     argv = ["strace", "-D", "-o", trace, "-e", "trace=bind", "-e", "inject=bind:signal=STOP:when=1",
-            PLAIN if version == "this" else released(SEVENTH), "--keeper", node.data]
+            PLAIN if version == "this" else released(version), "--keeper", node.data]
     with subprocess.Popen(argv) as keeper:
         try:
             eventually("the keeper's pause", lambda: "stopped by SIGSTOP" in proc_text(trace))
@@ -419,7 +420,7 @@ def test_a_keeper_starts_while_another_does_not_listen_yet(top):
 @pytest.mark.long
 def test_an_old_keeper_starts_while_the_daemon_does_not_listen_yet(lone, program):
     """0.6.0's replaces that socket. A keeper of the daemon's would remove the new one as its own."""
-    old = released(SEVENTH)
+    old = released(V0_6)
     p = program(lone.mount, OPEN_LOG)
     trace = f"{lone.data}.trace"
     argv = ["strace", "-f", "-o", trace, "-e", "trace=bind", "-e", "inject=bind:signal=STOP:when=1",

@@ -15,11 +15,12 @@ from cluster import PATIENCE_S, PLAIN
 from costs import system_calls, threads
 from dirty_pages import allow_dirty_pages
 from inotify import children, wait_applied
-from lingering import LINGER, crash, take_over, wait_keeper
+from lingering import LINGER, crash, drain_requests, take_over, wait_keeper
 from locking import holder, opened, wait_free
-from restarts import bind_mount, eventually, proc_text, restart
+from restarts import bind_mount, proc_text, restart
 from syscall_abi import POLL
 from threads import stopped_thread
+from waiting import eventually
 from watchdog import fusectl
 
 PATIENT = f"timeout={PATIENCE_S}"
@@ -111,6 +112,7 @@ def test_the_kernel_truncates_nothing_after_an_asynchronous_write_in_flight(star
         allow_one_background_request(node)
     sh(other, "printf bcd >>log")
     wait_applied(node, other)
+    drain_requests(node)  # the first part would wait in the same place for the RELEASE of .status
     other.pause()
     writer.start(f"aio().write(fd, b'e' * {(1 << 20) + 1 if how == 'two parts' else 1}, 4)")
     wait = "fuse_get_req" if how == "two parts" else "fuse_direct_IO"

@@ -8,10 +8,10 @@ import pytest
 
 from cluster import PATIENCE_S, STRETCH
 from key_files import put_keys
-from lingering import LINGER, crash, resume, take_over
+from lingering import LINGER, crash, resume, standalone_keeper, take_over, wait_keeper
 from locking import is_free, opened, wait_free
-from released import SEVENTH, released
-from restarts import eventually
+from released import LEVELS, V0_6, V0_7, VERSIONS, released, since
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -210,7 +210,7 @@ def test_to_and_from_the_release_without_deposits(cluster, program):
     """Its keeper stays throughout, and so does its feature level, since the other node runs it."""
     other, node = cluster.add(), cluster.add()
     new, options = node.program, ["-o", f"{LINGER},{PLANNED}"]
-    other.program = node.program = old = released(SEVENTH)
+    other.program = node.program = old = released(V0_6)
     cluster.start_all(options)
     node.wait_level(6)
     for node.program, result in (new, "EIO"), (new, 1), (old, "EIO"), (new, "EIO"):
@@ -223,6 +223,34 @@ def test_to_and_from_the_release_without_deposits(cluster, program):
     assert other.read("lock") == "x" * 5
 
 
+@pytest.mark.parametrize("keeper", since(V0_6))
+@pytest.mark.parametrize("commit", since(V0_7))
+def test_to_and_from_a_release_with_deposits(cluster, program, commit, keeper):
+    """As in helm upgrade and helm rollback. The last start lets the level rise."""
+    node, level = cluster.add(), LEVELS[commit]
+    options = ["-o", f"{LINGER},{PLANNED}"]
+    holding, new = node.argv(options=[*options, "-o", f"max_level={level}"]), node.argv(options=options)
+    node.program = released(commit)
+    old = node.argv(options=options)
+    with standalone_keeper(node, program=released(keeper)):
+        node.start(options=options)
+        node.wait_level(level)
+        p = program(node.mount, HOLD)
+        p.do("gone = open('gone', O_RDWR | O_CREAT); unlink('gone'); write(gone, b'g' * 300000)")
+        p.do("mknod('alive'); setxattr('alive', 'user.raftfs.lease', b'')")
+        for node.start_argv in holding, old, new:
+            wait_keeper(node, "standalone")
+            node.stop()
+            p.block(WRITE)
+            resume(node)
+            assert node.status()["version"].startswith(VERSIONS[commit]) == (node.start_argv is old)
+            assert p.result() == 1 and p("pread(gone, 9, 299999), path.exists('alive')") == (b"g", True)
+            with opened(node.path("lock")) as fd:
+                assert not is_free(fd)
+        node.wait_level()
+        assert p(WRITE) == 1 and node.read("lock") == "xxxx"
+
+
 def test_a_stop_without_a_quorum_outwaits_its_requests(start_pair, program):
     node, other = start_pair("stop=linger,timeout=3")
     p = program(node.mount)
@@ -230,7 +258,7 @@ def test_a_stop_without_a_quorum_outwaits_its_requests(start_pair, program):
     other.kill()
     p.put_in_flight(node, WRITE)
     node.stop()
-    assert p.result() in ("ETIMEDOUT", "EROFS")
     other.restart()
     resume(node)
+    assert p.result() in ("ETIMEDOUT", "EROFS", 1)  # one that was never sent goes on
     eventually("a write", lambda: p(WRITE) == 1)

@@ -9,7 +9,8 @@ import pytest
 from cluster import PATIENCE_S, Timeout, readable, run
 from commands import CTL, fails
 from lingering import crash, take_over
-from restarts import eventually, proc_text
+from restarts import proc_text
+from waiting import eventually
 
 
 @contextlib.contextmanager

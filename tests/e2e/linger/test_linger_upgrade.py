@@ -6,18 +6,21 @@ import os
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, run
+from commands import ctl_ok
+from costs import requests_of
 from lingering import LINGER, crash, own_keepers, standalone_keeper, take_over, wait_keeper
 from locking import holder
-from released import LEVELS, SEVENTH, VERSIONS, released, since
-from restarts import eventually, install, restart
+from released import LEVELS, V0_6, V0_7, VERSIONS, released, since
+from restarts import install, restart
+from waiting import eventually
 
-pytestmark = [pytest.mark.long, pytest.mark.parametrize("commit", since(SEVENTH))]
+pytestmark = pytest.mark.long
 PATIENT = ["-o", f"timeout={PATIENCE_S},lock_lease={PATIENCE_S}"]
 NAMES = "short", "long" * 20  # the ledger has a table for each
 
 
 @contextlib.contextmanager
-def released_pair(cluster, commit, keeper):
+def released_pair(cluster, commit, keeper, consistency="local"):
     """The first lingers, and its kernel caches names. The other holds the feature level."""
     other, node = cluster.add(), cluster.add()
     other.program, node.program = released(commit), f"{cluster.top}/raftfs"
@@ -27,7 +30,8 @@ def released_pair(cluster, commit, keeper):
     for name in "wanted", *NAMES:
         other.write(f"app/{name}", "one")
     with standalone_keeper(node) if keeper == "standalone" else contextlib.nullcontext():
-        node.start(other.address, ["-nonvoter", *PATIENT, "-o", f"{LINGER},stop=linger,consistency=local"])
+        node.start(other.address,
+                   ["-nonvoter", *PATIENT, "-o", f"{LINGER},stop=linger,consistency={consistency}"])
         wait_keeper(node, keeper)
         node.wait_level(LEVELS[commit])
         cluster.wait_equal()
@@ -38,6 +42,7 @@ def released_pair(cluster, commit, keeper):
 
 
 @pytest.mark.parametrize("keeper, end", [("standalone", "stop"), ("own", "kill")])
+@pytest.mark.parametrize("commit", since(V0_6))
 def test_a_mount_of_the_release_is_taken_over_and_given_back(cluster, program, commit, keeper, end):
     with released_pair(cluster, commit, keeper) as (node, other):
         keepers = own_keepers(node)
@@ -55,7 +60,8 @@ def test_a_mount_of_the_release_is_taken_over_and_given_back(cluster, program, c
             take_over(node)
             assert p.result() == 1
         assert not node.status()["version"].startswith(VERSIONS[commit])
-        assert waiter.result() is None and owner("write(fd, b'late')") == "EIO"
+        has_deposit = end == "stop" and commit in since(V0_7)
+        assert waiter.result() is None and owner("write(fd, b'late')") == (4 if has_deposit else "EIO")
         node.wait("the renames", lambda _: not p(f"any(map(path.exists, {NAMES}))"))
 
         for daemon in RAFTFS, released(commit):
@@ -69,6 +75,7 @@ def test_a_mount_of_the_release_is_taken_over_and_given_back(cluster, program, c
         assert own_keepers(node) == keepers
 
 
+@pytest.mark.parametrize("commit", since(V0_6))
 def test_the_keeper_stays_through_an_upgrade_in_place(cluster, program, commit):
     with released_pair(cluster, commit, "own") as (node, other):
         keepers = own_keepers(node)
@@ -80,3 +87,19 @@ def test_the_keeper_stays_through_an_upgrade_in_place(cluster, program, commit):
         crash(node)
         assert p("write(log, b'c')") == 1 and other.read("app/log") == "abc"
         assert own_keepers(node) == keepers != []
+
+
+@pytest.mark.parametrize("commit", since(V0_7))
+def test_each_daemon_invalidates_what_the_other_has_left_in_a_cached_volume(cluster, program, commit):
+    with released_pair(cluster, commit, "own", "linearizable") as (node, other):
+        ctl_ok(other, "volume", "create", "app", "--cached")
+        p = program(node.path("app"), "lock = open('../lock', O_RDONLY | O_CREAT)")
+        for size, daemon in enumerate([RAFTFS, released(commit)], 4):
+            eventually("a stat without requests",
+                       lambda: not requests_of(node, lambda: p.do("stat('short')")))
+            install(node.program, daemon)
+            crash(node)
+            other.write("app/new", "x" * size)
+            os.rename(other.path("app/new"), other.path("app/short"))
+            assert p("fcntl.flock(lock, fcntl.LOCK_SH) or stat('short').st_size") == size
+            p.do("fcntl.flock(lock, fcntl.LOCK_UN)")

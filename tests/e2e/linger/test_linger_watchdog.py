@@ -6,6 +6,8 @@ import time
 import pytest
 
 import costs
+from cluster import free_port, until_done
+from faults import FaultyDisk
 from lingering import LINGER, take_over, wait_keeper
 from threads import PTRACE_INTERRUPT, PTRACE_SEIZE, WAIT_ALL, ptrace
 
@@ -39,3 +41,25 @@ def test_a_hung_loop_ends_the_daemon_and_a_pause_does_not(fleet, kind):
     del node.environment["WATCHDOG_USEC"]
     take_over(node)
     assert node.read("key") == "value"
+
+
+@pytest.mark.long
+@pytest.mark.repeats
+@pytest.mark.parametrize("start", ["at a new address", "as a founder"])
+def test_a_slow_start_is_no_hang(cluster, start):
+    """Both run the event loop for a moment before they open the store."""
+    node = cluster.add()
+    disk = FaultyDisk(node, "store.db")
+    if start == "at a new address":
+        node.start()
+        node.write("key", "value")
+        node.kill()
+        node.address = f"127.0.0.1:{free_port()}"
+    node.environment["WATCHDOG_USEC"] = str(LIMIT_S * 1000000)
+    with disk.stall():
+        node.spawn()
+        disk.wait_stalled()
+        time.sleep(LIMIT_S + 2)
+        assert not [line for line in node.lines if "serves" in line], "the start was not slow"
+    node.hear("serves")
+    until_done(lambda: node.write("key", "other"))

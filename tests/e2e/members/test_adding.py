@@ -10,7 +10,9 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, free_port
-from orders import fails_with, member, order
+from commands import errno_of, fails_with
+from orders import member, order
+from waiting import eventually
 
 
 def waits_for_nobody(node, options=()):
@@ -71,7 +73,10 @@ def test_who_cannot_be_added_is_not(cluster):
     before = sorted(os.listdir(one.path(".raft/members")))
 
     def refused(number, name, text, said):
-        fails_with(number, order, one, name, text)
+        late = {errno.ETIMEDOUT, errno.EHOSTUNREACH} - {number}  # a node took over a second to answer
+        seen = eventually("an answer in time", lambda: errno_of(order, one, name, text),
+                          lambda error: error not in late)
+        assert seen == number
         one.hear(said)
         assert sorted(os.listdir(one.path(".raft/members"))) == before
 

@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from cluster import RAFTFS, run, write_until_done
-from commands import CTL
+from commands import ctl
 from restarts import restart
 from same_options import NO_CLUSTER, join_list, stays_new, voters, wait_health, wait_voters
 
@@ -117,7 +117,7 @@ def test_a_backup_that_is_restored_on_every_machine_is_reported(cluster):
     backup = f"{cluster.top}/backup.db"
     a.start()
     a.write("k", "saved")
-    run(CTL, "-m", a.mount, "backup", backup)
+    ctl(a, "backup", backup)
     a.stop()
     shutil.rmtree(a.data)
     for node in nodes:

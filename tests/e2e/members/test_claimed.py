@@ -11,7 +11,8 @@ import time
 import pytest
 
 from cluster import Node, free_port
-from orders import fails_with, order
+from commands import fails_with
+from orders import order
 
 
 def wipe(node):
@@ -35,8 +36,7 @@ def found_heard(victim):
     for _ in range(10):
         wipe(victim)
         victim.spawn()
-        victim.hear("cluster")
-        if not any("serves" in line for line in victim.lines):
+        if not victim.hear_either("serves", "(end of output)"):
             return victim.reap()
     raise AssertionError(victim.lines)
 

@@ -8,6 +8,8 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, Node, free_port, run, until_done
+from corruption import damage_log
+from waiting import eventually
 
 
 def copy_of(node, top, netns=None, address=None):
@@ -26,6 +28,15 @@ def is_told(copy, original):
     assert copy.data in lines[0] and "-join" in lines[0]
 
 
+def is_told_by_the_only_node(copy, original):
+    """The original has half a second to answer. If it is later, the copy exits with another message."""
+    copy.spawn()
+    while not copy.hear_either("is already running", "does not respond"):
+        assert copy.reap() == 1
+        copy.respawn()
+    is_told(copy, original)
+
+
 def entries(node):
     return int(node.status()["commit_index"])
 
@@ -36,13 +47,21 @@ def test_the_original_is_not_harmed(three, who, joins):
     original = three.leader() if who == "leader" else three.others(three.leader())[0]
     original.stop()
     copy = copy_of(original, three.top)
+    image = shutil.copytree(copy.data, f"{copy.data}.image")
     original.restart()
     three.wait_whole()
     os.mkdir(original.path("d"))  # one entry, which no end of a rewrite follows
     before = entries(original)
-    copy.spawn(join=three.others(original)[0].address if joins else None)
-    is_told(copy, original)
-    assert not any("serves" in line for line in copy.lines)
+
+    def is_told_before_it_serves():
+        """False if the original took over half a second to answer: then the members refuse the copy."""
+        shutil.rmtree(copy.data)
+        shutil.copytree(image, copy.data)
+        copy.spawn(join=three.others(original)[0].address if joins else None)
+        is_told(copy, original)
+        return not any("serves" in line for line in copy.lines)
+
+    eventually("a refusal before the mount", is_told_before_it_serves)
     assert entries(original) == before
     original.write("k", "w")
     assert three.others(original)[0].read("k") == "w"
@@ -55,8 +74,7 @@ def test_the_only_node(cluster):
     original.stop()
     copy = copy_of(original, cluster.top)
     original.restart()
-    copy.spawn()
-    is_told(copy, original)
+    is_told_by_the_only_node(copy, original)
     original.write("k", "v")
 
 
@@ -73,8 +91,7 @@ def test_the_only_node_is_stalled(cluster):
                for line in copy.lines), copy.lines
     original.resume()
     original.write("k", "w")
-    copy.respawn()
-    is_told(copy, original)
+    is_told_by_the_only_node(copy, original)
     original.kill()
     copy.restart()
     assert copy.read("k") == "v"
@@ -200,3 +217,30 @@ def test_a_moved_member_rejoins_while_its_old_host_is_down(cluster, who, count):
     for line in acknowledged:
         assert until_done(lambda line=line: copy.read(f"n{line.strip()}")) == line
     copy.stop()
+
+
+def copy_beside_its_original(three):
+    original = three.others(three.leader())[0]
+    original.stop()
+    copy = copy_of(original, three.top)
+    original.restart()
+    three.wait_whole()
+    return copy, original
+
+
+def test_a_copy_is_not_recovered_beside_its_original(three):
+    copy, original = copy_beside_its_original(three)
+    done = run(copy.program, "--recover", "-data", copy.data, check=False)
+    assert done.returncode == 1, done
+    assert f"already running at {original.address}" in done.stderr and "Stop that instance" in done.stderr
+
+
+def test_a_corrupt_copy_does_not_take_the_place_of_its_original(three):
+    copy, original = copy_beside_its_original(three)
+    damage_log(copy)
+    copy.spawn()
+    assert copy.reap() == 1
+    assert any(f"already running at {original.address}" in line for line in copy.lines), copy.lines
+    assert not os.path.exists(f"{copy.data}/corrupt-1")
+    original.write("k", "v")
+    assert three.leader().status()[f"member.{original.name}"].startswith(original.address)

@@ -6,11 +6,11 @@ import pathlib
 
 import pytest
 
-from cluster import PLAIN, free_port, until_done
-from faults import MODULE, FaultyDisk
-from restarts import eventually, proc_text, restart, try_restart
-
-RESOLVER = f"{os.path.dirname(MODULE)}/mock_resolver.so"
+from cluster import free_port, until_done
+from faults import FaultyDisk
+from preload import preload
+from restarts import proc_text, restart, try_restart
+from waiting import eventually
 
 
 @pytest.fixture
@@ -23,10 +23,8 @@ def names(top):
 def add(cluster, names, addresses="127.0.0.1"):
     name = f"host{len(cluster.nodes) + 1}.test"
     (names / name).write_text(addresses)
-    assert os.path.exists(RESOLVER), f"{RESOLVER} is not built"
     node = cluster.add(address=f"{name}:{free_port()}")
-    node.program = PLAIN  # nothing can be loaded before ASan's runtime
-    node.environment = {"LD_PRELOAD": RESOLVER, "MOCK_RESOLVER": str(names)}
+    preload(node, "mock_resolver", MOCK_RESOLVER=str(names))
     return node
 
 
@@ -78,9 +76,7 @@ def test_health_names_an_address_that_does_not_resolve(cluster, names):
 
 def test_stalled_reads_delay_no_lookup(cluster, names):
     leader, follower, _ = [add(cluster, names) for _ in range(3)]
-    environment = leader.environment
     disk = FaultyDisk(leader, "store.db$")
-    leader.environment = {**leader.environment, **environment, "LD_PRELOAD": f"{MODULE} {RESOLVER}"}
     cluster.start_all()
     for i in range(8):
         leader.write(f"large{i}", "v" * 40000)
@@ -118,7 +114,7 @@ def test_a_restart_survives_the_loss_of_the_nodes_own_name(cluster, names):
         node.hear("as before")
         assert held.read() == b"value"
     joining = cluster.add()
-    joining.environment, joining.program = node.environment, node.program
+    preload(joining, "mock_resolver", MOCK_RESOLVER=str(names))
     (names / "host1.test").write_text("127.0.0.1")
     joining.start(join=node.address)
     cluster.wait_whole()

@@ -6,7 +6,8 @@ import os
 import pytest
 
 from cluster import free_port, until_done
-from orders import fails_with, hears_that_it_is_out, member, order
+from commands import fails_with
+from orders import hears_that_it_is_out, member, order
 from writers import Writers
 
 

@@ -8,11 +8,11 @@ import pathlib
 
 import pytest
 
-from cluster import PLAIN, free_port, run, write_until_done
-from faults import MODULE
-from released import SIXTH, released
-from restarts import eventually
+from cluster import free_port, run, write_until_done
+from preload import preload
+from released import V0_5, released
 from same_options import NO_CLUSTER, stays_new, wait_health
+from waiting import eventually
 
 EXPECT = ["-bootstrap-expect", "3"]
 
@@ -20,9 +20,7 @@ EXPECT = ["-bootstrap-expect", "3"]
 def use_mock(node):
     node.names = pathlib.Path(f"{node.mount}.names")
     node.names.mkdir()
-    node.program = PLAIN  # nothing can be loaded before ASan's runtime
-    node.environment = {"LD_PRELOAD": f"{os.path.dirname(MODULE)}/mock_resolver.so",
-                        "MOCK_RESOLVER": str(node.names)}
+    preload(node, "mock_resolver", MOCK_RESOLVER=str(node.names))
     return node
 
 
@@ -155,7 +153,7 @@ def test_a_name_with_several_addresses_of_one_machine_bootstraps(cluster, site, 
 @pytest.mark.parametrize("old", [0, 1])
 def test_bootstrap_beside_the_release_that_introduced_it(cluster, site, old):
     nodes = [site.add() for _ in range(2)]
-    nodes[old].program = released(SIXTH)
+    nodes[old].program = released(V0_5)
     site.publish(nodes[:1], extra="::1")
     for node in nodes:
         node.start(f"{site.name},{nodes[1].address}", ["-bootstrap"])

@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
-from cluster import PATIENCE_S, free_port, run, until_done, write_until_done
-from commands import CTL
+from cluster import PATIENCE_S, free_port, until_done, write_until_done
+from commands import ctl
 from links import Links
 from same_options import join_list, swap_soon, voters, wait_health
 
@@ -43,7 +43,7 @@ def kept(node):
 def test_a_dead_standby_is_removed_and_returns(cluster, absence):
     voter, standby = start_pair(cluster)
     if absence == "demoted":
-        run(CTL, "-m", voter.mount, "members", "demote", standby.name)
+        ctl(voter, "members", "demote", standby.name)
     standby.pause() if absence == "paused" else standby.kill()
     wait_removed(voter, standby.name)
     voter.write("k", "after")
@@ -91,7 +91,7 @@ def test_an_operators_removal_ends_a_node_that_has_no_configuration(cluster, lea
     joiner.restart()  # so that the answer in its health line is the one that admits it
     joiner.wait("its admission", lambda s: "waiting for the leader to connect" in s["health"])
     joiner.pause()
-    run(CTL, "-m", voter.mount, "members", "remove", joiner.name)
+    ctl(voter, "members", "remove", joiner.name)
     if leader == "has_restarted":
         voter.stop()
         voter.restart()
@@ -118,7 +118,7 @@ def test_a_removed_member_never_takes_a_name_back(cluster):
 @pytest.mark.release
 def test_an_operators_removal_is_final_and_only_off_ends_the_setting(cluster):
     voter, standby = start_pair(cluster)
-    run(CTL, "-m", voter.mount, "members", "remove", standby.name)
+    ctl(voter, "members", "remove", standby.name)
     standby.hear("with an empty -data directory")
     assert standby.reap() == 1 and kept(standby) == []
     voter.stop()

@@ -6,9 +6,9 @@ import pytest
 
 from cluster import until_done
 from key_files import new_key, set_keys
-from restarts import eventually
 from same_options import swap_soon, wait_health, wait_voters
 from untidy_site import ALL, PORT
+from waiting import eventually
 
 pytestmark = pytest.mark.release
 

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from cluster import RAFTFS, Cluster, run
-from orders import fails_with
+from commands import fails_with
 
 UNIT = f"{os.path.dirname(__file__)}/../../../src/system/raftfs@.service.in"
 

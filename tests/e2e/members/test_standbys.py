@@ -2,14 +2,10 @@
 """-o voters=N: further members are standbys, and take the votes of silent voters."""
 import pytest
 
-from cluster import RAFTFS, run, write_until_done
-from commands import CTL
+from cluster import RAFTFS, write_until_done
+from commands import ctl
 from same_options import swap_soon, voters, wait_health, wait_voters
 from web import Server
-
-
-def ctl(node, *args):
-    return run(CTL, "-m", node.mount, *args, check=False)
 
 
 def test_a_standby_takes_the_vote_of_a_dead_voter(cluster):
@@ -29,13 +25,13 @@ def test_a_standby_takes_the_vote_of_a_dead_voter(cluster):
     c.kill()
     status = wait_voters(a, [a, b, d])
     assert status["standbys"] == c.name and status["lent_votes"] == f"{c.name}={d.name}"
-    promotion = ctl(a, "members", "promote", c.name)
+    promotion = ctl(a, "members", "promote", c.name, status=None)
     assert promotion.returncode == 0
     assert "is a standby" in promotion.stderr and "members demote" in promotion.stderr
-    table = ctl(a, "status").stdout.splitlines()
+    table = ctl(a, "status", status=None).stdout.splitlines()
     assert [line.split()[0] for line in table if "  standby  " in line] == [c.name]
     wait_health(a, f"the standby {c.name} is permanently lost, run: raftfsctl members remove {c.name}")
-    assert ctl(a, "members", "remove", c.name).returncode == 0
+    ctl(a, "members", "remove", c.name)
     a.wait("health", lambda s: s["health"] == "ok" and s["standbys"] == "-" and "lent_votes" not in s)
     a.kill()
     write_until_done(d, "k", "w")
@@ -82,7 +78,7 @@ def test_an_owner_takes_its_vote_back_and_a_restart_in_place_lends_none(cluster,
     monkeypatch.setattr("cluster.next_program", lambda: RAFTFS)
     a, b, c, d = start_with_standbys(cluster, 1)
     c.stop()
-    assert ctl(b, "restart").returncode == 0
+    ctl(b, "restart")
     wait_voters(a, [a, b, d])
     a.hear(f"{c.name} is away, and has lent its vote to {d.name}")
     assert not any(f"{b.name} is away" in line for line in a.lines)
@@ -111,10 +107,10 @@ def test_the_limit_is_replicated_and_the_last_start_changes_it(cluster, top):
     for node in nodes:
         node.wait("the lower limit", lambda s: s.get("voter_limit") == "1")
     c.hear("another node has set -o voters=1, and this one will set 3 again")
-    assert ctl(a, "members", "promote", c.name).returncode == 0
+    ctl(a, "members", "promote", c.name)
     assert wait_voters(a, [a, b])["standbys"] == c.name
     with Server(top, a.mount) as server:
         server.wait_status("a standby", lambda s: s["node"] and [
             m["name"] for m in s["node"]["members"] if m["role"] == "standby"] == [c.name])
-    assert ctl(a, "members", "demote", c.name).returncode == 0
+    ctl(a, "members", "demote", c.name)
     assert a.status()["standbys"] == "-"

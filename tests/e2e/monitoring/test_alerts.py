@@ -23,8 +23,8 @@ from disks import MIB, small_disks
 from faults import FaultyDisk, WrongClock
 from mock_client import MockClient
 from prometheus import promtool
-from restarts import eventually
 from slowness import SlowLink
+from waiting import eventually
 from web import Server
 
 RULES = f"{SOURCE}/examples/prometheus-alerts.yml"

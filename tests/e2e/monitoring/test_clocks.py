@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
-from cluster import readable, run
-from commands import CTL, ctl_json
+from cluster import readable
+from commands import CTL, ctl, ctl_json
 from faults import WrongClock
 
 DAY_S = 86400
@@ -29,7 +29,7 @@ def test_every_node_names_the_member_whose_clock_is_behind(cluster):
         assert members[2]["clock_offset_ms"] == pytest.approx(-3 * DAY_S * 1000, abs=1000)
         (offset,) = re.findall(r'clock_offset_seconds\{.*member="node3"\} (\S+)', node.read(".raft/metrics"))
         assert float(offset) == pytest.approx(-3 * DAY_S, abs=1)
-    table = run(CTL, "-m", one.mount, "status", check=False)
+    table = ctl(one, "status", status=None)
     assert table.returncode == 5
     assert re.search(r"\nThe clock of node3 is 259\d+\.\d s behind\.\n$", table.stdout)
 

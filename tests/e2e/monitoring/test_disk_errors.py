@@ -2,6 +2,7 @@
 """health: names the error that keeps a node from writing, instead of a full or a stalled disk."""
 import contextlib
 import os
+import pathlib
 import resource
 
 import pytest
@@ -53,6 +54,29 @@ def test_exhausted_descriptors(cluster):
     node.hear("can grow again")
     write_until_done(node, "key", "at once")  # no ENOSPC from an older measurement
     wait_recovered(cluster)
+
+
+def test_exhausted_descriptors_while_a_node_joins(cluster):
+    founder, node = cluster.add(), cluster.add()
+    disk = FaultyDisk(node, "store.db")
+    founder.start()
+    founder.pause()
+    node.start(join=founder.address)
+    disk.make("unwritable")  # so it cannot apply the entry that makes it a member
+    founder.resume()
+    node.wait("its leader", lambda s: s["leader"] == founder.name)
+    limits = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+    try:
+        disk.remove("unwritable")
+        node.wait("its joining", lambda s: not s["health"].startswith("not a member yet"))
+        node.hear("identity cannot be updated: Too many open files; raise its limit of open files")
+        assert not [line for line in node.lines if "is a member now" in line]
+    finally:
+        resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
+    node.hear("this node is a member now")
+    assert "\nstate member\n" in pathlib.Path(node.data, "identity").read_text()
+    write_until_done(node, "key", "value")
 
 
 def test_the_history_names_exhausted_descriptors(cluster):

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from cluster import free_port
+from commands import ctl
 from faults import FaultyDisk
 from locking import enqueue
 
@@ -34,11 +35,19 @@ def test_a_member_dies_and_then_the_quorum(three):
 
 def test_a_member_is_stalled(three):
     leader = three.leader()
-    node = three.others(leader)[0]
+    node, follower = three.others(leader)
     node.pause()
     wait_health(leader, f"{node.name} at {node.address} cannot be reached")
+    wait_health(follower, f"{node.name} at {node.address} cannot be reached for",
+                f"the leader, {leader.name}, gets no answer")
+    status = follower.status()
+    assert (status["quorum"], status["timing_out"]) == ("yes 2/3", "-")
+    assert "up=no" in status[f"replica.{node.name}"] and "disk_free" not in status[f"replica.{node.name}"]
+    ctl(follower, "status", status=5)
+    ctl(follower, "wait")
     node.resume()
-    wait_health(leader, "ok")
+    for member in three.nodes:
+        member.wait("health: ok", lambda s: s["health"] == "ok")
 
 
 @pytest.mark.long
@@ -48,11 +57,12 @@ def test_the_successor_of_a_hung_leader_names_it(three):
     others = three.others(old)
     old.pause()
     others[0].wait("a successor", lambda s: s["leader"] not in ("-", old.name))
-    (new,) = (node for node in others if node.name == others[0].leader())
-    wait_health(new, f"{old.name} at {old.address} cannot be reached")
-    new.wait("two of three", lambda s: s["quorum"] == "yes 2/3")
+    for node in others:
+        wait_health(node, f"{old.name} at {old.address} cannot be reached")
+        node.wait("two of three", lambda s: s["quorum"] == "yes 2/3")
     old.resume()
-    new.wait("health: ok", lambda s: s["health"] == "ok")
+    for node in others:
+        node.wait("health: ok", lambda s: s["health"] == "ok")
 
 
 @pytest.mark.long

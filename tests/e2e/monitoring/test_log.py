@@ -10,7 +10,7 @@ import pytest
 
 from blocked_logs import blocked_log
 from cluster import no_quorum, until_done
-from restarts import eventually
+from waiting import eventually
 
 LINE = re.compile(r"(\S+Z) raftfs node1: (info|warning|error): \S.*")
 DEBUG = ["-o", "log=debug"]

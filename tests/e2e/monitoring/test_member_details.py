@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from cluster import run, write_until_done
-from commands import CTL, ctl_json
+from cluster import write_until_done
+from commands import ctl, ctl_json
 from key_files import new_key, put_keys, set_keys
-from released import THIRD, released
+from released import V0_2, released
 
 
 def key_ids(node):
@@ -38,7 +38,7 @@ def test_a_rotation_and_a_failure_seen_from_any_node(cluster):
         wait_members(node, "key_ids", [before, key_ids(two), before])
         wait_members(node, "version", [n.status()["version"] for n in cluster.nodes])
         wait_members(node, "lag", [0, 0, 0])
-    table = run(CTL, "-m", three.mount, "status", check=False).stdout
+    table = ctl(three, "status", status=None).stdout
     assert re.search(rf"node1 .* yes +\S+ +{re.escape(version)} +{before[0]}\n", table), table
     assert ",".join(key_ids(two)) in table
 
@@ -57,10 +57,10 @@ def test_a_rotation_and_a_failure_seen_from_any_node(cluster):
     assert [m["match"] for m in status["members"][:2]] == [None] * 2
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_beside_a_member_of_the_last_release(cluster):
     old, one, two = (cluster.add() for _ in range(3))
-    old.program = released(THIRD)
+    old.program = released(V0_2)
     start(cluster, new_key())
     write_until_done(one, ".leader", one.name)
     for node in one, two:

@@ -9,7 +9,7 @@ import pytest
 
 from cluster import no_quorum
 from prometheus import promtool
-from restarts import eventually
+from waiting import eventually
 
 EXAMPLES = os.path.abspath(f"{os.path.dirname(__file__)}/../../../examples")
 SAMPLE = re.compile(r'(raftfs_\w+)\{((?:\w+="[^"]*",?)*)\} (\S+)')

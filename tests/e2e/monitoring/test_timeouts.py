@@ -8,8 +8,8 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S, run, until_done, write_until_done
-from commands import CTL, fails
+from cluster import PATIENCE_S, until_done, write_until_done
+from commands import CTL, ctl, fails
 from locking import enqueue, opened
 from same_options import wait_health
 from slowness import SlowDisk, SlowLink
@@ -95,7 +95,7 @@ def test_a_follower_on_which_many_reads_time_out(cluster):
         return False
     assert slow.wait("partial timeouts", says_so)["timing_out"] == "-"
     links[slow].set(False)
-    run(CTL, "-m", slow.mount, "-t", str(PATIENCE_S), "wait")
+    ctl(slow, "-t", str(PATIENCE_S), "wait")
 
 
 def test_a_leader_behind_a_slow_link(cluster):
@@ -120,13 +120,13 @@ def test_a_leader_behind_a_slow_link(cluster):
 
 
 def test_a_follower_with_a_slow_disk(cluster):
-    disks = {node: SlowDisk(node, 2) for node in (cluster.add() for _ in range(3))}
+    disks = {node: SlowDisk(node) for node in (cluster.add() for _ in range(3))}
     leader, slow, _ = start(cluster)
-    disks[slow].set(True)
+    disks[slow].set(2)
     copy_in(leader, 48)
     wait_timing_out(slow, "reads", lambda: slow.read("small"))
     wait_health(slow, "reads time out", f"stores changes too slowly: check the disk of {slow.data}")
-    disks[slow].set(False)
+    disks[slow].set(0)
     wait_recovered(cluster.nodes)
 
 
@@ -182,12 +182,12 @@ def test_waiting_for_a_lock_or_a_rewrite_is_no_timeout(fleet):
 @pytest.mark.release
 def test_small_writes_on_slow_disks_cause_no_election_and_no_alarm(cluster):
     """64 writers on disks of 10 MB/s, for 30 s."""
-    disks = [SlowDisk(cluster.add(), 10) for _ in range(3)]
+    disks = [SlowDisk(cluster.add()) for _ in range(3)]
     leader, *_ = start(cluster)
     wait_recovered(cluster.nodes)
     term = leader.status()["term"]
     for disk in disks:
-        disk.set(True)
+        disk.set(10)
     writers = Writers(cluster)
     writers.all = [Writer(cluster.nodes[i % 3], f"key{i}") for i in range(64)]
     with writers:

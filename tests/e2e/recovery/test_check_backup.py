@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from cluster import RAFTFS, run
-from commands import CTL, SOURCE, fails
+from commands import CTL, SOURCE, ctl, fails
 from corruption import flip
 
 PAGE = 4096
@@ -18,7 +18,7 @@ def test_every_page_is_checked_and_nothing_is_written(cluster, top):
     node.write("key", "value " * 2000)
     os.mkdir(f"{top}/backups")
     backup = f"{top}/backups/backup.db"
-    run(CTL, "-m", node.mount, "backup", backup)
+    ctl(node, "backup", backup)
     check = [RAFTFS, "--check-backup", backup]
     before = os.stat(backup).st_mtime_ns, os.stat(f"{top}/backups").st_mtime_ns
     fails(check, 0, "is sound")
@@ -66,3 +66,13 @@ def test_the_script_deletes_only_its_own_clusters_backups(cluster, top):
     for cut in b"", data[:-PAGE]:
         assert keep("-", cut).returncode == 1 and set(os.listdir(f"{top}/backups")) == kept
     assert len(kept) == 3
+
+
+def test_the_script_warns_of_backups_in_the_mount(cluster, top):
+    cluster.start(1)
+    (node,) = cluster.nodes
+    path = f"{os.path.dirname(RAFTFS)}:{os.path.dirname(CTL)}:{os.environ['PATH']}"
+    for directory, warns in (f"{top}/backups", False), (node.path("backups"), True):
+        r = subprocess.run([f"{SOURCE}/examples/backup.sh", node.mount, directory, "1"], text=True,
+                           env={**os.environ, "PATH": path}, capture_output=True)
+        assert r.returncode == 0 and ("is in the mount" in r.stderr) == warns, r

@@ -8,8 +8,8 @@ import shutil
 import pytest
 
 from cluster import Cluster, until_done
+from commands import fails_with
 from corruption import damage_log, flip, incarnation
-from orders import fails_with
 from writers import Writers
 
 

@@ -10,10 +10,10 @@ import subprocess
 
 import pytest
 
+from buffering import paused
 from cluster import RAFTFS, no_quorum, run, until_done, write_until_done
+from commands import ctl, fails_with
 from corruption import incarnation
-from histories import ctl
-from orders import fails_with
 from same_options import wait_health
 
 OPTIONS = ["-o", "timeout=2,history=off"]
@@ -72,7 +72,7 @@ def test_the_very_next_write_is_not_acknowledged(cluster, how):
         node.restart()
     else:
         recover(node)
-    assert node.read("k") == "v" and not os.path.exists(node.path("unacknowledged"))
+    assert until_done(lambda: node.read("k")) == "v" and not os.path.exists(node.path("unacknowledged"))
 
 
 @pytest.mark.long
@@ -126,8 +126,9 @@ def test_members_with_the_last_copies_do_not_exit(cluster, how):
     write_until_done(cluster.nodes[0], "k", "v")
     cluster.wait_equal()
     cluster.nodes[1].hear("is a member now")
-    for node in cluster.nodes:
-        lose(node, how)
+    with paused(*cluster.nodes):  # or the first may find the other still sound, and exit
+        for node in cluster.nodes:
+            lose(node, how)
     for node in cluster.nodes:
         since_ms = int(wait_health(node, "data directory lost")["uptime_ms"])
         node.wait("the end of its wait", lambda s, since_ms=since_ms: int(s["uptime_ms"]) > since_ms + 5000)

@@ -2,6 +2,7 @@
 """A lost majority: the survivor becomes a cluster of its own, and only when told so."""
 import contextlib
 import os
+import re
 import shutil
 import sqlite3
 import subprocess
@@ -11,7 +12,7 @@ import pytest
 from cluster import RAFTFS, Cluster, write_until_done
 from commands import ctl_json
 from corruption import scrub
-from released import FIFTH, released
+from released import V0_4, released
 from snapshots import files, newest
 
 
@@ -24,6 +25,15 @@ def start_alone(node):
     node.spawn()
     node.hear("serves")
     node.wait("to lead alone", lambda s: s["state"] == "leader" and s["quorum"] == "yes 1/1")
+
+
+def kill_all(cluster, survivor):
+    """A node applies what a majority has on disk, so its own disk may still lack that."""
+    applied = int(survivor.status()["applied_index"])
+    cluster.leader().wait("the survivor's disk", lambda s: int(
+        re.search(r" match=(\d+)", s[f"member.{survivor.name}"])[1]) >= applied)
+    for node in cluster.nodes:
+        node.kill()
 
 
 def test_the_survivor_does_not_ask_the_lost_member_to_admit_it(cluster):
@@ -43,8 +53,7 @@ def test_the_survivor_goes_on(three):
         two.write(f"k{i}", f"v{i}")
     three.wait_equal()
     cluster = one.status()["cluster"]
-    for node in three.nodes:
-        node.kill()
+    kill_all(three, three_)
     r = recover(three_)
     assert r.returncode == 0 and "cluster of its own" in r.stderr, r
     assert "is gone" in r.stderr and f"-join {three_.address}" in r.stderr
@@ -112,11 +121,11 @@ def test_a_snapshot_that_was_received_but_not_installed(three, top, records_clus
     assert set(os.listdir(two.mount)) == expected
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_snapshot_that_an_earlier_release_left_at_recovery(cluster, top):
     one, two, survivor = (cluster.add() for _ in range(3))
     for node in cluster.nodes:
-        node.program = released(FIFTH)
+        node.program = released(V0_4)
     cluster.start_all()
     survivor.write("early", "value")
     survivor.stop()
@@ -140,8 +149,7 @@ def test_a_snapshot_that_an_earlier_release_left_at_recovery(cluster, top):
 def test_twice_is_harmless_and_survives_a_restart(three):
     one = three.nodes[0]
     one.write("k", "v")
-    for node in three.nodes:
-        node.kill()
+    kill_all(three, one)
     for _ in range(2):
         assert recover(one, "-id", one.name).returncode == 0
     for _ in range(2):

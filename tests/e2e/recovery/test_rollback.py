@@ -7,6 +7,8 @@ import socket
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, free_port, run, until_done, write_until_done
+from commands import ctl
+from corruption import incarnation
 
 
 def copy_of(*nodes):
@@ -79,7 +81,7 @@ def test_a_rollback_is_detected_during_startup(three):
         node.respawn()
         node.hear("another member has seen a later run")
         node.hear("quarantined in")
-    node.hear("serves")
+    hear_serves_again(node)
     three.wait_whole()
     three.wait_equal()
 
@@ -105,6 +107,25 @@ def test_entries_left_only_on_a_stopped_member_survive(three):
     three.wait_whole()
     three.wait_equal()
     assert all(has_keys(n, 50) for n in three.nodes)
+
+
+@pytest.mark.long
+def test_while_it_awaits_readmission_it_joins_no_other_cluster_and_can_be_stopped(cluster):
+    cluster.start(2)
+    node = cluster.nodes[1]
+    copy_of(node)
+    cluster.wait_whole()
+    write_keys(node, 50)  # so the cluster knows this start of it
+    before = incarnation(node)
+    roll_back(node)
+    node.respawn()
+    node.hear("waiting for a majority of the other members to readmit")
+    stranger = cluster.add()
+    stranger.start()
+    assert "is being repaired" in ctl(stranger, "members", "add", node.name, node.address, status=1).stderr
+    assert os.listdir(stranger.path(".raft/members")) == [stranger.name]
+    node.stop()
+    assert incarnation(node) == before and not os.path.exists(f"{node.data}/corrupt-1")
 
 
 @pytest.mark.long

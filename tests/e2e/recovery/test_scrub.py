@@ -9,11 +9,10 @@ import time
 
 import pytest
 
-from cluster import RAFTFS, run, until_done
-from commands import CTL, fails
+from cluster import RAFTFS, until_done
+from commands import CTL, ctl, fails, fails_with
 from corruption import flip, scrub
 from faults import FaultyDisk
-from orders import fails_with
 from writers import Writers
 
 PAGE = 4096
@@ -241,7 +240,8 @@ def test_a_node_that_a_majority_contradicts_repairs_itself(three, role):
     except OSError as e:
         assert e.errno == errno.EUCLEAN  # it has been outvoted already
     if "load" in role:
-        with Writers(three, [one, two]):
+        with Writers(three, [one, two]) as writers:
+            writers.wait_progress(1)
             odd.hear("store.db is repaired")
     odd.hear("has diverged")
     odd.hear("store.db is repaired")
@@ -324,7 +324,7 @@ def test_a_bad_page_on_every_node_leaves_the_rest_served(cluster, size, finder):
     offsets = [flip_in_value(node, node.name) for node in cluster.nodes]
     cluster.wait_whole()
     if finder == "scrub":
-        r = run(CTL, "-m", first.mount, "verify", "--deep", check=False)
+        r = ctl(first, "verify", "--deep", status=None)
         found = [row[0] for row in map(str.split, r.stdout.splitlines())
                  if row[-1] in ("corrupt", "mismatch", "repaired")]
         assert r.returncode == 5 and f"corruption on {', '.join(found)}." in r.stderr, r

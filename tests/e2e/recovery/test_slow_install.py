@@ -12,8 +12,8 @@ import pytest
 from cluster import write_until_done
 from faults import FaultyDisk
 from inotify import Watcher
-from restarts import eventually
 from snapshots import OFTEN, fill, first_index, pause_for_snapshot
+from waiting import eventually
 
 
 def shows_new_tree(node):
@@ -74,7 +74,7 @@ def test_a_new_member_waits_for_a_slow_sender_and_says_so(cluster):
     "unwritable", pytest.param("stall", marks=[pytest.mark.release, pytest.mark.real_deadlines])])
 def test_the_leader_names_a_new_member_that_cannot_install(cluster, fault):
     leader, new = cluster.add(), cluster.add()
-    disk = FaultyDisk(new, "store.db-wal$")
+    disk = FaultyDisk(new, "store.db.restoring")
     leader.start(options=["-o", "snapshot=4"])
     while first_index(leader) < 10:
         write_until_done(leader, "filler", "x" * 500000)

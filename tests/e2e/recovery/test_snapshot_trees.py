@@ -12,9 +12,11 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, run
-from commands import CTL
+from commands import ctl, fails_with
 from disks import MIB, small_disks
+from restarts import restart
 from snapshots import files, newest
+from waiting import eventually
 
 TOP = ".raft/snapshots"
 HOUR_S = 3600
@@ -28,20 +30,6 @@ def take(node):
 
 def times(node):
     return sorted(os.listdir(node.path(TOP)))
-
-
-def fails_with(error, call, *args):
-    with pytest.raises(OSError) as raised:
-        call(*args)
-    assert raised.value.errno == error, raised.value
-
-
-def eventually(condition):
-    """What the snapshot thread does afterwards is not announced by anything."""
-    end = time.monotonic() + PATIENCE_S
-    while not condition():
-        assert time.monotonic() < end
-        time.sleep(0.01)
 
 
 def removed_and_open(node):
@@ -172,22 +160,85 @@ def test_an_open_file_outlives_its_snapshot(cluster):
         f.write(value)
     node.write("small", "one")
     then = take(node)
-    directory = os.open(then, os.O_RDONLY)
+    directory = os.open(then, os.O_PATH)  # which keeps nothing
     with open(f"{then}/large", "rb", buffering=0) as large, open(f"{then}/small") as small:
         assert large.read(10) == value[:10]
         for i in range(2):
             node.write("small", f"other {i}")
             take(node)
-        eventually(lambda: not os.path.exists(then))
+        eventually("its removal", lambda: not os.path.exists(then))
         assert os.path.basename(then) not in times(node)
         assert small.read() == "one"
         assert large.read() == value[10:]
         assert os.fstat(large.fileno()).st_size == len(value)
         fails_with(errno.ESTALE, lambda: os.stat("small", dir_fd=directory))
-        fails_with(errno.ESTALE, os.listdir, directory)
+        fails_with(errno.ESTALE, lambda: os.open(".", os.O_RDONLY, dir_fd=directory))
         fails_with(errno.ENOENT, os.stat, f"{then}/small")
     os.close(directory)
-    eventually(lambda: not removed_and_open(node))
+    eventually("its closing", lambda: not removed_and_open(node))
+
+
+def open_snapshot(node, value):
+    """The path of a new snapshot, and a directory in it."""
+    node.write("app/key", value)
+    then = take(node)
+    return then, os.open(f"{then}/app", os.O_RDONLY)
+
+
+def read_in(directory):
+    assert os.listdir(directory) == ["key"]
+    with open(os.open("key", os.O_RDONLY, dir_fd=directory)) as f:
+        return f.read()
+
+
+def displace(node):
+    for i in range(2):
+        node.write("app/key", f"newer {i}")
+        take(node)
+
+
+def await_removal(node, then):
+    eventually("its removal", lambda: not os.path.exists(then))
+    eventually("its closing", lambda: not removed_and_open(node) and not os.listdir(f"{node.data}/orphans"))
+
+
+def test_an_open_directory_keeps_its_snapshot(cluster):
+    node = cluster.add()
+    with small_disks(cluster, [node], 256):  # however full this machine's is
+        cluster.start_all()
+        os.mkdir(node.path("app"))
+        then, directory = open_snapshot(node, "old")
+        take(node)  # of the same state, so it replaces the file
+        assert read_in(directory) == "old"
+        displace(node)
+        assert len(files(node)) == 2 and os.path.basename(then) in times(node)
+        restart(node)
+        displace(node)
+        assert read_in(directory) == node.read(f"{TOP}/{os.path.basename(then)}/app/key") == "old"
+        ctl(node, "restore", os.path.basename(then), "app")
+        assert node.read("app/key") == "old"
+        os.close(directory)
+        await_removal(node, then)
+
+
+@pytest.mark.long
+def test_open_directories_keep_two_snapshots_and_none_on_a_low_disk(cluster):
+    node = cluster.add()
+    with small_disks(cluster, [node], 512) as (disk,):
+        cluster.start_all()
+        os.mkdir(node.path("app"))
+        (first, one), (second, two), (third, three) = (open_snapshot(node, value) for value in "123")
+        assert read_in(three) + read_in(one) == "31"
+        displace(node)
+        node.hear("too many old ones are in use")
+        assert read_in(one) + read_in(three) == "13"
+        fails_with(errno.ESTALE, read_in, two)
+        disk.fill(56)
+        await_removal(node, first)
+        fails_with(errno.ESTALE, read_in, three)
+        assert len(files(node)) == 2
+        for directory in one, two, three:
+            os.close(directory)
 
 
 def test_a_snapshot_that_is_being_deleted_has_no_name(cluster):
@@ -246,7 +297,7 @@ def test_many_are_kept_and_thinned_out(cluster):
     node.restart()
     node.write("count", "later")
     take(node)
-    eventually(lambda: counts(node) == [48, 49])
+    eventually("pruning", lambda: counts(node) == [48, 49])
 
 
 def test_retained_snapshots_are_deleted_before_the_disk_is_full(cluster):
@@ -261,12 +312,12 @@ def test_retained_snapshots_are_deleted_before_the_disk_is_full(cluster):
             backdate(node, 8 - i)
         node.write("count", "now")
         take(node)
-        eventually(lambda: counts(node) == list(range(8)))
+        eventually("eight snapshots", lambda: counts(node) == list(range(8)))
         disk = os.statvfs(node.data)
         with open(f"{node.data}/filler", "wb") as f:
             os.posix_fallocate(f.fileno(), 0, disk.f_bavail * disk.f_frsize - 44 * MIB)
         node.hear("early because the disk")
-        eventually(lambda: os.statvfs(node.data).f_bavail * disk.f_frsize > 56 * MIB)
+        eventually("free space", lambda: os.statvfs(node.data).f_bavail * disk.f_frsize > 56 * MIB)
         left = counts(node)
         assert 0 < len(left) < 8 and left == list(range(8))[-len(left):]
         node.write("count", "still")  # and no write was refused
@@ -283,11 +334,11 @@ def test_a_sparse_file_larger_than_the_disk_costs_no_history(cluster):
             backdate(node, 4 - i)
         node.write("count", "now")
         take(node)
-        eventually(lambda: counts(node) == list(range(4)))
+        eventually("four snapshots", lambda: counts(node) == list(range(4)))
         run("truncate", "-s", "1T", nodes[0].path("sparse"))
         time.sleep(2.5)  # free space is checked every second, and nothing announces that it suffices
         assert counts(node) == list(range(4))
-        run(CTL, "-m", node.mount, "backup", f"{cluster.top}/backup.db")
+        ctl(node, "backup", f"{cluster.top}/backup.db")
         assert os.path.getsize(f"{cluster.top}/backup.db") < MIB
         assert not any("early because" in line for n in nodes for line in n.lines)
 

@@ -24,9 +24,10 @@ def sweep(*arguments):
 
 
 @pytest.mark.repeats
-@pytest.mark.parametrize("points", [8, 16])
-def test_a_sample(points):
-    assert sweep("--only", "members", "--seed", "1", "--sample", str(points)) == points
+@pytest.mark.parametrize("points, scenarios", [(8, "[!u]*"), (16, "*")], ids=["8", "16"])
+def test_a_sample(points, scenarios):
+    """CI leaves out `upgrade`, which starts the first release."""
+    assert sweep(scenarios, "--only", "members", "--seed", "1", "--sample", str(points)) == points
 
 
 def test_a_sample_of_a_client():

@@ -102,7 +102,7 @@ def test_one_that_was_away_and_one_that_lost_its_disk(cluster):
     assert filled(wiped)
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_receiver_and_sender_die(cluster, links):
     cluster.start(3, OFTEN)
     fill(cluster.leader(), pad=8000)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A node without a quorum says so, at once where it can, and works again when the quorum is back."""
 import errno
+import functools
 import os
 import select
 import threading
@@ -69,7 +70,7 @@ def test_they_answer_while_the_root_is_locked(cut_off):
     assert "quorum: no 1/3" in r.stdout
 
 
-def stay_as_they_are(node, with_ordinary_name=errno.EPERM):
+def stay_as_they_are(node, has_quorum=True):
     """What the special names answer to whoever would change them."""
     files = [node.path(p) for p in (".status", ".leader", ".raft/snapshot")]
     dirs = [node.path(p) for p in (".raft", ".raft/members", ".raft/local")]
@@ -99,8 +100,11 @@ def stay_as_they_are(node, with_ordinary_name=errno.EPERM):
     for path in dirs:
         fails({errno.EISDIR}, os.unlink, path)
     # It looks an ordinary name up first, and that is a question to the cluster.
-    fails({with_ordinary_name}, os.rename, status, node.path("key"))
-    fails({with_ordinary_name}, os.rename, node.path("key"), status)
+    for names in (status, node.path("key")), (node.path("key"), status):
+        if has_quorum:
+            fails({errno.EPERM}, until_done, functools.partial(os.rename, *names))
+        else:
+            fails({errno.ETIMEDOUT}, os.rename, *names)
 
 
 def test_special_files_stay_and_tell_that_the_quorum_is_lost(cluster):
@@ -121,7 +125,7 @@ def test_special_files_stay_and_tell_that_the_quorum_is_lost(cluster):
     node.wait("the loss of the quorum", lambda s: s["quorum"] == "no 1/3")
     assert b"quorum: no 1/3" in os.pread(fd, 65536, 0)
     os.close(fd)
-    stay_as_they_are(node, with_ordinary_name=errno.ETIMEDOUT)
+    stay_as_they_are(node, has_quorum=False)
 
 
 def test_requests_do_not_wait_in_turn(cluster):

@@ -10,10 +10,10 @@ import time
 import pytest
 
 from cluster import run, until_done, write_until_done
-from commands import CTL, fails
+from commands import CTL, ctl, fails
 from faults import FaultyDisk, delayed_calls
 from links import Links
-from released import FIFTH, released
+from released import V0_4, released
 from same_options import wait_voters
 from snapshots import OFTEN, fill, pause_for_snapshot
 from writers import Writer, Writers
@@ -88,13 +88,13 @@ def test_a_leader_behind_a_wrong_mtu_steps_down(cluster, through):
     cluster.wait_equal()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_leader_behind_a_wrong_mtu_makes_way_for_an_earlier_release(cluster):
     """Its members tell neither that a large message is arriving, nor their time."""
     add_with_jumbo_frames(cluster, 3)
     *others, new = cluster.nodes
     for node in others:
-        node.program = released(FIFTH)
+        node.program = released(V0_4)
     cluster.start_all()
     new.write(".leader", new.name)
     status = wait_health(new, "runs an older release")
@@ -157,7 +157,7 @@ def test_a_slow_link_causes_no_election(cluster):
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("sync_s", [0.8, 1.5])
+@pytest.mark.parametrize("sync_s", [0.8, 2.3])
 def test_voters_with_slow_disks_elect_a_leader(three, sync_s):
     """The candidate's sync and then the voter's take longer than an election timeout."""
     leader = three.leader()
@@ -188,7 +188,9 @@ def test_a_follower_without_a_link_to_the_leader_names_the_remedy(cluster):
     run("ip", "-n", cut.netns, "route", "add", "blackhole", leader.address.partition(":")[0])
     wait_health(cut, f"{leader.address} cannot be reached from this node",
                 f"raftfsctl lead {third.name} on {third.name}", "If it has none, start the stopped members")
-    run(CTL, "-m", third.mount, "lead", third.name)
+    wait_health(third, f"{cut.name} at {cut.address} cannot be reached",
+                f"the leader, {leader.name}, gets no answer")
+    ctl(third, "lead", third.name)
     write_until_done(cut, "key", "value")
 
 
@@ -236,7 +238,7 @@ def test_changes_that_time_out_are_reported_without_a_known_cause(cluster):
     disk = FaultyDisk(node, "log/")
     node.start(options=["-o", "timeout=1"])
     node.wait_quorum(1)
-    node.write("key", "value")
+    write_until_done(node, "key", "value")
     with disk.stall():
         node.wait("the stall", lambda s: try_write(node, "key", "v") or "changes" in s["stalled"])
         assert {"changes", "commits"} <= set(node.wait("both", lambda s: "commits" in s["stalled"])
@@ -292,7 +294,8 @@ def test_a_read_counts_only_the_time_in_which_the_node_runs(cluster):
 def test_a_member_that_installs_a_snapshot_is_not_stalled(cluster):
     leader, _, lags = [cluster.add() for _ in range(3)]
     disk = FaultyDisk(lags, "snapshots/")
-    cluster.start_all([*OFTEN, "-o", "timeout=2"])
+    lags.own_options = ["-o", "timeout=2"]
+    cluster.start_all(OFTEN)
     leader.write(".leader", leader.name)
     fill(leader, pad=0, without=lags, beyond=pause_for_snapshot(lags, leader))
     with disk.stall():

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from cluster import close_of_gone, until_done, write_until_done
+from cluster import PLAIN, close_of_gone, until_done, write_until_done
 from disks import MIB
 from faults import FaultyDisk
 from snapshots import match
@@ -108,6 +108,7 @@ def test_a_stalled_store_leaves_its_backlog_on_disk(cluster):
     """The follower soon applies nothing more, but goes on acknowledging."""
     leader, slow = cluster.add(), cluster.add()
     disk = FaultyDisk(slow, "store.db")
+    slow.program = PLAIN  # a sanitizer keeps freed memory
     cluster.start_all()
     piece = os.urandom(MIB)
     with disk.stall():

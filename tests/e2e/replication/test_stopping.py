@@ -8,11 +8,12 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S, write_until_done
+from cluster import PATIENCE_S, until_done, write_until_done
 from faults import FaultyDisk
 from locking import finish, python
 from processes import processes
-from restarts import eventually, proc_text
+from restarts import proc_text
+from waiting import eventually
 
 # Keeps its turn for as long as a rewrite may.
 REWRITE = """
@@ -130,7 +131,7 @@ def test_on_a_disk_that_never_answers(cluster):
     node = cluster.add()
     disk = FaultyDisk(node, "")
     node.start(options=["-o", "timeout=1"])
-    node.write("key", "kept")
+    write_until_done(node, "key", "kept")
     with disk.stall():
         node.shell("echo unacknowledged >other")
         disk.wait_stalled()
@@ -139,4 +140,4 @@ def test_on_a_disk_that_never_answers(cluster):
     node.hear("the stop has not finished after 64 s")
     node.reap()
     node.restart()
-    assert node.read("key") == "kept"
+    assert until_done(lambda: node.read("key")) == "kept"

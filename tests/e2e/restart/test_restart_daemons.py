@@ -11,9 +11,9 @@ import pytest
 from cluster import PATIENCE_S, free_port, until_done
 from locking import is_free
 from machine import run_on_machine
-from released import LEVELS, released
-from restarts import (await_request, children, descriptors, eventually, proc_text, restart, restart_twice,
-                      try_restart)
+from released import LEVELS, released, to_start
+from restarts import await_request, children, descriptors, proc_text, restart, restart_twice, try_restart
+from waiting import eventually
 
 # `survives COMMAND…` runs it while a file in $mnt is open, unlinked and locked.
 SURVIVES = """
@@ -123,7 +123,7 @@ def test_all_nodes_at_once(pair, cluster, held):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("release", LEVELS)
+@pytest.mark.parametrize("release", to_start(LEVELS))
 def test_in_a_cluster_with_an_earlier_release(cluster, held, release):
     """At feature level 0, locks are in the daemon's memory alone."""
     old, node = cluster.add(), cluster.add()

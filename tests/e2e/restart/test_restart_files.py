@@ -9,7 +9,8 @@ import pytest
 
 from cluster import PATIENCE_S
 from locking import release
-from restarts import bind_mount, eventually, restart, restart_twice
+from restarts import bind_mount, restart, restart_twice
+from waiting import eventually
 
 MIB = 1024 * 1024
 CREATE = os.O_RDWR | os.O_CREAT

@@ -21,18 +21,22 @@ def check_restarts(restarts, *arguments):
 
 
 @pytest.mark.long
-def test_local_readers_get_whole_values_while_their_node_has_a_leader():
-    check_restarts(20, "--phase", "restarts", "--seed", "1", "--count", "2", "--local",
+@pytest.mark.repeats
+@pytest.mark.parametrize("seeds", [1, 2])
+def test_local_readers_get_whole_values_while_their_node_has_a_leader(seeds):
+    check_restarts(10 * seeds, "--phase", "restarts", "--seed", "1", "--count", str(seeds), "--local",
                    "--workload", "values")
 
 
 @pytest.mark.long
-def test_no_program_in_turns_notices_restarts():
-    check_restarts(20, "--phase", "restarted-turns", "--seed", "2", "--count", "2")
+@pytest.mark.repeats
+@pytest.mark.parametrize("seeds", [1, 2])
+def test_no_program_in_turns_notices_restarts(seeds):
+    check_restarts(10 * seeds, "--phase", "restarted-turns", "--seed", "2", "--count", str(seeds))
 
 
 @pytest.mark.long
 @pytest.mark.repeats
-@pytest.mark.parametrize("each", [5, 10])
+@pytest.mark.parametrize("each", [2, 5, 10])
 def test_no_concurrent_workload_notices_restarts(each):
     check_restarts(8 * each, "--phase", "restarts", "--seed", "1", "--restarts", str(each))

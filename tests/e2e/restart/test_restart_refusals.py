@@ -11,8 +11,9 @@ import pytest
 
 from cluster import PATIENCE_S, RAFTFS
 from commands import CTL, fails
-from released import SECOND, released
-from restarts import children, eventually, install, proc_text, restart, try_restart
+from released import V0_1_LEVEL_1, released
+from restarts import children, install, proc_text, restart, try_restart
+from waiting import eventually
 
 
 @pytest.fixture
@@ -46,15 +47,23 @@ def test_binaries_that_cannot_take_over(node, held):
     for replacement, words in (({"script": "exit 0", "mode": 0o644}, ["Permission denied"]),
                                ({"script": "kill -KILL $$"}, ["signal"]),
                                ({"script": "echo 'lib.so: not found' >&2; exit 127"}, ["lib.so: not found"]),
-                               ({"program": "/bin/true"}, ["does not answer like raftfs"]),
-                               ({"program": released(SECOND)}, ["too old"])):
+                               ({"program": "/bin/true"}, ["does not answer like raftfs"])):
         install(node.program, **replacement)
         refused(node, *words)
         os.write(fd, b"x")
     install(node.program, node.real)
     restart(node)
     os.write(fd, b"x")
-    assert node.read("log") == "xxxxxx" and node.status()["restart_error"] == "-"
+    assert node.read("log") == "xxxxx" and node.status()["restart_error"] == "-"
+
+
+@pytest.mark.release
+def test_a_binary_that_is_too_old_cannot_take_over(node, held):
+    fd = held.open(node.path("log"), os.O_WRONLY | os.O_CREAT)
+    install(node.program, released(V0_1_LEVEL_1))
+    refused(node, "too old")
+    os.write(fd, b"x")
+    assert node.read("log") == "x"
 
 
 def test_a_binary_that_vanishes_after_the_preflight(node, held):
@@ -158,10 +167,10 @@ def test_the_time_limit_holds_while_requests_are_paused(node, top):
     node.wait("the restart", lambda s: s["restarts"] == "1")
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_daemon_that_is_too_old_gets_no_signal(cluster):
     node = cluster.add()
-    node.program = released(SECOND)
+    node.program = released(V0_1_LEVEL_1)
     node.start()
     fails([CTL, "-m", node.mount, "restart"], 1, "too old", "no signal was sent")
     node.write("key", "value")

@@ -12,9 +12,10 @@ from cluster import PATIENCE_S, free_port, no_quorum, until_done
 from commands import CTL, fails
 from key_files import new_key, put_keys
 from lingering import LINGER, Programs, own_keepers, take_over, wait_keeper
-from released import SIXTH, released
+from released import V0_5, released
 from rereads import CALM, Unit, undisturbed
-from restarts import eventually, install, restart, try_restart
+from restarts import install, restart, try_restart
+from waiting import eventually
 
 
 def test_options_change_and_stay(cluster):
@@ -348,13 +349,13 @@ def test_linger_begins_and_ends(cluster):
         programs.close([node])
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_with_the_release_before_it(cluster, top):
     """The other member keeps the feature level at that of the release."""
     old, node = cluster.add(), cluster.add()
     real, node.program = os.path.abspath(node.program), f"{top}/raftfs"
-    old.program = released(SIXTH)
-    install(node.program, released(SIXTH))
+    old.program = released(V0_5)
+    install(node.program, released(V0_5))
     old.start()
     unit = Unit(node, join=old.address)
     cluster.wait_whole()
@@ -363,7 +364,7 @@ def test_with_the_release_before_it(cluster, top):
         fails([CTL, "-m", node.mount, "restart", "--reread"], 1, "too old for --reread")
         restart(node)
         unit.reread(f"{CALM} -o history=off")
-        install(node.program, released(SIXTH))
+        install(node.program, released(V0_5))
         unit.fails("too old to take new options")
         restart(node)
         status = node.status()

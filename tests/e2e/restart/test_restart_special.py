@@ -10,9 +10,10 @@ import pytest
 from cluster import PATIENCE_S, readable
 from commands import CTL
 from inotify import Watcher
-from restarts import await_request, eventually, restart, restart_twice
+from restarts import await_request, restart, restart_twice
 from snapshots import files
 from transactions import read_text, write_text
+from waiting import eventually
 
 
 def read_until(process, end):

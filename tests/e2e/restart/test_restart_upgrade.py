@@ -11,14 +11,16 @@ import pytest
 
 import stored
 from cluster import PATIENCE_S, RAFTFS, run, write_until_done
+from commands import ctl
 from fleets import refused
-from histories import change, ctl, log
+from histories import change, log
 from listings import Stream
 from locking import enqueue, is_free, release
-from released import LEVELS, PREVIOUS, RECENT, THIRD, VERSIONS, released
+from released import LEVELS, RECENT, V0_7, VERSIONS, WAYS_BACK, released, to_start
 from rereads import CALM, Unit
-from restarts import await_request, eventually, install, restart
-from transactions import read_text, write_text
+from restarts import await_request, install, restart
+from transactions import attempt, read_text, write_text
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -209,7 +211,7 @@ def hold_locks(held, node, other):
     return check
 
 
-@pytest.mark.parametrize("commit", VERSIONS)
+@pytest.mark.parametrize("commit", to_start(VERSIONS))
 def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held, commit):
     """The first node restarts beside the old release; the last one raises the level, if that is lower."""
     nodes = start_released(cluster, commit, 2)
@@ -227,7 +229,7 @@ def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held, commit):
 
 
 @pytest.mark.repeats(*RECENT)
-@pytest.mark.parametrize("commit", VERSIONS)
+@pytest.mark.parametrize("commit", to_start(VERSIONS))
 def test_a_rewrite_outlives_the_upgrade(cluster, held, commit):
     """On a slow machine the release may end it by time, which shows nothing. It then gets the node back."""
     node, other = start_released(cluster, commit, 2)
@@ -244,7 +246,7 @@ def test_a_rewrite_outlives_the_upgrade(cluster, held, commit):
 
 
 @pytest.mark.repeats(*RECENT)
-@pytest.mark.parametrize("commit", VERSIONS)
+@pytest.mark.parametrize("commit", to_start(VERSIONS))
 def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
     node, other = start_released(cluster, commit, 2)
     upgrade(node, commit)
@@ -258,7 +260,7 @@ def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
     cluster.wait_equal()
 
 
-def use_every_feature(fleet):
+def use_every_feature(fleet, level):
     """Also try here what the highest level adds: it must be refused or off. Returns two clients."""
     (node,) = fleet.nodes
     for fill in stored.fill, stored.fill_level_1, stored.fill_level_2, stored.go_on, stored.go_on_level_2:
@@ -269,13 +271,22 @@ def use_every_feature(fleet):
     rng = random.Random(1)
     assert sum(change(rng, node, "random", appends=True) for _ in range(200)) > 20
     ctl(node, "undo", node.path("deleted"))
-    refused(node, "volume create fast --cached", 1, "feature level 7")
+    for mount in node.mount, clients[1].mount:
+        outcome = attempt(mount, "put stamped 1", "mtime stamped 1")
+        assert outcome.error == "ENOTSUP" and "feature level 8" in outcome.text
+    ctl(node, "restore", "now", "restored", "--from", "etc")
+    if level >= LEVELS[V0_7]:
+        stored.fill_level_7(node)
+    else:
+        refused(node, "volume create fast --cached", 1, "feature level 7")
+    refused(node, "volume create faster --buffered", 1, "feature level 8")
     return clients
 
 
-def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top):
-    """The previous release must be able to use all that this one stores, logs and hands over meanwhile."""
-    old, level = released(PREVIOUS), LEVELS[PREVIOUS]
+@pytest.mark.parametrize("commit", WAYS_BACK)
+def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top, commit):
+    """That release must be able to use all that this one stores, logs and hands over meanwhile."""
+    old, level = released(commit), LEVELS[commit]
     options = f"{CALM} -o voters=3,remove_after=1h"
     holding = f"{options},max_level={level}"
 
@@ -292,7 +303,7 @@ def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top):
     first.write("from before", "the upgrade")
     install(first.program, RAFTFS)
     units[0].reread(holding)
-    reader, writer = use_every_feature(fleet)
+    reader, writer = use_every_feature(fleet, level)
     units.append(add(RAFTFS, holding, first.address))
     for node in fleet.nodes:
         node.wait("health", lambda s: (s["health"], s.get("level_held_by"), s["feature_level"]) == (
@@ -306,7 +317,7 @@ def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top):
         checks = [hold(held, node, other) for hold in (hold_locks, hold_listing, hold_view, hold_orphan,
                                                        hold_transactions, hold_events, hold_changes)]
         install(node.program, old)
-        assert unit.reread(options)["version"].startswith(VERSIONS[PREVIOUS])
+        assert unit.reread(options)["version"].startswith(VERSIONS[commit])
         for check in reversed(checks):
             check()
         assert history and log(node, "-n", "1000", node.path("random")) == history
@@ -328,7 +339,8 @@ def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top):
     assert stored.describe(restored.mount) == backed_up
 
 
-@pytest.mark.parametrize("commit, ends", [(THIRD, "upgrade-kill"), *((c, "kill") for c in VERSIONS)])
+@pytest.mark.parametrize("ends", ["kill", pytest.param("upgrade-kill", marks=pytest.mark.release)])
+@pytest.mark.parametrize("commit", to_start(VERSIONS))
 def test_a_lock_record_of_the_release_still_fences(cluster, held, commit, ends):
     node, = start_released(cluster, commit, 1)
     append = ("import sys\ntry: open(sys.argv[1], 'ab', 0).write(sys.argv[2].encode()); print(0)\n"

@@ -6,7 +6,8 @@ import sys
 import pytest
 
 from cluster import PATIENCE_S
-from restarts import eventually, proc_text, restart, restart_twice
+from restarts import proc_text, restart, restart_twice
+from waiting import eventually
 
 USER = 65534
 
@@ -78,7 +79,8 @@ LOADS = {"transactions": [(2, REWRITE), (4, TRANSACTION), (3, IOCTL)],
          "copies": [(2, REWRITE), (4, COPY)], "lookups": [(8, CREATE)], "unlocks": [(48, UNLOCK)]}
 
 
-def as_user(held, directory, script, *args, **options):
+def start_script(held, directory, script, *args, **options):
+    """As USER."""
     return held.start(sys.executable, "-S", "-c", script, *args, cwd=directory, user=USER, group=USER,
                       extra_groups=[], **options)
 
@@ -89,7 +91,7 @@ def test_a_user_cannot_prevent_it(lone, held, top, load):
     os.chmod(top, 0o755)
     made = lone.shell(f"mkdir -p public/{{0..47}}; : > public/key; chown -R {USER} public")
     assert made.returncode == 0, made
-    loops = [as_user(held, lone.path("public"), LOOP, str(count), step) for count, step in LOADS[load]]
+    loops = [start_script(held, lone.path("public"), LOOP, str(count), step) for count, step in LOADS[load]]
     for loop, (count, _) in zip(loops, LOADS[load]):
         assert [loop.stdout.readline() for _ in range(count)] == ["running\n"] * count
     restart_twice(lone)
@@ -129,7 +131,7 @@ def test_a_change_that_waits_for_another_node_is_handed_over(pair, held, top, fl
     os.chmod(top, 0o755)
     node.write("key", "old")
     os.chmod(node.path("key"), 0o4777)
-    writer = as_user(held, node.mount, CHANGE.format(flags=flags, change=change))
+    writer = start_script(held, node.mount, CHANGE.format(flags=flags, change=change))
     assert writer.stdout.readline() == "ready\n"
     rewriter = held.start(sys.executable, "-S", "-c", SLOW_REWRITE, cwd=other.mount)
     assert rewriter.stdout.readline() == "ready\n"

@@ -19,10 +19,11 @@ import pytest
 
 from async_io import Aio
 from cluster import PATIENCE_S, RAFTFS
-from released import LEVELS, THIRD, released
-from restarts import children, eventually, install, proc_text, restart, restart_twice
+from released import LEVELS, V0_2, released
+from restarts import children, install, proc_text, restart, restart_twice
 from surroundings import KERNEL
 from transactions import attempt, commit, read_text, write_text
+from waiting import eventually
 
 USER, OTHER, GROUP = 65534, 1234, 4242
 CHOWN, DAC_OVERRIDE, DAC_READ_SEARCH, FOWNER, FSETID, SETGID, SETUID = 1, 2, 4, 8, 16, 64, 128
@@ -53,9 +54,9 @@ def released_node(cluster):
     """It hands over no credentials of openers."""
     node = cluster.add()
     node.program = f"{cluster.top}/raftfs"
-    install(node.program, released(THIRD))
+    install(node.program, released(V0_2))
     cluster.start_all(["-o", "timeout=30"])
-    node.wait_level(LEVELS[THIRD])
+    node.wait_level(LEVELS[V0_2])
     return populate(node)
 
 
@@ -213,7 +214,7 @@ def test_aio_gains_nothing_by_exec(node, programs):
         check_late_transactions(node, programs, open_transactions(stack, node))
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_aio_gains_nothing_on_a_mount_that_was_taken_over(released_node, programs):
     node = released_node
     with contextlib.ExitStack() as stack:
@@ -227,7 +228,7 @@ def test_aio_gains_nothing_on_a_mount_that_was_taken_over(released_node, program
                         lambda: write_text(member, "put group/k v\ncommit\n")) is None
 
 
-@pytest.mark.parametrize("taken_over", [False, True])
+@pytest.mark.parametrize("taken_over", [False, pytest.param(True, marks=pytest.mark.release)])
 def test_aio_sees_no_more_events_by_exec(request, programs, taken_over):
     node = request.getfixturevalue("released_node" if taken_over else "node")
     if taken_over:
@@ -566,6 +567,7 @@ def change_content(how):
 
 @pytest.mark.parametrize("limit", [*LIMITED_ROOTS, "none"])
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_limited_root_clears_set_id_bits_and_lists_no_trusted_attributes(node, limit):
     names = "write", "ftruncate", "truncate", "fallocate", "copy", "open", "open for reading too"
     node.write("source", "new")
@@ -578,3 +580,14 @@ def test_limited_root_clears_set_id_bits_and_lists_no_trusted_attributes(node, l
     mode, attributes = (0o6755, ["trusted.a"]) if limit == "none" else (0o755, [])
     assert {name: os.stat(node.path(name)).st_mode & 0o7777 for name in names} == dict.fromkeys(names, mode)
     assert listed == attributes
+
+
+@pytest.mark.parametrize("limit", ["user namespace", "no capabilities", "none"])
+def test_limited_root_clears_the_set_group_id_bit_with_an_acl(node, limit):
+    acl = struct.pack("<I" + "HHi" * 3, 2, 1, 7, -1, 4, 5, -1, 32, 0, -1)  # mode 0750
+    node.write("file", "old")
+    os.chown(node.path("file"), 0, GROUP)
+    os.chmod(node.path("file"), 0o2755)
+    in_child(node, LIMITED_ROOTS.get(limit, os.getpid),
+             lambda: os.setxattr("file", "system.posix_acl_access", acl))
+    assert os.stat(node.path("file")).st_mode & 0o7777 == (0o2750 if limit == "none" else 0o750)

@@ -175,12 +175,14 @@ GAINED = {"chown": {"chown", "give away", "chown unlinked"},
 
 @pytest.mark.long
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_without_capabilities(cluster, top):
     assert not compare(start(cluster), top, "none", []) & set.union(*GAINED.values())
 
 
 @pytest.mark.parametrize("name", CAPABILITIES)
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_each_capability(cluster, top, name):
     """One test each: together they are ten thousand commits in a row, too long on a slow disk."""
     allowed = compare(start(cluster), top, name, [name])
@@ -191,6 +193,7 @@ def test_each_capability(cluster, top, name):
 
 @pytest.mark.long
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_in_a_user_namespace_they_reach_mapped_ids_only(cluster, top):
     node = start(cluster)
 

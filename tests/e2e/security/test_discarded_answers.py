@@ -15,7 +15,8 @@ import pytest
 import costs
 from cached_cluster import CachedCluster
 from cluster import RAFTFS, run
-from restarts import eventually, install, restart
+from restarts import install, restart
+from waiting import eventually
 from watchdog import connections, fusectl
 
 USER, GROUP = 65534, 4242
@@ -116,6 +117,8 @@ def start(cluster, consistency="linearizable", prepare=lambda node: None):
 def change(there, here, script):
     """Returns once it applies here too, even with consistency=local."""
     there.shell(f"set -e; cd dir; {script}").check_returncode()
+    if here.status()["consistency"] == "local":  # whose reads recall no buffered change
+        there.shell("sync .").check_returncode()
     index = int(there.status()["applied_index"])
     here.wait("the change", lambda status: int(status["applied_index"]) >= index)
 
@@ -141,6 +144,7 @@ REVOCATIONS = [
 @pytest.mark.parametrize("consistency", ["linearizable", "local",
                                          pytest.param("fallback", marks=pytest.mark.release)])
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_revoked_access_is_refused_beside_a_copy(cluster, consistency):
     there, here = start(cluster, consistency)
     with user(here, [GROUP]) as call:
@@ -154,6 +158,7 @@ def test_revoked_access_is_refused_beside_a_copy(cluster, consistency):
 
 @pytest.mark.long
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_a_protected_file_is_not_linked(cluster):
     there, here = start(cluster)
     is_protected = pathlib.Path("/proc/sys/fs/protected_hardlinks").read_text() == "1\n"
@@ -186,6 +191,7 @@ def test_the_doubt_lasts_as_long_as_the_copy_and_through_a_restart(cluster):
 
 @pytest.mark.long
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_a_caller_that_cannot_be_seen_is_refused_what_no_group_allows(cluster):
     def hide_callers(node):
         node.program = f"{cluster.top}/in-namespace"
@@ -211,6 +217,7 @@ def test_a_caller_that_cannot_be_seen_is_refused_what_no_group_allows(cluster):
 
 @pytest.mark.parametrize("consistency", ["local", "linearizable"])
 @pytest.mark.in_cached_volume(run="long")
+@pytest.mark.in_buffered_volume
 def test_a_closed_directory_is_neither_searched_nor_listed(cluster, consistency):
     there, here = start(cluster, consistency)
     ino = os.stat(here.path("dir")).st_ino
@@ -232,6 +239,7 @@ def allow_set_ids(node):
 
 @pytest.mark.long
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_a_set_id_bit_that_is_gone_does_not_apply(cluster):
     there, here = start(cluster, prepare=allow_set_ids)
     shutil.copy(shutil.which("id"), there.path("dir/id"))
@@ -249,6 +257,7 @@ def test_a_set_id_bit_that_is_gone_does_not_apply(cluster):
 
 
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_without_suid_a_set_id_bit_keeps_no_program_from_running(cluster):
     there, here = start(cluster)
     shutil.copy(shutil.which("true"), there.path("dir/true"))
@@ -274,6 +283,7 @@ def test_a_program_that_lost_a_set_id_bit_while_it_was_open_runs_again(cluster):
 @pytest.mark.long
 @pytest.mark.real_deadlines
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_rights_that_only_overlayfs_has_are_not_refused(cluster, tmp_path):
     """It copies a file up with its mounter's capabilities, which the caller's entry in /proc lacks."""
     there, here = start(cluster)

@@ -10,7 +10,7 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS, Node, free_port
 from commands import fails
 from key_files import hang_up, new_key, put_keys, set_keys
-from released import FIRST, released
+from released import V0_1_LEVEL_0, released
 from writers import Writers
 
 
@@ -99,11 +99,11 @@ def test_from_none_to_a_key_under_load(cluster):
     kept_out(cluster, outsider(cluster, "keyless"), [])
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_an_old_release_is_admitted_while_the_key_file_lists_none(cluster):
     key = new_key()
     for _ in range(3):
-        cluster.add().program = released(FIRST)
+        cluster.add().program = released(V0_1_LEVEL_0)
     cluster.start_all()
     with Writers(cluster, nodes=cluster.nodes[:1]) as writers:
         for lines, node in zip([("none", key), (key, "none")], cluster.nodes[1:]):

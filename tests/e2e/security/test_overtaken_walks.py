@@ -13,7 +13,8 @@ import pytest
 from clients import PATIENT, return_to_image, save_image
 from cluster import RAFTFS, readable, run, write_until_done
 from lingering import Programs
-from restarts import eventually, install, try_restart
+from restarts import install, try_restart
+from waiting import eventually
 from watchdog import fusectl
 
 pytestmark = pytest.mark.release

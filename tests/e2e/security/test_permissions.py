@@ -10,7 +10,7 @@ import pytest
 
 import syscall_abi
 from cluster import PATIENCE_S, readable, run, until_done, write_until_done
-from restarts import eventually
+from waiting import eventually
 from watchdog import connections, fusectl
 
 USER = 65534
@@ -51,11 +51,9 @@ class User:
 
     def wait_for_answer(self):
         """Returns once its system call waits for the node."""
-        end = time.monotonic() + PATIENCE_S
         reading = str(syscall_abi.number("read"))  # its next line
-        while syscall_abi.state(self.process.pid)[0] in ("running", reading):
-            assert time.monotonic() < end
-            time.sleep(0.001)
+        eventually("its call", lambda: syscall_abi.state(self.process.pid)[0] not in ("running", reading),
+                   pause_s=0.001)
 
     def end(self):
         self.process.stdin.close()
@@ -64,6 +62,7 @@ class User:
 
 @pytest.mark.long
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_a_racing_creator_cannot_open_another_users_secret(three):
     """The first caller creates the file; the second is refused, or gets EEXIST."""
     for flags in os.O_RDONLY, os.O_RDWR, os.O_WRONLY, os.O_WRONLY | os.O_TRUNC:
@@ -105,6 +104,7 @@ for line in sys.stdin:
 
 @pytest.mark.parametrize("mode", ["linearizable", "local"])
 @pytest.mark.in_cached_volume(run="long")
+@pytest.mark.in_buffered_volume
 def test_revoked_access_hides_later_writes_despite_cached_modes(cluster, mode):
     """The user's node was paused meanwhile, and its kernel knows the old permissions."""
     cluster.start(3, options=["-o", f"consistency={mode}"])
@@ -146,6 +146,7 @@ for line in sys.stdin:
 
 @pytest.mark.each_parameter
 @pytest.mark.parametrize("closed", ["dir", "dir/file"])
+@pytest.mark.in_buffered_volume
 def test_a_file_opened_just_before_a_revocation_shows_nothing_newer(cluster, closed):
     """With consistency=local the replica may have been late: then that open should have failed."""
     cluster.start(2, options=["-o", "consistency=local"])
@@ -172,6 +173,7 @@ def test_a_file_opened_just_before_a_revocation_shows_nothing_newer(cluster, clo
 
 
 @pytest.mark.on_clients
+@pytest.mark.in_buffered_volume
 def test_a_change_that_takes_no_access_away_fails_no_read(cluster):
     cluster.start(2, options=["-o", "consistency=local"])
     a, b = cluster.nodes
@@ -248,6 +250,7 @@ def test_a_walk_that_a_revocation_overtakes_shows_nothing_newer(cluster):
 
 @pytest.mark.long
 @pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
 def test_a_write_by_another_user_clears_set_id_bits(three):
     """The kernel asks for it in the writer's name, who may not chmod, and is not in the group."""
     a, b = three.nodes[:2]
@@ -263,6 +266,7 @@ def test_a_write_by_another_user_clears_set_id_bits(three):
 
 
 @pytest.mark.on_clients
+@pytest.mark.in_buffered_volume
 def test_a_directory_that_may_be_read_but_not_searched_opens_after_a_revocation(cluster):
     cluster.start(1, ["-o", "allow_other,consistency=local"])
     node = cluster.nodes[0]

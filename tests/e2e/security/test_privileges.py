@@ -6,6 +6,9 @@ import subprocess
 
 import pytest
 
+from commands import as_user
+
+NOBODY = 65534
 KEPT = {"cap_sys_admin": 21, "cap_sys_ptrace": 19, "cap_dac_override": 1,
         "cap_net_bind_service": 10, "cap_sys_resource": 24}
 
@@ -13,11 +16,6 @@ KEPT = {"cap_sys_admin": 21, "cap_sys_ptrace": 19, "cap_dac_override": 1,
 def process_facts(pid):
     with open(f"/proc/{pid}/status") as f:
         return dict(line.rstrip("\n").split(":\t", 1) for line in f)
-
-
-def as_nobody(script, cwd):
-    return subprocess.run(["setpriv", "--reuid", "nobody", "--regid", "nogroup", "--clear-groups",
-                           "sh", "-c", script], cwd=cwd, capture_output=True, text=True)
 
 
 def test_root_keeps_what_a_mount_needs(cluster):
@@ -35,13 +33,13 @@ def test_only_the_owner_may_send_admin_requests(cluster, top):
     cluster.start(1)
     node = cluster.nodes[0]
     os.chmod(node.mount, 0o777)
-    r = as_nobody("cat .status .leader .raft/members/* && echo mine >key", node.mount)
+    r = as_user(NOBODY, "sh", "-c", "cat .status .leader .raft/members/* && echo mine >key", cwd=node.mount)
     assert r.returncode == 0 and f"{node.address} voter" in r.stdout, r
     for order in ("echo node1 >.leader", "echo now >.raft/snapshot", "echo now >>.raft/snapshot",
                   "echo nonvoter >.raft/members/node1", "rm -f .raft/members/node1",
                   "echo 127.0.0.1:1 >.raft/members/node2", "truncate -s 0 .leader",
                   "chmod 666 .leader"):
-        r = as_nobody(order, node.mount)
+        r = as_user(NOBODY, "sh", "-c", order, cwd=node.mount)
         assert r.returncode != 0 and ("ermission denied" in r.stderr or
                                       "not permitted" in r.stderr), (order, r)
 

@@ -6,10 +6,11 @@ import os
 
 import pytest
 
-from clients import fails_with
+from commands import fails_with
 from disks import small_disks
 from locking import opened
-from restarts import eventually, try_restart
+from restarts import try_restart
+from waiting import eventually
 
 MIB = 1024 * 1024
 HALF = b"x" * (MIB // 2)

@@ -13,9 +13,10 @@ from async_io import Aio, Burst
 from cluster import PATIENCE_S, RAFTFS, run
 from costs import peak_bytes
 from locking import opened
-from released import FOURTH, released
-from restarts import eventually, install, proc_text, restart
+from released import V0_3, released
+from restarts import install, proc_text, restart
 from transactions import read_text, write_text
+from waiting import eventually
 
 MIB = 1024 * 1024
 USER, OTHER = 65534, 1234
@@ -36,7 +37,7 @@ def node(cluster):
 def open_as(node):
     """open_as(uid, name) gives a descriptor that lasts until open_as.close(), or the end of the test."""
     def open_one(uid, name=".raft/txn", flags=0):
-        with as_user(uid):
+        with effective_uid(uid):
             fd = os.open(name, flags | (os.O_RDWR if name == ".raft/txn" else os.O_RDONLY), dir_fd=root)
         stack.callback(os.close, fd)
         return fd
@@ -49,7 +50,7 @@ def open_as(node):
 
 
 @contextlib.contextmanager
-def as_user(uid):
+def effective_uid(uid):
     os.seteuid(uid)
     try:
         yield
@@ -58,7 +59,7 @@ def as_user(uid):
 
 
 def write_as(uid, fd, text):
-    with as_user(uid):
+    with effective_uid(uid):
         return write_text(fd, text)
 
 
@@ -164,7 +165,7 @@ def change(node):
 
 
 def submit_as(uid, burst, opcode, fd, offsets):
-    with as_user(uid):
+    with effective_uid(uid):
         for offset in offsets:
             burst.submit(opcode, fd, offset)
 
@@ -242,11 +243,11 @@ def test_blocking_reads_of_events_wait_in_any_number(node, open_as):
     assert len(lines) == len(fds) and all(lines)
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_a_successor_refuses_the_excess_of_an_earlier_release(cluster):
     node = cluster.add()
     node.program = f"{cluster.top}/program"
-    install(node.program, released(FOURTH))
+    install(node.program, released(V0_3))
     cluster.start_all(["-o", "timeout=30"])
     with opened(node.path(".raft/events"), os.O_RDONLY | os.O_DIRECT) as fd, event_reads(node, 1000) as burst:
         submit_as(0, burst, Aio.READ, fd, [0] * 1000)

@@ -12,18 +12,18 @@ import pathlib
 import random
 import subprocess
 import threading
-import time
 
 import pytest
 
-from cluster import PATIENCE_S, PLAIN
-from commands import CTL
+from cluster import PATIENCE_S
+from commands import CTL, ctl
 from disks import small_disks
 from restarts import try_restart
+from slowness import SlowDisk
 from snapshots import first_index
 from transactions import attempt, commit
+from waiting import eventually
 
-MODULE = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/faults/slow_disk.so")
 MIB = 1 << 20
 MB_PER_S = 40
 DISK_MIB = 1280
@@ -38,11 +38,8 @@ LONG_S = 5 * PATIENCE_S
 DISK_WRITERS = ["log-writer", "log-keeper", "apply", "checkpoint", "history"]  # threads
 
 
-def ctl(node, *args):
-    r = subprocess.run([CTL, "-m", node.mount, "-t", str(LONG_S), *args], capture_output=True, text=True,
-                       timeout=LONG_S)
-    assert r.returncode == 0, r
-    return r.stdout
+def run_long(node, *args):
+    return ctl(node, "-t", LONG_S, *args, timeout=LONG_S).stdout
 
 
 def put(node, key, value):
@@ -96,7 +93,7 @@ def long_listing(node, thread, i):
     if thread:
         large_values(node, thread, i)
     else:
-        assert ctl(node, "get", "--prefix", "keys/").count("keys/") == LISTED_KEYS
+        assert run_long(node, "get", "--prefix", "keys/").count("keys/") == LISTED_KEYS
 
 
 def put_scattered_keys(node):
@@ -132,7 +129,7 @@ def snapshot(fleet):
         return (counted_bytes(node, ["snapshot"], ["rchar", "wchar"]),
                 counted_bytes(node, DISK_WRITERS, ["wchar"]))
     before = count()
-    ctl(node, "snapshot")
+    run_long(node, "snapshot")
     own, others = (after - start for after, start in zip(count(), before))
     size = max(entry.stat().st_size for entry in os.scandir(f"{node.data}/snapshots"))
     assert 2 * size <= own <= 2.5 * size
@@ -140,19 +137,16 @@ def snapshot(fleet):
 
 
 def backup(fleet):
-    ctl(fleet.nodes[0], "backup", f"{fleet.top}/backup.db")
+    run_long(fleet.nodes[0], "backup", f"{fleet.top}/backup.db")
     assert os.path.getsize(f"{fleet.top}/backup.db") > TREE_MIB * MIB
 
 
 def scrub(fleet):
-    ctl(fleet.nodes[0], "verify", "--deep")
+    run_long(fleet.nodes[0], "verify", "--deep")
 
 
 def wait_long(node, what, condition):
-    end = time.monotonic() + LONG_S
-    while not condition(node.status()):
-        assert time.monotonic() < end, f"{node.name}: {what} does not happen: {node.status_text()}"
-        time.sleep(0.1)
+    eventually(f"{node.name}: {what}", node.status, condition, patience_s=LONG_S, pause_s=0.1)
 
 
 def catch_up(fleet):
@@ -172,7 +166,7 @@ def copy_for_a_client(fleet):
 
 
 def restart(fleet):
-    ctl(fleet.nodes[0], "restart")
+    run_long(fleet.nodes[0], "restart")
 
 
 def restart_or_refusal(fleet):
@@ -209,10 +203,8 @@ class Background:
         self.threads[-1].start()
 
     def wait_steps(self, name, count):
-        end = time.monotonic() + LONG_S
-        while len(self.steps[name]) < count and not self.errors:
-            assert time.monotonic() < end, f"{name} has made only {len(self.steps[name])} of {count} steps"
-            time.sleep(0.05)
+        eventually(f"step {count} of {name}", lambda: len(self.steps[name]),
+                   lambda made: made >= count or self.errors, patience_s=LONG_S, pause_s=0.05)
 
     def close(self):
         self.ends.set()
@@ -258,7 +250,7 @@ def prepare(fleet, members, load, housekeeping, options):
     for node in members:
         node.wait_quorum(len(members))
         node.wait_level()
-    ctl(first, "volume", "create", "volume")
+    run_long(first, "volume", "create", "volume")
     if load is long_listing:
         put_scattered_keys(first)
     put_values(first, "volume/tree", TREE_MIB)
@@ -266,24 +258,17 @@ def prepare(fleet, members, load, housekeeping, options):
         put_values(first, "old", LOAD_MIB)
     first.write("constant", "value")
     for node in members if housekeeping is catch_up else ():
-        ctl(node, "snapshot")
+        run_long(node, "snapshot")
         node.wait("compaction", lambda _, node=node: first_index(node) > 1)
 
 
 def add_slow_nodes(fleet, count):
-    """Returns the path of the link that sets their disks' rate."""
-    assert os.path.exists(MODULE), f"{MODULE} is not built"
-    rate = f"{fleet.top}/rate"
-    for _ in range(count):
-        node = fleet.add()
-        node.program = PLAIN  # nothing can be loaded before ASan's runtime
-        node.environment = {"LD_PRELOAD": MODULE, "SLOW_DISK": rate,
-                            "SLOW_DISK_UNCACHED": f"{node.data}/store.db"}
-    return rate
+    """Returns their disks."""
+    return [SlowDisk(fleet.add(), slow_reads=True) for _ in range(count)]
 
 
 def run_cell(fleet, count, load, housekeeping, options=()):
-    rate = add_slow_nodes(fleet, count)
+    disks = add_slow_nodes(fleet, count)
     members = fleet.nodes[:-1] if housekeeping is catch_up else fleet.nodes[:]
     threads, steps = LOADS[load]
     with small_disks(fleet, fleet.nodes, DISK_MIB), contextlib.ExitStack() as stack:
@@ -291,10 +276,8 @@ def run_cell(fleet, count, load, housekeeping, options=()):
         for node in members[:2]:
             stack.enter_context(locked_job(node))
         background = stack.enter_context(contextlib.closing(Background()))
-        os.symlink(str(MB_PER_S), rate)
-        stack.callback(os.unlink, rate)
-        os.symlink(str(SEEK_MS.get(load, 0)), f"{rate}.seek")
-        stack.callback(os.unlink, f"{rate}.seek")
+        for disk in disks:
+            stack.enter_context(disk.limited(MB_PER_S, SEEK_MS.get(load, 0)))
         for node in members[:2]:
             watch(background, node)
         for thread in range(threads):
@@ -330,21 +313,20 @@ def test_no_program_fails_with_the_default_timeouts(fleet, load, housekeeping):
 @pytest.mark.parametrize("on_client", [False, True], ids=["on_a_follower", "on_a_client"])
 def test_a_slower_member_catches_up_beside_bulk_writers(fleet, on_client):
     """Its disk is too slow for them, and no small writer slows them down: only the leader's request does."""
-    rate = add_slow_nodes(fleet, 3)
-    leader, follower, new = fleet.nodes
-    new.environment["SLOW_DISK"] = f"{rate}-new"
-    os.symlink(str(MB_PER_S // 3), f"{rate}-new")
+    *disks, slower_disk = add_slow_nodes(fleet, 3)
+    leader, follower, _ = fleet.nodes
+    slower_disk.set(MB_PER_S // 3)
     with small_disks(fleet, fleet.nodes, DISK_MIB), contextlib.ExitStack() as stack:
         prepare(fleet, [leader, follower], large_values, catch_up, ())
         writer = follower
         if on_client:
-            ctl(leader, "volume", "create", "bulk")
+            run_long(leader, "volume", "create", "bulk")
             writer = fleet.new_client(fleet.credential("writer", "bulk", "rw"), [follower])
             writer.start()
             wait_long(writer, "the copy", lambda s: s["health"] == "ok")
         background = stack.enter_context(contextlib.closing(Background()))
-        os.symlink(str(MB_PER_S), rate)
-        stack.callback(os.unlink, rate)
+        for disk in disks:
+            stack.enter_context(disk.limited(MB_PER_S))
         background.repeat("the bounds", lambda i: check_bounds(leader), 0.05)
         for thread in range(2):
             background.repeat("the load", lambda i, thread=thread: large_values(writer, thread, i))
@@ -375,7 +357,7 @@ def read_mib(node):
 @pytest.mark.real_deadlines
 def test_one_rmtree_reads_only_a_part_of_its_values(fleet):
     """Deleting them and keeping them for the history each have a budget."""
-    rate = add_slow_nodes(fleet, 1)
+    (disk,) = add_slow_nodes(fleet, 1)
     (node,) = fleet.nodes
     fleet.start_all(["-o", f"timeout={PATIENCE_S},scrub=off"])
     put_values(node, "old", 40)
@@ -383,10 +365,9 @@ def test_one_rmtree_reads_only_a_part_of_its_values(fleet):
     node.restart()
     node.wait_quorum(1)
     node.write("first", "value")
-    os.symlink("3", rate)
-    before_mib = read_mib(node)
-    commit(node.mount, "rmtree old")
-    mib = read_mib(node) - before_mib
-    os.unlink(rate)
+    with disk.limited(3):
+        before_mib = read_mib(node)
+        commit(node.mount, "rmtree old")
+        mib = read_mib(node) - before_mib
     assert mib < 20
     assert os.listdir(node.mount) == ["first"]

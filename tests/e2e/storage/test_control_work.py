@@ -17,10 +17,11 @@ import pytest
 
 from cluster import PATIENCE_S, readable
 from commands import CTL
-from faults import SlowDisk
 from locking import is_free, opened
-from restarts import await_request, eventually, try_restart
+from restarts import await_request, try_restart
+from slowness import SlowDisk
 from transactions import commit
+from waiting import eventually
 
 MIB = 1 << 20
 READERS = 48
@@ -34,11 +35,11 @@ pytestmark = pytest.mark.common_paths
 def slow(fleet, request):
     """A node and its disk."""
     node = fleet.add()
-    disk = SlowDisk(node)
+    disk = SlowDisk(node, slow_reads=True)
     fleet.start_all(OPTIONS)
     if request.param == "client":
         node = fleet.new_client(fleet.volume("volume", "rw"))
-        disk = SlowDisk(node)
+        disk = SlowDisk(node, slow_reads=True)
         node.start(options=["-o", f"timeout={PATIENCE_S}"])
         node.wait_healthy()
     return node, disk
@@ -176,6 +177,7 @@ def test_a_restart_leaves_the_wal_for_later(slow):
         node.write("large", value)
         with disk.limited(1):
             assert try_restart(node.mount).returncode == 0
+            node.write("small", "does not wait for the checkpoint")
             assert os.stat(f"{node.data}/store.db").st_blocks * 512 < len(value)
             check_lock(lock)
         assert not is_free(rival)

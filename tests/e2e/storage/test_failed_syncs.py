@@ -6,9 +6,9 @@ import os
 import pytest
 
 from cluster import until_done
+from commands import fails_with
 from corruption import flip, scrub
 from faults import FaultyDisk
-from orders import fails_with
 from writers import MOUNT_GONE
 
 MIB = 1024 * 1024

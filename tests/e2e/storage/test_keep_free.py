@@ -3,15 +3,19 @@
 import errno
 import fcntl
 import os
+import pathlib
+import shutil
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from clients import fails_with
-from cluster import RAFTFS, run
-from commands import CTL, fails
-from disks import MIB, small_disks
+from cluster import RAFTFS
+from commands import ctl, fails, fails_with
+from disks import MIB, first_segment, small_disks
 from rereads import CALM, Unit
 from restarts import restart
+from waiting import eventually, happens
 
 pytestmark = pytest.mark.long
 
@@ -54,9 +58,12 @@ def test_rm_cures_a_small_host_among_roomy_voters(cluster):
         wait_health(host, "ok")
         host.write("large", "x" * 60 * MIB)
         host.write("small", "x")
-        run(CTL, "-m", host.mount, "snapshot")
+        ctl(host, "snapshot")
         unit.reread(f"{options} -o keep_free=130M")
-        disk.fill(60)  # the cure needs the snapshot's space too
+        disk.fill(60)
+        host.hear("to free space for -o keep_free")
+        disk.make_room()
+        disk.fill(80)  # now that the node has nothing more to spare
         wait_health(host, "disk low")
         fails_with(errno.ENOSPC, host.write, "new", "x")
         fails_with(errno.ENOSPC, os.mkdir, host.path("dir"))
@@ -65,7 +72,7 @@ def test_rm_cures_a_small_host_among_roomy_voters(cluster):
         with open(host.path("other")) as f:
             fcntl.flock(f, fcntl.LOCK_EX)
             assert f.read() == "value"
-        run(CTL, "-m", host.mount, "wait")
+        ctl(host, "wait")
         host.shell(": > small; mv small empty; rm large")
         assert voter.read("empty") == ""
         wait_health(host, "ok")
@@ -98,3 +105,82 @@ def test_the_mount_may_be_in_the_data_directory(cluster):
     restart(node)
     node.write("key", "value")
     assert node.read("key") == "value"
+
+
+def test_log_and_history_give_way_to_a_small_tree(cluster):
+    """The disk is large, so the log's own share of it is more than is free."""
+    node = cluster.add()
+    with small_disks(cluster, [node], 4096, "ext4") as (disk,):
+        node.data += "/data"  # or the filler would count as its own
+        disk.fill(400)
+        node.start(options=[*CALM.split(), "-o", "keep_free=20%"])
+        for k in range(200):
+            node.write("state", f"{k:08}" * (MIB // 8))
+        assert free_mib(node) > 150
+
+
+def test_a_backup_does_not_stop_the_writes(cluster):
+    """Its snapshot counts as free space, and is deleted afterwards."""
+    node = cluster.add()
+    with small_disks(cluster, [node], 400):
+        node.start(options=[*CALM.split(), "-o", "keep_free=50%"])
+        node.write("large", "x" * 70 * MIB)
+        ctl(node, "backup", f"{cluster.top}/backup")
+        node.write("key", "during")
+        eventually("its deletion", lambda: not os.listdir(f"{node.data}/snapshots"))
+        node.write("key", "after")
+        ctl(node, "backup", f"{cluster.top}/backup")
+
+
+def test_the_snapshot_for_a_new_member_is_not_taken_again(cluster):
+    """The request for it has been served. It would be taken and deleted every ten seconds."""
+    voter, host = cluster.add(), cluster.add()
+    with small_disks(cluster, [voter], 400):
+        voter.start(options=[*CALM.split(), "-o", "keep_free=50%"])
+        segment = first_segment(voter)
+        voter.write("large", "x" * 70 * MIB)
+        eventually("a cut log", lambda: not segment.exists())
+        host.start(join=voter.address, options=[*CALM.split(), "-nonvoter"])
+        host.hear("is installed")
+        voter.hear("to free space for -o keep_free")
+        snapshots = pathlib.Path(voter.data, "snapshots")
+        assert not happens(lambda: any(snapshots.iterdir()), patience_s=2), voter.lines
+
+
+def test_df_shows_what_is_accepted(cluster):
+    node = cluster.add()
+    with small_disks(cluster, [node], 400) as (disk,):
+        node.start(options=[*CALM.split(), "-o", "keep_free=50%"])
+        node.write("large", "x" * 20 * MIB)
+        assert 32 * MIB < shutil.disk_usage(node.mount).free < (free_mib(node) - 100) * MIB
+        disk.fill(50)
+        assert shutil.disk_usage(node.mount).free == 0
+        fails_with(errno.ENOSPC, node.write, "new", "x")
+
+
+@pytest.mark.repeats
+@pytest.mark.real_deadlines
+@pytest.mark.parametrize("is_new", [True, False])
+def test_two_copies_suffice_to_install_a_snapshot(cluster, is_new):
+    options = [*CALM.split(), "-o", "snapshot=20,history=off"]
+    cluster.start(1, options)
+    voter, host = cluster.nodes[0], cluster.add()
+    with small_disks(cluster, [host], 400), ThreadPoolExecutor() as pool:
+        options += ["-nonvoter", "-o", "keep_free=25%"]
+        if not is_new:
+            host.start(join=voter.address, options=options)
+            ctl(host, "wait")
+            host.stop()
+        segment = first_segment(voter)
+        voter.write("large", "x" * 90 * MIB)
+        for k in range(300):
+            voter.write("key", str(k))
+        ctl(voter, "snapshot")
+        eventually("a cut log", lambda: not segment.exists())
+        least, start = free_mib(host), pool.submit(host.start, voter.address, options)
+        while not start.done() or host.status()["applied_index"] != voter.status()["applied_index"]:
+            least = min(least, free_mib(host))
+            time.sleep(0.005)
+        start.result()
+        host.hear("is installed")
+        assert host.read("key") == "299" and min(least, free_mib(host)) >= 100

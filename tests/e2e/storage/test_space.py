@@ -13,11 +13,12 @@ from concurrent.futures import ThreadPoolExecutor, wait
 import pytest
 
 from cluster import PATIENCE_S, run, until_done
-from commands import CTL
+from commands import ctl
 from disks import IMAGE_MIB, MIB, MKFS_OPTIONS, small_disks
 from faults import FaultyDisk
-from released import SIXTH, released
+from released import V0_5, released
 from snapshots import OFTEN, fill, pause_for_snapshot
+from waiting import eventually
 
 DISK_MIB = 160
 PIECE_MIB = 16
@@ -87,7 +88,7 @@ def test_deleting_makes_room_on_a_small_disk(cluster, mib, count):
         write_mib(node, "deleted", mib // 16)
         for i in range(2):
             write_soon(node, "key", str(i))
-            run(CTL, "-m", node.mount, "snapshot")
+            ctl(node, "snapshot")
         assert len(os.listdir(f"{node.data}/snapshots")) == (1 if mib == 96 else 2)
         write_until_full(node, "big")
         os.unlink(node.path("big"))
@@ -119,12 +120,11 @@ def test_deleting_makes_room_beside_only_two_log_segments(cluster, mib, count):
         rewrite_one_key(nodes[0], 17)
 
 
-@pytest.mark.long
-@pytest.mark.repeats
+@pytest.mark.release
 @pytest.mark.parametrize("mib", [48, 56, 64, 80])
 def test_a_small_disk_that_an_earlier_release_has_filled_works_again(cluster, mib):
     node = cluster.add()
-    current, node.program = node.program, released(SIXTH)
+    current, node.program = node.program, released(V0_5)
     with small_disks(cluster, [node], mib):
         cluster.start_all()
         write_until_full(node, "old")
@@ -244,10 +244,9 @@ def test_writing_and_deleting_twice_the_disk_size_leaks_no_space(three):
         for _ in range(2):
             with open(node.path(".raft/snapshot"), "w") as f:
                 f.write("now\n")
-        end = time.monotonic() + PATIENCE_S
-        while used_mib(node) >= used + KEPT_MIB:  # what was removed is freed beside other work
-            assert time.monotonic() < end, (node.name, used, used_mib(node))
-            time.sleep(0.05)
+        # What was removed is freed beside other work.
+        eventually(f"the return of {node.name} to {used} MiB", lambda: used_mib(node),
+                   lambda now: now < used + KEPT_MIB, pause_s=0.05)
 
 
 @pytest.fixture(params=MKFS_OPTIONS)
@@ -277,10 +276,8 @@ def check_emptied(node, values):
         with open(node.path(key), "rb") as f:
             assert f.read(len(value)) == value
         os.unlink(node.path(key))
-    end = time.monotonic() + PATIENCE_S
-    while shutil.disk_usage(node.data).free < sum(map(len, values.values())) // 3:
-        assert time.monotonic() < end, shutil.disk_usage(node.data)
-        time.sleep(0.05)
+    eventually("free space", lambda: shutil.disk_usage(node.data),
+               lambda usage: usage.free >= sum(map(len, values.values())) // 3, pause_s=0.05)
     write_soon(node, "again", "x" * MIB)
 
 
@@ -347,7 +344,7 @@ def test_another_program_fills_a_real_disk(real):
 
 
 @pytest.mark.long
-@pytest.mark.repeats("ext4-400-30")
+@pytest.mark.repeats
 @pytest.mark.parametrize("kind, mib, kept_mib", [("tmpfs", DISK_MIB, 2), ("xfs", IMAGE_MIB, 2),
                                                  *((kind, 400, 30) for kind in MKFS_OPTIONS)])
 def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
@@ -420,7 +417,7 @@ def test_a_new_member_has_space_for_the_tree_twice(cluster):
         write_mib(leader, "kept", IMAGE_MIB // 3)
         leader.write(".raft/snapshot", "now")
         new.start(leader.address)
-        new.hear("to free space for its content")
+        new.hear("is installed")
         cluster.wait_whole()
         assert filecmp.cmp(leader.path("kept"), new.path("kept"), shallow=False)
 
@@ -450,10 +447,8 @@ def test_a_small_leader_does_not_wait_for_a_slow_follower(cluster):
     with small_disks(cluster, [small], IMAGE_MIB):
         cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
         small.write(".leader", small.name)
-        end = time.monotonic() + PATIENCE_S
-        while small.status_text().count("agrees=yes") < 3:  # that comes with the size of their disks
-            assert time.monotonic() < end
-            time.sleep(0.05)
+        # That comes with the size of their disks.
+        eventually("agreement", lambda: small.status_text().count("agrees=yes") >= 3, pause_s=0.05)
 
         def write_past_the_transfer():
             """When the small disk is full depends on how soon its log is compacted."""
@@ -497,14 +492,10 @@ def test_a_member_needs_a_snapshot_that_has_no_space(three):
     late.stop()
     first_segments = [min(glob.glob(f"{node.data}/log/0*")) for node in three.others(late)]
     write_until_full(three.leader(), "big")
-    end = time.monotonic() + PATIENCE_S
-    while any(map(os.path.exists, first_segments)):
-        assert time.monotonic() < end
-        time.sleep(0.05)
+    eventually("compaction", lambda: not any(map(os.path.exists, first_segments)), pause_s=0.05)
     late.restart()
-    while not any("a snapshot cannot be taken" in line for node in three.nodes for line in node.lines):
-        assert time.monotonic() < end
-        time.sleep(0.05)
+    eventually("the complaint", lambda: any(
+        "a snapshot cannot be taken" in line for node in three.nodes for line in node.lines), pause_s=0.05)
     assert late.status()["health"].startswith("far behind")
     three.leader().wait("a warning", lambda s: s["health"] != "ok")
     os.unlink(three.leader().path("big"))

@@ -10,11 +10,11 @@ import sqlite3
 import pytest
 
 from cluster import until_done, write_until_done
+from commands import fails_with
 from corruption import flip, incarnation
 from faults import FaultyDisk
-from orders import fails_with
-from restarts import eventually
 from snapshots import first_index
+from waiting import eventually
 
 VALUE = "v7" * 20000
 
@@ -198,7 +198,7 @@ def flip_inodes(node):
 def test_status_answers_although_the_root_cannot_be_read(cluster):
     node = cluster.add()
     node.start(options=["-o", "timeout=1"])
-    node.write("key", "value")
+    write_until_done(node, "key", "value")
     node.stop()
     flip_inodes(node)
     node.restart()

@@ -4,11 +4,11 @@ import errno
 import os
 import shutil
 import stat
-import subprocess
 
 from cluster import LEVEL_HIGHEST, PATIENCE_S, Cluster, Node, free_port, run, until_done
-from commands import CTL
+from commands import ctl
 from key_files import new_key, put_keys
+from waiting import eventually
 
 PATIENT = ["-o", f"timeout={PATIENCE_S}"]
 
@@ -42,6 +42,19 @@ class Client(Node):
                 return False
         self.wait(f"{key} = {value[:40]!r}", has)
 
+    def wait_tree(self, expected):
+        """The kernel's cache follows the replica with a delay, so a walk may meet a name that is gone."""
+        def differing():
+            try:
+                found = tree(self.mount)
+            except OSError as e:
+                if e.errno not in (errno.ENOENT, errno.ESTALE):
+                    raise
+                return e
+            return {path: (found.get(path), expected.get(path)) for path in found | expected
+                    if found.get(path) != expected.get(path)}
+        eventually(f"{self.name}: the same tree", differing, lambda difference: not difference)
+
     def count(self, what):
         return int(self.status()[f"{what}_received"])
 
@@ -68,10 +81,7 @@ class Fleet(Cluster):
     def ctl(self, *args):
         node = next(n for n in self.nodes if n.process)
         until_done(lambda: os.listdir(node.mount))
-        r = subprocess.run([CTL, "-m", node.mount, *args], capture_output=True, text=True,
-                           timeout=PATIENCE_S)
-        assert r.returncode == 0, r
-        return r.stdout
+        return ctl(node, *args, timeout=PATIENCE_S).stdout
 
     def volume(self, name, access="ro"):
         """Makes a volume and a credential of that name; returns the key."""
@@ -160,15 +170,6 @@ def random_command(rng, txn, prefix):
         f"setfacl -m u:7:rx {a}", f"dd if=/dev/urandom of={a} bs=70001 count=2 seek=1 conv=notrunc",
         f"fallocate -p -o 5 -l 140000 {a}",
         f"printf 'put {prefix}{a} x\\nput {prefix}{b} y\\ncommit' >{txn}"])
-
-
-def fails_with(number, call, *arguments):
-    try:
-        call(*arguments)
-    except OSError as e:
-        assert e.errno == number, e
-    else:
-        raise AssertionError(f"{call.__name__}{arguments} does not fail")
 
 
 def forget_records(member):

@@ -11,13 +11,12 @@ import subprocess
 
 import grpc
 
-from cluster import PATIENCE_S, RAFTFS, Node, run
+from cluster import PATIENCE_S, RAFTFS, Node
 from protobuf_wire import decode, encode
 
 CSI = os.path.abspath(f"{os.path.dirname(RAFTFS)}/csi/raftfs-csi")
-CTL = os.path.abspath(f"{os.path.dirname(RAFTFS)}/ctl/raftfsctl")
 MIB = 1 << 20
-MANY_READERS, MANY_WRITERS = 3, 5
+MANY_READERS, MANY_WRITERS, ONE_POD, ONE_HOST = 3, 5, 6, 7
 
 
 def capability(mode=MANY_WRITERS, flags=(), fs_type=None, group=None):
@@ -36,10 +35,6 @@ def refused(code, text=""):
         assert error.code().name == code and text in error.details(), error
     else:
         raise AssertionError(f"the call succeeded, instead of {code}")
-
-
-def ctl(node, *arguments):
-    return run(CTL, "-m", node.mount, *arguments).stdout
 
 
 def volumes(node):

@@ -2,6 +2,7 @@
 """disks.py - small disks for nodes, to be filled."""
 import contextlib
 import os
+import pathlib
 import shutil
 
 import pytest
@@ -38,6 +39,11 @@ def scatter(path, size):
             os.pwrite(fd, b"x", end - 1)
     finally:
         os.close(fd)
+
+
+def first_segment(node):
+    """The oldest file of its Raft log."""
+    return min(pathlib.Path(node.data, "log").glob("0*"))
 
 
 class SmallDisk:

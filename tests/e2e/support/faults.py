@@ -11,46 +11,37 @@ import subprocess
 import time
 
 import costs
-from cluster import PATIENCE_S, PLAIN, Timeout
-
-MODULE = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/faults/disk_faults.so")
+from cluster import PATIENCE_S, RAFTFS, Timeout, write_until_done
+from preload import preload
 
 
 class WrongClock:
     """The real time of a node that has not been started yet (tests/faults/wrong_clock.c)."""
 
     def __init__(self, node):
-        module = f"{os.path.dirname(MODULE)}/wrong_clock.so"
-        assert os.path.exists(module), f"{module} is not built"
         self.link = f"{node.data}.clock"
-        node.program = PLAIN  # nothing can be loaded before ASan's runtime
-        preload = f"{node.environment.get('LD_PRELOAD', '')} {module}".strip()
-        node.environment = {**node.environment, "LD_PRELOAD": preload, "WRONG_CLOCK": self.link}
+        preload(node, "wrong_clock", WRONG_CLOCK=self.link)
 
     def set(self, offset_s):
         os.symlink(str(offset_s), f"{self.link}.new")
         os.rename(f"{self.link}.new", self.link)
 
 
-class SlowDisk:
-    """Of a node that has not been started yet (tests/faults/slow_disk.c). It is fast at first."""
+class WrongCheckpoint:
+    """For a node that has not been started yet (tests/faults/wrong_checkpoint.c)."""
 
     def __init__(self, node):
-        module = f"{os.path.dirname(MODULE)}/slow_disk.so"
-        assert os.path.exists(module), f"{module} is not built"
-        self.link = f"{node.data}.rate"
-        node.program = PLAIN  # nothing can be loaded before ASan's runtime
-        node.environment = {"LD_PRELOAD": module, "SLOW_DISK": self.link,
-                            "SLOW_DISK_UNCACHED": f"{node.data}/store.db"}
+        self.switch = pathlib.Path(f"{node.data}.checkpoint")
+        preload(node, "wrong_checkpoint", WRONG_CHECKPOINT=str(self.switch))
 
-    @contextlib.contextmanager
-    def limited(self, mb_per_s, seek_ms=0):
-        """With a seek time, no page of store.db is cached at first."""
-        with contextlib.ExitStack() as stack:
-            for link, value in (self.link, mb_per_s), (f"{self.link}.seek", seek_ms):
-                os.symlink(str(value), link)
-                stack.callback(os.unlink, link)
-            yield
+    def provoke(self, writer, key):
+        """Writes until the node has made a checkpoint, which finds its WAL index corrupt."""
+        self.switch.touch()
+        end = time.monotonic() + PATIENCE_S
+        while self.switch.exists():
+            if time.monotonic() > end:
+                raise Timeout("no checkpoint is made")
+            write_until_done(writer, key, os.urandom(250000).hex())
 
 
 @contextlib.contextmanager
@@ -72,12 +63,11 @@ class FaultyDisk:
     """Of a node that has not been started yet; only files whose path begins so are concerned."""
 
     def __init__(self, node, paths=""):
-        assert os.path.exists(MODULE), f"{MODULE} is not built"
         self.switches = f"{node.data}.faults"
         os.makedirs(self.switches)
-        node.program = PLAIN  # nothing can be loaded before ASan's runtime
-        node.environment = {"LD_PRELOAD": MODULE, "DISK_FAULTS": self.switches,
-                            "DISK_FAULTS_PATHS": f"{os.path.realpath(node.data)}/{paths}"}
+        node.program = RAFTFS  # with its sanitizers: memory faults hide in error paths
+        preload(node, "disk_faults", DISK_FAULTS=self.switches,
+                DISK_FAULTS_PATHS=f"{os.path.realpath(node.data)}/{paths}")
 
     def make(self, switch):
         with open(f"{self.switches}/{switch}", "x"):

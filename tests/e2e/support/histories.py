@@ -13,17 +13,9 @@ import tempfile
 
 from cluster import PATIENCE_S
 from commands import CTL, ctl_json
-from restarts import eventually
+from waiting import eventually
 
 VALUES = "history.db-values"
-
-
-def ctl(node, *args, status=0, **options):
-    """`status` None accepts any."""
-    r = subprocess.run([CTL, "-m", node.mount, *map(str, args)], capture_output=True, text=True,
-                       errors="surrogateescape", timeout=2 * PATIENCE_S, **options)
-    assert status in (None, r.returncode), r
-    return r
 
 
 def on_a_terminal(node, answer, *args):

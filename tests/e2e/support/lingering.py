@@ -15,7 +15,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from cluster import PATIENCE_S, Node, Timeout, readable, run
-from restarts import eventually, proc_text
+from restarts import proc_text
+from waiting import eventually
 
 LINGER = f"linger={10 * PATIENCE_S}"
 
@@ -43,13 +44,26 @@ for line in sys.stdin:
 """
 
 
+def drain_requests(node: Node) -> None:
+    """
+    Returns once the daemon has read all earlier requests, since the kernel's queue is in order.
+    close(2) only queues its RELEASE, so the last request here is one that opens nothing.
+    """
+    node.status()
+    os.listxattr(node.path(".status"))
+
+
+def waits_for_mount(thread: int | str) -> bool:
+    return any(name in proc_text(f"/proc/{thread}/wchan") for name in ("request_wait", "fuse_"))
+
+
 class Program:
-    """A process that has the names of the module os, and cat()."""
+    """A process with a session of its own, as a service has. It has the module os's names, and cat()."""
 
     def __init__(self, directory: str) -> None:
         argv = [sys.executable, "-I", "-S", "-c", INTERPRETER, os.path.dirname(__file__)]
         self.process = subprocess.Popen(argv, cwd=directory, text=True, stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE)
+                                        stdout=subprocess.PIPE, start_new_session=True)
 
     def start(self, line: str) -> None:
         assert self.process.stdin
@@ -76,12 +90,12 @@ class Program:
         eventually("a request", self.waits)
 
     def waits(self) -> bool:
-        return any(name in proc_text(f"/proc/{self.process.pid}/wchan") for name in ("request_wait", "fuse_"))
+        return waits_for_mount(self.process.pid)
 
     def put_in_flight(self, node: Node, line: str) -> None:
-        """The kernel's queue is in order, so the daemon has read the request before that of .status."""
+        """Returns once the daemon has read the request. It leaves no other request in flight."""
         self.block(line)
-        node.status()
+        drain_requests(node)
 
 
 class Programs:
@@ -89,9 +103,10 @@ class Programs:
         self.started: list[Program] = []
 
     def __call__(self, directory: str, statements: str = "pass") -> Program:
-        self.started.append(Program(directory))
-        self.started[-1].do(statements)
-        return self.started[-1]
+        program = Program(directory)
+        self.started.append(program)
+        program.do(statements)
+        return program
 
     def close(self, nodes: Sequence[Node]) -> None:
         """A program cannot exit while its mount lingers."""

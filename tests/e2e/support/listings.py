@@ -3,9 +3,9 @@
 import contextlib
 import ctypes
 import os
-import time
 
-from cluster import PATIENCE_S, until_done
+from cluster import until_done
+from waiting import eventually
 
 libc = ctypes.CDLL(None, use_errno=True)
 libc.opendir.restype = libc.readdir.restype = ctypes.c_void_p
@@ -54,7 +54,5 @@ def names(node, path):
 
 
 def wait_names(node, path, expected):
-    end = time.monotonic() + PATIENCE_S
-    while names(node, path) != expected:
-        assert time.monotonic() < end, (names(node, path), expected)
-        time.sleep(0.02)
+    eventually(f"the listing {expected}", lambda: names(node, path), lambda seen: seen == expected,
+               pause_s=0.02)

@@ -5,9 +5,9 @@ import fcntl
 import os
 import subprocess
 import sys
-import time
 
 from cluster import PATIENCE_S, until_done
+from waiting import eventually
 
 # Raises the number in a file, a byte range or the whole of which is locked meanwhile.
 COUNT = """
@@ -73,10 +73,7 @@ def is_free(fd, lock=fcntl.flock, how=fcntl.LOCK_EX):
 
 
 def wait_free(fd, lock=fcntl.flock):
-    end = time.monotonic() + PATIENCE_S
-    while not until_done(lambda: is_free(fd, lock)):
-        assert time.monotonic() < end
-        time.sleep(0.05)
+    eventually("the lock's release", lambda: until_done(lambda: is_free(fd, lock)), pause_s=0.05)
 
 
 def applied(node):

@@ -20,8 +20,11 @@ ln -s mount.raftfs bin/mount.fuse.raftfs
 cp "$(dirname "$raftfs")/http/raftfs-http" bin/ || true  # earlier releases lack it
 cp "$source/tests/e2e/support/systemctl.py" bin/systemctl
 cp -r "$source/examples" "${@:5}" .
-for unit in raftfs{,-keeper}@.service; do sed s,@bindir@,/run/bin, "$source/src/system/$unit.in" >$unit; done
-cp "$source/src/system/raftfs-keeper@.socket" .
+cp examples/backup.sh bin/raftfs-backup
+for unit in raftfs{@,-keeper@,-backup}.service; do
+    sed s,@bindir@,/run/bin, "$source/src/system/$unit.in" >$unit
+done
+cp "$source"/src/system/raftfs-{keeper@.socket,backup.timer} .
 chmod -R a+rX bin examples
 chmod 755 bin/*
 mount --no-mtab --bind . /run

@@ -4,6 +4,7 @@ mock_client.py - speaks the feed protocol (src/feed/protocol.h), and sends whate
 
 Python's ssl module has no pre-shared keys before 3.13, so this calls libssl.
 """
+import contextlib
 import ctypes
 import hmac
 import select
@@ -22,11 +23,15 @@ TLS_1_3 = 0x0304
 ssl = ctypes.CDLL("libssl.so.3")
 OFFER_KEY = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, POINTER(c_void_p), POINTER(c_size_t),
                              POINTER(c_void_p))
+FIND_KEY = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, c_size_t, POINTER(c_void_p))
 for name, result, arguments in [
         ("TLS_client_method", c_void_p, []), ("SSL_CTX_new", c_void_p, [c_void_p]),
         ("SSL_new", c_void_p, [c_void_p]), ("SSL_free", None, [c_void_p]),
         ("SSL_set_fd", c_int, [c_void_p, c_int]), ("SSL_connect", c_int, [c_void_p]),
         ("SSL_set_psk_use_session_callback", None, [c_void_p, OFFER_KEY]),
+        ("TLS_server_method", c_void_p, []), ("SSL_accept", c_int, [c_void_p]),
+        ("SSL_set_psk_find_session_callback", None, [c_void_p, FIND_KEY]),
+        ("SSL_set_ciphersuites", c_int, [c_void_p, c_char_p]),
         ("SSL_SESSION_new", c_void_p, []), ("SSL_CIPHER_find", c_void_p, [c_void_p, c_char_p]),
         ("SSL_SESSION_set1_master_key", c_int, [c_void_p, c_char_p, c_size_t]),
         ("SSL_SESSION_set_cipher", c_int, [c_void_p, c_void_p]),
@@ -36,6 +41,7 @@ for name, result, arguments in [
     getattr(ssl, name).restype = result
     getattr(ssl, name).argtypes = arguments
 CONTEXT = ssl.SSL_CTX_new(ssl.TLS_client_method())
+SERVER_CONTEXT = ssl.SSL_CTX_new(ssl.TLS_server_method())
 
 
 class Closed(Exception):
@@ -65,12 +71,16 @@ def command(op, session, seq, fields, flags=0, uid=0, groups=()):
                        *groups) + fields
 
 
+def secret_of(key_file_text):
+    (digits,) = (line for line in key_file_text.splitlines() if line and not line.startswith("#"))
+    return bytes.fromhex(digits)
+
+
 class MockClient:
     sends_heartbeats = False  # while it waits; a member disconnects one that is silent
 
     def __init__(self, address, key_file_text, receive_buffer=None):
-        (digits,) = (line for line in key_file_text.splitlines() if line and not line.startswith("#"))
-        self.secret = bytes.fromhex(digits)
+        self.secret = secret_of(key_file_text)
         self.key_id = ctypes.create_string_buffer(hmac.digest(self.secret, b"id of a raftfs key", "sha256"))
         self.offer = OFFER_KEY(self.offer_key)
         self.unread = b""
@@ -92,11 +102,15 @@ class MockClient:
             self.close()
             raise
 
+    def new_session(self, tls):
+        session = ssl.SSL_SESSION_new()
+        ssl.SSL_SESSION_set1_master_key(session, self.secret, len(self.secret))
+        ssl.SSL_SESSION_set_cipher(session, ssl.SSL_CIPHER_find(tls, b"\x13\x01"))
+        ssl.SSL_SESSION_set_protocol_version(session, TLS_1_3)
+        return session
+
     def offer_key(self, tls, _hash, key_id, key_id_bytes, session):
-        session[0] = ssl.SSL_SESSION_new()
-        ssl.SSL_SESSION_set1_master_key(session[0], self.secret, len(self.secret))
-        ssl.SSL_SESSION_set_cipher(session[0], ssl.SSL_CIPHER_find(tls, b"\x13\x01"))
-        ssl.SSL_SESSION_set_protocol_version(session[0], TLS_1_3)
+        session[0] = self.new_session(tls)
         key_id[0], key_id_bytes[0] = ctypes.addressof(self.key_id), 8
         return 1
 
@@ -190,3 +204,30 @@ class MockClient:
             raise AssertionError(f"{self.receive()} follows the refusal")
         except Closed:
             return why
+
+
+class MockMember(MockClient):
+    """The other end: accepts a real client's next connection, and reads its HELLO."""
+
+    def __init__(self, listener, key_file_text):
+        self.secret = secret_of(key_file_text)
+        self.find = FIND_KEY(self.find_key)
+        self.unread, self.received = b"", bytearray()
+        listener.settimeout(PATIENCE_S)
+        self.socket, _ = listener.accept()
+        self.socket.setblocking(False)
+        self.tls = ssl.SSL_new(SERVER_CONTEXT)
+        ssl.SSL_set_fd(self.tls, self.socket.fileno())
+        ssl.SSL_set_ciphersuites(self.tls, b"TLS_AES_128_GCM_SHA256")
+        ssl.SSL_set_psk_find_session_callback(self.tls, self.find)
+        self.call(ssl.SSL_accept)
+        self.expect(HELLO)
+
+    def find_key(self, tls, _key_id, _key_id_bytes, session):
+        session[0] = self.new_session(tls)
+        return 1
+
+    def await_end(self):
+        with contextlib.suppress(Closed):
+            while True:
+                self.receive()

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """orders.py - what an operator writes to .raft/members, and what comes of it."""
-import pytest
 
 
 def member(node, name):
@@ -10,12 +9,6 @@ def member(node, name):
 def order(node, name, text):
     with open(member(node, name), "w") as f:
         f.write(text + "\n")
-
-
-def fails_with(number, function, *args):
-    with pytest.raises(OSError) as e:
-        function(*args)
-    assert e.value.errno == number, e.value
 
 
 def hears_that_it_is_out(node):

@@ -3,8 +3,11 @@
 """released.py - the programs of earlier releases, built from this repository's history.
 
 An upgrade is tested from the very source that its users run. Each is built once, in
-build/released/COMMIT, by the first test that needs it. Run as a program, this builds them all, or
-with the arguments COMMIT PROGRAM... only those.
+build/released/COMMIT, by the first test that needs it. Run as a program, this builds them ahead:
+
+    released.py                      what CI needs
+    released.py --all                also the releases that only tests marked `release` may start
+    released.py COMMIT PROGRAM...    only those programs
 """
 import fcntl
 import functools
@@ -13,22 +16,27 @@ import pathlib
 import subprocess
 import sys
 
-FIRST = "7478b5e"  # store format 3, log format 2, protocol 5
-SECOND = "0730486"  # store format 4, protocol 6
-THIRD = "fa7cf65"  # version 0.2.0, the first that restarts in place
-FOURTH = "c04b373e"  # version 0.3.0, the first with volumes, clients and history
-FIFTH = "9350faf2"  # version 0.4.0, the first that keeps Consul's prefixes, sessions and locks as files
-SIXTH = "dbb0005d"  # version 0.5.0, the first with a voter limit, standbys and history.db-values
-SEVENTH = "cffb7522"  # version 0.6.0, the first with lent votes, remove_after, the keeper and its ledger
+V0_1_LEVEL_0 = "7478b5e"  # store format 3, log format 2, protocol 5
+V0_1_LEVEL_1 = "0730486"  # also called 0.1.0: store format 4, protocol 6
+V0_2 = "fa7cf65"  # the first that restarts in place
+V0_3 = "c04b373e"  # the first with volumes, clients and history
+V0_4 = "9350faf2"  # the first that keeps Consul's prefixes, sessions and locks as files
+V0_5 = "dbb0005d"  # the first with a voter limit, standbys and history.db-values
+V0_6 = "cffb7522"  # the first with lent votes, remove_after, the keeper and its ledger
+V0_7 = "dd372c75"  # the first with lapsed leases, cached volumes and the deposit of a planned stop
 # The highest feature level of each, oldest first. The newest may have this version's level.
-LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3, FIFTH: 4, SIXTH: 5, SEVENTH: 6}
+LEVELS = {V0_1_LEVEL_0: 0, V0_1_LEVEL_1: 1, V0_2: 2, V0_3: 3, V0_4: 4, V0_5: 5, V0_6: 6, V0_7: 7}
 # Of those that restart in place.
-VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0", FIFTH: "0.4.0", SIXTH: "0.5.0", SEVENTH: "0.6.0"}
+VERSIONS = {V0_2: "0.2.0", V0_3: "0.3.0", V0_4: "0.4.0", V0_5: "0.5.0", V0_6: "0.6.0", V0_7: "0.7.0"}
 # For tests that CI does not repeat with each release. At least one has a lower level than this version.
 RECENT = list(LEVELS)[-2:]
-PREVIOUS = SEVENTH  # the newest with a lower level than this version: -o max_level leads back to it
+PREVIOUS = V0_7  # the newest with a lower level than this version: -o max_level leads back to it
+# Each such release that has restart --reread, newest first.
+WAYS_BACK = [c for c in reversed(LEVELS) if LEVELS[V0_6] <= LEVELS[c] <= LEVELS[PREVIOUS]]
+OLDEST_IN_CI = V0_6  # CI builds no earlier one, and only opens its stored data
 HTTP_PROGRAM = "http/raftfs-http"
 SHORT = "RAFTFS_SHORT_TEST"  # set during a test that is part of the short run
+IN_CI = "RAFTFS_CI_TEST"  # set during one that is not marked `release`
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 
 
@@ -36,6 +44,12 @@ def since(commit):
     """That release and the later ones."""
     releases = list(LEVELS)
     return releases[releases.index(commit):]
+
+
+def to_start(commits):
+    """The parameters of a test that starts each of these releases."""
+    import pytest  # only the tests have it
+    return [pytest.param(c, marks=() if c in since(OLDEST_IN_CI) else pytest.mark.release) for c in commits]
 
 
 def run(*argv, **options):
@@ -57,6 +71,8 @@ def extract(commit, source):
 def released(commit, program="raftfs"):
     """The path of its daemon, or of another of its programs."""
     assert not os.environ.get(SHORT), "the short run has no git history: mark this test `long`"
+    assert commit in since(OLDEST_IN_CI) or not os.environ.get(IN_CI), (
+        f"CI does not build the release {commit}: mark this test `release`")
     return build(commit, program)
 
 
@@ -75,11 +91,17 @@ def build(commit, program):
     return str(top / "build/src" / program)
 
 
-if __name__ == "__main__" and sys.argv[1:]:
-    for name in sys.argv[2:]:
-        print(released(sys.argv[1], name))
-elif __name__ == "__main__":
-    for release in LEVELS:
-        print(released(release))
-    for release in since(FIFTH):
-        print(released(release, HTTP_PROGRAM))
+def main(arguments):
+    if len(arguments) > 1:
+        wanted = [(arguments[0], program) for program in arguments[1:]]
+    elif arguments in ([], ["--all"]):
+        commits = list(LEVELS) if arguments else since(OLDEST_IN_CI)
+        wanted = [(c, "raftfs") for c in commits] + [(c, HTTP_PROGRAM) for c in commits if c in since(V0_4)]
+    else:
+        sys.exit("usage: released.py [--all | COMMIT PROGRAM...]")
+    for commit, program in wanted:
+        print(build(commit, program))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

@@ -5,15 +5,13 @@ import glob
 import os
 import signal
 import subprocess
-import time
 
-from cluster import PATIENCE_S, Timeout
-from commands import CTL
+from commands import ctl
+from waiting import eventually
 
 
 def try_restart(directory, *options):
-    return subprocess.run([CTL, "-m", directory, "restart", *options], capture_output=True, text=True,
-                          timeout=2 * PATIENCE_S)
+    return ctl(directory, "restart", *options, status=None)
 
 
 def restart(node):
@@ -48,15 +46,6 @@ def slow_restart(node, real):
     with open(fifo, "w"):
         yield
     node.hear("restarted in place")
-
-
-def eventually(what, condition):
-    """For states that no event announces."""
-    end = time.monotonic() + PATIENCE_S
-    while not condition():
-        if time.monotonic() > end:
-            raise Timeout(f"{what} does not happen")
-        time.sleep(0.005)
 
 
 def proc_text(path):

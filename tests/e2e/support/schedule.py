@@ -4,8 +4,9 @@
 
 A run ends with its last test, so the longest start first, and a worker takes one test at a time.
 longest.txt names them, longest first. It affects only the order: a line whose test is gone is
-ignored. Run as a program, this rewrites the file from JUnit reports (build/results/e2e*.xml).
+ignored. Run as a program, this rewrites the file from JUnit reports (build/results/e2e*/report.xml).
 """
+import os
 import pathlib
 import sys
 from xml.etree import ElementTree
@@ -13,6 +14,11 @@ from xml.etree import ElementTree
 LONGEST = pathlib.Path(__file__).with_name("longest.txt")
 LISTED_S = 15  # shorter tests leave no processor idle for long
 QUEUED = 2  # a worker starts a test only once it knows the next one
+
+
+def processor_seconds() -> float:
+    """Of this worker and the children that it has waited for. Reports have each test's, as `cpu`."""
+    return sum(os.times()[:4])
 
 
 def start_longest_first(items):
@@ -33,7 +39,7 @@ def make_scheduler(config, log):
 
 def main(reports: list[str]) -> None:
     if not reports:
-        sys.exit("usage: schedule.py build/results/e2e.xml build/results/e2e-long.xml")
+        sys.exit("usage: schedule.py build/results/{e2e,e2e-long}/report.xml")
     seconds = {f"{case.get('classname').rpartition('.')[2]}::{case.get('name')}": float(case.get("time"))
                for report in reports for case in ElementTree.parse(report).iter("testcase")}
     names = sorted(seconds, key=seconds.get, reverse=True)

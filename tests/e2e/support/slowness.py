@@ -1,27 +1,36 @@
 # SPDX-License-Identifier: MIT
 """slowness.py - a node's disk, link or resolver that works, but is slow while a test says so."""
+import contextlib
 import os
 import pathlib
+from collections.abc import Iterator
 
-from cluster import PLAIN, Node, run
-
-
-def preload(node: Node, module: str, **variables: str) -> None:
-    """Of tests/faults/, into a node that has not been started yet."""
-    path = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/faults/{module}.so")
-    assert os.path.exists(path), f"{path} is not built"
-    node.program = PLAIN  # nothing can be loaded before ASan's runtime
-    node.environment = {**node.environment, "LD_PRELOAD": path, **variables}
+from cluster import Node, run
+from preload import preload
 
 
 class SlowDisk:
-    def __init__(self, node: Node, mb_per_s: int) -> None:
-        self.link, self.mb_per_s = f"{node.data}.rate", mb_per_s
-        preload(node, "slow_disk", SLOW_DISK=self.link)
+    """Of a node that has not been started yet (tests/faults/slow_disk.c). It is fast at first."""
 
-    def set(self, slow: bool) -> None:
-        os.symlink(str(self.mb_per_s if slow else 0), f"{self.link}.new")
-        os.rename(f"{self.link}.new", self.link)
+    def __init__(self, node: Node, slow_reads: bool = False) -> None:
+        """With `slow_reads`, store.db is not in the page cache."""
+        self.link = f"{node.data}.rate"
+        preload(node, "slow_disk", SLOW_DISK=self.link,
+                SLOW_DISK_UNCACHED=f"{node.data}/store.db" if slow_reads else "")
+
+    def set(self, mb_per_s: int, seek_ms: int = 0) -> None:
+        """0 is no limit. With a seek time, the pages of store.db that have been read stay cached."""
+        for link, value in (self.link, mb_per_s), (f"{self.link}.seek", seek_ms):
+            os.symlink(str(value), f"{link}.new")
+            os.rename(f"{link}.new", link)
+
+    @contextlib.contextmanager
+    def limited(self, mb_per_s: int, seek_ms: int = 0) -> Iterator[None]:
+        self.set(mb_per_s, seek_ms)
+        try:
+            yield
+        finally:
+            self.set(0)
 
 
 class SlowResolver:

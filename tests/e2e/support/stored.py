@@ -9,6 +9,7 @@ tree has Consul's keys, sessions and locks, and `expected.json` what raftfs-http
 From 0.5.0 on the history has values in history.db-values, and `voter` and `standby` are the data
 directories of a second cluster, which has a voter limit of 1.
 From 0.6.0 on, COMMIT-loan.tar.xz holds a third cluster, with a lent vote and -o remove_after.
+From 0.7.0 on, `data` has CACHED_VOLUME, in which a third killed client holds LAPSED_LOCKS.
 A release's archive is made once, by its own daemon and raftfs-http, and never again:
 
     tests/e2e/support/stored.py COMMIT        # as root, after a build; one of the commits in released.py
@@ -31,18 +32,22 @@ import tempfile
 
 from clients import Fleet
 from cluster import Cluster, write_until_done
+from commands import ctl_json, ctl_ok
 from fleets import volumes
 from histories import index, shell, value_files, wait_written
 from locking import enqueue
-from released import FIFTH, FOURTH, HTTP_PROGRAM, LEVELS, SECOND, SEVENTH, SIXTH, THIRD, released, since
-from restarts import eventually
+from released import HTTP_PROGRAM, LEVELS, V0_1_LEVEL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, released, since
 from same_options import wait_voters
 from transactions import commit as commit_transaction
+from waiting import eventually
 from web import APP_WRITER, Server, operation
 
 STORED = pathlib.Path(__file__).resolve().parent / "stored"
 CHUNK = 64 * 1024
 VOLUME = "apps/web"
+CACHED_VOLUME = "apps/fast"
+LAPSED_LOCKS = "flock", "lockf"  # each file is named after its lock
+LOCK_NOTES = 7, 8, 9, 10  # as in store/tables/lock.h
 ACCESSES = "ro", "rw"  # also the names of the credentials
 ROLES = "voter", "standby"  # of node1 and node2 in the second cluster
 LOAN_ROLES = "stayed", "stopped", "owner", "borrower", "removed"  # of node1 to node5 in the third
@@ -82,6 +87,10 @@ def describe_consul(server):
     sessions = {session["Name"]: session for session in server.session("list").json}
     sessions.pop("expired", None)
     return {"keys": server.get("app/?recurse").json, "sessions": sessions}
+
+
+def lapsed_locks(node):
+    return [lock for lock in ctl_json(node.mount, "locks") if lock["state"] == "lapsed"]
 
 
 def unpack(commit, top):
@@ -213,6 +222,32 @@ def fill_level_5(node):
     return indexes
 
 
+def fill_level_7(node):
+    """What a user may have from feature level 7 on."""
+    ctl_ok(node, "volume", "create", CACHED_VOLUME, "--cached")
+    node.write(f"{CACHED_VOLUME}/key", "cached")
+
+
+def lapse(fleet, program):
+    """Leaves a row of each of LOCK_NOTES. Returns the lapsed locks."""
+    (node,) = fleet.nodes
+    client = fleet.new_client(fleet.credential("lapsed", CACHED_VOLUME, "rw"))
+    client.program = program
+    client.start()
+    client.wait_healthy()
+    files = {name: open(client.path(name), "w") for name in ("removed", *LAPSED_LOCKS)}
+    fcntl.flock(files["removed"], fcntl.LOCK_EX)
+    shell(node, f"cd {CACHED_VOLUME}; rm removed; mkdir directory; mv directory renamed")
+    for name in LAPSED_LOCKS:
+        getattr(fcntl, name)(files[name], fcntl.LOCK_EX)
+    client.kill()
+    for f in files.values():
+        with contextlib.suppress(OSError):  # the mount is dead
+            f.close()
+    eventually("the lapse", lambda: len(lapsed_locks(node)) >= len(LAPSED_LOCKS))
+    return lapsed_locks(node)
+
+
 def make_standby(top, commit):
     """The second cluster. Its members remember each other's address, which namespaces keep the same."""
     cluster = Cluster(f"{top}/second")
@@ -314,33 +349,35 @@ def go_on(root):
         f.write(bytes(64 * CHUNK))
 
 
-def has_rows(data, table):
+def has_rows(data, source):
     with tempfile.TemporaryDirectory() as copy:
         for path in glob.glob(f"{data}/store.db*"):
             shutil.copy(path, copy)
         with sqlite3.connect(f"{copy}/store.db") as db:
-            return db.execute(f"SELECT count(*) FROM {table}").fetchone()[0] > 0
+            return db.execute(f"SELECT count(*) FROM {source}").fetchone()[0] > 0
 
 
 def make(top, commit):
     """Returns the names in `top` that belong in the archive."""
     level = LEVELS[commit]
-    has_clients = level >= LEVELS[FOURTH]
+    has_clients = level >= LEVELS[V0_3]
     cluster = Fleet(top) if has_clients else Cluster(top)
     node = cluster.add("node1")
     node.program = released(commit)
     node.start()
     fill(node.mount)
-    if level >= LEVELS[SECOND]:
+    if level >= LEVELS[V0_1_LEVEL_1]:
         node.wait_level(level)
         fill_level_1(node.mount)
-    if level >= LEVELS[THIRD]:
+    if level >= LEVELS[V0_2]:
         fill_level_2(node.mount)
     expected = {"keys": fill_level_3(cluster)} if has_clients else {}
-    if commit in since(FIFTH):
+    if commit in since(V0_4):
         expected["snapshot consul"] = through_http(top, node, commit, fill_consul)
-    if commit in since(SIXTH):
+    if commit in since(V0_5):
         expected["large indexes"] = fill_level_5(node)
+    if commit in since(V0_7):
+        fill_level_7(node)
     expected["snapshot"] = describe(node.mount)
     assert node.shell("echo > .raft/snapshot").returncode == 0
     if has_clients:
@@ -349,25 +386,27 @@ def make(top, commit):
     node.kill()
     node.restart()
     clients = go_on_level_3(cluster, expected["keys"], node.program) if has_clients else []
-    if commit in since(FIFTH):
+    if commit in since(V0_4):
         expected["consul"] = through_http(top, node, commit, go_on_consul)
         session = node.path(f".#sessions/{expected['consul'].pop('expired')}")
         eventually("a session that is due", lambda: "alive" not in os.listdir(session))
+    if commit in since(V0_7):
+        expected["lapsed"] = lapse(cluster, node.program)
     if has_clients:
         expected["volumes"] = volumes(node)
         expected["replica"] = describe(clients[0].mount)
         expected["log"] = node.read(".raft/history/edited/@log")
         wait_written(node)
     go_on(node.mount)
-    held = hold_level_1(node.mount) if level >= LEVELS[SECOND] else []
+    held = hold_level_1(node.mount) if level >= LEVELS[V0_1_LEVEL_1] else []
     if has_clients:
         held.append(open(clients[1].path("linked")))
         fcntl.flock(held[-1], fcntl.LOCK_EX)
-    if level >= LEVELS[THIRD]:
+    if level >= LEVELS[V0_2]:
         go_on_level_2(node.mount)
         waiter = enqueue(node, lambda: subprocess.Popen(["flock", node.path("locked"), "true"]))
     expected["data"] = describe(node.mount)
-    if level >= LEVELS[THIRD]:
+    if level >= LEVELS[V0_2]:
         held.append(begin_rewrite(node.path("rewritten")))
         expected["data"]["rewritten"] = look(node.path("rewritten"))
     expected["data"].pop("ephemeral", None)
@@ -379,13 +418,15 @@ def make(top, commit):
     for f in held:
         with contextlib.suppress(OSError):  # the mount is dead
             f.close()
-    if level >= LEVELS[THIRD]:
+    if level >= LEVELS[V0_2]:
         waiter.wait()
     cluster.close()
-    for table in ["garbage"] + (["rewrite", "lock_wait", "tick"] if level >= LEVELS[THIRD] else []):
+    for table in ["garbage"] + (["rewrite", "lock_wait", "tick"] if level >= LEVELS[V0_2] else []):
         assert has_rows(node.data, table), f"the table {table} was empty at the end: try again"
+    for kind in LOCK_NOTES if commit in since(V0_7) else []:
+        assert has_rows(node.data, f"lock WHERE kind = {kind}"), f"no note of kind {kind}: try again"
     directories = dict(zip(["data", *ACCESSES], [node, *clients]))
-    if commit in since(SIXTH):
+    if commit in since(V0_5):
         assert len(value_files(node)) >= len(LARGE_VALUES) - 1
         directories |= zip(ROLES, make_standby(top, commit))
     for name, process in directories.items():
@@ -409,7 +450,7 @@ def main():
     parser.add_argument("commit", choices=LEVELS)
     commit = parser.parse_args().commit
     pack(make, commit, STORED / f"{commit}.tar.xz")
-    if commit in since(SEVENTH):
+    if commit in since(V0_6):
         pack(make_loan, commit, STORED / f"{commit}-loan.tar.xz")
 
 

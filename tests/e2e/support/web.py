@@ -3,20 +3,23 @@
 import base64
 import collections
 import contextlib
+import functools
 import http.client
 import json
 import os
 import signal
 import subprocess
-import time
 
-from cluster import PATIENCE_S, RAFTFS, Timeout, free_port
+from cluster import PATIENCE_S, RAFTFS, free_port
+from waiting import eventually
 
 HTTP = os.path.abspath(f"{os.path.dirname(RAFTFS)}/http/raftfs-http")
 TOKEN = "whole-tree-0123456789"
 APP_TOKEN = "only-app-0123456789"
 APP_WRITER = "writes-app-0123456789"
 TOKENS = f"# for the tests\n\n{TOKEN} rw\n{APP_TOKEN} Ro app\n{APP_WRITER} RW app\n"
+
+until = functools.partial(eventually, pause_s=0.05)  # slower, since each probe is a request
 
 
 class Reply(collections.namedtuple("Reply", "status headers body")):
@@ -46,16 +49,6 @@ def operation(verb, key, value=None, **fields):
     if value is not None:
         fields["Value"] = base64.b64encode(value).decode()
     return {"KV": {"Verb": verb, "Key": key, **fields}}
-
-
-def until(what, probe, condition=bool):
-    """Polls, since HTTP has no event to wait for. Returns the first result that is good."""
-    end = time.monotonic() + PATIENCE_S
-    while not condition(result := probe()):
-        if time.monotonic() > end:
-            raise Timeout(f"{what} does not happen: {result}")
-        time.sleep(0.05)
-    return result
 
 
 def send(server, path, index, token=TOKEN, wait="10m"):

@@ -5,9 +5,9 @@ import os
 import pytest
 
 from cluster import LEVEL_HIGHEST, PATIENCE_S, write_until_done
+from commands import ctl
 from faults import FaultyDisk
-from histories import ctl
-from released import FIFTH, LEVELS, released
+from released import LEVELS, PREVIOUS, released
 from transactions import commit
 
 
@@ -47,7 +47,7 @@ def test_a_level_is_reported_only_once_it_is_committed(cluster):
     first, second, last = nodes = [cluster.add() for _ in range(3)]
     new = last.program
     for node in nodes:
-        node.program = released(FIFTH)
+        node.program = released(PREVIOUS)
     cluster.start_all()
     disks = []
     for node in first, second:
@@ -63,6 +63,6 @@ def test_a_level_is_reported_only_once_it_is_committed(cluster):
         last.start()
         status = leader.wait("the proposal, or an election", lambda s: s["state"] != "leader" or (
             s["last_index"] != s["commit_index"] and s[f"version.{last.name}"] == s["version"]))
-        assert status["feature_level"] == str(LEVELS[FIFTH])
+        assert status["feature_level"] == str(LEVELS[PREVIOUS])
     for node in nodes:
         node.wait_level()

@@ -8,17 +8,20 @@ import struct
 
 import pytest
 
-from clients import fails_with, restore, tree
+from clients import restore, tree
 from cluster import LEVEL_FEED, LEVEL_HIGHEST, RAFTFS, write_until_done
+from commands import ctl, fails_with
 from corruption import scrub
 from fleets import volumes
-from histories import ctl, log, shell
+from histories import log, shell
+from lingering import Programs
 from locking import COUNT, finish, is_free, opened, python
 from mock_client import COMMAND, MockClient, command, message
-from released import FIFTH, FOURTH, LEVELS, RECENT, VERSIONS, released, since
-from restarts import eventually, install, restart, try_restart
-from stored import fill, fill_level_1
+from released import LEVELS, RECENT, V0_3, V0_4, V0_7, VERSIONS, released, since, to_start
+from restarts import install, restart, try_restart
+from stored import fill, fill_level_1, lapsed_locks
 from transactions import attempt, commit, revision
+from waiting import eventually
 from writers import Writer
 
 pytestmark = pytest.mark.long
@@ -28,7 +31,7 @@ TIMEOUT = ["-o", "timeout=30"]
 CALM = [*TIMEOUT, "-o", "lock_lease=60"]
 
 
-@pytest.fixture(params=since(FOURTH))
+@pytest.fixture(params=to_start(since(V0_3)))
 def release(request):
     return request.param
 
@@ -81,7 +84,7 @@ def check_replicas(fleet):
     expected = tree(member.path("v"))
     for client in fleet.clients:
         client.wait_value("mark", mark)
-        eventually("the same tree in the kernel's cache", lambda: tree(client.mount) == expected)
+        client.wait_tree(expected)
         assert client.wait_healthy()["feature_level"] == str(LEVEL_FEED)
     return [client.count("copies") for client in fleet.clients]
 
@@ -151,6 +154,7 @@ def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet,
     with opened(rw.path("locked")) as fd, opened(ro.path("copied/etc/app/short"), os.O_RDONLY) as reading:
         hold(rw, fd)
         work(fleet, rw, "released")
+        commit(member.mount, "mtime v/copied 1")
         assert check_replicas(fleet) == [1, 1]
         for target in None, release:  # no level keeps a client from going back
             for client in clients:
@@ -172,7 +176,7 @@ def test_a_client_that_has_followed_a_restore_is_downgraded_in_place_except_to_0
     write_until_done(member, "v/key", "value")
     client.wait_value("key", "value", cluster_changes=True)
     restart_as(client)
-    if release == FOURTH:
+    if release == V0_3:
         install(client.program, old)
         refused = try_restart(client.mount)
         assert refused.returncode != 0 and "stop and start" in refused.stderr, refused
@@ -193,6 +197,7 @@ def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_rele
     with opened(rw.path("locked")) as fd:
         hold(rw, fd)
         work(fleet, rw, "new")
+        assert attempt(rw.mount, "mtime copied 1").error == "ENOTSUP"
         assert check_replicas(fleet) == [1, 1]
         check_held(member, fd)
     for client in clients:
@@ -205,6 +210,7 @@ def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_rele
     stop_and_expire(member, rw)
 
 
+@pytest.mark.release
 def test_a_client_may_send_the_flags_of_level_5_only_once_every_member_knows_them(fleet):
     def many_ends(session):
         end_rewrite, ends_and_more_ends = 22, 1 << 11 | 1 << 13
@@ -214,7 +220,7 @@ def test_a_client_may_send_the_flags_of_level_5_only_once_every_member_knows_the
     def follows(session):
         return command(22, session, 1, struct.pack("<QQQ", 7, session, 1), 1 << 14)
 
-    start_members(fleet, 2, FIFTH)
+    start_members(fleet, 2, V0_4)
     key = fleet.credential("mock", "v", "rw")
     new, old = fleet.nodes
     restart_as(new)
@@ -230,6 +236,27 @@ def test_a_client_may_send_the_flags_of_level_5_only_once_every_member_knows_the
         with MockClient(new.client_address, key) as c:
             c.handshake()
             assert c.apply(encode(c.open_session(boot)[0])) == 0
+
+
+@pytest.mark.parametrize("release", since(V0_7))
+def test_a_lease_that_has_lapsed_before_the_upgrade_resumes_after_it(fleet, release, old):
+    """Both versions must compute the same sum of its files' stamps (store/locks/lapses.h)."""
+    member, programs = fleet.add(), Programs()
+    link_program(fleet, member, old)
+    fleet.start_all([*TIMEOUT, "-o", "lock_lease=3"], LEVELS[release])
+    fleet.ctl("volume", "create", "v")
+    client = start_client(fleet, old, "rw")
+    try:
+        holder = programs(client.mount, "fd = open('lock', O_RDWR | O_CREAT); fcntl.flock(fd, fcntl.LOCK_EX)")
+        client.pause()
+        eventually("the lapse", lambda: lapsed_locks(member))
+        restart_as(member)
+        member.wait_level()
+        assert lapsed_locks(member)
+        client.resume()
+        assert holder("write(fd, b'x')") == 1
+    finally:
+        programs.close([member, client])
 
 
 class Appender(Writer):

@@ -5,15 +5,15 @@ import os
 import pytest
 
 from cluster import PATIENCE_S
-from fleets import ctl
-from released import FIFTH, HTTP_PROGRAM, released, since
+from commands import ctl_ok
+from released import HTTP_PROGRAM, V0_4, released, since, to_start
 from stored import describe_consul, fill_consul
 from web import Server
 
 pytestmark = pytest.mark.long
 
 
-@pytest.mark.parametrize("release", since(FIFTH))
+@pytest.mark.parametrize("release", to_start(since(V0_4)))
 def test_each_server_takes_over_what_the_other_has_written(cluster, release):
     cluster.start(1, ["-o", f"timeout={PATIENCE_S}"])
     (node,) = cluster.nodes
@@ -34,17 +34,17 @@ def test_each_server_takes_over_what_the_other_has_written(cluster, release):
             assert os.listdir(node.mount) == [".#sessions"] and writer.session("list").json == []
 
 
-@pytest.mark.parametrize("release", since(FIFTH))
+@pytest.mark.parametrize("release", to_start(since(V0_4)))
 def test_a_released_server_takes_a_key_that_was_freed_in_a_full_volume(cluster, release):
     cluster.start(1, ["-o", f"timeout={PATIENCE_S}"])
     (node,) = cluster.nodes
     node.wait_level()
-    ctl(node, "volume", "create", "app")
+    ctl_ok(node, "volume", "create", "app")
     with Server(cluster.top, node.mount, program=released(release, HTTP_PROGRAM)) as old, \
             Server(cluster.top, node.mount) as new:
         session = old.new_session()
         assert old.put(f"app/lock?acquire={session}", b"value").json is True
-        ctl(node, "volume", "set", "app", "--quota", "1")
+        ctl_ok(node, "volume", "set", "app", "--quota", "1")
         for turn, server in enumerate([old, new, old], 2):
             assert new.session(f"destroy/{session}").json is True and old.holder("app/lock") is None
             session = server.new_session()

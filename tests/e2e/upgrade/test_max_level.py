@@ -7,15 +7,21 @@ import shutil
 import pytest
 
 from cluster import LEVEL_HIGHEST, PATIENCE_S, RAFTFS, run, write_until_done
-from commands import fails
-from histories import ctl, log
+from commands import ctl, fails
+from histories import log
 from key_files import new_key, put_keys
 from lingering import LINGER, Programs, take_over, wait_keeper
-from released import LEVELS, PREVIOUS, VERSIONS, released
+from released import LEVELS, PREVIOUS, V0_6, VERSIONS, WAYS_BACK, released
 from rereads import CALM, Unit
-from restarts import eventually, install, restart, try_restart
+from restarts import install, restart, try_restart
+from waiting import eventually
 
 HELD = LEVELS[PREVIOUS]
+
+
+@pytest.fixture(params=WAYS_BACK)
+def release(request):
+    return request.param
 
 
 def holding(level=HELD):
@@ -49,6 +55,33 @@ def test_what_is_no_level_is_refused(cluster):
         fails(node.argv(options=holding(value)), 2, f"give a number from 1 to {LEVEL_HIGHEST}")
 
 
+@pytest.mark.long
+def test_an_upgrade_without_reread_is_refused(cluster, top, release):
+    node, level = cluster.add(), LEVELS[release]
+    node.program = f"{top}/installed"
+    install(node.program, released(release))
+    unit = Unit(node)
+    node.wait_level(level)
+    install(node.program, RAFTFS)
+    for more, lines in (f"{CALM},max_level={level}", ""), (CALM, f"  -o max-level='{level}'\n"):
+        unit.edit(more, lines)
+        r = try_restart(node.mount, "--yes")
+        assert r.returncode == 1 and f"max_level={level} in {unit.path}" in r.stderr, r
+        assert "restart --reread" in r.stderr and node.status()["restarts"] == "0"
+    unit.reread(f"{CALM},max_level={level}")
+    restart(node)
+    assert_held(node, "node1=max_level", level)
+
+
+def test_a_plain_restart_is_refused_only_for_a_stricter_hold(cluster):
+    node = cluster.add()
+    unit = Unit(node, f"{CALM},max_level={HELD}")
+    for level, status in (HELD - 1, 1), (HELD + 1, 0), ("off", 0):
+        unit.edit(f"{CALM},max_level={level}", " # -o max_level=1\n")
+        assert try_restart(node.mount).returncode == status
+    assert_held(node, "node1=max_level")
+
+
 def failing_late(node):
     """Options that pass the preflight, and with which the successor cannot start."""
     busy = node.address.replace("127.0.0.1", "0.0.0.0")
@@ -67,42 +100,42 @@ def test_a_failed_reread_keeps_the_hold(cluster):
 
 
 @pytest.mark.long
-def test_a_failed_upgrade_holds_the_level(cluster, top):
+def test_a_failed_upgrade_holds_the_level(cluster, top, release):
     node = cluster.add()
     node.program = f"{top}/installed"
-    install(node.program, released(PREVIOUS))
+    install(node.program, released(release))
     unit = Unit(node)
     install(node.program, RAFTFS)
-    for hold in holding(), []:
+    for hold in holding(LEVELS[release]), []:
         unit.edit(f"{failing_late(node)} {shlex.join(hold)}")
         unit.fails("returned to its old options", restarts=1)
-        assert_held(node, "node1=max_level")
+        assert_held(node, "node1=max_level", LEVELS[release])
     unit.edit(CALM)
     restart(node)
-    assert_held(node, "node1=max_level")
+    assert_held(node, "node1=max_level", LEVELS[release])
     unit.reread()
     node.wait_level()
 
 
 @pytest.mark.long
-def test_a_failed_downgrade_is_corrected_in_place(cluster, top):
+def test_a_failed_downgrade_is_corrected_in_place(cluster, top, release):
     node = cluster.add()
     node.program = f"{top}/installed"
     install(node.program, RAFTFS)
-    unit = Unit(node, shlex.join([*holding(), "-o", "keep_free=1M"]))
-    install(node.program, released(PREVIOUS))
+    unit = Unit(node, shlex.join([*holding(LEVELS[release]), "-o", "keep_free=1M"]))
+    install(node.program, released(release))
     unit.edit(failing_late(node))
     assert "returned to its old options" in try_restart(node.mount, "--reread").stderr
-    assert unit.reread()["version"].startswith(VERSIONS[PREVIOUS])
+    assert unit.reread()["version"].startswith(VERSIONS[release])
 
 
 @pytest.mark.long
 @pytest.mark.release
-def test_nodes_without_a_conf_file_go_there_and_back_under_lock_holders(cluster):
+def test_nodes_without_a_conf_file_go_there_and_back_under_lock_holders(cluster, release):
     options = ["-o", f"{LINGER},stop=linger,lock_lease={PATIENCE_S},timeout={PATIENCE_S}"]
     for node in [cluster.add() for _ in range(3)]:
         node.program = f"{node.data}.installed"
-        install(node.program, released(PREVIOUS))
+        install(node.program, released(release))
     cluster.start_all(options)
     programs = Programs()
     try:
@@ -112,15 +145,15 @@ def test_nodes_without_a_conf_file_go_there_and_back_under_lock_holders(cluster)
             install(node.program, RAFTFS)
             restart(node)
             node.stop()
-            node.start(options=[*options, *holding()])
+            node.start(options=[*options, *holding(LEVELS[release])])
             assert [holder("write(fd, b'x')") for holder in holders] == [1] * 3
         for node in cluster.nodes:
             node.stop()
             node.start(options=options)
-            install(node.program, released(PREVIOUS))
+            install(node.program, released(release))
             restart(node)
             assert [holder("write(fd, b'x')") for holder in holders] == [1] * 3
-            assert node.status()["version"].startswith(VERSIONS[PREVIOUS])
+            assert node.status()["version"].startswith(VERSIONS[release])
     finally:
         programs.close(cluster.nodes)
 
@@ -145,7 +178,8 @@ def test_a_member_that_is_down_may_return_with_the_option(cluster):
 
 @pytest.mark.long
 @pytest.mark.repeats(f"2-{HELD}", "0-3")
-@pytest.mark.parametrize("holder, level", [(2, HELD), (0, 3), (0, HELD), (1, 1), (1, 2), (2, 4), (2, 5)])
+@pytest.mark.parametrize("holder, level", [(2, HELD), (0, 3), (0, HELD), (1, 1), (1, 2), (2, 4), (2, 5),
+                                           (2, 6)])
 def test_any_node_holds_the_level_of_a_bootstrap(cluster, holder, level):
     nodes = [cluster.add() for _ in range(3)]
     for node in nodes:
@@ -159,19 +193,19 @@ def test_any_node_holds_the_level_of_a_bootstrap(cluster, holder, level):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("founder", ["this release", "the previous"])
+@pytest.mark.parametrize("founder", ["this release", *WAYS_BACK])
 def test_in_a_cluster_beyond_it_a_node_joins_and_warns(cluster, founder):
     first, second = cluster.add(), cluster.add()
-    if founder == "the previous":
-        first.program = released(PREVIOUS)
-    else:
+    if founder != "this release":
+        first.program = released(founder)
+    if founder != V0_6:  # it sees only the lowered level
         first.never_said.append("too old")
     first.start()
     write_until_done(first, "key", "value")
     level = first.status()["feature_level"]
     second.never_said.append("too old")
     for _ in "joins", "returns":
-        second.start(first.address, holding(HELD - 2))
+        second.start(first.address, holding(4))
         second.hear(f"lowers nothing: the cluster already has feature level {level}")
         cluster.wait_whole()
         assert second.read("key") == "value"
@@ -180,23 +214,23 @@ def test_in_a_cluster_beyond_it_a_node_joins_and_warns(cluster, founder):
 
 
 @pytest.mark.long
-def test_a_leader_of_the_previous_release_obeys(cluster):
+def test_a_leader_of_the_previous_release_obeys(cluster, release):
     new, old = cluster.add(), cluster.add()
-    old.program = released(PREVIOUS)
-    unit = Unit(new, shlex.join(holding(HELD - 1)))
+    old.program = released(release)
+    unit = Unit(new, shlex.join(holding(LEVELS[release] - 1)))
     old.start(new.address)
     cluster.wait_whole()
     ctl(new, "lead", old.name)
-    assert_held(new, "node1=max_level", HELD - 1)
+    assert_held(new, "node1=max_level", LEVELS[release] - 1)
     unit.reread()
-    new.wait_level(HELD)
-    assert_held(new, "node2=version")
+    new.wait_level(LEVELS[release])
+    assert_held(new, "node2=version", LEVELS[release])
 
 
 @pytest.mark.long
-def test_locks_expire_by_the_rules_of_the_held_level(cluster):
+def test_locks_expire_by_the_rules_of_the_held_level(cluster, release):
     first, silent, old = (cluster.add() for _ in range(3))
-    options, programs = [*holding(), "-o", "lock_lease=3"], Programs()
+    options, programs = [*holding(LEVELS[release]), "-o", "lock_lease=3"], Programs()
     first.start(options=options)
     silent.start(first.address, [*options, "-nonvoter"])
     try:
@@ -205,8 +239,8 @@ def test_locks_expire_by_the_rules_of_the_held_level(cluster):
         silent.pause()
         eventually("the lease's end", lambda: onlooker("lockf(fd, F_TEST, 0)") is None)
         silent.resume()
-        assert holder("write(fd, b'late')") == "EIO"
-        old.program = released(PREVIOUS)
+        assert holder("write(fd, b'late')") == ("EIO" if release == V0_6 else 4)  # later, it only lapses
+        old.program = released(release)
         old.start(first.address, CALM.split())
         cluster.wait_equal()
     finally:
@@ -215,9 +249,10 @@ def test_locks_expire_by_the_rules_of_the_held_level(cluster):
 
 @pytest.mark.long
 @pytest.mark.parametrize("command", ["--restore", "--recover"])
-def test_a_repair_keeps_the_way_back(cluster, top, command):
+@pytest.mark.repeats(f"{PREVIOUS}---restore", f"{PREVIOUS}---recover")
+def test_a_repair_keeps_the_way_back(cluster, top, command, release):
     node = cluster.add()
-    node.start(options=holding())
+    node.start(options=holding(LEVELS[release]))
     node.write("kept", "value")
     ctl(node, "backup", f"{top}/backup.db")
     node.stop()
@@ -225,24 +260,24 @@ def test_a_repair_keeps_the_way_back(cluster, top, command):
     if backup:
         shutil.rmtree(node.data)
     advice = run(RAFTFS, command, *backup, "-data", node.data, "-id", node.name, "-addr", node.address,
-                 *holding()).stderr
-    assert advice.count(f" -o max_level={HELD}\n") == 2
+                 *holding(LEVELS[release])).stderr
+    assert advice.count(f" -o max_level={LEVELS[release]}\n") == 2
     node.restart()
-    assert_held(node, "node1=max_level")
+    assert_held(node, "node1=max_level", LEVELS[release])
     node.stop()
-    node.program = released(PREVIOUS)
+    node.program = released(release)
     node.start(options=CALM.split())
     assert node.read("kept") == "value"
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("ending", ["stop", "kill"])
-def test_the_previous_release_takes_a_lingering_mount_back(cluster, ending):
+def test_the_previous_release_takes_a_lingering_mount_back(cluster, ending, release):
     """As in helm upgrade and helm rollback, where the keeper stays that of the previous release."""
     node, programs = cluster.add(), Programs()
     options = ["-o", f"{LINGER},stop=linger,timeout={PATIENCE_S}"]
-    new = node.argv(options=[*options, "-o", f"max_level={HELD}"])
-    node.program = released(PREVIOUS)
+    new = node.argv(options=[*options, "-o", f"max_level={LEVELS[release]}"])
+    node.program = released(release)
     old = node.argv(options=options)
     node.start(options=options)
     os.mkdir(node.path("app"))
@@ -260,7 +295,7 @@ def test_the_previous_release_takes_a_lingering_mount_back(cluster, ending):
             assert program("cat('log')") == b"x" * count
             assert log(node, node.path("key")) == history
         status = node.wait("health", lambda s: s["health"] == "ok")
-        assert status["version"].startswith(VERSIONS[PREVIOUS])
+        assert status["version"].startswith(VERSIONS[release])
         node.stop()
     finally:
         programs.close([node])

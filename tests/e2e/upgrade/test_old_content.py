@@ -8,17 +8,17 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, until_done
-from released import FIRST, released
+from released import V0_1_LEVEL_0, released
 from snapshots import OFTEN, fill
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 MIB = 1024 * 1024
 
 
 @pytest.fixture(scope="module")
 def old():
-    return released(FIRST)
+    return released(V0_1_LEVEL_0)
 
 
 def value(i):

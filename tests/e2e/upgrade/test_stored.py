@@ -6,21 +6,22 @@ import glob
 import os
 import pathlib
 import subprocess
-import time
 
 import pytest
 
-from clients import fails_with, tree
+from clients import tree
 from cluster import PATIENCE_S, RAFTFS, until_done
+from commands import ctl, ctl_json, fails_with
 from corruption import scrub
+from costs import requests_of
 from fleets import volumes
-from histories import ctl, kinds, log, stored_bytes, value_files
-from locking import opened, wait_free
-from released import FIFTH, FOURTH, LEVELS, SEVENTH, SIXTH, since
-from restarts import eventually
+from histories import kinds, log, stored_bytes, value_files
+from locking import is_free, opened, wait_free
+from released import LEVELS, V0_3, V0_4, V0_5, V0_6, V0_7, since
 from same_options import wait_voters
-from stored import (ACCESSES, LARGE_VALUES, REMOVE_AFTER_S, ROLES, VOLUME, describe, describe_consul, look,
-                    unpack, unpack_loan)
+from stored import (ACCESSES, CACHED_VOLUME, LAPSED_LOCKS, LARGE_VALUES, REMOVE_AFTER_S, ROLES, VOLUME,
+                    describe, describe_consul, lapsed_locks, look, unpack, unpack_loan)
+from waiting import eventually
 from web import APP_WRITER, Server, until
 
 
@@ -34,10 +35,7 @@ def wait_released(node):
     with open(node.path("locked"), "r+") as f:
         fcntl.flock(f, fcntl.LOCK_EX)
         fcntl.lockf(f, fcntl.LOCK_EX)
-    end = time.monotonic() + PATIENCE_S
-    while os.path.exists(node.path("ephemeral")):
-        assert time.monotonic() < end
-        time.sleep(0.01)
+    eventually("the end of the ephemeral file", lambda: not os.path.exists(node.path("ephemeral")))
 
 
 @pytest.mark.parametrize("commit", list(reversed(LEVELS)))
@@ -81,13 +79,13 @@ def test_a_snapshot_is_restored(cluster, commit):
     node.start()
     assert describe(node.mount) == expected["snapshot"]
     assert volumes(node) == expected.get("snapshot volumes", {})
-    if commit in since(FIFTH):
+    if commit in since(V0_4):
         with Server(cluster.top, node.mount) as server:
             assert describe_consul(server) == expected["snapshot consul"]
     scrub(node)
 
 
-@pytest.mark.parametrize("commit", since(FOURTH))
+@pytest.mark.parametrize("commit", since(V0_3))
 def test_history_goes_on(cluster, commit):
     node = cluster.add("node1")
     node.data, expected = unpack(commit, cluster.top)
@@ -107,7 +105,7 @@ def test_history_goes_on(cluster, commit):
     assert node.read("deleted") == "gone\n" and os.stat(node.path("deleted")).st_mode & 0o777 == 0o600
 
 
-@pytest.mark.parametrize("commit", since(SIXTH))
+@pytest.mark.parametrize("commit", since(V0_5))
 def test_large_values_of_the_history_go_on(cluster, commit):
     node = cluster.add("node1")
     node.data, expected = unpack(commit, cluster.top)
@@ -124,7 +122,7 @@ def test_large_values_of_the_history_go_on(cluster, commit):
     assert not any(map(os.path.exists, files)) and b"twotwo" not in stored_bytes(node)
 
 
-@pytest.mark.parametrize("commit", since(SIXTH))
+@pytest.mark.parametrize("commit", since(V0_5))
 def test_the_voter_limit_and_a_standby_go_on(cluster, commit):
     unpack(commit, cluster.top)
     cluster.add_namespaces(len(ROLES))
@@ -144,7 +142,7 @@ def test_the_voter_limit_and_a_standby_go_on(cluster, commit):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("commit", since(SEVENTH))
+@pytest.mark.parametrize("commit", since(V0_6))
 def test_a_lent_vote_and_remove_after_go_on(cluster, commit):
     unpack_loan(commit, cluster)
     stayed, stopped, owner, borrower, removed = cluster.nodes
@@ -164,7 +162,35 @@ def test_a_lent_vote_and_remove_after_go_on(cluster, commit):
     stayed.wait("the return", lambda s: removed.name in s["standbys"])
 
 
-@pytest.mark.parametrize("commit", since(FOURTH))
+@pytest.mark.parametrize("commit", since(V0_7))
+def test_a_cached_volume_goes_on(cluster, commit):
+    node = cluster.add("node1")
+    node.data, _ = unpack(commit, cluster.top)
+    node.start()
+    node.wait_level()
+    assert [v["path"] for v in ctl_json(node.mount, "volume", "list") if v["cached"]] == [CACHED_VOLUME]
+    assert node.read(f"{CACHED_VOLUME}/key") == "cached"
+    with opened(node.path(CACHED_VOLUME), os.O_RDONLY) as volume:
+        eventually("a stat without requests",
+                   lambda: not requests_of(node, lambda: os.stat("key", dir_fd=volume)))
+
+
+@pytest.mark.parametrize("commit", since(V0_7))
+def test_a_lapsed_lease_goes_on_until_it_has_a_successor(cluster, commit):
+    node = cluster.add("node1")
+    node.data, expected = unpack(commit, cluster.top)
+    node.start()
+    node.wait_level()
+    paths = [f"{CACHED_VOLUME}/{name}" for name in LAPSED_LOCKS]
+    assert lapsed_locks(node) == expected["lapsed"]
+    assert {f"/{path}" for path in paths} <= {lock["path"] for lock in expected["lapsed"]}
+    with opened(node.path(paths[0])) as fd:
+        assert is_free(fd)
+    assert lapsed_locks(node) == []
+    scrub(node)
+
+
+@pytest.mark.parametrize("commit", since(V0_3))
 def test_replicas_are_served_offline_and_resume_without_a_copy(fleet, commit):
     fleet.add_namespaces(1)  # the clients also dial the loopback address that they remember
     (node,) = fleet.nodes
@@ -189,7 +215,7 @@ def test_replicas_are_served_offline_and_resume_without_a_copy(fleet, commit):
     ro.wait_value("by/client/key", "resumed")
     volume = tree(node.path(VOLUME))
     for client in clients:
-        eventually("the same tree in the kernel's cache", lambda: tree(client.mount) == volume)
+        client.wait_tree(volume)
         assert client.count("copies") == 0
 
     revoked = fleet.new_client(expected["keys"]["revoked"])
@@ -230,7 +256,7 @@ def use_stored_sessions(server, sessions):
     assert [session["ID"] for session in server.session("list").json] == [new]
 
 
-@pytest.mark.parametrize("commit", since(FIFTH))
+@pytest.mark.parametrize("commit", since(V0_4))
 def test_consul_keys_sessions_and_locks_go_on(cluster, commit):
     node = cluster.add("node1")
     node.data, expected = unpack(commit, cluster.top)

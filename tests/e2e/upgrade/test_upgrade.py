@@ -14,15 +14,15 @@ from cluster import LEVEL_HIGHEST, PATIENCE_S, RAFTFS, until_done
 from commands import CTL, fails
 from corruption import scrub
 from locking import COUNT, finish, holder, is_free, opened, python, wait_free
-from released import FIRST, LEVELS, RECENT, SECOND, released
-from restarts import eventually
+from released import LEVELS, RECENT, V0_1_LEVEL_0, V0_1_LEVEL_1, released, to_start
 from stored import fill, go_on
+from waiting import eventually
 from writers import MOUNT_GONE, Writer, Writers
 
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture(params=LEVELS)
+@pytest.fixture(params=to_start(LEVELS))
 def release(request):
     return request.param
 
@@ -162,6 +162,7 @@ def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, re
     away = cluster.add()
     away.program = old
     away.start(join=cluster.nodes[0].address, options=["-nonvoter"])
+    cluster.nodes[0].wait("its admission", lambda s: f"member.{away.name}" in s)
     away.stop()
     cluster.nodes.remove(away)
     for node in cluster.nodes:
@@ -188,15 +189,16 @@ def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, re
     cluster.wait_equal()
 
 
+@pytest.mark.release
 def test_a_file_that_was_renamed_during_a_downgrade_expires(cluster):
     """History wants the index of names, which the first release leaves stale and expiry trusts."""
-    start_old(cluster, released(FIRST), 2)
+    start_old(cluster, released(V0_1_LEVEL_0), 2)
     node, other = cluster.nodes
     run_instead(node, RAFTFS)
     cluster.wait_whole()
     for i in range(20):
         node.write("before", str(i))
-    run_instead(node, released(FIRST))
+    run_instead(node, released(V0_1_LEVEL_0))
     cluster.wait_whole()
     os.rename(node.path("before"), node.path("after"))
     cluster.wait_equal()
@@ -243,9 +245,10 @@ def in_the_way(fd):
     return None if kind == fcntl.F_UNLCK else pid
 
 
+@pytest.mark.release
 def test_held_locks_become_cluster_wide_with_the_upgrade(cluster):
     """First they exclude on their node, as they did; in the end everywhere, and never less."""
-    start_old(cluster, released(FIRST), 2)
+    start_old(cluster, released(V0_1_LEVEL_0), 2)
     new, kept = cluster.nodes
     run_instead(new, RAFTFS)
     cluster.wait_whole()
@@ -333,9 +336,10 @@ def do_ordinary_work(cluster):
     cluster.wait_equal()
 
 
+@pytest.mark.release
 def test_old_and_new_nodes_share_ordinary_work_at_level_1(cluster):
     """Whichever release leads. The next levels come with the last node, also to files that are open."""
-    start_old(cluster, released(SECOND), 3)
+    start_old(cluster, released(V0_1_LEVEL_1), 3)
     first, second, last = cluster.nodes
     fails([CTL, "-m", last.mount, "verify", "--deep"], 1, "this node needs raftfs 0.2.0")
     for node in first, second:
@@ -345,7 +349,7 @@ def test_old_and_new_nodes_share_ordinary_work_at_level_1(cluster):
             until_done(partial(leader.write, ".leader", leader.name))
             cluster.wait_whole()
             do_ordinary_work(cluster)
-        assert [n.status()["feature_level"] for n in cluster.nodes] == [str(LEVELS[SECOND])] * 3
+        assert [n.status()["feature_level"] for n in cluster.nodes] == [str(LEVELS[V0_1_LEVEL_1])] * 3
     with opened(first.path("open"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
         os.write(fd, b"before\n")
         with opened(first.path("locked")) as locked:
@@ -360,19 +364,20 @@ def test_old_and_new_nodes_share_ordinary_work_at_level_1(cluster):
     do_ordinary_work(cluster)
 
 
+@pytest.mark.release
 def test_three_releases_in_one_cluster_raise_the_level_step_by_step(cluster):
-    start_old(cluster, released(FIRST), 3)
+    start_old(cluster, released(V0_1_LEVEL_0), 3)
     first, second, third = cluster.nodes
     fill(first.path("tree"))
     run_instead(first, RAFTFS)
-    run_instead(second, released(SECOND))
+    run_instead(second, released(V0_1_LEVEL_1))
     cluster.wait_whole()
     go_on(second.path("tree"))
     cluster.wait_equal()
     assert first.status()["feature_level"] == "0"
     run_instead(third, RAFTFS)
     for node in cluster.nodes:
-        node.wait_level(LEVELS[SECOND])
+        node.wait_level(LEVELS[V0_1_LEVEL_1])
     do_ordinary_work(cluster)
     run_instead(second, RAFTFS)
     for node in cluster.nodes:

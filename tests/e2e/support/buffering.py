@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: MIT
+"""A cluster with the buffered volume `web`, and changes there that have returned before their commit."""
+import contextlib
+import os
+from collections.abc import Iterator
+
+from cluster import Cluster, Node
+from commands import ctl_ok
+from lingering import Program
+from waiting import eventually
+
+LONG = "timeout=300"
+
+
+def start(cluster: Cluster, count: int, options: str = LONG, *flags: str) -> list[Node]:
+    """The followers first, and the leader last."""
+    cluster.start(count, ["-o", options])
+    for node in cluster.nodes:
+        node.wait_level()
+    leader = cluster.leader()
+    ctl_ok(leader, "volume", "create", "web", "--buffered", *flags)
+    cluster.wait_equal()
+    return [*cluster.others(leader), leader]
+
+
+def is_applied(node: Node, key: str) -> bool:
+    return os.path.exists(node.path(f".raft/local/{key}"))
+
+
+def buffer_one(node: Node, writer: Program, prefix: str) -> str:
+    """Makes directories until one has returned before it was applied, and returns its name."""
+    names: list[str] = []
+
+    def is_buffered() -> bool:
+        names.append(f"{prefix}{len(names)}")
+        writer.do(f"mkdir('{names[-1]}')")
+        return not is_applied(node, f"web/{names[-1]}")
+    eventually("a buffered change", is_buffered)
+    return names[-1]
+
+
+@contextlib.contextmanager
+def paused(*nodes: Node) -> Iterator[None]:
+    for node in nodes:
+        node.pause()
+    try:
+        yield
+    finally:
+        for node in nodes:
+            node.resume()
