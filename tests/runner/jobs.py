@@ -393,6 +393,9 @@ INSTALLED = [
     kubernetes("upgrades", "kubernetes-upgrade", RELEASED_IMAGE),
     kubernetes("last-release", "kubernetes-upgrade", RELEASED_IMAGE),
     kubernetes("rollbacks", "kubernetes-upgrade"),
+    Job("nomad", conda("nomad", "nomad=1.11.3") + f"RAFTFS=$PWD/{PLAIN} tests/kubernetes/isolate.sh {PYTHON} "
+        '-m pytest tests/nomad --verbose --exitfirst --junitxml="$report.xml"', "release/nomad",
+        needs=(BUILD,), inputs=HARNESS + "docs/reference/nomad.md tests/nomad tests/kubernetes"),
 ]
 
 # ---- Other kernels and processors, under QEMU ----

@@ -860,6 +860,8 @@ SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "
                                 "Without disks", "Uninstalling"],  # tests/kubernetes runs these two pages
          "docs/reference/kubernetes.md": ["The cluster key", "The keepers", "An existing volume",
                                           "Moving to disks", "Backups", "Restoring"],
+         "docs/reference/nomad.md": ["Nomad's plugin", "A volume in Nomad",  # tests/nomad runs these two
+                                     "Swarm"],
          "docs/consul.md": ["Moving keys from Consul"],  # tests/consul/programs.py exports and imports
          "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
          "docs/setup.md": ["Starting at boot",  # tests/package/cases.sh uses that drop-in, also with Wants=
