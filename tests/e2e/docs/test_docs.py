@@ -220,6 +220,58 @@ SCRIPTS = {
             await "quorum: yes 2/2"
             """,
     },
+    "docs/services.md": {
+        # The service writes its file once before a crash and a restart of its node, and once after.
+        "Keeping the mount": NETWORK + """
+            printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=-addr 10.0.0.1:8001\\n' >/etc/raftfs/node1.conf
+            systemctl start raftfs@node1
+            BLOCK 0
+            await "keeper: standalone"
+            mkfifo wrote continue
+            touch /mnt/raft/log
+            (echo before; : 3>wrote; : 3<continue; echo after) >>/mnt/raft/log &
+            : <wrote
+            daemon=$(cat /run/raftfs-test/node1.pid)
+            kill -9 "$daemon"
+            while kill -0 "$daemon"; do sleep 0.1; done
+            systemctl start raftfs@node1
+            systemctl restart raftfs@node1
+            : >continue
+            wait $!
+            test "$(xargs </mnt/raft/log)" = "before after"
+            """,
+        "Moving a directory in": ONE + """
+            systemctl() { :; }
+            move() {
+            BLOCK 0
+            }
+            facts() { (cd "$1" && find . -printf '%p %M %U:%G %T@ %l\\n' | sort); }
+            install -d -m 750 -g 7 /etc/app /etc/app/conf.d
+            echo 5432 | install -m 640 -o 7 -g 7 /dev/stdin /etc/app/conf.d/port
+            ln -s conf.d/port /etc/app/link
+            ln -s nowhere /etc/app/dangling
+            move
+            test "$(readlink /etc/app)" = /mnt/raft/app
+            test "$(facts /etc/app)" = "$(facts /etc/app.old)"
+            grep -x 5432 /etc/app/link
+            # A second run changes nothing.
+            move
+            test "$(facts /etc/app)" = "$(facts /etc/app.old)"
+            # The next machine has another value, and overwrites none.
+            rm /etc/app
+            mv /etc/app.old /etc/app
+            echo 5433 >/etc/app/conf.d/port
+            move
+            test ! -L /etc/app
+            grep -x 5432 /mnt/raft/app/conf.d/port
+            echo 5432 >/etc/app/conf.d/port
+            move
+            test "$(readlink /etc/app)" = /mnt/raft/app
+            """,
+        "Running a service on one node": ONE + """
+            BLOCK 0
+            """,
+    },
     "docs/installing.md": {
         "Uninstalling": THREE_UNITS + """
             for k in 2 3; do systemctl stop raftfs@node$k; done
@@ -469,9 +521,6 @@ SCRIPTS = {
             {
             BLOCK 0
             } | grep " held  *flock exclusive 0-EOF  */job.lock"
-            """,
-        "Running a service on one node": ONE + """
-            BLOCK 0
             """,
     },
     "docs/consul.md": {
@@ -864,8 +913,8 @@ SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "
                                      "Swarm"],
          "docs/consul.md": ["Moving keys from Consul"],  # tests/consul/programs.py exports and imports
          "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
-         "docs/setup.md": ["Starting at boot",  # tests/package/cases.sh uses that drop-in, also with Wants=
-                           "When a node stops or crashes"]}
+         "docs/setup.md": ["Starting at boot"],  # tests/package/cases.sh uses that drop-in, also with Wants=
+         "docs/services.md": ["Starting after the node"]}
 
 
 def sections(page):
@@ -976,6 +1025,12 @@ def test_what_is_run_elsewhere_is_there():
                 assert os.access(f"{SOURCE}/{program}", os.X_OK), line
             elif not program.startswith("build/"):
                 assert line in installing, line
+
+
+@pytest.mark.needs_no_mount
+def test_the_drop_in_for_services_is_the_one_that_runs_under_systemd():
+    tested = [block.replace("Requires=", "Wants=") for block in sections("docs/setup.md")["Starting at boot"]]
+    assert sections("docs/services.md")["Starting after the node"] == tested
 
 
 @pytest.mark.needs_no_mount
