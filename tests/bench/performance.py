@@ -126,7 +126,9 @@ def machines(f):
         by_run.setdefault((m["date"], m["raftfs"]), (m, []))[1].append(part)
     texts = []
     for (date, version), (m, parts) in sorted(by_run.items(), reverse=True):
-        which = "Measured" if len(by_run) == 1 else f"Measured ({', '.join(parts)})"
+        which = f"Measured ({', '.join(parts)})"
+        if len(texts) == len(by_run) - 1:
+            which = "The other parts were measured" if texts else "Measured"
         texts.append(f"{which} on {date} with raftfs {version}: {m['cores']} cores "
                      f"of {m['cpu']}, {m['memory_bytes'] / 1e9:.0f} GB of memory, Linux {m['linux']}, "
                      f"disk {m['disk']}. Compared with {m['peers']}.")
@@ -556,20 +558,42 @@ HEADLINES = (
     ("`kill -9` of the leader to the next write", "{}-failover", "seconds", 1, " s"),
     ("memory with 10,000 keys", "{}-idle", "rss_mb", 1, " MB"),
 )
+# Row, part, and its two targets on raftfs. A row appears once its part is measured.
+PROGRAMS = (
+    ("programs that read: default / cached volume", "reads", ("ordinary", "cached")),
+    ("programs that write: default / buffered volume", "writes", ("plain", "buffered")),
+)
+
+
+def rounded(n, unit=""):
+    return "-" if n is None else (whole(n) if n >= 9.95 else f"{n:#.2g}") + unit
+
+
+def program_rows(f, version):
+    """Beneath a heading of their own. One that was not measured with `version` names its own."""
+    rows = []
+    for what, part, targets in PROGRAMS:
+        if f"{part}, {targets[-1]}" in f.rounds:
+            own = f.machines[part]["raftfs"] if part in f.machines else version
+            rows.append([what if own == version else f"{what} ({own})",
+                         " / ".join(rounded(f.get(f"{part}, {target}")) for target in targets),
+                         rounded(f.get(f"{part}, glusterfs"))])
+    return rows and [["**time as a multiple of bindfs, 1 ms apart**", "**raftfs**", "**GlusterFS**"], *rows]
 
 
 def readme(f, text):
     """With the current figures in its table, and the versions in the sentence above it."""
-    def cell(n, unit):
-        return "-" if n is None else (whole(n) if n >= 10 else f"{n:#.2g}") + unit
-    rows = [[what, *(cell(ratio(f.get(name.format(system), field), divisor), unit) for system in ("raftfs", "etcd"))]
-            for what, name, field, divisor, unit in HEADLINES]
+    version = None
+    for m in f.machines.values():
+        if etcd := re.search(r"etcd [\d.]+", m["peers"]):
+            version = m["raftfs"]
+            text = re.sub(r"raftfs [\d.]+ with etcd [\d.]*\d", f"raftfs {version} with {etcd[0]}", text)
+            break
+    rows = [[what, *(rounded(ratio(f.get(name.format(system), field), divisor), unit) for system in ("raftfs", "etcd"))]
+            for what, name, field, divisor, unit in HEADLINES] + program_rows(f, version)
     text, count = re.subn(r"(?m)^\| *\| raftfs \| etcd.*\n(\|.*\n)+", table(["", "raftfs", "etcd"], rows) + "\n", text)
     if count != 1:
         sys.exit("performance.py: README.md lacks the table with the columns raftfs and etcd")
-    for m in f.machines.values():
-        if etcd := re.search(r"etcd [\d.]+", m["peers"]):
-            return re.sub(r"raftfs [\d.]+ with etcd [\d.]*\d", f"raftfs {m['raftfs']} with {etcd[0]}", text)
     return text
 
 

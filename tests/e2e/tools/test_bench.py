@@ -184,16 +184,19 @@ def test_the_page_is_made_of_what_was_measured(top, no_plots):
                  "size", "http"):
         assert f"`tests/bench/publish.sh {part}` does it" in text
     assert "| memory with 10,000 keys | - | - |" in readme.read_text()
+    assert "multiple of bindfs" not in readme.read_text().split("| memory with")[1].split("\n\n")[0]
 
     write_figures(top, {"raftfs-txn": [measured(us) for us in (9000, 1000, 2000)],  # the median counts
                         "reads, cached": [{"value": 1.25}], "writes, buffered": [{"value": 2.5}],
+                        "writes, glusterfs": [{"value": 12}],
                         **{f"writers-{n}-raftfs": [measured(n * 100)] for n in (64, 4, 8)}})
     text = page(top, no_plots)
     assert "2 cores of abacus" in text
     assert "| transaction of 100 keys, 1 ms apart | 2.0 ms | 0.10 ms |" in readme.read_text()
+    assert "| programs that write: default / buffered volume | - / 2.5 | 12 |" in readme.read_text()
     assert "| read, follower | 2 | 0.1 | 0.1 | 0.1 | 1 | 1 | 1 |" in text
     assert "| as a multiple of bindfs | - | - | - | 1.25 |" in text
-    assert "| the first seven, as a multiple of bindfs | - | - | - | 2.50 | - |" in text
+    assert "| the first seven, as a multiple of bindfs | - | 12.00 | - | 2.50 | - |" in text
     assert "| rename | 1.50 | 1.50 | 1.50 |" in text
     rows = [line.split(" | ")[:2] for line in text.split("## Writers")[1].split("##")[0].splitlines()
             if line.startswith("|")][2:]
