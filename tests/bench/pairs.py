@@ -17,6 +17,7 @@ import fcntl
 import json
 import math
 import pathlib
+import signal
 import statistics
 import subprocess
 import sys
@@ -35,6 +36,7 @@ FIGURES: dict[str, tuple[str, int, bool, list[str]]] = {
     "write on the leader": ("put", 400, True, []),
     "write of a new key": ("put", 400, True, ["--new"]),
     "write through a follower": ("put", 400, False, []),
+    "read on the leader": ("get", 1000, True, []),
     "read on a follower": ("get", 1000, False, []),
     "64 writers": ("put", 12000, True, ["-c", "64"]),
     "1,000 writers": ("put", 12000, True, ["-c", "1000", "-w", "2"]),
@@ -70,7 +72,7 @@ def bench(command: str, ops: int, options: list[str], target: pathlib.Path | str
                                                  str(target)]))
     if result["errors"]:
         sys.exit(f"pairs.py: {result['errors']} operations have failed on {target}")
-    return {"p50_us": result["p50_us"], "p99_us": result["p99_us"], "per_s": result["ops_per_s"]}
+    return {**{unit: result[unit] for unit in ("p50_us", "mean_us", "p99_us")}, "per_s": result["ops_per_s"]}
 
 
 def measure(cluster: Nodes, figure: str) -> dict[str, float]:
@@ -105,6 +107,7 @@ def compare(clusters: Sequence[Nodes], figure: str, rounds: int) -> None:
 
 
 def main() -> int:
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # to unmount
     figures = [name for name in FIGURES if any(part in name for part in sys.argv[4:] or [""])]
     if "etcd" in sys.argv[1:3]:
         figures = [name for name in figures if FIGURES[name][0] != "lock" and AGED not in name]
