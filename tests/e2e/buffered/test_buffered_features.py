@@ -7,33 +7,24 @@ that returns meanwhile has not waited for it.
 import os
 import shutil
 import subprocess
-from collections.abc import Callable, Iterator
 
 import pytest
 
-from buffering import buffer_one, is_applied, paused, start
+from buffering import Start, buffer_one, is_applied, paused, start
 from cluster import PATIENCE_S, Cluster, Node
 from commands import as_user, ctl, ctl_json, ctl_ok
 from fleets import volumes
 from inotify import Watcher
-from lingering import Program, Programs
+from lingering import Program
 from waiting import eventually
 from web import TOKEN, Server, receive, send
 
-Start = Callable[[Node], Program]
 NOBODY = 65534
 
 
 @pytest.fixture(autouse=True)
 def delegate_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTFS_DELEGATE", "1")
-
-
-@pytest.fixture
-def program(cluster: Cluster) -> Iterator[Start]:
-    programs = Programs()
-    yield lambda node: programs(node.path("web"))
-    programs.close(cluster.nodes)
 
 
 def output(*argv: str, cwd: str = "/") -> str:

@@ -6,22 +6,19 @@ time. So each test repeats a change until one is buffered, and holds whenever it
 """
 import json
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import pytest
 
-from buffering import LONG, buffer_one, is_applied, paused, start
+from buffering import LONG, Start, buffer_one, is_applied, paused, start
 from cluster import Cluster, Node
 from commands import ctl_ok
 from file_handles import by_handle, handle_of
 from fleets import refused
-from lingering import Program, Programs
 from released import LEVELS, V0_7, released
 from restarts import restart
 from transactions import attempt
 from waiting import eventually
-
-Start = Callable[[Node], Program]
 
 
 @pytest.fixture(autouse=True)
@@ -33,13 +30,6 @@ def delegate_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
 def lazy(monkeypatch: pytest.MonkeyPatch) -> None:
     """No timer then does what a call has failed to."""
     monkeypatch.setenv("RAFTFS_DELEGATE", "lazy")
-
-
-@pytest.fixture
-def program(cluster: Cluster) -> Iterator[Start]:
-    programs = Programs()
-    yield lambda node: programs(node.path("web"))
-    programs.close(cluster.nodes)
 
 
 def shell(node: Node, script: str) -> str:

@@ -11,11 +11,10 @@ import os
 import re
 import signal
 import time
-from collections.abc import Callable, Iterator
 
 import pytest
 
-from buffering import LONG, is_applied
+from buffering import LONG, Start, is_applied
 from cluster import STRETCH, Cluster, Node
 from commands import ctl_ok
 from inotify import Watcher
@@ -24,7 +23,6 @@ from locking import is_free, opened, wait_free
 from restarts import children, proc_text, restart
 from waiting import eventually
 
-Start = Callable[..., Program]
 SYNC = "fsync(open('.', O_RDONLY))"
 DAEMONIZE = "fork() and _exit(0)"
 MAP = "fd = open('file', O_RDWR); pages = mmap.mmap(fd, 0); closerange(3, 100)"
@@ -33,13 +31,6 @@ MAP = "fd = open('file', O_RDWR); pages = mmap.mmap(fd, 0); closerange(3, 100)"
 @pytest.fixture(autouse=True)
 def delegate_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTFS_DELEGATE", "1")
-
-
-@pytest.fixture
-def program(cluster: Cluster) -> Iterator[Start]:
-    programs = Programs()
-    yield lambda node, statements="pass": programs(node.path("web"), statements)
-    programs.close(cluster.nodes)
 
 
 def control(node: Node, word: str) -> int:

@@ -11,23 +11,20 @@ import random
 import re
 import signal
 import subprocess
-from collections.abc import Callable, Iterator
 
 import pytest
 
-from buffering import LONG, buffer_one, is_applied
+from buffering import LONG, Start, buffer_one, is_applied
 from cluster import PATIENCE_S, RARE, STRETCH, Cluster, Node, readable, run
 from commands import ctl_ok
 from disks import CHUNK_BYTES, MIB, small_disks
-from lingering import (LINGER, Program, Programs, crash, own_keepers, resume, standalone_keeper, take_over,
-                       wait_keeper)
+from lingering import LINGER, Program, crash, own_keepers, resume, standalone_keeper, take_over, wait_keeper
 from released import V0_6, released, since
 from restarts import proc_text, restart, try_restart
 from snapshots import OFTEN, first_index, pause_for_snapshot, put_many
 from waiting import eventually
 
 pytestmark = pytest.mark.common_paths  # a miss in the cache sends the queue
-Start = Callable[[Node], Program]
 STOP_S = 60 + PATIENCE_S  # a stop tries for the capped timeout
 CARRIED_AT = (64 << 10) + (704 << 17) + (128 << 20)  # in the ledger: docs/design/formats.md
 
@@ -35,13 +32,6 @@ CARRIED_AT = (64 << 10) + (704 << 17) + (128 << 20)  # in the ledger: docs/desig
 @pytest.fixture(autouse=True)
 def keep_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTFS_DELEGATE", "lazy")
-
-
-@pytest.fixture
-def program(cluster: Cluster) -> Iterator[Start]:
-    programs = Programs()
-    yield lambda node: programs(node.path("web"))
-    programs.close(cluster.nodes)
 
 
 def make_volume(cluster: Cluster, *flags: str) -> list[Node]:

@@ -2,14 +2,25 @@
 """A cluster with the buffered volume `web`, and changes there that have returned before their commit."""
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+
+import pytest
 
 from cluster import Cluster, Node
 from commands import ctl_ok
-from lingering import Program
+from lingering import Program, Programs
 from waiting import eventually
 
 LONG = "timeout=300"
+Start = Callable[..., Program]
+
+
+@pytest.fixture
+def program(cluster: Cluster) -> Iterator[Start]:
+    """program(node, statements) starts one in the volume."""
+    programs = Programs()
+    yield lambda node, statements="pass": programs(node.path("web"), statements)
+    programs.close(cluster.nodes)
 
 
 def start(cluster: Cluster, count: int, options: str = LONG, *flags: str) -> list[Node]:

@@ -1,0 +1,2 @@
+# SPDX-License-Identifier: MIT
+from buffering import program  # noqa: F401
