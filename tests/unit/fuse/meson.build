@@ -11,6 +11,13 @@ foreach name : ['cache', 'deferred', 'delivery', 'loop', 'read', 'rewrite_ends',
     suite: name in ['rewrite_ends', 'rewrite_readers'] ? ['unit', 'slow', 'slow-asan'] : 'unit')
 endforeach
 
+exe = executable('test-fuse-doomed', 'test_doomed.c', override_options: unoptimized,
+  include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
+  link_args: ['-Wl,--wrap=mount_changes_pending', '-Wl,--wrap=doomed_has', '-Wl,--wrap=request_delay',
+              '-Wl,--wrap=request_reply_open'],
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-doomed', exe, suite: 'unit', timeout: 120, is_parallel: false)
+
 foreach name : ['backlog', 'event_ring', 'overlay', 'pins', 'ranges', 'walk']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', include_directories: inc,
     link_with: [mount_lib, common], dependencies: [cmocka],
