@@ -26,7 +26,7 @@ struct barriers {
     uint64_t next_token;
     uint64_t probed_us;
     uint64_t hold_until_us;
-    uint64_t unanswered_us; /* since when a read index is wanted in vain; 0: none is */
+    uint64_t unanswered_at; /* since when a read index is wanted in vain; 0: none is */
     uint64_t passed;
     uint64_t timed_out;
 
@@ -106,6 +106,7 @@ void barriers_submit(struct barriers *b, struct backend_barrier *barrier)
     debug_assert_thread("loop");
     bool local = b->local && !barrier->need_quorum;
     barrier->asked_us = clock_mono_us();
+    barrier->asked_at = contact_clock(b->contact, barrier->asked_us);
     if (barrier->need_repaired)
         wait_for_repair(b, barrier);
     else if (local && (b->session_open || !barrier->need_session))
@@ -149,16 +150,15 @@ static void note_unanswered(struct barriers *b, uint64_t now_us)
     for (int i = 0; i < ROUNDS; i++)
         wanted = wanted || !list_is_empty(&b->rounds[i].batch);
     if (!wanted)
-        b->unanswered_us = 0;
-    else if (b->unanswered_us == 0)
-        b->unanswered_us = now_us;
+        b->unanswered_at = 0;
+    else if (b->unanswered_at == 0)
+        b->unanswered_at = contact_clock(b->contact, now_us);
 }
 
 bool barriers_lack_quorum(const struct barriers *b, uint64_t now_us)
 {
-    uint64_t leaderless_us = b->contact->no_leader_since_us;
-    return (leaderless_us && contact_waited(b->contact, leaderless_us, now_us)) ||
-           (b->unanswered_us && contact_waited(b->contact, b->unanswered_us, now_us) &&
+    return contact_lacks_leader(b->contact, now_us) ||
+           (b->unanswered_at && contact_waited(b->contact, b->unanswered_at, now_us) &&
             contact_refuses(b->contact, now_us));
 }
 
@@ -209,7 +209,7 @@ void barriers_read_done(struct barriers *b, uint64_t token, uint64_t index, bool
         while ((link = list_pop_front(&round->batch)))
             index_known(b, barrier_of(link), index);
         round->token = 0;
-        b->unanswered_us = 0;
+        b->unanswered_at = 0;
         contact_progress(b->contact, clock_mono_us());
     } else if (round) {
         take_back(b, round);
@@ -263,8 +263,8 @@ static struct backend_barrier *take_expired(struct barriers *b, struct list *q, 
     struct list_link *link = list_first(q);
     if (!link)
         return NULL;
-    contact_watch(b->contact, barrier_of(link)->asked_us, now_us);
-    if (!contact_expired(b->contact, barrier_of(link)->asked_us, now_us))
+    contact_watch(b->contact, barrier_of(link)->asked_at, now_us);
+    if (!contact_expired(b->contact, barrier_of(link)->asked_at, now_us))
         return NULL;
     list_remove(link);
     return barrier_of(link);

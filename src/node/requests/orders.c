@@ -14,6 +14,7 @@ void orders_init(struct orders *o, const struct contact *contact)
 void orders_add(struct orders *o, struct backend_order *order)
 {
     order->asked_us = clock_mono_us();
+    order->asked_at = contact_clock(o->contact, order->asked_us);
     list_push_back(&o->waiting, &order->link);
 }
 

@@ -38,7 +38,7 @@ static inline struct backend_order *order_of(struct list_link *link)
 static inline bool order_is_late(const struct orders *orders, const struct backend_order *order,
                                  uint64_t now_us)
 {
-    return contact_waited_capped(orders->contact, order->asked_us, now_us);
+    return contact_waited_capped(orders->contact, order->asked_at, now_us);
 }
 
 #endif

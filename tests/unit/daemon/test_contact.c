@@ -144,6 +144,98 @@ static void a_leader_is_not_missed_by_who_was_away(void **state)
     assert_true(contact_refuses(&c, back + 2 * timeout));
 }
 
+static const uint64_t second = 1000 * 1000, poll_us = CONTACT_POLL_MS * 1000;
+static const uint64_t away_us = CONTACT_AWAY_MS * 1000, grace_us = CONTACT_GRACE_MS * 1000;
+
+/* The loop runs for that long. Returns the time. */
+static uint64_t run_for(struct contact *c, uint64_t span_us)
+{
+    for (uint64_t end_us = c->polled_us + span_us; c->polled_us < end_us;)
+        contact_poll(c, c->polled_us + poll_us);
+    return c->polled_us;
+}
+
+static uint64_t pause_for(struct contact *c, uint64_t span_us)
+{
+    contact_poll(c, c->polled_us + span_us);
+    return c->polled_us;
+}
+
+/* A process that runs for run_us between pauses fails a request late, but not much later. */
+static void check_recurring_pauses(uint64_t timeout, uint64_t run_us, bool has_leader)
+{
+    struct contact c;
+    contact_init(&c, timeout, 1);
+    contact_leader(&c, true, 1);
+    uint64_t now = pause_for(&c, 1000 * second); /* idle */
+    const uint64_t asked = contact_clock(&c, now);
+    contact_leader(&c, has_leader, now);
+    for (uint64_t ran = 0; ran < timeout + grace_us; ran += run_us + away_us) {
+        contact_watch(&c, asked, now);
+        assert_false(contact_expired(&c, asked, now));
+        run_for(&c, run_us);
+        now = pause_for(&c, 10 * second);
+    }
+    contact_watch(&c, asked, now);
+    assert_true(contact_waited(&c, asked, now));
+    assert_true(contact_refuses(&c, now));
+    assert_true(contact_refuses(&c, pause_for(&c, 10 * second)));
+}
+
+static void recurring_pauses_postpone_no_deadline_for_ever(void **state)
+{
+    (void)state;
+    for (int has_leader = 0; has_leader <= 1; has_leader++) {
+        check_recurring_pauses(second, 0, has_leader);
+        check_recurring_pauses(5 * second, second, has_leader);
+        check_recurring_pauses(600 * second, second, has_leader);
+    }
+}
+
+static void an_early_pause_is_left_out_of_the_count(void **state)
+{
+    (void)state;
+    struct contact c;
+    contact_init(&c, 60 * second, 1);
+    run_for(&c, 20 * second);
+    pause_for(&c, 1000 * second);
+    assert_false(contact_refuses_capped(&c, run_for(&c, 10 * second - away_us - poll_us)));
+    assert_true(contact_refuses_capped(&c, run_for(&c, poll_us)));
+    assert_false(contact_refuses(&c, run_for(&c, 30 * second - poll_us)));
+    assert_true(contact_refuses(&c, run_for(&c, poll_us)));
+}
+
+static void a_late_pause_leaves_time_to_hear_the_others(void **state)
+{
+    (void)state;
+    struct contact c;
+    contact_init(&c, 60 * second, 1);
+    run_for(&c, 59 * second);
+    pause_for(&c, 1000 * second);
+    assert_false(contact_refuses(&c, run_for(&c, grace_us - poll_us)));
+    assert_true(contact_refuses(&c, run_for(&c, poll_us)));
+}
+
+static void a_successor_inherits_an_outage_but_has_grace_after_a_slow_start(void **state)
+{
+    (void)state;
+    const uint64_t start = 1000 * second;
+    struct contact c;
+    contact_init(&c, second, start);
+    contact_inherit(&c, 1, true, start);
+    assert_int_equal(c.no_leader_since_us, 1);
+    assert_true(contact_refuses(&c, start));
+    pause_for(&c, 10 * second);
+    assert_false(contact_refuses(&c, run_for(&c, second - poll_us)));
+    assert_true(contact_refuses(&c, run_for(&c, poll_us)));
+
+    contact_init(&c, second, start);
+    contact_inherit(&c, 1, false, start);
+    assert_int_equal(c.no_leader_since_us, 1);
+    assert_false(contact_refuses(&c, run_for(&c, second - poll_us)));
+    assert_true(contact_refuses(&c, run_for(&c, poll_us)));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -156,6 +248,10 @@ int main(void)
         cmocka_unit_test(a_leader_that_takes_over_ends_a_stall),
         cmocka_unit_test(what_a_node_has_missed_counts_for_nothing),
         cmocka_unit_test(a_leader_is_not_missed_by_who_was_away),
+        cmocka_unit_test(recurring_pauses_postpone_no_deadline_for_ever),
+        cmocka_unit_test(an_early_pause_is_left_out_of_the_count),
+        cmocka_unit_test(a_late_pause_leaves_time_to_hear_the_others),
+        cmocka_unit_test(a_successor_inherits_an_outage_but_has_grace_after_a_slow_start),
     };
     return cmocka_run_group_tests_name("contact", tests, NULL, NULL);
 }
