@@ -208,3 +208,27 @@ def test_a_holder_stamps_by_the_leaders_clock(cluster: Cluster, program: Start) 
     assert os.stat(there.path(f"web/{name}")).st_mtime_ns == shown
     may_have_led = before["leader"] != there.name or here.status()["term"] != before["term"]
     assert shown < time.time_ns() + DAY_S * 10 ** 9 or may_have_led
+
+
+def test_a_synchronous_write_is_durable_when_it_returns(cluster: Cluster, program: Start) -> None:
+    """The kernel sends no FSYNC for these. A WRITE has the call's flags, and a copy has none."""
+    node, = start(cluster, 1)
+    node.write("source", "x")
+    writer = program(node, "file")
+    writer.do("source = open('../source', O_RDONLY); synced = open('file', O_WRONLY | O_SYNC)")
+    calls = ["pwrite(synced, b'x', {})", "pwritev(fd, [b'x'], {}, RWF_DSYNC)",
+             "pwritev(fd, [b'x'], {}, RWF_SYNC)", "copy_file_range(source, synced, 1, 0, {})"]
+    for offset, call in enumerate(calls):
+        name = buffer_one(node, writer, f"{offset}-")
+        assert writer(call.format(offset)) == 1
+        assert os.stat(node.path(".raft/local/web/file")).st_size == offset + 1, call
+        assert is_applied(node, f"web/{name}"), call
+
+
+def test_closing_the_status_sends_no_flush(cluster: Cluster, program: Start) -> None:
+    """Linux 6.1 takes the inode's lock for a FLUSH, and an fsync of .status holds that while it waits."""
+    node, = start(cluster, 1)
+    reader = program(node, "file")
+    reader.do("status = open('../.status', O_RDONLY)")
+    with paused(node):
+        reader.do("close(status)")
