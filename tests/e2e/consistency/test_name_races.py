@@ -180,6 +180,26 @@ def test_names_that_another_node_has_moved_can_be_renamed(cluster, program, mode
         assert p(f"stat('{target}').st_ino, path.exists('{source}')") == (ino, False)
 
 
+@pytest.mark.long
+@pytest.mark.release
+@pytest.mark.common_paths
+def test_a_replaced_directory_can_be_renamed_while_others_stat_its_parent(cluster, program):
+    """They renew the parent's attributes, so the repeated call may begin with its LOOKUP."""
+    _, here = start(cluster, "local")
+    names, jobs = ("last", "new", "old"), range(12)
+    prepare(cluster, *(f"mkdir v/{name}{job}" for name in names for job in jobs))
+    p = program(here.path("v"), "import threading, time")
+    p.do("watch = lambda: any(time.sleep(1e-5) for _ in iter(lambda: stat('.'), None))")
+    p.do("for _ in range(2): threading.Thread(target=watch, daemon=True).start()")
+    pid = p("getpid()")
+    for job in jobs:
+        last, *_ = p(f"[open(name + '{job}', O_PATH) for name in {names}]")
+        prepare(cluster, f"rename v/old{job} v/new{job}", f"rename v/last{job} v/gone{job}")
+        eventually("the last invalidation",
+                   lambda last=last: os.readlink(f"/proc/{pid}/fd/{last}").endswith("(deleted)"))
+        assert p(f"rename('new{job}', 'done{job}')") is None
+
+
 # ---- Invalidations that wait for a directory's lock -------------------------------------------
 
 # getdents(2) has the lock while it writes to a page that userfaultfd(2) withholds.
