@@ -35,6 +35,7 @@ static void stage(struct store *s, struct sql *sql, uint32_t id, const struct st
     struct store_buffering state = {.volume = volume ? *volume : (struct store_volume){.id = id}};
     delegations_read_running(sql, id, &state.running);
     delegations_read(sql, id, s->options.incarnation, &state.own);
+    state.ended = delegations_last_ended(sql, id);
     array_append(&s->buffering.staged, &state, sizeof(state));
 }
 

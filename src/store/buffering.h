@@ -20,6 +20,7 @@ struct store_buffering {
     struct store_volume volume;      /* its totals are current only while `own` is running */
     struct store_delegation running; /* any node's; number 0: there is none */
     struct store_delegation own;     /* this node's, in any state; likewise */
+    uint64_t ended;                  /* the highest number of any node's that is ENDED; or 0 */
 };
 
 /* Each is one atomic load. The version changes whenever an answer may have. */

@@ -36,6 +36,11 @@ def told_losses(node: Node) -> tuple[int, int]:
     return sum("may be lost" in line for line in node.lines), node.metric("buffered_losses_total")
 
 
+def telling_lines(node: Node) -> list[str]:
+    """For a failure: the last ones, and the earlier ones that say who has caused a revocation or a loss."""
+    return [line for line in node.lines[:-8] if "in .raft/volumes" in line] + node.lines[-8:]
+
+
 class Round:
     def __init__(self, rig: BufferedRig, fault: Fault, seed: str) -> None:
         self.rig, self.fault, self.seed = rig, fault, seed

@@ -174,7 +174,7 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
                     if node.process and node.process.poll():
                         print(f"  {node.name} exited:", *node.lines[-40:], sep="\n    ")
                     elif phase == "buffered":
-                        print(f"  {node.name} said:", *node.lines[-8:], sep="\n    ")
+                        print(f"  {node.name} said:", *buffered_phase.telling_lines(node), sep="\n    ")
                 sys.stdout.flush()
                 rig.discard()
                 rig = None

@@ -11,6 +11,7 @@
 #include "fuse/buffer/admission.h"
 #include "fuse/buffer/delegation.h"
 #include "fuse/buffer/loss.h"
+#include "fuse/buffer/recall.h"
 #include "fuse/keeper/ledger.h"
 #include "store/buffering.h"
 #include "store/fleet.h"
@@ -30,6 +31,7 @@ static void on_tick(struct timer *timer)
 {
     struct buffer *b = map_entry(timer, struct buffer, tick);
     b->mount->running++;
+    recall_report_revoked(b);
     delegation_advance_all(b);
     waiters_resume(&b->waiters, 0);
     admission_advance_all(b);
@@ -65,6 +67,7 @@ void buffer_free(struct buffer *b)
     loss_free_all(b);
     array_free(&b->unsent);
     array_free(&b->cached_looks);
+    array_free(&b->causes);
     memory_free(b);
 }
 

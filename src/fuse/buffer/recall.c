@@ -1,13 +1,71 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/buffer/recall.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/escape.h"
+#include "base/report.h"
 #include "fuse/buffer/buffer.h"
 #include "fuse/buffer/delegation.h"
+#include "fuse/caller/process.h"
 #include "store/buffering.h"
 #include "store/tables/tree.h"
+
+/* ---- Causes ---- */
+
+struct cause {
+    uint32_t volume;
+    uint64_t number;
+    uint32_t opcode;
+    pid_t process; /* 0: unknown */
+    char name[PROCESS_NAME_BYTES];
+};
+
+static void note_cause(struct buffer *b, const struct request *r, const struct buffer_wait *wait)
+{
+    const struct cause *causes = (const struct cause *)b->causes.data;
+    for (size_t i = 0; i < b->causes.bytes / sizeof(*causes); i++)
+        if (causes[i].number == wait->number)
+            return;
+    struct cause cause = {.volume = wait->volume,
+                          .number = wait->number,
+                          .opcode = r ? r->opcode : 0,
+                          .process = r && r->caller ? process_id(r->caller) : 0};
+    if (cause.process)
+        process_name(cause.process, cause.name);
+    array_append(&b->causes, &cause, sizeof(cause));
+}
+
+static void report_cause(const struct cause *cause)
+{
+    const char *operation =
+        op_stats_operation_name(cause->opcode == FUSE_RENAME2 ? FUSE_RENAME : cause->opcode);
+    char name[PROCESS_NAME_BYTES * ESCAPE_BYTES];
+    *escape_encode(name, cause->name, strlen(cause->name)) = '\0';
+    report_warn("the delegation of the volume with id=%" PRIu32 " in .raft/volumes was revoked. "
+                "This node had recalled it for the request %s of process %d (%s). The writer's log "
+                "will say whether it has lost changes",
+                cause->volume, operation ? operation : "other", (int)cause->process,
+                name[0] ? name : "unknown");
+}
+
+void recall_report_revoked(struct buffer *b)
+{
+    struct cause *causes = (struct cause *)(void *)b->causes.data;
+    size_t kept = 0;
+    for (size_t i = 0; i < b->causes.bytes / sizeof(*causes); i++) {
+        const struct store_buffering known = store_get_buffering(b->mount->store, causes[i].volume);
+        if (known.running.number == causes[i].number)
+            causes[kept++] = causes[i];
+        else if (known.ended == causes[i].number)
+            report_cause(&causes[i]);
+    }
+    b->causes.bytes = kept * sizeof(*causes);
+}
+
+/* ---- One delegation ---- */
 
 static void on_recalled(struct backend_change *change, int status,
                         const struct store_result *result)
@@ -33,7 +91,7 @@ static void send_recall(struct delegation *d, uint64_t number)
     m->backend->change(m->backend->ctx, &d->recall);
 }
 
-int recall_await(struct buffer *b, struct buffer_wait *wait)
+int recall_await(struct buffer *b, const struct request *r, struct buffer_wait *wait)
 {
     const struct store_delegation running =
         store_get_buffering(b->mount->store, wait->volume).running;
@@ -43,6 +101,7 @@ int recall_await(struct buffer *b, struct buffer_wait *wait)
     }
     if (!running.number || running.number != wait->number)
         return 0;
+    note_cause(b, r, wait);
     struct delegation *d = delegation_use(b, wait->volume);
     if (d->recall_failed_us >= wait->began_us ||
         clock_mono_us() >= wait->began_us + buffer_timeout_us(b))
@@ -54,11 +113,12 @@ int recall_await(struct buffer *b, struct buffer_wait *wait)
     return 1;
 }
 
-int buffer_await_refuser(struct mount *m, struct buffer_wait *wait, struct waiter *waiter)
+int buffer_await_refuser(struct mount *m, const struct request *r, struct buffer_wait *wait,
+                         struct waiter *waiter)
 {
     if (!wait->number)
         delegation_note_refusal(delegation_use(m->buffer, wait->volume));
-    const int status = recall_await(m->buffer, wait);
+    const int status = recall_await(m->buffer, r, wait);
     if (status > 0)
         waiters_add(&m->buffer->waiters, waiter);
     return status;
@@ -80,7 +140,7 @@ static void go_on(struct request *r, int status, request_fn *again)
 
 static void await_one(struct request *r)
 {
-    go_on(r, recall_await(r->mount->buffer, &r->buffering), await_one);
+    go_on(r, recall_await(r->mount->buffer, r, &r->buffering), await_one);
 }
 
 void buffer_recall(struct request *r, uint32_t volume, request_fn *then)
@@ -117,7 +177,7 @@ static int await_those(struct request *r, delegation_filter *wants)
                                   .began_us = r->buffering.began_us};
         const bool counts =
             one.number && one.number <= r->buffering.horizon && (!wants || wants(r, &all[i]));
-        const int verdict = counts ? recall_await(r->mount->buffer, &one) : 0;
+        const int verdict = counts ? recall_await(r->mount->buffer, r, &one) : 0;
         status = verdict ? verdict : status;
     }
     array_free(&found);

@@ -7,18 +7,20 @@
 static const char schema[] =
     "CREATE TABLE IF NOT EXISTS delegation(volume INTEGER NOT NULL, node INTEGER NOT NULL, "
     "number INTEGER NOT NULL, landed INTEGER NOT NULL, state INTEGER NOT NULL, "
-    "PRIMARY KEY(volume, node)) WITHOUT ROWID;";
+    "recaller INTEGER NOT NULL, PRIMARY KEY(volume, node)) WITHOUT ROWID;";
 
 SQL_STATEMENT(SQL_DELEGATION_GET, "SELECT * FROM delegation WHERE volume=?1 AND node=?2");
 SQL_STATEMENT(SQL_DELEGATION_RUNNING, "SELECT * FROM delegation WHERE volume=?1 AND state<>?2");
+SQL_STATEMENT(SQL_DELEGATION_ENDED,
+              "SELECT max(number) FROM delegation WHERE volume=?1 AND state=?2");
 SQL_STATEMENT(SQL_DELEGATION_NEXT,
               "SELECT * FROM delegation WHERE (volume, node)>(?1,?2) ORDER BY volume, node");
-SQL_STATEMENT(SQL_DELEGATION_PUT, "REPLACE INTO delegation VALUES(?1,?2,?3,?4,?5)");
+SQL_STATEMENT(SQL_DELEGATION_PUT, "REPLACE INTO delegation VALUES(?1,?2,?3,?4,?5,?6)");
 SQL_STATEMENT(SQL_DELEGATION_DELETE, "DELETE FROM delegation WHERE volume=?1 AND node=?2");
 
 static uint64_t row_hash(const struct store_delegation *d)
 {
-    const uint64_t fields[] = {d->volume, d->node, d->number, d->landed, d->state};
+    const uint64_t fields[] = {d->volume, d->node, d->number, d->landed, d->state, d->recaller};
     return tree_row_hash(TREE_ROW_DELEGATION, fields, sizeof(fields) / sizeof(fields[0]), NULL, 0);
 }
 
@@ -31,7 +33,8 @@ static bool read_first(struct sql *sql, sqlite3_stmt *s, struct store_delegation
                                          .node = sql_u64(s, 1),
                                          .number = sql_u64(s, 2),
                                          .landed = sql_u64(s, 3),
-                                         .state = (enum store_delegation_state)sql_u64(s, 4)};
+                                         .state = (enum store_delegation_state)sql_u64(s, 4),
+                                         .recaller = sql_u64(s, 5)};
     sql_done(s);
     return found;
 }
@@ -45,6 +48,11 @@ bool delegations_read_running(struct sql *sql, uint32_t volume, struct store_del
 {
     return read_first(sql, SQL_BOUND(sql, SQL_DELEGATION_RUNNING, volume, STORE_DELEGATION_ENDED),
                       row);
+}
+
+uint64_t delegations_last_ended(struct sql *sql, uint32_t volume)
+{
+    return sql_number(sql, SQL_DELEGATION_ENDED, volume, STORE_DELEGATION_ENDED);
 }
 
 bool delegations_read_next(struct sql *sql, struct store_delegation *row)
@@ -64,7 +72,7 @@ void delegations_put(struct txn *t, const struct store_delegation *row)
 {
     subtract_row(t, row->volume, row->node);
     sql_run(t->sql, SQL_BOUND(t->sql, SQL_DELEGATION_PUT, row->volume, row->node, row->number,
-                              row->landed, row->state));
+                              row->landed, row->state, row->recaller));
     t->state.fingerprint += row_hash(row);
     t->has_delegations = true;
 }

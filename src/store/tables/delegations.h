@@ -15,6 +15,9 @@ bool delegations_read(struct sql *sql, uint32_t volume, uint64_t node,
                       struct store_delegation *row);
 bool delegations_read_running(struct sql *sql, uint32_t volume, struct store_delegation *row);
 
+/* The highest number among the volume's rows that are ENDED; or 0. */
+uint64_t delegations_last_ended(struct sql *sql, uint32_t volume);
+
 /* Replaces `row` by the next one, by volume and node. All zero comes before the first. */
 bool delegations_read_next(struct sql *sql, struct store_delegation *row);
 

@@ -411,10 +411,14 @@ def test_a_stalled_holder_reports_its_loss(cluster: Cluster, program: Start,
     monkeypatch.setenv(STRETCH, "2")
     there, here = start_standbys(cluster, 1)
     maker, bystander = program(here), program(here)
+    looker = program(there, r"write(open('/proc/self/comm', O_WRONLY), b'a %s\n')")
     name = queue(here, maker)
     here.pause()
-    assert not os.path.exists(there.path(f"web/{name}"))
+    assert looker(f"stat({name!r})") == "ENOENT"
+    there.hear(f"its writer, {here.name}, is silent, and {there.name} has recalled it")
+    there.hear(rf"for the request getattr of process {looker.process.pid} (a\040%s\012)")
     here.resume()
+    here.hear(f"this node was silent while {there.name} wanted the volume")
     control(here, "keep")
     assert [maker(SYNC), role(maker), role(bystander)] == ["EIO", "victim", "bystander"]
     wait_named(here, maker.process.pid)

@@ -299,7 +299,7 @@ static const struct table tables[] = {
     {"SELECT log_index,elapsed FROM tick", TREE_ROW_TICK, 2, -1},
     {"SELECT * FROM downtime", TREE_ROW_DOWNTIME, 4, -1},
     {"SELECT * FROM volume", TREE_ROW_VOLUME, 10, -1},
-    {"SELECT * FROM delegation", TREE_ROW_DELEGATION, 5, -1},
+    {"SELECT * FROM delegation", TREE_ROW_DELEGATION, 6, -1},
     {"SELECT id,volume,writes,secret||name FROM credential", TREE_ROW_CREDENTIAL, 3, 3},
     {"SELECT id,incarnation,boot,lowest FROM session", TREE_ROW_SESSION, 4, -1},
     {"SELECT session,seq,status,ino,data_offset FROM result", TREE_ROW_RESULT, 5, -1},
