@@ -209,7 +209,7 @@ def test_calls_that_wait_for_the_lost_changes_fail(cluster: Cluster, program: St
     bystander.do("rmdir('../source'); calls = [pool.submit(fsync, top) for top in tops]")
     eventually("two waiting calls", lambda: control(node, "state") == 2)
     maker.do("calls = [pool.submit(rmdir, '../a/b'), pool.submit(fcntl.flock, lock, fcntl.LOCK_UN)]")
-    eventually("two more", lambda: waiting_threads(maker) == 2)
+    eventually("two more", lambda: maker("sum(call.done() for call in calls)") + waiting_threads(maker) == 2)
     drain_requests(node)
     forfeit(node)
     for p in maker, bystander:
