@@ -163,14 +163,14 @@ def test_a_revoked_queue_does_not_land_after_a_crash(cluster: Cluster, program: 
 def test_a_writer_that_returns_without_a_mount_frees_the_volume(cluster: Cluster, program: Start) -> None:
     """The leader has no cause to revoke the delegation, since it hears its holder."""
     here, there, _ = start(cluster, 3)
-    writer = program(here)
+    writer, reader = program(here), program(there)
     key = queue_log(here, writer)
     here.kill()
     subprocess.run(["umount", "--lazy", here.mount], check=True)
     here.start_argv = here.argv(there.address, ["-nomount"])[:-1]
     here.respawn()
     here.hear("without a mount")
-    assert not os.path.exists(there.path(key))
+    assert reader(f"stat('../{key}')") == "ENOENT"
     there.write("web/later", "value")
 
 
