@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# in-debian.sh ARCHITECTURE SCRIPT - runs a shell script in a new Debian 12 that can build raftfs for
+# in-debian.sh ARCHITECTURE SCRIPT [SUITE] - runs a shell script in a new Debian that can build raftfs for
 # that Debian architecture, such as amd64 or arm64. For another than this machine's, it has a cross
-# compiler; nothing is emulated.
+# compiler; nothing is emulated. SUITE is bookworm (Debian 12, the default) or trixie (13).
 #
 # The working directory must be the top of the source. It is the only directory that the script shares
 # with this machine, under the same path. All else is in memory, and gone at the end. Needs root and
@@ -11,7 +11,7 @@ set -euo pipefail
 
 die() { echo "in-debian.sh: $*" >&2; exit 1; }
 
-[ $# = 2 ] || { echo "usage: packaging/in-debian.sh ARCHITECTURE SCRIPT" >&2 && exit 2; }
+[[ $# = [23] ]] || { echo "usage: packaging/in-debian.sh ARCHITECTURE SCRIPT [SUITE]" >&2 && exit 2; }
 if [ -z "${RAFTFS_IN_DEBIAN:-}" ]; then
     [ -f debian/control ] || die "run this in the top directory of the source"
     [ "$(id -u)" = 0 ] || die "must be root, to make another Debian's root directory"
@@ -28,7 +28,7 @@ mount -t tmpfs -o size=4G,mode=755 tmpfs "$root"
 architectures=$(dpkg --print-architecture) compiler=build-essential
 [ "$architectures" = "$1" ] || architectures+=,$1 compiler=crossbuild-essential-$1
 mmdebstrap --quiet --variant=apt --architectures="$architectures" --include="$compiler" \
-    --aptopt='Acquire::Retries "5"' --aptopt='APT::Install-Recommends "false"' bookworm "$root"
+    --aptopt='Acquire::Retries "5"' --aptopt='APT::Install-Recommends "false"' "${3:-bookworm}" "$root"
 
 mkdir -p "$root$PWD"
 mount --bind . "$root$PWD"

@@ -7,11 +7,12 @@
 # in, and qemu-user-static, because the Containerfile runs the programs.
 set -euo pipefail
 
-die() { echo "publish.sh: $*" >&2; exit 1; }
-
 [ $# = 3 ] || { echo "usage: packaging/publish.sh DIRECTORY IMAGE TAG" >&2 && exit 2; }
-files=$(realpath "$1") image=${2,,} tag=$3 version=${3#v}
+files=$(realpath "$1") tag=$3 version=${3#v}
 cd "$(dirname "$0")/.."
+# shellcheck source=packaging/lib.sh
+. packaging/lib.sh
+image=$(repository "$2")
 [ -f "$files/raftfs-$version.tar.gz" ] || die "$files has no release $version: the tag must be v and the version"
 (cd "$files" && sha256sum --check --quiet SHA256SUMS)
 
@@ -25,6 +26,8 @@ done
 podman manifest push --all "$image:$version" "docker://$image:$version"
 
 sed -n '3,/^ -- /{/^ -- /q; s/^  //p}' debian/changelog >"$work/notes"
+printf '\n%s\n' "The packages with +deb12 in their names are for Debian 12, and those with +deb13 for Debian 13." \
+    >>"$work/notes"
 if gh release view "$tag" >/dev/null 2>&1; then # it was made by hand, or by a run that failed half way
     gh release upload "$tag" --clobber "$files"/*
 else

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from kube import run
-from user import CHART, NEXT_VERSION, REFERENCE, REPOSITORY, VERSION, commands
+from user import CHART, NEXT_VERSION, REFERENCE, REPOSITORY, SOURCE, VERSION, commands
 
 NEEDED = [f"image.repository={REPOSITORY}", "existingSecret=key"]
 CLOUD = ["disks.storageClass=ssd", "backup.storageClass=hdd"]
@@ -77,6 +77,12 @@ def test_the_keepers_template_is_that_of_the_first_release(chart):
 def test_the_manuals_rendering_needs_only_this_version():
     objects = render(*re.findall(r"--set (\S+)", commands(REFERENCE, "The cluster key")))
     assert set(re.findall(rf'{REPOSITORY}:([^"]+)', json.dumps(list(objects.values())))) == {VERSION}
+
+
+def test_a_chart_that_is_packaged_for_a_registry_needs_only_this_version(tmp_path):
+    run("bash", "-euc", '. packaging/lib.sh; package_chart "$@"', "bash", REPOSITORY, tmp_path, cwd=SOURCE)
+    done = helm("template", ["existingSecret=key", *CLOUD], chart=tmp_path / f"raftfs-{VERSION}.tgz")
+    assert set(re.findall(rf'{REPOSITORY}:([^"]+)', done.stdout)) == {VERSION}, done.stderr
 
 
 def test_each_member_has_a_keeper():

@@ -45,7 +45,7 @@ class User:
         self.get_chart(VERSION)
 
     def get_chart(self, version: str, repository: str = REPOSITORY) -> None:
-        """A release's names its image, as packaging/release.sh has it. The source's has no repository."""
+        """A packaged one names its image, as packaging/lib.sh has it. The source's has no repository."""
         for archive in self.home.glob("*.tgz"):
             archive.unlink()
         is_earlier = version in RELEASED and version != VERSION

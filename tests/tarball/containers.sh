@@ -14,19 +14,6 @@ cd "$(dirname "$0")/../.." || exit
 # shellcheck source=tests/tarball/lib.sh
 . tests/tarball/lib.sh
 
-# make_base NAME SUITE [OPTION...]
-make_base() {
-    local mirror image=build/containers/$1
-    [ ! -f "$image.tar" ] || return 0
-    mkdir -p build/containers
-    # shellcheck disable=SC2016 # apt fills it in
-    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages')
-    mirror=$(grep -m 1 '/debian/$' <<<"$mirror") || die "apt knows no Debian mirror here"
-    mmdebstrap --variant=minbase --aptopt='Acquire::Retries "5"' "${@:3}" "$2" "$image.new.tar" "$mirror" \
-        >"$image.log" 2>&1 || die "no $2 root can be made from $mirror: $(tail -n 5 "$image.log")"
-    mv "$image.new.tar" "$image.tar"
-}
-
 make_base bookworm bookworm
 make_base trixie-systemd trixie --include=systemd-sysv
 isolate "$tarball" "$@"
@@ -34,7 +21,7 @@ isolate "$tarball" "$@"
 set_up_host() {
     local dir
     mkdir "$top/home"
-    cp -r "$tarball" docs "$top/home"
+    cp -r "$tarball" docs examples "$top/home"
     cp -L build/containers/{bookworm,trixie-systemd}.tar "$top"
     cd "$top/home"
     for dir in etc usr var; do
@@ -166,7 +153,7 @@ the_compose_file_runs() {
     # New containers have new addresses.
     manual containers.md 'A cluster with compose' 2
     is_unmounted
-    podman-compose -p raft up -d
+    podman-compose -f examples/compose.yaml -p raft up -d
     await_compose
     grep -qx value /srv/raft/node3/mnt/key
 
@@ -241,7 +228,7 @@ volumes_need_no_plugin() {
 }
 
 set_up_host
-manual containers.md 'The image'
+manual containers.md 'The image' 2 # image.sh runs the first, which needs a network
 [ $# -gt 0 ] || set -- the_same_conf_file_makes_a_cluster the_compose_file_runs \
     a_node_that_waits_for_its_peers_stops_cleanly volumes_need_no_plugin
 run_cases "$@"

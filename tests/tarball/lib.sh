@@ -19,14 +19,35 @@ await() {
     done
 }
 
-# isolate ARGUMENT...: runs this script again in new mount, network and PID namespaces, and sets $top
-# to an empty directory in memory. The script's processes, mounts and networks end with it.
+# The one that apt uses here.
+debian_mirror() {
+    local mirrors
+    # shellcheck disable=SC2016 # apt fills it in
+    mirrors=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages')
+    grep -m 1 '/debian/$' <<<"$mirrors" || die "apt knows no Debian mirror here"
+}
+
+# make_base NAME SUITE [OPTION...]: a bare root, which stays in build/containers/NAME.tar.
+make_base() {
+    local mirror image=build/containers/$1
+    [ ! -f "$image.tar" ] || return 0
+    mkdir -p build/containers
+    mirror=$(debian_mirror)
+    mmdebstrap --variant=minbase --aptopt='Acquire::Retries "5"' "${@:3}" "$2" "$image.new.tar" "$mirror" \
+        >"$image.log" 2>&1 || die "no $2 root can be made from $mirror: $(tail -n 5 "$image.log")"
+    mv "$image.new.tar" "$image.tar"
+}
+
+# isolate [--online] ARGUMENT...: runs this script again in new mount, PID and, unless --online, network
+# namespaces, and sets $top to an empty directory in memory. Its processes, mounts and networks end with it.
 isolate() {
+    local network=(--net)
+    [ "${1:-}" != --online ] || { network=() && shift; }
     if [ -z "${RAFTFS_ISOLATED_TOP:-}" ]; then
         local status=0
         [ "$(id -u)" = 0 ] || die "must be root, to mount"
         top=$(mktemp -d)
-        RAFTFS_ISOLATED_TOP=$top unshare --mount --net --pid --fork --kill-child --mount-proc \
+        RAFTFS_ISOLATED_TOP=$top unshare --mount "${network[@]}" --pid --fork --kill-child --mount-proc \
             "tests/tarball/${0##*/}" "$@" || status=$?
         rmdir "$top"
         exit $status
@@ -35,7 +56,7 @@ isolate() {
     # This namespace's copy of a mount would keep its daemon running after an umount outside.
     umount --all --lazy --no-canonicalize --types fuse.raftfs
     mount -t tmpfs -o size=4G,mode=755 tmpfs "$top"
-    ip link set lo up
+    [ ${#network[@]} = 0 ] || ip link set lo up
 }
 
 # commands PAGE TITLE [N]: the Nth block of commands (default: the first) of that section of docs/PAGE.

@@ -901,11 +901,12 @@ ELSEWHERE = {
 
 # No commands, or such as are only looked at.
 SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "One lock"],
-         "docs/installing.md": ["The tarball"],  # tests/run.sh release runs this and the next
+         "docs/installing.md": ["The tarball", "Downloads"],  # tests/run.sh release runs these and the next
          "docs/reference/building.md": ["Building from source"],
          "docs/containers.md": ["The image", "A cluster with compose", "Running a node in a container"],
          "docs/reference/nodes.md": ["Named volumes"],  # tests/tarball/containers.sh runs these two pages
-         "docs/kubernetes.md": ["Installing", "A claim", "Backup", "Replacing hosts", "Upgrading",
+         "docs/kubernetes.md": ["The image and the chart",  # tests/tarball/image.sh runs it
+                                "Installing", "A claim", "Backup", "Replacing hosts", "Upgrading",
                                 "Without disks", "Uninstalling"],  # tests/kubernetes runs these two pages
          "docs/reference/kubernetes.md": ["The cluster key", "The keepers", "An existing volume",
                                           "Moving to disks", "Backups", "Restoring"],
