@@ -127,8 +127,11 @@ def test_every_look_finds_a_buffered_change(cluster: Cluster, program: Start) ->
     writer, reader = program(here), program(there)
 
     def opens_by_handle(name: str) -> bool:
-        with by_handle(there, handle_of(here.path(f"web/{name}"))):
-            return is_applied(there, f"web/{name}")
+        try:
+            with by_handle(there, handle_of(here.path(f"web/{name}"))):
+                return is_applied(there, f"web/{name}")
+        except OSError as e:
+            pytest.fail(f"an open by handle: {e}")
 
     looks: list[Callable[[str], object]] = [
         lambda name: reader(f"path.isdir('{name}')"),

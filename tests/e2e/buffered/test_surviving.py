@@ -428,11 +428,12 @@ def test_a_read_that_falls_back_omits_no_change_of_its_node(cluster: Cluster, pr
     there.kill()
     eventually("a read that falls back",
                lambda: here.read("outside") and here.metric("fallback_reads_total") > 0)
-    assert writer("fstat(fd).st_size") == size
-    assert writer("pread(fd, 999, 0)") == "ETIMEDOUT"
-    assert writer(f"'{name}' in listdir()") in (True, "ETIMEDOUT")
+    seen_size, content = writer("fstat(fd).st_size"), writer("pread(fd, 999, 0)")
+    is_listed = writer(f"'{name}' in listdir()")
     there.restart()
-    eventually("the batch", lambda: writer("fsync(fd)") is None)
+    eventually("the batch", lambda: writer("fsync(fd)") is None)  # or the last stop would fail
+    assert (seen_size, content) == (size, "ETIMEDOUT")
+    assert is_listed in (True, "ETIMEDOUT")
     assert writer("len(pread(fd, 999, 0))") == size
 
 
