@@ -90,7 +90,10 @@ void revocation_found_nothing(struct request *r); /* or with ENOENT */
 /* Whether the caller's last LOOKUP should have failed, and this request does instead. */
 bool revocation_refuses(struct request *r);
 
-/* A GETATTR is about to be answered with r->result.attr. False: the kernel must not keep that. */
+/* A GETATTR has passed its barrier. */
+void revocation_begin_getattr(struct request *r);
+
+/* It is about to be answered with r->result.attr. False: the kernel must not keep that. */
 bool revocation_check_getattr(struct request *r);
 
 /* ---- OPEN, OPENDIR, READ ---- */

@@ -239,6 +239,37 @@ static void names_to_drop_do_not_outgrow_the_kernels_cache(void **state)
     }
 }
 
+/* A thread has been told ESTALE. Its walk: `-` finds nothing, `g` checks the directory. */
+static bool counts_as_repeated(const char *steps)
+{
+    struct walk *looked = &m->requests.looked;
+    walk_note(&m->requests.retried, 1, inner);
+    for (const char *step = steps;; step++) {
+        struct request r = arrive(*step == 'g' ? FUSE_GETATTR : FUSE_LOOKUP, dir);
+        snprintf(r.name, sizeof(r.name), "file");
+        r.just_looked = walk_take(looked, r.caller);
+        if (*step == '-') {
+            revocation_found_nothing(&r);
+        } else if (*step == 'g') {
+            revocation_begin_getattr(&r);
+        } else {
+            revocation_looked_up(&r);
+            r.nodeid = file;
+            return request_take_stale(&r);
+        }
+    }
+}
+
+static void a_repeated_walk_may_miss_its_name_several_times(void **state)
+{
+    (void)state;
+    assert_true(counts_as_repeated("-"));
+    assert_true(counts_as_repeated("-g"));
+    assert_true(counts_as_repeated("--g"));
+    assert_true(counts_as_repeated("---g"));
+    assert_false(counts_as_repeated("-g-")); /* that call has failed, and this is another */
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -252,6 +283,7 @@ int main(void)
         TEST(no_name_is_kept_while_invalidations_are_stuck),
         TEST(a_new_name_is_not_kept_beside_the_old_one),
         TEST(names_to_drop_do_not_outgrow_the_kernels_cache),
+        TEST(a_repeated_walk_may_miss_its_name_several_times),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
