@@ -178,12 +178,14 @@ def test_a_restore_ends_locks_rewrites_and_waits(fleet):
                     eventually("a wait", lambda: b"request_wait" in os.pread(wchan.fileno(), 99, 0))
                 restore(fleet, member)
                 cluster = member.status()["cluster"]
-                client.wait("the new cluster", lambda s: (s["cluster"], s["health"]) == (cluster, "ok"))
+                client.wait("the new cluster", lambda s: s["cluster"] == cluster and s["connected"] != "-"
+                            and s["health"].startswith("fenced"))
                 waiter.wait(PATIENCE_S)  # with an error, unless it had not opened the file yet
             for restarts in False, True:
                 assert not restarts or try_restart(client.mount).returncode == 0
                 fails_with(errno.EIO, os.mkdir, client.path("fenced"))
         client.write("rewritten", "whole")
+    client.wait_healthy()
     with opened(client.path("lock")) as lock:
         assert is_free(lock)
     assert member.read("v/rewritten") == "whole"

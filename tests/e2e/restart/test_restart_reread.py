@@ -268,6 +268,7 @@ def test_a_client_corrects_its_address_and_key(fleet, top):
     other_key = shutil.copy(key, f"{top}/other.key")
     with open(other_key, "w") as f:
         f.write(new_key())
+    client.write("log", "")  # a deferred creation would wait for the cluster, and a restart for that
     with open(client.path("log"), "ab", buffering=0) as log:
         for right, wrong in (member.client_address, member.address), (key, other_key):
             unit.replace(right, wrong)
