@@ -18,7 +18,7 @@ from lingering import remove_tree
 from links import Links
 from mounting import obstacle
 from released import IN_CI, SHORT
-from schedule import make_scheduler, processor_seconds, start_longest_first
+from schedule import costly, make_scheduler, processor_seconds, start_longest_first
 from untidy_site import Site
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
@@ -86,6 +86,8 @@ def pytest_generate_tests(metafunc):
 def pytest_collection_modifyitems(config, items):
     mark_further_parameters(items)
     mark_repeats(items)
+    for item in costly(items):
+        item.add_marker(pytest.mark.release)
     items[:] = [item for item in items if config.option.slice.has(zlib.crc32(item.nodeid.encode()))]
     start_longest_first(items)
     reason = missing()

@@ -5,6 +5,9 @@
 A run ends with its last test, so the longest start first, and a worker takes one test at a time.
 longest.txt names them, longest first. It affects only the order: a line whose test is gone is
 ignored. Run as a program, this rewrites the file from JUnit reports (build/results/e2e*/report.xml).
+
+costly.txt names parameters for which CI has no time, so that only `release` runs them. Each of these
+tests has another parameter in CI. That file is edited by hand.
 """
 import os
 import pathlib
@@ -12,6 +15,7 @@ import sys
 from xml.etree import ElementTree
 
 LONGEST = pathlib.Path(__file__).with_name("longest.txt")
+COSTLY = LONGEST.with_name("costly.txt")
 LISTED_S = 15  # shorter tests leave no processor idle for long
 QUEUED = 2  # a worker starts a test only once it knows the next one
 
@@ -21,9 +25,18 @@ def processor_seconds() -> float:
     return sum(os.times()[:4])
 
 
+def name_of(item):
+    return f"{item.path.stem}::{item.name}"
+
+
+def costly(items):
+    names = set(COSTLY.read_text().splitlines())
+    return [item for item in items if name_of(item) in names and item.get_closest_marker("long")]
+
+
 def start_longest_first(items):
     ranks = {name: rank for rank, name in enumerate(LONGEST.read_text().splitlines())}
-    items.sort(key=lambda item: ranks.get(f"{item.path.stem}::{item.name}", len(ranks)))
+    items.sort(key=lambda item: ranks.get(name_of(item), len(ranks)))
 
 
 def make_scheduler(config, log):
