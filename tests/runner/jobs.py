@@ -282,8 +282,8 @@ QUICK_PHASES, FAULT_PHASES = "turns concurrent watchers", "faults lingering fenc
 MOUNTS = [
     *slices(2, lambda n, s: release_e2e(f"e2e-release-{n}", "e2e", f"-m 'not long' {s}")),
     *slices(10, lambda n, s: release_e2e(f"e2e-repeats-{n}", "repeats", f"-m release {s} "
-                                        "-k 'not test_bulk_work.py and not test_load_counts.py "
-                                        "and not test_reftables.py'")),
+                                         "-k 'not test_bulk_work.py and not test_load_counts.py "
+                                         "and not test_reftables.py'")),
     Job("reftables", conda("git", "git") + "export RAFTFS_GIT=$PWD/build/conda/git/bin/git\n"
         + e2e(ON_BOTH, "tests/e2e/consistency/test_reftables.py", "1"),
         "release/reftables", needs=BOTH, inputs=E2E),
