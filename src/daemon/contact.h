@@ -7,7 +7,7 @@
  * lost while no leader is known, and while there is work but no progress.
  *
  * Time that this node has missed, because it was stopped or starved, counts for no deadline. The
- * loop polls often while a deadline runs, and contact_clock() stands still from CONTACT_AWAY_MS
+ * loop polls often while a deadline runs, and contact_clock() is stopped from CONTACT_AWAY_MS
  * after one poll until the next. Times named `_at` are on that clock; `now_us` is clock_mono_us().
  *
  * After a pause, what the others sent still waits in the sockets, or they have to be found again.

@@ -149,7 +149,7 @@ static int print_entry(struct export *e, const char *path, size_t path_bytes,
     return status ? status : print_data(e, a);
 }
 
-/* Whoever can write the file can make its checksums, and a name such as ".." leads elsewhere. */
+/* Any writer of the file can make its checksums, and a name such as ".." leads elsewhere. */
 static bool is_valid_name(const char *name, size_t bytes)
 {
     return bytes > 0 && !memchr(name, '/', bytes) && !memchr(name, '\0', bytes) &&
