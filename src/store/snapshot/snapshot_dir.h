@@ -43,7 +43,7 @@ int snapshot_set_time(const char *dir, int fd, int64_t time_ns);
 int snapshot_publish(const char *dir, const char *made, struct snapshot *s);
 
 /*
- * Deletes the snapshot unless somebody is copying it, who holds a shared flock(2) for that: its
+ * Deletes the snapshot unless a process holds a shared flock(2) to copy it, in which case its
  * space would not be freed. Returns whether it is gone.
  */
 bool snapshot_remove_unused(const char *dir, const char *name);

@@ -19,7 +19,7 @@ struct readers {
     bool serves_loop; /* a thread that never waits has asked for one */
 };
 
-/* Nobody looks at the connections while they are held. */
+/* No thread looks at the connections while they are held. */
 void readers_disconnect(struct readers *r)
 {
     for (unsigned i = 0; i < r->idle_count; i++) {
