@@ -12,10 +12,7 @@
 #include "base/timeout_cap.h"
 #include "host/service.h"
 
-/*
- * With the default timeout that is less than the 90 s after which systemd kills, and with any, less
- * than the chart's grace period.
- */
+/* With any timeout, that is less than the unit's TimeoutStopSec and the chart's grace period. */
 enum { BASE_S = 60, TIMEOUTS = 4 };
 
 static atomic_uint limit_s;

@@ -57,7 +57,7 @@ boot() {
     done
 }
 
-# Fails unless the shutdown ends before systemd would give up on a service, after 90 s.
+# Fails unless the shutdown ends within the daemon's own deadline, and so without a kill by systemd.
 power_off() {
     local status=0
     [ -n "$nspawn" ] || return 0
