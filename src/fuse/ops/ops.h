@@ -28,15 +28,15 @@ void op_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
 void op_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
                     struct fuse_file_info *fi);
 
-/* ops_open.c: descriptors */
+/* ops_open.c: new descriptors */
 void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                struct fuse_file_info *fi);
+
+/* ops_close.c: close and fsync */
 void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void op_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi);
-void op_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-             struct fuse_pollhandle *ph);
 
 /* ops_lock.c: locks. */
 void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock);
@@ -57,6 +57,8 @@ void op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off
                   struct fuse_file_info *fi);
 void op_lseek(fuse_req_t req, fuse_ino_t nodeid, off_t offset, int whence,
               struct fuse_file_info *fi);
+void op_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
+             struct fuse_pollhandle *ph);
 
 /* ops_xattr.c: extended attributes */
 void op_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const char *value,
