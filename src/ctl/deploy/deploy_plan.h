@@ -2,7 +2,8 @@
 /*
  * deploy_plan.h - what the parts of deploy.h share.
  *
- *     deploy_plan.c     compares the wanted entries with the mount, and lists *tasks*
+ *     deploy_pairs.c    compares the wanted entries with the mount
+ *     deploy_plan.c     lists the *tasks* that remove the differences
  *     deploy_modes.c    the mode and ACL that each leaves
  *     deploy_links.c    which inodes may stay, and which names become hard links
  *     deploy_rights.c   whether the caller may do them
