@@ -29,9 +29,6 @@ struct latest {
 /* All return an exit status, and have reported a failure. */
 int latest_read(const struct history_path *h, struct latest *latest, struct past *past);
 
-/* If that state is the present one: finds the last burst that made a difference, if it is known. */
-int latest_skip_repeats(const struct history_path *h, struct latest *latest);
-
 /* For undo: prints the changes that are not undone, and asks if that removes a file's only name. */
 int latest_confirm(const struct history_path *h, const struct latest *latest);
 

@@ -27,6 +27,7 @@
 #include "ctl/history/history.h"
 #include "ctl/history/latest.h"
 #include "ctl/history/losses.h"
+#include "ctl/history/related.h"
 #include "ctl/keys/keys.h"
 #include "ctl/paths.h"
 #include "ctl/signals.h"
@@ -446,7 +447,7 @@ static void suggest_command(struct undo *u, int status)
     bool is_too_early = u->past.entries->kind == PAST_ABSENT || u->past.gap_first == 1;
     suggest_clearing(u);
     if (ctl->last && status == CTL_DONE && u->deploy.change_count == 0 && !u->missing) {
-        if (latest_skip_repeats(&u->history, &u->latest) != CTL_DONE)
+        if (related_skip_repeats(&u->history, &u->latest) != CTL_DONE)
             return;
     } else if (latest->before_burst) {
         snprintf(purpose, sizeof(purpose),
