@@ -5,6 +5,8 @@
 #include <errno.h>
 
 #include "formats/level.h"
+#include "fuse/file/inode.h"
+#include "fuse/lock/lock_owner.h"
 #include "fuse/mount_state.h"
 
 static void announce_level(struct solo *s)
@@ -65,11 +67,50 @@ static void a_replayed_grant_that_is_refused_names_no_taken_file(void **state)
     end(holder);
 }
 
+/* As suspension_restore() does for a wait that was handed over. */
+static void resume_next_wait(struct solo *s)
+{
+    struct mount *m = s->fs;
+    m->intake.earlier.lock_ticket = ++m->locks.held.ticket;
+}
+
+static void count_asking(struct solo *s)
+{
+    struct mount *m = s->fs;
+    m->intake.earlier.lock_ticket = 0;
+    counted = 0;
+    map_for_each (link, &m->files.inodes)
+        for (struct lock_owner *o = map_entry(link, struct inode, link)->locks; o; o = o->next)
+            counted += o->asking;
+}
+
+/* An owner that is still counted outlives its handle, and the next restart cannot save it. */
+static void a_resumed_wait_that_fails_beside_retained_bytes_is_not_counted(void **state)
+{
+    NEEDS_MOUNT(s);
+    solo_raise_level(s, LEVEL_LAPSES);
+    solo_create_elsewhere(s, "f", "value");
+    struct solo_child *holder = start(s);
+    assert_string_equal(ask(holder, "fcntl.flock(fd := open('f', O_RDWR), fcntl.LOCK_SH)"), "None");
+    assert_string_equal(ask(holder, "len(pages := __import__('mmap').mmap(fd, 5))"), "5");
+    solo_fail_changes(s, -EROFS);
+    assert_string_equal(ask(holder, "pages.write(b'V')"), "1");
+    assert_string_not_equal(ask(holder, "pages.flush()"), "None");
+    solo_on_loop(s, resume_next_wait);
+    assert_string_equal(ask(holder, "fcntl.flock(fd, fcntl.LOCK_EX)"), "Read-only file system");
+    solo_on_loop(s, count_asking);
+    const uint64_t asking = counted;
+    solo_fail_changes(s, 0);
+    end(holder);
+    assert_int_equal(asking, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         ON_A_MOUNT(a_local_lock_that_is_released_is_not_replicated_later),
         ON_A_MOUNT(a_replayed_grant_that_is_refused_names_no_taken_file),
+        ON_A_MOUNT(a_resumed_wait_that_fails_beside_retained_bytes_is_not_counted),
     };
     return cmocka_run_group_tests_name("delivery", tests, NULL, NULL);
 }
