@@ -6,8 +6,9 @@
  * kernel were given it, a program could open the file and then fail to read it. The set is exact,
  * since one batch may remove any number of inodes.
  *
- * An inode stays for DOOMED_US. A removal that takes longer to become visible has failed, or is a
- * snapshot's, and must not hold up readers of the replica.
+ * An inode stays for DOOMED_US, and beyond that while the batch or snapshot that removes it may be
+ * running. So one that keeps failing holds up no reader of the replica: its next try decides again.
+ * A LOOKUP that waits for a stalled disk has the deadline of any parked request.
  *
  * No lock of its own.
  */
@@ -20,19 +21,22 @@
 #include "base/list.h"
 #include "base/map.h"
 
+struct store;
+
 enum { DOOMED_US = 3 * 1000 * 1000 };
 
 struct doomed {
     struct map inodes;  /* by number */
     struct list by_age; /* the same, oldest first */
+    uint64_t index;     /* that was applied when the last one was added */
 };
 
 void doomed_init(struct doomed *doomed);
 void doomed_close(struct doomed *doomed);
 
 /* If it is there already, it keeps its time: a batch that fails is tried again and again. */
-void doomed_add(struct doomed *doomed, uint64_t ino, uint64_t now_us);
+void doomed_add(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us);
 
-bool doomed_has(struct doomed *doomed, uint64_t ino, uint64_t now_us);
+bool doomed_has(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us);
 
 #endif

@@ -30,12 +30,13 @@ static const char reader[] = "import os\n"
 static struct solo_child *_Atomic opener; /* of the file, before the next batch is visible */
 static const char *_Atomic first_line;
 static atomic_bool awaits_open;
-static sem_t opened; /* or the open waits */
+static _Atomic(uint64_t) lookup_us; /* the time for all lookups, however slow this machine is */
+static sem_t opened;                /* or the open waits */
 
 void __real_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
 void __wrap_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
-bool __real_doomed_has(struct doomed *doomed, uint64_t ino, uint64_t now_us);
-bool __wrap_doomed_has(struct doomed *doomed, uint64_t ino, uint64_t now_us);
+bool __real_doomed_has(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us);
+bool __wrap_doomed_has(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us);
 void __real_request_delay(struct request *r, request_fn *then);
 void __wrap_request_delay(struct request *r, request_fn *then);
 bool __real_request_reply_open(struct request *r);
@@ -55,11 +56,10 @@ void __wrap_mount_changes_pending(struct mount *m, const struct store_change *it
         continue;
 }
 
-/* Nothing expires, however slow this machine is. */
-bool __wrap_doomed_has(struct doomed *doomed, uint64_t ino, uint64_t now_us)
+bool __wrap_doomed_has(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us)
 {
     (void)now_us;
-    return __real_doomed_has(doomed, ino, 0);
+    return __real_doomed_has(doomed, store, ino, lookup_us);
 }
 
 static void note_open(void)
@@ -80,8 +80,9 @@ bool __wrap_request_reply_open(struct request *r)
     return __real_request_reply_open(r);
 }
 
-static void open_during_removal(struct solo *s, const char *line)
+static void open_during_removal(struct solo *s, const char *line, uint64_t now_us)
 {
+    lookup_us = now_us;
     solo_unmount(s);
     s->cache_names = true; /* so no barrier waits for the batch, and a listed name is kept */
     solo_create_elsewhere(s, "f", "value");
@@ -99,26 +100,33 @@ static void open_during_removal(struct solo *s, const char *line)
 static void a_lookup_waits_for_a_large_batch(void **state)
 {
     NEEDS_MOUNT(s);
-    open_during_removal(s, "open");
+    open_during_removal(s, "open", 0);
 }
 
 static void a_listing_gives_the_kernel_no_doomed_inode(void **state)
 {
     NEEDS_MOUNT(s);
-    open_during_removal(s, "list");
+    open_during_removal(s, "list", 0);
+}
+
+static void a_lookup_waits_for_a_slow_batch(void **state)
+{
+    NEEDS_MOUNT(s);
+    open_during_removal(s, "open", UINT64_MAX);
 }
 
 static void a_removal_that_keeps_failing_holds_up_no_reader(void **state)
 {
-    (void)state;
-    struct doomed doomed;
+    NEEDS_MOUNT(s);
+    solo_unmount(s); /* so the store is idle, as between two tries */
+    struct doomed doomed = {0};
     doomed_init(&doomed);
-    doomed_add(&doomed, 7, 1);
-    doomed_add(&doomed, 8, 2);
-    doomed_add(&doomed, 7, DOOMED_US);
-    assert_true(__real_doomed_has(&doomed, 7, DOOMED_US));
-    assert_false(__real_doomed_has(&doomed, 7, DOOMED_US + 1));
-    assert_true(__real_doomed_has(&doomed, 8, DOOMED_US + 1));
+    doomed_add(&doomed, s->store, 7, 1);
+    doomed_add(&doomed, s->store, 8, 2);
+    doomed_add(&doomed, s->store, 7, DOOMED_US);
+    assert_true(__real_doomed_has(&doomed, s->store, 7, DOOMED_US));
+    assert_false(__real_doomed_has(&doomed, s->store, 7, DOOMED_US + 1));
+    assert_true(__real_doomed_has(&doomed, s->store, 8, DOOMED_US + 1));
     assert_int_equal(doomed.inodes.count, 1);
     doomed_close(&doomed);
 }
@@ -128,7 +136,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         ON_A_MOUNT(a_lookup_waits_for_a_large_batch),
         ON_A_MOUNT(a_listing_gives_the_kernel_no_doomed_inode),
-        cmocka_unit_test(a_removal_that_keeps_failing_holds_up_no_reader),
+        ON_A_MOUNT(a_lookup_waits_for_a_slow_batch),
+        ON_A_MOUNT(a_removal_that_keeps_failing_holds_up_no_reader),
     };
     sem_init(&opened, 0, 0);
     return cmocka_run_group_tests_name("doomed", tests, NULL, NULL);

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * batch.h - whether a batch may be running (batch.c).
+ */
+#ifndef RAFTFS_STORE_BATCH_H
+#define RAFTFS_STORE_BATCH_H
+
+#include <stdbool.h>
+
+struct store;
+
+/* False: no batch is being applied, and no snapshot installed. Any thread; it never waits. */
+bool batch_may_run(struct store *store);
+
+#endif
