@@ -8,6 +8,8 @@
 #include "base/clock.h"
 #include "base/stretch.h"
 #include "base/thread.h"
+#include "fuse/cache/cached_volumes.h"
+#include "fuse/cache/rename_race.h"
 #include "fuse/caller/system_call.h"
 
 enum {
@@ -63,15 +65,20 @@ static bool is_in_tree(struct mount *m, struct kernel_name name, uint64_t nodeid
            attr.ino == nodeid;
 }
 
-/* Under the lock. The name stood for `nodeid` when the invalidation was sent. */
-static void note_dropped(struct notifier *n, struct kernel_name name, uint64_t nodeid)
+/*
+ * Under the lock. The name stood for `nodeid` when the invalidation was sent. If it was taken again
+ * since, a rename may have found it after the kernel had dropped it.
+ */
+static void note_dropped(struct notifier *n, struct kernel_name name, uint64_t nodeid,
+                         uint64_t sent_us)
 {
+    const bool is_taken_again = rename_race_is_taken(&n->cache, name, sent_us);
     struct kernel_name_state *state = kernel_cache_name_state(&n->cache, name);
     n->late.dropping = 0;
     if (state && kernel_cache_has_name(&n->cache, name, nodeid)) {
         state->is_dropped = true;
         state->expires_us = 0;
-        state->doubted_us = clock_mono_us();
+        state->doubted_us = clock_mono_us() + (is_taken_again ? CACHED_LATEST_US : 0);
     }
     if (n->late.exposed_until_us == UINT64_MAX)
         n->late.exposed_until_us = clock_mono_us() + WALK_US;
@@ -94,13 +101,14 @@ void late_names_invalidate(struct mount *m, struct kernel_name name, bool suspec
     const bool is_needless =
         suspect && is_current && kernel_cache_is_sure_of(&n->cache, name, nodeid);
     n->late.dropping = is_current ? 0 : hash_of(name);
+    const uint64_t sent_us = clock_mono_us();
     pthread_mutex_unlock(&n->lock);
     if (!is_needless)
         send_entry(m, name, is_current ? EXPIRE_ONLY : 0);
     if (is_current)
         return;
     pthread_mutex_lock(&n->lock);
-    note_dropped(n, name, nodeid);
+    note_dropped(n, name, nodeid, sent_us);
     pthread_mutex_unlock(&n->lock);
 }
 

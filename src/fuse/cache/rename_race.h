@@ -27,6 +27,10 @@
  * Between the two LOOKUPs, another thread's may *displace* the source: it finds that the name has
  * lost its inode, so the kernel_cache forgets it. That is recorded by name and inode.
  *
+ * A name is doubted when its removal is about to be visible. A query may still find it, and the
+ * kernel would then cache a source that is not doubted. So that reply has no timeout. A cached
+ * volume has its own rule for this (cached_name_timeout()).
+ *
  * Only a rename sends two LOOKUPs in a row. Any other walk checks the permission to search before
  * each name, which is a GETATTR unless the kernel keeps the directory's attributes.
  *
@@ -65,6 +69,12 @@ void rename_race_check(struct request *r, request_fn *then);
 
 /* The change is about to be visible. The applying thread, under the notifier's lock. */
 void rename_race_note_change(struct kernel_cache *cache, const struct store_change *change);
+
+/* It is visible, and its invalidations are not queued yet. Likewise. */
+void rename_race_note_visible(struct kernel_cache *cache, const struct store_change *change);
+
+/* Under that lock: whether another node may be taking the name away, or has done so since then. */
+bool rename_race_is_taken(struct kernel_cache *cache, struct kernel_name name, uint64_t since_us);
 
 /* Before a GETATTR, as when a walk checks a directory. True: it goes on at `again`. */
 bool rename_race_hold_getattr(struct request *r, request_fn *again);
