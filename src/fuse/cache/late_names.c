@@ -162,6 +162,26 @@ static bool has_waited(struct request *r, request_fn *again)
     return false;
 }
 
+/* Names the latest exposure, by when its invalidation was sent or its time ends; or 0. */
+static uint64_t last_exposure(const struct mount *m)
+{
+    const uint64_t until_us = m->cache.notifier.late.exposed_until_us;
+    return until_us == UINT64_MAX ? m->requests.watchdog.notify_since_us[WATCHDOG_NAMES] : until_us;
+}
+
+/* In `doubted`: the last exposure when the thread's chdir(2) was repeated. */
+static uint64_t repetition_of(const struct request *r)
+{
+    return UINT64_C(1) << 32 | (uint32_t)r->caller;
+}
+
+/* A repetition looks all names up again. No other one helps until there is a new exposure. */
+static bool has_repeated_chdir(const struct request *r)
+{
+    const uint64_t exposure = walk_peek(&r->mount->requests.doubted, repetition_of(r));
+    return exposure && exposure == last_exposure(r->mount);
+}
+
 static void repeat_chdir(struct request *r)
 {
     struct request_room *room = &r->mount->requests;
@@ -169,6 +189,7 @@ static void repeat_chdir(struct request *r)
     if (!has_waited(r, repeat_chdir))
         return;
     exposure_of(r, true);
+    walk_note(&room->doubted, repetition_of(r), last_exposure(r->mount));
     request_reply(r, -ESTALE);
     (void)walk_take(&room->retried, caller); /* it opens nothing */
 }
@@ -185,7 +206,7 @@ static void repeat_open(struct request *r)
 static void on_call(void *ctx, struct system_call call)
 {
     struct request *r = ctx;
-    if (call.enters)
+    if (call.enters && !has_repeated_chdir(r))
         repeat_chdir(r);
     else if (call.may_open && !request_is_repeated(r))
         repeat_open(r);

@@ -13,6 +13,10 @@
  *                    That waits for the invalidation and fails with ESTALE, and the kernel's
  *                    repeated walk attaches the directory again.
  *
+ * The kernel repeats a call only once, and no request shows where the repetition ends. So a
+ * chdir(2) fails if yet another directory on its path is exposed during the repetition. To let it
+ * pass would also leave the thread's next chdir(2) unprotected.
+ *
  * The LOOKUP could not wait, since it may hold the lock. Expiring alone would not do for an
  * outdated name: an older reply that the kernel takes afterwards revives it.
  */
