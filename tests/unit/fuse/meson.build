@@ -18,6 +18,13 @@ exe = executable('test-fuse-doomed', 'test_doomed.c', override_options: unoptimi
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-doomed', exe, suite: 'unit', timeout: 120, is_parallel: false)
 
+exe = executable('test-fuse-late-names', 'test_late_names.c', override_options: unoptimized,
+  include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
+  link_args: ['-Wl,--wrap=mount_changes_pending', '-Wl,--wrap=watchdog_notify_begin',
+              '-Wl,--wrap=stretched'],
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-late-names', exe, suite: 'unit', timeout: 120, is_parallel: false)
+
 foreach name : ['backlog', 'event_ring', 'overlay', 'pins', 'ranges', 'walk']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', include_directories: inc,
     link_with: [mount_lib, common], dependencies: [cmocka],

@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Names that the kernel is given while their removal is being applied, or their invalidation waits.
+ */
+#include "rewrite_fixture.h"
+
+#include <errno.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+#include <string.h>
+
+#include "fuse/mount_state.h"
+
+enum { WAIT_US = 3000 * 1000 }; /* of chdir(2), for an invalidation */
+
+static atomic_bool skips_wait;
+static atomic_bool holds_names; /* each invalidation waits where the kernel would for the lock */
+static sem_t arrived, passes;
+static void (*_Atomic before_visible)(void); /* of the next batch */
+static struct solo_child *program;
+
+void __real_watchdog_notify_begin(struct watchdog *watchdog, enum watchdog_queue queue);
+void __wrap_watchdog_notify_begin(struct watchdog *watchdog, enum watchdog_queue queue);
+void __real_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
+void __wrap_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
+uint64_t __real_stretched(uint64_t duration);
+uint64_t __wrap_stretched(uint64_t duration);
+
+uint64_t __wrap_stretched(uint64_t duration)
+{
+    return skips_wait && duration == WAIT_US ? 0 : __real_stretched(duration);
+}
+
+static void take(sem_t *semaphore)
+{
+    while (sem_wait(semaphore) < 0 && errno == EINTR)
+        continue;
+}
+
+void __wrap_watchdog_notify_begin(struct watchdog *watchdog, enum watchdog_queue queue)
+{
+    __real_watchdog_notify_begin(watchdog, queue);
+    if (queue != WATCHDOG_NAMES || !holds_names)
+        return;
+    sem_post(&arrived);
+    take(&passes);
+}
+
+void __wrap_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n)
+{
+    __real_mount_changes_pending(m, items, n);
+    void (*run)(void) = atomic_exchange(&before_visible, NULL);
+    if (run)
+        run();
+}
+
+static void count_busy_names(struct solo *s)
+{
+    struct notifier *n = &s->fs->cache.notifier;
+    pthread_mutex_lock(&n->lock);
+    counted = notify_last_batch(n, &n->names) != n->names.batches;
+    pthread_mutex_unlock(&n->lock);
+}
+
+static void release_names(struct solo *s)
+{
+    if (atomic_exchange(&holds_names, false))
+        sem_post(&passes);
+    await(s, count_busy_names, 0);
+}
+
+static void hold_names(void)
+{
+    sem_init(&arrived, 0, 0);
+    sem_init(&passes, 0, 0);
+    holds_names = true;
+}
+
+static int tear_down(void **state)
+{
+    if (program) {
+        release_names(*state);
+        solo_wait(program);
+    }
+    program = NULL;
+    skips_wait = false;
+    return solo_teardown(state);
+}
+
+static void begin(struct solo *s)
+{
+    solo_unmount(s);
+    s->cache_names = true;
+    solo_create_elsewhere(s, "f", "value");
+    solo_mount(s, "");
+    program = start(s);
+    hold_names();
+}
+
+/* ---- Renames ---- */
+
+static void rename_elsewhere(struct solo *s, const char *from, const char *to)
+{
+    const struct command command = {.op = COMMAND_RENAME,
+                                    .parent = STORE_ROOT_INO,
+                                    .name = from,
+                                    .name_bytes = (uint8_t)strlen(from),
+                                    .new_parent = STORE_ROOT_INO,
+                                    .new_name = to,
+                                    .new_name_bytes = (uint8_t)strlen(to)};
+    assert_int_equal(solo_elsewhere(s, &command).status, 0);
+}
+
+static void look_up_source(void)
+{
+    ask(program, "stat('f')");
+}
+
+static void a_rename_fails_whose_source_was_found_during_its_move(void **state)
+{
+    NEEDS_MOUNT(s);
+    begin(s);
+    before_visible = look_up_source;
+    rename_elsewhere(s, "f", "g");
+    assert_string_equal(ask(program, "stat('g').st_size"), "5");
+    assert_string_equal(ask(program, "rename('f', 'g')"), "No such file or directory");
+}
+
+/* The invalidation of the next name shows that this one is done. */
+static void regain_source(void)
+{
+    sem_post(&passes);
+    take(&arrived);
+    look_up_source();
+}
+
+static void move_there_and_back(struct solo *s)
+{
+    assert_string_equal(ask(program, "open('f', O_PATH) > 0"), "True");
+    rename_elsewhere(s, "f", "g");
+    take(&arrived);
+    rename_elsewhere(s, "g", "f");
+}
+
+static void a_rename_fails_whose_source_was_invalidated_and_found_again(void **state)
+{
+    NEEDS_MOUNT(s);
+    begin(s);
+    move_there_and_back(s);
+    before_visible = regain_source;
+    rename_elsewhere(s, "f", "g");
+    assert_string_equal(ask(program, "rename('f', 'g')"), "No such file or directory");
+}
+
+/* A caller without a thread ID may have found the name just after the kernel had dropped it. */
+static void an_invalidation_does_not_end_the_doubt_of_a_later_move(void **state)
+{
+    NEEDS_MOUNT(s);
+    begin(s);
+    struct notifier *n = &s->fs->cache.notifier;
+    move_there_and_back(s);
+    rename_elsewhere(s, "f", "g");
+    sem_post(&passes);
+    take(&arrived);
+    pthread_mutex_lock(&n->lock);
+    const struct kernel_name_state name =
+        *kernel_cache_name_state(&n->cache, (struct kernel_name){STORE_ROOT_INO, "f"});
+    pthread_mutex_unlock(&n->lock);
+    assert_true(name.is_dropped);
+    assert_true(name.doubted_us > s->fs->requests.watchdog.notify_since_us[WATCHDOG_NAMES]);
+}
+
+/* ---- Exposed directories ---- */
+
+/* The program makes the directory again while the invalidation of the old one waits. */
+static uint64_t expose(struct solo *s, uint64_t parent, const char *name, const char *make)
+{
+    struct store_attr attr;
+    const struct command removal = {
+        .op = COMMAND_RMDIR, .parent = parent, .name = name, .name_bytes = (uint8_t)strlen(name)};
+    assert_string_equal(ask(program, make), "None");
+    assert_int_equal(solo_elsewhere(s, &removal).status, 0);
+    take(&arrived);
+    assert_string_equal(ask(program, make), "None");
+    assert_int_equal(store_lookup(s->store, parent, name, strlen(name), &attr), 0);
+    return attr.ino;
+}
+
+static void chdir_passes_two_exposed_directories(void **state)
+{
+    NEEDS_MOUNT(s);
+    begin(s);
+    const uint64_t outer = expose(s, STORE_ROOT_INO, "a", "mkdir('a')");
+    assert_string_equal(ask(program, "open('a', O_PATH) > 0"), "True"); /* it is not forgotten */
+    sem_post(&passes);
+    await(s, count_busy_names, 0);
+    expose(s, outer, "b", "mkdir('a/b')");
+    assert_string_equal(ask(program, "mkdir('a/b/c')"), "None");
+    solo_say(program, "chdir('a/b/c')");
+    await(s, count_parked, 1);
+    release_names(s);
+    assert_string_equal(solo_hear(program), "None");
+    assert_string_equal(ask(program, "getcwd()[-6:]"), "/a/b/c");
+}
+
+static void chdir_outlasts_an_invalidation_that_stays_blocked(void **state)
+{
+    NEEDS_MOUNT(s);
+    begin(s);
+    expose(s, STORE_ROOT_INO, "a", "mkdir('a')");
+    skips_wait = true;
+    assert_string_equal(ask(program, "chdir('a')"), "None");
+}
+
+#define ON_A_HELD_MOUNT(test) cmocka_unit_test_setup_teardown(test, solo_setup, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        ON_A_HELD_MOUNT(a_rename_fails_whose_source_was_found_during_its_move),
+        ON_A_HELD_MOUNT(a_rename_fails_whose_source_was_invalidated_and_found_again),
+        ON_A_HELD_MOUNT(an_invalidation_does_not_end_the_doubt_of_a_later_move),
+        ON_A_HELD_MOUNT(chdir_passes_two_exposed_directories),
+        ON_A_HELD_MOUNT(chdir_outlasts_an_invalidation_that_stays_blocked),
+    };
+    return cmocka_run_group_tests_name("late names", tests, NULL, NULL);
+}
