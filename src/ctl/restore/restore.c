@@ -9,6 +9,7 @@
  *
  * It keeps no state. A run that was stopped is completed by the next, which finds what differs.
  */
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -135,6 +136,7 @@ static int find_keys(struct restore *r)
         r->other = memory_strdup(r->path);
     if (status != CTL_DONE)
         return status;
+    assert(r->path && r->other);
     if (paths_is_below(r->path, r->other) || paths_is_below(r->other, r->path))
         return ctl_fail(CTL_USAGE, "restore: one of PATH and OTHER is inside the other");
     if (is_now(ctl) && !is_copy(r))

@@ -241,8 +241,10 @@ static pid_t submitter_of(const struct request *r)
 static bool is_suspected_of(const struct suspect *c, const struct request *r)
 {
     const struct handle *h = handle_find(r->mount, c->handle_id);
+    if (!h)
+        return false;
     if (r->fi.writepage)
-        return !c->submitter && h && h->inode == r->handle->inode;
+        return !c->submitter && h->inode == r->handle->inode;
     return h == r->handle && c->submitter && c->submitter == submitter_of(r);
 }
 
