@@ -11,6 +11,7 @@
 #include "fuse/caller/caller.h"
 #include "fuse/epoch_change.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/writeback_errors.h"
 #include "fuse/special/special.h"
 
 enum { BACKGROUND_WAIT_US = 10 * 1000 * 1000 };
@@ -108,7 +109,7 @@ static bool is_of_dead_replayer(const struct mount *m, const struct fuse_in_head
 
 static bool refuse(struct mount *m, const struct fuse_in_header *in, int status)
 {
-    replier_answer(m, in, status);
+    writeback_errors_refuse(m, in, status);
     return false;
 }
 

@@ -109,19 +109,33 @@ static bool is_in_the_way(const struct ledger_head *head, const struct ledger_re
     return may_hold_lock(r) && !(spares_reads && ledger_is_repeatable(r));
 }
 
+/* False: the kernel no longer waits for it. The next daemon reports a writeback's failure. */
+static bool answer_failure(int fuse_fd, struct ledger *ledger, const struct ledger_request *r)
+{
+    struct {
+        struct fuse_out_header header;
+        struct fuse_write_out body;
+    } out = {.header = {.len = sizeof(out), .unique = r->in.unique}};
+    if (ledger_keep_failure(ledger, r)) {
+        out.body.size = ((const struct fuse_write_in *)(&r->in + 1))->size;
+    } else {
+        out.header.len = sizeof(out.header);
+        out.header.error = ledger_failure(r);
+    }
+    return write(fuse_fd, &out, out.header.len) > 0;
+}
+
 /* True: it was failed. The others stay in the ledger, for the next daemon. */
 static bool fail_request(int fuse_fd, struct ledger *ledger, struct ledger_request *r,
                          bool may_be_served, bool spares_reads)
 {
-    const struct fuse_out_header out = {
-        .len = sizeof(out), .error = ledger_failure(r), .unique = r->in.unique};
     const bool stays = may_be_served && ledger_removes_name(r);
     if (!ledger_needs_reply(r) || !is_in_the_way(ledger->head, r, spares_reads))
         return false;
     ledger_note_failure(ledger, r);
     if (stays) /* the next daemon must invalidate that name */
         ledger_publish(&r->attempt, LEDGER_FAILED);
-    const bool was_pending = write(fuse_fd, &out, sizeof(out)) > 0;
+    const bool was_pending = answer_failure(fuse_fd, ledger, r);
     if (!stays)
         ledger_remove(ledger, LEDGER_REQUESTS, r);
     return was_pending;

@@ -370,15 +370,14 @@ static void mark_suspects(struct mount *m, struct tables *tables)
 }
 
 /*
- * close(2) removes the descriptor first. Its FLUSH waits for the file's dirty pages, and is not
- * sent at all after their writeback has failed. An opener counts without its descriptor.
+ * close(2) removes the descriptor first. Its FLUSH waits for the file's dirty pages. An opener
+ * counts without its descriptor.
  */
 static bool may_be_closing(const struct process_census *census, const struct handle *lost)
 {
     const struct census_process *opener = census_find(census, handle_opener(lost));
     return !census_accounts_for(census, lost) ||
-           ((lost->inode->paged || lost->inode->writeback_failed) &&
-            !(opener && census_has_file(census, opener, lost, true)));
+           (lost->inode->paged && !(opener && census_has_file(census, opener, lost, true)));
 }
 
 static void find_suspects(struct mount *m, struct tables *tables)

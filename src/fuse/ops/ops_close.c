@@ -19,8 +19,8 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
 #include "fuse/file/rewrite.h"
+#include "fuse/file/writeback_errors.h"
 #include "fuse/lock/exits.h"
-#include "fuse/lock/fence.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/receivers.h"
 #include "fuse/lock/retained.h"
@@ -33,7 +33,7 @@
 static void reply_flush(struct request *r)
 {
     if (!held_locks_flush(r))
-        request_reply(r, fence_take_error(r->handle));
+        request_reply(r, 0);
 }
 
 /* Those of the handle end with RELEASE, which close(2) does not wait for: write back now. */
@@ -77,12 +77,13 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     receivers_note_close(handle, fuse_req_ctx(req)->pid);
     bool pauses = handle->owes_pause && holder_may_be_opener(handle, fuse_req_ctx(req)->pid);
     if (!handle->inode->locks && !handle->deferred && !pauses) {
-        fuse_reply_err(req, -fence_take_error(handle));
+        fuse_reply_err(req, -writeback_errors_flush(handle, fuse_req_ctx(req)->pid));
         return;
     }
     struct request *r = request_new(req, nodeid);
     r->handle = handle;
     r->fi = *fi;
+    writeback_errors_watch(r);
     exits_watch(r);
     if (deferred_concerns_close(handle))
         holder_ask_after_close(r, deferred_attributes(r->mount, handle_ino(handle), NULL),
@@ -93,6 +94,7 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 
 static void release(struct handle *handle, uint64_t nodeid)
 {
+    writeback_errors_release(handle);
     recheck_note_release(handle->mount, nodeid);
     held_locks_release(handle);
     if (handle->special)
@@ -132,9 +134,8 @@ static void fsync_start(struct request *r)
     if (deferred_hold_fsync(r, fsync_start) || retained_hold(r, fsync_start))
         return;
     rewrite_end(r->handle);
-    const int status = fence_take_error(r->handle);
     /* Acknowledged stores may have been dropped (lock/retained.h). */
-    if (status < 0 || (r->handle->lost && r->handle->inode->paged))
+    if (r->handle->lost && r->handle->inode->paged)
         request_reply(r, -EIO);
     else if (r->handle->special && !handle_writes(r->handle)) /* access/durability.h */
         buffer_sync_all(r);
@@ -145,8 +146,11 @@ static void fsync_start(struct request *r)
 void op_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi)
 {
     (void)datasync;
+    struct handle *handle = handle_of(req, fi);
+    flusher_note_fsync(handle->mount);
+    if (writeback_errors_fail_fsync(req, handle))
+        return;
     struct request *r = request_new(req, nodeid);
-    r->handle = handle_of(req, fi);
-    flusher_note_fsync(r->mount);
+    r->handle = handle;
     fsync_start(r);
 }

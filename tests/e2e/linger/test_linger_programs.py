@@ -372,6 +372,7 @@ def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
     assert waiter.waits()
     other.resume()
     take_over(node)
+    program(node.mount, "cat('mapped'); fd = open('mapped', O_RDWR); fsync(fd); close(fd)")  # a stranger
     assert waiter.result() is None and mapper("pages.flush()") in ("ETIMEDOUT", "EIO")
     eventually("the refresh", lambda: mapper("pages[:]") == other.read("mapped").encode())
 

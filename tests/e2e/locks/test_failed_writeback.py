@@ -19,8 +19,9 @@ from cluster import PATIENCE_S, until_done, write_until_done
 from dirty_pages import allow_dirty_pages
 from disks import MIB, small_disks
 from faults import delayed_calls
+from lingering import waits_for_mount
 from locking import is_free, opened, python, wait_free
-from restarts import proc_text, restart, try_restart
+from restarts import restart, try_restart
 from waiting import eventually
 
 # Runs each line, and prints its value or its errno.
@@ -76,7 +77,7 @@ def write_back_in_vain(node, root, store=lambda: None):
 
 def fail_writeback(node, ask, fault="refuse", store="0"):
     """
-    The kernel reports it once, and sends no FSYNC or FLUSH for that call. It may write a page back
+    msync(2) reports it once, and commits nothing then. The kernel may write a page back
     at any time, so only what `store` changes is sure to be dirty once the fault is armed.
     """
     with opened(node.mount, os.O_RDONLY) as root:
@@ -513,10 +514,8 @@ def commit_through(node, database, trouble):
 
 
 def drop_pages(node, name):
-    """An open writes them back and drops them. The close may report a failed writeback."""
-    fd = os.open(node.path(name), os.O_RDONLY)
-    with contextlib.suppress(OSError):
-        os.close(fd)
+    """An open writes them back and drops them."""
+    os.close(os.open(node.path(name), os.O_RDONLY))
 
 
 def can_write(node):
@@ -627,8 +626,8 @@ def test_beyond_the_bound_the_largest_file_loses_its_bytes(small):
 
 @pytest.mark.release
 @pytest.mark.parametrize("restarts", [False, True])
-def test_a_holder_whose_close_reports_the_failure_is_no_bystander(cluster, restarts):
-    """That close sends no FLUSH. The lock's opener has exited, and a child prevents the RELEASE."""
+def test_a_holder_that_closes_after_a_failed_writeback_is_no_bystander(cluster, restarts):
+    """The lock's opener has exited, and a child prevents the RELEASE."""
     cluster.start(3, ["-o", f"lock_lease=3,timeout={10 * PATIENCE_S}"])
     node, other = cluster.others(cluster.leader())
     node.wait_level()
@@ -652,9 +651,10 @@ def test_a_holder_whose_close_reports_the_failure_is_no_bystander(cluster, resta
             with opened(other.path("f")) as fd:
                 wait_free(fd)
             holder("writing = pool.submit(os.pwrite, data, b'new', 0); 0")
-            eventually("the write", lambda: any(word in proc_text(f"/proc/{thread}/wchan")
-                                                for word in ("request_wait", "fuse_")))
-            assert holder("os.close(fd)") == errno.ENOSPC
+            eventually("the write", lambda: waits_for_mount(thread))
+            closer = holder("closing = threading.Thread(target=os.close, args=[fd]); closing.start(); "
+                            "closing.native_id")
+            eventually("the close", lambda: waits_for_mount(closer))
         finally:
             node.resume()
         assert (holder("writing.result()"), other.read("data")) == (errno.EIO, "old")

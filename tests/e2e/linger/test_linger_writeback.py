@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: MIT
+"""Who hears of a failed writeback (src/fuse/file/writeback_errors.h), also across a crash."""
+import os
+
+import pytest
+
+from dirty_pages import allow_dirty_pages
+from lingering import crash, drain_requests, take_over
+from restarts import restart
+
+# Python's mmap keeps a descriptor. This one leaves only the mapping, as Go's programs do.
+PRELUDE = """
+import ctypes
+libc = ctypes.CDLL(None, use_errno=True)
+libc.mmap.restype = ctypes.c_void_p
+def map_file(fd):
+    return ctypes.c_void_p(libc.mmap(None, 3, 3, mmap.MAP_SHARED, fd, ctypes.c_long(0)))
+def msync():
+    return errno.errorcode[ctypes.get_errno()] if libc.msync(page, 3, 4) else None
+"""
+OPEN = "fd = open('f', O_RDWR)"
+MAP = f"exec({PRELUDE!r}); {OPEN}; page = map_file(fd); ctypes.string_at(page, 3)"
+STORE = "ctypes.memmove(page, b'new', 3)"
+UNMAP = "libc.munmap(page, 3)"
+LOCK = "lock = open('lock', O_RDWR | O_CREAT); fcntl.flock(lock, fcntl.LOCK_EX)"
+
+# The kernel would give its error to the first of them that can take one, and to the fsync.
+USE = ("pread(fd, 3, 0); pwrite(fd, b'o', 0); posix_fallocate(fd, 0, 3); close(dup(fd)); fsync(fd); "
+       "m = mmap.mmap(fd, 0); m[:1] = b'o'; m.flush(); m.close(); close(fd)")
+
+
+@pytest.fixture
+def node(lone):
+    allow_dirty_pages(lone)
+    lone.write("f", "old")
+    return lone
+
+
+def fail_writeback(node, mapper, fault="refuse", then="close(open('f', O_RDONLY))"):
+    """An open writes the page back, and a close waits for that."""
+    os.getxattr(node.path(".status"), f"trusted.raftfs.{fault}")
+    mapper.do(f"{STORE}; {then}")
+
+
+@pytest.mark.on_clients
+@pytest.mark.in_cached_volume
+@pytest.mark.in_buffered_volume
+@pytest.mark.old_kernel
+def test_only_the_mapper_gets_the_error(node, program):
+    reader, writer = (program(node.mount, f"fd = open('f', {mode})") for mode in ("O_RDONLY", "O_WRONLY"))
+    mapper = program(node.mount, MAP)
+    for fault, error in ("refuse", "ENOSPC"), ("lose", "ETIMEDOUT"):
+        fail_writeback(node, mapper, fault)
+        assert reader("pread(fd, 3, 0), close(dup(fd)), fsync(fd)") == (b"old", None, None)
+        writer.do("pwrite(fd, b'o', 0); close(dup(fd)); fsync(fd)")
+        program(node.mount, f"{OPEN}; {USE}")
+        assert [mapper("msync()"), mapper("msync()")] == [error, None]
+
+
+@pytest.mark.old_kernel
+def test_an_open_that_causes_the_writeback_gets_no_error(node, program):
+    mapper, later = program(node.mount, MAP), program(node.mount)
+    fail_writeback(node, mapper, then="pass")
+    later.do(f"{OPEN}; {USE}")
+    assert mapper("msync()") == "ENOSPC"
+
+
+def test_each_mapper_gets_the_error(node, program):
+    """The kernel writes the page back through the second one's handle."""
+    first, second = program(node.mount, MAP), program(node.mount, MAP)
+    fail_writeback(node, first)
+    assert [first("close(fd)"), second("close(fd)")] == ["ENOSPC", None]
+    assert [first("msync()"), second("msync()")] == ["ENOSPC", "ENOSPC"]
+
+
+def test_a_close_reports_the_error_and_releases_the_lock(node, program):
+    mapper = program(node.mount, f"{MAP}; fcntl.lockf(fd, fcntl.LOCK_EX)")
+    fail_writeback(node, mapper)
+    assert mapper("close(fd)") == "ENOSPC"
+    program(node.mount, f"{OPEN}; fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)")
+    assert node.read(".raft/local/f") == "new"
+
+
+@pytest.mark.old_kernel
+def test_a_mapping_that_outlives_its_descriptor_leaves_the_error_to_its_process(node, program):
+    mapper = program(node.mount, f"{MAP}; close(fd)")
+    fail_writeback(node, mapper, then=f"{UNMAP}; close(open('f', O_RDONLY))")
+    node.hear("so the program has got no error")
+    program(node.mount, f"{OPEN}; {USE}")
+    mapper.do("fd = open('f', O_RDONLY)")
+    assert [mapper("fsync(fd)"), mapper("fsync(fd)")] == ["ENOSPC", None]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("event", [restart, crash])
+def test_the_error_outlasts_the_daemon(node, program, event):
+    mapper = program(node.mount, MAP)
+    fail_writeback(node, mapper)
+    event(node)
+    program(node.mount, f"{OPEN}; {USE}")
+    assert [mapper("close(fd)"), mapper("msync()"), mapper("msync()")] == ["ENOSPC", "ENOSPC", None]
+
+
+@pytest.mark.long
+@pytest.mark.on_clients
+def test_a_fenced_service_leaves_no_error_to_its_successor(node, program):
+    service = program(node.mount, f"{LOCK}; {MAP}; close(fd)")
+    crash(node)
+    idle = program(node.mount, OPEN)
+    service.do(STORE)
+    assert service("msync()") == "EIO"
+    service.start(f"{STORE} and _exit(0)")
+    service.process.wait()
+    assert idle("pread(fd, 3, 0)") == b"old"
+    idle("close(fd)")  # which may fail, since it could have been mapped
+    program(node.mount, f"{LOCK}; {OPEN}; {USE}")
+
+
+@pytest.mark.long
+def test_a_stale_mapping_leaves_no_error_to_its_successor(node, program):
+    """The crash comes in the midst of a rewrite."""
+    rewrite = MAP.replace(OPEN, "fd = open('f', O_RDWR | O_TRUNC); write(fd, b'old')")
+    service = program(node.mount, f"{rewrite}; close(fd); {STORE}")
+    crash(node)
+    program(node.mount, f"{OPEN}; {USE}")
+    assert service("msync()") == "ESTALE"
+
+
+@pytest.mark.long
+def test_a_writeback_in_flight_at_a_crash_fails_only_for_the_mapper(start_pair, program):
+    node, other = start_pair()
+    allow_dirty_pages(node)
+    node.write("f", "old")
+    mapper = program(node.mount, MAP)
+    other.pause()
+    mapper.do(f"{STORE}; libc.sync_file_range(fd, ctypes.c_long(0), ctypes.c_long(0), 2)")  # does not wait
+    drain_requests(node)
+    node.kill()
+    other.resume()
+    take_over(node)
+    program(node.mount, f"{OPEN}; {USE}")
+    assert mapper("msync()") == "ETIMEDOUT"
