@@ -52,7 +52,9 @@ int swap_copy(const char *snapshot_path, const char *path, const struct pace *pa
 {
     struct sql to;
     int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    int status = fd < 0 ? -errno : sql_open(&to, path, SQLITE_OPEN_READWRITE);
+    if (fd < 0)
+        return -errno;
+    int status = sql_open(&to, path, SQLITE_OPEN_READWRITE);
     if (status == 0) {
         vfs_set_pace(to.db, pace);
         if (holes_need_small_extents(fd))
@@ -62,8 +64,7 @@ int swap_copy(const char *snapshot_path, const char *path, const struct pace *pa
             status = copy_pages(&to, snapshot_path);
         sql_close(&to);
     }
-    if (fd >= 0)
-        close(fd);
+    close(fd);
     return status;
 }
 
