@@ -5,65 +5,117 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/clock.h"
+#include "base/array.h"
 #include "base/report.h"
+#include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
+#include "fuse/keeper/inherited.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/request/request.h"
 
-/* ---- Processes ---- */
+/* ---- Unsynced errors ---- */
 
-static struct owed_error *find_owed(const struct inode *inode, pid_t thread)
+static struct unsynced_error *find_unsynced(struct mount *m, uint64_t ino)
 {
-    struct owed_error *all = inode->mount->files.writeback_errors.owed;
-    for (struct owed_error *o = all; o < all + WRITEBACK_MOST_OWED; o++)
-        if (o->ino == inode->link.key && o->process.id == process_id(thread))
-            return o;
+    struct writeback_errors *all = &m->files.writeback_errors;
+    for (unsigned i = 0; i < all->count; i++)
+        if (all->unsynced[i].ino == ino)
+            return &all->unsynced[i];
     return NULL;
 }
 
-static void owe_opener(const struct handle *handle)
+static void remove_unsynced(struct mount *m, struct unsynced_error *e)
 {
-    struct writeback_errors *all = &handle->mount->files.writeback_errors;
-    const pid_t id = handle->opening_process;
-    if (!id || process_has_exited(id))
-        return;
-    struct owed_error *o = find_owed(handle->inode, id);
-    if (!o)
-        o = &all->owed[all->next++ % WRITEBACK_MOST_OWED];
-    *o = (struct owed_error){.ino = handle->inode->link.key,
-                             .process = {.thread = id, .id = id, .seen_us = clock_boot_us()},
-                             .error = handle->writeback_error};
+    struct writeback_errors *all = &m->files.writeback_errors;
+    all->count--;
+    memmove(e, e + 1, (size_t)(all->unsynced + all->count - e) * sizeof(*e));
 }
 
-static void note_report(struct inode *inode, struct owed_error *owed)
+static struct unsynced_error *add_unsynced(struct mount *m, uint64_t ino, int error)
 {
-    inode->has_unreported_error = false;
-    if (owed)
-        owed->ino = 0;
+    struct writeback_errors *all = &m->files.writeback_errors;
+    struct unsynced_error *e = find_unsynced(m, ino);
+    if (!e) {
+        if (all->count == WRITEBACK_MOST_UNSYNCED)
+            remove_unsynced(m, all->unsynced);
+        e = &all->unsynced[all->count++];
+        *e = (struct unsynced_error){.ino = ino};
+    }
+    e->error = error;
+    return e;
+}
+
+static void warn(const struct unsynced_error *e)
+{
+    static _Thread_local uint64_t reported_us;
+    if (report_is_due(&reported_us))
+        report_warn("a writeback of inode %" PRIu64 " has failed: %s. Its mapping has ended "
+                    "without msync(2), so the program may have missed the error",
+                    e->ino, strerror(-e->error));
+}
+
+void writeback_errors_abandon(struct mount *m, uint64_t ino, int error)
+{
+    struct unsynced_error *e = add_unsynced(m, ino, error);
+    e->is_abandoned = true;
+    warn(e);
 }
 
 /* ---- A writeback fails ---- */
 
 static bool may_have_stored(const struct handle *h)
 {
-    return handle_may_be_mapped(h) && h->opened && !h->released &&
-           h->id.key <= h->inode->last_paged_handle;
+    return handle_may_be_mapped(h) && h->opened && h->id.key <= h->inode->last_paged_handle;
 }
 
-/* `through` is the id of the WRITE's handle. */
+static bool may_have_lost_stores(const struct handle *h)
+{
+    return h->writeback_error && may_have_stored(h);
+}
+
+static bool is_fenced(const struct handle *h)
+{
+    return h->lost || h->fenced;
+}
+
+/* Of a reader, only the thread is recorded. */
+static bool is_opened_by_any(const struct handle *h, const struct array *processes)
+{
+    const pid_t *all = (const void *)processes->data;
+    const pid_t opener = h->opening_process ? h->opening_process : process_id(h->opener);
+    for (size_t i = 0; i < processes->bytes / sizeof(*all); i++)
+        if (all[i] == opener)
+            return true;
+    return false;
+}
+
+static bool is_open_in(const struct handle *h, unsigned cache)
+{
+    return h->opened && !h->released && h->cache == cache;
+}
+
+/* `through` is the id of the WRITE's handle, which is never exempt. */
 static void keep(struct inode *inode, uint64_t through, unsigned cache, int status)
 {
+    struct array openers = {0};
     if (status == -ENOTCONN && inode->mount->recording.leaves_mount)
         status = -ETIMEDOUT; /* or the FSYNC would be left to the successor (keeper/recording.c) */
+    if (inode->last_paged_handle < through)
+        inode->last_paged_handle = through;
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if (is_open_in(h, cache) && may_have_stored(h))
+            array_append(&openers, &h->opening_process, sizeof(h->opening_process));
+    if (openers.bytes == 0)
+        return;
+    inode->has_unreported_error = true;
+    add_unsynced(inode->mount, inode->link.key, status);
     list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
-        if (h->id.key != through && (h->cache != cache || !may_have_stored(h)))
-            continue;
-        inode->has_unreported_error = true;
-        h->writeback_error = status;
-        handle_record(h);
-        owe_opener(h);
+        if (is_open_in(h, cache) && (may_have_stored(h) || is_opened_by_any(h, &openers))) {
+            h->writeback_error = status;
+            handle_record(h);
+        }
     }
+    array_free(&openers);
 }
 
 static int amend_writeback(struct request *r, int status)
@@ -73,7 +125,23 @@ static int amend_writeback(struct request *r, int status)
     return 0;
 }
 
-/* If the WRITE's own handle is stale, all its calls fail anyway. */
+/* A stale handle needs no error of its own, since all its calls fail. */
+static void follow_stale_handle(struct mount *m, const struct fuse_in_header *in)
+{
+    struct writeback_errors *all = &m->files.writeback_errors;
+    if (in->opcode != FUSE_FSYNC && in->opcode != FUSE_RELEASE)
+        return;
+    for (struct unsynced_error *e = all->unsynced; e < all->unsynced + all->count; e++) {
+        if (e->stale_handle != inherited_handle_of(in))
+            continue;
+        if (in->opcode == FUSE_FSYNC)
+            remove_unsynced(m, e);
+        else
+            writeback_errors_abandon(m, e->ino, e->error);
+        return;
+    }
+}
+
 void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, int status)
 {
     struct {
@@ -84,10 +152,14 @@ void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, i
         memcpy(&copy, in, sizeof(copy));
     if (!ledger_is_writeback(in) || !epoch_translate(&m->epoch, &copy.in) ||
         nodeid_is_own(copy.in.nodeid)) {
+        follow_stale_handle(m, in);
         replier_answer(m, in, status);
         return;
     }
-    struct inode *inode = inode_find(m, inode_resolve(m, copy.in.nodeid));
+    const uint64_t ino = inode_resolve(m, copy.in.nodeid);
+    struct inode *inode = inode_find(m, ino);
+    if (!handle_find(m, copy.write.fh)) /* a stale one that has a record is lost */
+        add_unsynced(m, ino, status)->stale_handle = copy.write.fh;
     if (inode)
         keep(inode, copy.write.fh, epoch_cache_of(&copy.in), status);
     struct fuse_write_out written = {.size = copy.write.size};
@@ -98,17 +170,17 @@ void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, i
 /* ---- Reports ---- */
 
 /* It leaves the error for FSYNC, since it may close a child's copy. The errno is the kernel's. */
-int writeback_errors_flush(struct handle *handle, pid_t thread)
+int writeback_errors_flush(struct handle *handle)
 {
-    if (!handle->writeback_error || !handle->inode->has_unreported_error)
+    if (!may_have_lost_stores(handle) || !handle->inode->has_unreported_error)
         return 0;
-    note_report(handle->inode, find_owed(handle->inode, thread));
+    handle->inode->has_unreported_error = false;
     return handle->writeback_error == -ENOSPC ? -ENOSPC : -EIO;
 }
 
 static int amend_flush(struct request *r, int status)
 {
-    const int error = writeback_errors_flush(r->handle, r->caller);
+    const int error = writeback_errors_flush(r->handle);
     return error ? error : status;
 }
 
@@ -117,17 +189,35 @@ void writeback_errors_watch(struct request *r)
     r->amend = r->opcode == FUSE_FLUSH ? amend_flush : amend_writeback;
 }
 
+/* An FSYNC may overtake the RELEASE of a process that has exited. */
+static bool is_due(const struct unsynced_error *e, const struct inode *inode, pid_t thread)
+{
+    const pid_t caller = process_id(thread);
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode) {
+        if (!may_have_lost_stores(h))
+            continue;
+        const pid_t opener = h->opening_process;
+        const bool is_gone = h->released || (opener && process_has_exited(opener));
+        if (is_gone ? !is_fenced(h) : opener == caller)
+            return true;
+    }
+    return e->is_abandoned;
+}
+
 /* The ledger forgets the error after the reply, since a crash would have the FSYNC repeated. */
 bool writeback_errors_fail_fsync(struct fuse_req *req, struct handle *handle)
 {
-    struct process caller = {.thread = fuse_req_ctx(req)->pid};
-    struct owed_error *owed = find_owed(handle->inode, caller.thread);
-    if (owed && !process_is_same(&owed->process, &caller))
-        owed = NULL; /* its id was used again */
-    if (!handle->writeback_error && !owed)
+    struct inode *inode = handle->inode;
+    struct unsynced_error *e = find_unsynced(handle->mount, inode->link.key);
+    int error = handle->writeback_error;
+    if (!error && e && is_due(e, inode, fuse_req_ctx(req)->pid))
+        error = e->error;
+    if (!error)
         return false;
-    fuse_reply_err(req, handle->writeback_error ? -handle->writeback_error : -owed->error);
-    note_report(handle->inode, owed);
+    fuse_reply_err(req, -error);
+    if (e)
+        remove_unsynced(handle->mount, e);
+    inode->has_unreported_error = false;
     handle->writeback_error = 0;
     handle_record(handle);
     return true;
@@ -135,10 +225,19 @@ bool writeback_errors_fail_fsync(struct fuse_req *req, struct handle *handle)
 
 void writeback_errors_release(const struct handle *handle)
 {
-    static _Thread_local uint64_t reported_us;
-    if (handle->writeback_error && handle->inode->has_unreported_error &&
-        report_is_due(&reported_us))
-        report_warn("a writeback of inode %" PRIu64 " has failed: %s. Its mapping has ended "
-                    "without msync(2), so the program has got no error",
-                    handle->inode->link.key, strerror(-handle->writeback_error));
+    if (!may_have_lost_stores(handle))
+        return;
+    struct unsynced_error *e = find_unsynced(handle->mount, handle->inode->link.key);
+    if (e) {
+        e->is_abandoned |= !is_fenced(handle);
+        warn(e);
+    }
+}
+
+/* Whether another handle's FSYNC has failed is not recorded, so it may be reported once more. */
+void writeback_errors_restore(struct mount *m)
+{
+    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
+        if (may_have_lost_stores(h))
+            add_unsynced(m, h->inode->link.key, h->writeback_error);
 }

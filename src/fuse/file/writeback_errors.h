@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * writeback_errors.h - only those who may have stored to a page hear that its writeback has failed.
+ * writeback_errors.h - who hears that the writeback of a mapped page has failed.
  *
  * The kernel keeps the error of a writeback with the inode, also beyond the last close. It gives it
  * to the next close(2), fallocate(2) or, from Linux 6.6 on, read(2) or write(2) of any process, and
@@ -13,18 +13,25 @@
  * A writeback names no process. So those are all handles with O_RDWR, except for those that were
  * opened after the kernel got its last page: open(2) writes the pages back and drops them.
  *
- * The process that has opened such a handle is *owed* the error too, until it gets it: it may sync
- * through another descriptor, even after its mapping has gone. Only the latest of these are kept,
- * and no successor gets them. The handles' errors outlast a restart and a crash.
+ * Their processes may sync through another descriptor, so the other handles that those have opened
+ * get the error too, for FSYNC alone. All processes that the daemon cannot see count as one.
+ *
+ * Until some FSYNC has failed, the file's error is *unsynced*. A FLUSH does not end that, since an
+ * exit ignores its result, as most programs do. Such an error fails the next FSYNC of any handle
+ *
+ *   - if the caller has opened a handle that may have stored;
+ *   - or if it is *abandoned*: one of those was released, or its opener has exited. A fenced handle
+ *     abandons nothing, so its process leaves no error to its successor.
+ *
+ * The handles' errors outlast a restart and a crash. One that only `unsynced` has does not.
  *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_FILE_WRITEBACK_ERRORS_H
 #define RAFTFS_FUSE_FILE_WRITEBACK_ERRORS_H
 
+#include <stdbool.h>
 #include <stdint.h>
-
-#include "fuse/caller/process.h"
 
 struct fuse_in_header;
 struct fuse_req;
@@ -32,16 +39,17 @@ struct handle;
 struct mount;
 struct request;
 
-enum { WRITEBACK_MOST_OWED = 64 };
+enum { WRITEBACK_MOST_UNSYNCED = 1024 };
 
 /* A mount's. */
 struct writeback_errors {
-    struct owed_error {
-        uint64_t ino; /* 0: the entry is unused */
-        struct process process;
+    unsigned count;
+    struct unsynced_error {
+        uint64_t ino;
+        uint64_t stale_handle; /* that may have stored, and has no record (keeper/inherited.h) */
         int error;
-    } owed[WRITEBACK_MOST_OWED];
-    unsigned next; /* the entry to replace */
+        bool is_abandoned;
+    } unsynced[WRITEBACK_MOST_UNSYNCED]; /* oldest first */
 };
 
 /* A writeback or a FLUSH has arrived. */
@@ -51,12 +59,18 @@ void writeback_errors_watch(struct request *r);
 void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, int status);
 
 /* What a FLUSH that is no request has to fail with, or 0. */
-int writeback_errors_flush(struct handle *handle, pid_t thread);
+int writeback_errors_flush(struct handle *handle);
 
 /* True: the FSYNC has failed, and is answered. */
 bool writeback_errors_fail_fsync(struct fuse_req *req, struct handle *handle);
 
-/* Logs a failure that no call has reported. */
+/* Before the handle's locks end. */
 void writeback_errors_release(const struct handle *handle);
+
+/* The handles of an earlier daemon are restored. */
+void writeback_errors_restore(struct mount *m);
+
+/* One of them had this error, and is gone. */
+void writeback_errors_abandon(struct mount *m, uint64_t ino, int error);
 
 #endif

@@ -77,7 +77,7 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     receivers_note_close(handle, fuse_req_ctx(req)->pid);
     bool pauses = handle->owes_pause && holder_may_be_opener(handle, fuse_req_ctx(req)->pid);
     if (!handle->inode->locks && !handle->deferred && !pauses) {
-        fuse_reply_err(req, -writeback_errors_flush(handle, fuse_req_ctx(req)->pid));
+        fuse_reply_err(req, -writeback_errors_flush(handle));
         return;
     }
     struct request *r = request_new(req, nodeid);

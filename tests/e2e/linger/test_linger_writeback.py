@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from cluster import PATIENCE_S
 from dirty_pages import allow_dirty_pages
 from lingering import crash, drain_requests, take_over
 from restarts import restart
@@ -20,6 +21,7 @@ def msync():
 """
 OPEN = "fd = open('f', O_RDWR)"
 MAP = f"exec({PRELUDE!r}); {OPEN}; page = map_file(fd); ctypes.string_at(page, 3)"
+REWRITE = MAP.replace(OPEN, "fd = open('f', O_RDWR | O_TRUNC); write(fd, b'old')")
 STORE = "ctypes.memmove(page, b'new', 3)"
 UNMAP = "libc.munmap(page, 3)"
 LOCK = "lock = open('lock', O_RDWR | O_CREAT); fcntl.flock(lock, fcntl.LOCK_EX)"
@@ -27,6 +29,7 @@ LOCK = "lock = open('lock', O_RDWR | O_CREAT); fcntl.flock(lock, fcntl.LOCK_EX)"
 # The kernel would give its error to the first of them that can take one, and to the fsync.
 USE = ("pread(fd, 3, 0); pwrite(fd, b'o', 0); posix_fallocate(fd, 0, 3); close(dup(fd)); fsync(fd); "
        "m = mmap.mmap(fd, 0); m[:1] = b'o'; m.flush(); m.close(); close(fd)")
+USE_WITHOUT_SYNC = "pread(fd, 3, 0); pwrite(fd, b'o', 0); posix_fallocate(fd, 0, 3); close(fd)"
 
 
 @pytest.fixture
@@ -40,6 +43,17 @@ def fail_writeback(node, mapper, fault="refuse", then="close(open('f', O_RDONLY)
     """An open writes the page back, and a close waits for that."""
     os.getxattr(node.path(".status"), f"trusted.raftfs.{fault}")
     mapper.do(f"{STORE}; {then}")
+
+
+def store_and_exit(mapper):
+    mapper.start(f"{STORE} and _exit(0)")
+    mapper.process.wait(PATIENCE_S)
+
+
+def sync_twice(process):
+    """As `sync f` does."""
+    process.do("other = open('f', O_RDONLY)")
+    return [process("fsync(other)"), process("fsync(other)")]
 
 
 @pytest.mark.on_clients
@@ -82,13 +96,48 @@ def test_a_close_reports_the_error_and_releases_the_lock(node, program):
 
 
 @pytest.mark.old_kernel
-def test_a_mapping_that_outlives_its_descriptor_leaves_the_error_to_its_process(node, program):
+def test_a_mapping_that_ends_leaves_the_error_to_the_next_fsync(node, program):
     mapper = program(node.mount, f"{MAP}; close(fd)")
     fail_writeback(node, mapper, then=f"{UNMAP}; close(open('f', O_RDONLY))")
-    node.hear("so the program has got no error")
+    node.hear("so the program may have missed the error")
+    stranger = program(node.mount, f"{OPEN}; {USE_WITHOUT_SYNC}")
+    assert sync_twice(stranger) + sync_twice(mapper) == ["ENOSPC", None, None, None]
+
+
+@pytest.mark.on_clients
+@pytest.mark.old_kernel
+@pytest.mark.parametrize("then", ["pass", "close(fd)"], ids=["open", "closed"])
+def test_a_program_that_exits_leaves_the_error_to_the_next_fsync(node, program, then):
+    """The exit closes the descriptor, and ignores the result."""
+    mapper = program(node.mount, f"{MAP}; {then}")
+    os.getxattr(node.path(".status"), "trusted.raftfs.refuse")
+    store_and_exit(mapper)
+    assert sync_twice(program(node.mount, f"{OPEN}; {USE_WITHOUT_SYNC}")) == ["ENOSPC", None]
+
+
+def test_an_error_that_msync_has_reported_is_not_left_behind(node, program):
+    first, second = program(node.mount, MAP), program(node.mount, MAP)
+    fail_writeback(node, first)
+    assert first("msync()") == "ENOSPC"
+    for mapper in first, second:
+        mapper.process.communicate(timeout=PATIENCE_S)
     program(node.mount, f"{OPEN}; {USE}")
-    mapper.do("fd = open('f', O_RDONLY)")
-    assert [mapper("fsync(fd)"), mapper("fsync(fd)")] == ["ENOSPC", None]
+
+
+def test_a_mapper_can_sync_through_another_descriptor(node, program):
+    first, second = program(node.mount, MAP), program(node.mount, f"{MAP}; early = open('f', O_WRONLY)")
+    fail_writeback(node, first)
+    assert sync_twice(first) == ["ENOSPC", None]
+    assert [second("close(dup(early))"), second("fsync(early)"), second("fsync(early)")] == [
+        None, "ENOSPC", None]
+    assert [first("msync()"), second("msync()")] == ["ENOSPC", "ENOSPC"]
+
+
+def test_a_daemonized_mapper_can_sync_through_another_descriptor(node, program):
+    mapper = program(node.mount, f"{MAP}; fork() and _exit(0)")
+    mapper.process.wait(PATIENCE_S)
+    fail_writeback(node, mapper)
+    assert sync_twice(mapper) + [mapper("msync()")] == ["ENOSPC", None, "ENOSPC"]
 
 
 @pytest.mark.long
@@ -99,6 +148,10 @@ def test_the_error_outlasts_the_daemon(node, program, event):
     event(node)
     program(node.mount, f"{OPEN}; {USE}")
     assert [mapper("close(fd)"), mapper("msync()"), mapper("msync()")] == ["ENOSPC", "ENOSPC", None]
+    fail_writeback(node, mapper)
+    event(node)
+    mapper.process.communicate(timeout=PATIENCE_S)
+    assert sync_twice(program(node.mount)) == ["ENOSPC", None]
 
 
 @pytest.mark.long
@@ -109,21 +162,36 @@ def test_a_fenced_service_leaves_no_error_to_its_successor(node, program):
     idle = program(node.mount, OPEN)
     service.do(STORE)
     assert service("msync()") == "EIO"
-    service.start(f"{STORE} and _exit(0)")
-    service.process.wait()
+    store_and_exit(service)
     assert idle("pread(fd, 3, 0)") == b"old"
-    idle("close(fd)")  # which may fail, since it could have been mapped
+    assert idle("fsync(fd)") == "EIO"  # since it could have been mapped
+    idle.do("close(fd)")
     program(node.mount, f"{LOCK}; {OPEN}; {USE}")
 
 
 @pytest.mark.long
 def test_a_stale_mapping_leaves_no_error_to_its_successor(node, program):
     """The crash comes in the midst of a rewrite."""
-    rewrite = MAP.replace(OPEN, "fd = open('f', O_RDWR | O_TRUNC); write(fd, b'old')")
-    service = program(node.mount, f"{rewrite}; close(fd); {STORE}")
+    service = program(node.mount, f"{REWRITE}; close(fd); {STORE}")
     crash(node)
     program(node.mount, f"{OPEN}; {USE}")
     assert service("msync()") == "ESTALE"
+    service.process.communicate(timeout=PATIENCE_S)
+    drain_requests(node)
+    program(node.mount, f"{OPEN}; {USE}")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fails_first", [False, True])
+def test_a_stale_mapping_that_ends_leaves_the_error_to_the_next_fsync(node, program, fails_first):
+    mapper = program(node.mount, f"{REWRITE}; close(fd)")
+    if fails_first:
+        fail_writeback(node, mapper, then="close(open('f', O_WRONLY | O_APPEND))")
+    crash(node)
+    if not fails_first:
+        store_and_exit(mapper)
+    node.hear("so the program may have missed the error")
+    assert sync_twice(program(node.mount)) == ["ENOSPC" if fails_first else "ESTALE", None]
 
 
 @pytest.mark.long
