@@ -9,7 +9,6 @@
 #include "base/report.h"
 #include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
-#include "fuse/keeper/inherited.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/request/request.h"
 
@@ -131,8 +130,11 @@ static void follow_stale_handle(struct mount *m, const struct fuse_in_header *in
     struct writeback_errors *all = &m->files.writeback_errors;
     if (in->opcode != FUSE_FSYNC && in->opcode != FUSE_RELEASE)
         return;
+    const uint64_t handle = in->opcode == FUSE_FSYNC
+                                ? ((const struct fuse_fsync_in *)(in + 1))->fh
+                                : ((const struct fuse_release_in *)(in + 1))->fh;
     for (struct unsynced_error *e = all->unsynced; e < all->unsynced + all->count; e++) {
-        if (e->stale_handle != inherited_handle_of(in))
+        if (e->stale_handle != handle)
             continue;
         if (in->opcode == FUSE_FSYNC)
             remove_unsynced(m, e);
