@@ -254,7 +254,10 @@ def test_kill_ends_a_program_behind_the_writeback_of_another(sites):
     kill(reader)
     site.end_outage()
     for name, mapper in mappers.items():
-        assert (mapper("m.flush()"), site.read(name)[:2]) == (None, "x-")
+        assert mapper("m.flush()") is None
+        synced = int(site.member.status()["applied_index"])
+        site.other.wait("that change", lambda s, synced=synced: int(s["applied_index"]) >= synced)
+        assert site.read(name)[:2] == "x-"
 
 
 @pytest.mark.long
