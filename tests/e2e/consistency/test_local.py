@@ -14,6 +14,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, Cluster, Timeout
+from inotify import wait_applied
 from restarts import bind_mount
 from snapshots import OFTEN, fill, pause_for_snapshot
 
@@ -118,7 +119,8 @@ def test_directories(two):
 
 def test_own_changes_at_once(two):
     """Read your writes: what the call that has returned did is there, without waiting."""
-    for node in two:
+    for node, other in two, reversed(two):
+        wait_applied(node, other)  # or it could open a file that the other has removed
         for k in range(50):
             node.write("own", "x" * k)
             assert os.stat(node.path("own")).st_size == k
@@ -206,6 +208,7 @@ def test_working_directories_and_mounts_survive_a_snapshot(cluster):
         eventually(lambda: names(lags, "replaced") == [])
         lags.write("marker", "old")  # its invalidation is queued behind those of the snapshot
         assert lags.read("marker") == "old"
+        wait_applied(leader, lags)
         os.unlink(leader.path("marker"))
         eventually(lambda: missing(lags.path("marker")))
         assert os.readlink(f"/proc/{resident.pid}/cwd") == lags.path("kept/inner")

@@ -140,6 +140,7 @@ def test_a_rename_of_a_cached_name_that_has_gone_fails(cluster, program, mode):
         here.resume()
         assert p.result() == "ENOENT"
     assert p("link('link', 'other'), stat('link') and rename('link', 'other')") == (None, None)
+    wait_applied(there, here)
     assert sorted(os.listdir(there.path("v"))) == ["dir.taken", "file.taken", "link", "other"]
 
 
