@@ -14,7 +14,7 @@ import pytest
 
 import costs
 from cached_cluster import CachedCluster
-from cluster import RAFTFS, run
+from cluster import RAFTFS, run, until_done
 from restarts import install, restart
 from waiting import eventually
 from watchdog import connections, fusectl
@@ -123,6 +123,16 @@ def change(there, here, script):
     here.wait("the change", lambda status: int(status["applied_index"]) >= index)
 
 
+def grant(there, here, script):
+    """
+    Returns once the kernel here has the new permissions too. A late invalidation would void the
+    answer that brings them, and chmod(2) checks the cached owner without asking.
+    """
+    change(there, here, script)
+    until_done(lambda: os.getxattr(here.path(".status"), "trusted.raftfs.current"))
+    os.stat(here.path("dir/f"))
+
+
 # What grants it, what revokes it, the call and its error.
 REVOCATIONS = [
     ("chmod 644 f", "chmod 600 f", "opens(os.O_RDONLY)", "EACCES"),
@@ -149,7 +159,7 @@ def test_revoked_access_is_refused_beside_a_copy(cluster, consistency):
     there, here = start(cluster, consistency)
     with user(here, [GROUP]) as call:
         for grants, revokes, expression, error in REVOCATIONS:
-            change(there, here, grants)
+            grant(there, here, grants)
             assert call(expression) == "ok", (grants, expression)
             with copying(here):
                 change(there, here, revokes)
@@ -225,7 +235,7 @@ def test_a_closed_directory_is_neither_searched_nor_listed(cluster, consistency)
         fd = call("os.open('dir', os.O_PATH)")
         for mode, expression in [(700, f"os.close(os.open('f', os.O_RDONLY, dir_fd={fd}))"),
                                  (711, f"opens(os.O_RDONLY, '/proc/self/fd/{fd}')")]:
-            change(there, here, "chmod 755 .")
+            grant(there, here, "chmod 755 .")
             assert call(expression) == "ok"
             change(there, here, f"chmod {mode} .")
             if consistency == "local" or isinstance(cluster, CachedCluster):

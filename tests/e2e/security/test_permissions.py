@@ -115,6 +115,8 @@ def test_revoked_access_hides_later_writes_despite_cached_modes(cluster, mode):
     user = User(b.mount, READER)
     for closed in [".", "dir", "dir/file"] * 2:
         cluster.wait_equal()
+        # A late invalidation would void the answer that brings the wider mode.
+        until_done(lambda: os.getxattr(b.path(".status"), "trusted.raftfs.current"))
         user.say("read")
         assert user.hear() == "public"
         b.pause()
@@ -129,6 +131,7 @@ def test_revoked_access_hides_later_writes_despite_cached_modes(cluster, mode):
         a.write("dir/file", "public")
         os.chmod(a.path(closed), was)
     user.end()
+    cluster.wait_equal()  # the last node stops without a quorum, and would drop buffered changes
 
 
 LATE_READER = """
