@@ -10,6 +10,7 @@ import pytest
 
 from cluster import PATIENCE_S, free_port
 from commands import ctl, ctl_json, fails_with
+from inotify import wait_applied
 from lingering import LINGER, Programs, resume
 from restarts import proc_text
 from transactions import write_text
@@ -238,7 +239,9 @@ def test_a_taken_lock_costs_the_pages_of_its_killed_workers_and_nothing_else(clu
 @pytest.mark.long
 def test_kill_ends_a_program_behind_the_writeback_of_another(sites):
     site = sites("member", OPTIONS + ",consistency=local")
+    wait_applied(site.other, site.member)
     site.create("grown", "closed")
+    wait_applied(site.member, site.other)
     mappers = {name: site.run(MAP.format(name)) for name in ("grown", "closed")}
     looker = site.run("fd = open('grown', O_PATH)")
     reader = site.run("fd = open('closed', O_RDONLY)")
@@ -255,8 +258,7 @@ def test_kill_ends_a_program_behind_the_writeback_of_another(sites):
     site.end_outage()
     for name, mapper in mappers.items():
         assert mapper("m.flush()") is None
-        synced = int(site.member.status()["applied_index"])
-        site.other.wait("that change", lambda s, synced=synced: int(s["applied_index"]) >= synced)
+        wait_applied(site.other, site.member)
         assert site.read(name)[:2] == "x-"
 
 
