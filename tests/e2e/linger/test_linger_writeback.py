@@ -88,10 +88,14 @@ def test_each_mapper_gets_the_error(node, program):
 
 
 def test_a_close_reports_the_error_and_releases_the_lock(node, program):
+    """Any earlier close by the mapper would release it. Its mapping keeps a RELEASE from doing so."""
     mapper = program(node.mount, f"{MAP}; fcntl.lockf(fd, fcntl.LOCK_EX)")
-    fail_writeback(node, mapper)
+    try_lock = "fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)"
+    fail_writeback(node, mapper, then="pass")
+    other = program(node.mount, f"{OPEN}; close(dup(fd))")
+    assert other(try_lock) == "EAGAIN"
     assert mapper("close(fd)") == "ENOSPC"
-    program(node.mount, f"{OPEN}; fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)")
+    assert other(try_lock) is None
     assert node.read(".raft/local/f") == "new"
 
 
