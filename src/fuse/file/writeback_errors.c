@@ -97,8 +97,6 @@ static bool is_open_in(const struct handle *h, unsigned cache)
 static void keep(struct inode *inode, uint64_t through, unsigned cache, int status)
 {
     struct array openers = {0};
-    if (status == -ENOTCONN && inode->mount->recording.leaves_mount)
-        status = -ETIMEDOUT; /* or the FSYNC would be left to the successor (keeper/recording.c) */
     if (inode->last_paged_handle < through)
         inode->last_paged_handle = through;
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
@@ -117,11 +115,25 @@ static void keep(struct inode *inode, uint64_t through, unsigned cache, int stat
     array_free(&openers);
 }
 
+/* With ENOTCONN the FSYNC would be left to the successor (keeper/recording.c). */
+static int error_for_fsync(const struct request *r, int status)
+{
+    return status == -ENOTCONN && r->mount->recording.leaves_mount ? -ETIMEDOUT : status;
+}
+
 static int amend_writeback(struct request *r, int status)
 {
     if (status < 0)
-        keep(r->handle->inode, r->handle->id.key, r->handle->cache, status);
+        keep(r->handle->inode, r->handle->id.key, r->handle->cache, error_for_fsync(r, status));
     return 0;
+}
+
+/* A handle that may have stored to its pages was released meanwhile. */
+static int amend_abandoned_writeback(struct request *r, int status)
+{
+    if (status < 0)
+        writeback_errors_abandon(r->mount, r->handle->inode->link.key, error_for_fsync(r, status));
+    return amend_writeback(r, status);
 }
 
 /* A stale handle needs no error of its own, since all its calls fail. */
@@ -164,6 +176,8 @@ void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, i
         add_unsynced(m, ino, status)->stale_handle = copy.write.fh;
     if (inode)
         keep(inode, copy.write.fh, epoch_cache_of(&copy.in), status);
+    if (!inode || !inode->locks) /* a holder's mapping must not go back (lock/retained.h) */
+        notify_drop_pages_later(m, copy.in.nodeid); /* they hold what was never written */
     struct fuse_write_out written = {.size = copy.write.size};
     struct fuse_out_header out = {.len = sizeof(out) + sizeof(written), .unique = in->unique};
     (void)replier_write(m, (struct iovec[]){{&out, sizeof(out)}, {&written, sizeof(written)}}, 2);
@@ -225,8 +239,20 @@ bool writeback_errors_fail_fsync(struct fuse_req *req, struct handle *handle)
     return true;
 }
 
+/* Before Linux 6.16 munmap(2) does not wait for the WRITE, which may use another handle. */
+static void abandon_writebacks(const struct handle *handle)
+{
+    if (handle->special || !may_have_stored(handle) || is_fenced(handle))
+        return;
+    list_for_each_entry (struct request, r, &handle->mount->requests.watchdog.live, in_watchdog)
+        if (r->amend == amend_writeback && !request_is_detached(r) &&
+            r->handle->inode == handle->inode)
+            r->amend = amend_abandoned_writeback;
+}
+
 void writeback_errors_release(const struct handle *handle)
 {
+    abandon_writebacks(handle);
     if (!may_have_lost_stores(handle))
         return;
     struct unsynced_error *e = find_unsynced(handle->mount, handle->inode->link.key);

@@ -4,32 +4,13 @@ import os
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, readable
 from dirty_pages import allow_dirty_pages
+from failed_writebacks import (LOCK, MAP, OPEN, REWRITE, STORE, UNMAP, USE, USE_WITHOUT_SYNC, fail_writeback,
+                               store_and_exit, sync_twice)
 from lingering import crash, drain_requests, take_over
-from restarts import restart
-
-# Python's mmap keeps a descriptor. This one leaves only the mapping, as Go's programs do.
-PRELUDE = """
-import ctypes
-libc = ctypes.CDLL(None, use_errno=True)
-libc.mmap.restype = ctypes.c_void_p
-def map_file(fd):
-    return ctypes.c_void_p(libc.mmap(None, 3, 3, mmap.MAP_SHARED, fd, ctypes.c_long(0)))
-def msync():
-    return errno.errorcode[ctypes.get_errno()] if libc.msync(page, 3, 4) else None
-"""
-OPEN = "fd = open('f', O_RDWR)"
-MAP = f"exec({PRELUDE!r}); {OPEN}; page = map_file(fd); ctypes.string_at(page, 3)"
-REWRITE = MAP.replace(OPEN, "fd = open('f', O_RDWR | O_TRUNC); write(fd, b'old')")
-STORE = "ctypes.memmove(page, b'new', 3)"
-UNMAP = "libc.munmap(page, 3)"
-LOCK = "lock = open('lock', O_RDWR | O_CREAT); fcntl.flock(lock, fcntl.LOCK_EX)"
-
-# The kernel would give its error to the first of them that can take one, and to the fsync.
-USE = ("pread(fd, 3, 0); pwrite(fd, b'o', 0); posix_fallocate(fd, 0, 3); close(dup(fd)); fsync(fd); "
-       "m = mmap.mmap(fd, 0); m[:1] = b'o'; m.flush(); m.close(); close(fd)")
-USE_WITHOUT_SYNC = "pread(fd, 3, 0); pwrite(fd, b'o', 0); posix_fallocate(fd, 0, 3); close(fd)"
+from restarts import proc_text, restart
+from waiting import eventually
 
 
 @pytest.fixture
@@ -37,23 +18,6 @@ def node(lone):
     allow_dirty_pages(lone)
     lone.write("f", "old")
     return lone
-
-
-def fail_writeback(node, mapper, fault="refuse", then="close(open('f', O_RDONLY))"):
-    """An open writes the page back, and a close waits for that."""
-    os.getxattr(node.path(".status"), f"trusted.raftfs.{fault}")
-    mapper.do(f"{STORE}; {then}")
-
-
-def store_and_exit(mapper):
-    mapper.start(f"{STORE} and _exit(0)")
-    mapper.process.wait(PATIENCE_S)
-
-
-def sync_twice(process):
-    """As `sync f` does."""
-    process.do("other = open('f', O_RDONLY)")
-    return [process("fsync(other)"), process("fsync(other)")]
 
 
 @pytest.mark.on_clients
@@ -117,6 +81,27 @@ def test_a_program_that_exits_leaves_the_error_to_the_next_fsync(node, program, 
     os.getxattr(node.path(".status"), "trusted.raftfs.refuse")
     store_and_exit(mapper)
     assert sync_twice(program(node.mount, f"{OPEN}; {USE_WITHOUT_SYNC}")) == ["ENOSPC", None]
+
+
+@pytest.mark.long
+@pytest.mark.old_kernel
+def test_a_mapping_that_ends_during_its_writeback_leaves_the_error(start_pair, program):
+    """Older kernels write through the handle of the latest mapping, and release the other one at once."""
+    node, other = start_pair()
+    allow_dirty_pages(node)
+    node.write("f", "old")
+    mapper = program(node.mount, f"{MAP}; close(fd)")
+    later = program(node.mount, MAP)
+    os.getxattr(node.path(".status"), "trusted.raftfs.land")
+    mapper.do("ctypes.string_at(page, 3)")
+    other.pause()
+    mapper.start(f"{STORE} and {UNMAP}")
+    eventually("the end of munmap, or its wait", lambda: readable(mapper.process.stdout, 0) or
+               "\nState:\tD" in proc_text(f"/proc/{mapper.process.pid}/status"))
+    drain_requests(node)
+    other.resume()
+    assert mapper.result() == 0
+    assert sync_twice(mapper) + [later("msync()")] == ["ETIMEDOUT", None, "ETIMEDOUT"]
 
 
 def test_an_error_that_msync_has_reported_is_not_left_behind(node, program):
@@ -183,6 +168,17 @@ def test_a_stale_mapping_leaves_no_error_to_its_successor(node, program):
     service.process.communicate(timeout=PATIENCE_S)
     drain_requests(node)
     program(node.mount, f"{OPEN}; {USE}")
+
+
+@pytest.mark.long
+def test_others_cease_to_see_the_stores_of_a_stale_mapping(node, program):
+    service = program(node.mount, REWRITE)
+    crash(node)
+    viewer = program(node.mount, "m = mmap.mmap(open('f', O_RDONLY), 0, prot=mmap.PROT_READ); m[0]")
+    service.do("ctypes.string_at(page, 3)")
+    service.do(STORE)
+    assert service("msync()") == "ESTALE"
+    eventually("the stored content", lambda: viewer("m[:]") == b"old")
 
 
 @pytest.mark.long

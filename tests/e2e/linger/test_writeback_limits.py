@@ -8,10 +8,10 @@ import pytest
 from cluster import PATIENCE_S
 from commands import ctl_ok
 from dirty_pages import allow_dirty_pages
+from failed_writebacks import (MAP, PRELUDE, STORE, UNMAP, USE_WITHOUT_SYNC, fail_writeback, store_and_exit,
+                               sync_twice)
 from lingering import drain_requests
 from restarts import children
-from test_linger_writeback import (MAP, PRELUDE, STORE, UNMAP, USE_WITHOUT_SYNC, fail_writeback,
-                                   store_and_exit, sync_twice)
 from waiting import eventually
 
 pytestmark = pytest.mark.release
