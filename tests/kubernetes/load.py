@@ -90,7 +90,8 @@ class Load:
             name = self.user.pods("load")[host]["metadata"]["name"]
             found = {file: self.user.in_pod(name, f"cat /data/{file}").splitlines() for file in acknowledged}
             for file, lines in found.items():
-                assert acknowledged[file] - set(lines) == set(), f"lost from {file} on {host}"
+                lost = sorted(acknowledged[file] - set(lines))
+                assert lost == [], f"{file} on {host} has {len(lines)} lines, and lacks {lost}"
                 assert len(lines) == len(set(lines)), f"a line is twice in {file} on {host}"
             tenures = [id for id, _ in itertools.groupby(line.split()[1] for line in found["journal"])]
             assert len(tenures) == len(set(tenures)), "the lock had two holders"
