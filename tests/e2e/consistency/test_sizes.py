@@ -95,6 +95,23 @@ def test_a_seek_finds_the_end_of_a_file_that_was_mapped(pair):
 
 
 @pytest.mark.parametrize("mapped", [True, False])
+def test_the_size_is_right_after_appends_have_refilled_a_truncated_file(pair, mapped):
+    """As after logrotate's copytruncate. The kernel adds each append to the old size."""
+    other, node = pair
+    with opened(node.path("f"), os.O_RDWR | os.O_APPEND) as fd:
+        if mapped:
+            use_pages(fd)
+        os.truncate(other.path("f"), 0)
+        for size in 10, 20, 30:
+            os.write(fd, 10 * b"x")
+            assert os.lseek(fd, 0, os.SEEK_END) == size
+        os.truncate(other.path("f"), 0)
+        os.write(fd, 40 * b"x")
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        assert end_by_append(fd) == 40
+
+
+@pytest.mark.parametrize("mapped", [True, False])
 def test_the_size_is_right_when_a_stat_returns_beside_asynchronous_reads(pair, mapped):
     if "aio" in async_io.unavailable():
         pytest.skip(f"no AIO: {async_io.unavailable()['aio']}")
