@@ -13,7 +13,7 @@ import pytest
 
 import async_io
 from cluster import PATIENCE_S
-from costs import requests_of
+from costs import io, requests_of
 from faults import WrongClock, delayed_calls
 from locking import opened
 from processes import iterations, processes
@@ -330,6 +330,20 @@ def test_the_size_is_settled_after_a_restart_in_place(pair):
             fcntl.flock(fd, fcntl.LOCK_EX)
             assert end_by_append(fd) == size
             fcntl.flock(fd, fcntl.LOCK_UN)
+
+
+@pytest.mark.release
+@pytest.mark.members_only("it counts the calls of a member's thread")
+def test_only_the_first_open_after_a_restart_raises_the_size(pair):
+    """The opener has no descriptor through which the daemon could settle the size for good."""
+    _, node = pair
+    opens = "import os, sys\nfor _ in range(100): os.close(os.open(sys.argv[1], os.O_RDONLY))"
+    with opened(node.path("f"), os.O_RDONLY) as fd:
+        use_pages(fd)
+        restart(node)
+        before = io(node, "syscw", "sizes")
+        subprocess.run([sys.executable, "-c", opens, node.path("f")], check=True, timeout=PATIENCE_S)
+        assert 0 < io(node, "syscw", "sizes") - before < 10
 
 
 def test_a_stat_by_a_process_without_a_descriptor_leaves_a_shrunk_file_to_the_next_seek(pair):
