@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from cluster import PATIENCE_S, readable
+from cluster import PATIENCE_S, readable, until_done
 from dirty_pages import allow_dirty_pages
 from failed_writebacks import (LOCK, MAP, OPEN, REWRITE, STORE, UNMAP, USE, USE_WITHOUT_SYNC, fail_writeback,
                                store_and_exit, sync_twice)
@@ -174,6 +174,8 @@ def test_a_stale_mapping_leaves_no_error_to_its_successor(node, program):
 def test_others_cease_to_see_the_stores_of_a_stale_mapping(node, program):
     service = program(node.mount, REWRITE)
     crash(node)
+    # The takeover's invalidation would drop the viewer's page, which the service cannot read again.
+    until_done(lambda: os.getxattr(node.path(".status"), "trusted.raftfs.current"))
     viewer = program(node.mount, "m = mmap.mmap(open('f', O_RDONLY), 0, prot=mmap.PROT_READ); m[0]")
     service.do("ctypes.string_at(page, 3)")
     service.do(STORE)
