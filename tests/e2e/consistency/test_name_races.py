@@ -357,13 +357,24 @@ def test_a_directory_that_is_made_again_outlives_a_queued_invalidation(cluster, 
     assert p("getcwd()") == here.path("v/build")
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("enter", ["chdir('build')", "fchdir(open('build', O_RDONLY))"],
-                         ids=["chdir", "open"])
-def test_a_directory_that_is_made_again_outlives_a_waiting_invalidation(cluster, program, enter):
-    """In line for the lock are a holder, the mkdir, another holder and the invalidation."""
+@pytest.mark.release
+def test_a_directory_that_was_replaced_is_listed_before_its_invalidation(cluster, program):
     there, here = start(cluster, "local")
-    prepare(cluster, "mkdir v/build")
+    prepare(cluster, "mkdir v/busy", "put v/busy/file x", "mkdir v/name", "mkdir v/next", "put v/next/new x")
+    p, holder = program(here.path("v")), Holder(program, here.path("v/busy"))
+    warm(here, p, "name", "next", "busy/file")
+    with holder.holding():
+        commit(there.mount, "delete v/busy/file", "rename v/next v/name")
+        wait_applied(here, there)
+        assert p("listdir('name')") == ["new"]
+
+
+ENTRIES = pytest.mark.parametrize("enter", ["chdir('build')", "fchdir(open('build', O_RDONLY))"],
+                                  ids=["chdir", "open"])
+
+
+def expose_build(there, here, program):
+    """In line for the lock are a holder, the mkdir, another holder and the invalidation."""
     p, first, second = program(here.path("v")), *(Holder(program, here.path("v")) for _ in range(2))
     (names,) = costs.threads(here, "names")
     drain(here)
@@ -375,12 +386,35 @@ def test_a_directory_that_is_made_again_outlives_a_waiting_invalidation(cluster,
         os.rmdir(there.path("v/build"))
         waits_in(names.name, "rwsem", "fuse_reverse_inval_entry")
     assert p.result() is None
+    return p, second
+
+
+@pytest.mark.long
+@ENTRIES
+def test_a_directory_that_is_made_again_outlives_a_waiting_invalidation(cluster, program, enter):
+    there, here = start(cluster, "local")
+    prepare(cluster, "mkdir v/build")
+    p, second = expose_build(there, here, program)
     p.start(enter)
     eventually("its end or its wait", lambda: readable(p.process.stdout, 0) or is_parked(here))
     second.end()
     assert p.result() is None
     drain(here)
     assert p("getcwd()") == here.path("v/build")
+
+
+@pytest.mark.release
+@ENTRIES
+def test_a_directory_that_is_replaced_during_that_wait_is_entered(cluster, program, enter):
+    there, here = start(cluster, "local")
+    prepare(cluster, "mkdir v/build", "mkdir v/next", "put v/next/new x")
+    p, second = expose_build(there, here, program)
+    p.start(enter)
+    eventually("its end or its wait", lambda: readable(p.process.stdout, 0) or is_parked(here))
+    os.rename(there.path("v/next"), there.path("v/build"))
+    wait_applied(here, there)
+    second.end()
+    assert p.result() is None
 
 
 def is_parked(node):
