@@ -40,10 +40,6 @@ static int apply_part(struct txn *t, struct command *part)
     }
     capture_begin_entry(t, part);
     change_set_mark(t); /* so that no record stands for two parts */
-    const int status = apply_checked(t, part, &result);
-    if (status != REWRITES_QUEUED)
-        return status;
-    part->claim = 0; /* another node has had the turn since before the delegation, and is refused */
     return apply_checked(t, part, &result);
 }
 

@@ -61,6 +61,9 @@ int rewrites_reserve(struct txn *t, const struct command *c);
 /* Whether the session's claim on `ino` is first in the queue. */
 bool rewrites_has_turn(struct txn *t, uint64_t ino, uint64_t session);
 
+/* Whether a session other than t->session has a claim on a file of the volume, in any place. */
+bool rewrites_others_claim(struct txn *t, uint32_t volume);
+
 /* Ends the session's claim on `ino`, unless its number is above `number`. */
 void rewrites_end(struct txn *t, uint64_t ino, uint64_t session, uint64_t number);
 void rewrites_end_session(struct txn *t, uint64_t session);

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from buffering import LONG, buffer_one, is_applied, paused, start
-from cluster import DELEGATE, STRETCH, Cluster, Node, readable
+from cluster import DELEGATE, STRETCH, STRETCH_FACTOR, Cluster, Node, readable
 from commands import ctl_ok
 from disks import small_disks
 from faults import WrongClock
@@ -71,6 +71,34 @@ def test_nothing_overtakes_a_change_that_is_not_buffered(cluster: Cluster, progr
         assert waits(here, second, "write(fd, b'x')")
     assert (first.result(), second.result()) == (1, 1)
     second.do("fsync(fd)")
+
+
+def has_parked(node: Node) -> bool:
+    return int(os.getxattr(node.path(".status"), "trusted.raftfs.state").split()[1]) > 0
+
+
+@pytest.mark.long
+def test_a_rewrite_waits_for_a_turn_that_another_node_has_not_used_yet(
+        cluster: Cluster, program: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(STRETCH, str(STRETCH_FACTOR))
+    monkeypatch.delenv(DELEGATE)  # or the node that is paused would ask for the volume too
+    slow, here, leader = start(cluster, 3)
+    first, second, third = (program(node, "key") for node in (leader, slow, here))
+    first.do("ftruncate(fd, 0); write(fd, b'first')")
+    second.do("fstat(fd)")  # recalls, so that only its turn is left to wait for
+    second.start("ftruncate(fd, 0); write(fd, b'second'); close(fd)")
+    eventually("a queued claim", lambda: has_parked(slow))
+    with paused(slow):
+        os.mkdir(leader.path("later"))  # than any repetition of that claim
+        first.do("close(fd)")
+        assert here.read("web/key") == "first"
+        third.do("for i in range(8): mkdir(str(i))")  # enough to ask for the volume
+        third.start("ftruncate(fd, 0)")
+        eventually("a truncation", lambda: readable(third.process.stdout, 0) or has_parked(here))
+        assert leader.read("web/key") == "first"
+    assert (second.result(), third.result()) == (None, None)
+    third.do("write(fd, b'third'); close(fd)")
+    assert leader.read("web/key") == "third"
 
 
 @pytest.mark.long
