@@ -40,7 +40,7 @@ class Round:
         rng = random.Random(seed)
         self.rig = rig
         self.seed = seed
-        self.setting = Setting(rng, rig.local, faults, rig.stretched)
+        self.setting = Setting(rng, rig.local, rig.local_content, faults, rig.stretched)
         self.workload = WORKLOADS[seed % len(WORKLOADS)](self.setting)
         spread = rng.sample(range(NODES), rng.choice((1, 1, 2, 3, 3, 3)))
         self.nodes = [spread[i % len(spread)] for i in range(len(self.workload.jobs()))]

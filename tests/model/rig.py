@@ -36,7 +36,8 @@ class Rig:
         self.rare_seed = rare_seed
         self.stretched = stretched
         self.level = level
-        self.local = "consistency=local" in options or "--cached" in volume_flags  # other nodes may lag
+        self.local_content = "consistency=local" in options
+        self.local = self.local_content or "--cached" in volume_flags  # other nodes may lag
         self.lingers = "linger=" in options
         self.patience = patience
         self.top = tempfile.mkdtemp(prefix="raftfs-model-")

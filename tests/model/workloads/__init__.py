@@ -20,7 +20,8 @@ Job = Callable[[Client], None]
 
 class Setting(NamedTuple):
     rng: random.Random
-    local: bool  # consistency=local
+    local: bool  # names and attributes may lag: consistency=local, or a cached volume
+    local_content: bool  # so may what an open finds and reads: only consistency=local
     faults: bool
     stretched: bool  # the deadlines are (src/base/stretch.h)
 

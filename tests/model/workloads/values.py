@@ -28,7 +28,7 @@ class Values(Workload):
         self.writers = rng.randint(1, 4)
         self.readers = rng.randint(3, 4)
         self.way = draw_way(rng)
-        self.local = setting.local
+        self.local = setting.local_content
 
     def prepare(self, directory: str) -> None:
         with opened(f"{directory}/key", "WRONLY|CREAT") as fd:
@@ -85,7 +85,7 @@ class Values(Workload):
         ends = {INITIAL: -math.inf} | {e.value: e.end for e in history.attempted("write")}
         latest_start = highest_before((e.end, e.start) for e in history.returned("write"))
         # A rewrite of the inode that a rename has just replaced returns, but is never seen.
-        ordered = not history.setting.local and ("rename" not in self.styles or len(self.styles) == 1)
+        ordered = not self.local and ("rename" not in self.styles or len(self.styles) == 1)
         for read in history.returned("read"):
             if not isinstance(read.value, Record):
                 if not may_be_left(read.value, read):
