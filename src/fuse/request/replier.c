@@ -16,6 +16,7 @@
 #include "fuse/guard.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/mount_state.h"
+#include "fuse/request/rewalk_record.h"
 
 enum {
     USER_THREADS = 16,
@@ -315,11 +316,15 @@ ssize_t replier_write(struct mount *m, const struct iovec *iov, int count)
     struct fuse_out_header *out = iov[0].iov_base;
     bool is_withheld;
     struct ledger_request *entry = recording_end_request(m, out, &is_withheld);
+    if (entry)
+        rewalk_record_note(m, entry);
     if (is_withheld || take(m, iov, count, entry))
         return out->len;
     const ssize_t written = write_or_report(fuse_session_fd(m->session), iov, count);
-    if (entry)
+    if (entry) {
+        rewalk_record_clear_ended(m, entry);
         ledger_remove(m->ledger, LEDGER_REQUESTS, entry);
+    }
     if (written < 0)
         errno = ENOENT;
     return written;
