@@ -317,14 +317,12 @@ ssize_t replier_write(struct mount *m, const struct iovec *iov, int count)
     bool is_withheld;
     struct ledger_request *entry = recording_end_request(m, out, &is_withheld);
     if (entry)
-        rewalk_record_note(m, entry);
+        rewalk_record_note(m, entry, out->error);
     if (is_withheld || take(m, iov, count, entry))
         return out->len;
     const ssize_t written = write_or_report(fuse_session_fd(m->session), iov, count);
-    if (entry) {
-        rewalk_record_clear_ended(m, entry);
+    if (entry)
         ledger_remove(m->ledger, LEDGER_REQUESTS, entry);
-    }
     if (written < 0)
         errno = ENOENT;
     return written;

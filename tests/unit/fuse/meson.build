@@ -40,6 +40,11 @@ exe = executable('test-fuse-ledger', 'test_ledger.c', include_directories: inc,
   link_with: [mount_lib, common], dependencies: [cmocka, threads])
 test('fuse-ledger', exe, suite: 'unit')
 
+exe = executable('test-fuse-rewalk-record', 'test_rewalk_record.c', include_directories: inc,
+  link_with: [mount_lib, store_lib, common],
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-rewalk-record', exe, suite: 'unit')
+
 exe = executable('test-fuse-loss-record', 'test_loss_record.c', include_directories: inc,
   link_with: [mount_lib, common], link_args: '-Wl,--wrap=process_has_exited', dependencies: [cmocka])
 test('fuse-loss-record', exe, suite: 'unit')
