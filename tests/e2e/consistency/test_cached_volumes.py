@@ -333,18 +333,23 @@ def test_an_open_that_may_change_its_file_is_current(cluster, user):
 
 
 @pytest.mark.long
-def test_sendfile_and_a_writers_seek_get_the_current_size(cluster, user):
+@pytest.mark.parametrize("rounds", [1, pytest.param(8, marks=pytest.mark.release)])
+def test_sendfile_and_a_writers_seek_get_the_current_size(cluster, user, rounds):
+    """A round shows nothing if the cache expires during it."""
     there, here = start(cluster)
     shell(there, "web", "chmod 666 b/file")
     sender, writer = user(here.path("web")), user(here.path("web"))
     warm(here, writer, "b/file")
     writer.do("fd = open('b/file', O_WRONLY); fstat(fd)")
-    warm(here, sender)
-    with paused(here):
-        shell(there, "web", "truncate -s 9000 a/file b/file")
-        begin(sender, "sendfile(memfd_create(''), open('link/file', O_RDONLY), 0, 20000)")
-        begin(writer, "lseek(fd, 0, SEEK_END)")
-    assert (sender.result(), writer.result()) == (9000, 9000)
+    for size in range(9000, 9000 + rounds):
+        warm(here, sender)
+        with paused(here):
+            for name in "a", "b":
+                os.truncate(there.path(f"web/{name}/file"), size)
+            begin(sender, "sendfile(memfd_create(''), fd := open('link/file', O_RDONLY), 0, 20000)")
+            begin(writer, "lseek(fd, 0, SEEK_END)")
+        assert (sender.result(), writer.result()) == (size, size)
+        sender.do("close(fd)")
 
 
 @pytest.mark.long
