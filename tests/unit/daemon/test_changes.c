@@ -110,9 +110,11 @@ static int setup(void **state)
     return 0;
 }
 
+/* A failed test leaves changes pending. To abort for those would lose the report of all tests. */
 static int teardown(void **state)
 {
     (void)state;
+    assert_false(changes_pending(changes));
     changes_close(changes);
     return 0;
 }
