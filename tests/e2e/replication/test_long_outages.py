@@ -8,7 +8,7 @@ import sqlite3
 
 import pytest
 
-from cluster import PATIENCE_S, free_port
+from cluster import PATIENCE_S, STRETCH, STRETCH_FACTOR, free_port
 from commands import ctl, ctl_json, fails_with
 from inotify import wait_applied
 from lingering import LINGER, Programs, resume
@@ -321,7 +321,8 @@ def test_operators_do_not_wait_for_the_timeout(sites, place, stop):
 
 @pytest.mark.long
 @pytest.mark.parametrize("place", ["member", "client"])
-def test_a_planned_stop_leaves_unsent_calls_to_its_successor(sites, place):
+def test_a_planned_stop_leaves_unsent_calls_to_its_successor(sites, monkeypatch, place):
+    monkeypatch.setenv(STRETCH, str(STRETCH_FACTOR))  # the truncations must be pending until the outage
     site = sites(place, f"{OPTIONS},{LINGER},stop=linger")
     site.create("read", "emptied", "rewritten", "synced", "cut", "signalled")
     site.run("[mkdir(name) for name in 'abc']; close(open('b/gone', O_CREAT))")

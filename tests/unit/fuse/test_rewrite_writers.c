@@ -2,6 +2,10 @@
 /* Rewrites of one file: they take turns, and do not mix. */
 #include "rewrite_fixture.h"
 
+#include <errno.h>
+
+#include "fuse/mount_state.h"
+
 static void rewriters_of_one_node_take_turns_in_order(void **state)
 {
     NEEDS_MOUNT(s);
@@ -182,6 +186,49 @@ static void a_second_descriptor_leaves_the_claim_to_the_first(void **state)
     end(reader);
 }
 
+static void begin_stop(struct solo *s)
+{
+    struct mount *m = s->fs;
+    m->intake.is_stopping = true;
+}
+
+static void count_left(struct solo *s)
+{
+    const struct mount *m = s->fs;
+    struct handover_request record;
+    counted = 0;
+    handover_for_each (cursor, &m->suspension.held_back, HANDOVER_REQUEST, record)
+        counted++;
+}
+
+static void serve_as_successor(struct solo *s)
+{
+    struct mount *m = s->fs;
+    struct handover left = m->suspension.held_back;
+    m->suspension.held_back = (struct handover){0};
+    m->intake.is_stopping = false;
+    suspension_restore(m, &left);
+    handover_free(&left);
+}
+
+/* The commit has failed, but the program was never told. */
+static void a_close_that_a_stop_leaves_still_empties_the_file(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *writer = start(s);
+    assert_string_equal(ask(writer, "(fd := open('f', O_WRONLY | O_TRUNC)) > 0"), "True");
+    solo_on_loop(s, begin_stop);
+    solo_fail_changes(s, -EROFS);
+    solo_say(writer, "close(fd)");
+    await(s, count_left, 1);
+    solo_fail_changes(s, 0);
+    solo_on_loop(s, serve_as_successor);
+    assert_string_equal(solo_hear(writer), "None");
+    end(writer);
+    assert_string_equal(solo_value(s, "f"), "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -192,6 +239,7 @@ int main(void)
         ON_A_MOUNT(rewrites_that_cannot_wait_do_not_mix),
         ON_A_MOUNT(a_truncation_without_a_write),
         ON_A_MOUNT(a_second_descriptor_leaves_the_claim_to_the_first),
+        ON_A_MOUNT(a_close_that_a_stop_leaves_still_empties_the_file),
     };
     return cmocka_run_group_tests_name("rewrite_writers", tests, NULL, NULL);
 }
