@@ -21,7 +21,8 @@ test('fuse-doomed', exe, suite: 'unit', timeout: 120, is_parallel: false)
 exe = executable('test-fuse-late-names', 'test_late_names.c', override_options: unoptimized,
   include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
   link_args: ['-Wl,--wrap=mount_changes_pending', '-Wl,--wrap=watchdog_notify_begin',
-              '-Wl,--wrap=stretched'],
+              '-Wl,--wrap=stretched', '-Wl,--wrap=rename_race_check', '-Wl,--wrap=fuse_req_ctx',
+              '-Wl,--wrap=cached_name_timeout'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-late-names', exe, suite: 'unit', timeout: 120, is_parallel: false)
 

@@ -74,6 +74,7 @@ struct solo_child;
 struct solo_child *solo_start(struct solo *s, const char *interpreter, const char *script);
 void solo_say(struct solo_child *child, const char *line);
 const char *solo_hear(struct solo_child *child);
+bool solo_has_said(struct solo_child *child); /* anything, since all its lines were heard */
 pid_t solo_pid(struct solo_child *child);
 int solo_wait(struct solo_child *child);
 

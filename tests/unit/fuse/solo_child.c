@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <setjmp.h>
 #include <spawn.h>
 #include <stdarg.h>
@@ -60,6 +61,11 @@ const char *solo_hear(struct solo_child *child)
         return "(end)";
     child->line[strcspn(child->line, "\n")] = '\0';
     return child->line;
+}
+
+bool solo_has_said(struct solo_child *child)
+{
+    return poll(&(struct pollfd){.fd = fileno(child->from), .events = POLLIN}, 1, 0) > 0;
 }
 
 pid_t solo_pid(struct solo_child *child)

@@ -9,6 +9,8 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "formats/level.h"
+#include "fuse/cache/cached_volumes.h"
 #include "fuse/mount_state.h"
 
 enum { WAIT_US = 3000 * 1000 }; /* of chdir(2), for an invalidation */
@@ -18,6 +20,8 @@ static atomic_bool holds_names; /* each invalidation waits where the kernel woul
 static sem_t arrived, passes;
 static void (*_Atomic before_visible)(void); /* of the next batch */
 static struct solo_child *program;
+static atomic_bool hides_callers;          /* as from a daemon in another PID namespace */
+static struct solo *_Atomic stops_lookups; /* after the next one, at their barriers */
 
 void __real_watchdog_notify_begin(struct watchdog *watchdog, enum watchdog_queue queue);
 void __wrap_watchdog_notify_begin(struct watchdog *watchdog, enum watchdog_queue queue);
@@ -25,6 +29,34 @@ void __real_mount_changes_pending(struct mount *m, const struct store_change *it
 void __wrap_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
 uint64_t __real_stretched(uint64_t duration);
 uint64_t __wrap_stretched(uint64_t duration);
+void __real_rename_race_check(struct request *r, request_fn *then);
+void __wrap_rename_race_check(struct request *r, request_fn *then);
+struct fuse_ctx *__real_fuse_req_ctx(fuse_req_t req);
+struct fuse_ctx *__wrap_fuse_req_ctx(fuse_req_t req);
+double __wrap_cached_name_timeout(const struct request *r, struct kernel_name name, uint32_t mode);
+
+void __wrap_rename_race_check(struct request *r, request_fn *then)
+{
+    struct solo *s = atomic_exchange(&stops_lookups, NULL);
+    if (s)
+        solo_hold_barriers(s, true);
+    __real_rename_race_check(r, then);
+}
+
+struct fuse_ctx *__wrap_fuse_req_ctx(fuse_req_t req)
+{
+    struct fuse_ctx *ctx = __real_fuse_req_ctx(req);
+    if (hides_callers)
+        ctx->pid = 0;
+    return ctx;
+}
+
+/* On a slow machine the end of a name's second would do the work of its invalidation. */
+double __wrap_cached_name_timeout(const struct request *r, struct kernel_name name, uint32_t mode)
+{
+    (void)r, (void)name, (void)mode;
+    return 24 * 3600;
+}
 
 uint64_t __wrap_stretched(uint64_t duration)
 {
@@ -83,7 +115,7 @@ static int tear_down(void **state)
         solo_wait(program);
     }
     program = NULL;
-    skips_wait = false;
+    skips_wait = hides_callers = false;
     return solo_teardown(state);
 }
 
@@ -170,6 +202,106 @@ static void an_invalidation_does_not_end_the_doubt_of_a_later_move(void **state)
     assert_true(name.doubted_us > s->fs->requests.watchdog.notify_since_us[WATCHDOG_NAMES]);
 }
 
+static void count_target_lookups(struct solo *s)
+{
+    struct mount *m = s->fs;
+    counted = 0;
+    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog)
+        counted += r->opcode == FUSE_LOOKUP && strcmp(r->name, "g") == 0;
+}
+
+/* The kernel would find one inode under both names, and return 0 without a request. */
+static void an_unseen_rename_fails_whose_source_moves_between_its_lookups(void **state)
+{
+    NEEDS_MOUNT(s);
+    hides_callers = true;
+    solo_create_elsewhere(s, "f", "value");
+    program = start(s);
+    assert_string_equal(ask(program, "stat('.') and 0"), "0"); /* the root needs no more requests */
+    stops_lookups = s;
+    solo_say(program, "rename('f', 'g')");
+    await(s, count_target_lookups, 1);
+    rename_elsewhere(s, "f", "g");
+    solo_hold_barriers(s, false);
+    assert_string_equal(solo_hear(program), "No such file or directory");
+}
+
+/* ---- Locks in a cached volume ---- */
+
+/* Returns the directory of v/d/old, whose name neither the kernel nor the mount lets expire. */
+static uint64_t cache_name(struct solo *s)
+{
+    struct notifier *n = &s->fs->cache.notifier;
+    struct store_attr top, dir;
+    assert_string_equal(ask(program, "makedirs('v/d') or mknod('v/d/old') or mknod('v/f')"),
+                        "None");
+    assert_int_equal(store_lookup(s->store, STORE_ROOT_INO, "v", 1, &top), 0);
+    assert_int_equal(store_lookup(s->store, top.ino, "d", 1, &dir), 0);
+    const struct command volume = {
+        .op = COMMAND_CREATE_VOLUME, .ino = top.ino, .mode = COMMAND_CACHED_YES};
+    assert_int_equal(solo_elsewhere(s, &volume).status, 0);
+    assert_string_equal(ask(program, "path.exists('v/d/old')"), "True");
+    pthread_mutex_lock(&n->lock);
+    struct kernel_name_state *name =
+        kernel_cache_name_state(&n->cache, (struct kernel_name){dir.ino, "old"});
+    const bool is_cached = name && name->expires_us;
+    if (is_cached)
+        name->expires_us = UINT64_MAX;
+    pthread_mutex_unlock(&n->lock);
+    assert_true(is_cached);
+    return dir.ino;
+}
+
+static void count_end_or_wait(struct solo *s)
+{
+    struct mount *m = s->fs;
+    counted = solo_has_said(program);
+    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog)
+        counted |= r->name_wait.batch != 0;
+}
+
+/* The lock is in another directory, or the invalidation would wait for the call that takes it. */
+static void check_lock(struct solo *s, const char *take_and_look)
+{
+    solo_raise_level(s, LEVEL_CACHED_VOLUMES);
+    program = start(s);
+    const uint64_t dir = cache_name(s);
+    const struct command move = {.op = COMMAND_RENAME,
+                                 .parent = dir,
+                                 .name = "old",
+                                 .name_bytes = 3,
+                                 .new_parent = dir,
+                                 .new_name = "new",
+                                 .new_name_bytes = 3};
+    hold_names();
+    assert_int_equal(solo_elsewhere(s, &move).status, 0);
+    take(&arrived);
+    solo_say(program, take_and_look);
+    await(s, count_end_or_wait, 1);
+    release_names(s);
+    assert_string_equal(solo_hear(program), "False");
+}
+
+#define AND_LOOK(take) "[" take ", path.exists('v/d/old')][1]"
+
+static void a_lock_file_waits_for_outdated_names(void **state)
+{
+    NEEDS_MOUNT(s);
+    check_lock(s, AND_LOOK("open('v/lock', O_RDWR | O_CREAT | O_EXCL)"));
+}
+
+static void a_lock_directory_waits_for_outdated_names(void **state)
+{
+    NEEDS_MOUNT(s);
+    check_lock(s, AND_LOOK("mkdir('v/lock')"));
+}
+
+static void flock_waits_for_outdated_names(void **state)
+{
+    NEEDS_MOUNT(s);
+    check_lock(s, AND_LOOK("fcntl.flock(open('v/f', O_RDONLY), fcntl.LOCK_EX)"));
+}
+
 /* ---- Exposed directories ---- */
 
 /* The program makes the directory again while the invalidation of the old one waits. */
@@ -220,6 +352,10 @@ int main(void)
         ON_A_HELD_MOUNT(a_rename_fails_whose_source_was_found_during_its_move),
         ON_A_HELD_MOUNT(a_rename_fails_whose_source_was_invalidated_and_found_again),
         ON_A_HELD_MOUNT(an_invalidation_does_not_end_the_doubt_of_a_later_move),
+        ON_A_HELD_MOUNT(an_unseen_rename_fails_whose_source_moves_between_its_lookups),
+        ON_A_HELD_MOUNT(a_lock_file_waits_for_outdated_names),
+        ON_A_HELD_MOUNT(a_lock_directory_waits_for_outdated_names),
+        ON_A_HELD_MOUNT(flock_waits_for_outdated_names),
         ON_A_HELD_MOUNT(chdir_passes_two_exposed_directories),
         ON_A_HELD_MOUNT(chdir_outlasts_an_invalidation_that_stays_blocked),
     };
