@@ -43,7 +43,7 @@ void applier_add(struct applier *applier, const struct raft_entry *entries, uint
 /* Whether entries were added whose callbacks have not run yet. */
 bool applier_has_pending(const struct applier *applier);
 
-/* The apply thread's processor time; 0 while it retries a failed batch. Any thread. */
+/* The apply thread's processor time; 0 while it retries failed work. Any thread. */
 uint64_t applier_busy_ms(const struct applier *applier);
 
 /* The negative errno with which applying or saving is failing and being retried; or 0. */

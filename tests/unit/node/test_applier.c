@@ -72,6 +72,15 @@ static void pass_gate(void)
     store.waiting--;
 }
 
+/* Enough for applier_busy_ms() to show. */
+static void use_processor(void)
+{
+    struct timespec used;
+    do
+        assert_int_equal(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used), 0);
+    while (used.tv_sec == 0 && used.tv_nsec < 2 * 1000 * 1000);
+}
+
 static void take(const struct store_entry *entries, uint32_t count, struct store_result *results)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -126,6 +135,8 @@ int store_save(struct store *s)
     (void)s;
     pthread_mutex_lock(&store.lock);
     int status = store.save_status;
+    if (status < 0)
+        use_processor();
     store.saves++;
     if (status == 0)
         store.saved_index = store.applied_index;
@@ -149,6 +160,8 @@ int store_reclaim(struct store *s)
     pthread_mutex_lock(&store.lock);
     pass_gate();
     int status = store.reclaim_status;
+    if (status < 0)
+        use_processor();
     store.reclaims++;
     if (status == 0) {
         store.saved_index = store.applied_index;
@@ -475,6 +488,34 @@ static void it_closes_with_something_unsaved(void **state)
     assert_int_equal(told.index, 1);
 }
 
+/* Otherwise its clients would take it for a member that is catching up, and stay. */
+static void work_that_keeps_failing_is_no_progress(void **state)
+{
+    (void)state;
+    SET(save_status, -EIO);
+    add(1);
+    WAIT_UNTIL(store.saves >= 2);
+    assert_int_equal(applier_busy_ms(applier), 0);
+    SET(save_status, 0);
+    WAIT_UNTIL(store.saved_index == 1);
+    applier_call(applier, count_call, NULL);
+    WAIT_UNTIL(store.calls == 1);
+    assert_true(applier_busy_ms(applier) > 0);
+    end();
+}
+
+static void nor_is_garbage_that_cannot_be_freed(void **state)
+{
+    (void)state;
+    SET(reclaim_status, -EIO);
+    SET(unsaved_status, -EAGAIN);
+    SET(makes, 1);
+    add(1);
+    WAIT_UNTIL(store.reclaims >= 2);
+    assert_int_equal(applier_busy_ms(applier), 0);
+    end();
+}
+
 /* ---- Damage ---- */
 
 static void a_save_that_finds_damage_ends_it(void **state)
@@ -652,6 +693,8 @@ int main(void)
         T(a_steady_writer_causes_at_most_ten_saves_a_second),
         T(a_save_that_fails_is_tried_again),
         T(it_closes_with_something_unsaved),
+        T(work_that_keeps_failing_is_no_progress),
+        T(nor_is_garbage_that_cannot_be_freed),
         T(a_save_that_finds_damage_ends_it),
         T(a_store_that_is_mended_goes_on),
         T(a_command_of_a_newer_release_ends_it),
