@@ -94,6 +94,8 @@ def run_cells(chosen: list[Cell], args: argparse.Namespace) -> int:
             print(line, flush=True)
             print(line, file=journal, flush=True)
             outcomes[result.outcome] += 1
+        pool.close()  # a worker that is just starting would miss the SIGTERM of terminate(), and hang
+        pool.join()
     print(f"ran {outcomes.total()} cells: {', '.join(f'{n} {what}' for what, n in outcomes.items())}")
     return 1 if outcomes["failed"] else 0
 
