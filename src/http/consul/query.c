@@ -116,6 +116,11 @@ static struct answer read_once(const struct query *query)
     struct reading reading = {0};
     struct readout *level = NULL;
     struct answer answer = {0};
+    /* If the events began after the read, their first gap would outdate its index at once. */
+    if (!newest && query->scope.kind != SCOPE_KEY)
+        answer.reply = tracker_sync(query->stale, &(uint64_t){0});
+    if (answer.reply.status)
+        return answer;
     if (query->form == QUERY_KEYS && strcmp(query->separator, "/") == 0)
         answer.reply = level_read(&level, &query->scope, query->stale);
     else

@@ -9,7 +9,7 @@
  *     a prefix        its highest revision, or its last change (tracker.h) if that is later
  *
  * So a prefix's index names a log index at which it had exactly that content, on any node. For
- * that, the tracker catches up after the read, not before.
+ * that, the tracker catches up after the read.
  *
  * Reading a prefix can be expensive, so equal queries take turns. All that arrive during one read
  * form a *flight*, and share the next.

@@ -32,6 +32,17 @@ def test_a_query_with_a_current_index_reads_nothing(server):
     assert [receive(query).status for query in waiting] == [404] * 4
 
 
+def test_the_first_index_of_a_prefix_stays_beside_changes_elsewhere(node, server):
+    """The node records events only from the first request for them, and all before is a gap."""
+    for i in range(8):  # so that the read takes longer than a change
+        server.put(f"app/{i}", b"v" * 2**19)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        first = pool.submit(server.get, "app/?recurse")
+        while not first.done():
+            commit(node.mount, "put other v")
+    assert server.get("app/?recurse").consul_index == first.result().consul_index
+
+
 @pytest.mark.long
 def test_many_watchers_of_a_large_prefix_hinder_no_other_request(node, server):
     """They arrive at once, as after a restart of the server."""
