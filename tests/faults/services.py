@@ -18,6 +18,9 @@ anything or exit.
 After the last round the node's daemon gets kill -9. Each service must then go on, exit or be named
 as fenced. Started again, on that node and then on another, it must find all that it acknowledged.
 
+With --upgrade the nodes start on an earlier release. Before the first round they are upgraded with
+-o max_level, go back to that release, and are upgraded for good, all as docs/upgrading.md says.
+
 With --buffered each service has a buffered volume to itself, which is delegated at every change.
 
 Needs root, /dev/fuse, and the programs that `tests/run.sh release services` installs. RAFTFS names
@@ -47,7 +50,8 @@ from commands import CTL  # noqa: E402
 from kills import NOBODY, let_users_mount  # noqa: E402
 from kills_trial import LIBC, unshare_mounts  # noqa: E402
 from lingering import crash, remove_tree, resume, standalone_keeper, wait_keeper  # noqa: E402
-from released import LEVELS, PREVIOUS, V0_6, WAYS_BACK, released  # noqa: E402
+from released import LEVELS, PREVIOUS, V0_6, VERSIONS, WAYS_BACK, released  # noqa: E402
+from rereads import ConfFile  # noqa: E402
 from restarts import install, restart  # noqa: E402
 from waiting import eventually  # noqa: E402
 from watchdog import abort_mounts  # noqa: E402
@@ -162,6 +166,7 @@ class Trial:
         self.fleet = Fleet(top)
         self.keepers = contextlib.ExitStack()
         self.new_programs: dict[Node, str] = {}
+        self.conf_files: dict[Node, tuple[ConfFile, str]] = {}  # with the first value of -o
         self.jobs: list[Job] = []
         self.neighbours: list[Neighbour] = []
 
@@ -193,6 +198,8 @@ class Trial:
             options += ",allow_other"
             for path in node.data, node.mount, f"{node.data}.key":
                 os.chown(path, NOBODY, NOBODY)
+        if self.args.upgrade:
+            self.conf_files[node] = ConfFile(node, f"-o {options}", join), options
         self.keepers.enter_context(standalone_keeper(node, wrapper))
         argv = node.argv(join, ["-o", options])
         at = argv.index(node.program)
@@ -310,6 +317,26 @@ class Trial:
             self.wait_progress()
         self.wait_healthy()
 
+    def replace_daemon(self, node: Node, program: str, member_options: str = "") -> str:
+        """In place, with its first options and those. Returns the new version."""
+        conf_file, options = self.conf_files[node]
+        install(node.program, program)
+        status = conf_file.reread(f"-o {options}{member_options if node in self.fleet.nodes else ''}")
+        run(CTL, "-m", node.mount, "wait")
+        self.wait_progress()
+        return str(status["version"])
+
+    def upgrade_and_go_back(self) -> None:
+        level, version = LEVELS[self.args.upgrade], VERSIONS[self.args.upgrade]
+        with self.event(f"the upgrade with max_level={level}", self.bystander):
+            for node, program in self.new_programs.items():
+                assert not self.replace_daemon(node, program, f",max_level={level}").startswith(version)
+        self.wait_stored(self.next_numbers())
+        with self.event(f"the way back to {version}", self.bystander):
+            for node in self.nodes:
+                assert self.replace_daemon(node, f"{self.top}/bin/released").startswith(version)
+        self.wait_stored(self.next_numbers())
+
     def upgrade(self) -> None:
         with self.event("the upgrade", self.bystander):
             for node, program in self.new_programs.items():
@@ -381,6 +408,7 @@ class Trial:
         self.start_jobs()
         self.prepare_neighbours()
         if self.args.upgrade:
+            self.upgrade_and_go_back()
             self.upgrade()
         for number in range(1, self.args.rounds + 1):
             numbers = self.next_numbers()
@@ -445,7 +473,7 @@ def main() -> None:
     parser.add_argument("--on", choices=["member", "client", "several"], default="member",
                         help="where they run; several: on two members and a client, which take turns")
     parser.add_argument("--upgrade", nargs="?", const=PREVIOUS, choices=WAYS_BACK,
-                        help="start on the previous release, or that one, and upgrade in place first")
+                        help="start on the previous release, or that one: upgrade, go back, and upgrade")
     parser.add_argument("--unprivileged", action="store_true", help="run the daemons as the services' user")
     parser.add_argument("--buffered", action="store_true", help="give each service a buffered volume")
     args = parser.parse_args()

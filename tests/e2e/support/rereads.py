@@ -11,16 +11,15 @@ from restarts import try_restart
 CALM = f"-o timeout={PATIENCE_S} -o lock_lease=60"
 
 
-class Unit:
-    """Runs a node as the unit does: what follows -f on its command line comes from a conf file."""
+class ConfFile:
+    """Has what follows -f on the command line of a node, which is yet to start."""
 
-    def __init__(self, node, more=CALM, join=None):
+    def __init__(self, node, more, join=None):
         self.node, self.path = node, f"{node.data}.conf"
         argv = node.argv(join)
         self.options = shlex.join(argv[argv.index("-f") + 1:-1])
         self.edit(more)
         node.environment.update(RAFTFS_UNIT_CONF=self.path, OPTIONS=f"{self.options} {more}")
-        node.start(join, shlex.split(more))
 
     def write(self, text):
         with open(f"{self.path}.new", "w") as f:
@@ -50,6 +49,14 @@ class Unit:
         assert (after["options"], after["rereads"]) == (before["options"], before["rereads"])
         assert int(after["restarts"]) == int(before["restarts"]) + restarts
         return r.stderr
+
+
+class Unit(ConfFile):
+    """Runs a node as the unit does."""
+
+    def __init__(self, node, more=CALM, join=None):
+        super().__init__(node, more, join)
+        node.start(join, shlex.split(more))
 
 
 @contextlib.contextmanager
