@@ -418,8 +418,9 @@ def on_kernel(kernel: str) -> list[Job]:
     return [
         *slices(3, lambda n, s: guest(
             f"linux-{kernel}-files-{n}", files, guest_e2e(kernel, f"{FILE_TESTS} {s}"), needs)),
-        guest(f"linux-{kernel}-model", files,
-              in_guest(kernel, f"{PYTHON} tests/model/run.py --count 2 --seed $seed")),
+        *(guest(f"linux-{kernel}-model-{phases.split()[0]}", files,
+                in_guest(kernel, f"{PYTHON} tests/model/run.py --phase {phases} --count 2 --seed $seed"))
+          for phases in (f"{QUICK_PHASES} {FAULT_PHASES}", "buffered", "restarts restarted-turns")),
         *slices(3, lambda n, s: guest(
             f"linux-{kernel}-security-{n}", security, guest_e2e(kernel, f"tests/e2e/security {s}"), needs))]
 
