@@ -101,6 +101,9 @@ bool revocation_check_getattr(struct request *r);
 /* The end of their query: 0, -EACCES or -EAGAIN. `want` is a sum of permit_want. */
 int revocation_check_open(const struct request *r, const struct store_attr *attr, unsigned want);
 
+/* Whether a repeated walk has led to this OPEN's file. After request_take_stale(). */
+bool revocation_has_walked_again(const struct request *r);
+
 /* Whether OPEN or OPENDIR has to fail with ESTALE; `retried` is from request_take_stale(). */
 bool revocation_is_unchecked(struct request *r, uint64_t retried);
 

@@ -372,6 +372,8 @@ def test_a_directory_that_was_replaced_is_listed_before_its_invalidation(cluster
 # Each meets an outdated name, and the kernel repeats its walk. Their results follow.
 REPEATED_CALLS = {"missing": ("open('gone', O_WRONLY)", "ENOENT"),
                   "polled": ("open('gone', O_WRONLY)", "ENOENT"),
+                  "polled directory": ("open('gone', O_WRONLY)", "ENOENT"),
+                  "refused by the kernel": ("open('kind', O_WRONLY)", "EISDIR"),
                   "created": ("close(open('gone', O_WRONLY | O_CREAT))", None),
                   "setxattr": ("setxattr('other', 'user.a', b'1')", None),
                   "truncate": ("truncate('other', 0)", None),
@@ -384,19 +386,20 @@ REPEATED_CALLS = {"missing": ("open('gone', O_WRONLY)", "ENOENT"),
 def test_an_append_after_a_repeated_walk_reaches_the_current_file(cluster, program, call):
     """An open for writing gets a removed file only if that open itself has walked again."""
     there, here = start(cluster, "local")
-    prepare(cluster, "mkdir v/busy", "put v/busy/file x", "put v/gone x", "put v/other x", "put v/log old")
+    prepare(cluster, "mkdir v/busy", "put v/busy/file x", "put v/gone x", "put v/other x", "put v/kind x",
+            "put v/log old")
     p, holder = program(here.path("v")), Holder(program, here.path("v/busy"))
-    warm(here, p, "gone", "other", "log", "busy/file")
+    warm(here, p, "gone", "other", "kind", "log", "busy/file")
     with holder.holding():
         commit(there.mount, "delete v/busy/file", "delete v/gone", "put v/next new", "rename v/next v/other",
-               "put v/next new", "rename v/next v/log")
+               "delete v/kind", "mkdir v/kind", "put v/next new", "rename v/next v/log")
         wait_applied(here, there)
         line, result = REPEATED_CALLS[call]
         assert p(line) == result
-        if call == "polled":  # this lookup could be the walk's second one
-            commit(there.mount, "put v/gone back")
+        if call.startswith("polled"):  # this lookup could be the walk's second one
+            commit(there.mount, "put v/gone back" if call == "polled" else "mkdir v/gone")
             wait_applied(here, there)
-            assert p("stat('gone').st_size") == 4
+            assert p("stat('gone').st_ino") == os.stat(there.path("v/gone")).st_ino
         p.do("fd = open('log', O_WRONLY | O_APPEND); write(fd, b'er'); close(fd)")
     cluster.wait_equal()
     assert there.read("v/log") == "newer"
