@@ -15,6 +15,7 @@ from lingering import Programs
 from name_races import (LOCKS, check_counter, check_jobs, paused_in_namespace, race, temporary_files,
                         unseeing_pair)
 from restarts import proc_text, restart
+from surroundings import KERNEL
 from transactions import commit
 from waiting import eventually
 
@@ -403,6 +404,29 @@ def test_an_append_after_a_repeated_walk_reaches_the_current_file(cluster, progr
         p.do("fd = open('log', O_WRONLY | O_APPEND); write(fd, b'er'); close(fd)")
     cluster.wait_equal()
     assert there.read("v/log") == "newer"
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("prefix", ["", "v/"], ids=["in the root", "below it"])
+def test_a_creating_open_walks_twice_at_most_if_its_name_returns(cluster, program, prefix):
+    """Between its last two lookups, the kernel asks for the attributes of the directory."""
+    if KERNEL < (6, 12):
+        pytest.skip("before Linux 6.12 a creating open takes the directory's lock before its first lookup")
+    there, here = start(cluster, "local")
+    prepare(cluster, "mkdir w", "mkdir w/busy", "put w/busy/file x", "mkdir w/d", f"put {prefix}gone x")
+    p, observer = program(here.path(prefix)), program(here.path("w"))
+    busy, parent = Holder(program, here.path("w/busy")), Holder(program, here.path(prefix))
+    warm(here, p, "gone", here.path("w/d"), here.path("w/busy/file"))
+    with busy.holding():
+        commit(there.mount, "delete w/busy/file", f"delete {prefix}gone")
+        wait_applied(here, there)
+        with parent.holding():
+            p.start("close(open('gone', O_WRONLY | O_CREAT))")
+            waits_in(p.process.pid, "rwsem", "path_openat", "open_last_lookups", "lookup_open")
+            commit(there.mount, f"put {prefix}gone back", "rename w/d w/e")
+            # A path through the root would renew its attributes.
+            eventually("the rename", lambda: "e" in observer("listdir('.')"))
+        assert p.result() is None
 
 
 ENTRIES = pytest.mark.parametrize("enter", ["chdir('build')", "fchdir(open('build', O_RDONLY))"],
