@@ -91,6 +91,11 @@ void buffer_inherit(struct mount *m, const struct ledger *ledger)
             delegation_inherit(m->buffer, ledger, &ledger->head->spools[i]);
 }
 
+void buffer_inherit_nothing(struct mount *m)
+{
+    m->buffer->is_uninformed = true;
+}
+
 void buffer_close(struct mount *m, bool is_kept)
 {
     delegation_end_stranded(m->buffer, is_kept);

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/map.h"
+#include "fuse/mount.h"
 #include "store/buffering.h"
 
 enum { RETRY_US = 100 * 1000 };
@@ -45,6 +46,9 @@ uint64_t forfeiting_pump(struct forfeiting *f, struct store *store, struct chang
                                     .mode = COMMAND_DELEGATE_RETURN,
                                     .uid = own.volume,
                                     .ticket = own.number};
+    if (own.number != f->reported)
+        mount_report_missing_queue(own.volume);
+    f->reported = own.number;
     f->is_sent = true;
     f->change = (struct backend_change){.command = command_encode(&command), .done = on_returned};
     changes_submit(changes, &f->change);

@@ -16,6 +16,7 @@
 struct forfeiting {
     uint64_t version;  /* a store_buffering_version() at which the node had no delegation */
     uint64_t retry_us; /* after a RETURN has failed */
+    uint64_t reported; /* the number of the delegation that the log has last told of */
     bool is_sent;
     struct backend_change change;
 };

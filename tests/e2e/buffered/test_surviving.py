@@ -26,6 +26,7 @@ from waiting import eventually
 
 pytestmark = pytest.mark.common_paths  # a miss in the cache sends the queue
 STOP_S = 60 + PATIENCE_S  # a stop tries for the capped timeout
+MISSING_QUEUE = "ended while it was buffering the volume with id=1 "
 CARRIED_AT = (64 << 10) + (704 << 17) + (128 << 20)  # in the ledger: docs/design/formats.md
 
 
@@ -160,6 +161,26 @@ def test_a_revoked_queue_does_not_land_after_a_crash(cluster: Cluster, program: 
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("is_revoked", [False, pytest.param(True, marks=pytest.mark.real_deadlines)])
+def test_the_log_tells_of_a_crash_without_a_keeper(cluster: Cluster, program: Start,
+                                                   is_revoked: bool) -> None:
+    here, *others = start(cluster, 3 if is_revoked else 1)
+    key = queue_log(here, program(here))
+    here.kill()
+    assert not any(os.path.exists(there.path(key)) for there in others)
+    here.restart()
+    assert not os.path.exists(here.path(key))
+    here.hear(MISSING_QUEUE)
+    buffer_one(here, program(here), "a")
+    here.stop()
+    assert sum(MISSING_QUEUE in line for line in here.lines) == 1
+    here.restart()
+    buffer_one(here, program(here), "b")
+    here.stop()
+    assert not said(here, MISSING_QUEUE)
+
+
+@pytest.mark.long
 def test_a_writer_that_returns_without_a_mount_frees_the_volume(cluster: Cluster, program: Start) -> None:
     """The leader has no cause to revoke the delegation, since it hears its holder."""
     here, there, _ = start(cluster, 3)
@@ -172,6 +193,7 @@ def test_a_writer_that_returns_without_a_mount_frees_the_volume(cluster: Cluster
     here.hear("without a mount")
     assert reader(f"stat('../{key}')") == "ENOENT"
     there.write("web/later", "value")
+    here.hear(MISSING_QUEUE)
 
 
 @pytest.mark.long
