@@ -165,6 +165,24 @@ def test_a_slow_holder_keeps_its_delegation(cluster: Cluster, program: Start,
 
 
 @pytest.mark.long
+def test_a_reader_waits_for_a_slow_holder_only_until_its_timeout(cluster: Cluster, program: Start) -> None:
+    here, there = start(cluster, 2)
+    writer = program(here, "written")
+    impatient = cluster.add()
+    impatient.start(there.address, ["-o", "timeout=2"])
+    eventually("the volume", lambda: is_applied(impatient, "web/written"))
+    name = buffer_one(here, writer, "a")
+    os.getxattr(here.path(".status"), "trusted.raftfs.stall")
+    try:
+        with pytest.raises(TimeoutError):
+            os.stat(impatient.path(f"web/{name}"))
+    finally:
+        os.getxattr(here.path(".status"), "trusted.raftfs.keep")
+    writer.do("fsync(fd)")
+    assert os.path.isdir(there.path(f"web/{name}"))
+
+
+@pytest.mark.long
 def test_a_new_leader_counts_the_silence_from_its_election(cluster: Cluster, program: Start) -> None:
     here, there, _ = start(cluster, 3)
     reader, writer = program(there, "read"), program(here, "written")

@@ -89,9 +89,10 @@ def test_what_makes_it_durable(cluster: Cluster, program: Start) -> None:
     node, = start(cluster, 1)
     writer = program(node)
     writer.do("file = open('file', O_RDWR | O_CREAT); lock = open('../lock', O_RDWR | O_CREAT)")
-    writer.do("fcntl.flock(lock, fcntl.LOCK_EX); mkdir('../source')")
+    writer.do("fcntl.flock(lock, fcntl.LOCK_EX); mkdir('../source'); mknod('../a')")
     calls = ["fsync(file)", "fsync(open('.', O_RDONLY))", "fcntl.flock(lock, fcntl.LOCK_UN)",
-             "rmdir('../source')", "write(open('file', O_WRONLY | O_DSYNC), b'x')"]
+             "rmdir('../source')", "rename('../a', '../b')", "unlink('../b')",
+             "write(open('file', O_WRONLY | O_DSYNC), b'x')"]
     for i, call in enumerate(calls):
         name = buffer_one(node, writer, f"{i}-")
         writer.do(call)

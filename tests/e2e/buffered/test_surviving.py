@@ -14,7 +14,7 @@ import subprocess
 
 import pytest
 
-from buffering import LONG, Start, buffer_one, is_applied
+from buffering import LONG, Start, buffer_one, is_applied, paused
 from cluster import PATIENCE_S, RARE, STRETCH, Cluster, Node, readable, run
 from commands import ctl_ok
 from disks import CHUNK_BYTES, MIB, small_disks
@@ -457,6 +457,20 @@ def test_a_read_that_falls_back_omits_no_change_of_its_node(cluster: Cluster, pr
     assert (seen_size, content) == (size, "ETIMEDOUT")
     assert is_listed in (True, "ETIMEDOUT")
     assert writer("len(pread(fd, 999, 0))") == size
+
+
+@pytest.mark.long
+def test_a_read_that_falls_back_waits_for_no_other_node(cluster: Cluster, program: Start) -> None:
+    here, there = start(cluster, 2, "timeout=20,consistency=fallback")
+    writer = program(here)
+    writer.do("fd = open('key', O_RDWR | O_CREAT); write(fd, b'old'); fsync(fd)")
+    name = buffer_one(here, writer, "a")
+    with paused(here):
+        eventually("a read that falls back",
+                   lambda: os.listdir(there.mount) and there.metric("fallback_reads_total") > 0)
+        assert there.read("web/key") == "old"
+    eventually("the batch", lambda: writer("fsync(fd)") is None)
+    eventually("the directory", lambda: os.path.isdir(there.path(f"web/{name}")))
 
 
 @pytest.mark.long

@@ -103,7 +103,7 @@ def test_umount_f_ends_a_lingering_mount(lone, program):
     lone.kill()
     p.block("write(log, b'b')")
     run("umount", "-f", lone.mount, check=False)  # it stays busy
-    assert p.result() in ENDED
+    assert [p.result(), p("write(log, b'c')")] == ["ECONNABORTED", "ENOTCONN"]
     wait_no_keeper(lone)
     lone.restart()
     assert lone.read("log") == "a"

@@ -25,6 +25,10 @@ def programs(fleet, monkeypatch):
     started.close([*fleet.nodes, *fleet.clients])
 
 
+def count_parked(node):
+    return int(os.getxattr(node.path(".status"), "trusted.raftfs.state").split()[1])
+
+
 class Truncations:
     """Two of a lock's holder and one of a stranger, each in an open(2) that waits for its turn."""
 
@@ -38,36 +42,61 @@ class Truncations:
         for name, mode in FILES.items():
             self.callers[name].do(
                 f"calls[{name!r}] = pool.submit(lambda: close(open({name!r}, {mode} | O_TRUNC)))")
-        eventually("their waits", lambda: self.count_parked() == len(FILES))
-
-    def count_parked(self):
-        return int(os.getxattr(self.node.path(".status"), "trusted.raftfs.state").split()[1])
+        eventually("their waits", lambda: count_parked(node) == len(FILES))
 
     def finish(self):
         self.node.hear("lock lease ended")
         until_done(lambda: self.node.write("unrelated", "this process has lost nothing"))
-        eventually("their waits", lambda: self.count_parked() == len(FILES))  # a successor serves them again
+        eventually("their waits", lambda: count_parked(self.node) == len(FILES))  # a successor serves them
         self.rewriter.do("[close(fd) for fd in fds]")
         return {name: (caller(f"calls[{name!r}].result()"), self.node.read(name))
                 for name, caller in self.callers.items()}
 
 
-@pytest.mark.parametrize("restarts", [0, 2])
-def test_it_fails_although_the_lost_lock_is_closed(fleet, programs, restarts):
+def start_client(fleet):
     fleet.start(1, ["-o", "lock_lease=3"])
     (member,) = fleet.nodes
     member.wait_level()
-    node = fleet.client(fleet.volume("v", "rw"), [member], ["-o", f"timeout={10 * PATIENCE_S}"])
-    waiting = Truncations(node, programs)
+    return member, fleet.client(fleet.volume("v", "rw"), [member], ["-o", f"timeout={10 * PATIENCE_S}"])
+
+
+def take_lock(member, node):
     node.pause()
     with opened(member.path("v/lock")) as fd:
         wait_free(fd)
     node.resume()
     node.hear("lock lease ended")
+
+
+@pytest.mark.parametrize("restarts", [0, 2])
+def test_it_fails_although_the_lost_lock_is_closed(fleet, programs, restarts):
+    member, node = start_client(fleet)
+    waiting = Truncations(node, programs)
+    take_lock(member, node)
     waiting.holder.do("close(fd)")
     for _ in range(restarts):
         assert try_restart(node.mount).returncode == 0
     assert waiting.finish() == ONLY_THE_STRANGERS
+
+
+def test_it_fails_for_a_descendant_in_another_session_but_not_for_an_orphan(fleet, programs):
+    member, node = start_client(fleet)
+    holder = programs(node.mount, f"from subprocess import PIPE, Popen; children = []; {HOLD}")
+    names = ["descendant", "orphan"]
+    rewriter = programs(node.mount, f"fds = [open(name, O_WRONLY | O_CREAT | O_TRUNC) for name in {names}];"
+                        " [write(fd, b'old') for fd in fds]")
+    for name, setsid in zip(names, (["setsid"], ["setsid", "--fork"])):
+        argv = [*setsid, "sh", "-c", f"read go; : > {name}"]
+        holder.do(f"children.append(Popen({argv}, stdin=PIPE, stderr=PIPE, text=True))")
+    holder.do("children[1].wait(); [child.stdin.close() for child in children]")
+    eventually("their waits", lambda: count_parked(node) == len(names))
+    take_lock(member, node)
+    holder.do("close(fd)")
+    until_done(lambda: node.write("unrelated", "this process has lost nothing"))
+    rewriter.do("[close(fd) for fd in fds]")
+    errors = holder("[child.stderr.read() for child in children]")
+    assert "Input/output error" in errors[0] and errors[1] == ""
+    assert [node.read(name) for name in names] == ["old", ""]
 
 
 def test_an_unlock_that_is_handed_over_fails_only_its_own_session(fleet, programs):
