@@ -11,6 +11,7 @@ import errno
 import functools
 import mmap
 import os
+import signal
 import struct
 from collections.abc import Callable
 
@@ -144,7 +145,12 @@ class Ring(Queue):
                                   size, flags, opcode in (self.OPENAT, self.CLOSE))
         self.count += 1
         struct.pack_into("I", self.ring, self.sq_tail_at, self.count)
-        _call(_URING_ENTER, self.fd, 1, 0, 0, None, 0)
+        # Some kernels cancel the request if a pending signal keeps them from starting a worker for it.
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
+        try:
+            _call(_URING_ENTER, self.fd, 1, 0, 0, None, 0)
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
     def _reap(self) -> int:
         while struct.unpack_from("I", self.ring, self.cq_tail_at)[0] != self.count:
