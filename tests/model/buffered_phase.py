@@ -33,7 +33,7 @@ CLOCK_TICK_S = 0.02  # a process that starts in the tick of a loss counts as old
 
 
 def told_losses(node: Node) -> tuple[int, int]:
-    return sum("may be lost" in line for line in node.lines), node.metric("buffered_losses_total")
+    return sum("may be lost, because" in line for line in node.lines), node.metric("buffered_losses_total")
 
 
 def telling_lines(node: Node) -> list[str]:

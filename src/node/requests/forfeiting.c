@@ -33,7 +33,7 @@ uint64_t forfeiting_pump(struct forfeiting *f, struct store *store, struct chang
                          uint64_t now_us)
 {
     const uint64_t version = store_buffering_version(store);
-    if (f->is_sent || f->version == version)
+    if (f->is_sent || f->version == version || !changes_session(changes))
         return UINT64_MAX;
     if (now_us < f->retry_us)
         return f->retry_us;

@@ -2,7 +2,8 @@
 /*
  * forfeiting.h - a node without a mount returns the delegations that an earlier daemon has left
  * (store/apply/delegation.h). A mount does that itself (fuse/buffer/delegation.h). The leader would
- * never revoke them, since the node is not silent, and their volumes would stay blocked.
+ * never revoke them, since the node is not silent, and their volumes would stay blocked. It waits
+ * for its session, since the store may be behind until then.
  *
  * Thread: the loop's.
  */

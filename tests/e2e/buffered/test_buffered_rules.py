@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from buffering import LONG, buffer_one, is_applied, paused, start
-from cluster import DELEGATE, STRETCH, STRETCH_FACTOR, Cluster, Node, readable
+from cluster import DELEGATE, STRETCH, STRETCH_FACTOR, Cluster, Node, readable, until_done
 from commands import ctl_ok
 from disks import small_disks
 from faults import WrongClock
@@ -171,6 +171,7 @@ def test_a_reader_waits_for_a_slow_holder_only_until_its_timeout(cluster: Cluste
     impatient = cluster.add()
     impatient.start(there.address, ["-o", "timeout=2"])
     eventually("the volume", lambda: is_applied(impatient, "web/written"))
+    until_done(lambda: os.listdir(impatient.mount))
     name = buffer_one(here, writer, "a")
     os.getxattr(here.path(".status"), "trusted.raftfs.stall")
     try:
