@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* raftfsctl.c - main: the steps from a command line to its exit status. */
+#include <signal.h>
+
 #include "ctl/dispatch.h"
 #include "ctl/help.h"
 #include "ctl/parser.h"
@@ -52,6 +54,7 @@ static int run(struct ctl *ctl)
 int main(int argc, char **argv)
 {
     struct ctl ctl = {.timeout_s = -1, .args = argv, .arg_count = argc};
+    signal(SIGCHLD, SIG_DFL); /* if it was inherited as ignored, no child would leave a status */
     streams_open();
     int status = run(&ctl);
     status = streams_finish(status == FLAG_ANSWERED ? CTL_DONE : status);

@@ -110,7 +110,6 @@ static bool start(struct job *job, char **command)
     sigemptyset(&job->signals);
     for (size_t i = 0; i < sizeof(awaited) / sizeof(awaited[0]); i++)
         sigaddset(&job->signals, awaited[i]);
-    signal(SIGCHLD, SIG_DFL);
     prctl(PR_SET_CHILD_SUBREAPER, 1); /* so that orphans can still be found */
     sigprocmask(SIG_BLOCK, &job->signals, &before);
     job->pid = fork();
