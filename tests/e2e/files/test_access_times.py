@@ -16,7 +16,7 @@ def says_noatime(node):
     return (bool(flags & os.ST_NOATIME), bool(flags & os.ST_RELATIME)) == (True, False)
 
 
-@pytest.mark.parametrize("option", ["rw", "noatime", "strictatime"])
+@pytest.mark.parametrize("option", ["rw", "atime", "noatime", "strictatime"])
 def test_the_mount_says_noatime(cluster, option):
     node = cluster.add()
     node.start(options=["-o", option])
