@@ -252,8 +252,6 @@ bool wal_locks_hold_unlock(struct lock_request *l, request_fn *again)
 {
     struct mount *m = l->request.mount;
     struct lock_owner *o = *lock_owner_of(l);
-    if (!o)
-        return false;
     l->wal.again = again;
     if (wal_sets_unlock_is_local(o, &l->lock) && l->wal.step == WAL_STEP_NONE &&
         deferred_next(m, NULL)) {
