@@ -58,6 +58,13 @@ static bool local_read_gives_up(struct request *r)
            !m->backend->has_leader(m->backend->ctx);
 }
 
+/* The next query waits for the delegation that is running then, although one has already waited. */
+static enum reader_verdict recall_afresh(struct request *r, enum reader_verdict verdict)
+{
+    r->buffering.number = 0;
+    return verdict;
+}
+
 enum reader_verdict readers_await(struct request *r, struct reader *reader, request_fn *again)
 {
     struct inode *inode = r->handle->inode;
@@ -65,13 +72,19 @@ enum reader_verdict readers_await(struct request *r, struct reader *reader, requ
     uint64_t version = r->result.attr.version;
     bool polled = reader->parked && r->wait_status == -ETIME, own = inode->marked;
     reader->parked = false;
-    if (r->status < 0 || !r->result.attr.rewriting || !reader->counted)
+    if (r->status < 0 || !reader->counted)
         return READER_DONE;
-    if (polled)
-        return READER_BARRIER;
 
     /* An end that was announced late, and is older than what the query saw, would be stale. */
     bool ended = !end->removed && end->attr.version >= version;
+    if (ended && end->is_premature && reader->premature_version != end->attr.version) {
+        reader->premature_version = end->attr.version;
+        return recall_afresh(r, READER_ASK_AGAIN);
+    }
+    if (!r->result.attr.rewriting)
+        return READER_DONE;
+    if (polled)
+        return recall_afresh(r, READER_BARRIER);
     if (ended && (end->value || r->opcode == FUSE_OPEN)) {
         r->result.attr = end->attr;
         r->result.value = buf_ref(end->value);

@@ -8,6 +8,10 @@
  * copies for inodes that have readers. So a reader is counted before its first query. A value above
  * STORE_VALUE_BYTES is not copied and need not be whole: the reader asks again, but only twice.
  *
+ * In a buffered volume, the writer may take a delegation while the reader waits, finish its value
+ * in the queue, and fall silent. The leader or the writer's next daemon then ends the rewrite on a
+ * part. So after such a *premature* end, and whenever it polls, the reader recalls like a new one.
+ *
  * These do not wait: the rewrite's holders (holder.h); readers in .raft/local; and readers of a
  * value that this node has just finished, whose end is still on its way. With consistency=local,
  * reads must work without a quorum: they wait only while there is a leader, and for at most 3 s.
@@ -24,7 +28,8 @@
 struct reader {
     bool counted;
     bool parked;
-    uint8_t large_ends; /* of values that were too large to be copied */
+    uint8_t large_ends;         /* of values that were too large to be copied */
+    uint64_t premature_version; /* of the last such end, for which it has asked again */
 };
 
 enum reader_verdict {
