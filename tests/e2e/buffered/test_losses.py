@@ -14,7 +14,7 @@ import time
 
 import pytest
 
-from buffering import LONG, Start, is_applied
+from buffering import LONG, Start, is_applied, paused
 from cluster import STRETCH, Cluster, Node
 from commands import ctl_ok
 from inotify import Watcher
@@ -438,6 +438,58 @@ def test_a_loss_after_a_crash_knows_its_makers(cluster: Cluster, program: Start,
     take_over(here)
     here.hear("may be lost")
     assert [role(p) for p in (maker, reader, bystander)] == ["victim", "victim", "bystander"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("lock", ["flock", "lockf"])
+@pytest.mark.parametrize("is_lost", [False, True], ids=["lands", "lost"])
+def test_an_unlock_after_a_crash_waits_for_the_queue(cluster: Cluster, program: Start, is_lost: bool,
+                                                     lock: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The lock has ended with the daemon, but its holder cannot know that."""
+    monkeypatch.setenv(STRETCH, "2")
+    there, here = start_standbys(cluster, 1, LINGER)
+    maker = program(here, f"fd = open('file', O_RDWR); fcntl.{lock}(fd, fcntl.LOCK_EX)")
+    wait_keeper(here, "own")
+    name = queue(here, maker)
+    here.kill()
+    if is_lost:
+        assert not os.path.exists(there.path(f"web/{name}"))
+    maker.block(f"fcntl.{lock}(fd, fcntl.LOCK_UN), path.exists('../.raft/local/web/{name}')")
+    with paused(there):
+        take_over(here)
+        drain_requests(here)
+        assert maker.waits()
+    assert maker.result() == ("EIO" if is_lost else (None, True))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("call", ["cat('file')", "pread(fd, 100, 0)"], ids=["open", "read"])
+def test_a_reader_gets_the_value_that_a_crashed_writer_has_finished(
+        cluster: Cluster, program: Start, call: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The reader outwaits one delegation, and the rest of the value is in the queue of the next."""
+    monkeypatch.setenv(STRETCH, "1000")
+    there, here = start_standbys(cluster, 1, LINGER)
+    writer, reader = program(here), program(there, "fd = open('file', O_RDONLY)")
+    wait_keeper(here, "own")
+
+    def delegate() -> str:
+        """Not queue(), which ends rewrites."""
+        name = os.urandom(4).hex()
+        control(here, "keep")
+        writer.do(f"mkdir({name!r})")
+        stall(here)
+        return "" if is_applied(here, f"web/{name}") else name
+
+    writer.do("fd = open('file', O_WRONLY | O_TRUNC); write(fd, b'first,')")
+    name = eventually("a delegation", delegate)
+    reader.put_in_flight(there, call)
+    control(here, "keep")
+    eventually("the recall", lambda: is_applied(there, f"web/{name}"))
+    eventually("the next delegation", delegate)
+    writer.do("write(fd, b'second'); close(fd)")
+    assert reader.waits() and here.read(".raft/local/web/file") == "first,"
+    crash(here)
+    assert reader.result() == b"first,second"
 
 
 @pytest.mark.long
