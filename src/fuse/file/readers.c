@@ -74,10 +74,7 @@ enum reader_verdict readers_await(struct request *r, struct reader *reader, requ
     reader->parked = false;
     if (r->status < 0 || !reader->counted)
         return READER_DONE;
-
-    /* An end that was announced late, and is older than what the query saw, would be stale. */
-    bool ended = !end->removed && end->attr.version >= version;
-    if (ended && end->is_premature && reader->premature_version != end->attr.version) {
+    if (end->is_premature && reader->premature_version != end->attr.version) {
         reader->premature_version = end->attr.version;
         return recall_afresh(r, READER_ASK_AGAIN);
     }
@@ -85,6 +82,9 @@ enum reader_verdict readers_await(struct request *r, struct reader *reader, requ
         return READER_DONE;
     if (polled)
         return recall_afresh(r, READER_BARRIER);
+
+    /* An end that was announced late, and is older than what the query saw, would be stale. */
+    bool ended = !end->removed && end->attr.version >= version;
     if (ended && (end->value || r->opcode == FUSE_OPEN)) {
         r->result.attr = end->attr;
         r->result.value = buf_ref(end->value);
