@@ -463,6 +463,26 @@ def test_an_unlock_after_a_crash_waits_for_the_queue(cluster: Cluster, program: 
 
 
 @pytest.mark.long
+def test_an_earlier_loss_fails_no_fsync_of_an_inherited_file(cluster: Cluster, program: Start,
+                                                             monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(STRETCH, "2")
+    there, here = start_standbys(cluster, 1, LINGER)
+    victim = program(here)
+    lose(here, victim)
+    assert victim(SYNC) == "EIO"
+    maker = program(here)
+    wait_keeper(here, "own")
+    name = queue(here, maker, then="fd = open(name + '/new', O_RDWR | O_CREAT | O_APPEND); write(fd, b'new')")
+    here.kill()
+    maker.block("fsync(fd)")
+    with paused(there):
+        take_over(here)
+        drain_requests(here)
+    assert maker.result() is None
+    assert there.read(f"web/{name}/new") == "new"
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("call", ["cat('file')", "pread(fd, 100, 0)"], ids=["open", "read"])
 def test_a_reader_gets_the_value_that_a_crashed_writer_has_finished(
         cluster: Cluster, program: Start, call: str, monkeypatch: pytest.MonkeyPatch) -> None:
