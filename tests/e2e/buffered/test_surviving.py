@@ -9,6 +9,7 @@ import glob
 import os
 import random
 import re
+import shutil
 import signal
 import subprocess
 
@@ -543,5 +544,5 @@ def test_keep_free_holds(cluster: Cluster, program: Start, step: int, size: int)
             end += step
         assert (result, writer("fsync(file)")) == ("ENOSPC", None)
         assert writer("fstat(file).st_size") == end > 0
-        space = os.statvfs(disk.path)
-        assert space.f_bavail * space.f_frsize > (160 - 32) * MIB  # the log grows by whole segments
+        # The log grows by whole segments, and the WAL is freed only once the limit is reached.
+        eventually("the space that is kept free", lambda: shutil.disk_usage(disk.path).free > 128 * MIB)
