@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/buffer/victims.h"
 
+#include "base/clock.h"
 #include "base/number.h"
 #include "fuse/buffer/buffer.h"
 #include "fuse/buffer/delegation.h"
@@ -187,6 +188,7 @@ static void on_census(struct mount *m, const struct process_census *census)
         take_locks(s, census);
     loss_record_for_each (loss, losses_record(b))
         loss->is_surveyed |= covers(s, loss->at_us);
+    b->losses->noted_us = clock_mono_us();
     free_survey(s);
     start_next(b->losses);
     victims_watch(b);

@@ -28,7 +28,7 @@ struct survey;
 /* A mount has it from its first loss on. */
 struct losses {
     struct buffer *buffer;
-    uint64_t noted_us;        /* clock_mono_us() at the last one */
+    uint64_t noted_us;        /* clock_mono_us() at the last one, or at the end of its survey */
     struct survey *running;   /* or NULL */
     struct survey *next;      /* likewise */
     struct timer sweep;       /* for victims that have exited */

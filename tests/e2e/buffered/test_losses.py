@@ -18,7 +18,8 @@ from buffering import LONG, Start, is_applied, paused
 from cluster import STRETCH, Cluster, Node
 from commands import ctl_ok
 from inotify import Watcher
-from lingering import LINGER, Program, Programs, crash, drain_requests, resume, take_over, wait_keeper
+from lingering import (LINGER, Program, Programs, crash, drain_requests, resume, take_over, wait_keeper,
+                       waits_for_mount)
 from locking import is_free, opened, wait_free
 from restarts import children, proc_text, restart
 from waiting import eventually
@@ -100,6 +101,19 @@ def forfeit(node: Node) -> None:
 def lose(node: Node, maker: Program) -> None:
     queue(node, maker)
     forfeit(node)
+
+
+def start_shell(node: Node, program: Start, lock: str) -> Program:
+    """It holds that lock outside the volume, by way of flock(1)."""
+    shell = program(node, f"import subprocess; fd = open('../{lock}', O_RDONLY | O_CREAT)")
+    shell.do("flock = lambda how: subprocess.Popen(['flock', how, str(fd)], pass_fds=[fd], cwd='/', "
+             "stderr=subprocess.PIPE)")
+    assert shell("flock('--exclusive').wait()") == 0
+    return shell
+
+
+def waits_in_flock(pid: int) -> bool:
+    return proc_text(f"/proc/{pid}/comm") == "flock\n" and waits_for_mount(pid)
 
 
 def role(p: Program) -> str:
@@ -215,6 +229,34 @@ def test_calls_that_wait_for_the_lost_changes_fail(cluster: Cluster, program: St
     for p in maker, bystander:
         assert p("[getattr(call.exception(), 'errno', 0) for call in calls]") == [errno.EIO] * 2
     assert os.path.isdir(node.path("a/b"))
+
+
+@pytest.mark.parametrize("waits", [False, True], ids=["afterwards", "waiting"])
+def test_a_shell_learns_of_its_loss_from_an_unlock_elsewhere(cluster: Cluster, program: Start,
+                                                             waits: bool) -> None:
+    node = start(cluster)
+    shell, stranger = start_shell(node, program, "lock"), start_shell(node, program, "other")
+    queue(node, shell)
+    if not waits:
+        forfeit(node)
+    for p in shell, stranger:
+        p.do("helper = flock('--unlock')")
+        if waits:
+            pid = p("helper.pid")
+            eventually("a waiting unlock", lambda: waits_in_flock(pid))
+    if waits:
+        drain_requests(node)
+        forfeit(node)
+    assert [p("b'Input/output error' in helper.stderr.read(), helper.wait() != 0")
+            for p in (shell, stranger)] == [(True, True), (False, False)]
+
+
+def test_an_unlock_elsewhere_fails_while_the_victims_are_sought(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    maker = program(node, "lock = open('../lock', O_RDONLY); fcntl.flock(lock, fcntl.LOCK_EX)")
+    queue(node, maker)
+    maker.do("forfeit = lambda: getxattr('../.status', 'trusted.raftfs.forfeit')")
+    assert maker("forfeit(); fcntl.flock(lock, fcntl.LOCK_UN)") == "EIO"
 
 
 @pytest.mark.parametrize("options, flags", [(LONG, ["--cached"]), (LONG, []),
@@ -460,6 +502,30 @@ def test_an_unlock_after_a_crash_waits_for_the_queue(cluster: Cluster, program: 
         drain_requests(here)
         assert maker.waits()
     assert maker.result() == ("EIO" if is_lost else (None, True))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_lost", [False, True], ids=["lands", "lost"])
+def test_an_unlock_elsewhere_after_a_crash_tells_of_a_childs_loss(cluster: Cluster, program: Start,
+                                                                  is_lost: bool,
+                                                                  monkeypatch: pytest.MonkeyPatch) -> None:
+    """The process that wrote has exited, as cp(1) in a script. An older loss makes no difference."""
+    monkeypatch.setenv(STRETCH, "2")
+    there, here = start_standbys(cluster, 1, LINGER)
+    victim = program(here)
+    lose(here, victim)
+    assert victim(SYNC) == "EIO"
+    shell, maker = start_shell(here, program, "lock"), program(here)
+    wait_keeper(here, "own")
+    name = queue(here, maker)
+    maker.process.kill()
+    maker.process.wait()
+    here.kill()
+    if is_lost:
+        assert not os.path.exists(there.path(f"web/{name}"))
+    take_over(here)
+    assert shell("flock('--unlock').wait() != 0") == is_lost
+    assert os.path.exists(there.path(f"web/{name}")) != is_lost
 
 
 @pytest.mark.long
