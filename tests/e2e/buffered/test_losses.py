@@ -496,12 +496,13 @@ def test_an_unlock_after_a_crash_waits_for_the_queue(cluster: Cluster, program: 
     here.kill()
     if is_lost:
         assert not os.path.exists(there.path(f"web/{name}"))
-    maker.block(f"fcntl.{lock}(fd, fcntl.LOCK_UN), path.exists('../.raft/local/web/{name}')")
+    maker.block(f"fcntl.{lock}(fd, fcntl.LOCK_UN)")
     with paused(there):
         take_over(here)
         drain_requests(here)
         assert maker.waits()
-    assert maker.result() == ("EIO" if is_lost else (None, True))
+    assert maker.result() == ("EIO" if is_lost else None)
+    assert is_applied(here, f"web/{name}") != is_lost
 
 
 @pytest.mark.long
