@@ -338,6 +338,7 @@ def test_sendfile_and_a_writers_seek_get_the_current_size(cluster, user, rounds)
     """A round shows nothing if the cache expires during it."""
     there, here = start(cluster)
     shell(there, "web", "chmod 666 b/file")
+    time.sleep(EXPIRED_S)  # an open that walks again gets the size with the name
     sender, writer = user(here.path("web")), user(here.path("web"))
     warm(here, writer, "b/file")
     writer.do("fd = open('b/file', O_WRONLY); fstat(fd)")
