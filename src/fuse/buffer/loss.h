@@ -40,6 +40,9 @@ int loss_check_removal(struct buffer *b, pid_t caller);
 int loss_check_sync(const struct request *r, uint32_t volume);
 int loss_check_unlock(const struct request *r, uint32_t volume, const struct handle *handle);
 
+/* Whether any volume has had a loss since the handle was opened, under whichever daemon. */
+bool loss_follows_open(const struct handle *handle);
+
 void loss_free_all(struct buffer *b);
 
 #endif

@@ -71,6 +71,16 @@ void recording_note_init(struct mount *m, const struct fuse_in_header *init)
         m->ledger->head->has_overflowed = true;
 }
 
+void recording_note_counters(struct mount *m)
+{
+    if (!m->ledger)
+        return;
+    struct ledger_head *head = m->ledger->head;
+    head->handle_counter = m->counters.handle;
+    head->txn_nodeid = m->counters.txn_nodeid;
+    ledger_publish(&head->handle_at_loss, m->counters.handle_at_loss);
+}
+
 /* While an epoch changes the cluster is 0, so what it stands for may be stored in any order. */
 void recording_note_progress(struct mount *m)
 {
@@ -82,8 +92,7 @@ void recording_note_progress(struct mount *m)
     const uint64_t changed_index = m->recording.changed_index;
     head->changed_index =
         changed_index > m->recording.inherited_index ? changed_index : m->recording.inherited_index;
-    head->handle_counter = m->counters.handle;
-    head->txn_nodeid = m->counters.txn_nodeid;
+    recording_note_counters(m);
     pthread_mutex_lock(&m->epoch.lock);
     head->epoch_base = m->epoch.base;
     head->epoch_highest = m->epoch.highest;

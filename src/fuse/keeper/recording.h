@@ -43,7 +43,8 @@ uint64_t recording_options_hash(const struct mount_options *options);
 void recording_begin(struct mount *m, const struct mount_options *options);
 void recording_note_init(struct mount *m, const struct fuse_in_header *init);
 
-/* The counters and the numbering, which every reply records too. */
+/* The counters, alone or with the numbering. Every reply records both. */
+void recording_note_counters(struct mount *m);
 void recording_note_progress(struct mount *m);
 
 /*

@@ -11,6 +11,7 @@ import os
 import re
 import signal
 import time
+from collections.abc import Callable
 
 import pytest
 
@@ -394,6 +395,17 @@ def test_later_daemons_remember(cluster: Cluster, program: Start) -> None:
     node.wait("health", lambda status: status["health"] == "ok")
 
 
+def test_an_fsync_of_status_tells_only_of_losses_since_its_open(cluster: Cluster, program: Start) -> None:
+    """raftfsctl lock relies on that, also if the daemon is restarted during its command."""
+    node, opening = start(cluster), "fd = open('../.status', O_RDONLY)"
+    earlier = program(node, opening)
+    lose(node, program(node))
+    later = program(node, opening)
+    assert [earlier("fsync(fd)"), later("fsync(fd)")] == ["EIO", None]
+    restart(node)
+    assert [earlier("fsync(fd)"), later("fsync(fd)")] == ["EIO", None]
+
+
 @pytest.mark.long
 def test_a_daemon_that_may_not_read_descriptors_goes_by_the_opener(cluster: Cluster, program: Start) -> None:
     node = cluster.add()
@@ -506,9 +518,10 @@ def test_an_unlock_after_a_crash_waits_for_the_queue(cluster: Cluster, program: 
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("is_lost", [False, True], ids=["lands", "lost"])
+@pytest.mark.parametrize("is_lost, then", [(False, None), (True, None), (True, restart), (True, crash)],
+                         ids=["lands", "lost", "lost-restart", "lost-crash"])
 def test_an_unlock_elsewhere_after_a_crash_tells_of_a_childs_loss(cluster: Cluster, program: Start,
-                                                                  is_lost: bool,
+                                                                  is_lost: bool, then: Callable | None,
                                                                   monkeypatch: pytest.MonkeyPatch) -> None:
     """The process that wrote has exited, as cp(1) in a script. An older loss makes no difference."""
     monkeypatch.setenv(STRETCH, "2")
@@ -525,6 +538,10 @@ def test_an_unlock_elsewhere_after_a_crash_tells_of_a_childs_loss(cluster: Clust
     if is_lost:
         assert not os.path.exists(there.path(f"web/{name}"))
     take_over(here)
+    if then:
+        assert program(here)(SYNC) == "EIO"
+        wait_keeper(here, "own")
+        then(here)
     assert shell("flock('--unlock').wait() != 0") == is_lost
     assert os.path.exists(there.path(f"web/{name}")) != is_lost
 
