@@ -232,11 +232,14 @@ def test_calls_that_wait_for_the_lost_changes_fail(cluster: Cluster, program: St
     assert os.path.isdir(node.path("a/b"))
 
 
-@pytest.mark.parametrize("waits", [False, True], ids=["afterwards", "waiting"])
-def test_a_shell_learns_of_its_loss_from_an_unlock_elsewhere(cluster: Cluster, program: Start,
-                                                             waits: bool) -> None:
+@pytest.mark.parametrize("waits, is_subshell", [(False, False), (True, False), (False, True), (True, True)],
+                         ids=["afterwards", "waiting", "subshell-afterwards", "subshell-waiting"])
+def test_a_shell_learns_of_its_loss_from_an_unlock_elsewhere(cluster: Cluster, program: Start, waits: bool,
+                                                             is_subshell: bool) -> None:
     node = start(cluster)
     shell, stranger = start_shell(node, program, "lock"), start_shell(node, program, "other")
+    if is_subshell:
+        shell.do("fork() and (wait(), _exit(0))")
     queue(node, shell)
     if not waits:
         forfeit(node)
