@@ -14,6 +14,7 @@ from client_cluster import ClientCluster
 from cluster import PATIENCE_S, PLAIN
 from costs import system_calls, threads
 from dirty_pages import allow_dirty_pages
+from faults import delayed_calls
 from inotify import children, wait_applied
 from lingering import LINGER, crash, drain_requests, take_over, wait_keeper
 from locking import holder, opened, wait_free
@@ -82,6 +83,25 @@ def test_a_read_in_flight_is_repeated_and_a_change_times_out(cluster, start_pair
     take_over(node)
     assert (writer.result(), reader.result()) == ("ETIMEDOUT", b"value")
     assert writer("write(log, b'c')") == 1 and other.read("log") in ("ac", "abc")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("flags, is_stale, error", [("O_RDONLY", False, "ESTALE"), ("O_RDWR", True, "ESTALE"),
+                                                    ("O_RDWR", False, "ETIMEDOUT")])
+def test_a_close_in_flight_times_out_only_if_it_may_have_committed(lone, program, flags, is_stale, error):
+    sh(lone, "printf value >key")
+    p = program(lone.mount, f"fd = open('key', {flags}); unlink('key')")
+    if is_stale:
+        crash(lone)
+        wait_keeper(lone, "own")
+    drain_requests(lone)
+    with delayed_calls(lone, "writev", PATIENCE_S, ["/dev/fuse"], "loop") as is_replying:
+        p.block("close(fd)")
+        eventually("the reply", is_replying)
+        lone.process.kill()  # it exits once strace has let go
+    lone.reap()
+    take_over(lone)
+    assert p.result() == error
 
 
 def allow_one_background_request(node):
