@@ -461,11 +461,11 @@ void rewrite_note_base(struct handle *handle, uint64_t version)
     handle->rewriter.copy_lost = false;
 }
 
-/* A replayed result has the attributes of now, which may be those of another rewrite. */
+/* A replayed or buffered result has another change's version, and the last one's is outdated. */
 static void note_version(struct handle *handle, const struct store_result *result)
 {
-    if (result && !result->replayed && rewrite_has_turn(handle->rewriter.state))
-        handle->inode->rewritten_version = result->attr.version;
+    if (rewrite_has_turn(handle->rewriter.state))
+        handle->inode->rewritten_version = result->replayed ? 0 : result->attr.version;
 }
 
 void rewrite_empty(struct handle *handle, struct command *command)
@@ -492,8 +492,10 @@ void rewrite_emptied(struct handle *handle, bool claimed, int status,
 void rewrite_note_plain_change(struct mount *m, uint64_t ino, struct handle *handle)
 {
     struct inode *inode = inode_find(m, ino);
-    if (inode)
+    if (inode) {
         inode->plain_changes++;
+        inode->rewritten_version = 0;
+    }
     if (handle)
         handle->rewriter.copy_lost = true;
 }

@@ -101,6 +101,28 @@ def test_a_rewrite_waits_for_a_turn_that_another_node_has_not_used_yet(
     assert leader.read("web/key") == "third"
 
 
+@pytest.mark.parametrize("path", ["key", "../key"], ids=["buffered", "plain"])
+def test_a_waiting_read_gets_the_last_change_of_a_rewrite(cluster: Cluster, program: Start, path: str,
+                                                          monkeypatch: pytest.MonkeyPatch) -> None:
+    """The file has two descriptors, so its first write is never buffered. A poll may hide a wrong result."""
+    monkeypatch.setenv(STRETCH, str(STRETCH_FACTOR))
+    (node,) = start(cluster, 1)
+    writer, reader = program(node, "other"), program(node, path)
+    endings = {"write(fd, b'second')": b"first,second", "ftruncate(fd, 5)": b"first",
+               "posix_fallocate(fd, 0, 7)": b"first,\0", "pwrite(plain, b'F', 0)": b"First,"}
+    writer.do(f"plain = open('{path}', O_WRONLY)")
+    for i in range(3):
+        values = {}
+        for number, ending in enumerate(endings):
+            if path == "key":
+                buffer_one(node, writer, f"{i}-{number}-")
+            writer.do(f"fd = open('{path}', O_WRONLY | O_TRUNC); write(fd, b'first,')")
+            reader.put_in_flight(node, "pread(fd, 100, 0)")
+            writer.do(f"{ending}; close(fd)")
+            values[ending] = reader.result()
+        assert values == endings
+
+
 @pytest.mark.long
 def test_an_unknown_outcome_ends_the_trust(cluster: Cluster) -> None:
     there, here = cluster.add(), cluster.add()
