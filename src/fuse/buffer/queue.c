@@ -58,6 +58,15 @@ bool batch_has_maker(const struct batch *batch, pid_t process)
     return false;
 }
 
+bool batch_has_end(const struct batch *batch, uint64_t ino)
+{
+    const uint64_t *ended = (const uint64_t *)batch->ended.data;
+    for (size_t i = 0; i < batch->ended.bytes / sizeof(*ended); i++)
+        if (ended[i] == ino)
+            return true;
+    return false;
+}
+
 struct batch *queue_append(struct queue *q, struct command *c, pid_t maker, uint64_t number,
                            uint64_t now_us)
 {
@@ -77,6 +86,8 @@ struct batch *queue_append(struct queue *q, struct command *c, pid_t maker, uint
                  (uint32_t)bytes);
     if (maker && !batch_has_maker(batch, maker))
         array_append(&batch->makers, &maker, sizeof(maker));
+    if (c->op == COMMAND_END_REWRITE)
+        array_append(&batch->ended, &c->ino, sizeof(c->ino));
     batch->is_closed = batch->last - batch->after == COMMAND_BATCH_PARTS;
     return batch;
 }
@@ -97,6 +108,7 @@ void queue_remove_first(struct queue *q)
     spool_remove(&q->spool, batch->last - batch->after, batch->records.bytes);
     array_free(&batch->records);
     array_free(&batch->makers);
+    array_free(&batch->ended);
     memory_free(batch);
 }
 

@@ -34,6 +34,7 @@ struct batch {
     bool is_closed;
     struct array makers; /* of pid_t: the processes that have made its changes */
     pid_t last_thread;   /* whose process is among them */
+    struct array ended;  /* of uint64_t: the inodes whose rewrites it ends */
 };
 
 struct queue {
@@ -77,6 +78,7 @@ struct batch *queue_append(struct queue *queue, struct command *c, pid_t maker, 
                            uint64_t now_us);
 
 bool batch_has_maker(const struct batch *batch, pid_t process);
+bool batch_has_end(const struct batch *batch, uint64_t ino);
 
 /* The `number` of the batch that has this `seq`; 0: none has. */
 uint64_t queue_horizon_of(const struct queue *queue, uint64_t seq);

@@ -29,10 +29,16 @@ void pins_close(struct pins *pins)
     map_close(&pins->map);
 }
 
-static struct pin *find(struct pins *pins, uint64_t ino, uint64_t version)
+/* A view reads its pin up to its own size, so that is compared too. */
+static bool is_copy_of(const struct pin *pin, const struct store_attr *attr)
 {
-    struct map_link *link = map_find(&pins->map, ino);
-    while (link && map_entry(link, struct pin, link)->version != version)
+    return pin->version == attr->version && pin->bytes == attr->size_bytes;
+}
+
+static struct pin *find(struct pins *pins, const struct store_attr *attr)
+{
+    struct map_link *link = map_find(&pins->map, attr->ino);
+    while (link && !is_copy_of(map_entry(link, struct pin, link), attr))
         link = map_next(link);
     return map_entry(link, struct pin, link);
 }
@@ -49,7 +55,7 @@ static void unref(struct pins *pins, struct pin *pin)
 /* The pin of this version, made from its whole content unless there is one; NULL: no room. */
 static struct pin *share(struct pins *pins, const struct store_attr *attr, const void *data)
 {
-    struct pin *pin = find(pins, attr->ino, attr->version);
+    struct pin *pin = find(pins, attr);
     if (!pin && data && pins->bytes + attr->size_bytes <= PINS_MAX_BYTES) {
         pin = memory_alloc(sizeof(*pin) + attr->size_bytes);
         pin->version = attr->version;

@@ -123,6 +123,26 @@ def test_a_waiting_read_gets_the_last_change_of_a_rewrite(cluster: Cluster, prog
         assert values == endings
 
 
+@pytest.mark.parametrize("value", [b"FIRST,SECOND", b"FIRST,SECOND,THIRD"], ids=["equal", "longer"])
+def test_a_value_that_a_waiting_reader_has_got_is_not_mixed_with_the_next(
+        cluster: Cluster, program: Start, value: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Readers of one version share its copy, so a batch must not have both."""
+    monkeypatch.setenv(STRETCH, str(STRETCH_FACTOR))
+    here, there = start(cluster, 2)
+    writer, early, late = program(here, "other"), program(there, "key"), program(there, "key")
+    for i in range(3):
+        early.do("fd = open('key', O_RDONLY)")
+        writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'first,')")
+        early.put_in_flight(there, "read(fd, 4)")
+        buffer_one(here, writer, f"{i}-")
+        writer.do("write(fd, b'second'); close(fd)")
+        drain_requests(here)
+        writer.do(f"fd = open('key', O_WRONLY); pwrite(fd, {value!r}, 0); fsync(fd); close(fd)")
+        assert early.result() in (b"firs", b"FIRS")
+        late.do("fd = open('key', O_RDONLY)")
+        assert late("read(fd, 4) + read(fd, 100)") == value
+
+
 @pytest.mark.long
 def test_an_unknown_outcome_ends_the_trust(cluster: Cluster) -> None:
     there, here = cluster.add(), cluster.add()
