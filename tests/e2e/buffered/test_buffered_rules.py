@@ -143,6 +143,23 @@ def test_a_value_that_a_waiting_reader_has_got_is_not_mixed_with_the_next(
         assert late("read(fd, 4) + read(fd, 100)") == value
 
 
+@pytest.mark.parametrize("opening", ["fd = open('key', O_RDWR | O_TRUNC)",
+                                     "fd = open('key', O_WRONLY); ftruncate(fd, 0)",
+                                     "unlink('key'); fd = open('key', O_RDWR | O_CREAT | O_TRUNC)"],
+                         ids=["O_TRUNC", "ftruncate", "O_CREAT"])
+def test_a_first_write_keeps_a_range_that_another_node_has_written_since_the_truncation(
+        cluster: Cluster, program: Start, opening: str) -> None:
+    here, there = start(cluster, 2)
+    writer, other = program(here, "key"), program(there, "../unrelated")
+    writer.do("write(fd, b'old'); fsync(fd); close(fd)")
+    buffer_one(here, writer, "a")
+    writer.do(opening)
+    other.do("mkdir('../overtakes')")
+    other.do("fd = open('key', O_WRONLY); pwrite(fd, b'BBBB', 4); fsync(fd); close(fd)")
+    writer.do("pwrite(fd, b'AAAA', 0); fsync(fd); close(fd)")
+    assert there.read("web/key") == "AAAABBBB"
+
+
 @pytest.mark.long
 def test_an_unknown_outcome_ends_the_trust(cluster: Cluster) -> None:
     there, here = cluster.add(), cluster.add()
