@@ -38,7 +38,7 @@ int changed_query(const struct request *r, struct query_result *result)
     if (!is_revision(r->name))
         return writer_query(r, result);
     /* This finds orphans, too: the file may have been replaced since the kernel looked it up. */
-    int status = store_getattr(r->store, r->ino, &result->attr);
+    int status = store_getattr_versioned(r->store, r->ino, &result->attr);
     return status == 0 && !S_ISREG(result->attr.mode) ? -ENODATA : status;
 }
 

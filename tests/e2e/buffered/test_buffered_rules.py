@@ -160,6 +160,37 @@ def test_a_first_write_keeps_a_range_that_another_node_has_written_since_the_tru
     assert there.read("web/key") == "AAAABBBB"
 
 
+@pytest.mark.parametrize("change", ["close(fd)", "chmod('key', 0o600)"], ids=["close", "chmod"])
+def test_an_open_truncates_although_the_file_is_changed_while_it_waits(cluster: Cluster, program: Start,
+                                                                       change: str) -> None:
+    here, there = start(cluster, 2)
+    writer, opener = program(here, "key"), program(here, "other")
+    writer.do("close(fd)")
+    drain_requests(here)
+    buffer_one(here, writer, "a")
+    writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'old'); mkdir('../overtakes')")
+    with paused(there):
+        opener.put_in_flight(here, "(fd := open('key', O_WRONLY | O_TRUNC | O_APPEND)) > 0")
+        writer.do(change)
+        drain_requests(here)
+    assert opener.result() is True
+    opener.do("write(fd, b'new'); fsync(fd); close(fd)")
+    assert there.read("web/key") == "new"
+
+
+def test_a_revision_is_never_that_of_another_file(cluster: Cluster, program: Start) -> None:
+    here, there = start(cluster, 2)
+    writer, reader = program(here, "key"), program(here, "other")
+    revision = "getxattr('{}', 'user.raftfs.revision')".format
+    writer.do("other = open('other', O_WRONLY)")
+    buffer_one(here, writer, "a")
+    writer.do("fsync(fd); write(other, b'1'); write(fd, b'1')")
+    with paused(there):
+        reader.put_in_flight(here, revision("key"))
+        writer.do("write(fd, b'2')")
+    assert reader.result() != reader(revision("other"))
+
+
 @pytest.mark.long
 def test_an_unknown_outcome_ends_the_trust(cluster: Cluster) -> None:
     there, here = cluster.add(), cluster.add()
