@@ -72,6 +72,7 @@ struct admission {
     uint64_t at_us;       /* 0: opened by its owner, or read since */
     uint64_t revocations; /* that its checks have seen */
     uint64_t version;     /* of the data */
+    int64_t ctime_ns;     /* exact even while that version is an estimate; 0: unknown */
     uint64_t index;       /* the replica had applied at least this */
 };
 

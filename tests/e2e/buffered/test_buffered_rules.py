@@ -191,6 +191,15 @@ def test_a_revision_is_never_that_of_another_file(cluster: Cluster, program: Sta
     assert reader.result() != reader(revision("other"))
 
 
+def test_a_buffered_file_can_be_copied_in_pieces(cluster: Cluster, program: Start) -> None:
+    (node,) = start(cluster, 1)
+    writer = program(node, "copy")
+    buffer_one(node, writer, "a")
+    writer.do("new = open('new', O_WRONLY | O_CREAT | O_TRUNC); write(new, bytes(10000)); close(new)")
+    writer.do("mkdir('../overtakes'); source = open('new', O_RDONLY)")
+    assert writer("[copy_file_range(source, fd, 4096) for _ in range(4)]") == [4096, 4096, 1808, 0]
+
+
 @pytest.mark.long
 def test_an_unknown_outcome_ends_the_trust(cluster: Cluster) -> None:
     there, here = cluster.add(), cluster.add()
