@@ -17,7 +17,7 @@
  *
  * In a buffered volume a change may be answered before it reaches the log (buffer/buffer.h). One
  * that a delegation has refused is sent again after that has ended, or fails with -EROFS at the
- * timeout.
+ * timeout. A sender that must first see the holder's changes repeats it itself.
  *
  * A file that has left the tree lives on as this node's *orphan* (store/orphans/orphans.h). A
  * change through a descriptor means that very file, so it is applied to the orphan instead.
@@ -72,6 +72,7 @@ struct submit_options {
     struct fence_origin origin; /* its handle is also that of a claim or an orphan */
     bool passed_fence;          /* already, or it changes nothing */
     bool ignores_pause;         /* it is what the others are paused for */
+    bool decides_again;         /* it gets STORE_DELEGATED once that delegation has ended */
     struct request *request;    /* whose fatal signal cancels it, or NULL */
 };
 

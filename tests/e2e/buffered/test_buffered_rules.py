@@ -200,6 +200,34 @@ def test_a_buffered_file_can_be_copied_in_pieces(cluster: Cluster, program: Star
     assert writer("[copy_file_range(source, fd, 4096) for _ in range(4)]") == [4096, 4096, 1808, 0]
 
 
+@pytest.mark.parametrize("ending, value", [("pwrite(fd, b'BBBB', 4); close(fd)", "AAAABBBB"),
+                                           ("close(fd)", "AAAA")], ids=["range", "close"])
+def test_a_deferred_truncation_spares_a_later_value_that_another_node_has_buffered(
+        cluster: Cluster, program: Start, ending: str, value: str) -> None:
+    here, there = start(cluster, 2)
+    early = program(there, "key")
+    early.do("write(fd, b'old'); fsync(fd); close(fd)")
+    writer = program(here, "other")
+    early.do("fd = open('key', O_WRONLY | O_TRUNC)")
+    buffer_one(here, writer, "a")
+    writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'AAAA'); close(fd)")
+    early.do(ending)
+    assert there.read("web/key") == value
+
+
+def test_a_first_write_keeps_a_range_that_another_node_has_buffered(cluster: Cluster, program: Start) -> None:
+    here, there = start(cluster, 2)
+    early = program(there, "key")
+    early.do("write(fd, b'old'); fsync(fd); close(fd)")
+    writer = program(here, "key")
+    early.do("fd = open('key', O_WRONLY | O_TRUNC); ftruncate(fd, 0)")
+    buffer_one(here, writer, "a")
+    writer.do("pwrite(fd, b'BBBB', 4)")
+    early.do("pwrite(fd, b'AAAA', 0); close(fd)")
+    writer.do("fsync(fd)")
+    assert there.read("web/key") == "AAAABBBB"
+
+
 @pytest.mark.long
 def test_an_unknown_outcome_ends_the_trust(cluster: Cluster) -> None:
     there, here = cluster.add(), cluster.add()
