@@ -123,6 +123,7 @@ def test_a_waiting_read_gets_the_last_change_of_a_rewrite(cluster: Cluster, prog
         assert values == endings
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("value", [b"FIRST,SECOND", b"FIRST,SECOND,THIRD"], ids=["equal", "longer"])
 def test_a_value_that_a_waiting_reader_has_got_is_not_mixed_with_the_next(
         cluster: Cluster, program: Start, value: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -143,6 +144,7 @@ def test_a_value_that_a_waiting_reader_has_got_is_not_mixed_with_the_next(
         assert late("read(fd, 4) + read(fd, 100)") == value
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("opening", ["fd = open('key', O_RDWR | O_TRUNC)",
                                      "fd = open('key', O_WRONLY); ftruncate(fd, 0)",
                                      "unlink('key'); fd = open('key', O_RDWR | O_CREAT | O_TRUNC)"],
@@ -160,6 +162,7 @@ def test_a_first_write_keeps_a_range_that_another_node_has_written_since_the_tru
     assert there.read("web/key") == "AAAABBBB"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("change", ["close(fd)", "chmod('key', 0o600)"], ids=["close", "chmod"])
 def test_an_open_truncates_although_the_file_is_changed_while_it_waits(cluster: Cluster, program: Start,
                                                                        change: str) -> None:
@@ -178,6 +181,7 @@ def test_an_open_truncates_although_the_file_is_changed_while_it_waits(cluster: 
     assert there.read("web/key") == "new"
 
 
+@pytest.mark.long
 def test_a_revision_is_never_that_of_another_file(cluster: Cluster, program: Start) -> None:
     here, there = start(cluster, 2)
     writer, reader = program(here, "key"), program(here, "other")
@@ -200,6 +204,7 @@ def test_a_buffered_file_can_be_copied_in_pieces(cluster: Cluster, program: Star
     assert writer("[copy_file_range(source, fd, 4096) for _ in range(4)]") == [4096, 4096, 1808, 0]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("ending, value", [("pwrite(fd, b'BBBB', 4); close(fd)", "AAAABBBB"),
                                            ("close(fd)", "AAAA")], ids=["range", "close"])
 def test_a_deferred_truncation_spares_a_later_value_that_another_node_has_buffered(
@@ -215,14 +220,18 @@ def test_a_deferred_truncation_spares_a_later_value_that_another_node_has_buffer
     assert there.read("web/key") == value
 
 
+@pytest.mark.long
 def test_a_first_write_keeps_a_range_that_another_node_has_buffered(cluster: Cluster, program: Start) -> None:
     here, there = start(cluster, 2)
     early = program(there, "key")
     early.do("write(fd, b'old'); fsync(fd); close(fd)")
-    writer = program(here, "key")
-    early.do("fd = open('key', O_WRONLY | O_TRUNC); ftruncate(fd, 0)")
+    writer = program(here, "other")
+    early.do("fd = open('key', O_WRONLY | O_TRUNC)")
+    os.getxattr(there.path(".status"), "trusted.raftfs.deadline")
+    eventually("the truncation", lambda: writer("stat('key').st_size") == 0)
+    os.getxattr(there.path(".status"), "trusted.raftfs.idle")
     buffer_one(here, writer, "a")
-    writer.do("pwrite(fd, b'BBBB', 4)")
+    writer.do("fd = open('key', O_WRONLY); pwrite(fd, b'BBBB', 4)")
     early.do("pwrite(fd, b'AAAA', 0); close(fd)")
     writer.do("fsync(fd)")
     assert there.read("web/key") == "AAAABBBB"
