@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What open(2) has done precedes later changes of its node. The calls that tests/sequences lacks."""
+import concurrent.futures
 import errno
 import fcntl
 import mmap
@@ -11,6 +12,7 @@ import threading
 import pytest
 
 from cluster import PATIENCE_S, STRETCH
+from commands import ctl_ok
 from locking import finish, opened, python
 from transactions import commit
 
@@ -113,6 +115,27 @@ def test_a_range_follows_the_truncation_of_another_node(cluster):
         threading.Timer(0.1, second.resume).start()
         os.pwrite(late.fileno(), b"bbb", 3)
     assert first.read("f") == "aaabbb"
+
+
+def test_a_file_has_no_attributes_while_it_is_created(node):
+    """A query's thread may find no file, and be answered when the creation is no longer pending."""
+    def ask(fd, done):
+        while not done.is_set():
+            with pytest.raises(OSError) as e:
+                os.getxattr(fd, "user.colour")
+            assert e.value.errno == errno.ENODATA
+
+    ctl_ok(node, "volume", "create", "web", "--buffered")
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for i in range(300):
+            with opened(node.path(f"web/{i}"), REWRITE) as fd:
+                done = threading.Event()
+                askers = [pool.submit(ask, fd, done) for _ in range(2)]
+                os.fstat(fd)
+                os.write(fd, b"x")
+                done.set()
+                for asker in askers:
+                    asker.result()
 
 
 def test_a_running_rewrite_follows_a_truncation(node):
