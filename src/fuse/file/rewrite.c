@@ -514,10 +514,14 @@ static bool was_deferred(const struct handle *handle)
     return (handle->flags & (O_ACCMODE | O_TRUNC)) == (O_WRONLY | O_TRUNC);
 }
 
-/* A range must not carry a truncation that another node has overtaken. A value saves the wait. */
+/*
+ * A range must not carry a truncation that another node has overtaken. A value saves the wait, and
+ * no other node can change an orphan.
+ */
 bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset)
 {
-    return may_replace(handle) && was_deferred(handle) && (!handle->deferred || offset > 0);
+    return may_replace(handle) && was_deferred(handle) && (!handle->deferred || offset > 0) &&
+           !handle->inode->orphan;
 }
 
 static bool meets_other_value(const struct handle *handle)

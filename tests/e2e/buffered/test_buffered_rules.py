@@ -238,6 +238,66 @@ def test_a_first_write_keeps_a_range_that_another_node_has_buffered(cluster: Clu
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("call", ["pwrite(fd, b'BBBB', 4)", "copy_file_range(source, fd, 4, 0, 4)"],
+                         ids=["write", "copy"])
+def test_a_first_write_that_cannot_recall_leaves_the_value(cluster: Cluster, program: Start,
+                                                           call: str) -> None:
+    (here,) = start(cluster, 1)
+    here.write("source", "BBBB")
+    there = cluster.add()
+    there.start(here.address, ["-o", "timeout=2"])
+    eventually("the volume", lambda: is_applied(there, "web"))
+    until_done(lambda: os.listdir(there.mount))
+    writer = program(here, "key")
+    writer.do("write(fd, b'old value'); fsync(fd)")
+    early = program(there, "other")
+    early.do("source = open('../source', O_RDONLY); fd = open('key', O_WRONLY | O_TRUNC)")
+    buffer_one(here, writer, "a")
+    os.getxattr(here.path(".status"), "trusted.raftfs.stall")
+    try:
+        assert early(call) == "EROFS"
+    finally:
+        os.getxattr(here.path(".status"), "trusted.raftfs.keep")
+    early.do("close(fd)")
+    assert until_done(lambda: there.read("web/key")) == "old value"
+
+
+@pytest.mark.long
+def test_a_truncation_waits_for_a_first_write_that_recalls(cluster: Cluster, program: Start) -> None:
+    here, there = start(cluster, 2)
+    early = program(there, "key")
+    early.do("write(fd, b'old'); fsync(fd); close(fd)")
+    writer = program(here, "other")
+    early.do("fd = open('key', O_WRONLY | O_TRUNC)")
+    buffer_one(here, writer, "a")
+    os.getxattr(here.path(".status"), "trusted.raftfs.stall")
+    try:
+        assert waits(there, early, "pwrite(fd, b'BBBB', 4)")
+        status, only_the_write = there.path(".status"), b"1 1"  # runs, and is parked
+        eventually("the recall", lambda: os.getxattr(status, "trusted.raftfs.state") == only_the_write)
+        assert os.getxattr(status, "trusted.raftfs.deadline") == only_the_write
+    finally:
+        os.getxattr(here.path(".status"), "trusted.raftfs.keep")
+    assert early.result() == 4
+    assert there.read("web/key") == "\0\0\0\0BBBB"
+
+
+@pytest.mark.long
+@pytest.mark.common_paths  # on rare ones a queue may land early
+def test_a_copy_waits_for_no_change_of_its_target(cluster: Cluster, program: Start) -> None:
+    (node,) = start(cluster, 1)
+    node.write("source", "x")
+    writer = program(node, "file")
+    writer.do("source = open('../source', O_RDONLY)")
+    name = buffer_one(node, writer, "a")
+    writer.do("target = open('new', O_WRONLY | O_CREAT | O_TRUNC)")
+    os.getxattr(node.path(".status"), "trusted.raftfs.deadline")
+    assert writer("copy_file_range(source, target, 1)") == 1
+    assert not is_applied(node, f"web/{name}")
+    writer.do("fsync(fd)")
+
+
+@pytest.mark.long
 def test_an_unknown_outcome_ends_the_trust(cluster: Cluster) -> None:
     there, here = cluster.add(), cluster.add()
     there.own_options, here.own_options = ["-o", LONG], ["-o", "timeout=2"]

@@ -11,8 +11,9 @@ import threading
 
 import pytest
 
-from cluster import PATIENCE_S, STRETCH
+from cluster import PATIENCE_S, STRETCH, until_done, write_until_done
 from commands import ctl_ok
+from faults import FaultyDisk
 from locking import finish, opened, python
 from transactions import commit
 
@@ -115,6 +116,29 @@ def test_a_range_follows_the_truncation_of_another_node(cluster):
         threading.Timer(0.1, second.resume).start()
         os.pwrite(late.fileno(), b"bbb", 3)
     assert first.read("f") == "aaabbb"
+
+
+def test_a_range_that_cannot_look_destroys_no_later_value(cluster):
+    """Its node applies nothing, but could still send the write to the leader."""
+    disks = {}
+    for _ in range(3):
+        node = cluster.add()
+        node.environment[STRETCH] = "1000"
+        disks[node.name] = FaultyDisk(node, "store.db-wal")
+    cluster.start_all(["-o", "lease=off,timeout=2"])
+    first = cluster.leader()
+    first.wait_level()
+    second = cluster.others(first)[0]
+    write_until_done(first, "f", "the old value")
+    with until_done(lambda: open(second.path("f"), "wb", buffering=0)) as late:
+        with disks[second.name].stall("unwritable"):
+            write_until_done(first, "other", "")
+            second.wait("the stall", lambda s: s["stalled"] == "applying")
+            write_until_done(first, "f", "aaa")
+            with pytest.raises(OSError) as e:
+                os.pwrite(late.fileno(), b"bbb", 3)
+        cluster.wait_equal()
+    assert (first.read("f"), e.value.errno) == ("aaa", errno.EROFS)
 
 
 def test_a_file_has_no_attributes_while_it_is_created(node):
