@@ -37,8 +37,11 @@ static bool must_wait(const struct deferred *d, const struct request *r, enum de
 {
     if (need == DEFERRED_CHANGE)
         return precedes(d, r->since_us);
+    const bool needs_file =
+        need == DEFERRED_LOOK ||
+        (need == DEFERRED_XATTRS && (d->attr.has_xattrs || deferred_is_committing(state_of(d))));
     return d->duty == DUTY_LEAVING ||
-           (need == DEFERRED_LOOK && d->is_creation && !deferred_has_failed(state_of(d)));
+           (needs_file && d->is_creation && !deferred_has_failed(state_of(d)));
 }
 
 bool deferred_hold_change(struct deferred *d, struct request *r, request_fn *again)

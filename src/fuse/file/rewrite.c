@@ -520,8 +520,9 @@ static bool was_deferred(const struct handle *handle)
  */
 bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset)
 {
-    return may_replace(handle) && was_deferred(handle) && (!handle->deferred || offset > 0) &&
-           !handle->inode->orphan;
+    if (!was_deferred(handle) || handle->inode->orphan)
+        return false;
+    return handle->deferred ? offset > 0 : may_replace(handle);
 }
 
 static bool meets_other_value(const struct handle *handle)

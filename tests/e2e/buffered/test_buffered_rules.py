@@ -238,10 +238,11 @@ def test_a_first_write_keeps_a_range_that_another_node_has_buffered(cluster: Clu
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("call", ["pwrite(fd, b'BBBB', 4)", "copy_file_range(source, fd, 4, 0, 4)"],
-                         ids=["write", "copy"])
-def test_a_first_write_that_cannot_recall_leaves_the_value(cluster: Cluster, program: Start,
-                                                           call: str) -> None:
+@pytest.mark.parametrize("call, repeats", [
+    ("pwrite(fd, b'BBBB', 4)", False), ("copy_file_range(source, fd, 4, 0, 4)", False),
+    ("pwrite(fd, b'BBBB', 4)", True)], ids=["write", "copy", "repeated"])
+def test_a_first_write_that_cannot_recall_leaves_the_value(cluster: Cluster, program: Start, call: str,
+                                                           repeats: bool) -> None:
     (here,) = start(cluster, 1)
     here.write("source", "BBBB")
     there = cluster.add()
@@ -249,17 +250,21 @@ def test_a_first_write_that_cannot_recall_leaves_the_value(cluster: Cluster, pro
     eventually("the volume", lambda: is_applied(there, "web"))
     until_done(lambda: os.listdir(there.mount))
     writer = program(here, "key")
-    writer.do("write(fd, b'old value'); fsync(fd)")
+    writer.do("write(fd, b'old value'); fsync(fd); close(fd)")
     early = program(there, "other")
     early.do("source = open('../source', O_RDONLY); fd = open('key', O_WRONLY | O_TRUNC)")
     buffer_one(here, writer, "a")
+    if repeats:
+        writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'AAAA'); close(fd)")
     os.getxattr(here.path(".status"), "trusted.raftfs.stall")
     try:
         assert early(call) == "EROFS"
     finally:
         os.getxattr(here.path(".status"), "trusted.raftfs.keep")
+    if repeats:
+        eventually("the write", lambda: early(call) == 4)
     early.do("close(fd)")
-    assert until_done(lambda: there.read("web/key")) == "old value"
+    assert until_done(lambda: there.read("web/key")) == ("AAAABBBB" if repeats else "old value")
 
 
 @pytest.mark.long

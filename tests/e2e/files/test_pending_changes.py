@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What open(2) has done precedes later changes of its node. The calls that tests/sequences lacks."""
 import concurrent.futures
+import contextlib
 import errno
 import fcntl
 import mmap
@@ -16,6 +17,7 @@ from commands import ctl_ok
 from faults import FaultyDisk
 from locking import finish, opened, python
 from transactions import commit
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -118,8 +120,8 @@ def test_a_range_follows_the_truncation_of_another_node(cluster):
     assert first.read("f") == "aaabbb"
 
 
-def test_a_range_that_cannot_look_destroys_no_later_value(cluster):
-    """Its node applies nothing, but could still send the write to the leader."""
+def with_faulty_follower(cluster):
+    """The leader, a follower, and the disk of that one's store. No deadline passes by itself."""
     disks = {}
     for _ in range(3):
         node = cluster.add()
@@ -129,16 +131,53 @@ def test_a_range_that_cannot_look_destroys_no_later_value(cluster):
     first = cluster.leader()
     first.wait_level()
     second = cluster.others(first)[0]
+    return first, second, disks[second.name]
+
+
+@contextlib.contextmanager
+def lagging(first, second, disk):
+    with disk.stall("unwritable"):
+        write_until_done(first, "other", "")
+        second.wait("the stall", lambda s: s["stalled"] == "applying")
+        yield
+
+
+def test_a_range_whose_barrier_times_out_destroys_no_later_value(cluster):
+    first, second, disk = with_faulty_follower(cluster)
     write_until_done(first, "f", "the old value")
     with until_done(lambda: open(second.path("f"), "wb", buffering=0)) as late:
-        with disks[second.name].stall("unwritable"):
-            write_until_done(first, "other", "")
-            second.wait("the stall", lambda s: s["stalled"] == "applying")
+        with lagging(first, second, disk):
             write_until_done(first, "f", "aaa")
             with pytest.raises(OSError) as e:
                 os.pwrite(late.fileno(), b"bbb", 3)
         cluster.wait_equal()
     assert (first.read("f"), e.value.errno) == ("aaa", errno.EROFS)
+
+
+def test_a_new_file_shows_the_attributes_that_another_node_has_set(cluster):
+    """Its own node has not yet applied the creation."""
+    first, second, disk = with_faulty_follower(cluster)
+    until_done(lambda: os.listdir(second.mount))
+    with opened(second.path("new"), REWRITE) as fd:
+        with lagging(first, second, disk):
+            os.getxattr(second.path(".status"), "trusted.raftfs.idle")
+            eventually("the file", lambda: os.path.exists(first.path("new")))
+            os.setxattr(first.path("new"), "user.colour", b"red")
+            with pytest.raises(TimeoutError):
+                os.listxattr(fd)
+        assert until_done(lambda: os.listxattr(fd)) == ["user.colour"]
+
+
+def test_only_a_write_puts_off_the_deadline_of_a_truncation(cluster):
+    first, second, disk = with_faulty_follower(cluster)
+    write_until_done(first, "f", "value")
+    status = second.path(".status")
+    with until_done(lambda: open(second.path("f"), "wb", buffering=0)) as file:
+        with concurrent.futures.ThreadPoolExecutor() as pool, lagging(first, second, disk):
+            pool.submit(file.seek, 0, os.SEEK_END)
+            eventually("its request", lambda: os.getxattr(status, "trusted.raftfs.state").startswith(b"1 "))
+            os.getxattr(status, "trusted.raftfs.deadline")
+            eventually("the truncation", lambda: first.read("f") == "")
 
 
 def test_a_file_has_no_attributes_while_it_is_created(node):
