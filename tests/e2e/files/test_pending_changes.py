@@ -168,16 +168,24 @@ def test_a_new_file_shows_the_attributes_that_another_node_has_set(cluster):
         assert until_done(lambda: os.listxattr(fd)) == ["user.colour"]
 
 
-def test_only_a_write_puts_off_the_deadline_of_a_truncation(cluster):
-    first, second, disk = with_faulty_follower(cluster)
-    write_until_done(first, "f", "value")
-    status = second.path(".status")
-    with until_done(lambda: open(second.path("f"), "wb", buffering=0)) as file:
-        with concurrent.futures.ThreadPoolExecutor() as pool, lagging(first, second, disk):
-            pool.submit(file.seek, 0, os.SEEK_END)
-            eventually("its request", lambda: os.getxattr(status, "trusted.raftfs.state").startswith(b"1 "))
-            os.getxattr(status, "trusted.raftfs.deadline")
-            eventually("the truncation", lambda: first.read("f") == "")
+def test_only_a_write_puts_off_the_deadline_of_a_truncation(pair):
+    """In some rounds the deadline finds a request of the descriptor in flight."""
+    def seek(fd, done):
+        while not done.is_set():
+            os.lseek(fd, 0, os.SEEK_END)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        for here, there in [pair, pair[::-1]] * 25:
+            here.write("old", "value")
+            done = threading.Event()
+            with opened(here.path("old"), REWRITE) as fd:
+                seeker = pool.submit(seek, fd, done)
+                try:
+                    os.getxattr(here.path(".status"), "trusted.raftfs.deadline")
+                    eventually("the truncation", lambda: os.stat(there.path("old")).st_size == 0)
+                finally:
+                    done.set()
+                    seeker.result()
 
 
 def test_a_file_has_no_attributes_while_it_is_created(node):
