@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "fuse/file/deferred_change.h"
 #include "fuse/file/holder.h"
+#include "fuse/request/fallback.h"
 
 void deferred_park(struct deferred *d, struct request *r, struct list *queue, request_fn *again)
 {
@@ -33,13 +34,19 @@ static bool precedes(const struct deferred *d, uint64_t asked_us)
     return d->refused_us == 0 || d->refused_us < asked_us;
 }
 
+/* Another node may have set some, unless this replica's answer suffices. */
+static bool may_have_xattrs(const struct deferred *d, const struct mount *m)
+{
+    return d->attr.has_xattrs || (deferred_is_committing(state_of(d)) &&
+                                  !m->cache.notifier.caches_names && !fallback_is_active(m));
+}
+
 static bool must_wait(const struct deferred *d, const struct request *r, enum deferred_need need)
 {
     if (need == DEFERRED_CHANGE)
         return precedes(d, r->since_us);
     const bool needs_file =
-        need == DEFERRED_LOOK ||
-        (need == DEFERRED_XATTRS && (d->attr.has_xattrs || deferred_is_committing(state_of(d))));
+        need == DEFERRED_LOOK || (need == DEFERRED_XATTRS && may_have_xattrs(d, r->mount));
     return d->duty == DUTY_LEAVING ||
            (needs_file && d->is_creation && !deferred_has_failed(state_of(d)));
 }

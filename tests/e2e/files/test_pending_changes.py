@@ -120,14 +120,14 @@ def test_a_range_follows_the_truncation_of_another_node(cluster):
     assert first.read("f") == "aaabbb"
 
 
-def with_faulty_follower(cluster):
+def with_faulty_follower(cluster, *options):
     """The leader, a follower, and the disk of that one's store. No deadline passes by itself."""
     disks = {}
     for _ in range(3):
         node = cluster.add()
         node.environment[STRETCH] = "1000"
         disks[node.name] = FaultyDisk(node, "store.db-wal")
-    cluster.start_all(["-o", "lease=off,timeout=2"])
+    cluster.start_all(["-o", "lease=off,timeout=2", *options])
     first = cluster.leader()
     first.wait_level()
     second = cluster.others(first)[0]
@@ -166,6 +166,15 @@ def test_a_new_file_shows_the_attributes_that_another_node_has_set(cluster):
             with pytest.raises(TimeoutError):
                 os.listxattr(fd)
         assert until_done(lambda: os.listxattr(fd)) == ["user.colour"]
+
+
+def test_a_local_query_of_attributes_waits_for_no_creation(cluster):
+    first, second, disk = with_faulty_follower(cluster, "-o", "consistency=local,timeout=600")
+    with opened(second.path("new"), REWRITE) as fd:
+        with concurrent.futures.ThreadPoolExecutor() as pool, lagging(first, second, disk):
+            os.getxattr(second.path(".status"), "trusted.raftfs.idle")
+            eventually("the file", lambda: "new" in os.listdir(first.mount))
+            assert pool.submit(os.listxattr, fd).result(PATIENCE_S) == []
 
 
 def test_only_a_write_puts_off_the_deadline_of_a_truncation(pair):
