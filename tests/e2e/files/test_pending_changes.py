@@ -177,6 +177,32 @@ def test_a_local_query_of_attributes_waits_for_no_creation(cluster):
             assert pool.submit(os.listxattr, fd).result(PATIENCE_S) == []
 
 
+def attributes(fd):
+    return {name: os.getxattr(fd, name) for name in os.listxattr(fd)}
+
+
+@pytest.mark.parametrize("consistency, has_leader", [
+    ("local", True), ("fallback", True), ("local", False), ("linearizable", False)])
+@pytest.mark.parametrize("setup, count", [
+    ("setfacl -m d:u:5:rwx .; setfattr -n user.raftfs.ttl -v 1h .", 2),
+    ("setfacl -m d:o::- .; setfattr -n user.colour -v red .", 0)], ids=["inherited", "none"])
+def test_a_failed_creation_shows_what_it_will_inherit(cluster, consistency, has_leader, setup, count):
+    here, there = cluster.add(), cluster.add()
+    here.environment[STRETCH] = "1000"
+    cluster.start_all(["-o", f"consistency={consistency},timeout=1"])
+    here.wait_level()
+    here.shell(f"mkdir dir; cd dir; {setup}")
+    with opened(here.path("dir/new"), REWRITE) as fd:
+        there.kill()
+        if not has_leader:
+            here.wait("no leader", lambda s: s["leader"] == "-")
+        os.getxattr(here.path(".status"), "trusted.raftfs.idle")
+        early = attributes(fd)
+        there.start()
+        until_done(lambda: os.write(fd, b"x"))
+        assert (early, len(early)) == (attributes(fd), count)
+
+
 def test_only_a_write_puts_off_the_deadline_of_a_truncation(pair):
     """In some rounds the deadline finds a request of the descriptor in flight."""
     def seek(fd, done):
