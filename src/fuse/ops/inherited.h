@@ -19,7 +19,7 @@ struct heir {
     uint32_t mode;
 };
 
-/* As store_getxattr() and store_listxattr(). A removed directory hands nothing down. */
+/* As store_getxattr() and store_listxattr(). */
 int inherited_value(struct store *store, struct heir heir, const char *name, struct buf **value);
 int inherited_names(struct store *store, struct heir heir, struct buf **names);
 
