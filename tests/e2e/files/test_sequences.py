@@ -43,6 +43,8 @@ ONCE_WRONG = [
     "linearizable,plain,new,wct A.chmod_dir A.write",
     "linearizable,plain,new,wc A.overflow",
     "linearizable,acl,new,wct A.fstat",
+    # A first write had failed, yet the close repeated the creation.
+    "linearizable,plain,new,wct -.deadline!lose A.write!lose C.chmod_dir",
     # A range was lost.
     "linearizable,plain,old,wct B.range A.write",
 ]
