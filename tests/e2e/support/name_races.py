@@ -42,6 +42,7 @@ def take_watched(jobs):
             access(str(job), F_OK, dir_fd=new)
     for _ in range(6):
         threading.Thread(target=watch, daemon=True).start()
+    nice(15)  # this thread alone, so that the others get between its two lookups
     for job in range(jobs):
         time.sleep(random.random() ** 2 / 200)
         with contextlib.suppress(FileNotFoundError):
