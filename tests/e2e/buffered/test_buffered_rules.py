@@ -134,6 +134,7 @@ def test_a_value_that_a_waiting_reader_has_got_is_not_mixed_with_the_next(
     for i in range(3):
         early.do("fd = open('key', O_RDONLY)")
         writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'first,')")
+        late.do("fstat(fd)")  # a barrier, which a read through an open descriptor lacks
         early.put_in_flight(there, "read(fd, 4)")
         buffer_one(here, writer, f"{i}-")
         writer.do("write(fd, b'second'); close(fd)")
