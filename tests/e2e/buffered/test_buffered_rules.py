@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from buffering import LONG, buffer_one, is_applied, paused, start
+from buffering import LONG, buffer_one, is_applied, paused, stalled, start
 from cluster import DELEGATE, STRETCH, STRETCH_FACTOR, Cluster, Node, readable, until_done
 from commands import ctl_ok
 from disks import small_disks
@@ -257,11 +257,8 @@ def test_a_first_write_that_cannot_recall_leaves_the_value(cluster: Cluster, pro
     buffer_one(here, writer, "a")
     if repeats:
         writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'AAAA'); close(fd)")
-    os.getxattr(here.path(".status"), "trusted.raftfs.stall")
-    try:
+    with stalled(here):
         assert early(call) == "EROFS"
-    finally:
-        os.getxattr(here.path(".status"), "trusted.raftfs.keep")
     if repeats:
         eventually("the write", lambda: early(call) == 4)
     early.do("close(fd)")
@@ -276,14 +273,11 @@ def test_a_truncation_waits_for_a_first_write_that_recalls(cluster: Cluster, pro
     writer = program(here, "other")
     early.do("fd = open('key', O_WRONLY | O_TRUNC)")
     buffer_one(here, writer, "a")
-    os.getxattr(here.path(".status"), "trusted.raftfs.stall")
-    try:
+    with stalled(here):
         assert waits(there, early, "pwrite(fd, b'BBBB', 4)")
         status, only_the_write = there.path(".status"), b"1 1"  # runs, and is parked
         eventually("the recall", lambda: os.getxattr(status, "trusted.raftfs.state") == only_the_write)
         assert os.getxattr(status, "trusted.raftfs.deadline") == only_the_write
-    finally:
-        os.getxattr(here.path(".status"), "trusted.raftfs.keep")
     assert early.result() == 4
     assert there.read("web/key") == "\0\0\0\0BBBB"
 
@@ -357,11 +351,8 @@ def test_a_slow_holder_keeps_its_delegation(cluster: Cluster, program: Start,
     here, there = start(cluster, 2)
     reader, writer = program(there, "read"), program(here, "written")
     name = buffer_one(here, writer, "a")
-    os.getxattr(here.path(".status"), "trusted.raftfs.stall")
-    try:
+    with stalled(here):
         assert waits(there, reader, f"path.isdir('{name}')", 4 * SILENCE_S + 1)
-    finally:
-        os.getxattr(here.path(".status"), "trusted.raftfs.keep")
     assert reader.result()
     writer.do("fsync(fd)")
 
@@ -375,12 +366,8 @@ def test_a_reader_waits_for_a_slow_holder_only_until_its_timeout(cluster: Cluste
     eventually("the volume", lambda: is_applied(impatient, "web/written"))
     until_done(lambda: os.listdir(impatient.mount))
     name = buffer_one(here, writer, "a")
-    os.getxattr(here.path(".status"), "trusted.raftfs.stall")
-    try:
-        with pytest.raises(TimeoutError):
-            os.stat(impatient.path(f"web/{name}"))
-    finally:
-        os.getxattr(here.path(".status"), "trusted.raftfs.keep")
+    with stalled(here), pytest.raises(TimeoutError):
+        os.stat(impatient.path(f"web/{name}"))
     writer.do("fsync(fd)")
     assert os.path.isdir(there.path(f"web/{name}"))
 

@@ -15,7 +15,7 @@ from collections.abc import Callable
 
 import pytest
 
-from buffering import LONG, Start, is_applied, paused
+from buffering import LONG, Start, control, is_applied, paused, stall
 from cluster import STRETCH, Cluster, Node
 from commands import ctl_ok
 from inotify import Watcher
@@ -33,22 +33,6 @@ MAP = "fd = open('file', O_RDWR); pages = mmap.mmap(fd, 0); closerange(3, 100)"
 @pytest.fixture(autouse=True)
 def delegate_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTFS_DELEGATE", "1")
-
-
-def control(node: Node, word: str) -> int:
-    """Returns how many requests are parked."""
-    return int(os.getxattr(node.path(".status"), f"trusted.raftfs.{word}").split()[1])
-
-
-def stall(node: Node) -> None:
-    """From its return on, no buffered change lands."""
-    def is_quiet() -> bool:
-        try:
-            return control(node, "stall") >= 0
-        except OSError as e:
-            assert e.errno == errno.EBUSY
-            return False
-    eventually("the end of a batch", is_quiet)
 
 
 def make_file(name: str) -> str:

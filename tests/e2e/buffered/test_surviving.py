@@ -15,7 +15,7 @@ import subprocess
 
 import pytest
 
-from buffering import LONG, Start, buffer_one, is_applied, paused
+from buffering import LONG, Start, buffer_one, is_applied, paused, stalled
 from cluster import PATIENCE_S, RARE, STRETCH, Cluster, Node, readable, run
 from commands import ctl_ok
 from disks import CHUNK_BYTES, MIB, small_disks
@@ -511,12 +511,11 @@ def test_a_queue_lands_on_full_disks_and_deletes_go_on(cluster: Cluster, program
             node.write(f"old{i}", "x" * 4096)
         writer = program(node)
         key = queue_log(node, writer, 3 * MIB // 8)
-        os.getxattr(node.path(".status"), "trusted.raftfs.stall")
-        for disk in disks:
-            disk.fill_whole()
-        eventually("full disks", lambda: is_refused(node))
-        assert not is_applied(node, key)
-        os.getxattr(node.path(".status"), "trusted.raftfs.keep")
+        with stalled(node):
+            for disk in disks:
+                disk.fill_whole()
+            eventually("full disks", lambda: is_refused(node))
+            assert not is_applied(node, key)
         assert writer("fsync(log)") is None
         eventually("ENOSPC", lambda: writer("write(log, bytes(1 << 18))") == "ENOSPC")
         assert writer("fsync(log)") is None

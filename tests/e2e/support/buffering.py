@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A cluster with the buffered volume `web`, and changes there that have returned before their commit."""
 import contextlib
+import errno
 import os
 from collections.abc import Callable, Iterator
 
@@ -48,6 +49,31 @@ def buffer_one(node: Node, writer: Program, prefix: str) -> str:
         return not is_applied(node, f"web/{names[-1]}")
     eventually("a buffered change", is_buffered)
     return names[-1]
+
+
+def control(node: Node, word: str) -> int:
+    """Returns how many requests are parked."""
+    return int(os.getxattr(node.path(".status"), f"trusted.raftfs.{word}").split()[1])
+
+
+def stall(node: Node) -> None:
+    """From its return on, no buffered change lands."""
+    def is_quiet() -> bool:
+        try:
+            return control(node, "stall") >= 0
+        except OSError as e:
+            assert e.errno == errno.EBUSY
+            return False
+    eventually("the end of a batch", is_quiet)
+
+
+@contextlib.contextmanager
+def stalled(node: Node) -> Iterator[None]:
+    stall(node)
+    try:
+        yield
+    finally:
+        control(node, "keep")
 
 
 @contextlib.contextmanager
