@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from buffering import LONG, buffer_one, is_applied, paused, stalled, start
+from buffering import LONG, buffer_one, control, is_applied, paused, stalled, start
 from cluster import DELEGATE, STRETCH, STRETCH_FACTOR, Cluster, Node, readable, until_done
 from commands import ctl_ok
 from disks import small_disks
@@ -74,7 +74,7 @@ def test_nothing_overtakes_a_change_that_is_not_buffered(cluster: Cluster, progr
 
 
 def has_parked(node: Node) -> bool:
-    return int(os.getxattr(node.path(".status"), "trusted.raftfs.state").split()[1]) > 0
+    return control(node, "state") > 0
 
 
 @pytest.mark.long
@@ -164,6 +164,7 @@ def test_a_first_write_keeps_a_range_that_another_node_has_written_since_the_tru
 
 
 @pytest.mark.long
+@pytest.mark.common_paths  # on rare ones a change may not be buffered
 @pytest.mark.parametrize("change", ["close(fd)", "chmod('key', 0o600)"], ids=["close", "chmod"])
 def test_an_open_truncates_although_the_file_is_changed_while_it_waits(cluster: Cluster, program: Start,
                                                                        change: str) -> None:
@@ -175,6 +176,7 @@ def test_an_open_truncates_although_the_file_is_changed_while_it_waits(cluster: 
     writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'old'); mkdir('../overtakes')")
     with paused(there):
         opener.put_in_flight(here, "(fd := open('key', O_WRONLY | O_TRUNC | O_APPEND)) > 0")
+        eventually("the open's wait", lambda: has_parked(here))
         writer.do(change)
         drain_requests(here)
     assert opener.result() is True
@@ -183,6 +185,7 @@ def test_an_open_truncates_although_the_file_is_changed_while_it_waits(cluster: 
 
 
 @pytest.mark.long
+@pytest.mark.common_paths  # on rare ones a change may not be buffered
 def test_a_revision_is_never_that_of_another_file(cluster: Cluster, program: Start) -> None:
     here, there = start(cluster, 2)
     writer, reader = program(here, "key"), program(here, "other")
@@ -192,6 +195,7 @@ def test_a_revision_is_never_that_of_another_file(cluster: Cluster, program: Sta
     writer.do("fsync(fd); write(other, b'1'); write(fd, b'1')")
     with paused(there):
         reader.put_in_flight(here, revision("key"))
+        eventually("the query's wait", lambda: has_parked(here))
         writer.do("write(fd, b'2')")
     assert reader.result() != reader(revision("other"))
 
@@ -239,6 +243,7 @@ def test_a_first_write_keeps_a_range_that_another_node_has_buffered(cluster: Clu
 
 
 @pytest.mark.long
+@pytest.mark.common_paths  # on rare ones a queue may land early
 @pytest.mark.parametrize("call, repeats", [
     ("pwrite(fd, b'BBBB', 4)", False), ("copy_file_range(source, fd, 4, 0, 4)", False),
     ("pwrite(fd, b'BBBB', 4)", True)], ids=["write", "copy", "repeated"])
@@ -252,8 +257,9 @@ def test_a_first_write_that_cannot_recall_leaves_the_value(cluster: Cluster, pro
     until_done(lambda: os.listdir(there.mount))
     writer = program(here, "key")
     writer.do("write(fd, b'old value'); fsync(fd); close(fd)")
-    early = program(there, "other")
-    early.do("source = open('../source', O_RDONLY); fd = open('key', O_WRONLY | O_TRUNC)")
+    early = program(there, "../source")
+    opens = "source = open('../source', O_RDONLY); fd = open('key', O_WRONLY | O_TRUNC)"
+    eventually("the opens", lambda: early(opens) is None)
     buffer_one(here, writer, "a")
     if repeats:
         writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'AAAA'); close(fd)")

@@ -142,30 +142,36 @@ def lagging(first, second, disk):
         yield
 
 
+def create(node, name):
+    """The open is repeated, since a busy machine may miss a short timeout."""
+    return until_done(lambda: open(node.path(name), "wb", buffering=0))
+
+
 def test_a_range_whose_barrier_times_out_destroys_no_later_value(cluster):
     first, second, disk = with_faulty_follower(cluster)
     write_until_done(first, "f", "the old value")
-    with until_done(lambda: open(second.path("f"), "wb", buffering=0)) as late:
+    with create(second, "f") as late:
         with lagging(first, second, disk):
             write_until_done(first, "f", "aaa")
             with pytest.raises(OSError) as e:
                 os.pwrite(late.fileno(), b"bbb", 3)
         cluster.wait_equal()
-    assert (first.read("f"), e.value.errno) == ("aaa", errno.EROFS)
+    assert (until_done(lambda: first.read("f")), e.value.errno) == ("aaa", errno.EROFS)
 
 
 def test_a_new_file_shows_the_attributes_that_another_node_has_set(cluster):
     """Its own node has not yet applied the creation."""
     first, second, disk = with_faulty_follower(cluster)
-    until_done(lambda: os.listdir(second.mount))
-    with opened(second.path("new"), REWRITE) as fd:
+    with create(second, "new") as file:
+        fd = file.fileno()
         with lagging(first, second, disk):
             os.getxattr(second.path(".status"), "trusted.raftfs.idle")
             eventually("the file", lambda: os.path.exists(first.path("new")))
-            os.setxattr(first.path("new"), "user.colour", b"red")
+            until_done(lambda: os.setxattr(first.path("new"), "user.colour", b"red"))
             with pytest.raises(TimeoutError):
                 os.listxattr(fd)
         assert until_done(lambda: os.listxattr(fd)) == ["user.colour"]
+        until_done(lambda: os.fsync(fd))
 
 
 def test_a_local_query_of_attributes_waits_for_no_creation(cluster):
@@ -191,8 +197,9 @@ def test_a_failed_creation_shows_what_it_will_inherit(cluster, consistency, has_
     here.environment[STRETCH] = "1000"
     cluster.start_all(["-o", f"consistency={consistency},timeout=1"])
     here.wait_level()
-    here.shell(f"mkdir dir; cd dir; {setup}")
-    with opened(here.path("dir/new"), REWRITE) as fd:
+    eventually("the directory", lambda: here.shell(f"set -e; mkdir -p dir; cd dir; {setup}").returncode == 0)
+    with create(here, "dir/new") as file:
+        fd = file.fileno()
         there.kill()
         if not has_leader:
             here.wait("no leader", lambda s: s["leader"] == "-")
@@ -200,7 +207,7 @@ def test_a_failed_creation_shows_what_it_will_inherit(cluster, consistency, has_
         early = attributes(fd)
         there.start()
         until_done(lambda: os.write(fd, b"x"))
-        assert (early, len(early)) == (attributes(fd), count)
+        assert (early, len(early)) == (until_done(lambda: attributes(fd)), count)
 
 
 def test_only_a_write_puts_off_the_deadline_of_a_truncation(pair):

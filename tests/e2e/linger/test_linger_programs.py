@@ -92,6 +92,7 @@ def test_a_close_in_flight_times_out_only_if_it_may_have_committed(lone, program
     sh(lone, "printf value >key")
     p = program(lone.mount, f"fd = open('key', {flags}); unlink('key')")
     if is_stale:
+        drain_requests(lone)  # the ledger learns of the removal after its reply
         crash(lone)
         wait_keeper(lone, "own")
     drain_requests(lone)
