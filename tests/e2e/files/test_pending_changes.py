@@ -9,12 +9,14 @@ import os
 import shutil
 import subprocess
 import threading
+import time
 
 import pytest
 
-from cluster import PATIENCE_S, STRETCH, until_done, write_until_done
+from cluster import PATIENCE_S, STRETCH, STRETCH_FACTOR, until_done, write_until_done
 from commands import ctl_ok
 from faults import FaultyDisk
+from lingering import Programs
 from locking import finish, opened, python
 from transactions import commit
 from waiting import eventually
@@ -22,6 +24,7 @@ from waiting import eventually
 pytestmark = pytest.mark.long
 
 REWRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+SLOW_BARRIER_S = 0.25
 
 
 @pytest.fixture
@@ -120,12 +123,12 @@ def test_a_range_follows_the_truncation_of_another_node(cluster):
     assert first.read("f") == "aaabbb"
 
 
-def with_faulty_follower(cluster, *options):
-    """The leader, a follower, and the disk of that one's store. No deadline passes by itself."""
+def with_faulty_follower(cluster, *options, stretch=1000):
+    """The leader, a follower, and the disk of that one's store. No deadline passes soon by itself."""
     disks = {}
     for _ in range(3):
         node = cluster.add()
-        node.environment[STRETCH] = "1000"
+        node.environment[STRETCH] = str(stretch)
         disks[node.name] = FaultyDisk(node, "store.db-wal")
     cluster.start_all(["-o", "lease=off,timeout=2", *options])
     first = cluster.leader()
@@ -157,6 +160,30 @@ def test_a_range_whose_barrier_times_out_destroys_no_later_value(cluster):
                 os.pwrite(late.fileno(), b"bbb", 3)
         cluster.wait_equal()
     assert (until_done(lambda: first.read("f")), e.value.errno) == ("aaa", errno.EROFS)
+
+
+@pytest.mark.parametrize("call, size", [("fstat(fd).st_size", 0), ("len(cat('source'))", 1)],
+                         ids=["fstat", "source"])
+def test_a_truncation_waits_while_its_program_waits_for_the_cluster(cluster, call, size):
+    """As in `cat source > f`. The node still has its leader, as it has just after the quorum is lost."""
+    first, second, disk = with_faulty_follower(cluster, "-o", "timeout=600", stretch=STRETCH_FACTOR)
+    commit(first.mount, "put f old", "put source x", "put log x")
+    with contextlib.ExitStack() as stack:
+        programs = Programs()
+        stack.callback(programs.close, cluster.nodes)
+        logger = programs(second.mount, "fd = open('log', O_WRONLY | O_APPEND)")
+        writer = programs(second.mount, "fd = open('f', O_WRONLY | O_TRUNC)")
+        with lagging(first, second, disk):
+            first.write("unapplied", "")
+            writer.put_in_flight(second, call)
+            time.sleep(STRETCH_FACTOR * SLOW_BARRIER_S)
+            os.getxattr(second.path(".status"), "trusted.raftfs.deadline")
+            logger.start("write(fd, b'y')")
+            eventually("a later change of that node", lambda: first.read("log") == "xy")
+            assert first.read("f") == "old"
+        assert (writer.result(), logger.result()) == (size, 1)
+        writer.do("write(fd, b'new'); close(fd)")
+    assert first.read("f") == "new"
 
 
 def test_a_new_file_shows_the_attributes_that_another_node_has_set(cluster):
@@ -210,7 +237,7 @@ def test_a_failed_creation_shows_what_it_will_inherit(cluster, consistency, has_
         assert (early, len(early)) == (until_done(lambda: attributes(fd)), count)
 
 
-def test_only_a_write_puts_off_the_deadline_of_a_truncation(pair):
+def test_a_quick_request_does_not_put_off_the_deadline_of_a_truncation(pair):
     """In some rounds the deadline finds a request of the descriptor in flight."""
     def seek(fd, done):
         while not done.is_set():
