@@ -76,6 +76,15 @@ def test_one_of_several_equal_renames_succeeds(cluster, program, mode):
 
 
 @pytest.mark.long
+@pytest.mark.release
+def test_one_of_several_equal_renames_replaces_a_known_target(cluster, program):
+    """Only about every second round meets this race."""
+    start(cluster, "plain", 3)
+    rounds = {i: [text.replace("v/", f"v/{i}") for text in KINDS["onto files"]] for i in range(12)}
+    check_all_kinds(cluster, program, rounds)
+
+
+@pytest.mark.long
 def test_a_daemon_that_cannot_see_its_callers_renames_once(cluster, program):
     with unseeing_pair(cluster, "plain"):
         check_all_kinds(cluster, program)
