@@ -186,6 +186,27 @@ def test_a_truncation_waits_while_its_program_waits_for_the_cluster(cluster, cal
     assert first.read("f") == "new"
 
 
+@pytest.mark.release
+def test_slow_readers_do_not_put_off_a_truncation_for_ever(cluster):
+    """A barrier takes as long as two deadlines, so no two in a row find only a young one."""
+    def read(done):
+        while not done.is_set():
+            with contextlib.suppress(TimeoutError):
+                os.stat(second.path("f"))
+
+    first, second, disk = with_faulty_follower(cluster, "-o", "timeout=16", stretch=8)
+    first.write("f", "old")
+    done = threading.Event()
+    with create(second, "f"), concurrent.futures.ThreadPoolExecutor() as pool, lagging(first, second, disk):
+        first.write("unapplied", "")
+        reader = pool.submit(read, done)
+        try:
+            eventually("the truncation", lambda: os.stat(first.path("f")).st_size == 0)
+        finally:
+            done.set()
+    reader.result()
+
+
 def test_a_new_file_shows_the_attributes_that_another_node_has_set(cluster):
     """Its own node has not yet applied the creation."""
     first, second, disk = with_faulty_follower(cluster)
