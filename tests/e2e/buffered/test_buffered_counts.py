@@ -12,6 +12,7 @@ import sys
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS
+from surroundings import KERNEL
 
 pytestmark = [pytest.mark.release, pytest.mark.common_paths]
 
@@ -19,6 +20,10 @@ WRITES = pathlib.Path(__file__).resolve().parents[2] / "bench/writes.py"
 # For 200 files. A plain volume takes from 224 (rm) to 1,300 (rsync).
 MOST_COMMITS = {"tar": 40, "cp": 40, "rsync": 40, "clone": 80, "checkout": 40, "rm": 25, "stream": 40}
 MOST_CACHED_REQUESTS = {"tar": 2500, "cp": 2000, "rsync": 4100, "rm": 600, "stream": 1100}
+if KERNEL < (7, 3):
+    # Each change of a directory outdates its mode too (fuse_dir_changed), so the next walk sends a GETATTR.
+    MOST_CACHED_REQUESTS["rsync"] += 2 * 200  # it creates and renames
+    MOST_CACHED_REQUESTS["rm"] += 200
 
 
 def measure(target: str, programs: list[str], *options: str) -> dict[str, dict[str, float]]:
