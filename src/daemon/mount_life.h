@@ -6,7 +6,7 @@
  *     a new mount                            an unmount
  *     a keeper, as after a crash             a keeper, as in a crash (fuse/keeper/takeover.h)
  *     the predecessor, by exec               the successor, by exec (successor.h)
- *     the predecessor's deposit              a deposit (fuse/keeper/deposit.h)
+ *     the predecessor's deposit              a deposit (fuse/keeper/planned_stop.h)
  *
  * mount_life.c has the table of states. A member with -nomount passes through them with a NULL
  * mount. A member that resynchronizes has several runs, with mount_life_abandon() between them.

@@ -15,7 +15,7 @@
 
 struct connection {
     struct array init_request;  /* the kernel's, for a successor */
-    struct handover held_reads; /* of request/replier.h and keeper/inherited.h */
+    struct handover held_reads; /* of request/reply_threads.h and keeper/takeover_admission.h */
     unsigned max_read;          /* 0: as much as the kernel likes */
     bool mutes_replies;         /* while INIT is replayed */
     bool ready;                 /* INIT is being answered */

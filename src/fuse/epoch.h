@@ -12,7 +12,7 @@
  * The root and the special files keep their IDs. So do *carried* directories, which
  * epoch_change.c chooses.
  *
- * An open file can be given another inode in the kernel (lock/set_apart.h), by a *cache number*
+ * An open file can be given another inode in the kernel (fence/second_inode.h), by a *cache number*
  * other than 0 in the upper bits of its kernel ID. All its IDs lead to the same nodeid.
  *
  * Thread: the loop's, except epoch_kernel_id().

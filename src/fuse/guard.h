@@ -9,7 +9,7 @@
  *
  * The guard is a shell that holds the connection's `abort` file of fusectl, and writes to it when a
  * pipe closes, whose other end is a lifeline (lifeline.h). It does not run while a keeper holds the
- * mount (keeper/tether.h).
+ * mount (keeper/supervisor.h).
  *
  * One thread at a time, never the loop's.
  */

@@ -1,5 +1,5 @@
 sources = files(
-  'buffering.c', 'apply/delegation.c', 'apply/parts.c', 'tables/delegations.c',
+  'buffering/buffering.c', 'apply/delegation.c', 'apply/parts.c', 'tables/delegations.c',
   'batch.c', 'fleet.c', 'hooks.c', 'inode_paths.c', 'lock_list.c', 'long_query.c', 'path_index.c',
   'query.c', 'query_bookkeeping.c', 'scrub.c', 'store.c', 'store_orphans.c',
   'apply/acl.c', 'apply/apply.c', 'apply/apply_data.c', 'apply/apply_names.c',

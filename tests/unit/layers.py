@@ -20,16 +20,17 @@ LAYERS = {
             "deploy", "keys", "cluster", "fleet", "."],
     "csi": ["main", "services identity controller node", "arguments busy claim group target",
             "flush removal", "server volume", "reply"],
-    "fuse": ["mount keeper/deposit", "keeper/takeover", "connection mount_handover",
-             "keeper/inherited keeper/tether",
+    "fuse": ["mount keeper/planned_stop", "keeper/takeover", "connection mount_handover",
+             "keeper/takeover_admission keeper/supervisor",
              "epoch_change suspension keeper/keeper", "channel", "ops", "special inotify", "buffer",
-             "lock", "file cache", "request", "keeper/recording keeper/spool", "epoch guard keeper/ledger",
+             "lock fence writeback", "file cache", "request", "keeper/ledger_updates keeper/spool",
+             "epoch guard keeper/ledger",
              "caller request/timer mountpoint nodeid lifeline keeper/protocol"],
     "node": ["node", "dispatch", "opening advertising backend node_backend", "loop", "status restart",
              "fallback", "repair", "clients snapshot identity", "applier reconcile requests history",
              "node_state alarm identity/datadir"],
-    "store": [". predict snapshot replica", "apply transaction capture locks orphans", "cache", "tables",
-              "sqlite"],
+    "store": [". predict snapshot replica buffering", "apply transaction capture locks orphans", "cache",
+              "tables", "sqlite"],
 }
 HOOKS = {"table_hooks"}
 

@@ -24,7 +24,7 @@
 #ifndef RAFTFS_FUSE_BUFFER_ADMISSION_H
 #define RAFTFS_FUSE_BUFFER_ADMISSION_H
 
-#include "fuse/buffer/room.h"
+#include "fuse/buffer/state.h"
 
 /* The tick's: lets the changes go on that need wait no more. */
 void admission_advance_all(struct buffer *b);

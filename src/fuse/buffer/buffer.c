@@ -13,7 +13,7 @@
 #include "fuse/buffer/loss.h"
 #include "fuse/buffer/recall.h"
 #include "fuse/keeper/ledger.h"
-#include "store/buffering.h"
+#include "store/buffering/buffering.h"
 #include "store/fleet.h"
 
 static const char *test_hook(void)

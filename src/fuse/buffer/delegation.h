@@ -3,8 +3,8 @@
  * delegation.h - this node's delegation of one volume: taking it, sending its queue, returning it.
  *
  * What has landed, and whether the delegation is recalled or has ended, is read from the store
- * (store/buffering.h), never from a command's result. So timeouts, repetitions and snapshots need
- * no cases of their own: a batch is sent until the store shows it, or shows the end.
+ * (store/buffering/buffering.h), never from a command's result. So timeouts, repetitions and
+ * snapshots need no cases of their own: a batch is sent until the store shows it, or shows the end.
  *
  * The holder *trusts* its delegation for a quarter of the silence after which the leader may revoke
  * it (node/requests/revoking.h). That counts from when it sent the last command after which the
@@ -36,9 +36,9 @@
 #ifndef RAFTFS_FUSE_BUFFER_DELEGATION_H
 #define RAFTFS_FUSE_BUFFER_DELEGATION_H
 
+#include "fuse/buffer/delegation_states.h"
 #include "fuse/buffer/queue.h"
-#include "fuse/buffer/room.h"
-#include "fuse/buffer/states.h"
+#include "fuse/buffer/state.h"
 
 /* One for each volume that this node has recently changed or recalled. */
 struct delegation {

@@ -16,7 +16,7 @@
  * file before the loss. One that has started in the clock tick of the loss counts as older.
  *
  *     loss_record.c   what is remembered, also by the next daemon
- *     victims.c       finds them and takes their locks; verdicts wait for that *survey*
+ *     loss_processes.c       finds them and takes their locks; verdicts wait for that *survey*
  *
  * A volume may be BUFFER_ANY_VOLUME, as for a file whose creation is lost. That stands for each.
  *
@@ -26,7 +26,7 @@
 #define RAFTFS_FUSE_BUFFER_LOSS_H
 
 #include "fuse/buffer/queue.h"
-#include "fuse/buffer/room.h"
+#include "fuse/buffer/state.h"
 
 /*
  * Only the `makers` of the queue's batches are read. With NULL they are unknown, and every running

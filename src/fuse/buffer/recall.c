@@ -10,7 +10,7 @@
 #include "fuse/buffer/buffer.h"
 #include "fuse/buffer/delegation.h"
 #include "fuse/caller/process.h"
-#include "store/buffering.h"
+#include "store/buffering/buffering.h"
 #include "store/tables/tree.h"
 
 /* ---- Causes ---- */

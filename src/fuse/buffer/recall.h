@@ -14,7 +14,7 @@
 #ifndef RAFTFS_FUSE_BUFFER_RECALL_H
 #define RAFTFS_FUSE_BUFFER_RECALL_H
 
-#include "fuse/buffer/room.h"
+#include "fuse/buffer/state.h"
 #include "fuse/request/buffering.h"
 
 /*

@@ -31,7 +31,7 @@
  * 4. A process is an id and a start time. One that has exited matches no other.
  * 5. The cost of a repeated call does not grow with its caller's descriptors or mappings: a search
  *    is bounded, or its result is kept. While a descriptor is lost, that is for a second
- *    (lock/lost_descriptors.h).
+ *    (fence/lost_descriptors.h).
  */
 #ifndef RAFTFS_FUSE_CALLER_H
 #define RAFTFS_FUSE_CALLER_H

@@ -61,7 +61,7 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
         deferred_add(handle, &caller, TIMER_STRETCHED_1_S);
     struct deferred *d = handle->deferred;
     d->lease = record->lease;
-    if (!record->follows_losses) /* their suspects are not handed over (lock/suspects.h) */
+    if (!record->follows_losses) /* their suspects are not handed over (fence/resend_rules.h) */
         d->loss_mark = 0;
     d->version = record->version;
     d->is_paged = true; /* perhaps */

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "fuse/file/deferred_change.h"
-#include "fuse/file/holder.h"
+#include "fuse/file/descriptor_search.h"
 #include "fuse/request/fallback.h"
 
 void deferred_park(struct deferred *d, struct request *r, struct list *queue, request_fn *again)

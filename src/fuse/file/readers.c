@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/stretch.h"
+#include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/holder.h"
 
 enum { POLL_US = 250 * 1000, LONGEST_LOCAL_WAIT_US = 3000 * 1000, LARGE_ENDS = 3 };
 

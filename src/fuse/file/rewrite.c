@@ -8,9 +8,9 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/stretch.h"
+#include "fuse/file/descriptor_search.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/holder.h"
 #include "fuse/file/readers.h"
 #include "fuse/file/stream.h"
 

@@ -5,7 +5,7 @@
  *     feature level -> lingering ends are added -> the fence -> the log -> [the orphan] -> done
  *
  * A *change* is a command that a program has asked for. It names this node's lock lease
- * (lock/fence.h), and takes along the ends of rewrites that linger (ending.h). The mount's own
+ * (fence/fence.h), and takes along the ends of rewrites that linger (ending.h). The mount's own
  * commands, such as that end or an unlock, do neither.
  *
  * The store refuses a change that may have overtaken an end (store/apply/rewrites.h). It is then
@@ -13,7 +13,7 @@
  * timeout, the change fails with -EROFS. Locks follow no end: they show nothing in the tree.
  *
  * The store also refuses a change whose lease number has ended. A request's then passes the fence
- * again, and is sent under the next number (lock/suspects.h).
+ * again, and is sent under the next number (fence/resend_rules.h).
  *
  * In a buffered volume a change may be answered before it reaches the log (buffer/buffer.h). One
  * that a delegation has refused is sent again after that has ended, or fails with -EROFS at the

@@ -115,7 +115,7 @@ static void keep(struct inode *inode, uint64_t through, unsigned cache, int stat
     array_free(&openers);
 }
 
-/* With ENOTCONN the FSYNC would be left to the successor (keeper/recording.c). */
+/* With ENOTCONN the FSYNC would be left to the successor (keeper/ledger_updates.c). */
 static int error_for_fsync(const struct request *r, int status)
 {
     return status == -ENOTCONN && r->mount->recording.leaves_mount ? -ETIMEDOUT : status;
@@ -176,7 +176,8 @@ void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, i
         add_unsynced(m, ino, status)->stale_handle = copy.write.fh;
     if (inode)
         keep(inode, copy.write.fh, epoch_cache_of(&copy.in), status);
-    if (!inode || !inode->locks) /* a holder's mapping must not go back (lock/retained.h) */
+    if (!inode ||
+        !inode->locks) /* a holder's mapping must not go back (writeback/failed_pages.h) */
         notify_drop_pages_later(m, copy.in.nodeid); /* they hold what was never written */
     struct fuse_write_out written = {.size = copy.write.size};
     struct fuse_out_header out = {.len = sizeof(out) + sizeof(written), .unique = in->unique};

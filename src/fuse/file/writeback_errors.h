@@ -46,7 +46,8 @@ struct writeback_errors {
     unsigned count;
     struct unsynced_error {
         uint64_t ino;
-        uint64_t stale_handle; /* that may have stored, and has no record (keeper/inherited.h) */
+        uint64_t stale_handle; /* that may have stored, and has no record
+                                  (keeper/takeover_admission.h) */
         int error;
         bool is_abandoned;
     } unsynced[WRITEBACK_MOST_UNSYNCED]; /* oldest first */

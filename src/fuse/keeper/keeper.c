@@ -82,7 +82,7 @@ static void take_mount(struct keeper *k, struct keeper_parcel *parcel)
 static bool may_hold_lock(const struct ledger_request *r)
 {
     switch (r->in.opcode) {
-    case FUSE_READ: /* the reply to a direct one may block (request/replier.h) */
+    case FUSE_READ: /* the reply to a direct one may block (request/reply_threads.h) */
         return !(((const struct fuse_read_in *)(&r->in + 1))->read_flags & FUSE_READ_LOCKOWNER);
     case FUSE_OPEN:
         return ((const struct fuse_open_in *)(&r->in + 1))->flags & O_TRUNC;

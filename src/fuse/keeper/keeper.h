@@ -11,7 +11,7 @@
  * the kernel, until that daemon has exited. Its children can be stuck too, and a container restarts
  * only once it is empty. For those, the keeper at first spares the requests that can be repeated.
  *
- * A daemon starts its *own* keeper unless one runs for its directory (tether.h). That one exits
+ * A daemon starts its *own* keeper unless one runs for its directory (supervisor.h). That one exits
  * with the mount. A *standalone* keeper runs until it is stopped, and needs no privilege. It takes
  * the socket and the mount from any keeper that is there already.
  *

@@ -7,7 +7,7 @@
 #include "base/number.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/propose.h"
-#include "fuse/lock/delivery.h"
+#include "fuse/lock/command_delivery.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/lock/wal_sets.h"
 

@@ -19,7 +19,8 @@
  * has heard of every earlier lapse. It follows a probe (held_locks.h) instead if the mount is in
  * doubt, or if a change with an unknown outcome could still land under the new holder's lock.
  *
- * A local unlock follows its holder's deferred changes (holders.h), but makes nothing durable.
+ * A local unlock follows its holder's deferred changes (release_order.h), but makes nothing
+ * durable.
  *
  * Thread: the loop's.
  */

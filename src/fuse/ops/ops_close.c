@@ -15,20 +15,20 @@
 #include "fuse/cache/flusher.h"
 #include "fuse/cache/mappings.h"
 #include "fuse/cache/recheck.h"
+#include "fuse/fence/passed_descriptors.h"
+#include "fuse/fence/resend_rules.h"
 #include "fuse/file/deferred.h"
+#include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/holder.h"
 #include "fuse/file/rewrite.h"
 #include "fuse/file/writeback_errors.h"
-#include "fuse/lock/exits.h"
 #include "fuse/lock/held_locks.h"
-#include "fuse/lock/receivers.h"
-#include "fuse/lock/retained.h"
-#include "fuse/lock/suspects.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/pacing.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
+#include "fuse/writeback/dying_callers.h"
+#include "fuse/writeback/failed_pages.h"
 
 static void reply_flush(struct request *r)
 {
@@ -134,7 +134,7 @@ static void fsync_start(struct request *r)
     if (deferred_hold_fsync(r, fsync_start) || retained_hold(r, fsync_start))
         return;
     rewrite_end(r->handle);
-    /* Acknowledged stores may have been dropped (lock/retained.h). */
+    /* Acknowledged stores may have been dropped (writeback/failed_pages.h). */
     if (r->handle->lost && r->handle->inode->paged)
         request_reply(r, -EIO);
     else if (r->handle->special && !handle_writes(r->handle)) /* access/durability.h */

@@ -4,7 +4,7 @@
 #include <errno.h>
 
 #include "base/memory.h"
-#include "fuse/caller/blocking.h"
+#include "fuse/caller/blocking_io.h"
 #include "fuse/nodeid.h"
 
 /*

@@ -22,7 +22,7 @@
  * user (allowance.h), and only one that is not covered is examined:
  *
  *     its thread sends another request first        asynchronous: it fails with EAGAIN
- *     /proc shows its thread elsewhere, or gone     likewise (caller/blocking.h)
+ *     /proc shows its thread elsewhere, or gone     likewise (caller/blocking_io.h)
  *     its thread sleeps in read(2) or write(2)      blocking: it goes on, free of charge
  *     none of that is known                         charged to ALLOWANCE_UNKNOWN_CALLS, or EAGAIN
  *

@@ -14,7 +14,7 @@
 #include "fuse/mount_state.h"
 #include "fuse/request/request.h"
 #include "fuse/request/share.h"
-#include "fuse/special/special_state.h"
+#include "fuse/special/special_internal.h"
 #include "store/apply/permit.h"
 
 enum {

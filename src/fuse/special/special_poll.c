@@ -4,7 +4,7 @@
 
 #include "base/thread.h"
 #include "fuse/special/event_file.h"
-#include "fuse/special/special_state.h"
+#include "fuse/special/special_internal.h"
 
 unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph)
 {

@@ -5,7 +5,7 @@
  *     the feature level -> the caller's rights -> deferred creations that it may concern
  *                       -> admission (txn_admission.h) -> one command
  *
- * The last two are repeated while rewrites block it (txn_turns.h).
+ * The last two are repeated while rewrites block it (txn_rewrite_wait.h).
  *
  * Most subtrees are small, but admission must assume the largest. So a transaction that walks one
  * is first sent as *short* (STEP_SHORT), which makes it light. If it has too many names for that,

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/map.h"
 #include "fuse/mount.h"
-#include "store/buffering.h"
+#include "store/buffering/buffering.h"
 
 enum { RETRY_US = 100 * 1000 };
 

@@ -41,7 +41,8 @@ void volumes_update(struct txn *t, const struct store_volume *volume);
 void volumes_remove(struct txn *t, uint32_t id);
 void volumes_save(struct txn *t);
 
-/* What store/buffering.h says of the volume is to be read again at the end of the transaction. */
+/* What store/buffering/buffering.h says of the volume is to be read again at the end of the
+ * transaction. */
 void volumes_note_buffering(struct txn *t, uint32_t id);
 
 /* `sign` is 1 or -1. An inode counts without its extended attributes. */

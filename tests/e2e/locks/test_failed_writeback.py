@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A failed writeback does not undo the stores of a lock's holder (src/fuse/lock/retained.h).
+"""A failed writeback does not undo the stores of a lock's holder (src/fuse/writeback/failed_pages.h).
 
 syncfs(2) stands for the kernel's own writeback. The node's retries are stretched, so retained bytes
 stay until a test asks for something that commits them.

@@ -369,7 +369,7 @@ os.mkdir("innocent")
 
 
 def is_recorded(node, key):
-    """As locked, doubted or lost (src/fuse/lock/lock_record.h)."""
+    """As locked, doubted or lost (src/fuse/fence/lock_record.h)."""
     file = os.stat(node.path(key))
     record, = glob.glob(f"/dev/shm/raftfs-locks.{file.st_dev}.*")
     with open(record, "rb") as f:

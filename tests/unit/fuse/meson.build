@@ -1,8 +1,8 @@
 # The mount over a store that this process changes by itself: no Raft, but a real kernel.
 solo = static_library('solo', 'solo.c', 'solo_apply.c', 'solo_backend.c', 'solo_child.c',
   'rewrite_fixture.c', include_directories: inc, dependencies: [cmocka, fuse, uv, threads])
-foreach name : ['cache', 'deferred', 'delivery', 'loop', 'read', 'rewrite_ends', 'rewrite_readers',
-                'rewrite_writers', 'special', 'watchdog']
+foreach name : ['cache', 'command_delivery', 'deferred', 'loop', 'read', 'rewrite_ends',
+                'rewrite_readers', 'rewrite_writers', 'special', 'watchdog']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', override_options: unoptimized,
     include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
     link_args: name == 'loop' ? '-Wl,--wrap=store_read' : [],
@@ -11,12 +11,12 @@ foreach name : ['cache', 'deferred', 'delivery', 'loop', 'read', 'rewrite_ends',
     suite: name in ['rewrite_ends', 'rewrite_readers'] ? ['unit', 'slow', 'slow-asan'] : 'unit')
 endforeach
 
-exe = executable('test-fuse-doomed', 'test_doomed.c', override_options: unoptimized,
+exe = executable('test-fuse-leaving-inodes', 'test_leaving_inodes.c', override_options: unoptimized,
   include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
   link_args: ['-Wl,--wrap=mount_changes_pending', '-Wl,--wrap=doomed_has', '-Wl,--wrap=request_delay',
               '-Wl,--wrap=request_reply_open'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
-test('fuse-doomed', exe, suite: 'unit', timeout: 120, is_parallel: false)
+test('fuse-leaving-inodes', exe, suite: 'unit', timeout: 120, is_parallel: false)
 
 exe = executable('test-fuse-late-names', 'test_late_names.c', override_options: unoptimized,
   include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
@@ -26,7 +26,7 @@ exe = executable('test-fuse-late-names', 'test_late_names.c', override_options: 
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-late-names', exe, suite: 'unit', timeout: 120, is_parallel: false)
 
-foreach name : ['backlog', 'event_ring', 'overlay', 'pins', 'ranges', 'walk']
+foreach name : ['backlog', 'byte_overlay', 'byte_ranges', 'event_ring', 'pins', 'walk']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', include_directories: inc,
     link_with: [mount_lib, common], dependencies: [cmocka],
     link_args: name == 'walk' ? '-Wl,--wrap=clock_gettime' : [])
@@ -71,11 +71,11 @@ exe = executable('test-fuse-cached-volumes', 'test_cached_volumes.c', include_di
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-cached-volumes', exe, suite: 'unit')
 
-exe = executable('test-fuse-deposit', 'test_deposit.c', include_directories: inc,
+exe = executable('test-fuse-planned-stop', 'test_planned_stop.c', include_directories: inc,
   link_with: [mount_lib, store_lib, common],
   link_args: ['-Wl,--wrap=keeper_ask', '-Wl,--wrap=mount_is_kept'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
-test('fuse-deposit', exe, suite: 'unit')
+test('fuse-planned-stop', exe, suite: 'unit')
 
 exe = executable('test-fuse-timer', 'test_timer.c', include_directories: inc,
   link_with: [mount_lib, common], dependencies: [cmocka, uv, threads])

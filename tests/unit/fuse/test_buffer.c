@@ -12,8 +12,8 @@
 #include <cmocka.h>
 
 #include "base/bytes.h"
+#include "fuse/buffer/delegation_states.h"
 #include "fuse/buffer/queue.h"
-#include "fuse/buffer/states.h"
 #include "fuse/keeper/ledger.h"
 
 static struct queue queue;

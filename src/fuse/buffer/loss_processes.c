@@ -1,0 +1,351 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/buffer/loss_processes.h"
+
+#include "base/clock.h"
+#include "base/number.h"
+#include "fuse/buffer/buffer.h"
+#include "fuse/buffer/delegation.h"
+#include "fuse/caller/inquiry.h"
+#include "fuse/caller/process.h"
+#include "fuse/fence/loss_survey.h"
+#include "fuse/fence/process_scan.h"
+#include "fuse/file/deferred_change.h"
+#include "fuse/lock/lock_owner.h"
+
+/* A handle that was open at the loss of `volume`, and may be in it. */
+struct candidate {
+    uint64_t handle;
+    uint64_t ino; /* of the directory, while its creation is deferred */
+    uint32_t volume;
+    uint32_t found; /* the inode's volume, if is_found */
+    bool is_found;
+    bool may_be_unmade; /* by this loss, and not by an earlier one */
+    pid_t opener;       /* a process, or 0 */
+    bool opener_has_it;
+};
+
+struct closing {
+    uint64_t handle;
+    pid_t process;
+};
+
+struct survey {
+    uv_work_t work;
+    struct buffer *buffer;
+    struct array candidates; /* the worker's, while that runs */
+    struct array closings;
+    uint64_t first_us, last_us; /* of its losses */
+};
+
+/* NOLINTBEGIN(bugprone-macro-parentheses): a type and a name cannot have any */
+#define for_each_in(type, item, array)              \
+    for (type *item = (type *)(void *)(array).data; \
+         item && (char *)item < (array).data + (array).bytes; item++)
+/* NOLINTEND(bugprone-macro-parentheses) */
+
+static bool is_in_volume(const struct candidate *c)
+{
+    return c->found == c->volume || (c->found == BUFFER_ANY_VOLUME && c->may_be_unmade);
+}
+
+static bool covers(const struct survey *s, uint64_t at_us)
+{
+    return at_us >= s->first_us && at_us <= s->last_us;
+}
+
+/* ---- Who has the old handles ---- */
+
+static void add_holders(const struct survey *s, const struct process_census *census,
+                        struct ledger_loss *loss, const struct candidate *c)
+{
+    struct ledger_losses *record = losses_record(s->buffer);
+    const struct handle *handle = handle_find(s->buffer->mount, c->handle);
+    const struct census_process *opener = census_find(census, c->opener);
+    const uint64_t at_us = min_of(loss->at_us, s->last_us);
+    if (c->opener_has_it || !opener || opener->is_hidden || !opener->shows_mappings)
+        loss_record_add_victim(record, loss, c->opener, at_us);
+    for_each_in (const struct closing, closing, s->closings)
+        if (closing->handle == c->handle)
+            loss_record_add_victim(record, loss, closing->process, at_us);
+    for (size_t i = 0; handle && i < census->count; i++)
+        if (census_has_file(census, &census->processes[i], handle, true))
+            loss_record_add_victim(record, loss, census->processes[i].id, at_us);
+}
+
+void buffer_note_close(const struct handle *handle, pid_t thread)
+{
+    const struct buffer *b = handle->mount->buffer;
+    if (!victims_are_unknown(b))
+        return;
+    const struct closing closing = {handle->id.key, process_id(thread)};
+    array_append(&b->losses->running->closings, &closing, sizeof(closing));
+    if (b->losses->next)
+        array_append(&b->losses->next->closings, &closing, sizeof(closing));
+}
+
+/* ---- Their locks ---- */
+
+static bool is_victim(const struct survey *s, pid_t process)
+{
+    struct ledger_losses *record = losses_record(s->buffer);
+    loss_record_for_each (loss, record) {
+        const struct ledger_witness *w = process ? loss_record_find(record, loss, process) : NULL;
+        if ((w && w->victim_us >= s->first_us) || (process && loss->all_victims_us >= s->first_us))
+            return true;
+    }
+    return false;
+}
+
+/* /proc does not name handles. One that waits for the lock has opened the file itself. */
+static bool shares_handle(const struct process_census *census, const struct census_process *p,
+                          const struct handle *handle)
+{
+    if (!census_has_file(census, p, handle, false))
+        return false;
+    const struct census_process *opener = census_find(census, handle_opener(handle));
+    if (opener && (opener == p || census_descends(census, p, opener->id)))
+        return true;
+    list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
+        if (h != handle && !h->released && census_find(census, handle_opener(h)) == p)
+            return false;
+    return true;
+}
+
+static bool is_held_by_victim(const struct survey *s, const struct process_census *census,
+                              const struct lock_owner *o)
+{
+    if (is_victim(s, o->holders.locker))
+        return true;
+    if (!o->whole && process_id(o->holders.locker))
+        return false;
+    for (const struct census_process *p = census->processes;
+         p && p < census->processes + census->count; p++)
+        if (shares_handle(census, p, o->handle) && is_victim(s, p->id))
+            return true;
+    const struct census_process *opener = census_find(census, handle_opener(o->handle));
+    return (!opener || opener->is_hidden) && is_victim(s, process_id(handle_opener(o->handle)));
+}
+
+/* Whether it had any. */
+static bool lose_locks(struct handle *handle)
+{
+    if (handle->lost || !handle->is_locked)
+        return false;
+    fence_lose(handle);
+    lock_owner_record(handle);
+    return true;
+}
+
+static void take_locks(const struct survey *s, const struct process_census *census)
+{
+    struct mount *m = s->buffer->mount;
+    bool any = false;
+    for_each_in (const struct candidate, c, s->candidates) {
+        struct handle *handle = is_in_volume(c) ? handle_find(m, c->handle) : NULL;
+        any |= handle && lose_locks(handle);
+    }
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
+        for (const struct lock_owner *o = h->is_locked ? h->inode->locks : NULL; o; o = o->next)
+            if (o->handle == h && lock_owner_holds(o) && is_held_by_victim(s, census, o))
+                any |= lose_locks(h);
+    if (!any)
+        return;
+    loss_survey_start(m);
+    retained_commit_all(m); /* which drops what that survey fences */
+    held_locks_release_lost(m);
+}
+
+/* The kernel may write the pages back through a later handle. */
+static void fence_pages(struct handle *handle)
+{
+    if (!handle || !handle_may_be_mapped(handle) || !handle->inode->paged)
+        return;
+    handle->fenced = true;
+    handle_record(handle);
+    retained_drop(handle->inode, "earlier changes of its volume are lost");
+}
+
+/* ---- The survey ---- */
+
+static void start_next(struct losses *losses);
+
+static void free_survey(struct survey *s)
+{
+    array_free(&s->candidates);
+    array_free(&s->closings);
+    memory_free(s);
+}
+
+static void on_census(struct mount *m, const struct process_census *census)
+{
+    struct buffer *b = m->buffer;
+    struct survey *s = b->losses->running;
+    loss_record_for_each (loss, losses_record(b))
+        for_each_in (const struct candidate, c, s->candidates)
+            if (c->volume == loss->volume && is_in_volume(c))
+                add_holders(s, census, loss, c);
+    if (!m->leaving) /* which ends all locks */
+        take_locks(s, census);
+    loss_record_for_each (loss, losses_record(b))
+        loss->is_surveyed |= covers(s, loss->at_us);
+    b->losses->noted_us = clock_mono_us();
+    free_survey(s);
+    start_next(b->losses);
+    victims_watch(b);
+    buffer_wake(b);
+    mount_ran(m);
+}
+
+static void find_volumes(uv_work_t *work)
+{
+    const struct survey *s = work->data;
+    for_each_in (struct candidate, c, s->candidates)
+        if (!c->is_found)
+            buffer_find_volume(s->buffer->mount->store, c->ino, &c->found);
+}
+
+static void on_volumes_found(uv_work_t *work, int status)
+{
+    (void)status;
+    const struct survey *s = work->data;
+    for_each_in (const struct candidate, c, s->candidates)
+        if (is_in_volume(c))
+            fence_pages(handle_find(s->buffer->mount, c->handle));
+    census_start_full(s->buffer->mount, on_census);
+}
+
+static void start_next(struct losses *losses)
+{
+    struct mount *m = losses->buffer->mount;
+    losses->running = losses->next;
+    losses->next = NULL;
+    if (!losses->running)
+        return;
+    m->running++;
+    uv_queue_work(m->loop, &losses->running->work, find_volumes, on_volumes_found);
+}
+
+static bool is_of_tree(const struct handle *h)
+{
+    return h->opened && !h->special && !nodeid_tree(h->nodeid) && !nodeid_is_own(h->nodeid);
+}
+
+static uint64_t ino_of(const struct handle *h)
+{
+    if (h->deferred && h->deferred->is_creation)
+        return h->deferred->creation.key;
+    return h->inode->link.key == NODEID_REVOKED ? h->nodeid : handle_ino(h);
+}
+
+/* Returns the last of them. After a crash, no overlay tells which loss has unmade a file. */
+static uint64_t list_candidates(struct buffer *b, uint32_t volume, uint64_t most, struct array *out)
+{
+    struct mount *m = b->mount;
+    const struct delegation *d = delegation_find(b, volume);
+    uint64_t old = 0, last = 0;
+    loss_record_for_each (loss, losses_record(b))
+        if (loss->volume != volume)
+            raise_to(&old, loss->last_handle);
+    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
+        if (!is_of_tree(h) || h->id.key > most)
+            continue;
+        struct candidate c = {.handle = h->id.key,
+                              .ino = ino_of(h),
+                              .volume = volume,
+                              .may_be_unmade = h->id.key > old || !d || !d->predictor,
+                              .opener_has_it = h->opening_process && !h->flushed};
+        c.is_found = buffer_find_volume(m->store, c.ino, &c.found);
+        if (c.is_found && !is_in_volume(&c))
+            continue;
+        c.opener = h->released ? 0 : process_id(handle_opener(h));
+        array_append(out, &c, sizeof(c));
+        raise_to(&last, c.handle);
+    }
+    return last;
+}
+
+void victims_find(struct buffer *b, struct ledger_loss *loss, bool is_new)
+{
+    struct losses *losses = b->losses;
+    if (b->mount->leaving || b->mount->intake.is_at_rest) {
+        loss->last_handle = is_new ? b->mount->counters.handle : loss->last_handle;
+        return;
+    }
+    if (!losses->next) {
+        losses->next = memory_alloc(sizeof(*losses->next));
+        *losses->next =
+            (struct survey){.work.data = losses->next, .buffer = b, .first_us = loss->at_us};
+    }
+    struct survey *s = losses->next;
+    s->first_us = min_of(s->first_us, loss->at_us);
+    raise_to(&s->last_us, loss->at_us);
+    raise_to(&loss->last_handle,
+             list_candidates(b, (uint32_t)loss->volume, is_new ? UINT64_MAX : loss->last_handle,
+                             &s->candidates));
+    if (!losses->running)
+        start_next(losses);
+}
+
+/* ---- Until they have exited ---- */
+
+struct sweep {
+    struct inquiry inquiry;
+    struct buffer *buffer;
+    struct array victims; /* copies; the key of a running one becomes 0 */
+};
+
+static void find_exited(struct inquiry *inquiry)
+{
+    for_each_in (struct ledger_witness, w, ((struct sweep *)inquiry)->victims) {
+        const pid_t process = witness_process(w);
+        if (!process_has_exited(process) && !process_is_zombie(process_live_thread(process)) &&
+            process_started_us(process) <= w->victim_us)
+            w->key = 0;
+    }
+}
+
+static void on_swept(struct inquiry *inquiry, bool known)
+{
+    const struct sweep *s = (struct sweep *)inquiry;
+    if (known)
+        for_each_in (const struct ledger_witness, exited, s->victims)
+            loss_record_for_each_witness (w, losses_record(s->buffer))
+                if (w->key == exited->key && w->victim_us == exited->victim_us)
+                    loss_record_forget(w);
+    victims_watch(s->buffer);
+    mount_ran(s->buffer->mount);
+}
+
+static void destroy_sweep(struct inquiry *inquiry)
+{
+    array_free(&((struct sweep *)inquiry)->victims);
+}
+
+static void on_sweep_due(struct timer *timer)
+{
+    struct buffer *b = map_entry(timer, struct losses, sweep)->buffer;
+    struct array victims = {0};
+    if (b->mount->leaving || b->mount->intake.is_at_rest) {
+        victims_watch(b);
+        return;
+    }
+    loss_record_for_each_witness (w, losses_record(b))
+        if (w->victim_us)
+            array_append(&victims, w, sizeof(*w));
+    if (victims.bytes == 0)
+        return;
+    struct sweep *s = memory_alloc(sizeof(*s));
+    *s = (struct sweep){
+        .inquiry = {.ask = find_exited, .answered = on_swept, .destroy = destroy_sweep},
+        .buffer = b,
+        .victims = victims};
+    b->mount->running++;
+    inquiry_start(&s->inquiry, b->mount->inbox, INQUIRY_FOR_SURVIVORS);
+}
+
+void victims_watch(struct buffer *b)
+{
+    b->losses->sweep.expired = on_sweep_due;
+    if (!timer_runs(&b->losses->sweep))
+        timer_start(&b->mount->timers, &b->losses->sweep, TIMER_1_S);
+}

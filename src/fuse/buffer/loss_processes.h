@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * loss_processes.h - finds the processes that had a file open or mapped at a loss (loss.h), takes
+ * the victims' locks, and notices when they have exited.
+ *
+ *     the volume's old handles -> a census (fence/process_scan.h) -> locks are lost -> callers go
+ * on
+ *
+ * A process has an old handle if /proc shows that, or if it closes one during the survey. Where
+ * /proc does not tell, the opener has it.
+ *
+ * All locks through old handles are lost, and elsewhere those that a victim has taken, or shares
+ * by a flock(2) descriptor. Their holders are fenced as after any lost lock (fence/fence.h). So are
+ * the pages of a file that an old handle may have mapped.
+ *
+ * One survey runs at a time, for all losses that precede it. It counts as running (mount_state.h).
+ * If the daemon ends first, the next one repeats it.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_BUFFER_LOSS_PROCESSES_H
+#define RAFTFS_FUSE_BUFFER_LOSS_PROCESSES_H
+
+#include "fuse/buffer/loss_record.h"
+#include "fuse/buffer/state.h"
+
+struct survey;
+
+/* A mount has it from its first loss on. */
+struct losses {
+    struct buffer *buffer;
+    uint64_t noted_us;        /* clock_mono_us() at the last one, or at the end of its survey */
+    struct survey *running;   /* or NULL */
+    struct survey *next;      /* likewise */
+    struct timer sweep;       /* for victims that have exited */
+    struct ledger_losses own; /* without a ledger */
+};
+
+static inline struct ledger_losses *losses_record(const struct buffer *b)
+{
+    return b->mount->ledger ? &b->mount->ledger->head->losses : &b->losses->own;
+}
+
+/* Whether a caller has to wait for its verdict. The tick runs afterwards. */
+static inline bool victims_are_unknown(const struct buffer *b)
+{
+    return b->losses && b->losses->running;
+}
+
+/* A new loss makes the handles old that its volume has now. */
+void victims_find(struct buffer *b, struct ledger_loss *loss, bool is_new);
+
+/* From now on, those that exit are forgotten. */
+void victims_watch(struct buffer *b);
+
+#endif

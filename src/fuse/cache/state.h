@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT */
+/* state.h - this folder's part of a mount (mount_state.h). */
+#ifndef RAFTFS_FUSE_CACHE_STATE_H
+#define RAFTFS_FUSE_CACHE_STATE_H
+
+#include "fuse/cache/flusher.h"
+#include "fuse/cache/notify.h"
+#include "fuse/cache/sizes.h"
+
+struct cache_room {
+    struct notifier notifier; /* has a lock of its own, for other threads */
+    struct flusher flusher;
+    struct sizes sizes;
+    struct list extent_changes;    /* coherence.h */
+    struct list extent_writebacks; /* apart, so that thousands do not search each other */
+    struct list newly_paged;       /* inodes, since a lock was last released (mappings.h) */
+    struct writeback *writeback; /* the latest that such a release has begun; NULL: all are done */
+    bool has_left_pages;         /* unwritten, because the notifier had stopped */
+    uint32_t paged_inodes;       /* of which the kernel may have pages, but for shared memory */
+};
+
+static inline void cache_room_init(struct cache_room *room, struct mount *m, bool caches_names)
+{
+    notify_init(m, caches_names);
+    list_init(&room->extent_changes);
+    list_init(&room->extent_writebacks);
+    list_init(&room->newly_paged);
+}
+
+#endif

@@ -1,0 +1,362 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/fence/fence.h"
+
+#include <errno.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/report.h"
+#include "fuse/caller/inquiry.h"
+#include "fuse/caller/process.h"
+#include "fuse/fence/lock_record.h"
+#include "fuse/fence/lost_descriptors.h"
+#include "fuse/fence/passed_descriptors.h"
+#include "fuse/fence/survivors.h"
+#include "fuse/file/handle.h"
+#include "fuse/lock/lock_owner.h"
+#include "fuse/request/request.h"
+
+enum { SWEEP_INTERVAL_US = 1000 * 1000 };
+
+static uint64_t number_loss(void)
+{
+    static _Atomic(uint64_t) losses;
+    return ++losses;
+}
+
+void fence_init(struct fence *fence)
+{
+    *fence = (struct fence){.loss = number_loss()};
+    list_init(&fence->waiting);
+}
+
+void fence_open(struct mount *m)
+{
+    m->locks.fence.record = lock_record_open(m->mountpoint, m->device);
+    m->locks.fence.survivors = survivors_load(m->mountpoint);
+    m->locks.fence.has_survivors = m->locks.fence.survivors != NULL;
+    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
+        lock_owner_record(h);
+    fenced_processes_search(m);
+}
+
+void fence_close(struct mount *m)
+{
+    struct fence *fence = &m->locks.fence;
+    lock_record_close(fence->record);
+    survivors_free(fence->survivors);
+    array_free(&fence->users);
+    fenced_processes_free(m);
+    while (list_pop_front(&m->files.lost))
+        continue;
+    fence_init(fence);
+}
+
+bool fence_has_losses(const struct mount *m)
+{
+    return !list_is_empty(&m->files.lost) || m->locks.fence.has_survivors ||
+           m->locks.fence.expects_loss;
+}
+
+void fence_forget_findings(struct mount *m)
+{
+    m->locks.fence.loss = number_loss();
+}
+
+void fence_lose(struct handle *handle)
+{
+    if (!handle->lost)
+        list_push_back(&handle->mount->files.lost, &handle->of_lost);
+    fence_forget_findings(handle->mount);
+    handle->lost = true;
+}
+
+void fence_release(struct handle *handle)
+{
+    list_unlink(&handle->of_lost);
+    handle->fenced = handle->fenced || handle->lost; /* its deferred change outlives it */
+    handle->lost = false;
+    handle->released = true;
+    lock_owner_record(handle);
+}
+
+bool fence_file_is_lost(const struct handle *handle)
+{
+    list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
+        if (h->lost)
+            return true;
+    const struct fence *fence = &handle->mount->locks.fence;
+    return fence->has_survivors && survivors_had_locked(fence->survivors, handle_ino(handle));
+}
+
+/* ---- A sweep ---- */
+
+struct sweep {
+    struct inquiry inquiry;
+    struct mount *mount;
+    struct survivors *survivors;
+    pid_t survivor;
+};
+
+static void find_survivor(struct inquiry *inquiry)
+{
+    struct sweep *s = (struct sweep *)inquiry;
+    s->survivor = survivors_find(s->survivors, s->survivor);
+}
+
+static void destroy_sweep(struct inquiry *inquiry)
+{
+    survivors_free(((struct sweep *)inquiry)->survivors);
+}
+
+static void note_survivor(struct fence *fence, pid_t survivor)
+{
+    if (survivor && !fence->survivor)
+        report_warn("process %d lost a lock when the previous daemon exited: it and its "
+                    "descendants get EIO until it closes the locked file, as do other such holders",
+                    (int)survivor);
+    else if (!survivor && fence->survivor)
+        report_info("the previous daemon's lock holders are gone");
+    fence->survivor = survivor;
+    fence->has_survivors = survivor != 0;
+}
+
+static void on_swept(struct inquiry *inquiry, bool known)
+{
+    const struct sweep *s = (struct sweep *)inquiry;
+    struct mount *m = s->mount;
+    if (known)
+        note_survivor(&m->locks.fence, s->survivor);
+    m->locks.fence.next_sweep_us = clock_mono_us() + SWEEP_INTERVAL_US;
+    mount_ran(m);
+}
+
+static void sweep_if_due(struct mount *m)
+{
+    if (!m->locks.fence.has_survivors || clock_mono_us() < m->locks.fence.next_sweep_us)
+        return;
+    struct sweep *s = memory_alloc(sizeof(*s));
+    *s = (struct sweep){
+        .inquiry = {.ask = find_survivor, .answered = on_swept, .destroy = destroy_sweep},
+        .mount = m,
+        .survivors = survivors_copy(m->locks.fence.survivors),
+        .survivor = m->locks.fence.survivor};
+    m->locks.fence.next_sweep_us = UINT64_MAX;
+    m->running++;
+    inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
+}
+
+/* ---- A check ---- */
+
+struct check {
+    struct mount *mount;
+    struct fence_origin origin;
+    void (*done)(void *ctx, int status);
+    void *ctx;
+    bool has_caused_survey; /* a writeback, whose file has had a fenced user */
+    bool has_sound_users;
+};
+
+static void run_check(const struct check *check);
+
+/* Of a check's caller. */
+struct examination {
+    struct inquiry inquiry;
+    struct check check;
+    bool with_mappings;
+    uint64_t loss; /* the last one that it knows of */
+    struct lost_descriptors *lost;
+    struct lost_holder holder;
+};
+
+static void examine(struct inquiry *inquiry)
+{
+    struct examination *e = (struct examination *)inquiry;
+    const struct fence_origin *origin = &e->check.origin;
+    if (e->with_mappings)
+        e->holder = lost_descriptors_in(e->lost, origin->caller, !origin->locks);
+    else
+        e->holder = lost_descriptors_at_loss(e->lost, origin->caller, !origin->locks);
+}
+
+static void destroy_examination(struct inquiry *inquiry)
+{
+    lost_descriptors_free(((struct examination *)inquiry)->lost);
+}
+
+static void on_examined(struct inquiry *inquiry, bool known);
+
+static void start_examination(const struct check *check, bool with_mappings)
+{
+    struct examination *e = memory_alloc(sizeof(*e));
+    *e = (struct examination){
+        .inquiry = {.ask = examine, .answered = on_examined, .destroy = destroy_examination},
+        .check = *check,
+        .with_mappings = with_mappings,
+        .loss = check->mount->locks.fence.loss,
+        .lost = lost_descriptors_collect(check->mount, check->origin.handle)};
+    inquiry_start(&e->inquiry, check->mount->inbox, process_owner(check->origin.caller));
+}
+
+static bool is_suspected(const struct check *check)
+{
+    return check->origin.is_repeated && !suspects_allow(check->mount, &check->origin);
+}
+
+/* The loss of one file's locks leaves the lease running, so the store would not refuse the change.
+ */
+static void on_examined(struct inquiry *inquiry, bool known)
+{
+    const struct examination *e = (struct examination *)inquiry;
+    const struct check *check = &e->check;
+    if (known && e->holder.process && e->with_mappings)
+        fenced_processes_note(check->mount,
+                              (struct fenced_process){e->holder.process, e->holder.ino});
+    if (!known && e->with_mappings)
+        start_examination(check, false);
+    else if (e->loss != check->mount->locks.fence.loss)
+        run_check(check);
+    else
+        check->done(check->ctx, !known || e->holder.process || is_suspected(check) ? -EIO : 0);
+}
+
+struct waiting_check {
+    struct waiter waiter;
+    struct check check;
+};
+
+static void on_surveys_done(struct waiter *waiter, int status)
+{
+    (void)status;
+    struct waiting_check *waiting = map_entry(waiter, struct waiting_check, waiter);
+    const struct check check = waiting->check;
+    memory_free(waiting);
+    run_check(&check);
+}
+
+static void await_surveys(const struct check *check)
+{
+    struct waiting_check *waiting = memory_alloc(sizeof(*waiting));
+    *waiting = (struct waiting_check){.waiter.resume = on_surveys_done, .check = *check};
+    waiters_add(&check->mount->locks.fence.waiting, &waiting->waiter);
+}
+
+bool fence_await_surveys(struct mount *m, struct waiter *waiter)
+{
+    if (m->locks.fence.surveys)
+        waiters_add(&m->locks.fence.waiting, waiter);
+    return m->locks.fence.surveys > 0;
+}
+
+static bool taints_pages(const struct handle *h)
+{
+    return handle_may_be_mapped(h) && (h->lost || h->fenced) && h->cache == h->inode->cache;
+}
+
+/* Mappings share their pages, and the kernel writes them through any one of the handles. */
+bool fence_refuses_pages(const struct inode *inode)
+{
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if (taints_pages(h))
+            return true;
+    return inode->purges > 0;
+}
+
+static bool awaits_surveys(const struct fence *fence, const struct fence_origin *origin)
+{
+    if (origin->caller && !origin->is_repeated)
+        return fence->expects_loss;
+    return (origin->handle || origin->caller) && fence->surveys;
+}
+
+/* The survey decides which handles are fenced. If it cannot tell, the pages are refused. */
+static void on_users_examined(void *ctx, bool is_clear)
+{
+    struct check check = *(struct check *)ctx;
+    memory_free(ctx);
+    if (!is_clear && check.has_caused_survey) {
+        check.done(check.ctx, -EIO);
+        return;
+    }
+    check.has_sound_users = is_clear;
+    check.has_caused_survey = !is_clear;
+    if (!is_clear)
+        receivers_survey(check.mount);
+    run_check(&check);
+}
+
+static void check_pages(const struct check *check)
+{
+    const struct inode *inode = check->origin.handle->inode;
+    if (fence_refuses_pages(inode))
+        check->done(check->ctx, -EIO);
+    else if (check->has_sound_users || !fence_has_losses(check->mount))
+        check->done(check->ctx, 0);
+    else
+        receivers_examine(inode, on_users_examined,
+                          memcpy(memory_alloc(sizeof(*check)), check, sizeof(*check)));
+}
+
+static void run_check(const struct check *check)
+{
+    struct mount *m = check->mount;
+    const struct fence_origin *origin = &check->origin;
+    const struct handle *handle = origin->handle;
+    const bool awaits = awaits_surveys(&m->locks.fence, origin);
+    if ((handle && handle->lost) || (!awaits && is_suspected(check))) {
+        check->done(check->ctx, -EIO);
+    } else if (awaits) {
+        await_surveys(check);
+    } else if (origin->caller && fence_has_losses(m)) {
+        sweep_if_due(m);
+        start_examination(check, true);
+    } else if (origin->caller || !handle) {
+        check->done(check->ctx, 0);
+    } else if (origin->writeback) {
+        check_pages(check);
+    } else {
+        check->done(check->ctx, handle->fenced ? -EIO : 0);
+    }
+}
+
+void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),
+                 void *ctx)
+{
+    run_check(&(struct check){.mount = m, .origin = origin, .done = done, .ctx = ctx});
+}
+
+static void on_request_checked(void *ctx, int status)
+{
+    struct request *r = ctx;
+    r->status = status;
+    r->then(r);
+}
+
+void fence_check_request(struct request *r, request_fn *then)
+{
+    const struct fence_origin origin = {.handle = r->handle,
+                                        .caller = r->fi.writepage || r->replays ? 0 : r->caller,
+                                        .writeback = r->fi.writepage,
+                                        .locks =
+                                            r->opcode == FUSE_SETLK || r->opcode == FUSE_SETLKW};
+    r->then = then;
+    fence_check(r->mount, origin, on_request_checked, r);
+}
+
+/* ---- A survey ---- */
+
+void fence_begin_survey(struct mount *m)
+{
+    m->locks.fence.surveys++;
+    m->running++;
+}
+
+void fence_end_survey(struct mount *m)
+{
+    if (--m->locks.fence.surveys == 0) {
+        m->locks.fence.expects_loss = m->locks.fence.spreads = false;
+        suspects_end_surveys(m);
+        waiters_resume(&m->locks.fence.waiting, 0);
+    }
+    mount_ran(m);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * loss_survey.h - what follows from the census (process_scan.h) after a loss.
+ *
+ * A deferred change and a mapped page have no caller, and their process may be gone when they are
+ * sent. So the *survey* judges their handles now, by the processes that have them (standing.h). A
+ * handle that a fenced process has is fenced (fence.h). One that a suspect has loses its waiting
+ * changes (resend_rules.h). If /proc does not tell, a mapped file is fenced: better EIO than stale
+ * pages.
+ *
+ * A fenced process cannot use its other locks, and a successor would wait for them. So after a lock
+ * was taken (lock/held_locks.h), the files of those locks are lost too, and another survey follows.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_FENCE_LOSS_SURVEY_H
+#define RAFTFS_FUSE_FENCE_LOSS_SURVEY_H
+
+struct mount;
+
+/* After the last fence_lose() of a loss. All changes wait until the survey has ended. */
+void loss_survey_start(struct mount *m);
+
+#endif

@@ -1,0 +1,234 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/fence/resend_rules.h"
+
+#include <unistd.h>
+
+#include "base/memory.h"
+#include "fuse/caller/process.h"
+#include "fuse/fence/process_scan.h"
+#include "fuse/file/handle.h"
+
+struct close {
+    uint64_t ino;
+    pid_t session;
+};
+
+struct suspect {
+    struct map_link link; /* by process id; a later process with that id has later marks */
+    uint64_t mark;
+};
+
+void suspects_init(struct suspects *suspects)
+{
+    *suspects = (struct suspects){.mark = 1};
+    map_init(&suspects->processes);
+}
+
+static void forget(struct suspects *suspects, struct map_link *link)
+{
+    map_remove(&suspects->processes, link);
+    memory_free(map_entry(link, struct suspect, link));
+}
+
+void suspects_free(struct suspects *suspects)
+{
+    map_for_each (link, &suspects->processes)
+        forget(suspects, link);
+    map_close(&suspects->processes);
+    array_free(&suspects->closes);
+    array_free(&suspects->sessions);
+}
+
+void suspects_add_all(struct mount *m)
+{
+    m->locks.suspects.all_mark = m->locks.suspects.mark - 1;
+}
+
+void suspects_add_file(struct inode *inode)
+{
+    inode->suspect_mark = inode->mount->locks.suspects.mark - 1;
+}
+
+static void add_process(struct suspects *suspects, pid_t process)
+{
+    struct suspect *s =
+        map_entry(map_find(&suspects->processes, (uint64_t)process), struct suspect, link);
+    if (!s) {
+        s = memory_alloc(sizeof(*s));
+        map_insert(&suspects->processes, (uint64_t)process, &s->link);
+    }
+    s->mark = suspects->mark - 1;
+}
+
+void suspects_add_processes(struct mount *m, const struct process_census *census)
+{
+    struct suspects *suspects = &m->locks.suspects;
+    map_for_each (link, &suspects->processes)
+        if (process_has_exited((pid_t)link->key))
+            forget(suspects, link);
+    for (size_t i = 0; i < census->count; i++)
+        if (census->processes[i].is_suspect)
+            add_process(suspects, census->processes[i].id);
+}
+
+/* ---- Purges ---- */
+
+struct purge {
+    struct inode *inode; /* a reference */
+    uint64_t nodeid;
+    struct flusher_wait writes;
+};
+
+static void end_purge(struct flusher_wait *wait)
+{
+    struct purge *purge = map_entry(wait, struct purge, writes);
+    struct mount *m = purge->inode->mount;
+    purge->inode->purges--;
+    m->locks.suspects.purges--;
+    inode_put(purge->inode);
+    memory_free(purge);
+    mount_ran(m);
+}
+
+static void on_pages_dropped(void *ctx)
+{
+    struct purge *purge = ctx;
+    flusher_await(purge->inode->mount, &purge->writes, purge->nodeid, end_purge);
+}
+
+/* No unlock of another file writes shared memory back (cache/mappings.h). */
+void suspects_purge_pages(const struct handle *handle)
+{
+    struct mount *m = handle->mount;
+    if (!handle_may_be_mapped(handle) || !handle->inode->paged || handle->inode->shared_memory)
+        return;
+    struct purge *purge = memory_alloc(sizeof(*purge));
+    *purge =
+        (struct purge){.inode = inode_get(m, handle->inode->link.key), .nodeid = handle->nodeid};
+    purge->inode->purges++;
+    m->locks.suspects.purges++;
+    m->running++;
+    notify_drop_pages(m, purge->nodeid, on_pages_dropped, purge);
+}
+
+/* ---- Sessions ---- */
+
+bool suspects_has_session(const struct mount *m, pid_t session)
+{
+    const pid_t *all = (const void *)m->locks.suspects.sessions.data;
+    for (size_t i = 0; i < m->locks.suspects.sessions.bytes / sizeof(*all); i++)
+        if (all[i] == session)
+            return true;
+    return false;
+}
+
+bool suspects_has_any_session(const struct mount *m)
+{
+    return m->locks.suspects.sessions.bytes > 0;
+}
+
+static void add_session(struct mount *m, pid_t session)
+{
+    if (session == 0)
+        suspects_add_all(m);
+    else if (!suspects_has_session(m, session))
+        array_append(&m->locks.suspects.sessions, &session, sizeof(session));
+}
+
+void suspects_note_release(struct mount *m, uint64_t ino, pid_t session)
+{
+    struct array *closes = &m->locks.suspects.closes;
+    const struct close *all = (const void *)closes->data;
+    for (size_t i = 0; i < closes->bytes / sizeof(*all); i++)
+        if (all[i].ino == ino && all[i].session == session)
+            return;
+    *(struct close *)array_extend(closes, sizeof(*all)) = (struct close){ino, session};
+}
+
+static void note_session(const struct handle *handle, pid_t session)
+{
+    if (!handle->lost)
+        suspects_note_release(handle->mount, handle->inode->link.key, session);
+    else if (handle->mount->locks.fence.surveys)
+        add_session(handle->mount, session);
+}
+
+/* A daemon has left the session in which it took the lock. */
+void suspects_note_close(const struct handle *handle, pid_t thread)
+{
+    if (!(handle->lost || handle->doubted) || !handle->opener)
+        return;
+    const pid_t process = process_id(thread), session = process ? getsid(process) : 0;
+    note_session(handle, handle->lock_session);
+    if (session > 0)
+        note_session(handle, session);
+    if (process && handle->lost) /* the census may have come between close(2) and its FLUSH */
+        add_process(&handle->mount->locks.suspects, process);
+}
+
+void suspects_note_loss(struct mount *m, uint64_t ino)
+{
+    const struct close *all = (const void *)m->locks.suspects.closes.data;
+    m->locks.suspects.mark++;
+    for (size_t i = 0; i < m->locks.suspects.closes.bytes / sizeof(*all); i++)
+        if (!ino || all[i].ino == ino)
+            add_session(m, all[i].session);
+}
+
+void suspects_end_doubt(struct mount *m)
+{
+    array_free(&m->locks.suspects.closes);
+}
+
+void suspects_end_surveys(struct mount *m)
+{
+    array_free(&m->locks.suspects.sessions);
+}
+
+/* ---- A restart in place ---- */
+
+static void save_release(struct handover *h, uint64_t ino, pid_t session)
+{
+    const struct handover_lock_release record = {.ino = ino, .session = (uint32_t)session};
+    handover_add(h, HANDOVER_LOCK_RELEASE, record);
+}
+
+void suspects_save(const struct mount *m, struct handover *h)
+{
+    const struct suspects *suspects = &m->locks.suspects;
+    const struct close *closes = (const void *)suspects->closes.data;
+    const pid_t *sessions = (const void *)suspects->sessions.data;
+    for (size_t i = 0; i < suspects->closes.bytes / sizeof(*closes); i++)
+        save_release(h, closes[i].ino, closes[i].session);
+    for (size_t i = 0; i < suspects->sessions.bytes / sizeof(*sessions); i++)
+        save_release(h, 0, sessions[i]);
+}
+
+bool suspects_restore(struct mount *m, const struct handover *h)
+{
+    struct handover_lock_release record;
+    handover_for_each (cursor, h, HANDOVER_LOCK_RELEASE, record) {
+        if (record.ino)
+            suspects_note_release(m, record.ino, (pid_t)record.session);
+        else
+            add_session(m, (pid_t)record.session);
+    }
+    return m->locks.suspects.closes.bytes > 0;
+}
+
+/* ---- Verdicts ---- */
+
+bool suspects_allow_file(const struct inode *inode, uint64_t mark)
+{
+    return mark > inode->mount->locks.suspects.all_mark && mark > inode->suspect_mark;
+}
+
+bool suspects_allow(const struct mount *m, const struct fence_origin *origin)
+{
+    if (origin->writeback || origin->deferred)
+        return suspects_allow_file(origin->handle->inode, origin->mark);
+    const pid_t process = process_id(origin->caller);
+    const struct map_link *link = map_find(&m->locks.suspects.processes, (uint64_t)process);
+    return process && origin->mark > m->locks.suspects.all_mark &&
+           (!link || origin->mark > map_entry(link, struct suspect, link)->mark);
+}

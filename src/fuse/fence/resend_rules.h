@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * resend_rules.h - which waiting changes are sent again after a loss of locks.
+ *
+ * The store refuses every change that names an ended lease number, from any process
+ * (store/locks/lock_leases.h). Such a *waiting* change passes the fence again, and is repeated
+ * under the next number. But the fence sees only who has a lost descriptor now, and the change may
+ * have been made under the lock: a thread writes while another one closes the lock, or a child
+ * writes while its parent dies. So the waiting changes of *suspects* fail:
+ *
+ *   - the processes that were fenced at the survey (loss_survey.h);
+ *   - if a holder has released or closed the lost lock since the mount could last trust it, the
+ *     members of its session, in the sense of setsid(2), and their descendants;
+ *   - callers that are dying, or cannot be seen.
+ *
+ * A suspect's dirty pages are waiting changes too, although the kernel may not have sent them yet:
+ * a holder's close(2) launders one after another, and is still at the first. So a *purge* has the
+ * kernel write them back at once, and all writebacks of the file are refused until it has ended.
+ *
+ * The *mark* counts the ends of lease numbers. A change has the mark of its arrival, and a suspect
+ * that of the last number that has ended, so its later changes are not affected.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_FENCE_RESEND_RULES_H
+#define RAFTFS_FUSE_FENCE_RESEND_RULES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/array.h"
+#include "base/map.h"
+
+struct process_census;
+struct fence_origin;
+struct handle;
+struct handover;
+struct inode;
+struct mount;
+
+/* A mount's. */
+struct suspects {
+    uint64_t mark;         /* from 1 on; a change that was handed over may have 0 */
+    uint64_t all_mark;     /* up to which no change is repeated */
+    struct array closes;   /* of locks that may turn out to be lost */
+    struct array sessions; /* of lost locks that were closed, until the surveys end */
+    struct map processes;
+    uint32_t purges; /* that are running; they need requests to be read */
+};
+
+void suspects_init(struct suspects *suspects);
+void suspects_free(struct suspects *suspects);
+
+/* In doubt: a holder of that session has released a lock of the file. 0: of any session. */
+void suspects_note_release(struct mount *m, uint64_t ino, pid_t session);
+
+/* A descriptor of the handle is closed, by that thread if it is not 0. */
+void suspects_note_close(const struct handle *handle, pid_t thread);
+
+/* The lease number has ended, with the locks of that file or, for 0, of all. */
+void suspects_note_loss(struct mount *m, uint64_t ino);
+
+void suspects_end_doubt(struct mount *m);
+void suspects_end_surveys(struct mount *m);
+
+/* The releases. True: some were in doubt, which has to go on. Waiting requests carry a verdict. */
+void suspects_save(const struct mount *m, struct handover *h);
+bool suspects_restore(struct mount *m, const struct handover *h);
+
+/* ---- For the survey ---- */
+
+bool suspects_has_session(const struct mount *m, pid_t session);
+bool suspects_has_any_session(const struct mount *m);
+
+void suspects_add_processes(struct mount *m, const struct process_census *census);
+void suspects_add_file(struct inode *inode); /* its waiting pages and deferred changes */
+void suspects_purge_pages(const struct handle *handle);
+void suspects_add_all(struct mount *m);
+
+/* ---- After the surveys ---- */
+
+bool suspects_allow(const struct mount *m, const struct fence_origin *origin);
+bool suspects_allow_file(const struct inode *inode, uint64_t mark);
+
+#endif

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * standing.h - whether a census (process_scan.h) shows a handle with a fenced process or a suspect.
+ *
+ * The processes that *have* a handle are its opener, and those that show its file but have not
+ * opened that themselves. The survey of a loss (loss_survey.h) and later ones
+ * (passed_descriptors.h) ask.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_FENCE_STANDING_H
+#define RAFTFS_FUSE_FENCE_STANDING_H
+
+#include "base/array.h"
+#include "fuse/fence/process_scan.h"
+
+/* Of a process, or the worst of those that have a handle. */
+enum standing { STRANGER, SUSPECT, FENCED };
+
+struct survey {
+    struct mount *mount;
+    const struct process_census *census;
+    struct array suspects;   /* of indexes into the census */
+    bool has_unseen_holder;  /* in another PID namespace */
+    bool has_missing_holder; /* a lost handle is open, and any process may have it */
+    bool has_closed_sessions;
+};
+
+/* For a survey's `suspects`. The caller frees it. */
+struct array standing_list_suspects(const struct process_census *census);
+
+/* `p` may be NULL. */
+enum standing standing_of(const struct census_process *p);
+
+/* With `for_pages`, a mapping counts too. */
+enum standing standing_of_users(const struct survey *s, const struct handle *h, bool for_pages);
+
+/* Whether its opener has exited. */
+bool standing_is_orphaned(const struct survey *s, const struct handle *h);
+
+/* Whether a stranger has the file, and none of those is an ancestor of `heir`, if there is one. */
+bool standing_is_shown_by_stranger(const struct survey *s, const struct handle *h,
+                                   const struct census_process *heir);
+
+#endif

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * descriptor_match.h - whether one of a process's descriptors came from a given open(2).
+ *
+ * /proc shows a descriptor's file and open mode, but not its handle. That settles it unless the
+ * file has *lookalikes*, other handles of the same mode: `exec 3<> key`. Then kcmp(2) compares the
+ * descriptor with the openers' own. It is not the handle's if the handle's opener has only others,
+ * or if a lookalike accounts for it; each accounts for one. What both openers have is the
+ * ancestor's.
+ *
+ * Thread: an inquiry's.
+ */
+#ifndef RAFTFS_FUSE_FILE_DESCRIPTOR_MATCH_H
+#define RAFTFS_FUSE_FILE_DESCRIPTOR_MATCH_H
+
+#include "fuse/caller/descriptors.h"
+
+struct lookalike {
+    pid_t opener;    /* process id; 0: unknown */
+    bool is_callers; /* the request came through it */
+};
+
+/* A handle, as far as /proc can show it. */
+struct shared_handle {
+    dev_t device;
+    uint64_t nodeid;
+    uint64_t ino;  /* differs for an alias (inode.h); /proc shows either */
+    int flags;     /* the access mode and O_APPEND count */
+    bool at_start; /* its position is 0 */
+    bool doubts;   /* a lookalike accounts for a descriptor unless that is disproved */
+    pid_t opener;  /* process id; 0: unknown */
+    size_t lookalike_count;
+    struct lookalike *lookalikes;
+};
+
+static inline bool sharing_is_file(const struct shared_handle *handle, struct file_id file)
+{
+    return (file.ino == handle->nodeid || file.ino == handle->ino) &&
+           file_id_may_be_on(file, handle->device);
+}
+
+/* Whether the process maps its file. */
+bool sharing_is_mapped(const struct shared_handle *handle, pid_t process);
+
+/* By its file, mode and position. */
+bool sharing_may_be(const struct shared_handle *handle, const struct descriptor *d);
+
+/* Whether the thread's process has one in that range; *extent says how much was searched. */
+bool sharing_find(const struct shared_handle *handle, pid_t thread, enum descriptors_range range,
+                  enum descriptors_extent *extent);
+
+#endif

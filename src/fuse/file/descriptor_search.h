@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * descriptor_search.h - whether a process has a descriptor of a handle.
+ *
+ * A *holder* is a process that has a descriptor with a deferred change or a rewrite. It sees its
+ * own truncation, and never waits for its own rewrite: `{ echo a; cat f; } > f`. FUSE does not say
+ * who has inherited or duplicated a descriptor, but it reports each close(2): the process that
+ * opened the file is a holder until it closes a descriptor. Others are looked up
+ * (descriptor_match.h).
+ *
+ * Only a process's lowest and highest descriptors are searched, unless it has opened or written the
+ * file, or is young enough to have inherited it. Where /proc is closed to the daemon, only the
+ * opener counts; for callers in another PID namespace, only the process that wrote last.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_HOLDER_H
+#define RAFTFS_FUSE_HOLDER_H
+
+#include "fuse/file/descriptor_match.h"
+#include "fuse/file/inode.h"
+#include "fuse/request/request.h"
+
+static inline bool holder_is_caller(const struct request *r)
+{
+    return r->holder == HOLDER_YES || r->holder == HOLDER_SIBLING;
+}
+
+/*
+ * Determines r->holder. True: that takes a while, and the request resumes at `again`.
+ */
+bool holder_ask(struct request *r, const struct inode *inode, request_fn *again);
+
+/* For a search of descriptors, without lookalikes. */
+struct shared_handle holder_describe(const struct handle *h);
+
+/* Whether this thread is in the process that opened the file, or that is unknown. */
+bool holder_may_be_opener(const struct handle *handle, pid_t caller);
+
+/* Every FLUSH. `caller` is a thread id. */
+void holder_note_close(struct handle *handle, pid_t caller);
+
+/*
+ * FLUSH of a handle that was never written: `then` runs with r->holder saying whether the caller,
+ * or the process that opened the file, still has a descriptor of it. It may stay unknown.
+ * `creates`: its deferred change is a creation.
+ */
+void holder_ask_after_close(struct request *r, bool creates, request_fn *then);
+
+#endif

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: MIT */
+/* state.h - this folder's part of a mount (mount_state.h). */
+#ifndef RAFTFS_FUSE_FILE_STATE_H
+#define RAFTFS_FUSE_FILE_STATE_H
+
+#include <pthread.h>
+
+#include "base/map.h"
+#include "fuse/file/ending.h"
+#include "fuse/file/pins.h"
+#include "fuse/file/submit.h"
+#include "fuse/file/writeback_errors.h"
+
+struct file_room {
+    struct list handles; /* newest first */
+    struct map handle_ids;
+    struct list lost; /* handles whose locks were (fence/fence.h) */
+    struct pins pins;
+    struct map creations;    /* pending ones, by parent (deferred.h) */
+    uint32_t directory_txns; /* while there are any, none is deferred (txn_directories.h) */
+    struct list pending;     /* all deferred changes, oldest first */
+    struct map kept;         /* removed inodes, by number (kept.h) */
+    uint32_t kept_releases;  /* of those, that are running */
+    struct map listings;     /* of open directories (listings.h) */
+    struct list rewriters;   /* that have a turn (rewrite.h) */
+    size_t rewrite_copy_bytes;
+    struct endings endings;
+    uint32_t changing;        /* requests that wait for the result of their change */
+    uint64_t unknown_changes; /* so far: their outcome was unknown (lock/wal_locks.h) */
+    enum submit_fault next_fault;
+    struct submit_pause pause;
+    struct writeback_errors writeback_errors;
+
+    pthread_mutex_t open_lock; /* for other threads; held for microseconds (inode.h) */
+    struct map inodes;         /* in use, by number */
+    struct map aliases;        /* by the number that the kernel uses */
+};
+
+static inline void file_room_init(struct file_room *room)
+{
+    list_init(&room->handles);
+    map_init(&room->handle_ids);
+    list_init(&room->lost);
+    pins_init(&room->pins);
+    map_init(&room->creations);
+    list_init(&room->pending);
+    map_init(&room->kept);
+    map_init(&room->listings);
+    list_init(&room->rewriters);
+    endings_init(&room->endings);
+    list_init(&room->pause.held);
+    pthread_mutex_init(&room->open_lock, NULL);
+    map_init(&room->inodes);
+    map_init(&room->aliases);
+}
+
+#endif

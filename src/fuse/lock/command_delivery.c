@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/lock/command_delivery.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+#include "base/memory.h"
+#include "fuse/file/submit.h"
+#include "fuse/lock/lock_waiters.h"
+#include "fuse/lock/node_locks.h"
+#include "store/locks/local_locks.h"
+
+struct delivery {
+    struct list_link link; /* in held_locks.sent */
+    struct mount *mount;
+    struct command command;
+    struct timer again;
+    bool failed;          /* its last try did not get through */
+    uint32_t lost_leases; /* of the mount when it was begun */
+    uint64_t since_us;    /* of the request that began it */
+    struct request *request;
+    bool is_release;        /* of a lock that was held */
+    struct holders holders; /* of that; a handover keeps only its session and releaser */
+
+    /* What an UNLOCK waits for. */
+    bool is_marking;
+    struct deferred_horizon horizon;
+    struct waiter behind;
+    uint64_t retained_ino;
+    int lost_status; /* for which retained bytes were dropped, or 0 */
+};
+
+/* ---- Sending ---- */
+
+static void send_again(struct delivery *d);
+
+static void free_delivery(struct delivery *d)
+{
+    list_remove(&d->link);
+    timer_stop(&d->again);
+    waiter_remove(&d->behind);
+    memory_free(d);
+}
+
+/* Whether the table still has just what the cluster is asked for. */
+static bool is_held_here(const struct delivery *d)
+{
+    struct command held = d->command;
+    return local_locks_last(d->mount->locks.held.local, &held) &&
+           held.offset == d->command.offset && held.size == d->command.size;
+}
+
+static bool is_needless(const struct delivery *d)
+{
+    const struct held_locks *locks = &d->mount->locks.held;
+    bool lease_ended = locks->lost_leases != d->lost_leases; /* and took the locks along */
+    return locks->leaving || (d->command.op == COMMAND_UNLOCK && lease_ended) ||
+           (d->command.op == COMMAND_LOCK && !is_held_here(d));
+}
+
+static void on_delivered(void *ctx, int status, const struct store_result *result)
+{
+    struct delivery *d = ctx;
+    struct mount *m = d->mount;
+    uint64_t ino = d->command.op == COMMAND_END_LEASE ? STORE_ANY_INO : d->command.ino;
+    struct request *r = d->request;
+    int reply = result ? status : 0;
+    if (r && r->opcode == FUSE_FLUSH && d->lost_status) /* its caller is not fenced */
+        reply = d->lost_status;
+    if (r && reply == 0)
+        reply = m->hooks->check_unlock(r, result != NULL);
+    d->request = NULL;
+    d->failed = !result;
+    if (result && status == 0 && d->command.op == COMMAND_LOCK)
+        node_locks_note_replicated(m, &d->command, result->offset);
+    if (result || is_needless(d))
+        free_delivery(d);
+    else
+        timer_start(&m->timers, &d->again, TIMER_1_S);
+    if (r)
+        request_reply(r, reply);
+    waiters_resume(&m->locks.held.tests, 0);
+    lock_waiters_resume(m, ino);
+}
+
+static void on_again(struct timer *timer)
+{
+    struct delivery *d = map_entry(timer, struct delivery, again);
+    struct mount *m = d->mount;
+    if (!is_needless(d)) {
+        send_again(d);
+        return;
+    }
+    free_delivery(d);
+    waiters_resume(&m->locks.held.tests, 0);
+    lock_waiters_resume(m, STORE_ANY_INO);
+}
+
+static void on_retained_settled(struct waiter *waiter, int status)
+{
+    struct delivery *d = map_entry(waiter, struct delivery, behind);
+    if (submit_is_outage(status)) {
+        on_delivered(d, status, NULL);
+        return;
+    }
+    if (status < 0) {
+        d->lost_status = status;
+        retained_drop(inode_find(d->mount, d->retained_ino),
+                      "they cannot be written back before an unlock");
+    }
+    send_again(d);
+}
+
+static void send_behind_retained(struct delivery *d)
+{
+    d->behind.resume = on_retained_settled;
+    if (!retained_await(d->mount, &d->command, &d->behind, &d->retained_ino))
+        submit(d->mount, &d->command, on_delivered, d, NULL);
+}
+
+/* Unlocking works on full disks. */
+static void on_deferred_settled(struct waiter *waiter, int status)
+{
+    struct delivery *d = map_entry(waiter, struct delivery, behind);
+    if (status == -ENOSPC)
+        send_behind_retained(d);
+    else if (status < 0)
+        on_delivered(d, status, NULL);
+    else
+        send_again(d);
+}
+
+static void send_again(struct delivery *d)
+{
+    if (d->mount->intake.is_at_rest)
+        return; /* the successor sends it */
+    d->failed = false;
+    d->behind.resume = on_deferred_settled;
+    if (d->command.op != COMMAND_UNLOCK)
+        submit(d->mount, &d->command, on_delivered, d, NULL);
+    else if (!deferred_await_all(d->mount, d->horizon, &d->behind))
+        send_behind_retained(d);
+}
+
+static struct delivery *new_delivery(struct mount *m, const struct command *command,
+                                     struct request *r)
+{
+    struct delivery *d = memory_zalloc(sizeof(*d));
+    d->mount = m;
+    d->command = *command;
+    d->again.expired = on_again;
+    d->lost_leases = m->locks.held.lost_leases;
+    d->since_us = m->requests.op_stats.woken_us;
+    d->request = r;
+    d->horizon = deferred_horizon(m);
+    list_push_back(&m->locks.held.sent, &d->link);
+    return d;
+}
+
+void delivery_resume(struct mount *m, const struct command *command, const struct holders *released)
+{
+    struct delivery *d = new_delivery(m, command, NULL);
+    d->is_release = released != NULL;
+    if (released)
+        d->holders = *released;
+    send_again(d);
+}
+
+void delivery_send(struct mount *m, const struct command *command)
+{
+    delivery_resume(m, command, NULL);
+}
+
+/* A daemon has left the session in which it took the lock. */
+static void note_release(const struct delivery *d)
+{
+    const pid_t session = d->holders.releaser ? getsid(d->holders.releaser) : 0;
+    suspects_note_release(d->mount, d->command.ino, d->holders.session);
+    if (session > 0)
+        suspects_note_release(d->mount, d->command.ino, session);
+}
+
+bool delivery_has_release(const struct mount *m)
+{
+    list_for_each_entry (const struct delivery, d, &m->locks.held.sent, link)
+        if (d->is_release)
+            return true;
+    return false;
+}
+
+void delivery_note_releases(struct mount *m)
+{
+    list_for_each_entry (const struct delivery, d, &m->locks.held.sent, link)
+        if (d->is_release && !is_needless(d))
+            note_release(d);
+}
+
+static void on_marked(void *ctx)
+{
+    struct delivery *d = ctx;
+    d->is_marking = false;
+    send_again(d);
+}
+
+void delivery_send_unlock(struct mount *m, const struct command *command,
+                          const struct lock_owner *o, struct request *r)
+{
+    struct delivery *d = new_delivery(m, command, r);
+    d->is_marking = o && lock_owner_holds(o);
+    d->is_release = o && o->replicated && o->holders.locker;
+    if (d->is_release)
+        d->holders = o->holders;
+    if (d->is_release && m->locks.held.in_doubt)
+        note_release(d);
+    if (d->is_marking)
+        holders_mark_changes(&o->holders, o->handle, o->whole, on_marked, d);
+    else
+        send_again(d);
+}
+
+/* ---- Requests that must not overtake them ---- */
+
+/*
+ * Whether this command, should it land late, could end a lock that is taken now. Nor may a lock
+ * overtake an UNLOCK that waits here: it would be refused although close(2) has returned.
+ */
+static bool could_end(const struct delivery *d, const struct command *lock)
+{
+    const struct command *c = &d->command;
+    return c->op == COMMAND_END_LEASE ||
+           (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino &&
+            (c->owner == lock->owner || d->is_marking || list_is_linked(&d->behind.link)) &&
+            !(c->mode & COMMAND_LOCK_WAITS));
+}
+
+enum unlock_state delivery_last_unlock(const struct lock_request *l)
+{
+    enum unlock_state last = UNLOCK_LANDED;
+    list_for_each_entry (const struct delivery, d, &l->request.mount->locks.held.sent, link) {
+        if (!could_end(d, &l->lock))
+            continue;
+        if (d->failed)
+            return UNLOCK_FAILED;
+        last = UNLOCK_SENT;
+    }
+    return last;
+}
+
+void delivery_retry_unlock(const struct lock_request *l)
+{
+    list_for_each_entry (struct delivery, d, &l->request.mount->locks.held.sent, link) {
+        if (d->failed && could_end(d, &l->lock)) {
+            d->failed = false;
+            timer_start(&l->request.mount->timers, &d->again, TIMER_NOW);
+        }
+    }
+}
+
+bool delivery_hold_test(struct request *r, void (*again)(struct request *r))
+{
+    list_for_each_entry (const struct delivery, d, &r->mount->locks.held.sent, link) {
+        const struct command *c = &d->command;
+        if (c->op == COMMAND_UNLOCK && c->ino == r->handle->inode->link.key && !d->request &&
+            !d->failed && d->since_us <= r->since_us) {
+            request_park(r, &r->mount->locks.held.tests, again);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- The end of the mount ---- */
+
+void delivery_list(const struct mount *m,
+                   void (*each)(const struct command *command, const struct holders *released,
+                                void *ctx),
+                   void *ctx)
+{
+    list_for_each_entry (const struct delivery, d, &m->locks.held.sent, link)
+        if (d->command.op != COMMAND_LOCK && !is_needless(d))
+            each(&d->command, d->is_release ? &d->holders : NULL, ctx);
+}
+
+void delivery_free_all(struct mount *m)
+{
+    list_for_each (link, &m->locks.held.sent)
+        free_delivery(list_entry(link, struct delivery, link));
+}

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * command_delivery.h - sends the lock commands that must not fail, until they land.
+ *
+ * A *delivery* is an UNLOCK, a CANCEL_WAIT, an END_LEASE, or a LOCK for a row of this node's table
+ * (node_locks.h). It is retried every second until it is applied, or has become needless: an UNLOCK
+ * does when the lock lease ends. Until then its owner gets no new lock on that file, because the
+ * old UNLOCK could release it.
+ *
+ * An UNLOCK follows the deferred changes of its holders (release_order.h), and their retained bytes
+ * (writeback/failed_pages.h).
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_LOCK_COMMAND_DELIVERY_H
+#define RAFTFS_FUSE_LOCK_COMMAND_DELIVERY_H
+
+#include "fuse/lock/lock_owner.h"
+#include "fuse/lock/lock_request.h"
+
+void delivery_send(struct mount *m, const struct command *command);
+
+/*
+ * `o` is the owner as it was until now, or NULL for a waiter. `r` is answered after the first try,
+ * or is NULL.
+ */
+void delivery_send_unlock(struct mount *m, const struct command *command,
+                          const struct lock_owner *o, struct request *r);
+
+/* Whether a holder's UNLOCK has not landed yet. */
+bool delivery_has_release(const struct mount *m);
+
+/* The mount begins to doubt its lease: calls suspects_note_release() for those. */
+void delivery_note_releases(struct mount *m);
+
+/* The state of an earlier UNLOCK that could also release l->lock, if that were taken now. */
+enum unlock_state { UNLOCK_LANDED, UNLOCK_SENT, UNLOCK_FAILED };
+enum unlock_state delivery_last_unlock(const struct lock_request *l);
+
+/* Resends a failed UNLOCK now, since the quorum may be back. */
+void delivery_retry_unlock(const struct lock_request *l);
+
+/*
+ * GETLK. True: it waits for an earlier UNLOCK of the file that close(2) has not waited for, and
+ * resumes at `again`.
+ */
+bool delivery_hold_test(struct request *r, void (*again)(struct request *r));
+
+/* Those that a successor has to send. A LOCK is not among them: it begins that afresh. */
+void delivery_list(const struct mount *m,
+                   void (*each)(const struct command *command, const struct holders *released,
+                                void *ctx),
+                   void *ctx);
+
+/* Sends one of those. In both, `released` is NULL unless the command ends a lock that was held. */
+void delivery_resume(struct mount *m, const struct command *command,
+                     const struct holders *released);
+
+void delivery_free_all(struct mount *m);
+
+#endif

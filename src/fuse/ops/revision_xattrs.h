@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * revision_xattrs.h - the two attributes that describe the last change of a file's content.
+ *
+ *     user.raftfs.changed    INDEX TIME NODE
+ *     user.raftfs.revision   store_revision(), in decimal
+ *
+ * The time is the file's mtime. The node is "-" if it is no member any more, or the change was made
+ * before feature level 1. Both can be read by name and are in no list, so that programs which copy
+ * attributes skip them; they are read-only.
+ */
+#ifndef RAFTFS_FUSE_CHANGED_H
+#define RAFTFS_FUSE_CHANGED_H
+
+#include <stdbool.h>
+
+struct query_result;
+struct request;
+
+bool changed_is_name(const char *attribute);
+
+/* A query (request_ask()), and making r->result.value of its answer on the loop. */
+int changed_query(const struct request *r, struct query_result *result);
+void changed_format(struct request *r);
+
+#endif

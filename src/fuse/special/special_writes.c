@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * special_writes.c - turns a write to .leader, .raft/snapshot, .raft/scrub or a member, and a
+ * member's removal, into an order for the backend. The reply waits for its result. Other writes go
+ * to the module of their file.
+ */
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/report.h"
+#include "base/stretch.h"
+#include "base/thread.h"
+#include "fuse/buffer/buffer.h"
+#include "fuse/request/request.h"
+#include "fuse/special/fleet_file.h"
+#include "fuse/special/history_files.h"
+#include "fuse/special/special_internal.h"
+#include "fuse/special/txn_file.h"
+
+/* What was written, without the newline that `echo` adds; false if that is no text for an order. */
+static bool copy_text(const struct request *r, char *out, size_t out_bytes)
+{
+    const char *text = r->data;
+    size_t n = r->bytes;
+    while (n > 0 && isspace((unsigned char)text[n - 1]))
+        n--;
+    if (n == 0 || n >= out_bytes || memchr(text, '\0', n))
+        return false;
+    memcpy(out, text, n);
+    out[n] = '\0';
+    return true;
+}
+
+/* NAME, or NAME HOST:PORT as .leader shows it. The name alone identifies the member. */
+static bool read_leader(const char *text, char name[NAME_MAX + 1])
+{
+    text += strspn(text, " \t");
+    size_t bytes = strcspn(text, " \t");
+    const char *address = text + bytes + strspn(text + bytes, " \t");
+    snprintf(name, NAME_MAX + 1, "%.*s", (int)bytes, text);
+    return bytes <= NAME_MAX && (!*address || (strchr(address, ':') && !strpbrk(address, " \t\n")));
+}
+
+/* Makes the order that is written; 0 or a negative errno. */
+static int read_order(const struct request *r, const struct special_file *file,
+                      struct backend_order *order)
+{
+    char text[SPECIAL_MEMBER_TEXT_BYTES];
+    uint64_t nodeid = file->nodeid;
+    *order = (struct backend_order){.kind = BACKEND_ORDER_SNAPSHOT};
+    if (nodeid == SPECIAL_SNAPSHOT)
+        return 0;
+    if (nodeid == SPECIAL_SCRUB) {
+        order->kind = BACKEND_ORDER_SCRUB;
+        return 0;
+    }
+    if (nodeid == SPECIAL_LEADER) {
+        order->kind = BACKEND_ORDER_TRANSFER;
+        return copy_text(r, text, sizeof(text)) && read_leader(text, order->name) ? 0 : -EINVAL;
+    }
+    order->kind = file->new_member[0] ? BACKEND_ORDER_ADD : BACKEND_ORDER_MEMBER;
+    if (file->new_member[0])
+        memcpy(order->name, file->new_member, sizeof(order->name));
+    else if (!special_find_member(r->mount, nodeid, order->name, text))
+        return -ESTALE;
+    return copy_text(r, order->text, sizeof(order->text)) ? 0 : -EINVAL;
+}
+
+struct order_request {
+    struct request request;
+    struct backend_order order;
+    bool must_be_current; /* a snapshot fails instead of being stale */
+};
+
+static void on_order(struct backend_order *order, int status)
+{
+    debug_assert_thread("loop");
+    struct request *r = &map_entry(order, struct order_request, order)->request;
+    r->wait = REQUEST_RUNS;
+    if (status < 0 || order->kind == BACKEND_ORDER_REMOVE)
+        request_reply(r, status);
+    else
+        request_reply_written(r);
+}
+
+static void send_order(struct request *r)
+{
+    const struct backend *backend = r->mount->backend;
+    r->order = &request_state(r, struct order_request)->order;
+    r->order->done = on_order;
+    request_wait(r, REQUEST_ORDERS);
+    backend->order(backend->ctx, r->order);
+}
+
+static void send_stale_order(struct request *r)
+{
+    report_warn("no quorum, or still catching up: the requested snapshot may be stale");
+    send_order(r);
+}
+
+static void on_recalled(struct request *r)
+{
+    if (r->wait_status == 0)
+        send_order(r);
+    else if (request_state(r, struct order_request)->must_be_current)
+        request_reply(r, r->wait_status);
+    else
+        send_stale_order(r);
+}
+
+static void recall_all(struct request *r)
+{
+    buffer_recall_all(r, on_recalled);
+}
+
+static bool says(const struct request *r, const char *word)
+{
+    char text[sizeof("current")];
+    return copy_text(r, text, sizeof(text)) && strcasecmp(text, word) == 0;
+}
+
+/* A new member has no replica to take a snapshot of until it has applied an entry. */
+static void order_snapshot(struct request *r)
+{
+    struct order_request *op = request_state(r, struct order_request);
+    const bool accepts_stale = says(r, "stale");
+    op->must_be_current = says(r, "current");
+    request_keep_data(r);
+    if (op->must_be_current || store_applied_index(r->store) == 0)
+        request_confirm(r, accepts_stale ? send_order : recall_all);
+    else if (accepts_stale)
+        send_order(r);
+    else
+        request_try_confirm(r, recall_all, send_stale_order);
+}
+
+static void write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                        const struct fuse_file_info *fi)
+{
+    struct order_request *op = request_new_with(struct order_request, req, nodeid);
+    struct request *r = &op->request;
+    struct special_file *file = handle_of(req, fi)->special;
+    r->data = data;
+    r->bytes = bytes;
+    int status = read_order(r, file, &op->order);
+    file->refusal[0] = '\0';
+    op->order.why = file->refusal; /* the write keeps the file open */
+    if (status < 0)
+        request_reply(r, status);
+    else if (op->order.kind == BACKEND_ORDER_SNAPSHOT && !r->mount->backend->is_client)
+        order_snapshot(r);
+    else
+        send_order(r);
+}
+
+static void reply_member(struct request *r)
+{
+    struct fuse_entry_param entry;
+    int status = special_lookup(r->mount, r->nodeid, r->name, &entry);
+    if (status == 0)
+        request_reply_entry(r, &entry);
+    else
+        request_reply(r, status);
+}
+
+/*
+ * One command must not wait twice: raftfsctl has tried a barrier before its lookup, and the kernel
+ * repeats the lookup of a name that it knew.
+ */
+static bool has_just_timed_out(const struct mount *m)
+{
+    enum { SAME_COMMAND_US = 250000 };
+    const uint64_t at_us = m->requests.unconfirmed_us;
+    return at_us && clock_mono_us() < at_us + stretched(SAME_COMMAND_US);
+}
+
+void special_fail_lookup(fuse_req_t req, uint64_t dir, const char *name, int status)
+{
+    const struct mount *m = fuse_req_userdata(req);
+    if (dir != SPECIAL_MEMBERS_DIR || m->backend->is_client || has_just_timed_out(m)) {
+        fuse_reply_err(req, -status);
+        return;
+    }
+    struct request *r = request_new(req, dir);
+    if (request_set_name(r, name))
+        request_try_confirm(r, reply_member, reply_member);
+}
+
+void special_unlink(fuse_req_t req, uint64_t dir, const char *name)
+{
+    debug_assert_thread("loop");
+    struct order_request *op = request_new_with(struct order_request, req, dir);
+    struct request *r = &op->request;
+    if (!request_set_name(r, name))
+        return;
+    op->order.kind = BACKEND_ORDER_REMOVE;
+    memcpy(op->order.name, r->name, sizeof(r->name));
+    if (dir == SPECIAL_MEMBERS_DIR) /* a member that is removed can send no buffered changes */
+        buffer_recall_member(r, send_order);
+    else
+        request_reply(r, nodeid_refusal(dir, name));
+}
+
+/* The kernel keeps the error with the inode, and reports it to the next writer. */
+static void refuse_writeback(fuse_req_t req, uint64_t nodeid)
+{
+    special_retire_txn_nodeid(fuse_req_userdata(req), nodeid);
+    fuse_reply_err(req, EINVAL);
+}
+
+void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                   const struct fuse_file_info *fi)
+{
+    debug_assert_thread("loop");
+    if (fi->writepage)
+        refuse_writeback(req, nodeid);
+    else if (special_is_txn(nodeid))
+        txn_file_write(req, data, bytes, fi);
+    else if (special_is_list(nodeid))
+        fleet_file_write(req, nodeid, data, bytes, fi);
+    else if (history_files_has(nodeid))
+        history_files_write(req, nodeid, bytes, fi);
+    else
+        write_order(req, nodeid, data, bytes, fi);
+}
+
+int special_truncate(struct mount *m, uint64_t nodeid, struct stat *stat)
+{
+    return special_is_writable(nodeid) ? special_getattr(m, nodeid, stat) : -EACCES;
+}

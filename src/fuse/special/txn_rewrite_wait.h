@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * txn_rewrite_wait.h - how a transaction waits for the rewrites of files that it names.
+ *
+ * The store reports the first such file (TRANSACTION_BLOCKED). To retry when its rewrite ends would
+ * starve behind a loop of writers, so the transaction queues like another rewrite (file/rewrite.h):
+ * it takes this node's turn with a handle of its own, and then the cluster's turn with a claim on
+ * its next attempt. It keeps its turns until it is answered.
+ *
+ * Turns are taken in ascending order of inode numbers, or two transactions could deadlock. Blocked
+ * by a lower file, a transaction gives up the higher turns and takes them again afterwards.
+ *
+ * If the caller holds the rewrite (file/descriptor_search.h), it shares that turn and does not
+ * wait.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_TXN_TURNS_H
+#define RAFTFS_FUSE_TXN_TURNS_H
+
+#include "base/array.h"
+#include "fuse/request/request.h"
+
+/* All zero: nothing has blocked the transaction. */
+struct txn_turns {
+    struct array files; /* that have, in ascending order */
+    uint32_t taken;     /* the first so many have a handle */
+};
+
+/* `ino` has blocked r's transaction. r->handle is replaced, and is for the caller to restore. */
+void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino);
+
+/* Follows that. True: the request waits for this node's turn, and asks again at `again`. */
+bool txn_turns_hold(struct txn_turns *turns, struct request *r, request_fn *again);
+
+/* The attempt's claim was queued (REWRITES_QUEUED). */
+void txn_turns_await(struct txn_turns *turns, struct request *r, request_fn *again);
+
+/* Adds the caller's own rewrites to the steps. */
+void txn_turns_add_held(const struct txn_turns *turns, struct array *steps);
+
+/* Whether the caller itself is rewriting one of the files. */
+bool txn_turns_any_held(const struct txn_turns *turns);
+
+/* Adds the claim, and the caller's own rewrites, to an attempt. txn_turns_answered() follows. */
+void txn_turns_add(struct txn_turns *turns, struct command *command, struct array *steps);
+void txn_turns_answered(struct txn_turns *turns);
+
+/* Gives all turns up. */
+void txn_turns_free(struct txn_turns *turns);
+
+#endif

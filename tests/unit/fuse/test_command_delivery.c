@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: MIT */
+/* Lock commands that are sent until they land (lock/command_delivery.h). */
+#include "rewrite_fixture.h"
+
+#include <errno.h>
+
+#include "formats/level.h"
+#include "fuse/file/inode.h"
+#include "fuse/lock/lock_owner.h"
+#include "fuse/mount_state.h"
+
+static void announce_level(struct solo *s)
+{
+    mount_locks_changed(s->fs, &(struct store_result){.unlocked = STORE_ANY_INO});
+}
+
+static void count_deliveries(struct solo *s)
+{
+    const struct mount *m = s->fs;
+    counted = !list_is_empty(&m->locks.held.sent);
+}
+
+/* The UNLOCK lands first, so a repeated LOCK would stay for ever. */
+static void a_local_lock_that_is_released_is_not_replicated_later(void **state)
+{
+    NEEDS_MOUNT(s);
+    solo_create_elsewhere(s, "f", "value");
+    struct solo_child *holder = start(s);
+    assert_string_equal(ask(holder, "fcntl.flock(fd := open('f', O_RDONLY), fcntl.LOCK_EX)"),
+                        "None");
+    solo_forget(s);
+    solo_fail_changes(s, -EROFS);
+    solo_raise_level(s, LEVEL_LOCKS);
+    solo_on_loop(s, announce_level);
+    solo_await_count(s, 1);
+    solo_fail_changes(s, 0);
+    assert_string_equal(ask(holder, "fcntl.flock(fd, fcntl.LOCK_UN)"), "None");
+    await(s, count_deliveries, 0);
+    const struct command lock = {.op = COMMAND_LOCK,
+                                 .mode = COMMAND_LOCK_WHOLE | COMMAND_LOCK_EXCLUSIVE,
+                                 .ino = attr_of(s).ino,
+                                 .size = INT64_MAX};
+    assert_int_equal(solo_elsewhere(s, &lock).status, 0);
+    end(holder);
+}
+
+static void refuse_as_a_member_of_0_7_0(struct solo *s)
+{
+    const uint64_t lease = s->fs->locks.held.lease;
+    const struct store_result replay = {.status = -EOWNERDEAD, .offset = lease, .replayed = true};
+    held_locks_note_refusal(s->fs, lease, &replay);
+    counted = lease && s->fs->locks.held.lease == lease && s->fs->locks.held.in_doubt;
+}
+
+/* The next number is also the one that follows the end of the whole lease, so its holders would go
+ * on. */
+static void a_replayed_grant_that_is_refused_names_no_taken_file(void **state)
+{
+    NEEDS_MOUNT(s);
+    solo_raise_level(s, LEVEL_LAPSES);
+    solo_create_elsewhere(s, "f", "value");
+    struct solo_child *holder = start(s);
+    assert_string_equal(ask(holder, "fcntl.flock(fd := open('f', O_RDONLY), fcntl.LOCK_EX)"),
+                        "None");
+    solo_on_loop(s, refuse_as_a_member_of_0_7_0);
+    assert_true(counted);
+    end(holder);
+}
+
+/* As suspension_restore() does for a wait that was handed over. */
+static void resume_next_wait(struct solo *s)
+{
+    struct mount *m = s->fs;
+    m->intake.earlier.lock_ticket = ++m->locks.held.ticket;
+}
+
+static void count_asking(struct solo *s)
+{
+    struct mount *m = s->fs;
+    m->intake.earlier.lock_ticket = 0;
+    counted = 0;
+    map_for_each (link, &m->files.inodes)
+        for (struct lock_owner *o = map_entry(link, struct inode, link)->locks; o; o = o->next)
+            counted += o->asking;
+}
+
+/* An owner that is still counted outlives its handle, and the next restart cannot save it. */
+static void a_resumed_wait_that_fails_beside_retained_bytes_is_not_counted(void **state)
+{
+    NEEDS_MOUNT(s);
+    solo_raise_level(s, LEVEL_LAPSES);
+    solo_create_elsewhere(s, "f", "value");
+    struct solo_child *holder = start(s);
+    assert_string_equal(ask(holder, "fcntl.flock(fd := open('f', O_RDWR), fcntl.LOCK_SH)"), "None");
+    assert_string_equal(ask(holder, "len(pages := __import__('mmap').mmap(fd, 5))"), "5");
+    solo_fail_changes(s, -EROFS);
+    assert_string_equal(ask(holder, "pages.write(b'V')"), "1");
+    assert_string_not_equal(ask(holder, "pages.flush()"), "None");
+    solo_on_loop(s, resume_next_wait);
+    assert_string_equal(ask(holder, "fcntl.flock(fd, fcntl.LOCK_EX)"), "Read-only file system");
+    solo_on_loop(s, count_asking);
+    const uint64_t asking = counted;
+    solo_fail_changes(s, 0);
+    end(holder);
+    assert_int_equal(asking, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        ON_A_MOUNT(a_local_lock_that_is_released_is_not_replicated_later),
+        ON_A_MOUNT(a_replayed_grant_that_is_refused_names_no_taken_file),
+        ON_A_MOUNT(a_resumed_wait_that_fails_beside_retained_bytes_is_not_counted),
+    };
+    return cmocka_run_group_tests_name("delivery", tests, NULL, NULL);
+}
