@@ -71,12 +71,12 @@ def calls(sources: pathlib.Path, target: str) -> Iterator[Use]:
             yield path, defined[name], name
 
 
-def rooms(sources: pathlib.Path) -> Iterator[Use]:
-    """The uses of struct mount's rooms. Each belongs to the file that defines its type."""
+def layer_states(sources: pathlib.Path) -> Iterator[Use]:
+    """The uses of the layers' fields in struct mount. Each belongs to the file that defines its type."""
     texts = {path.relative_to(sources): re.sub(r"/\*.*?\*/", "", path.read_text(), flags=re.S)
              for path in sources.rglob("*.[ch]")}
     fields = texts.pop(pathlib.Path("mount_state.h")).split("\nstruct mount {")[1].split("\n};")[0]
-    assert len(re.findall(r"^    \S.*;", fields, re.M)) <= 40, "struct mount: put the field into a room"
+    assert len(re.findall(r"^    \S.*;", fields, re.M)) <= 40, "struct mount: move the field into a layer"
     types = {name: path for path, text in texts.items()
              for name in re.findall(r"^struct (\w+) {", text, re.M)}
     declared = re.findall(r"^    (?:const )?struct (\w+) \*?(\w+);", fields, re.M)
@@ -112,7 +112,7 @@ def main() -> int:
         faults += [f"{path}: move its source to access/" for path in other_builds(sources, sys.argv[2])]
     kinds = [includes(sources), calls(sources, sys.argv[2])]
     if sources.name == "fuse":
-        kinds.append(rooms(sources))
+        kinds.append(layer_states(sources))
     for uses in kinds:
         down = 0
         for user, used, what in uses:

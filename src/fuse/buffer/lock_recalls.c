@@ -22,7 +22,7 @@ static struct cached_look *looks_of(const struct buffer *b, size_t *count)
     return (struct cached_look *)(void *)b->cached_looks.data;
 }
 
-void cached_looks_note(const struct request *r)
+void lock_recalls_note_query(const struct request *r)
 {
     struct buffer *b = r->mount->buffer;
     const struct cached_look look = {r->buffering.volume, r->since_us + CACHED_LATEST_US};

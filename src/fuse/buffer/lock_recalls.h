@@ -17,6 +17,6 @@
 #include "fuse/request/request.h"
 
 /* The kernel may keep the answer to this query in r->buffering.volume. */
-void cached_looks_note(const struct request *r);
+void lock_recalls_note_query(const struct request *r);
 
 #endif

@@ -55,12 +55,12 @@ static bool covers(const struct survey *s, uint64_t at_us)
 
 /* ---- Who has the old handles ---- */
 
-static void add_holders(const struct survey *s, const struct process_census *census,
+static void add_holders(const struct survey *s, const struct process_scan *census,
                         struct ledger_loss *loss, const struct candidate *c)
 {
     struct ledger_losses *record = losses_record(s->buffer);
     const struct handle *handle = handle_find(s->buffer->mount, c->handle);
-    const struct census_process *opener = census_find(census, c->opener);
+    const struct scanned_process *opener = process_scan_find(census, c->opener);
     const uint64_t at_us = min_of(loss->at_us, s->last_us);
     if (c->opener_has_it || !opener || opener->is_hidden || !opener->shows_mappings)
         loss_record_add_victim(record, loss, c->opener, at_us);
@@ -68,14 +68,14 @@ static void add_holders(const struct survey *s, const struct process_census *cen
         if (closing->handle == c->handle)
             loss_record_add_victim(record, loss, closing->process, at_us);
     for (size_t i = 0; handle && i < census->count; i++)
-        if (census_has_file(census, &census->processes[i], handle, true))
+        if (process_scan_has_file(census, &census->processes[i], handle, true))
             loss_record_add_victim(record, loss, census->processes[i].id, at_us);
 }
 
 void buffer_note_close(const struct handle *handle, pid_t thread)
 {
     const struct buffer *b = handle->mount->buffer;
-    if (!victims_are_unknown(b))
+    if (!loss_processes_are_unknown(b))
         return;
     const struct closing closing = {handle->id.key, process_id(thread)};
     array_append(&b->losses->running->closings, &closing, sizeof(closing));
@@ -97,32 +97,32 @@ static bool is_victim(const struct survey *s, pid_t process)
 }
 
 /* /proc does not name handles. One that waits for the lock has opened the file itself. */
-static bool shares_handle(const struct process_census *census, const struct census_process *p,
+static bool shares_handle(const struct process_scan *census, const struct scanned_process *p,
                           const struct handle *handle)
 {
-    if (!census_has_file(census, p, handle, false))
+    if (!process_scan_has_file(census, p, handle, false))
         return false;
-    const struct census_process *opener = census_find(census, handle_opener(handle));
-    if (opener && (opener == p || census_descends(census, p, opener->id)))
+    const struct scanned_process *opener = process_scan_find(census, handle_opener(handle));
+    if (opener && (opener == p || process_scan_descends(census, p, opener->id)))
         return true;
     list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
-        if (h != handle && !h->released && census_find(census, handle_opener(h)) == p)
+        if (h != handle && !h->released && process_scan_find(census, handle_opener(h)) == p)
             return false;
     return true;
 }
 
-static bool is_held_by_victim(const struct survey *s, const struct process_census *census,
+static bool is_held_by_victim(const struct survey *s, const struct process_scan *census,
                               const struct lock_owner *o)
 {
     if (is_victim(s, o->holders.locker))
         return true;
     if (!o->whole && process_id(o->holders.locker))
         return false;
-    for (const struct census_process *p = census->processes;
+    for (const struct scanned_process *p = census->processes;
          p && p < census->processes + census->count; p++)
         if (shares_handle(census, p, o->handle) && is_victim(s, p->id))
             return true;
-    const struct census_process *opener = census_find(census, handle_opener(o->handle));
+    const struct scanned_process *opener = process_scan_find(census, handle_opener(o->handle));
     return (!opener || opener->is_hidden) && is_victim(s, process_id(handle_opener(o->handle)));
 }
 
@@ -136,7 +136,7 @@ static bool lose_locks(struct handle *handle)
     return true;
 }
 
-static void take_locks(const struct survey *s, const struct process_census *census)
+static void take_locks(const struct survey *s, const struct process_scan *census)
 {
     struct mount *m = s->buffer->mount;
     bool any = false;
@@ -151,7 +151,7 @@ static void take_locks(const struct survey *s, const struct process_census *cens
     if (!any)
         return;
     loss_survey_start(m);
-    retained_commit_all(m); /* which drops what that survey fences */
+    failed_pages_commit_all(m); /* which drops what that survey fences */
     held_locks_release_lost(m);
 }
 
@@ -162,7 +162,7 @@ static void fence_pages(struct handle *handle)
         return;
     handle->fenced = true;
     handle_record(handle);
-    retained_drop(handle->inode, "earlier changes of its volume are lost");
+    failed_pages_drop(handle->inode, "earlier changes of its volume are lost");
 }
 
 /* ---- The survey ---- */
@@ -176,7 +176,7 @@ static void free_survey(struct survey *s)
     memory_free(s);
 }
 
-static void on_census(struct mount *m, const struct process_census *census)
+static void on_census(struct mount *m, const struct process_scan *census)
 {
     struct buffer *b = m->buffer;
     struct survey *s = b->losses->running;
@@ -191,7 +191,7 @@ static void on_census(struct mount *m, const struct process_census *census)
     b->losses->noted_us = clock_mono_us();
     free_survey(s);
     start_next(b->losses);
-    victims_watch(b);
+    loss_processes_watch(b);
     buffer_wake(b);
     mount_ran(m);
 }
@@ -211,7 +211,7 @@ static void on_volumes_found(uv_work_t *work, int status)
     for_each_in (const struct candidate, c, s->candidates)
         if (is_in_volume(c))
             fence_pages(handle_find(s->buffer->mount, c->handle));
-    census_start_full(s->buffer->mount, on_census);
+    process_scan_start_full(s->buffer->mount, on_census);
 }
 
 static void start_next(struct losses *losses)
@@ -264,7 +264,7 @@ static uint64_t list_candidates(struct buffer *b, uint32_t volume, uint64_t most
     return last;
 }
 
-void victims_find(struct buffer *b, struct ledger_loss *loss, bool is_new)
+void loss_processes_find(struct buffer *b, struct ledger_loss *loss, bool is_new)
 {
     struct losses *losses = b->losses;
     if (b->mount->leaving || b->mount->intake.is_at_rest) {
@@ -312,7 +312,7 @@ static void on_swept(struct inquiry *inquiry, bool known)
             loss_record_for_each_witness (w, losses_record(s->buffer))
                 if (w->key == exited->key && w->victim_us == exited->victim_us)
                     loss_record_forget(w);
-    victims_watch(s->buffer);
+    loss_processes_watch(s->buffer);
     mount_ran(s->buffer->mount);
 }
 
@@ -326,7 +326,7 @@ static void on_sweep_due(struct timer *timer)
     struct buffer *b = map_entry(timer, struct losses, sweep)->buffer;
     struct array victims = {0};
     if (b->mount->leaving || b->mount->intake.is_at_rest) {
-        victims_watch(b);
+        loss_processes_watch(b);
         return;
     }
     loss_record_for_each_witness (w, losses_record(b))
@@ -343,7 +343,7 @@ static void on_sweep_due(struct timer *timer)
     inquiry_start(&s->inquiry, b->mount->inbox, INQUIRY_FOR_SURVIVORS);
 }
 
-void victims_watch(struct buffer *b)
+void loss_processes_watch(struct buffer *b)
 {
     b->losses->sweep.expired = on_sweep_due;
     if (!timer_runs(&b->losses->sweep))

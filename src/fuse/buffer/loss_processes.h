@@ -42,15 +42,15 @@ static inline struct ledger_losses *losses_record(const struct buffer *b)
 }
 
 /* Whether a caller has to wait for its verdict. The tick runs afterwards. */
-static inline bool victims_are_unknown(const struct buffer *b)
+static inline bool loss_processes_are_unknown(const struct buffer *b)
 {
     return b->losses && b->losses->running;
 }
 
 /* A new loss makes the handles old that its volume has now. */
-void victims_find(struct buffer *b, struct ledger_loss *loss, bool is_new);
+void loss_processes_find(struct buffer *b, struct ledger_loss *loss, bool is_new);
 
 /* From now on, those that exit are forgotten. */
-void victims_watch(struct buffer *b);
+void loss_processes_watch(struct buffer *b);
 
 #endif

@@ -58,7 +58,7 @@ static void on_call(void *ctx, struct system_call call)
         go_on(r, call.is_statfs || (is_about_root(r) && (opens || call.enters || call.is_df)));
 }
 
-void exemption_decide(struct request *r, request_fn *recall)
+void recall_exemptions_decide(struct request *r, request_fn *recall)
 {
     const bool walks = r->opcode == FUSE_LOOKUP || r->opcode == FUSE_GETATTR ||
                        r->opcode == FUSE_GETXATTR || r->opcode == FUSE_OPENDIR;

@@ -21,6 +21,6 @@
 #include "fuse/request/request.h"
 
 /* r->buffering has the inode and its volume. Goes on at r->buffering.then, or at `recall`. */
-void exemption_decide(struct request *r, request_fn *recall);
+void recall_exemptions_decide(struct request *r, request_fn *recall);
 
 #endif

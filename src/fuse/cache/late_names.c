@@ -184,14 +184,14 @@ static bool has_repeated_chdir(const struct request *r)
 
 static void repeat_chdir(struct request *r)
 {
-    struct request_room *room = &r->mount->requests;
+    struct request_layer *layer = &r->mount->requests;
     const pid_t caller = r->caller;
     if (!has_waited(r, repeat_chdir))
         return;
     exposure_of(r, true);
-    walk_note(&room->doubted, repetition_of(r), last_exposure(r->mount));
+    walk_note(&layer->doubted, repetition_of(r), last_exposure(r->mount));
     request_reply(r, -ESTALE);
-    (void)walk_take(&room->retried, caller); /* it opens nothing */
+    (void)walk_take(&layer->retried, caller); /* it opens nothing */
 }
 
 static void repeat_open(struct request *r)

@@ -11,23 +11,23 @@ struct doom {
     uint64_t until_us;
 };
 
-void doomed_init(struct doomed *doomed)
+void leaving_inodes_init(struct leaving_inodes *doomed)
 {
     map_init(&doomed->inodes);
     list_init(&doomed->by_age);
 }
 
-void doomed_close(struct doomed *doomed)
+void leaving_inodes_close(struct leaving_inodes *doomed)
 {
     map_free_all(&doomed->inodes, offsetof(struct doom, link));
 }
 
-static bool may_be_removing(const struct doomed *doomed, struct store *store)
+static bool may_be_removing(const struct leaving_inodes *doomed, struct store *store)
 {
     return store_applied_index(store) == doomed->index && batch_may_run(store);
 }
 
-static void expire(struct doomed *doomed, struct store *store, uint64_t now_us)
+static void expire(struct leaving_inodes *doomed, struct store *store, uint64_t now_us)
 {
     list_for_each (link, &doomed->by_age) {
         struct doom *oldest = list_entry(link, struct doom, by_age);
@@ -39,15 +39,17 @@ static void expire(struct doomed *doomed, struct store *store, uint64_t now_us)
     }
 }
 
-bool doomed_has(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us)
+bool leaving_inodes_has(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+                        uint64_t now_us)
 {
     expire(doomed, store, now_us);
     return map_find(&doomed->inodes, ino) != NULL;
 }
 
-void doomed_add(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us)
+void leaving_inodes_add(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+                        uint64_t now_us)
 {
-    const bool is_there = doomed_has(doomed, store, ino, now_us);
+    const bool is_there = leaving_inodes_has(doomed, store, ino, now_us);
     doomed->index = store_applied_index(store);
     if (is_there)
         return;

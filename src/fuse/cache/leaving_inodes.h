@@ -26,18 +26,20 @@ struct store;
 
 enum { DOOMED_US = 3 * 1000 * 1000 };
 
-struct doomed {
+struct leaving_inodes {
     struct map inodes;  /* by number */
     struct list by_age; /* the same, oldest first */
     uint64_t index;     /* that was applied when the last one was added */
 };
 
-void doomed_init(struct doomed *doomed);
-void doomed_close(struct doomed *doomed);
+void leaving_inodes_init(struct leaving_inodes *doomed);
+void leaving_inodes_close(struct leaving_inodes *doomed);
 
 /* If it is there already, it keeps its time: a batch that fails is tried again and again. */
-void doomed_add(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us);
+void leaving_inodes_add(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+                        uint64_t now_us);
 
-bool doomed_has(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us);
+bool leaving_inodes_has(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+                        uint64_t now_us);
 
 #endif

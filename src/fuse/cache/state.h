@@ -7,7 +7,7 @@
 #include "fuse/cache/notify.h"
 #include "fuse/cache/sizes.h"
 
-struct cache_room {
+struct cache_layer {
     struct notifier notifier; /* has a lock of its own, for other threads */
     struct flusher flusher;
     struct sizes sizes;
@@ -19,12 +19,12 @@ struct cache_room {
     uint32_t paged_inodes;       /* of which the kernel may have pages, but for shared memory */
 };
 
-static inline void cache_room_init(struct cache_room *room, struct mount *m, bool caches_names)
+static inline void cache_layer_init(struct cache_layer *layer, struct mount *m, bool caches_names)
 {
     notify_init(m, caches_names);
-    list_init(&room->extent_changes);
-    list_init(&room->extent_writebacks);
-    list_init(&room->newly_paged);
+    list_init(&layer->extent_changes);
+    list_init(&layer->extent_writebacks);
+    list_init(&layer->newly_paged);
 }
 
 #endif

@@ -11,9 +11,9 @@ struct blocking_inquiry {
     struct inquiry inquiry;
     pid_t thread;
     dev_t device;
-    blocking_fn *done;
+    blocking_io_fn *done;
     void *ctx;
-    enum blocking answer;
+    enum blocking_io answer;
 };
 
 static bool wants_any(const void *ctx, struct file_id file)
@@ -26,11 +26,11 @@ static bool wants_any(const void *ctx, struct file_id file)
  * Another thread may have closed it since the call began. A regular file elsewhere may be ours in
  * disguise, as on overlayfs.
  */
-static enum blocking check_descriptor(const struct blocking_inquiry *q, int number)
+static enum blocking_io check_descriptor(const struct blocking_inquiry *q, int number)
 {
     struct descriptors found =
         descriptors_find_at(q->thread, number, (struct file_filter){.wants = wants_any});
-    enum blocking answer = BLOCKING_UNKNOWN;
+    enum blocking_io answer = BLOCKING_UNKNOWN;
     if (found.count > 0 && file_id_may_be_on(found.items[0].file, q->device))
         answer = BLOCKING_YES;
     else if (found.count > 0 && !found.items[0].file.is_regular)
@@ -39,7 +39,7 @@ static enum blocking check_descriptor(const struct blocking_inquiry *q, int numb
     return answer;
 }
 
-static enum blocking find_out(const struct blocking_inquiry *q)
+static enum blocking_io find_out(const struct blocking_inquiry *q)
 {
     const struct system_call call = system_call_read(q->thread);
     if (call.transfer == TRANSFER_DESCRIPTOR)
@@ -63,8 +63,8 @@ static void answered(struct inquiry *inquiry, bool known)
     q->done(q->ctx, known ? q->answer : BLOCKING_UNKNOWN);
 }
 
-void blocking_ask(struct inbox *inbox, uid_t user, pid_t thread, dev_t device, blocking_fn *done,
-                  void *ctx)
+void blocking_io_ask(struct inbox *inbox, uid_t user, pid_t thread, dev_t device,
+                     blocking_io_fn *done, void *ctx)
 {
     struct blocking_inquiry *q = memory_alloc(sizeof(*q));
     *q = (struct blocking_inquiry){.inquiry = {.ask = ask, .answered = answered},

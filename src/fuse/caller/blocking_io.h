@@ -13,16 +13,16 @@
 
 struct inbox;
 
-enum blocking {
+enum blocking_io {
     BLOCKING_UNKNOWN, /* as SYSTEM_CALL_UNKNOWN; or the call does not say which file it is at */
     BLOCKING_NO,
     BLOCKING_YES,
 };
 
-typedef void blocking_fn(void *ctx, enum blocking blocking);
+typedef void blocking_io_fn(void *ctx, enum blocking_io blocking);
 
 /* `done` always runs later, within a few seconds. `device` is the mount's, or 0 if unknown. */
-void blocking_ask(struct inbox *inbox, uid_t user, pid_t thread, dev_t device, blocking_fn *done,
-                  void *ctx);
+void blocking_io_ask(struct inbox *inbox, uid_t user, pid_t thread, dev_t device,
+                     blocking_io_fn *done, void *ctx);
 
 #endif

@@ -32,9 +32,9 @@ void fence_init(struct fence *fence)
 
 void fence_open(struct mount *m)
 {
-    m->locks.fence.record = lock_record_open(m->mountpoint, m->device);
-    m->locks.fence.survivors = survivors_load(m->mountpoint);
-    m->locks.fence.has_survivors = m->locks.fence.survivors != NULL;
+    m->fencing.fence.record = lock_record_open(m->mountpoint, m->device);
+    m->fencing.fence.survivors = survivors_load(m->mountpoint);
+    m->fencing.fence.has_survivors = m->fencing.fence.survivors != NULL;
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         lock_owner_record(h);
     fenced_processes_search(m);
@@ -42,7 +42,7 @@ void fence_open(struct mount *m)
 
 void fence_close(struct mount *m)
 {
-    struct fence *fence = &m->locks.fence;
+    struct fence *fence = &m->fencing.fence;
     lock_record_close(fence->record);
     survivors_free(fence->survivors);
     array_free(&fence->users);
@@ -54,13 +54,13 @@ void fence_close(struct mount *m)
 
 bool fence_has_losses(const struct mount *m)
 {
-    return !list_is_empty(&m->files.lost) || m->locks.fence.has_survivors ||
-           m->locks.fence.expects_loss;
+    return !list_is_empty(&m->files.lost) || m->fencing.fence.has_survivors ||
+           m->fencing.fence.expects_loss;
 }
 
 void fence_forget_findings(struct mount *m)
 {
-    m->locks.fence.loss = number_loss();
+    m->fencing.fence.loss = number_loss();
 }
 
 void fence_lose(struct handle *handle)
@@ -85,7 +85,7 @@ bool fence_file_is_lost(const struct handle *handle)
     list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
         if (h->lost)
             return true;
-    const struct fence *fence = &handle->mount->locks.fence;
+    const struct fence *fence = &handle->mount->fencing.fence;
     return fence->has_survivors && survivors_had_locked(fence->survivors, handle_ino(handle));
 }
 
@@ -126,22 +126,22 @@ static void on_swept(struct inquiry *inquiry, bool known)
     const struct sweep *s = (struct sweep *)inquiry;
     struct mount *m = s->mount;
     if (known)
-        note_survivor(&m->locks.fence, s->survivor);
-    m->locks.fence.next_sweep_us = clock_mono_us() + SWEEP_INTERVAL_US;
+        note_survivor(&m->fencing.fence, s->survivor);
+    m->fencing.fence.next_sweep_us = clock_mono_us() + SWEEP_INTERVAL_US;
     mount_ran(m);
 }
 
 static void sweep_if_due(struct mount *m)
 {
-    if (!m->locks.fence.has_survivors || clock_mono_us() < m->locks.fence.next_sweep_us)
+    if (!m->fencing.fence.has_survivors || clock_mono_us() < m->fencing.fence.next_sweep_us)
         return;
     struct sweep *s = memory_alloc(sizeof(*s));
     *s = (struct sweep){
         .inquiry = {.ask = find_survivor, .answered = on_swept, .destroy = destroy_sweep},
         .mount = m,
-        .survivors = survivors_copy(m->locks.fence.survivors),
-        .survivor = m->locks.fence.survivor};
-    m->locks.fence.next_sweep_us = UINT64_MAX;
+        .survivors = survivors_copy(m->fencing.fence.survivors),
+        .survivor = m->fencing.fence.survivor};
+    m->fencing.fence.next_sweep_us = UINT64_MAX;
     m->running++;
     inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
 }
@@ -193,14 +193,14 @@ static void start_examination(const struct check *check, bool with_mappings)
         .inquiry = {.ask = examine, .answered = on_examined, .destroy = destroy_examination},
         .check = *check,
         .with_mappings = with_mappings,
-        .loss = check->mount->locks.fence.loss,
+        .loss = check->mount->fencing.fence.loss,
         .lost = lost_descriptors_collect(check->mount, check->origin.handle)};
     inquiry_start(&e->inquiry, check->mount->inbox, process_owner(check->origin.caller));
 }
 
 static bool is_suspected(const struct check *check)
 {
-    return check->origin.is_repeated && !suspects_allow(check->mount, &check->origin);
+    return check->origin.is_repeated && !resend_rules_allow(check->mount, &check->origin);
 }
 
 /* The loss of one file's locks leaves the lease running, so the store would not refuse the change.
@@ -214,7 +214,7 @@ static void on_examined(struct inquiry *inquiry, bool known)
                               (struct fenced_process){e->holder.process, e->holder.ino});
     if (!known && e->with_mappings)
         start_examination(check, false);
-    else if (e->loss != check->mount->locks.fence.loss)
+    else if (e->loss != check->mount->fencing.fence.loss)
         run_check(check);
     else
         check->done(check->ctx, !known || e->holder.process || is_suspected(check) ? -EIO : 0);
@@ -238,14 +238,14 @@ static void await_surveys(const struct check *check)
 {
     struct waiting_check *waiting = memory_alloc(sizeof(*waiting));
     *waiting = (struct waiting_check){.waiter.resume = on_surveys_done, .check = *check};
-    waiters_add(&check->mount->locks.fence.waiting, &waiting->waiter);
+    waiters_add(&check->mount->fencing.fence.waiting, &waiting->waiter);
 }
 
 bool fence_await_surveys(struct mount *m, struct waiter *waiter)
 {
-    if (m->locks.fence.surveys)
-        waiters_add(&m->locks.fence.waiting, waiter);
-    return m->locks.fence.surveys > 0;
+    if (m->fencing.fence.surveys)
+        waiters_add(&m->fencing.fence.waiting, waiter);
+    return m->fencing.fence.surveys > 0;
 }
 
 static bool taints_pages(const struct handle *h)
@@ -281,7 +281,7 @@ static void on_users_examined(void *ctx, bool is_clear)
     check.has_sound_users = is_clear;
     check.has_caused_survey = !is_clear;
     if (!is_clear)
-        receivers_survey(check.mount);
+        passed_descriptors_survey(check.mount);
     run_check(&check);
 }
 
@@ -293,8 +293,8 @@ static void check_pages(const struct check *check)
     else if (check->has_sound_users || !fence_has_losses(check->mount))
         check->done(check->ctx, 0);
     else
-        receivers_examine(inode, on_users_examined,
-                          memcpy(memory_alloc(sizeof(*check)), check, sizeof(*check)));
+        passed_descriptors_examine(inode, on_users_examined,
+                                   memcpy(memory_alloc(sizeof(*check)), check, sizeof(*check)));
 }
 
 static void run_check(const struct check *check)
@@ -302,7 +302,7 @@ static void run_check(const struct check *check)
     struct mount *m = check->mount;
     const struct fence_origin *origin = &check->origin;
     const struct handle *handle = origin->handle;
-    const bool awaits = awaits_surveys(&m->locks.fence, origin);
+    const bool awaits = awaits_surveys(&m->fencing.fence, origin);
     if ((handle && handle->lost) || (!awaits && is_suspected(check))) {
         check->done(check->ctx, -EIO);
     } else if (awaits) {
@@ -347,16 +347,16 @@ void fence_check_request(struct request *r, request_fn *then)
 
 void fence_begin_survey(struct mount *m)
 {
-    m->locks.fence.surveys++;
+    m->fencing.fence.surveys++;
     m->running++;
 }
 
 void fence_end_survey(struct mount *m)
 {
-    if (--m->locks.fence.surveys == 0) {
-        m->locks.fence.expects_loss = m->locks.fence.spreads = false;
-        suspects_end_surveys(m);
-        waiters_resume(&m->locks.fence.waiting, 0);
+    if (--m->fencing.fence.surveys == 0) {
+        m->fencing.fence.expects_loss = m->fencing.fence.spreads = false;
+        resend_rules_end_surveys(m);
+        waiters_resume(&m->fencing.fence.waiting, 0);
     }
     mount_ran(m);
 }

@@ -36,7 +36,7 @@ struct review {
 static void forget(struct member *member)
 {
     member->mount->requests.op_stats.fenced_processes -= member->is_named;
-    map_remove(&member->mount->locks.fenced.members, &member->link);
+    map_remove(&member->mount->fencing.fenced.members, &member->link);
     timer_stop(&member->timer);
     waiter_remove(&member->survey);
     memory_free(member);
@@ -44,10 +44,10 @@ static void forget(struct member *member)
 
 void fenced_processes_free(struct mount *m)
 {
-    map_for_each (link, &m->locks.fenced.members)
+    map_for_each (link, &m->fencing.fenced.members)
         forget(map_entry(link, struct member, link));
-    map_close(&m->locks.fenced.members);
-    timer_stop(&m->locks.fenced.search);
+    map_close(&m->fencing.fenced.members);
+    timer_stop(&m->fencing.fenced.search);
 }
 
 static void name(struct member *member)
@@ -105,7 +105,7 @@ static void on_timer(struct timer *timer)
 {
     struct member *member = map_entry(timer, struct member, timer);
     struct mount *m = member->mount;
-    if (m->locks.held.leaving)
+    if (m->locks.leaving)
         return;
     struct review *review = memory_alloc(sizeof(*review));
     *review = (struct review){.inquiry = {.ask = ask, .answered = on_reviewed, .destroy = destroy},
@@ -122,21 +122,21 @@ static void on_timer(struct timer *timer)
 static void on_surveys_done(struct waiter *waiter, int status)
 {
     (void)status;
-    receivers_survey(map_entry(waiter, struct member, survey)->mount);
+    passed_descriptors_survey(map_entry(waiter, struct member, survey)->mount);
 }
 
 static void add_member(struct mount *m, struct fenced_process fenced, bool is_surveyed)
 {
     const uint64_t key = (uint64_t)fenced.process;
-    if (map_find(&m->locks.fenced.members, key))
+    if (map_find(&m->fencing.fenced.members, key))
         return;
     struct member *member = memory_alloc(sizeof(*member));
     *member = (struct member){
         .mount = m, .fenced = fenced, .timer.expired = on_timer, .survey.resume = on_surveys_done};
-    map_insert(&m->locks.fenced.members, key, &member->link);
+    map_insert(&m->fencing.fenced.members, key, &member->link);
     timer_start(&m->timers, &member->timer, TIMER_1_S);
     if (!is_surveyed && !fence_await_surveys(m, &member->survey))
-        receivers_survey(m);
+        passed_descriptors_survey(m);
 }
 
 void fenced_processes_note(struct mount *m, struct fenced_process fenced)
@@ -145,23 +145,23 @@ void fenced_processes_note(struct mount *m, struct fenced_process fenced)
 }
 
 /* An opener counts as a holder in the census even if it has left the descriptor to a child. */
-static bool has_descriptor(const struct process_census *census, const struct census_process *p,
+static bool has_descriptor(const struct process_scan *census, const struct scanned_process *p,
                            const struct handle *lost)
 {
     return p && p->lost_ino &&
-           (p->is_hidden ? p == census_find(census, handle_opener(lost))
-                         : census_has_file(census, p, lost, true));
+           (p->is_hidden ? p == process_scan_find(census, handle_opener(lost))
+                         : process_scan_has_file(census, p, lost, true));
 }
 
-static void add_holders(struct mount *m, const struct process_census *census, bool is_surveyed)
+static void add_holders(struct mount *m, const struct process_scan *census, bool is_surveyed)
 {
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
         if (h->opener == 0)
             add_member(m, (struct fenced_process){0, h->nodeid}, is_surveyed);
         for (size_t i = 0; i < census->count; i++) {
-            const struct census_process *p = &census->processes[i];
+            const struct scanned_process *p = &census->processes[i];
             if (has_descriptor(census, p, h) &&
-                !has_descriptor(census, census_parent(census, p), h))
+                !has_descriptor(census, process_scan_parent(census, p), h))
                 add_member(m, (struct fenced_process){p->id, h->nodeid}, is_surveyed);
         }
     }
@@ -169,12 +169,12 @@ static void add_holders(struct mount *m, const struct process_census *census, bo
         fenced_processes_search(m);
 }
 
-void fenced_processes_note_all(struct mount *m, const struct process_census *census)
+void fenced_processes_note_all(struct mount *m, const struct process_scan *census)
 {
     add_holders(m, census, true);
 }
 
-static void on_census(struct mount *m, const struct process_census *census)
+static void on_census(struct mount *m, const struct process_scan *census)
 {
     add_holders(m, census, false);
 }
@@ -223,27 +223,27 @@ static void search_survivors(struct mount *m)
     *s = (struct survivor_search){
         .inquiry = {.ask = find_survivors, .answered = on_survivors, .destroy = destroy_search},
         .mount = m,
-        .survivors = survivors_copy(m->locks.fence.survivors)};
+        .survivors = survivors_copy(m->fencing.fence.survivors)};
     m->running++;
     inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
 }
 
 static void on_search(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, locks.fenced.search);
-    if (m->locks.held.leaving)
+    struct mount *m = map_entry(timer, struct mount, fencing.fenced.search);
+    if (m->locks.leaving)
         return;
-    if (m->locks.fence.has_survivors)
+    if (m->fencing.fence.has_survivors)
         search_survivors(m);
     if (!list_is_empty(&m->files.lost))
-        census_start(m, on_census);
+        process_scan_start(m, on_census);
 }
 
 void fenced_processes_search(struct mount *m)
 {
-    m->locks.fenced.search.expired = on_search;
+    m->fencing.fenced.search.expired = on_search;
     if (fence_has_losses(m))
-        timer_start(&m->timers, &m->locks.fenced.search, TIMER_1_S);
+        timer_start(&m->timers, &m->fencing.fenced.search, TIMER_1_S);
 }
 
 /* ---- Showing them ---- */
@@ -251,7 +251,7 @@ void fenced_processes_search(struct mount *m)
 void fenced_processes_each(const struct mount *m,
                            void (*each)(void *ctx, struct fenced_process fenced), void *ctx)
 {
-    map_for_each (link, &m->locks.fenced.members)
+    map_for_each (link, &m->fencing.fenced.members)
         each(ctx, map_entry(link, struct member, link)->fenced);
 }
 
@@ -262,7 +262,7 @@ bool mount_describe_fenced(struct mount *m, struct text *t)
     if (count == 0)
         return false;
     text_add(t, "fenced: a lock was lost, so changes keep failing with EIO. Restart process");
-    map_for_each (link, &m->locks.fenced.members)
+    map_for_each (link, &m->fencing.fenced.members)
         if (map_entry(link, struct member, link)->is_named && named < MOST_NAMED)
             text_add(t, "%s %" PRIu64 "%s", named++ ? "," : "", link->key,
                      link->key ? "" : " (in another PID namespace)");

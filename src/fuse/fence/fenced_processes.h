@@ -24,7 +24,7 @@
 #include "base/map.h"
 #include "fuse/request/timer.h"
 
-struct process_census;
+struct process_scan;
 struct mount;
 
 struct fenced_process {
@@ -39,7 +39,7 @@ struct fenced_processes {
 };
 
 void fenced_processes_note(struct mount *m, struct fenced_process fenced);
-void fenced_processes_note_all(struct mount *m, const struct process_census *census);
+void fenced_processes_note_all(struct mount *m, const struct process_scan *census);
 
 /* Looks for members in a second, if any lock is still lost. */
 void fenced_processes_search(struct mount *m);

@@ -11,7 +11,7 @@
 
 static enum standing judge_changes(const struct survey *s, const struct handle *h)
 {
-    const struct census_process *opener = census_find(s->census, handle_opener(h));
+    const struct scanned_process *opener = process_scan_find(s->census, handle_opener(h));
     const enum standing seen = standing_of_users(s, h, handle_may_be_mapped(h));
     const bool is_unknown =
         standing_is_orphaned(s, h) ? s->has_missing_holder : !opener || opener->is_hidden;
@@ -28,9 +28,9 @@ static void fence_changes(const struct survey *s, struct handle *h)
 {
     const enum standing standing = judge_changes(s, h);
     if (standing != STRANGER)
-        suspects_add_file(h->inode);
+        resend_rules_refuse_file(h->inode);
     if (standing == SUSPECT)
-        suspects_purge_pages(h);
+        resend_rules_purge_pages(h);
     if (standing == FENCED) {
         h->fenced = true;
         handle_record(h);
@@ -42,7 +42,7 @@ static bool is_held_by_fenced(const struct survey *s, const struct lock_owner *o
 {
     if (!s->census->is_known || (s->has_unseen_holder && !o->handle->opener))
         return true;
-    return standing_of(census_find(s->census, o->holders.locker)) == FENCED ||
+    return standing_of(process_scan_find(s->census, o->holders.locker)) == FENCED ||
            ((o->whole || !process_id(o->holders.locker)) &&
             standing_of_users(s, o->handle, false) == FENCED);
 }
@@ -60,38 +60,39 @@ static bool lose_other_locks(const struct survey *s)
     return any;
 }
 
-static struct survey begin(struct mount *m, const struct process_census *census)
+static struct survey begin(struct mount *m, const struct process_scan *census)
 {
     struct survey s = {.mount = m,
                        .census = census,
                        .suspects = standing_list_suspects(census),
                        .has_missing_holder = !census->is_known,
-                       .has_closed_sessions = suspects_has_any_session(m)};
+                       .has_closed_sessions = resend_rules_has_any_session(m)};
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
-        const struct census_process *opener = census_find(census, handle_opener(h));
+        const struct scanned_process *opener = process_scan_find(census, handle_opener(h));
         const bool is_unlisted =
             !opener && h->opener && !standing_is_orphaned(&s, h); /* hidepid= */
         s.has_unseen_holder |= !h->opener;
-        s.has_missing_holder |= is_unlisted || (h->opener && !census->shows_all_mappings &&
-                                                handle_reads(h) && !census_accounts_for(census, h));
+        s.has_missing_holder |=
+            is_unlisted || (h->opener && !census->shows_all_mappings && handle_reads(h) &&
+                            !process_scan_accounts_for(census, h));
         if (is_unlisted)
-            suspects_add_all(m);
+            resend_rules_refuse_all(m);
     }
     if (!census->is_known)
-        suspects_add_all(m);
+        resend_rules_refuse_all(m);
     return s;
 }
 
-static void on_census(struct mount *m, const struct process_census *census)
+static void on_census(struct mount *m, const struct process_scan *census)
 {
     struct survey s = begin(m, census);
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         if (handle_may_be_mapped(h) || h->deferred)
             fence_changes(&s, h);
-    suspects_add_processes(m, census);
+    resend_rules_refuse_processes(m, census);
     fenced_processes_note_all(m, census);
-    receivers_note_users(m, census);
-    if (m->locks.fence.spreads && lose_other_locks(&s)) {
+    passed_descriptors_note_users(m, census);
+    if (m->fencing.fence.spreads && lose_other_locks(&s)) {
         loss_survey_start(m);
         held_locks_release_lost(m);
     }
@@ -101,7 +102,7 @@ static void on_census(struct mount *m, const struct process_census *census)
 
 void loss_survey_start(struct mount *m)
 {
-    m->locks.fence.expects_loss = true;
+    m->fencing.fence.expects_loss = true;
     fence_begin_survey(m);
-    census_start(m, on_census);
+    process_scan_start(m, on_census);
 }

@@ -63,10 +63,10 @@ struct lost_descriptors *lost_descriptors_collect(struct mount *m, const struct 
     struct array files = {0};
     struct lost_descriptors *lost = memory_zalloc(sizeof(*lost));
     lost->device = m->device;
-    lost->loss = m->locks.fence.loss;
-    lost->closes = m->locks.fence.closes;
+    lost->loss = m->fencing.fence.loss;
+    lost->closes = m->fencing.fence.closes;
     lost->survivors =
-        m->locks.fence.has_survivors ? survivors_copy(m->locks.fence.survivors) : NULL;
+        m->fencing.fence.has_survivors ? survivors_copy(m->fencing.fence.survivors) : NULL;
     lost->any = !list_is_empty(&m->files.lost);
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
         if (h == first_lost(h->inode))

@@ -21,31 +21,31 @@ static bool may_store_pages(const struct handle *h)
     return handle_may_be_mapped(h) && !h->lost && !h->fenced && h->cache == h->inode->cache;
 }
 
-void receivers_note_users(struct mount *m, const struct process_census *census)
+void passed_descriptors_note_users(struct mount *m, const struct process_scan *census)
 {
-    struct array *users = &m->locks.fence.users;
+    struct array *users = &m->fencing.fence.users;
     if (!census->is_known)
         return;
     array_free(users);
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
         for (size_t i = 0; may_store_pages(h) && i < census->count; i++) {
-            const struct census_process *p = &census->processes[i];
-            if (!p->is_fenced && census_has_file(census, p, h, true))
+            const struct scanned_process *p = &census->processes[i];
+            if (!p->is_fenced && process_scan_has_file(census, p, h, true))
                 *(struct user *)array_extend(users, sizeof(struct user)) =
                     (struct user){h->id.key, p->id};
         }
     }
 }
 
-void receivers_note_close(const struct handle *closed, pid_t thread)
+void passed_descriptors_note_close(const struct handle *closed, pid_t thread)
 {
     if (!closed->lost)
         return;
     struct mount *m = closed->mount;
     const pid_t process = process_id(thread);
     if (process == process_id(handle_opener(closed)) ||
-        map_find(&m->locks.fenced.members, (uint64_t)process))
-        m->locks.fence.closes++; /* it may have handed the lock over, to any process */
+        map_find(&m->fencing.fenced.members, (uint64_t)process))
+        m->fencing.fence.closes++; /* it may have handed the lock over, to any process */
     else
         findings_note_close(process);
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
@@ -99,10 +99,11 @@ static void destroy(struct inquiry *inquiry)
     array_free(&e->processes);
 }
 
-void receivers_examine(const struct inode *inode, void (*done)(void *ctx, bool is_clear), void *ctx)
+void passed_descriptors_examine(const struct inode *inode, void (*done)(void *ctx, bool is_clear),
+                                void *ctx)
 {
     struct mount *m = inode->mount;
-    const struct user *users = (const void *)m->locks.fence.users.data;
+    const struct user *users = (const void *)m->fencing.fence.users.data;
     pid_t opener = 0;
     struct examination *e = memory_alloc(sizeof(*e));
     *e = (struct examination){.inquiry = {.ask = ask, .answered = on_answered, .destroy = destroy},
@@ -114,7 +115,7 @@ void receivers_examine(const struct inode *inode, void (*done)(void *ctx, bool i
             continue;
         opener = handle_opener(h);
         add_process(&e->processes, process_id(opener));
-        for (size_t i = 0; i < m->locks.fence.users.bytes / sizeof(*users); i++)
+        for (size_t i = 0; i < m->fencing.fence.users.bytes / sizeof(*users); i++)
             if (users[i].handle_id == h->id.key)
                 add_process(&e->processes, users[i].process);
     }
@@ -128,7 +129,7 @@ static bool may_have_pages(const struct handle *h)
     return handle_may_be_mapped(h) && h->inode->paged && !h->lost && !h->fenced;
 }
 
-static void on_later_census(struct mount *m, const struct process_census *census)
+static void on_later_census(struct mount *m, const struct process_scan *census)
 {
     struct survey s = {.mount = m, .census = census, .suspects = standing_list_suspects(census)};
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
@@ -138,18 +139,18 @@ static void on_later_census(struct mount *m, const struct process_census *census
         }
     }
     fenced_processes_note_all(m, census);
-    receivers_note_users(m, census);
+    passed_descriptors_note_users(m, census);
     array_free(&s.suspects);
     fence_end_survey(m);
 }
 
-void receivers_survey(struct mount *m)
+void passed_descriptors_survey(struct mount *m)
 {
     bool has_pages = false;
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
         has_pages |= may_have_pages(h);
-    if (m->locks.fence.surveys || !has_pages)
+    if (m->fencing.fence.surveys || !has_pages)
         return;
     fence_begin_survey(m);
-    census_start(m, on_later_census);
+    process_scan_start(m, on_later_census);
 }

@@ -23,22 +23,22 @@
 struct handle;
 struct inode;
 struct mount;
-struct process_census;
+struct process_scan;
 
 /* Once a survey has fenced its handles. */
-void receivers_note_users(struct mount *m, const struct process_census *census);
+void passed_descriptors_note_users(struct mount *m, const struct process_scan *census);
 
 /* `done` runs later. `is_clear`: /proc has shown that no user of the file is fenced. */
-void receivers_examine(const struct inode *inode, void (*done)(void *ctx, bool is_clear),
-                       void *ctx);
+void passed_descriptors_examine(const struct inode *inode, void (*done)(void *ctx, bool is_clear),
+                                void *ctx);
 
 /* FLUSH. A receiver may close the lost descriptor before its pages are written. */
-void receivers_note_close(const struct handle *closed, pid_t thread);
+void passed_descriptors_note_close(const struct handle *closed, pid_t thread);
 
 /*
  * Another survey, for a receiver. It fences only the mappings that a fenced process is seen to
  * have. Does nothing while a survey runs, or no file is mapped.
  */
-void receivers_survey(struct mount *m);
+void passed_descriptors_survey(struct mount *m);
 
 #endif

@@ -28,7 +28,7 @@ struct tables {
 struct pass {
     struct inquiry inquiry;
     struct mount *mount;
-    void (*done)(struct mount *m, const struct process_census *census);
+    void (*done)(struct mount *m, const struct process_scan *census);
     unsigned number;    /* of first passes so far */
     uint64_t handles;   /* hash_lost_files() at its start */
     struct tables from; /* the first pass's result, which the second one only reads */
@@ -44,61 +44,61 @@ struct pass {
     bool is_listed;
 };
 
-static struct process_census view_of(const struct tables *tables)
+static struct process_scan view_of(const struct tables *tables)
 {
-    return (struct process_census){.is_known = true,
-                                   .processes = (const void *)tables->processes.data,
-                                   .count = tables->processes.bytes / sizeof(struct census_process),
-                                   .files = (const void *)tables->files.data};
+    return (struct process_scan){.is_known = true,
+                                 .processes = (const void *)tables->processes.data,
+                                 .count = tables->processes.bytes / sizeof(struct scanned_process),
+                                 .files = (const void *)tables->files.data};
 }
 
-static struct census_process *process_at(struct tables *tables, size_t i)
+static struct scanned_process *process_at(struct tables *tables, size_t i)
 {
-    return (struct census_process *)(void *)tables->processes.data + i;
+    return (struct scanned_process *)(void *)tables->processes.data + i;
 }
 
 /* ---- Questions ---- */
 
 static int compare_ids(const void *id, const void *process)
 {
-    return *(const pid_t *)id - ((const struct census_process *)process)->id;
+    return *(const pid_t *)id - ((const struct scanned_process *)process)->id;
 }
 
-static const struct census_process *find_process(const struct process_census *census, pid_t id)
+static const struct scanned_process *find_process(const struct process_scan *census, pid_t id)
 {
     return id && census->count ? bsearch(&id, census->processes, census->count,
                                          sizeof(*census->processes), compare_ids)
                                : NULL;
 }
 
-const struct census_process *census_find(const struct process_census *census, pid_t thread)
+const struct scanned_process *process_scan_find(const struct process_scan *census, pid_t thread)
 {
     return find_process(census, process_id(thread));
 }
 
-const struct census_process *census_parent(const struct process_census *census,
-                                           const struct census_process *p)
+const struct scanned_process *process_scan_parent(const struct process_scan *census,
+                                                  const struct scanned_process *p)
 {
     return find_process(census, p->parent);
 }
 
-static bool has_ancestor(const struct process_census *census, const struct census_process *p,
-                         bool (*matches)(const struct census_process *p, const void *ctx),
+static bool has_ancestor(const struct process_scan *census, const struct scanned_process *p,
+                         bool (*matches)(const struct scanned_process *p, const void *ctx),
                          const void *ctx)
 {
-    for (int i = 0; i < PROCESS_MAX_GENERATIONS && (p = census_parent(census, p)); i++)
+    for (int i = 0; i < PROCESS_MAX_GENERATIONS && (p = process_scan_parent(census, p)); i++)
         if (matches(p, ctx))
             return true;
     return false;
 }
 
-static bool has_id(const struct census_process *p, const void *id)
+static bool has_id(const struct scanned_process *p, const void *id)
 {
     return p->id == *(const pid_t *)id;
 }
 
-bool census_descends(const struct process_census *census, const struct census_process *p,
-                     pid_t ancestor)
+bool process_scan_descends(const struct process_scan *census, const struct scanned_process *p,
+                           pid_t ancestor)
 {
     return has_ancestor(census, p, has_id, &ancestor);
 }
@@ -109,11 +109,11 @@ static uint64_t other_number(const struct handle *handle)
     return nodeid_tree(handle->nodeid) | handle_ino(handle);
 }
 
-bool census_has_file(const struct process_census *census, const struct census_process *p,
-                     const struct handle *handle, bool or_mapped)
+bool process_scan_has_file(const struct process_scan *census, const struct scanned_process *p,
+                           const struct handle *handle, bool or_mapped)
 {
     for (size_t i = p->first_file; i < p->first_file + p->file_count; i++) {
-        const struct census_file *file = &census->files[i];
+        const struct scanned_file *file = &census->files[i];
         if ((file->ino == handle->nodeid || file->ino == other_number(handle)) &&
             (file->access == CENSUS_MAPPED ? or_mapped && handle_reads(handle)
                                            : file->access == (handle->flags & O_ACCMODE)))
@@ -130,16 +130,16 @@ static bool has_lookalike(const struct handle *lost)
     return false;
 }
 
-bool census_accounts_for(const struct process_census *census, const struct handle *lost)
+bool process_scan_accounts_for(const struct process_scan *census, const struct handle *lost)
 {
-    const struct census_process *opener = census_find(census, handle_opener(lost));
-    if (opener && census_has_file(census, opener, lost, true))
+    const struct scanned_process *opener = process_scan_find(census, handle_opener(lost));
+    if (opener && process_scan_has_file(census, opener, lost, true))
         return true;
     if (has_lookalike(lost))
         return false;
     for (size_t i = 0; i < census->count; i++)
         if (census->processes[i].lost_ino &&
-            census_has_file(census, &census->processes[i], lost, true))
+            process_scan_has_file(census, &census->processes[i], lost, true))
             return true;
     return false;
 }
@@ -160,14 +160,14 @@ static bool is_wanted(const void *ctx, struct file_id file)
                    sizeof(uint64_t), compare_numbers);
 }
 
-static struct census_process *add_process(struct tables *tables, struct census_process p)
+static struct scanned_process *add_process(struct tables *tables, struct scanned_process p)
 {
-    p.first_file = tables->files.bytes / sizeof(struct census_file);
+    p.first_file = tables->files.bytes / sizeof(struct scanned_file);
     p.file_count = 0;
     return memcpy(array_extend(&tables->processes, sizeof(p)), &p, sizeof(p));
 }
 
-static void add_file(struct tables *tables, struct census_process *p, struct census_file file)
+static void add_file(struct tables *tables, struct scanned_process *p, struct scanned_file file)
 {
     array_append(&tables->files, &file, sizeof(file));
     p->file_count++;
@@ -181,7 +181,7 @@ static bool is_skipped(const struct skipped *skipped, pid_t process)
     return false;
 }
 
-static void read_descriptors(struct pass *pass, struct census_process *p)
+static void read_descriptors(struct pass *pass, struct scanned_process *p)
 {
     const pid_t thread = process_live_thread(p->id);
     struct descriptors all =
@@ -190,7 +190,7 @@ static void read_descriptors(struct pass *pass, struct census_process *p)
     p->shows_mappings = p->is_zombie = process_is_zombie(thread);
     for (int i = 0; i < all.count; i++)
         add_file(&pass->found, p,
-                 (struct census_file){all.items[i].file.ino, all.items[i].flags & O_ACCMODE});
+                 (struct scanned_file){all.items[i].file.ino, all.items[i].flags & O_ACCMODE});
     descriptors_free(&all);
 }
 
@@ -198,9 +198,9 @@ static bool read_process(void *ctx, pid_t id)
 {
     struct pass *pass = ctx;
     pass->reading = id;
-    struct census_process *p = add_process(
+    struct scanned_process *p = add_process(
         &pass->found,
-        (struct census_process){.id = id, .parent = process_parent(id), .session = getsid(id)});
+        (struct scanned_process){.id = id, .parent = process_parent(id), .session = getsid(id)});
     if (is_skipped(&pass->skipped, id))
         p->is_hidden = true;
     else
@@ -211,7 +211,7 @@ static bool read_process(void *ctx, pid_t id)
     return false;
 }
 
-static bool is_holder(const struct census_process *p, const void *ctx)
+static bool is_holder(const struct scanned_process *p, const void *ctx)
 {
     (void)ctx;
     return p->lost_ino != 0;
@@ -220,9 +220,9 @@ static bool is_holder(const struct census_process *p, const void *ctx)
 /* One that has taken the lock again is free, so the ancestors alone do not tell. */
 static void find_descendants(struct pass *pass, bool with_mappings)
 {
-    const struct process_census census = view_of(&pass->found);
+    const struct process_scan census = view_of(&pass->found);
     for (size_t i = 0; i < census.count; i++) {
-        struct census_process *p = process_at(&pass->found, i);
+        struct scanned_process *p = process_at(&pass->found, i);
         p->is_fenced |= p->lost_ino != 0;
         if (!p->is_fenced && has_ancestor(&census, p, is_holder, NULL))
             p->is_fenced = (with_mappings ? lost_descriptors_in
@@ -239,14 +239,14 @@ static void ask_first(struct inquiry *inquiry)
     find_descendants(pass, false);
 }
 
-static void read_mappings(struct pass *pass, struct census_process *p)
+static void read_mappings(struct pass *pass, struct scanned_process *p)
 {
     const pid_t thread = process_live_thread(p->id);
     struct maps maps = maps_find(thread, (struct file_filter){is_wanted, pass});
     p->shows_mappings = !p->is_hidden && (process_phase(thread) == PROCESS_LIVES ||
                                           process_has_exited(thread) || process_is_zombie(thread));
     for (int i = 0; i < maps.count; i++)
-        add_file(&pass->found, p, (struct census_file){maps.items[i].file.ino, CENSUS_MAPPED});
+        add_file(&pass->found, p, (struct scanned_file){maps.items[i].file.ino, CENSUS_MAPPED});
     if (maps.count && !p->lost_ino)
         p->lost_ino = lost_descriptors_in(pass->lost, p->id, false).ino;
     maps_free(&maps);
@@ -258,7 +258,7 @@ static bool acquit_openers(struct pass *pass)
     bool any = false;
     const size_t count = view_of(&pass->found).count;
     for (size_t i = 0; i < count; i++) {
-        struct census_process *p = process_at(&pass->found, i);
+        struct scanned_process *p = process_at(&pass->found, i);
         if (p->may_have_left && p->shows_mappings &&
             !lost_descriptors_in(pass->lost, p->id, false).process &&
             process_phase(process_live_thread(p->id)) == PROCESS_LIVES) {
@@ -269,7 +269,7 @@ static bool acquit_openers(struct pass *pass)
     return any;
 }
 
-static bool has_left(const struct census_process *p, const void *ctx)
+static bool has_left(const struct scanned_process *p, const void *ctx)
 {
     (void)ctx;
     return p->may_have_left && !p->lost_ino;
@@ -278,9 +278,9 @@ static bool has_left(const struct census_process *p, const void *ctx)
 /* A process below another holder stays as it is. */
 static void acquit_descendants(struct pass *pass)
 {
-    const struct process_census census = view_of(&pass->found);
+    const struct process_scan census = view_of(&pass->found);
     for (size_t i = 0; i < census.count; i++) {
-        struct census_process *p = process_at(&pass->found, i);
+        struct scanned_process *p = process_at(&pass->found, i);
         if (!p->lost_ino && !has_ancestor(&census, p, is_holder, NULL) &&
             (has_left(p, NULL) || has_ancestor(&census, p, has_left, NULL)))
             p->is_fenced = false;
@@ -290,10 +290,10 @@ static void acquit_descendants(struct pass *pass)
 static void ask_second(struct inquiry *inquiry)
 {
     struct pass *pass = (struct pass *)inquiry;
-    const struct process_census first = view_of(&pass->from);
+    const struct process_scan first = view_of(&pass->from);
     for (size_t i = 0; i < first.count; i++) {
-        const struct census_process *was = &first.processes[i];
-        struct census_process *p = add_process(&pass->found, *was);
+        const struct scanned_process *was = &first.processes[i];
+        struct scanned_process *p = add_process(&pass->found, *was);
         for (size_t k = 0; k < was->file_count; k++)
             add_file(&pass->found, p, first.files[was->first_file + k]);
         pass->reading = p->id;
@@ -353,16 +353,16 @@ static void start_pass(struct pass settings)
     inquiry_start(&pass->inquiry, m->inbox, INQUIRY_FOR_CENSUS);
 }
 
-static bool is_in_closed_session(const struct census_process *p, const void *mount)
+static bool is_in_closed_session(const struct scanned_process *p, const void *mount)
 {
-    return suspects_has_session(mount, p->session);
+    return resend_rules_has_session(mount, p->session);
 }
 
 static void mark_suspects(struct mount *m, struct tables *tables)
 {
-    const struct process_census census = view_of(tables);
+    const struct process_scan census = view_of(tables);
     for (size_t i = 0; i < census.count; i++) {
-        struct census_process *p = process_at(tables, i);
+        struct scanned_process *p = process_at(tables, i);
         p->was_fenced |= p->is_fenced;
         p->is_suspect = p->was_fenced || is_in_closed_session(p, m) ||
                         has_ancestor(&census, p, is_in_closed_session, m);
@@ -373,46 +373,47 @@ static void mark_suspects(struct mount *m, struct tables *tables)
  * close(2) removes the descriptor first. Its FLUSH waits for the file's dirty pages. An opener
  * counts without its descriptor.
  */
-static bool may_be_closing(const struct process_census *census, const struct handle *lost)
+static bool may_be_closing(const struct process_scan *census, const struct handle *lost)
 {
-    const struct census_process *opener = census_find(census, handle_opener(lost));
-    return !census_accounts_for(census, lost) ||
-           (lost->inode->paged && !(opener && census_has_file(census, opener, lost, true)));
+    const struct scanned_process *opener = process_scan_find(census, handle_opener(lost));
+    return !process_scan_accounts_for(census, lost) ||
+           (lost->inode->paged && !(opener && process_scan_has_file(census, opener, lost, true)));
 }
 
 static void find_suspects(struct mount *m, struct tables *tables)
 {
-    const struct process_census census = view_of(tables);
+    const struct process_scan census = view_of(tables);
     list_for_each_entry (struct handle, h, &m->files.lost, of_lost)
         if (may_be_closing(&census, h))
-            suspects_note_close(h, 0);
+            resend_rules_note_close(h, 0);
     mark_suspects(m, tables);
 }
 
-/* Of a shared lock's several handles, census_accounts_for() can tell none. */
-static bool is_shown_below(const struct process_census *census, const struct handle *lost,
+/* Of a shared lock's several handles, process_scan_accounts_for() can tell none. */
+static bool is_shown_below(const struct process_scan *census, const struct handle *lost,
                            pid_t ancestor)
 {
     for (size_t i = 0; i < census->count; i++) {
-        const struct census_process *p = &census->processes[i];
-        if (p->lost_ino && census_has_file(census, p, lost, true) &&
-            census_descends(census, p, ancestor))
+        const struct scanned_process *p = &census->processes[i];
+        if (p->lost_ino && process_scan_has_file(census, p, lost, true) &&
+            process_scan_descends(census, p, ancestor))
             return true;
     }
     return false;
 }
 
 /* Whether it has closed all the lost handles that it has opened, and holders show them. */
-static bool has_left_all(const struct mount *m, const struct process_census *census,
-                         const struct census_process *p)
+static bool has_left_all(const struct mount *m, const struct process_scan *census,
+                         const struct scanned_process *p)
 {
     bool any = false;
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
-        if (census_has_file(census, p, h, true))
+        if (process_scan_has_file(census, p, h, true))
             return false;
-        if (census_find(census, handle_opener(h)) != p)
+        if (process_scan_find(census, handle_opener(h)) != p)
             continue;
-        if (!h->flushed || !(census_accounts_for(census, h) || is_shown_below(census, h, p->id)))
+        if (!h->flushed ||
+            !(process_scan_accounts_for(census, h) || is_shown_below(census, h, p->id)))
             return false;
         any = true;
     }
@@ -422,10 +423,10 @@ static bool has_left_all(const struct mount *m, const struct process_census *cen
 /* Whether there are any. */
 static bool mark_former_holders(const struct mount *m, struct tables *tables)
 {
-    const struct process_census census = view_of(tables);
+    const struct process_scan census = view_of(tables);
     bool any = false;
     for (size_t i = 0; i < census.count; i++) {
-        struct census_process *p = process_at(tables, i);
+        struct scanned_process *p = process_at(tables, i);
         p->may_have_left =
             p->lost_ino && !p->is_hidden && !p->is_zombie && has_left_all(m, &census, p);
         any |= p->may_have_left;
@@ -467,7 +468,7 @@ static void finish_second(const struct pass *pass, bool known)
     struct tables copy = {.files = result->files};
     array_append(&copy.processes, result->processes.data, result->processes.bytes);
     mark_suspects(pass->mount, &copy);
-    struct process_census census = view_of(&copy);
+    struct process_scan census = view_of(&copy);
     census.shows_all_mappings = known && pass->reads_all_mappings && pass->skipped.count == 0;
     pass->done(pass->mount, &census);
     array_free(&copy.processes);
@@ -487,7 +488,7 @@ static void on_second(struct inquiry *inquiry, bool known)
 static void start_second(struct pass *first)
 {
     struct mount *m = first->mount;
-    const struct process_census census = view_of(&first->found);
+    const struct process_scan census = view_of(&first->found);
     struct pass second = {.inquiry = {.ask = ask_second, .answered = on_second},
                           .mount = m,
                           .done = first->done,
@@ -500,9 +501,9 @@ static void start_second(struct pass *first)
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
         has_pages |= handle_may_be_mapped(h);
         second.reads_all_mappings |=
-            h->lost && h->opener && handle_reads(h) && !census_accounts_for(&census, h);
+            h->lost && h->opener && handle_reads(h) && !process_scan_accounts_for(&census, h);
     }
-    second.reads_all_mappings |= has_pages && suspects_has_any_session(m);
+    second.reads_all_mappings |= has_pages && resend_rules_has_any_session(m);
     const bool has_former_holders = mark_former_holders(m, &first->found);
     if (!has_pages && !second.reads_all_mappings && !has_former_holders) {
         first->done(m, &census);
@@ -530,7 +531,7 @@ static void on_first(struct inquiry *inquiry, bool known)
     } else if (known && pass->is_listed) {
         start_second(pass);
     } else {
-        pass->done(m, &(struct process_census){0});
+        pass->done(m, &(struct process_scan){0});
     }
     mount_ran(m);
 }
@@ -541,14 +542,14 @@ static void start_first(struct pass settings)
     start_pass(settings);
 }
 
-void census_start(struct mount *m,
-                  void (*done)(struct mount *m, const struct process_census *census))
+void process_scan_start(struct mount *m,
+                        void (*done)(struct mount *m, const struct process_scan *census))
 {
     start_first((struct pass){.mount = m, .done = done, .number = 1});
 }
 
-void census_start_full(struct mount *m,
-                       void (*done)(struct mount *m, const struct process_census *census))
+void process_scan_start_full(struct mount *m,
+                             void (*done)(struct mount *m, const struct process_scan *census))
 {
     start_first((struct pass){.mount = m, .done = done, .number = 1, .is_full = true});
 }

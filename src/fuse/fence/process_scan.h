@@ -36,12 +36,12 @@ struct mount;
 enum { CENSUS_MAPPED = -1 };
 
 /* A descriptor or mapping of a file that has a lock, a deferred change, or an O_RDWR handle. */
-struct census_file {
+struct scanned_file {
     uint64_t ino;
     int access; /* or CENSUS_MAPPED */
 };
 
-struct census_process {
+struct scanned_process {
     pid_t id;
     pid_t parent;
     pid_t session;
@@ -57,37 +57,37 @@ struct census_process {
     size_t file_count;
 };
 
-struct process_census {
+struct process_scan {
     bool is_known; /* otherwise it is empty: /proc could not be read */
     bool shows_all_mappings;
-    const struct census_process *processes; /* by id */
+    const struct scanned_process *processes; /* by id */
     size_t count;
-    const struct census_file *files;
+    const struct scanned_file *files;
 };
 
 /* `done` runs later, and must not keep the census. The mount counts as running until then. */
-void census_start(struct mount *m,
-                  void (*done)(struct mount *m, const struct process_census *census));
+void process_scan_start(struct mount *m,
+                        void (*done)(struct mount *m, const struct process_scan *census));
 
 /* The same with the descriptors and mappings of all open files. */
-void census_start_full(struct mount *m,
-                       void (*done)(struct mount *m, const struct process_census *census));
+void process_scan_start_full(struct mount *m,
+                             void (*done)(struct mount *m, const struct process_scan *census));
 
 /* NULL if the thread has exited, or /proc has not listed its process. */
-const struct census_process *census_find(const struct process_census *census, pid_t thread);
+const struct scanned_process *process_scan_find(const struct process_scan *census, pid_t thread);
 
 /* As the census has seen it, even if it has exited since. NULL: it was not listed. */
-const struct census_process *census_parent(const struct process_census *census,
-                                           const struct census_process *p);
+const struct scanned_process *process_scan_parent(const struct process_scan *census,
+                                                  const struct scanned_process *p);
 
-bool census_descends(const struct process_census *census, const struct census_process *p,
-                     pid_t ancestor);
+bool process_scan_descends(const struct process_scan *census, const struct scanned_process *p,
+                           pid_t ancestor);
 
 /* Whether it has the handle's file open in the same mode; with `or_mapped`, or has it mapped. */
-bool census_has_file(const struct process_census *census, const struct census_process *p,
-                     const struct handle *handle, bool or_mapped);
+bool process_scan_has_file(const struct process_scan *census, const struct scanned_process *p,
+                           const struct handle *handle, bool or_mapped);
 
 /* Whether a holder has been seen with this lost handle, and not only with another of its file. */
-bool census_accounts_for(const struct process_census *census, const struct handle *lost);
+bool process_scan_accounts_for(const struct process_scan *census, const struct handle *lost);
 
 #endif

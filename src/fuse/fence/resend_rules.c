@@ -18,19 +18,19 @@ struct suspect {
     uint64_t mark;
 };
 
-void suspects_init(struct suspects *suspects)
+void resend_rules_init(struct resend_rules *suspects)
 {
-    *suspects = (struct suspects){.mark = 1};
+    *suspects = (struct resend_rules){.mark = 1};
     map_init(&suspects->processes);
 }
 
-static void forget(struct suspects *suspects, struct map_link *link)
+static void forget(struct resend_rules *suspects, struct map_link *link)
 {
     map_remove(&suspects->processes, link);
     memory_free(map_entry(link, struct suspect, link));
 }
 
-void suspects_free(struct suspects *suspects)
+void resend_rules_free(struct resend_rules *suspects)
 {
     map_for_each (link, &suspects->processes)
         forget(suspects, link);
@@ -39,17 +39,17 @@ void suspects_free(struct suspects *suspects)
     array_free(&suspects->sessions);
 }
 
-void suspects_add_all(struct mount *m)
+void resend_rules_refuse_all(struct mount *m)
 {
-    m->locks.suspects.all_mark = m->locks.suspects.mark - 1;
+    m->fencing.resend_rules.all_mark = m->fencing.resend_rules.mark - 1;
 }
 
-void suspects_add_file(struct inode *inode)
+void resend_rules_refuse_file(struct inode *inode)
 {
-    inode->suspect_mark = inode->mount->locks.suspects.mark - 1;
+    inode->suspect_mark = inode->mount->fencing.resend_rules.mark - 1;
 }
 
-static void add_process(struct suspects *suspects, pid_t process)
+static void add_process(struct resend_rules *suspects, pid_t process)
 {
     struct suspect *s =
         map_entry(map_find(&suspects->processes, (uint64_t)process), struct suspect, link);
@@ -60,9 +60,9 @@ static void add_process(struct suspects *suspects, pid_t process)
     s->mark = suspects->mark - 1;
 }
 
-void suspects_add_processes(struct mount *m, const struct process_census *census)
+void resend_rules_refuse_processes(struct mount *m, const struct process_scan *census)
 {
-    struct suspects *suspects = &m->locks.suspects;
+    struct resend_rules *suspects = &m->fencing.resend_rules;
     map_for_each (link, &suspects->processes)
         if (process_has_exited((pid_t)link->key))
             forget(suspects, link);
@@ -84,7 +84,7 @@ static void end_purge(struct flusher_wait *wait)
     struct purge *purge = map_entry(wait, struct purge, writes);
     struct mount *m = purge->inode->mount;
     purge->inode->purges--;
-    m->locks.suspects.purges--;
+    m->fencing.resend_rules.purges--;
     inode_put(purge->inode);
     memory_free(purge);
     mount_ran(m);
@@ -97,7 +97,7 @@ static void on_pages_dropped(void *ctx)
 }
 
 /* No unlock of another file writes shared memory back (cache/mappings.h). */
-void suspects_purge_pages(const struct handle *handle)
+void resend_rules_purge_pages(const struct handle *handle)
 {
     struct mount *m = handle->mount;
     if (!handle_may_be_mapped(handle) || !handle->inode->paged || handle->inode->shared_memory)
@@ -106,38 +106,38 @@ void suspects_purge_pages(const struct handle *handle)
     *purge =
         (struct purge){.inode = inode_get(m, handle->inode->link.key), .nodeid = handle->nodeid};
     purge->inode->purges++;
-    m->locks.suspects.purges++;
+    m->fencing.resend_rules.purges++;
     m->running++;
     notify_drop_pages(m, purge->nodeid, on_pages_dropped, purge);
 }
 
 /* ---- Sessions ---- */
 
-bool suspects_has_session(const struct mount *m, pid_t session)
+bool resend_rules_has_session(const struct mount *m, pid_t session)
 {
-    const pid_t *all = (const void *)m->locks.suspects.sessions.data;
-    for (size_t i = 0; i < m->locks.suspects.sessions.bytes / sizeof(*all); i++)
+    const pid_t *all = (const void *)m->fencing.resend_rules.sessions.data;
+    for (size_t i = 0; i < m->fencing.resend_rules.sessions.bytes / sizeof(*all); i++)
         if (all[i] == session)
             return true;
     return false;
 }
 
-bool suspects_has_any_session(const struct mount *m)
+bool resend_rules_has_any_session(const struct mount *m)
 {
-    return m->locks.suspects.sessions.bytes > 0;
+    return m->fencing.resend_rules.sessions.bytes > 0;
 }
 
 static void add_session(struct mount *m, pid_t session)
 {
     if (session == 0)
-        suspects_add_all(m);
-    else if (!suspects_has_session(m, session))
-        array_append(&m->locks.suspects.sessions, &session, sizeof(session));
+        resend_rules_refuse_all(m);
+    else if (!resend_rules_has_session(m, session))
+        array_append(&m->fencing.resend_rules.sessions, &session, sizeof(session));
 }
 
-void suspects_note_release(struct mount *m, uint64_t ino, pid_t session)
+void resend_rules_note_release(struct mount *m, uint64_t ino, pid_t session)
 {
-    struct array *closes = &m->locks.suspects.closes;
+    struct array *closes = &m->fencing.resend_rules.closes;
     const struct close *all = (const void *)closes->data;
     for (size_t i = 0; i < closes->bytes / sizeof(*all); i++)
         if (all[i].ino == ino && all[i].session == session)
@@ -148,13 +148,13 @@ void suspects_note_release(struct mount *m, uint64_t ino, pid_t session)
 static void note_session(const struct handle *handle, pid_t session)
 {
     if (!handle->lost)
-        suspects_note_release(handle->mount, handle->inode->link.key, session);
-    else if (handle->mount->locks.fence.surveys)
+        resend_rules_note_release(handle->mount, handle->inode->link.key, session);
+    else if (handle->mount->fencing.fence.surveys)
         add_session(handle->mount, session);
 }
 
 /* A daemon has left the session in which it took the lock. */
-void suspects_note_close(const struct handle *handle, pid_t thread)
+void resend_rules_note_close(const struct handle *handle, pid_t thread)
 {
     if (!(handle->lost || handle->doubted) || !handle->opener)
         return;
@@ -163,26 +163,26 @@ void suspects_note_close(const struct handle *handle, pid_t thread)
     if (session > 0)
         note_session(handle, session);
     if (process && handle->lost) /* the census may have come between close(2) and its FLUSH */
-        add_process(&handle->mount->locks.suspects, process);
+        add_process(&handle->mount->fencing.resend_rules, process);
 }
 
-void suspects_note_loss(struct mount *m, uint64_t ino)
+void resend_rules_note_loss(struct mount *m, uint64_t ino)
 {
-    const struct close *all = (const void *)m->locks.suspects.closes.data;
-    m->locks.suspects.mark++;
-    for (size_t i = 0; i < m->locks.suspects.closes.bytes / sizeof(*all); i++)
+    const struct close *all = (const void *)m->fencing.resend_rules.closes.data;
+    m->fencing.resend_rules.mark++;
+    for (size_t i = 0; i < m->fencing.resend_rules.closes.bytes / sizeof(*all); i++)
         if (!ino || all[i].ino == ino)
             add_session(m, all[i].session);
 }
 
-void suspects_end_doubt(struct mount *m)
+void resend_rules_end_doubt(struct mount *m)
 {
-    array_free(&m->locks.suspects.closes);
+    array_free(&m->fencing.resend_rules.closes);
 }
 
-void suspects_end_surveys(struct mount *m)
+void resend_rules_end_surveys(struct mount *m)
 {
-    array_free(&m->locks.suspects.sessions);
+    array_free(&m->fencing.resend_rules.sessions);
 }
 
 /* ---- A restart in place ---- */
@@ -193,9 +193,9 @@ static void save_release(struct handover *h, uint64_t ino, pid_t session)
     handover_add(h, HANDOVER_LOCK_RELEASE, record);
 }
 
-void suspects_save(const struct mount *m, struct handover *h)
+void resend_rules_save(const struct mount *m, struct handover *h)
 {
-    const struct suspects *suspects = &m->locks.suspects;
+    const struct resend_rules *suspects = &m->fencing.resend_rules;
     const struct close *closes = (const void *)suspects->closes.data;
     const pid_t *sessions = (const void *)suspects->sessions.data;
     for (size_t i = 0; i < suspects->closes.bytes / sizeof(*closes); i++)
@@ -204,31 +204,31 @@ void suspects_save(const struct mount *m, struct handover *h)
         save_release(h, 0, sessions[i]);
 }
 
-bool suspects_restore(struct mount *m, const struct handover *h)
+bool resend_rules_restore(struct mount *m, const struct handover *h)
 {
     struct handover_lock_release record;
     handover_for_each (cursor, h, HANDOVER_LOCK_RELEASE, record) {
         if (record.ino)
-            suspects_note_release(m, record.ino, (pid_t)record.session);
+            resend_rules_note_release(m, record.ino, (pid_t)record.session);
         else
             add_session(m, (pid_t)record.session);
     }
-    return m->locks.suspects.closes.bytes > 0;
+    return m->fencing.resend_rules.closes.bytes > 0;
 }
 
 /* ---- Verdicts ---- */
 
-bool suspects_allow_file(const struct inode *inode, uint64_t mark)
+bool resend_rules_allow_file(const struct inode *inode, uint64_t mark)
 {
-    return mark > inode->mount->locks.suspects.all_mark && mark > inode->suspect_mark;
+    return mark > inode->mount->fencing.resend_rules.all_mark && mark > inode->suspect_mark;
 }
 
-bool suspects_allow(const struct mount *m, const struct fence_origin *origin)
+bool resend_rules_allow(const struct mount *m, const struct fence_origin *origin)
 {
     if (origin->writeback || origin->deferred)
-        return suspects_allow_file(origin->handle->inode, origin->mark);
+        return resend_rules_allow_file(origin->handle->inode, origin->mark);
     const pid_t process = process_id(origin->caller);
-    const struct map_link *link = map_find(&m->locks.suspects.processes, (uint64_t)process);
-    return process && origin->mark > m->locks.suspects.all_mark &&
+    const struct map_link *link = map_find(&m->fencing.resend_rules.processes, (uint64_t)process);
+    return process && origin->mark > m->fencing.resend_rules.all_mark &&
            (!link || origin->mark > map_entry(link, struct suspect, link)->mark);
 }

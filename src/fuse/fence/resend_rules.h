@@ -32,7 +32,7 @@
 #include "base/array.h"
 #include "base/map.h"
 
-struct process_census;
+struct process_scan;
 struct fence_origin;
 struct handle;
 struct handover;
@@ -40,7 +40,7 @@ struct inode;
 struct mount;
 
 /* A mount's. */
-struct suspects {
+struct resend_rules {
     uint64_t mark;         /* from 1 on; a change that was handed over may have 0 */
     uint64_t all_mark;     /* up to which no change is repeated */
     struct array closes;   /* of locks that may turn out to be lost */
@@ -49,38 +49,38 @@ struct suspects {
     uint32_t purges; /* that are running; they need requests to be read */
 };
 
-void suspects_init(struct suspects *suspects);
-void suspects_free(struct suspects *suspects);
+void resend_rules_init(struct resend_rules *suspects);
+void resend_rules_free(struct resend_rules *suspects);
 
 /* In doubt: a holder of that session has released a lock of the file. 0: of any session. */
-void suspects_note_release(struct mount *m, uint64_t ino, pid_t session);
+void resend_rules_note_release(struct mount *m, uint64_t ino, pid_t session);
 
 /* A descriptor of the handle is closed, by that thread if it is not 0. */
-void suspects_note_close(const struct handle *handle, pid_t thread);
+void resend_rules_note_close(const struct handle *handle, pid_t thread);
 
 /* The lease number has ended, with the locks of that file or, for 0, of all. */
-void suspects_note_loss(struct mount *m, uint64_t ino);
+void resend_rules_note_loss(struct mount *m, uint64_t ino);
 
-void suspects_end_doubt(struct mount *m);
-void suspects_end_surveys(struct mount *m);
+void resend_rules_end_doubt(struct mount *m);
+void resend_rules_end_surveys(struct mount *m);
 
 /* The releases. True: some were in doubt, which has to go on. Waiting requests carry a verdict. */
-void suspects_save(const struct mount *m, struct handover *h);
-bool suspects_restore(struct mount *m, const struct handover *h);
+void resend_rules_save(const struct mount *m, struct handover *h);
+bool resend_rules_restore(struct mount *m, const struct handover *h);
 
 /* ---- For the survey ---- */
 
-bool suspects_has_session(const struct mount *m, pid_t session);
-bool suspects_has_any_session(const struct mount *m);
+bool resend_rules_has_session(const struct mount *m, pid_t session);
+bool resend_rules_has_any_session(const struct mount *m);
 
-void suspects_add_processes(struct mount *m, const struct process_census *census);
-void suspects_add_file(struct inode *inode); /* its waiting pages and deferred changes */
-void suspects_purge_pages(const struct handle *handle);
-void suspects_add_all(struct mount *m);
+void resend_rules_refuse_processes(struct mount *m, const struct process_scan *census);
+void resend_rules_refuse_file(struct inode *inode); /* its waiting pages and deferred changes */
+void resend_rules_purge_pages(const struct handle *handle);
+void resend_rules_refuse_all(struct mount *m);
 
 /* ---- After the surveys ---- */
 
-bool suspects_allow(const struct mount *m, const struct fence_origin *origin);
-bool suspects_allow_file(const struct inode *inode, uint64_t mark);
+bool resend_rules_allow(const struct mount *m, const struct fence_origin *origin);
+bool resend_rules_allow_file(const struct inode *inode, uint64_t mark);
 
 #endif

@@ -37,7 +37,7 @@ static unsigned choose_cache(const struct inode *inode)
     return moves && is_shared_memory(inode) ? unused : inode->cache;
 }
 
-bool set_apart_admit_open(const struct request *r)
+bool second_inode_admit_open(const struct request *r)
 {
     struct mount *m = r->mount;
     struct inode *inode = inode_find(m, r->nodeid);
@@ -47,7 +47,7 @@ bool set_apart_admit_open(const struct request *r)
     return !inode || inode->cache == epoch_cache_of(r->raw);
 }
 
-bool set_apart_excludes_fenced(const struct handle *handle)
+bool second_inode_excludes_fenced(const struct handle *handle)
 {
     list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
         if (h->lost && h->cache != handle->cache)

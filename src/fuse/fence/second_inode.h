@@ -24,9 +24,9 @@ struct handle;
 struct request;
 
 /* Before an OPEN has a handle. False: it must fail with ESTALE. */
-bool set_apart_admit_open(const struct request *r);
+bool second_inode_admit_open(const struct request *r);
 
 /* Whether a fenced process must not get this new handle: it could map the new users' pages. */
-bool set_apart_excludes_fenced(const struct handle *handle);
+bool second_inode_excludes_fenced(const struct handle *handle);
 
 #endif

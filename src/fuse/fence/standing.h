@@ -19,7 +19,7 @@ enum standing { STRANGER, SUSPECT, FENCED };
 
 struct survey {
     struct mount *mount;
-    const struct process_census *census;
+    const struct process_scan *census;
     struct array suspects;   /* of indexes into the census */
     bool has_unseen_holder;  /* in another PID namespace */
     bool has_missing_holder; /* a lost handle is open, and any process may have it */
@@ -27,10 +27,10 @@ struct survey {
 };
 
 /* For a survey's `suspects`. The caller frees it. */
-struct array standing_list_suspects(const struct process_census *census);
+struct array standing_list_suspects(const struct process_scan *census);
 
 /* `p` may be NULL. */
-enum standing standing_of(const struct census_process *p);
+enum standing standing_of(const struct scanned_process *p);
 
 /* With `for_pages`, a mapping counts too. */
 enum standing standing_of_users(const struct survey *s, const struct handle *h, bool for_pages);
@@ -40,6 +40,6 @@ bool standing_is_orphaned(const struct survey *s, const struct handle *h);
 
 /* Whether a stranger has the file, and none of those is an ancestor of `heir`, if there is one. */
 bool standing_is_shown_by_stranger(const struct survey *s, const struct handle *h,
-                                   const struct census_process *heir);
+                                   const struct scanned_process *heir);
 
 #endif

@@ -77,7 +77,7 @@ static bool hold_holders_read(struct request *r, const struct inode *inode, requ
         d = d->next;
     if (!d)
         return false;
-    if (holder_ask(r, inode, again))
+    if (descriptor_search_start(r, inode, again))
         return true;
     if (r->holder != HOLDER_YES)
         return false;
@@ -209,8 +209,9 @@ bool deferred_hold_fsync(struct request *r, request_fn *again)
         return true;
     if (!inode->pending)
         return false;
-    if (holder_ask(r, inode, again))
+    if (descriptor_search_start(r, inode, again))
         return true;
-    return deferred_hold(r, holder_is_caller(r) ? DEFERRED_CHANGE : DEFERRED_ATTRIBUTES,
+    return deferred_hold(r,
+                         descriptor_search_found_caller(r) ? DEFERRED_CHANGE : DEFERRED_ATTRIBUTES,
                          inode->link.key, again);
 }

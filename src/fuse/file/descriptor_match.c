@@ -9,10 +9,10 @@
 
 static bool is_file(const void *handle, struct file_id file)
 {
-    return sharing_is_file(handle, file);
+    return descriptor_match_is_file(handle, file);
 }
 
-bool sharing_is_mapped(const struct shared_handle *handle, pid_t process)
+bool descriptor_match_is_mapped(const struct shared_handle *handle, pid_t process)
 {
     struct maps maps = maps_find(process, (struct file_filter){is_file, handle});
     const bool found = maps.count > 0;
@@ -20,9 +20,9 @@ bool sharing_is_mapped(const struct shared_handle *handle, pid_t process)
     return found;
 }
 
-bool sharing_may_be(const struct shared_handle *handle, const struct descriptor *d)
+bool descriptor_match_is_possible(const struct shared_handle *handle, const struct descriptor *d)
 {
-    return sharing_is_file(handle, d->file) &&
+    return descriptor_match_is_file(handle, d->file) &&
            ((d->flags ^ handle->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
            (!handle->at_start || d->position == 0);
 }
@@ -35,7 +35,7 @@ static struct descriptors find_candidates(const struct shared_handle *handle, pi
     const int all = list.count;
     list.count = 0;
     for (int i = 0; i < all; i++)
-        if (sharing_may_be(handle, &list.items[i]))
+        if (descriptor_match_is_possible(handle, &list.items[i]))
             list.items[list.count++] = list.items[i];
     return list;
 }
@@ -84,8 +84,8 @@ static bool is_handles(const struct shared_handle *handle, const struct descript
     return with_opener != SAMENESS_DIFFERENT;
 }
 
-bool sharing_find(const struct shared_handle *handle, pid_t thread, enum descriptors_range range,
-                  enum descriptors_extent *extent)
+bool descriptor_match_find(const struct shared_handle *handle, pid_t thread,
+                           enum descriptors_range range, enum descriptors_extent *extent)
 {
     struct descriptors own = find_candidates(handle, thread, range);
     bool found = own.count > 0 && handle->lookalike_count == 0;

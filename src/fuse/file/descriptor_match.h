@@ -33,20 +33,20 @@ struct shared_handle {
     struct lookalike *lookalikes;
 };
 
-static inline bool sharing_is_file(const struct shared_handle *handle, struct file_id file)
+static inline bool descriptor_match_is_file(const struct shared_handle *handle, struct file_id file)
 {
     return (file.ino == handle->nodeid || file.ino == handle->ino) &&
            file_id_may_be_on(file, handle->device);
 }
 
 /* Whether the process maps its file. */
-bool sharing_is_mapped(const struct shared_handle *handle, pid_t process);
+bool descriptor_match_is_mapped(const struct shared_handle *handle, pid_t process);
 
 /* By its file, mode and position. */
-bool sharing_may_be(const struct shared_handle *handle, const struct descriptor *d);
+bool descriptor_match_is_possible(const struct shared_handle *handle, const struct descriptor *d);
 
 /* Whether the thread's process has one in that range; *extent says how much was searched. */
-bool sharing_find(const struct shared_handle *handle, pid_t thread, enum descriptors_range range,
-                  enum descriptors_extent *extent);
+bool descriptor_match_find(const struct shared_handle *handle, pid_t thread,
+                           enum descriptors_range range, enum descriptors_extent *extent);
 
 #endif

@@ -35,7 +35,7 @@ static bool is_in_opening_process(const struct handle *h, pid_t thread)
                       (h->opening_process && process_id(thread) == h->opening_process));
 }
 
-struct shared_handle holder_describe(const struct handle *h)
+struct shared_handle descriptor_search_describe(const struct handle *h)
 {
     return (struct shared_handle){.device = h->mount->device,
                                   .nodeid = h->nodeid,
@@ -89,7 +89,7 @@ static struct search *new_search(struct request *r, const struct handle *h, requ
                         .request = r,
                         .then = then,
                         .caller = r->caller,
-                        .handle = holder_describe(h),
+                        .handle = descriptor_search_describe(h),
                         .handle_id = h->id.key,
                         .opened_us = h->opened_us,
                         .writer = h->rewriter.thread,
@@ -117,9 +117,9 @@ static void search_caller(struct inquiry *inquiry)
     struct search *s = (struct search *)inquiry;
     const pid_t process = process_id(s->caller);
     enum descriptors_extent extent;
-    bool found = sharing_find(&s->handle, s->caller, DESCRIPTORS_ENDS, &extent);
+    bool found = descriptor_match_find(&s->handle, s->caller, DESCRIPTORS_ENDS, &extent);
     if (!found && extent == DESCRIPTORS_PARTIAL && process != s->cleared && is_likely(s, process)) {
-        found = sharing_find(&s->handle, s->caller, DESCRIPTORS_ALL, &extent);
+        found = descriptor_match_find(&s->handle, s->caller, DESCRIPTORS_ALL, &extent);
         s->cleared = found ? s->cleared : process;
     }
     if (found)
@@ -140,7 +140,7 @@ static void add_lookalikes(struct shared_handle *shared, const struct request *r
     shared->lookalike_count = all.bytes / sizeof(struct lookalike);
 }
 
-bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
+bool descriptor_search_start(struct request *r, const struct inode *inode, request_fn *again)
 {
     const struct handle *held = NULL;
     bool opener = false;
@@ -178,12 +178,12 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
 
 /* ---- FLUSH ---- */
 
-bool holder_may_be_opener(const struct handle *handle, pid_t caller)
+bool descriptor_search_may_be_opener(const struct handle *handle, pid_t caller)
 {
     return !handle->opening_process || !caller || is_in_opening_process(handle, caller);
 }
 
-void holder_note_close(struct handle *handle, pid_t caller)
+void descriptor_search_note_close(struct handle *handle, pid_t caller)
 {
     bool matters = handle->deferred || rewrite_is_active(handle->rewriter.state);
     handle->flushed = true;
@@ -192,7 +192,7 @@ void holder_note_close(struct handle *handle, pid_t caller)
         handle->closed_us = clock_boot_us();
     }
     handle->closed_by_opener =
-        handle->closed_by_opener || !matters || holder_may_be_opener(handle, caller);
+        handle->closed_by_opener || !matters || descriptor_search_may_be_opener(handle, caller);
 }
 
 /* A child closes what it has inherited, while its parent may keep a duplicate. */
@@ -200,9 +200,9 @@ static void search_remaining(struct inquiry *inquiry)
 {
     struct search *s = (struct search *)inquiry;
     enum descriptors_extent own, openers = DESCRIPTORS_COMPLETE;
-    if (sharing_find(&s->handle, s->caller, s->range, &own) ||
+    if (descriptor_match_find(&s->handle, s->caller, s->range, &own) ||
         (own != DESCRIPTORS_HIDDEN && process_id(s->caller) != s->handle.opener &&
-         sharing_find(&s->handle, s->handle.opener, s->range, &openers)))
+         descriptor_match_find(&s->handle, s->handle.opener, s->range, &openers)))
         s->answer = HOLDER_YES;
     else if (own == DESCRIPTORS_PARTIAL || openers == DESCRIPTORS_PARTIAL)
         s->answer = s->if_partial;
@@ -222,12 +222,13 @@ static void guess_remaining(struct inquiry *inquiry)
  */
 static bool is_standard_output(const struct request *r)
 {
-    const struct shared_handle shared = holder_describe(r->handle);
+    const struct shared_handle shared = descriptor_search_describe(r->handle);
     struct file_id file;
     list_for_each_entry (const struct handle, h, &r->handle->inode->handles, of_inode)
         if (is_open_beside(h, r->handle) && handle_writes(h))
             return false;
-    return descriptors_probe(r->caller, STDOUT_FILENO, &file) && sharing_is_file(&shared, file);
+    return descriptors_probe(r->caller, STDOUT_FILENO, &file) &&
+           descriptor_match_is_file(&shared, file);
 }
 
 static enum request_holder decide_after_close(const struct request *r)
@@ -242,7 +243,7 @@ static enum request_holder decide_after_close(const struct request *r)
  * To search all descriptors would make close(2) cost what is open. That is needless for a creation,
  * which has no value to lose, and for a rewrite, whose mark hides a truncation that came too early.
  */
-void holder_ask_after_close(struct request *r, bool creates, request_fn *then)
+void descriptor_search_after_close(struct request *r, bool creates, request_fn *then)
 {
     const struct handle *handle = r->handle;
     r->holder = decide_after_close(r);

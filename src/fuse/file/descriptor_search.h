@@ -21,7 +21,7 @@
 #include "fuse/file/inode.h"
 #include "fuse/request/request.h"
 
-static inline bool holder_is_caller(const struct request *r)
+static inline bool descriptor_search_found_caller(const struct request *r)
 {
     return r->holder == HOLDER_YES || r->holder == HOLDER_SIBLING;
 }
@@ -29,22 +29,22 @@ static inline bool holder_is_caller(const struct request *r)
 /*
  * Determines r->holder. True: that takes a while, and the request resumes at `again`.
  */
-bool holder_ask(struct request *r, const struct inode *inode, request_fn *again);
+bool descriptor_search_start(struct request *r, const struct inode *inode, request_fn *again);
 
 /* For a search of descriptors, without lookalikes. */
-struct shared_handle holder_describe(const struct handle *h);
+struct shared_handle descriptor_search_describe(const struct handle *h);
 
 /* Whether this thread is in the process that opened the file, or that is unknown. */
-bool holder_may_be_opener(const struct handle *handle, pid_t caller);
+bool descriptor_search_may_be_opener(const struct handle *handle, pid_t caller);
 
 /* Every FLUSH. `caller` is a thread id. */
-void holder_note_close(struct handle *handle, pid_t caller);
+void descriptor_search_note_close(struct handle *handle, pid_t caller);
 
 /*
  * FLUSH of a handle that was never written: `then` runs with r->holder saying whether the caller,
  * or the process that opened the file, still has a descriptor of it. It may stay unknown.
  * `creates`: its deferred change is a creation.
  */
-void holder_ask_after_close(struct request *r, bool creates, request_fn *then);
+void descriptor_search_after_close(struct request *r, bool creates, request_fn *then);
 
 #endif

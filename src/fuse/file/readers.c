@@ -92,13 +92,13 @@ enum reader_verdict readers_await(struct request *r, struct reader *reader, requ
     }
     if (ended && end->attr.size_bytes > STORE_VALUE_BYTES && ++reader->large_ends >= LARGE_ENDS)
         return READER_DONE;
-    if (inode->whole_version == version || (own && holder_is_caller(r)))
+    if (inode->whole_version == version || (own && descriptor_search_found_caller(r)))
         return READER_DONE;
     if (ended || (end->removed && !inode->orphan_marked) || inode->whole_version > version)
         return READER_ASK_AGAIN;
-    if (own && holder_ask(r, inode, again))
+    if (own && descriptor_search_start(r, inode, again))
         return READER_WAITS;
-    if ((own && holder_is_caller(r)) || local_read_gives_up(r))
+    if ((own && descriptor_search_found_caller(r)) || local_read_gives_up(r))
         return READER_DONE;
     reader->parked = true;
     request_park(r, &inode->readers, again);

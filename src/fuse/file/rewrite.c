@@ -200,7 +200,7 @@ bool rewrite_hold_open(struct request *r, request_fn *again)
         return false;
     rewrite_yield_previous(inode, r->handle->opener);
     if (!list_is_empty(&inode->rewriters)) {
-        if (holder_ask(r, inode, again))
+        if (descriptor_search_start(r, inode, again))
             return true;
         if (r->holder == HOLDER_NO) {
             request_park_in_line(r, &inode->openers, &inode->progress, again);

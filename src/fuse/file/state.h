@@ -11,7 +11,7 @@
 #include "fuse/file/submit.h"
 #include "fuse/file/writeback_errors.h"
 
-struct file_room {
+struct file_layer {
     struct list handles; /* newest first */
     struct map handle_ids;
     struct list lost; /* handles whose locks were (fence/fence.h) */
@@ -36,22 +36,22 @@ struct file_room {
     struct map aliases;        /* by the number that the kernel uses */
 };
 
-static inline void file_room_init(struct file_room *room)
+static inline void file_layer_init(struct file_layer *layer)
 {
-    list_init(&room->handles);
-    map_init(&room->handle_ids);
-    list_init(&room->lost);
-    pins_init(&room->pins);
-    map_init(&room->creations);
-    list_init(&room->pending);
-    map_init(&room->kept);
-    map_init(&room->listings);
-    list_init(&room->rewriters);
-    endings_init(&room->endings);
-    list_init(&room->pause.held);
-    pthread_mutex_init(&room->open_lock, NULL);
-    map_init(&room->inodes);
-    map_init(&room->aliases);
+    list_init(&layer->handles);
+    map_init(&layer->handle_ids);
+    list_init(&layer->lost);
+    pins_init(&layer->pins);
+    map_init(&layer->creations);
+    list_init(&layer->pending);
+    map_init(&layer->kept);
+    map_init(&layer->listings);
+    list_init(&layer->rewriters);
+    endings_init(&layer->endings);
+    list_init(&layer->pause.held);
+    pthread_mutex_init(&layer->open_lock, NULL);
+    map_init(&layer->inodes);
+    map_init(&layer->aliases);
 }
 
 #endif

@@ -118,7 +118,7 @@ static void keep(struct inode *inode, uint64_t through, unsigned cache, int stat
 /* With ENOTCONN the FSYNC would be left to the successor (keeper/ledger_updates.c). */
 static int error_for_fsync(const struct request *r, int status)
 {
-    return status == -ENOTCONN && r->mount->recording.leaves_mount ? -ETIMEDOUT : status;
+    return status == -ENOTCONN && r->mount->ledger_updates.leaves_mount ? -ETIMEDOUT : status;
 }
 
 static int amend_writeback(struct request *r, int status)
@@ -167,7 +167,7 @@ void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, i
     if (!ledger_is_writeback(in) || !epoch_translate(&m->epoch, &copy.in) ||
         nodeid_is_own(copy.in.nodeid)) {
         follow_stale_handle(m, in);
-        replier_answer(m, in, status);
+        reply_threads_answer(m, in, status);
         return;
     }
     const uint64_t ino = inode_resolve(m, copy.in.nodeid);
@@ -181,7 +181,8 @@ void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, i
         notify_drop_pages_later(m, copy.in.nodeid); /* they hold what was never written */
     struct fuse_write_out written = {.size = copy.write.size};
     struct fuse_out_header out = {.len = sizeof(out) + sizeof(written), .unique = in->unique};
-    (void)replier_write(m, (struct iovec[]){{&out, sizeof(out)}, {&written, sizeof(written)}}, 2);
+    (void)reply_threads_write(m, (struct iovec[]){{&out, sizeof(out)}, {&written, sizeof(written)}},
+                              2);
 }
 
 /* ---- Reports ---- */

@@ -55,7 +55,8 @@ static bool evict(struct mount *m, uint64_t ino, unsigned attempt)
     return (pruned && attempt < PRUNING_ATTEMPTS) || reconfigure(m) || pruned;
 }
 
-int evict_and_replay(struct mount *m, const struct store_change *link, evict_replay_fn *replay)
+int dentry_eviction_replay(struct mount *m, const struct store_change *link,
+                           dentry_eviction_fn *replay)
 {
     debug_assert_thread("relay");
     struct budget *budget = &m->relay.evicting;

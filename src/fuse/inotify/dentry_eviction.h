@@ -26,9 +26,10 @@
 struct mount;
 struct store_change;
 
-typedef int evict_replay_fn(struct mount *m, const struct store_change *link);
+typedef int dentry_eviction_fn(struct mount *m, const struct store_change *link);
 
 /* Evicts the directory and calls `replay`, while that gives -EEXIST. Returns the last status. */
-int evict_and_replay(struct mount *m, const struct store_change *link, evict_replay_fn *replay);
+int dentry_eviction_replay(struct mount *m, const struct store_change *link,
+                           dentry_eviction_fn *replay);
 
 #endif

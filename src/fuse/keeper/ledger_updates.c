@@ -16,13 +16,13 @@
 
 _Static_assert((int)LEDGER_SNAPSHOTS == (int)HISTORY_TREES, "each number has an entry");
 
-uint64_t recording_pid_namespace(void)
+uint64_t ledger_updates_pid_namespace(void)
 {
     struct stat st;
     return stat("/proc/self/ns/pid", &st) == 0 ? st.st_ino : 0;
 }
 
-uint64_t recording_options_hash(const struct mount_options *options)
+uint64_t ledger_updates_options_hash(const struct mount_options *options)
 {
     const char *text = options->intended_options;
     if (!text)
@@ -45,24 +45,24 @@ static void record_carried(struct mount *m)
     handover_free(&h);
 }
 
-void recording_begin(struct mount *m, const struct mount_options *options)
+void ledger_updates_begin(struct mount *m, const struct mount_options *options)
 {
     debug_assert_thread("main");
     if (!m->ledger)
         return;
     struct ledger_head *head = m->ledger->head;
-    head->pid_namespace = recording_pid_namespace();
-    head->options_hash = recording_options_hash(options);
+    head->pid_namespace = ledger_updates_pid_namespace();
+    head->options_hash = ledger_updates_options_hash(options);
     head->caches_names = options->cache_names;
     head->mounted_ns = m->mounted_ns;
-    head->replayer = (uint64_t)m->recording.inherited_replayer;
+    head->replayer = (uint64_t)m->ledger_updates.inherited_replayer;
     snprintf(head->mountpoint, sizeof(head->mountpoint), "%s", m->mountpoint);
     for (unsigned tree = 0; tree < HISTORY_TREES; tree++)
-        recording_note_snapshot(m, tree, 0);
+        ledger_updates_note_snapshot(m, tree, 0);
     record_carried(m);
 }
 
-void recording_note_init(struct mount *m, const struct fuse_in_header *init)
+void ledger_updates_note_init(struct mount *m, const struct fuse_in_header *init)
 {
     debug_assert_thread("loop");
     if (m->ledger && init->len <= sizeof(m->ledger->head->init))
@@ -71,7 +71,7 @@ void recording_note_init(struct mount *m, const struct fuse_in_header *init)
         m->ledger->head->has_overflowed = true;
 }
 
-void recording_note_counters(struct mount *m)
+void ledger_updates_note_counters(struct mount *m)
 {
     if (!m->ledger)
         return;
@@ -82,17 +82,18 @@ void recording_note_counters(struct mount *m)
 }
 
 /* While an epoch changes the cluster is 0, so what it stands for may be stored in any order. */
-void recording_note_progress(struct mount *m)
+void ledger_updates_note_progress(struct mount *m)
 {
     debug_assert_thread("loop");
     if (!m->ledger)
         return;
     struct ledger_head *head = m->ledger->head;
     const struct backend_numbering numbering = m->backend->numbering(m->backend->ctx);
-    const uint64_t changed_index = m->recording.changed_index;
-    head->changed_index =
-        changed_index > m->recording.inherited_index ? changed_index : m->recording.inherited_index;
-    recording_note_counters(m);
+    const uint64_t changed_index = m->ledger_updates.changed_index;
+    head->changed_index = changed_index > m->ledger_updates.inherited_index
+                              ? changed_index
+                              : m->ledger_updates.inherited_index;
+    ledger_updates_note_counters(m);
     pthread_mutex_lock(&m->epoch.lock);
     head->epoch_base = m->epoch.base;
     head->epoch_highest = m->epoch.highest;
@@ -104,16 +105,16 @@ void recording_note_progress(struct mount *m)
 }
 
 /* Its indexes may be lower than the last epoch's. */
-void recording_note_epoch(struct mount *m)
+void ledger_updates_note_epoch(struct mount *m)
 {
     debug_assert_thread("loop");
-    m->recording.changed_index = store_applied_index(m->store);
-    m->recording.inherited_index = 0;
+    m->ledger_updates.changed_index = store_applied_index(m->store);
+    m->ledger_updates.inherited_index = 0;
     if (m->ledger)
         record_carried(m);
 }
 
-void recording_note_snapshot(struct mount *m, unsigned tree, unsigned more_lookups)
+void ledger_updates_note_snapshot(struct mount *m, unsigned tree, unsigned more_lookups)
 {
     if (!m->ledger)
         return;
@@ -125,7 +126,7 @@ void recording_note_snapshot(struct mount *m, unsigned tree, unsigned more_looku
 }
 
 /* It must not have /dev/fuse open, or the mount of a killed daemon would wait for it. */
-int recording_spawn(struct mount *m, char *const argv[], int input, pid_t *child)
+int ledger_updates_spawn(struct mount *m, char *const argv[], int input, pid_t *child)
 {
     char *environment[] = {NULL};
     const int mark = ledger_open_for_child(m->ledger);
@@ -144,13 +145,13 @@ int recording_spawn(struct mount *m, char *const argv[], int input, pid_t *child
 
 /* ---- Requests ---- */
 
-ssize_t recording_read(struct mount *m, int fd, void *out, size_t bytes)
+ssize_t ledger_updates_read(struct mount *m, int fd, void *out, size_t bytes)
 {
     debug_assert_thread("loop");
     struct ledger_request *entry = NULL;
     ssize_t got = m->ledger ? ledger_read(m->ledger, fd, out, bytes, &entry) : read(fd, out, bytes);
     if (entry)
-        map_insert(&m->recording.requests, entry->in.unique, &entry->link);
+        map_insert(&m->ledger_updates.requests, entry->in.unique, &entry->link);
     return got;
 }
 
@@ -165,16 +166,16 @@ static void add_request(struct mount *m, const struct fuse_in_header *in, uint64
     memcpy(entry->raw, in, in->len < sizeof(entry->raw) ? in->len : sizeof(entry->raw));
     entry->in.nodeid = kernel_id;
     ledger_publish(&entry->attempt, attempt);
-    map_insert(&m->recording.requests, in->unique, &entry->link);
+    map_insert(&m->ledger_updates.requests, in->unique, &entry->link);
 }
 
-void recording_add_repeated(struct mount *m, const struct fuse_in_header *in)
+void ledger_updates_add_repeated(struct mount *m, const struct fuse_in_header *in)
 {
     add_request(m, in, in->nodeid, LEDGER_REPEATED);
 }
 
 /* They have nodeids. Only changes have another one in their body, and those are not repeated. */
-void recording_add_handed_over(struct mount *m, const struct handover *h)
+void ledger_updates_add_handed_over(struct mount *m, const struct handover *h)
 {
     debug_assert_thread("main");
     struct handover_request record;
@@ -187,10 +188,10 @@ void recording_add_handed_over(struct mount *m, const struct handover *h)
 
 static struct ledger_request *find_request(struct mount *m, uint64_t unique)
 {
-    return map_entry(map_find(&m->recording.requests, unique), struct ledger_request, link);
+    return map_entry(map_find(&m->ledger_updates.requests, unique), struct ledger_request, link);
 }
 
-void recording_note_read(struct mount *m, const struct ledger_view *view)
+void ledger_updates_note_read(struct mount *m, const struct ledger_view *view)
 {
     debug_assert_thread("loop");
     struct ledger_request *entry = find_request(m, m->intake.request->unique);
@@ -198,17 +199,17 @@ void recording_note_read(struct mount *m, const struct ledger_view *view)
         ledger_set_view(&entry->view, *view);
 }
 
-struct ledger_request *recording_end_request(struct mount *m, struct fuse_out_header *out,
-                                             bool *is_withheld)
+struct ledger_request *ledger_updates_end_request(struct mount *m, struct fuse_out_header *out,
+                                                  bool *is_withheld)
 {
     debug_assert(!out->unique || thread_acts_as("loop")); /* any thread sends notifications */
     struct ledger_request *entry = out->unique && m->ledger ? find_request(m, out->unique) : NULL;
     *is_withheld = false;
     if (!entry)
         return NULL;
-    map_remove(&m->recording.requests, &entry->link);
-    recording_note_progress(m);
-    if (out->error == -ENOTCONN && m->recording.leaves_mount) {
+    map_remove(&m->ledger_updates.requests, &entry->link);
+    ledger_updates_note_progress(m);
+    if (out->error == -ENOTCONN && m->ledger_updates.leaves_mount) {
         *is_withheld = ledger_is_repeatable(entry);
         out->error = -ETIMEDOUT;
     }
@@ -217,7 +218,7 @@ struct ledger_request *recording_end_request(struct mount *m, struct fuse_out_he
     return entry;
 }
 
-void recording_note_left(struct mount *m)
+void ledger_updates_note_left(struct mount *m)
 {
     ledger_for_each (struct ledger_request, r, m->ledger, LEDGER_REQUESTS)
         r->attempt = LEDGER_FIRST_TRY;

@@ -34,7 +34,7 @@ static uint64_t compute_seal(const struct mount_options *options)
                                         "store.db", "store.db-wal", "orphans"};
     char path[PATH_MAX], offsets[128] = "";
     (void)file_load("/proc/self/timens_offsets", offsets, sizeof(offsets)); /* since Linux 5.6 */
-    sum = recording_options_hash(options) + recording_pid_namespace() +
+    sum = ledger_updates_options_hash(options) + ledger_updates_pid_namespace() +
           XXH3_64bits(offsets, sizeof(offsets));
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
         snprintf(path, sizeof(path), "%s/%s", options->data_dir, parts[i]);
@@ -53,12 +53,12 @@ static struct ledger *fetch(const char *dir, struct keeper_parcel *kept)
     return has_mount ? ledger_open(kept->fds[KEEPER_LEDGER]) : NULL;
 }
 
-void deposit_report_loss(const char *why)
+void planned_stop_report_loss(const char *why)
 {
     report_warn("the planned stop counts as a crash, so locks are lost: %s", why);
 }
 
-bool deposit_make(const struct mount_options *options, const struct handover *h)
+bool planned_stop_make_deposit(const struct mount_options *options, const struct handover *h)
 {
     debug_assert_thread("main");
     struct keeper_parcel kept;
@@ -72,9 +72,9 @@ bool deposit_make(const struct mount_options *options, const struct handover *h)
         ledger_publish(&ledger->head->deposit_seal, seal);
         report_info("left %s to its keeper", options->mountpoint);
     } else {
-        deposit_report_loss(!ledger ? "the keeper has closed the mount, or does not answer"
-                            : !room ? "the mount's state is too large"
-                                    : "the data directory cannot be read");
+        planned_stop_report_loss(!ledger ? "the keeper has closed the mount, or does not answer"
+                                 : !room ? "the mount's state is too large"
+                                         : "the data directory cannot be read");
     }
     const bool is_kept = ledger != NULL;
     ledger_close(ledger);
@@ -112,7 +112,8 @@ static void copy_out(const struct ledger *ledger, int fuse_fd, struct handover *
     array_append(&h->records, left.records.data, bytes);
 }
 
-struct ledger *deposit_open(const struct mount_options *options, uint64_t key, struct handover *h)
+struct ledger *planned_stop_open_deposit(const struct mount_options *options, uint64_t key,
+                                         struct handover *h)
 {
     debug_assert_thread("main");
     struct keeper_parcel kept;
@@ -120,8 +121,8 @@ struct ledger *deposit_open(const struct mount_options *options, uint64_t key, s
     const bool exists = ledger && ledger->head->deposit_seal;
     const char *obstacle = exists ? find_obstacle(options, key, ledger->head) : NULL;
     if (obstacle) {
-        deposit_report_loss(obstacle);
-        deposit_spend(ledger);
+        planned_stop_report_loss(obstacle);
+        planned_stop_spend_deposit(ledger);
     }
     if (exists && !obstacle) {
         copy_out(ledger, kept.fds[KEEPER_FUSE], h);
@@ -134,7 +135,7 @@ struct ledger *deposit_open(const struct mount_options *options, uint64_t key, s
     return ledger;
 }
 
-void deposit_spend(struct ledger *ledger)
+void planned_stop_spend_deposit(struct ledger *ledger)
 {
     debug_assert_thread("main");
     ledger_publish(&ledger->head->deposit_seal, 0);

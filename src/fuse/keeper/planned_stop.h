@@ -27,18 +27,19 @@ struct mount_options;
  * Logs the outcome. False: no keeper has confirmed that it still holds the mount. Here and below,
  * `options` need no backend and no loop.
  */
-bool deposit_make(const struct mount_options *options, const struct handover *h);
+bool planned_stop_make_deposit(const struct mount_options *options, const struct handover *h);
 
 /*
  * Copies a deposit whose seal fits to `h`, with a descriptor of the mount, and returns its ledger,
  * which the caller closes; or NULL. `key` is that of struct backend_numbering.
  */
-struct ledger *deposit_open(const struct mount_options *options, uint64_t key, struct handover *h);
+struct ledger *planned_stop_open_deposit(const struct mount_options *options, uint64_t key,
+                                         struct handover *h);
 
 /* Until this call the deposit stays, so a start that fails early costs nothing. */
-void deposit_spend(struct ledger *ledger);
+void planned_stop_spend_deposit(struct ledger *ledger);
 
 /* Logs why the stop counts as a crash. */
-void deposit_report_loss(const char *why);
+void planned_stop_report_loss(const char *why);
 
 #endif

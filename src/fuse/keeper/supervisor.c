@@ -28,8 +28,8 @@
 
 enum { CONFIRM_MS = 5000, RETRY_MS = 1000, NO_TETHER = 0, NO_KEEPER = 1 };
 
-struct tether {
-    struct tether_options options;
+struct supervisor {
+    struct supervisor_options options;
     struct lifeline lifeline;
     int lifeline_fd; /* the keeper's end */
     int stop_fd;
@@ -96,7 +96,7 @@ static int start_keeper(const char *dir, bool is_interim)
     return status < 0 ? status : socket;
 }
 
-static int send_mount(struct tether *t, int socket)
+static int send_mount(struct supervisor *t, int socket)
 {
     struct keeper_parcel parcel = keeper_parcel(KEEPER_KEEP);
     int link[2];
@@ -114,7 +114,7 @@ static int send_mount(struct tether *t, int socket)
     return status;
 }
 
-static int offer(struct tether *t)
+static int offer(struct supervisor *t)
 {
     int socket = keeper_connect(t->options.dir);
     if (socket == -ECONNREFUSED)
@@ -128,7 +128,7 @@ static int offer(struct tether *t)
 
 /* ---- Watching ---- */
 
-static void set_holder(struct tether *t, int now)
+static void set_holder(struct supervisor *t, int now)
 {
     if (now != NO_KEEPER) {
         guard_stop(t->guard);
@@ -141,7 +141,7 @@ static void set_holder(struct tether *t, int now)
     holder = now;
 }
 
-static void fail(struct tether *t, int status)
+static void fail(struct supervisor *t, int status)
 {
     set_holder(t, NO_KEEPER);
     degraded_set(
@@ -151,12 +151,12 @@ static void fail(struct tether *t, int status)
         t->options.dir, strerror(-status));
 }
 
-static bool needs_unit_keeper(const struct tether *t)
+static bool needs_unit_keeper(const struct supervisor *t)
 {
     return t->unit[0] && t->link >= 0 && holder == KEEPER_IS_OWN;
 }
 
-static void fail_unit(struct tether *t, int status)
+static void fail_unit(struct supervisor *t, int status)
 {
     degraded_set(FEATURE_KEEPER,
                  "raftfs-keeper@%s.service has not taken the mount, so it would not outlive a "
@@ -164,13 +164,13 @@ static void fail_unit(struct tether *t, int status)
                  t->unit, strerror(-status), t->unit);
 }
 
-static bool is_unmounted(const struct tether *t)
+static bool is_unmounted(const struct supervisor *t)
 {
     return keeper_is_closed(t->options.fuse_fd, 0);
 }
 
 /* An offer is confirmed, or the link changes. False: the thread is to exit. */
-static bool step(struct tether *t, bool retries)
+static bool step(struct supervisor *t, bool retries)
 {
     const bool offers = t->link < 0, moves = needs_unit_keeper(t);
     int status = offers ? offer(t) : moves ? service_start_keeper(t->unit, t->options.dir) : 0;
@@ -208,7 +208,7 @@ static void *watch(void *tether)
 
 /* ---- The whole ---- */
 
-static int start_watching(struct tether *t)
+static int start_watching(struct supervisor *t)
 {
     int ends[2];
     t->stop_fd = eventfd(0, EFD_CLOEXEC);
@@ -229,11 +229,11 @@ static int start_watching(struct tether *t)
     return 0;
 }
 
-struct tether *tether_start(const struct tether_options *options)
+struct supervisor *supervisor_start(const struct supervisor_options *options)
 {
     debug_assert_thread("main");
-    struct tether *t = memory_alloc(sizeof(*t));
-    *t = (struct tether){.options = *options, .link = -1, .stop_fd = -1, .lifeline_fd = -1};
+    struct supervisor *t = memory_alloc(sizeof(*t));
+    *t = (struct supervisor){.options = *options, .link = -1, .stop_fd = -1, .lifeline_fd = -1};
     int status = options->ledger_fd >= 0 ? start_watching(t) : 0;
     if (status < 0)
         degraded_set(FEATURE_KEEPER,
@@ -241,18 +241,18 @@ struct tether *tether_start(const struct tether_options *options)
                      "raftfsctl restart to try again",
                      strerror(-status));
     if (t->state == TETHER_GUARDS && options->dir)
-        tether_dismiss(options->dir);
+        supervisor_dismiss(options->dir);
     if (t->state == TETHER_GUARDS)
         t->guard = guard_start(options->mountpoint);
     return t;
 }
 
-bool tether_holds(const struct tether *t)
+bool supervisor_holds(const struct supervisor *t)
 {
     return t->state == TETHER_WATCHES && holder != NO_KEEPER;
 }
 
-static void stop_watching(struct tether *t)
+static void stop_watching(struct supervisor *t)
 {
     eventfd_write(t->stop_fd, 1);
     pthread_join(t->thread, NULL);
@@ -260,20 +260,20 @@ static void stop_watching(struct tether *t)
     holder = NO_TETHER;
 }
 
-void tether_release(struct tether *t, bool is_mounted)
+void supervisor_release(struct supervisor *t, bool is_mounted)
 {
     debug_assert_thread("main");
     if (t->state != TETHER_WATCHES)
         return;
     stop_watching(t);
     t->state = TETHER_RELEASED;
-    tether_dismiss(t->options.dir);
+    supervisor_dismiss(t->options.dir);
     if (is_mounted && !t->guard)
         t->guard = guard_start(t->options.mountpoint);
 }
 
 /* A released keeper that is frozen has not closed its descriptor, so the guard aborts then too. */
-void tether_stop(struct tether *t, bool is_stuck)
+void supervisor_stop(struct supervisor *t, bool is_stuck)
 {
     debug_assert_thread("main");
     const bool lingers = t->state == TETHER_WATCHES;
@@ -294,7 +294,7 @@ void tether_stop(struct tether *t, bool is_stuck)
     memory_free(t);
 }
 
-void tether_dismiss(const char *dir)
+void supervisor_dismiss(const char *dir)
 {
     struct keeper_parcel reply;
     (void)keeper_ask(dir, KEEPER_DROP, &reply); /* one that is late still finds the message */

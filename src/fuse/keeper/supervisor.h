@@ -17,10 +17,10 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-struct tether;
+struct supervisor;
 
 /* All of it must outlast the tether. */
-struct tether_options {
+struct supervisor_options {
     const char *dir; /* may be NULL without a ledger */
     const char *mountpoint;
     dev_t device;
@@ -30,21 +30,21 @@ struct tether_options {
 };
 
 /* Once it returns, no keeper will hand out an earlier ledger. */
-struct tether *tether_start(const struct tether_options *options);
+struct supervisor *supervisor_start(const struct supervisor_options *options);
 
 /* Whether a keeper holds the mount. */
-bool tether_holds(const struct tether *tether);
+bool supervisor_holds(const struct supervisor *tether);
 
 /* The mount is to end: the keeper closes it, and the guard takes over if it `is_mounted`. */
-void tether_release(struct tether *tether, bool is_mounted);
+void supervisor_release(struct supervisor *tether, bool is_mounted);
 
 /*
  * Frees the tether. A mount that a keeper still holds lingers. `is_stuck`: a thread is blocked in a
  * reply, and the keeper or the guard is to free it.
  */
-void tether_stop(struct tether *tether, bool is_stuck);
+void supervisor_stop(struct supervisor *tether, bool is_stuck);
 
 /* Has the directory's keeper, if there is one, close its mount. */
-void tether_dismiss(const char *dir);
+void supervisor_dismiss(const char *dir);
 
 #endif

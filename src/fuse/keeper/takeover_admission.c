@@ -18,10 +18,10 @@ enum { BACKGROUND_WAIT_US = 10 * 1000 * 1000 };
 
 static bool is_behind(struct mount *m)
 {
-    if (m->recording.inherited_index &&
-        store_applied_index(m->store) >= m->recording.inherited_index)
-        m->recording.inherited_index = 0;
-    return m->recording.inherited_index != 0;
+    if (m->ledger_updates.inherited_index &&
+        store_applied_index(m->store) >= m->ledger_updates.inherited_index)
+        m->ledger_updates.inherited_index = 0;
+    return m->ledger_updates.inherited_index != 0;
 }
 
 static bool reads_content(const struct fuse_in_header *in)
@@ -33,7 +33,7 @@ static bool reads_content(const struct fuse_in_header *in)
 /* A failed read of a page raises SIGBUS, so a file that has not changed lately goes on. */
 static bool reads_current_file(struct mount *m, const struct fuse_in_header *in)
 {
-    const struct handle *handle = handle_find(m, inherited_handle_of(in));
+    const struct handle *handle = handle_find(m, takeover_admission_handle_of(in));
     const uint64_t index = handle ? handle->inode->inherited_index : 0;
     return index && index <= store_applied_index(m->store) && reads_content(in) &&
            in->opcode != FUSE_COPY_FILE_RANGE;
@@ -50,15 +50,15 @@ static uint64_t longest_wait_us(const struct mount *m, const struct fuse_in_head
 }
 
 /* A stop waits for the notifier, and that may wait for a lock of this request. */
-bool inherited_holds(struct mount *m, const struct fuse_in_header *in)
+bool takeover_admission_holds(struct mount *m, const struct fuse_in_header *in)
 {
     debug_assert_thread("loop");
     return is_behind(m) && epoch_change_concerns_tree(in) && !m->cache.notifier.closing &&
-           clock_mono_us() < m->inherited.since_us + longest_wait_us(m, in) &&
+           clock_mono_us() < m->takeover_admission.since_us + longest_wait_us(m, in) &&
            !reads_current_file(m, in);
 }
 
-uint64_t inherited_handle_of(const struct fuse_in_header *in)
+uint64_t takeover_admission_handle_of(const struct fuse_in_header *in)
 {
     const void *body = in + 1;
     switch (in->opcode) {
@@ -88,7 +88,7 @@ uint64_t inherited_handle_of(const struct fuse_in_header *in)
 
 static bool is_inherited(const struct mount *m, uint64_t handle)
 {
-    return handle && handle <= m->inherited.last_handle;
+    return handle && handle <= m->takeover_admission.last_handle;
 }
 
 static bool is_stale(const struct mount *m, uint64_t handle)
@@ -102,9 +102,9 @@ static bool is_stale(const struct mount *m, uint64_t handle)
 /* Its process ID may be another's by now. */
 static bool is_of_dead_replayer(const struct mount *m, const struct fuse_in_header *in)
 {
-    return in->pid && (pid_t)in->pid == m->recording.inherited_replayer &&
+    return in->pid && (pid_t)in->pid == m->ledger_updates.inherited_replayer &&
            in->opcode != FUSE_FLUSH && in->opcode != FUSE_RELEASE &&
-           caller_is_dying(m->recording.inherited_replayer);
+           caller_is_dying(m->ledger_updates.inherited_replayer);
 }
 
 static bool refuse(struct mount *m, const struct fuse_in_header *in, int status)
@@ -113,12 +113,13 @@ static bool refuse(struct mount *m, const struct fuse_in_header *in, int status)
     return false;
 }
 
-bool inherited_admit(struct mount *m, const struct fuse_in_header *in)
+bool takeover_admission_admit(struct mount *m, const struct fuse_in_header *in)
 {
     debug_assert_thread("loop");
     if (is_of_dead_replayer(m, in))
         return refuse(m, in, -EINTR);
-    const uint64_t handle = m->inherited.last_handle ? inherited_handle_of(in) : 0;
+    const uint64_t handle =
+        m->takeover_admission.last_handle ? takeover_admission_handle_of(in) : 0;
     if (!handle)
         return true;
     if (in->opcode == FUSE_RELEASE)

@@ -26,18 +26,18 @@ struct fuse_in_header;
 struct mount;
 
 /* A mount's; all zero unless it was taken over. */
-struct inherited {
+struct takeover_admission {
     uint64_t last_handle; /* constant; any thread */
     uint64_t since_us;
 };
 
 /* Whether the request must wait for the store. */
-bool inherited_holds(struct mount *m, const struct fuse_in_header *in);
+bool takeover_admission_holds(struct mount *m, const struct fuse_in_header *in);
 
 /* False: it was answered, and must not be served. */
-bool inherited_admit(struct mount *m, const struct fuse_in_header *in);
+bool takeover_admission_admit(struct mount *m, const struct fuse_in_header *in);
 
 /* The handle that a request names, or 0. Of a copy, it is the source. */
-uint64_t inherited_handle_of(const struct fuse_in_header *in);
+uint64_t takeover_admission_handle_of(const struct fuse_in_header *in);
 
 #endif

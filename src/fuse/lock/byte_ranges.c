@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/byte_ranges.h"
 
-static struct range *items_of(const struct ranges *set)
+static struct range *items_of(const struct byte_ranges *set)
 {
     return (struct range *)(void *)set->items.data;
 }
@@ -12,7 +12,7 @@ struct overlap {
     size_t end;
 };
 
-static struct overlap find_overlap(const struct ranges *set, struct range range)
+static struct overlap find_overlap(const struct byte_ranges *set, struct range range)
 {
     const struct range *items = items_of(set);
     size_t count = set->items.bytes / sizeof(*items), begin = 0;
@@ -29,7 +29,8 @@ static struct overlap find_overlap(const struct ranges *set, struct range range)
     return (struct overlap){begin, end};
 }
 
-static void replace(struct ranges *set, struct overlap old, const struct range *with, size_t count)
+static void replace(struct byte_ranges *set, struct overlap old, const struct range *with,
+                    size_t count)
 {
     size_t after = set->items.bytes / sizeof(*with) - old.end;
     array_extend(&set->items, count * sizeof(*with));
@@ -40,7 +41,7 @@ static void replace(struct ranges *set, struct overlap old, const struct range *
 }
 
 /* Neighbours are merged, or a file that is locked byte by byte would take a range for each. */
-void ranges_add(struct ranges *set, struct range range)
+void byte_ranges_add(struct byte_ranges *set, struct range range)
 {
     const struct range touched = {range.first - (range.first > 0), range.last + 1};
     const struct overlap old = find_overlap(set, touched);
@@ -51,7 +52,7 @@ void ranges_add(struct ranges *set, struct range range)
     replace(set, old, &range, 1);
 }
 
-void ranges_remove(struct ranges *set, struct range range)
+void byte_ranges_remove(struct byte_ranges *set, struct range range)
 {
     const struct overlap old = find_overlap(set, range);
     struct range rest[2];
@@ -65,7 +66,7 @@ void ranges_remove(struct ranges *set, struct range range)
     replace(set, old, rest, count);
 }
 
-bool ranges_contain(const struct ranges *set, uint64_t byte)
+bool byte_ranges_contain(const struct byte_ranges *set, uint64_t byte)
 {
     const struct overlap found = find_overlap(set, (struct range){byte, byte});
     return found.begin < found.end;

@@ -18,20 +18,20 @@ struct range {
     uint64_t last;
 };
 
-struct ranges {
+struct byte_ranges {
     struct array items; /* of struct range */
 };
 
-void ranges_add(struct ranges *set, struct range range);
-void ranges_remove(struct ranges *set, struct range range);
-bool ranges_contain(const struct ranges *set, uint64_t byte);
+void byte_ranges_add(struct byte_ranges *set, struct range range);
+void byte_ranges_remove(struct byte_ranges *set, struct range range);
+bool byte_ranges_contain(const struct byte_ranges *set, uint64_t byte);
 
-static inline bool ranges_are_empty(const struct ranges *set)
+static inline bool byte_ranges_are_empty(const struct byte_ranges *set)
 {
     return set->items.bytes == 0;
 }
 
-static inline void ranges_clear(struct ranges *set)
+static inline void byte_ranges_clear(struct byte_ranges *set)
 {
     array_free(&set->items);
 }

@@ -19,8 +19,8 @@ struct delivery {
     uint32_t lost_leases; /* of the mount when it was begun */
     uint64_t since_us;    /* of the request that began it */
     struct request *request;
-    bool is_release;        /* of a lock that was held */
-    struct holders holders; /* of that; a handover keeps only its session and releaser */
+    bool is_release;              /* of a lock that was held */
+    struct release_order holders; /* of that; a handover keeps only its session and releaser */
 
     /* What an UNLOCK waits for. */
     bool is_marking;
@@ -46,13 +46,13 @@ static void free_delivery(struct delivery *d)
 static bool is_held_here(const struct delivery *d)
 {
     struct command held = d->command;
-    return local_locks_last(d->mount->locks.held.local, &held) &&
-           held.offset == d->command.offset && held.size == d->command.size;
+    return local_locks_last(d->mount->locks.local, &held) && held.offset == d->command.offset &&
+           held.size == d->command.size;
 }
 
 static bool is_needless(const struct delivery *d)
 {
-    const struct held_locks *locks = &d->mount->locks.held;
+    const struct held_locks *locks = &d->mount->locks;
     bool lease_ended = locks->lost_leases != d->lost_leases; /* and took the locks along */
     return locks->leaving || (d->command.op == COMMAND_UNLOCK && lease_ended) ||
            (d->command.op == COMMAND_LOCK && !is_held_here(d));
@@ -79,7 +79,7 @@ static void on_delivered(void *ctx, int status, const struct store_result *resul
         timer_start(&m->timers, &d->again, TIMER_1_S);
     if (r)
         request_reply(r, reply);
-    waiters_resume(&m->locks.held.tests, 0);
+    waiters_resume(&m->locks.tests, 0);
     lock_waiters_resume(m, ino);
 }
 
@@ -92,7 +92,7 @@ static void on_again(struct timer *timer)
         return;
     }
     free_delivery(d);
-    waiters_resume(&m->locks.held.tests, 0);
+    waiters_resume(&m->locks.tests, 0);
     lock_waiters_resume(m, STORE_ANY_INO);
 }
 
@@ -105,8 +105,8 @@ static void on_retained_settled(struct waiter *waiter, int status)
     }
     if (status < 0) {
         d->lost_status = status;
-        retained_drop(inode_find(d->mount, d->retained_ino),
-                      "they cannot be written back before an unlock");
+        failed_pages_drop(inode_find(d->mount, d->retained_ino),
+                          "they cannot be written back before an unlock");
     }
     send_again(d);
 }
@@ -114,7 +114,7 @@ static void on_retained_settled(struct waiter *waiter, int status)
 static void send_behind_retained(struct delivery *d)
 {
     d->behind.resume = on_retained_settled;
-    if (!retained_await(d->mount, &d->command, &d->behind, &d->retained_ino))
+    if (!failed_pages_await(d->mount, &d->command, &d->behind, &d->retained_ino))
         submit(d->mount, &d->command, on_delivered, d, NULL);
 }
 
@@ -149,15 +149,16 @@ static struct delivery *new_delivery(struct mount *m, const struct command *comm
     d->mount = m;
     d->command = *command;
     d->again.expired = on_again;
-    d->lost_leases = m->locks.held.lost_leases;
+    d->lost_leases = m->locks.lost_leases;
     d->since_us = m->requests.op_stats.woken_us;
     d->request = r;
     d->horizon = deferred_horizon(m);
-    list_push_back(&m->locks.held.sent, &d->link);
+    list_push_back(&m->locks.sent, &d->link);
     return d;
 }
 
-void delivery_resume(struct mount *m, const struct command *command, const struct holders *released)
+void command_delivery_resume(struct mount *m, const struct command *command,
+                             const struct release_order *released)
 {
     struct delivery *d = new_delivery(m, command, NULL);
     d->is_release = released != NULL;
@@ -166,31 +167,31 @@ void delivery_resume(struct mount *m, const struct command *command, const struc
     send_again(d);
 }
 
-void delivery_send(struct mount *m, const struct command *command)
+void command_delivery_send(struct mount *m, const struct command *command)
 {
-    delivery_resume(m, command, NULL);
+    command_delivery_resume(m, command, NULL);
 }
 
 /* A daemon has left the session in which it took the lock. */
 static void note_release(const struct delivery *d)
 {
     const pid_t session = d->holders.releaser ? getsid(d->holders.releaser) : 0;
-    suspects_note_release(d->mount, d->command.ino, d->holders.session);
+    resend_rules_note_release(d->mount, d->command.ino, d->holders.session);
     if (session > 0)
-        suspects_note_release(d->mount, d->command.ino, session);
+        resend_rules_note_release(d->mount, d->command.ino, session);
 }
 
-bool delivery_has_release(const struct mount *m)
+bool command_delivery_has_release(const struct mount *m)
 {
-    list_for_each_entry (const struct delivery, d, &m->locks.held.sent, link)
+    list_for_each_entry (const struct delivery, d, &m->locks.sent, link)
         if (d->is_release)
             return true;
     return false;
 }
 
-void delivery_note_releases(struct mount *m)
+void command_delivery_note_releases(struct mount *m)
 {
-    list_for_each_entry (const struct delivery, d, &m->locks.held.sent, link)
+    list_for_each_entry (const struct delivery, d, &m->locks.sent, link)
         if (d->is_release && !is_needless(d))
             note_release(d);
 }
@@ -202,18 +203,18 @@ static void on_marked(void *ctx)
     send_again(d);
 }
 
-void delivery_send_unlock(struct mount *m, const struct command *command,
-                          const struct lock_owner *o, struct request *r)
+void command_delivery_send_unlock(struct mount *m, const struct command *command,
+                                  const struct lock_owner *o, struct request *r)
 {
     struct delivery *d = new_delivery(m, command, r);
     d->is_marking = o && lock_owner_holds(o);
     d->is_release = o && o->replicated && o->holders.locker;
     if (d->is_release)
         d->holders = o->holders;
-    if (d->is_release && m->locks.held.in_doubt)
+    if (d->is_release && m->locks.in_doubt)
         note_release(d);
     if (d->is_marking)
-        holders_mark_changes(&o->holders, o->handle, o->whole, on_marked, d);
+        release_order_mark_changes(&o->holders, o->handle, o->whole, on_marked, d);
     else
         send_again(d);
 }
@@ -233,10 +234,10 @@ static bool could_end(const struct delivery *d, const struct command *lock)
             !(c->mode & COMMAND_LOCK_WAITS));
 }
 
-enum unlock_state delivery_last_unlock(const struct lock_request *l)
+enum unlock_state command_delivery_last_unlock(const struct lock_request *l)
 {
     enum unlock_state last = UNLOCK_LANDED;
-    list_for_each_entry (const struct delivery, d, &l->request.mount->locks.held.sent, link) {
+    list_for_each_entry (const struct delivery, d, &l->request.mount->locks.sent, link) {
         if (!could_end(d, &l->lock))
             continue;
         if (d->failed)
@@ -246,9 +247,9 @@ enum unlock_state delivery_last_unlock(const struct lock_request *l)
     return last;
 }
 
-void delivery_retry_unlock(const struct lock_request *l)
+void command_delivery_retry_unlock(const struct lock_request *l)
 {
-    list_for_each_entry (struct delivery, d, &l->request.mount->locks.held.sent, link) {
+    list_for_each_entry (struct delivery, d, &l->request.mount->locks.sent, link) {
         if (d->failed && could_end(d, &l->lock)) {
             d->failed = false;
             timer_start(&l->request.mount->timers, &d->again, TIMER_NOW);
@@ -256,13 +257,13 @@ void delivery_retry_unlock(const struct lock_request *l)
     }
 }
 
-bool delivery_hold_test(struct request *r, void (*again)(struct request *r))
+bool command_delivery_hold_test(struct request *r, void (*again)(struct request *r))
 {
-    list_for_each_entry (const struct delivery, d, &r->mount->locks.held.sent, link) {
+    list_for_each_entry (const struct delivery, d, &r->mount->locks.sent, link) {
         const struct command *c = &d->command;
         if (c->op == COMMAND_UNLOCK && c->ino == r->handle->inode->link.key && !d->request &&
             !d->failed && d->since_us <= r->since_us) {
-            request_park(r, &r->mount->locks.held.tests, again);
+            request_park(r, &r->mount->locks.tests, again);
             return true;
         }
     }
@@ -271,18 +272,18 @@ bool delivery_hold_test(struct request *r, void (*again)(struct request *r))
 
 /* ---- The end of the mount ---- */
 
-void delivery_list(const struct mount *m,
-                   void (*each)(const struct command *command, const struct holders *released,
-                                void *ctx),
-                   void *ctx)
+void command_delivery_list(const struct mount *m,
+                           void (*each)(const struct command *command,
+                                        const struct release_order *released, void *ctx),
+                           void *ctx)
 {
-    list_for_each_entry (const struct delivery, d, &m->locks.held.sent, link)
+    list_for_each_entry (const struct delivery, d, &m->locks.sent, link)
         if (d->command.op != COMMAND_LOCK && !is_needless(d))
             each(&d->command, d->is_release ? &d->holders : NULL, ctx);
 }
 
-void delivery_free_all(struct mount *m)
+void command_delivery_free_all(struct mount *m)
 {
-    list_for_each (link, &m->locks.held.sent)
+    list_for_each (link, &m->locks.sent)
         free_delivery(list_entry(link, struct delivery, link));
 }

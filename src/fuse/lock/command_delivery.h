@@ -18,44 +18,44 @@
 #include "fuse/lock/lock_owner.h"
 #include "fuse/lock/lock_request.h"
 
-void delivery_send(struct mount *m, const struct command *command);
+void command_delivery_send(struct mount *m, const struct command *command);
 
 /*
  * `o` is the owner as it was until now, or NULL for a waiter. `r` is answered after the first try,
  * or is NULL.
  */
-void delivery_send_unlock(struct mount *m, const struct command *command,
-                          const struct lock_owner *o, struct request *r);
+void command_delivery_send_unlock(struct mount *m, const struct command *command,
+                                  const struct lock_owner *o, struct request *r);
 
 /* Whether a holder's UNLOCK has not landed yet. */
-bool delivery_has_release(const struct mount *m);
+bool command_delivery_has_release(const struct mount *m);
 
-/* The mount begins to doubt its lease: calls suspects_note_release() for those. */
-void delivery_note_releases(struct mount *m);
+/* The mount begins to doubt its lease: calls resend_rules_note_release() for those. */
+void command_delivery_note_releases(struct mount *m);
 
 /* The state of an earlier UNLOCK that could also release l->lock, if that were taken now. */
 enum unlock_state { UNLOCK_LANDED, UNLOCK_SENT, UNLOCK_FAILED };
-enum unlock_state delivery_last_unlock(const struct lock_request *l);
+enum unlock_state command_delivery_last_unlock(const struct lock_request *l);
 
 /* Resends a failed UNLOCK now, since the quorum may be back. */
-void delivery_retry_unlock(const struct lock_request *l);
+void command_delivery_retry_unlock(const struct lock_request *l);
 
 /*
  * GETLK. True: it waits for an earlier UNLOCK of the file that close(2) has not waited for, and
  * resumes at `again`.
  */
-bool delivery_hold_test(struct request *r, void (*again)(struct request *r));
+bool command_delivery_hold_test(struct request *r, void (*again)(struct request *r));
 
 /* Those that a successor has to send. A LOCK is not among them: it begins that afresh. */
-void delivery_list(const struct mount *m,
-                   void (*each)(const struct command *command, const struct holders *released,
-                                void *ctx),
-                   void *ctx);
+void command_delivery_list(const struct mount *m,
+                           void (*each)(const struct command *command,
+                                        const struct release_order *released, void *ctx),
+                           void *ctx);
 
 /* Sends one of those. In both, `released` is NULL unless the command ends a lock that was held. */
-void delivery_resume(struct mount *m, const struct command *command,
-                     const struct holders *released);
+void command_delivery_resume(struct mount *m, const struct command *command,
+                             const struct release_order *released);
 
-void delivery_free_all(struct mount *m);
+void command_delivery_free_all(struct mount *m);
 
 #endif

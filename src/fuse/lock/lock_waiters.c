@@ -17,7 +17,7 @@ static struct lock_request *request_of(struct list_link *link)
 
 void lock_waiters_add(struct lock_request *l, uint64_t place)
 {
-    struct held_locks *locks = &l->request.mount->locks.held;
+    struct held_locks *locks = &l->request.mount->locks;
     assert(l->request.wait == REQUEST_RUNS && (!place || l->lock.ticket));
     l->place = place;
     l->stalled_s = 0;
@@ -59,7 +59,7 @@ void lock_waiters_turns(struct mount *m, const struct store_turns *turns)
 {
     struct list chosen;
     list_init(&chosen);
-    list_for_each (link, &m->locks.held.waiting) {
+    list_for_each (link, &m->locks.waiting) {
         struct lock_request *l = request_of(link);
         if (!waits_for(l, turns->ino) || l->place < turns->first)
             continue;
@@ -84,7 +84,7 @@ static void resume(struct mount *m, uint64_t ino, bool in_vain_too)
     struct list chosen;
     const struct lock_request *first = NULL;
     list_init(&chosen);
-    list_for_each (link, &m->locks.held.waiting) {
+    list_for_each (link, &m->locks.waiting) {
         struct lock_request *l = request_of(link);
         if (l->place || !waits_for(l, ino) || (!in_vain_too && first && is_in_vain(l, first)))
             continue;
@@ -110,7 +110,7 @@ void lock_waiters_resume_all(struct mount *m)
 {
     struct list chosen;
     list_init(&chosen);
-    list_for_each (link, &m->locks.held.waiting)
+    list_for_each (link, &m->locks.waiting)
         choose(request_of(link), &chosen);
     run(&chosen);
 }
@@ -151,7 +151,7 @@ static void on_holders_found(uv_work_t *work, int status)
     struct mount *m = s->mount;
     struct list chosen;
     list_init(&chosen);
-    list_for_each (link, &m->locks.held.waiting) {
+    list_for_each (link, &m->locks.waiting) {
         struct lock_request *l = request_of(link);
         if (!may_overtake(s, l))
             continue;
@@ -168,7 +168,7 @@ static void ask_about_stalled(struct mount *m, size_t count)
     struct stalled *s = memory_zalloc(sizeof(*s) + count * sizeof(s->locks[0]));
     s->work.data = s;
     s->mount = m;
-    list_for_each_entry (struct lock_request, l, &m->locks.held.waiting, request.waiter.link) {
+    list_for_each_entry (struct lock_request, l, &m->locks.waiting, request.waiter.link) {
         if (l->stalled_s < STALLED_S)
             continue;
         l->stalled_s = 0;
@@ -181,9 +181,9 @@ static void ask_about_stalled(struct mount *m, size_t count)
 
 static void on_second(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, locks.held.stall_timer);
+    struct mount *m = map_entry(timer, struct mount, locks.stall_timer);
     size_t queued = 0, stalled = 0;
-    list_for_each_entry (struct lock_request, l, &m->locks.held.waiting, request.waiter.link) {
+    list_for_each_entry (struct lock_request, l, &m->locks.waiting, request.waiter.link) {
         queued += l->place != 0;
         stalled += l->place && ++l->stalled_s >= STALLED_S;
     }

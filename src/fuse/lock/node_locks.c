@@ -16,9 +16,9 @@ bool node_locks_are_used(const struct mount *m, uint64_t ino)
 
 struct local_locks *node_locks_open(struct mount *m)
 {
-    if (!m->locks.held.local)
-        m->locks.held.local = local_locks_open();
-    return m->locks.held.local;
+    if (!m->locks.local)
+        m->locks.local = local_locks_open();
+    return m->locks.local;
 }
 
 int node_locks_apply(struct mount *m, const struct command *command, bool *fewer)
@@ -38,13 +38,13 @@ bool node_locks_decide(struct lock_request *l, int *status)
         return true;
     }
     *status = -EAGAIN;
-    return m->locks.held.local && local_locks_find(m->locks.held.local, &l->lock, &other);
+    return m->locks.local && local_locks_find(m->locks.local, &l->lock, &other);
 }
 
 bool node_locks_find(const struct lock_request *l, int *status, struct store_lock *found)
 {
     struct mount *m = l->request.mount;
-    bool any = m->locks.held.local && local_locks_find(m->locks.held.local, &l->lock, found);
+    bool any = m->locks.local && local_locks_find(m->locks.local, &l->lock, found);
     *status = any ? 0 : -ENOENT;
     found->session = l->lock.session;
     return any || node_locks_are_used(m, l->lock.ino);

@@ -26,7 +26,7 @@ enum { KNOWN_HOLDERS = 3 };
 struct search {
     struct inquiry inquiry;
     struct mount *mount;
-    struct holders holders;
+    struct release_order holders;
     pid_t known[KNOWN_HOLDERS];
     struct shared_handle locked;
     bool is_flock;
@@ -43,17 +43,17 @@ static pid_t process_of(pid_t thread)
     return process ? process : thread;
 }
 
-struct holders holders_begin(const struct mount *m, pid_t thread)
+struct release_order release_order_begin(const struct mount *m, pid_t thread)
 {
     const pid_t process = process_of(thread), session = thread ? getsid(thread) : 0;
-    return (struct holders){.since_handle = m->counters.handle,
-                            .since_us = clock_boot_us(),
-                            .locker = process,
-                            .session = session > 0 ? session : 0,
-                            .releaser = process};
+    return (struct release_order){.since_handle = m->counters.handle,
+                                  .since_us = clock_boot_us(),
+                                  .locker = process,
+                                  .session = session > 0 ? session : 0,
+                                  .releaser = process};
 }
 
-void holders_note_releaser(struct holders *holders, pid_t thread)
+void release_order_note_releaser(struct release_order *holders, pid_t thread)
 {
     holders->releaser = process_of(thread);
 }
@@ -98,7 +98,7 @@ static bool may_descend_from_holder(const struct search *s, pid_t process)
 static bool has_descriptor(pid_t process, const struct shared_handle *handle)
 {
     enum descriptors_extent extent;
-    return sharing_find(handle, process, DESCRIPTORS_ENDS, &extent);
+    return descriptor_match_find(handle, process, DESCRIPTORS_ENDS, &extent);
 }
 
 static bool is_opened_for_holder(const struct search *s, const struct candidate *c)
@@ -117,7 +117,7 @@ static bool is_on_mount(const void *search, struct file_id file)
 static bool is_among(const struct descriptors *list, const struct shared_handle *handle)
 {
     for (int i = 0; i < list->count; i++)
-        if (sharing_may_be(handle, &list->items[i]))
+        if (descriptor_match_is_possible(handle, &list->items[i]))
             return true;
     return false;
 }
@@ -167,7 +167,7 @@ static void list_candidates(struct search *s)
             continue;
         }
         const struct candidate c = {.handle_id = h->id.key,
-                                    .handle = holder_describe(h),
+                                    .handle = descriptor_search_describe(h),
                                     .is_under_lock = h->id.key > s->holders.since_handle};
         array_append(&all, &c, sizeof(c));
     }
@@ -175,8 +175,8 @@ static void list_candidates(struct search *s)
     s->count = all.bytes / sizeof(struct candidate);
 }
 
-void holders_mark_changes(const struct holders *holders, const struct handle *locked, bool is_flock,
-                          void (*done)(void *ctx), void *ctx)
+void release_order_mark_changes(const struct release_order *holders, const struct handle *locked,
+                                bool is_flock, void (*done)(void *ctx), void *ctx)
 {
     struct mount *m = locked->mount;
     if (!deferred_next(m, NULL)) {
@@ -188,7 +188,7 @@ void holders_mark_changes(const struct holders *holders, const struct handle *lo
         .mount = m,
         .holders = *holders,
         .known = {process_of(handle_opener(locked)), holders->locker, holders->releaser},
-        .locked = holder_describe(locked),
+        .locked = descriptor_search_describe(locked),
         .is_flock = is_flock,
         .done = done,
         .ctx = ctx};

@@ -27,7 +27,7 @@ struct handle;
 struct mount;
 
 /* Of one owner's locks on one file. Ids are 0 if they are unknown. */
-struct holders {
+struct release_order {
     uint64_t since_handle; /* later handles were opened while it was held */
     uint64_t since_us;     /* clock_boot_us() */
     pid_t locker;
@@ -36,16 +36,16 @@ struct holders {
 };
 
 /* The thread has taken its owner's first lock on a file. */
-struct holders holders_begin(const struct mount *m, pid_t thread);
+struct release_order release_order_begin(const struct mount *m, pid_t thread);
 
 /* The thread releases or weakens the lock, or closes a descriptor that has it. */
-void holders_note_releaser(struct holders *holders, pid_t thread);
+void release_order_note_releaser(struct release_order *holders, pid_t thread);
 
 /*
  * Marks the changes that precede the release, by deferred_precede_unlocks(), and calls `done`, at
  * once or later. The mount counts as running until then. `locked` is the handle that has the lock.
  */
-void holders_mark_changes(const struct holders *holders, const struct handle *locked, bool is_flock,
-                          void (*done)(void *ctx), void *ctx);
+void release_order_mark_changes(const struct release_order *holders, const struct handle *locked,
+                                bool is_flock, void (*done)(void *ctx), void *ctx);
 
 #endif

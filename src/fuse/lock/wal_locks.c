@@ -60,7 +60,7 @@ static void on_probed(struct request *r, int status, const struct store_result *
 {
     (void)result;
     struct lock_request *l = lock_request_of(r);
-    struct held_locks *locks = &r->mount->locks.held;
+    struct held_locks *locks = &r->mount->locks;
     if (status == 0) {
         l->wal.step = WAL_STEP_PROBED;
         raise_to(&locks->settled_changes, l->wal.unknown_changes);
@@ -98,7 +98,7 @@ static void await_barrier(struct lock_request *l)
 
 bool wal_locks_hold_grant(struct lock_request *l, request_fn *again)
 {
-    const struct held_locks *locks = &l->request.mount->locks.held;
+    const struct held_locks *locks = &l->request.mount->locks;
     l->wal.again = again;
     if (locks->settled_changes < l->request.mount->files.unknown_changes ||
         (locks->in_doubt && l->wal.step != WAL_STEP_PROBED))
@@ -121,7 +121,7 @@ void wal_locks_grant(struct lock_request *l)
     else
         o->wal.shared |= bits;
     o->wal.pid = l->lock.pid;
-    ranges_add(&o->bytes, (struct range){l->lock.offset, l->lock.size});
+    byte_ranges_add(&o->bytes, (struct range){l->lock.offset, l->lock.size});
     l->request.handle->lock_session = o->holders.session;
     lock_owner_set_handle(o, l->request.handle);
     lock_owner_check(l->request.mount, o);
@@ -139,7 +139,7 @@ uint32_t wal_locks_claim_mode(const struct lock_request *l)
 /* Another thread's UNLOCK that has not landed may end the claim. The next lock asks again. */
 void wal_locks_note_grant(const struct lock_request *l, const struct store_result *result)
 {
-    if (result->output && !result->replayed && delivery_last_unlock(l) == UNLOCK_LANDED)
+    if (result->output && !result->replayed && command_delivery_last_unlock(l) == UNLOCK_LANDED)
         lock_owner_set_claim(l->request.mount, *lock_owner_of(l), true);
 }
 
@@ -167,7 +167,7 @@ static void end_move(const struct move *move, int status, bool may_have_landed)
         o->unsure = true;
     held_locks_end_request(inode, at);
     if (may_have_landed && is_released)
-        delivery_send(inode->mount, &unlock);
+        command_delivery_send(inode->mount, &unlock);
 }
 
 static void on_moved(void *ctx, int status, const struct store_result *result)
@@ -176,7 +176,7 @@ static void on_moved(void *ctx, int status, const struct store_result *result)
     struct mount *m = move.request->request.mount;
     memory_free(ctx);
     end_move(&move, status, result ? status == 0 || result->replayed : status != -EROFS);
-    waiters_resume(&m->locks.held.tests, 0);
+    waiters_resume(&m->locks.tests, 0);
     lock_waiters_resume(m, move.lock.ino);
     move.done(move.request, result && result->status == -EOWNERDEAD ? 0 : status);
 }
@@ -195,7 +195,7 @@ static void begin_move(struct lock_request *l, struct lock_owner *o, uint64_t by
                                    .offset = byte,
                                    .size = byte,
                                    .pid = o->wal.pid,
-                                   .lease = held_locks_lease(&m->locks.held)},
+                                   .lease = held_locks_lease(&m->locks)},
                           .done = done};
     wal_sets_expect(o, &move->lock);
     o->asking++;
@@ -264,7 +264,7 @@ bool wal_locks_hold_unlock(struct lock_request *l, request_fn *again)
         return false;
     lock_owner_set_claim(m, o, false); /* so its other threads add no local lock */
     if (kept & o->wal.moving)
-        request_park(&l->request, &m->locks.held.tests, again);
+        request_park(&l->request, &m->locks.tests, again);
     else
         begin_move(l, o, wal_set_first_byte(kept), on_moved_for_unlock);
     return true;

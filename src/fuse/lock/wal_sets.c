@@ -31,7 +31,7 @@ static uint8_t held_bits(const struct lock_owner *o)
 {
     uint8_t bits = 0;
     for (uint64_t byte = WAL_FIRST_BYTE; !o->whole && byte <= WAL_LAST_BYTE; byte++)
-        if (ranges_contain(&o->bytes, byte))
+        if (byte_ranges_contain(&o->bytes, byte))
             bits |= wal_set_of_byte(byte);
     return bits;
 }

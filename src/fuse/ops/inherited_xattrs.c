@@ -25,7 +25,8 @@ static int inherit_acl(struct store *store, struct heir heir, struct buf **value
     return 0;
 }
 
-int inherited_value(struct store *store, struct heir heir, const char *name, struct buf **value)
+int inherited_xattrs_value(struct store *store, struct heir heir, const char *name,
+                           struct buf **value)
 {
     int status = -ENODATA;
     if (strcmp(name, ACL_ACCESS) == 0)
@@ -35,14 +36,14 @@ int inherited_value(struct store *store, struct heir heir, const char *name, str
     return status == -ESTALE ? -ENODATA : status;
 }
 
-int inherited_names(struct store *store, struct heir heir, struct buf **names)
+int inherited_xattrs_names(struct store *store, struct heir heir, struct buf **names)
 {
     char list[sizeof(all_names)];
     char *end = list;
     for (const char *name = all_names; name < all_names + sizeof(all_names);
          name += strlen(name) + 1) {
         struct buf *value = NULL;
-        const int status = inherited_value(store, heir, name, &value);
+        const int status = inherited_xattrs_value(store, heir, name, &value);
         buf_unref(value);
         if (status == 0)
             end = stpcpy(end, name) + 1;

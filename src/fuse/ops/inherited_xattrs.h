@@ -20,7 +20,8 @@ struct heir {
 };
 
 /* As store_getxattr() and store_listxattr(). */
-int inherited_value(struct store *store, struct heir heir, const char *name, struct buf **value);
-int inherited_names(struct store *store, struct heir heir, struct buf **names);
+int inherited_xattrs_value(struct store *store, struct heir heir, const char *name,
+                           struct buf **value);
+int inherited_xattrs_names(struct store *store, struct heir heir, struct buf **names);
 
 #endif

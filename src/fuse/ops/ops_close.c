@@ -71,11 +71,12 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     debug_assert_thread("loop");
     struct handle *handle = handle_of(req, fi);
-    holder_note_close(handle, fuse_req_ctx(req)->pid);
-    suspects_note_close(handle, fuse_req_ctx(req)->pid);
+    descriptor_search_note_close(handle, fuse_req_ctx(req)->pid);
+    resend_rules_note_close(handle, fuse_req_ctx(req)->pid);
     buffer_note_close(handle, fuse_req_ctx(req)->pid);
-    receivers_note_close(handle, fuse_req_ctx(req)->pid);
-    bool pauses = handle->owes_pause && holder_may_be_opener(handle, fuse_req_ctx(req)->pid);
+    passed_descriptors_note_close(handle, fuse_req_ctx(req)->pid);
+    bool pauses =
+        handle->owes_pause && descriptor_search_may_be_opener(handle, fuse_req_ctx(req)->pid);
     if (!handle->inode->locks && !handle->deferred && !pauses) {
         fuse_reply_err(req, -writeback_errors_flush(handle));
         return;
@@ -84,10 +85,10 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     r->handle = handle;
     r->fi = *fi;
     writeback_errors_watch(r);
-    exits_watch(r);
+    dying_callers_watch(r);
     if (deferred_concerns_close(handle))
-        holder_ask_after_close(r, deferred_attributes(r->mount, handle_ino(handle), NULL),
-                               commit_if_closed);
+        descriptor_search_after_close(r, deferred_attributes(r->mount, handle_ino(handle), NULL),
+                                      commit_if_closed);
     else
         pacing_hold(r, pauses ? rewrite_spare_ms(handle) : 0, end_locks);
 }
@@ -118,10 +119,10 @@ void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     debug_assert_thread("loop");
     struct handle *handle = handle_of(req, fi);
-    if (exits_awaits_handle(handle)) {
+    if (dying_callers_awaits_handle(handle)) {
         struct request *r = request_new(req, nodeid);
         r->handle = handle;
-        exits_hold_release(r, release_after_exit);
+        dying_callers_hold_release(r, release_after_exit);
         return;
     }
     release(handle, nodeid);
@@ -131,7 +132,7 @@ void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 /* Whatever was acknowledged is durable on a majority; only what is pending or buffered remains. */
 static void fsync_start(struct request *r)
 {
-    if (deferred_hold_fsync(r, fsync_start) || retained_hold(r, fsync_start))
+    if (deferred_hold_fsync(r, fsync_start) || failed_pages_hold(r, fsync_start))
         return;
     rewrite_end(r->handle);
     /* Acknowledged stores may have been dropped (writeback/failed_pages.h). */

@@ -16,7 +16,7 @@ static bool is_revision(const char *attribute)
     return strcmp(attribute, "user.raftfs.revision") == 0;
 }
 
-bool changed_is_name(const char *attribute)
+bool revision_xattrs_has_name(const char *attribute)
 {
     return is_revision(attribute) || strcmp(attribute, "user.raftfs.changed") == 0;
 }
@@ -33,7 +33,7 @@ static int writer_query(const struct request *r, struct query_result *result)
     return status;
 }
 
-int changed_query(const struct request *r, struct query_result *result)
+int revision_xattrs_query(const struct request *r, struct query_result *result)
 {
     if (!is_revision(r->name))
         return writer_query(r, result);
@@ -58,7 +58,7 @@ static int format(const struct request *r, char text[TEXT_BYTES])
                     stat.st_mtim.tv_nsec, node);
 }
 
-void changed_format(struct request *r)
+void revision_xattrs_format(struct request *r)
 {
     char text[TEXT_BYTES];
     uint32_t bytes = (uint32_t)format(r, text);

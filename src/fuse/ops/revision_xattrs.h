@@ -17,10 +17,10 @@
 struct query_result;
 struct request;
 
-bool changed_is_name(const char *attribute);
+bool revision_xattrs_has_name(const char *attribute);
 
 /* A query (request_ask()), and making r->result.value of its answer on the loop. */
-int changed_query(const struct request *r, struct query_result *result);
-void changed_format(struct request *r);
+int revision_xattrs_query(const struct request *r, struct query_result *result);
+void revision_xattrs_format(struct request *r);
 
 #endif

@@ -216,18 +216,18 @@ static bool is_direct_read(const struct fuse_in_header *in)
            (((const struct fuse_read_in *)(in + 1))->read_flags & FUSE_READ_LOCKOWNER);
 }
 
-void replier_note(struct mount *m, const struct fuse_in_header *in)
+void reply_threads_note(struct mount *m, const struct fuse_in_header *in)
 {
-    if (!is_direct_read(in) || map_find(&m->requests.replier.reads, in->unique))
+    if (!is_direct_read(in) || map_find(&m->requests.reply_threads.reads, in->unique))
         return;
     struct direct_read *read = memory_alloc(sizeof(*read));
     *read = (struct direct_read){.uid = in->uid, .caller = in->pid};
-    map_insert(&m->requests.replier.reads, in->unique, &read->link);
+    map_insert(&m->requests.reply_threads.reads, in->unique, &read->link);
 }
 
-bool replier_is_full(struct mount *m, const struct fuse_in_header *in)
+bool reply_threads_is_full(struct mount *m, const struct fuse_in_header *in)
 {
-    struct reply_pool *pool = m->requests.replier.pool;
+    struct reply_pool *pool = m->requests.reply_threads.pool;
     if (!is_direct_read(in) || !pool->unwritten)
         return false;
     pthread_mutex_lock(&pool->lock);
@@ -241,14 +241,14 @@ bool replier_is_full(struct mount *m, const struct fuse_in_header *in)
 
 static void retry_soon(struct mount *m)
 {
-    if (!timer_runs(&m->requests.replier.retry))
-        timer_start(&m->timers, &m->requests.replier.retry, TIMER_10_MS);
+    if (!timer_runs(&m->requests.reply_threads.retry))
+        timer_start(&m->timers, &m->requests.reply_threads.retry, TIMER_10_MS);
 }
 
 static void on_retry(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, requests.replier.retry);
-    struct reply_pool *pool = m->requests.replier.pool;
+    struct mount *m = map_entry(timer, struct mount, requests.reply_threads.retry);
+    struct reply_pool *pool = m->requests.reply_threads.pool;
     pthread_mutex_lock(&pool->lock);
     map_for_each (link, &pool->users)
         if (!call_thread(map_entry(link, struct reply_user, link)))
@@ -266,8 +266,8 @@ static bool is_only_connection(int fusectl)
 /* The buffer was pinned before its READ was sent, so its mapping is older than this check. */
 static bool may_block(const struct mount *m)
 {
-    return m->requests.replier.read_write_handles ||
-           !is_only_connection(m->requests.replier.fusectl);
+    return m->requests.reply_threads.read_write_handles ||
+           !is_only_connection(m->requests.reply_threads.fusectl);
 }
 
 static struct reply *copy_reply(const struct iovec *iov, int count, uint32_t caller,
@@ -285,7 +285,7 @@ static struct reply *copy_reply(const struct iovec *iov, int count, uint32_t cal
 
 static void enqueue(struct mount *m, uint32_t uid, struct reply *reply)
 {
-    struct reply_pool *pool = m->requests.replier.pool;
+    struct reply_pool *pool = m->requests.reply_threads.pool;
     pthread_mutex_lock(&pool->lock);
     struct reply_user *user = get_user(pool, uid);
     list_push_back(&user->queued, &reply->link);
@@ -299,23 +299,24 @@ static void enqueue(struct mount *m, uint32_t uid, struct reply *reply)
 static bool take(struct mount *m, const struct iovec *iov, int count, struct ledger_request *entry)
 {
     const struct fuse_out_header *out = iov[0].iov_base;
-    struct map_link *link = out->unique ? map_find(&m->requests.replier.reads, out->unique) : NULL;
+    struct map_link *link =
+        out->unique ? map_find(&m->requests.reply_threads.reads, out->unique) : NULL;
     if (!link)
         return false;
     struct direct_read *read = map_entry(link, struct direct_read, link);
     const bool takes = may_block(m);
     if (takes)
         enqueue(m, read->uid, copy_reply(iov, count, read->caller, entry));
-    map_remove(&m->requests.replier.reads, link);
+    map_remove(&m->requests.reply_threads.reads, link);
     memory_free(read);
     return takes;
 }
 
-ssize_t replier_write(struct mount *m, const struct iovec *iov, int count)
+ssize_t reply_threads_write(struct mount *m, const struct iovec *iov, int count)
 {
     struct fuse_out_header *out = iov[0].iov_base;
     bool is_withheld;
-    struct ledger_request *entry = recording_end_request(m, out, &is_withheld);
+    struct ledger_request *entry = ledger_updates_end_request(m, out, &is_withheld);
     if (entry)
         rewalk_record_note(m, entry, out->error);
     if (is_withheld || take(m, iov, count, entry))
@@ -328,20 +329,20 @@ ssize_t replier_write(struct mount *m, const struct iovec *iov, int count)
     return written;
 }
 
-void replier_answer(struct mount *m, const struct fuse_in_header *in, int status)
+void reply_threads_answer(struct mount *m, const struct fuse_in_header *in, int status)
 {
     struct fuse_out_header out = {.len = sizeof(out), .error = status, .unique = in->unique};
-    (void)replier_write(m, &(struct iovec){.iov_base = &out, .iov_len = sizeof(out)}, 1);
+    (void)reply_threads_write(m, &(struct iovec){.iov_base = &out, .iov_len = sizeof(out)}, 1);
 }
 
-bool replier_is_idle(struct mount *m)
+bool reply_threads_is_idle(struct mount *m)
 {
-    return !m->requests.replier.pool->unwritten;
+    return !m->requests.reply_threads.pool->unwritten;
 }
 
-bool replier_is_blocked(struct mount *m, uint64_t since_us)
+bool reply_threads_is_blocked(struct mount *m, uint64_t since_us)
 {
-    struct reply_pool *pool = m->requests.replier.pool;
+    struct reply_pool *pool = m->requests.reply_threads.pool;
     bool blocked = false;
     pthread_mutex_lock(&pool->lock);
     map_for_each (link, &pool->users) {
@@ -355,7 +356,7 @@ bool replier_is_blocked(struct mount *m, uint64_t since_us)
 
 /* ---- Beginning and end ---- */
 
-void replier_open(struct mount *m)
+void reply_threads_open(struct mount *m)
 {
     struct reply_pool *pool = memory_zalloc(sizeof(*pool));
     pthread_mutex_init(&pool->lock, NULL);
@@ -366,9 +367,9 @@ void replier_open(struct mount *m)
     if (pool->fd < 0)
         report_fatal("cannot duplicate the descriptor of %s: %s; raise the limit of open files",
                      m->mountpoint, strerror(errno));
-    m->requests.replier =
-        (struct replier){.pool = pool, .retry.expired = on_retry, .fusectl = guard_open_fusectl()};
-    map_init(&m->requests.replier.reads);
+    m->requests.reply_threads = (struct reply_threads){
+        .pool = pool, .retry.expired = on_retry, .fusectl = guard_open_fusectl()};
+    map_init(&m->requests.reply_threads.reads);
 }
 
 static bool close_pool(struct reply_pool *pool)
@@ -394,9 +395,9 @@ static bool close_pool(struct reply_pool *pool)
     return has_ended;
 }
 
-bool replier_close(struct mount *m)
+bool reply_threads_close(struct mount *m)
 {
-    struct replier *replier = &m->requests.replier;
+    struct reply_threads *replier = &m->requests.reply_threads;
     map_free_all(&replier->reads, offsetof(struct direct_read, link));
     if (replier->fusectl >= 0)
         close(replier->fusectl);

@@ -31,7 +31,7 @@ struct fuse_in_header;
 struct mount;
 
 /* A mount's. */
-struct replier {
+struct reply_threads {
     struct reply_pool *pool;     /* shared with its threads, which may outlive the mount */
     struct map reads;            /* direct READs that are unanswered, by FUSE's `unique` */
     struct timer retry;          /* to start a thread that the system has refused */
@@ -40,33 +40,33 @@ struct replier {
 };
 
 /* Once the mount has a session. The thread that opens the mount. */
-void replier_open(struct mount *m);
+void reply_threads_open(struct mount *m);
 
 /* Of each request, before anything can answer it; repeating it does nothing. */
-void replier_note(struct mount *m, const struct fuse_in_header *in);
+void reply_threads_note(struct mount *m, const struct fuse_in_header *in);
 
 /* Whether this is a direct READ whose user's queue is full. */
-bool replier_is_full(struct mount *m, const struct fuse_in_header *in);
+bool reply_threads_is_full(struct mount *m, const struct fuse_in_header *in);
 
 /*
  * Every message to the kernel; a notification on any thread. As writev(2), but a failure is
  * reported here, and sets errno to ENOENT. A reply that may block is copied, and succeeds.
  */
-ssize_t replier_write(struct mount *m, const struct iovec *iov, int count);
+ssize_t reply_threads_write(struct mount *m, const struct iovec *iov, int count);
 
 /* Replies with 0 or a negative errno to a request that libfuse never sees. */
-void replier_answer(struct mount *m, const struct fuse_in_header *in, int status);
+void reply_threads_answer(struct mount *m, const struct fuse_in_header *in, int status);
 
 /* Whether all replies are written. */
-bool replier_is_idle(struct mount *m);
+bool reply_threads_is_idle(struct mount *m);
 
 /* Whether a thread has been writing one reply since before this time of clock_mono_us(). */
-bool replier_is_blocked(struct mount *m, uint64_t since_us);
+bool reply_threads_is_blocked(struct mount *m, uint64_t since_us);
 
 /*
  * Once the loop has stopped serving, by the thread that closes the mount: waits for the last
  * replies, but not for long. False: one is blocked, and keeps the connection open.
  */
-bool replier_close(struct mount *m);
+bool reply_threads_close(struct mount *m);
 
 #endif

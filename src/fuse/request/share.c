@@ -69,7 +69,7 @@ static void admit_unknown(struct request *r, request_fn *then)
         request_reply(r, -EAGAIN);
 }
 
-static void decide(struct sender *s, enum blocking blocking)
+static void decide(struct sender *s, enum blocking_io blocking)
 {
     struct request *r = s->request;
     request_fn *then = s->then;
@@ -85,7 +85,7 @@ static void decide(struct sender *s, enum blocking blocking)
 
 static void examine(struct sender *s);
 
-static void on_examined(void *ctx, enum blocking blocking)
+static void on_examined(void *ctx, enum blocking_io blocking)
 {
     struct sender *s = ctx;
     struct mount *m = s->mount;
@@ -106,7 +106,7 @@ static void examine(struct sender *s)
     s->is_examined = true;
     s->is_outdated = false;
     m->running++;
-    blocking_ask(m->inbox, r->raw->uid, r->caller, m->device, on_examined, s);
+    blocking_io_ask(m->inbox, r->raw->uid, r->caller, m->device, on_examined, s);
 }
 
 /*

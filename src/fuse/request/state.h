@@ -20,8 +20,8 @@ struct request_activity {
     uint32_t finished; /* wraps around */
 };
 
-struct request_room {
-    struct replier replier;
+struct request_layer {
+    struct reply_threads reply_threads;
     struct op_stats op_stats;
     struct watchdog watchdog;
     struct allowances allowances;
@@ -45,23 +45,23 @@ struct request_room {
     struct walk doubted; /* made the kernel repeat its call; by name: a decoy may have it */
 };
 
-static inline void request_room_init(struct request_room *room, uv_loop_t *loop)
+static inline void request_layer_init(struct request_layer *layer, uv_loop_t *loop)
 {
-    list_init(&room->watchdog.live);
-    map_init(&room->allowances.users);
-    query_lanes_init(&room->query_lanes, loop);
-    map_init(&room->senders);
+    list_init(&layer->watchdog.live);
+    map_init(&layer->allowances.users);
+    query_lanes_init(&layer->query_lanes, loop);
+    map_init(&layer->senders);
 }
 
-static inline void request_room_clear_walks(struct request_room *room)
+static inline void request_layer_clear_walks(struct request_layer *layer)
 {
-    walk_clear(&room->looked);
-    walk_clear(&room->retried);
-    walk_clear(&room->refused);
-    walk_clear(&room->retried_at);
-    walk_clear(&room->rewalks);
-    walk_clear(&room->found);
-    walk_clear(&room->doubted);
+    walk_clear(&layer->looked);
+    walk_clear(&layer->retried);
+    walk_clear(&layer->refused);
+    walk_clear(&layer->retried_at);
+    walk_clear(&layer->rewalks);
+    walk_clear(&layer->found);
+    walk_clear(&layer->doubted);
 }
 
 #endif

@@ -116,7 +116,7 @@ static void list(struct request *r)
     fenced_processes_each(r->mount, add_lost, &own);
     struct store_listed_lock *all = (void *)own.data;
     for (size_t i = 0; i < own.bytes / sizeof(*all); i++) {
-        all[i].lapsed = r->mount->locks.held.has_lapsed;
+        all[i].lapsed = r->mount->locks.has_lapsed;
         all[i].of_client = backend->is_client;
         all[i].writer = backend->own_writer(backend->ctx);
         if (backend->is_client)

@@ -7,7 +7,7 @@
 #include "fuse/special/txn_admission.h"
 #include "fuse/special/txn_executables.h"
 
-struct special_room {
+struct special_layer {
     bool hidden;                         /* from listings of the root */
     struct list files;                   /* that are open */
     struct history_name **history_names; /* history_names.c's */
@@ -18,13 +18,13 @@ struct special_room {
     struct events events;
 };
 
-static inline void special_room_init(struct special_room *room, bool hidden)
+static inline void special_layer_init(struct special_layer *layer, bool hidden)
 {
-    room->hidden = hidden;
-    list_init(&room->files);
-    list_init(&room->executables.in_flight);
-    txn_admission_init(&room->admission);
-    event_file_init(&room->events);
+    layer->hidden = hidden;
+    list_init(&layer->files);
+    list_init(&layer->executables.in_flight);
+    txn_admission_init(&layer->admission);
+    event_file_init(&layer->events);
 }
 
 #endif

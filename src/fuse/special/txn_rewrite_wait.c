@@ -12,17 +12,17 @@ struct txn_turn {
     bool caller_holds;
 };
 
-static struct txn_turn *turn_at(const struct txn_turns *turns, size_t i)
+static struct txn_turn *turn_at(const struct txn_rewrite_wait *turns, size_t i)
 {
     return (struct txn_turn *)(void *)turns->files.data + i;
 }
 
-static struct txn_turn *last_taken(const struct txn_turns *turns)
+static struct txn_turn *last_taken(const struct txn_rewrite_wait *turns)
 {
     return turn_at(turns, turns->taken - 1);
 }
 
-static void give_up_from(struct txn_turns *turns, uint32_t first)
+static void give_up_from(struct txn_rewrite_wait *turns, uint32_t first)
 {
     for (; turns->taken > first; turns->taken--) {
         rewrite_end(last_taken(turns)->handle);
@@ -30,7 +30,7 @@ static void give_up_from(struct txn_turns *turns, uint32_t first)
     }
 }
 
-static void note_blocker(struct txn_turns *turns, uint64_t ino)
+static void note_blocker(struct txn_rewrite_wait *turns, uint64_t ino)
 {
     size_t count = turns->files.bytes / sizeof(struct txn_turn);
     uint32_t at = 0;
@@ -44,7 +44,7 @@ static void note_blocker(struct txn_turns *turns, uint64_t ino)
     turn_at(turns, at)->ino = ino;
 }
 
-void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino)
+void txn_rewrite_wait_take(struct txn_rewrite_wait *turns, struct request *r, uint64_t ino)
 {
     debug_assert_thread("loop");
     note_blocker(turns, ino);
@@ -53,22 +53,22 @@ void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino)
     r->holder = HOLDER_UNKNOWN;
 }
 
-bool txn_turns_hold(struct txn_turns *turns, struct request *r, request_fn *again)
+bool txn_rewrite_wait_hold(struct txn_rewrite_wait *turns, struct request *r, request_fn *again)
 {
     if (rewrite_hold_open(r, again))
         return true;
-    last_taken(turns)->caller_holds = holder_is_caller(r);
+    last_taken(turns)->caller_holds = descriptor_search_found_caller(r);
     return false;
 }
 
-void txn_turns_await(struct txn_turns *turns, struct request *r, request_fn *again)
+void txn_rewrite_wait_await(struct txn_rewrite_wait *turns, struct request *r, request_fn *again)
 {
     struct handle *handle = last_taken(turns)->handle;
     request_park_in_line(r, NULL, &handle->inode->progress, again);
     rewrite_await_turn(handle, &r->waiter);
 }
 
-bool txn_turns_any_held(const struct txn_turns *turns)
+bool txn_rewrite_wait_any_held(const struct txn_rewrite_wait *turns)
 {
     for (uint32_t i = 0; i < turns->taken; i++)
         if (turn_at(turns, i)->caller_holds)
@@ -76,7 +76,7 @@ bool txn_turns_any_held(const struct txn_turns *turns)
     return false;
 }
 
-void txn_turns_add_held(const struct txn_turns *turns, struct array *steps)
+void txn_rewrite_wait_add_held(const struct txn_rewrite_wait *turns, struct array *steps)
 {
     for (uint32_t i = 0; i < turns->taken; i++)
         if (turn_at(turns, i)->caller_holds)
@@ -84,22 +84,23 @@ void txn_turns_add_held(const struct txn_turns *turns, struct array *steps)
 }
 
 /* The claims of earlier attempts are still in their queues. */
-void txn_turns_add(struct txn_turns *turns, struct command *command, struct array *steps)
+void txn_rewrite_wait_add(struct txn_rewrite_wait *turns, struct command *command,
+                          struct array *steps)
 {
-    txn_turns_add_held(turns, steps);
+    txn_rewrite_wait_add_held(turns, steps);
     if (turns->taken == 0)
         return;
     command->ino = last_taken(turns)->ino;
     rewrite_reserve(last_taken(turns)->handle, command);
 }
 
-void txn_turns_answered(struct txn_turns *turns)
+void txn_rewrite_wait_answered(struct txn_rewrite_wait *turns)
 {
     if (turns->taken)
         rewrite_reserved(last_taken(turns)->handle);
 }
 
-void txn_turns_free(struct txn_turns *turns)
+void txn_rewrite_wait_free(struct txn_rewrite_wait *turns)
 {
     give_up_from(turns, 0);
     array_free(&turns->files);

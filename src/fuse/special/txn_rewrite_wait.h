@@ -22,31 +22,33 @@
 #include "fuse/request/request.h"
 
 /* All zero: nothing has blocked the transaction. */
-struct txn_turns {
+struct txn_rewrite_wait {
     struct array files; /* that have, in ascending order */
     uint32_t taken;     /* the first so many have a handle */
 };
 
 /* `ino` has blocked r's transaction. r->handle is replaced, and is for the caller to restore. */
-void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino);
+void txn_rewrite_wait_take(struct txn_rewrite_wait *turns, struct request *r, uint64_t ino);
 
 /* Follows that. True: the request waits for this node's turn, and asks again at `again`. */
-bool txn_turns_hold(struct txn_turns *turns, struct request *r, request_fn *again);
+bool txn_rewrite_wait_hold(struct txn_rewrite_wait *turns, struct request *r, request_fn *again);
 
 /* The attempt's claim was queued (REWRITES_QUEUED). */
-void txn_turns_await(struct txn_turns *turns, struct request *r, request_fn *again);
+void txn_rewrite_wait_await(struct txn_rewrite_wait *turns, struct request *r, request_fn *again);
 
 /* Adds the caller's own rewrites to the steps. */
-void txn_turns_add_held(const struct txn_turns *turns, struct array *steps);
+void txn_rewrite_wait_add_held(const struct txn_rewrite_wait *turns, struct array *steps);
 
 /* Whether the caller itself is rewriting one of the files. */
-bool txn_turns_any_held(const struct txn_turns *turns);
+bool txn_rewrite_wait_any_held(const struct txn_rewrite_wait *turns);
 
-/* Adds the claim, and the caller's own rewrites, to an attempt. txn_turns_answered() follows. */
-void txn_turns_add(struct txn_turns *turns, struct command *command, struct array *steps);
-void txn_turns_answered(struct txn_turns *turns);
+/* Adds the claim, and the caller's own rewrites, to an attempt. txn_rewrite_wait_answered()
+ * follows. */
+void txn_rewrite_wait_add(struct txn_rewrite_wait *turns, struct command *command,
+                          struct array *steps);
+void txn_rewrite_wait_answered(struct txn_rewrite_wait *turns);
 
 /* Gives all turns up. */
-void txn_turns_free(struct txn_turns *turns);
+void txn_rewrite_wait_free(struct txn_rewrite_wait *turns);
 
 #endif

@@ -13,35 +13,38 @@
 #include "base/array.h"
 
 /* The bytes from `start` up to, but without, `end`. */
-struct overlay_piece {
+struct byte_overlay_piece {
     uint64_t start;
     uint64_t end;
     char *data; /* the overlay's */
 };
 
-struct overlay {
+struct byte_overlay {
     struct array pieces;
     size_t memory_bytes; /* an estimate that includes the cost of each piece */
 };
 
 /* Copies the data, which replace what the overlay had there. */
-void overlay_put(struct overlay *overlay, uint64_t offset, const void *data, size_t bytes);
+void byte_overlay_put(struct byte_overlay *overlay, uint64_t offset, const void *data,
+                      size_t bytes);
 
 /* Removing all pieces frees all memory. */
-void overlay_remove(struct overlay *overlay, uint64_t start, uint64_t end);
+void byte_overlay_remove(struct byte_overlay *overlay, uint64_t start, uint64_t end);
 
 /* Copies what the overlay has of these bytes to `out`, and leaves the rest of that as it is. */
-void overlay_read(const struct overlay *overlay, uint64_t offset, void *out, size_t bytes);
+void byte_overlay_read(const struct byte_overlay *overlay, uint64_t offset, void *out,
+                       size_t bytes);
 
-static inline size_t overlay_count(const struct overlay *overlay)
+static inline size_t byte_overlay_count(const struct byte_overlay *overlay)
 {
-    return overlay->pieces.bytes / sizeof(struct overlay_piece);
+    return overlay->pieces.bytes / sizeof(struct byte_overlay_piece);
 }
 
 /* Valid until the overlay changes. */
-static inline struct overlay_piece *overlay_piece(const struct overlay *overlay, size_t index)
+static inline struct byte_overlay_piece *byte_overlay_piece(const struct byte_overlay *overlay,
+                                                            size_t index)
 {
-    return (struct overlay_piece *)(void *)overlay->pieces.data + index;
+    return (struct byte_overlay_piece *)(void *)overlay->pieces.data + index;
 }
 
 #endif

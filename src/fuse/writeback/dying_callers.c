@@ -24,20 +24,20 @@ static void on_poll(struct timer *timer);
 
 static void poll_in(struct mount *m, enum timer_delay delay)
 {
-    m->locks.exits.poll.expired = on_poll;
-    timer_start(&m->timers, &m->locks.exits.poll, delay);
+    m->writeback.dying_callers.poll.expired = on_poll;
+    timer_start(&m->timers, &m->writeback.dying_callers.poll, delay);
 }
 
 /* A process may have hundreds of files to close, and must not wait again for each. */
 static void note_progress(struct mount *m)
 {
-    m->locks.exits.awaited_index = store_applied_index(m->store) + 1;
+    m->writeback.dying_callers.awaited_index = store_applied_index(m->store) + 1;
     poll_in(m, TIMER_10_MS);
 }
 
 static bool is_overdue(const struct request *r)
 {
-    return r->mount->locks.exits.awaited_index > store_applied_index(r->mount->store) ||
+    return r->mount->writeback.dying_callers.awaited_index > store_applied_index(r->mount->store) ||
            clock_mono_us() > r->since_us + stretched(PATIENCE_US);
 }
 
@@ -45,13 +45,13 @@ static bool is_overdue(const struct request *r)
 
 static void resume_waiters(struct timer *timer)
 {
-    waiters_resume(&map_entry(timer, struct exits, resume)->behind, 0);
+    waiters_resume(&map_entry(timer, struct dying_callers, resume)->behind, 0);
 }
 
 /* Its caller may still use the handle, which a RELEASE would free. */
 static void on_detached_end(struct request *r)
 {
-    struct exits *e = &r->mount->locks.exits;
+    struct dying_callers *e = &r->mount->writeback.dying_callers;
     count_down(e->detached);
     e->resume.expired = resume_waiters;
     timer_start(&r->mount->timers, &e->resume, TIMER_NOW);
@@ -61,30 +61,30 @@ static void detach(struct request *r, int status)
 {
     debug_assert(!r->cleanup);
     r->cleanup = on_detached_end;
-    r->mount->locks.exits.detached++;
+    r->mount->writeback.dying_callers.detached++;
     request_detach(r, status);
 }
 
-bool exits_hold_lock(struct request *r, request_fn *again)
+bool dying_callers_hold_lock(struct request *r, request_fn *again)
 {
     struct mount *m = r->mount;
-    if (m->locks.exits.detached == 0)
+    if (m->writeback.dying_callers.detached == 0)
         return false;
     list_for_each_entry (const struct request, earlier, &m->requests.watchdog.live, in_watchdog) {
         if (earlier == r)
             break;
         if (request_is_detached(earlier) && earlier->handle->inode == r->handle->inode) {
-            request_park(r, &m->locks.exits.behind, again);
+            request_park(r, &m->writeback.dying_callers.behind, again);
             return true;
         }
     }
     return false;
 }
 
-bool exits_awaits_handle(const struct handle *handle)
+bool dying_callers_awaits_handle(const struct handle *handle)
 {
     const struct mount *m = handle->mount;
-    if (m->locks.exits.detached == 0)
+    if (m->writeback.dying_callers.detached == 0)
         return false;
     list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog)
         if (request_is_detached(r) && r->handle == handle && r->opcode != FUSE_RELEASE)
@@ -96,21 +96,21 @@ static void resume_release(struct waiter *waiter, int status)
 {
     (void)status;
     struct request *r = map_entry(waiter, struct request, waiter);
-    if (exits_awaits_handle(r->handle))
-        waiters_add(&r->mount->locks.exits.behind, waiter);
+    if (dying_callers_awaits_handle(r->handle))
+        waiters_add(&r->mount->writeback.dying_callers.behind, waiter);
     else
         r->then(r);
 }
 
 /* It is not parked, since it must not time out. Unanswered, it would take a slot from writeback. */
-void exits_hold_release(struct request *r, request_fn *then)
+void dying_callers_hold_release(struct request *r, request_fn *then)
 {
     r->handle->released = true;
     handle_record(r->handle);
     detach(r, 0);
     r->then = then;
     r->waiter.resume = resume_release;
-    waiters_add(&r->mount->locks.exits.behind, &r->waiter);
+    waiters_add(&r->mount->writeback.dying_callers.behind, &r->waiter);
 }
 
 /* ---- Writeback and AIO, whose process is not their waiting caller ---- */
@@ -129,7 +129,7 @@ struct suspect {
 struct held_lock {
     uint64_t ino;
     struct shared_handle handle;
-    struct holders holders;
+    struct release_order holders;
 };
 
 struct search {
@@ -155,7 +155,7 @@ static bool is_locked_file(const void *search, struct file_id file)
     const struct search *s = search;
     const struct held_lock *all = (const void *)s->locks.data;
     for (size_t i = 0; i < s->locks.bytes / sizeof(*all); i++)
-        if (sharing_is_file(&all[i].handle, file))
+        if (descriptor_match_is_file(&all[i].handle, file))
             return true;
     return false;
 }
@@ -166,7 +166,7 @@ static bool may_work_under(const struct held_lock *lock, pid_t process,
 {
     const pid_t locker = lock->holders.locker;
     for (int i = 0; i < own->count; i++)
-        if (sharing_may_be(&lock->handle, &own->items[i]))
+        if (descriptor_match_is_possible(&lock->handle, &own->items[i]))
             return true;
     return process == locker || process == lock->handle.opener ||
            (getsid(process) == lock->holders.session && process_phase(locker) != PROCESS_LIVES &&
@@ -200,7 +200,7 @@ static bool examine(void *ctx, pid_t process)
         if (c->submitter) {
             c->has_ending_user |= c->submitter == process && end == PROCESS_IS_KILLED;
         } else if (c->handle.opener == process ||
-                   sharing_find(&c->handle, process, DESCRIPTORS_ALL, &extent)) {
+                   descriptor_match_find(&c->handle, process, DESCRIPTORS_ALL, &extent)) {
             c->has_ending_user |= c->may_map || end == PROCESS_IS_KILLED;
             if (c->may_map)
                 add_guards(s, process, &c->guards);
@@ -252,7 +252,7 @@ static struct request *find_to_end(const struct search *s, const struct suspect 
 {
     list_for_each_entry (struct request, r, &s->mount->requests.watchdog.live, in_watchdog)
         if (is_cancellable_write(r) && is_suspected_of(c, r) &&
-            (!r->fi.writepage || retained_has_room(r)))
+            (!r->fi.writepage || failed_pages_has_room(r)))
             return r;
     return NULL;
 }
@@ -266,7 +266,7 @@ static void acknowledge(const struct search *s, struct request *r)
         if (c->guards.bytes && is_suspected_of(c, r))
             array_append(&guards, c->guards.data, c->guards.bytes);
     }
-    retained_acknowledge(r, (const void *)guards.data, guards.bytes / sizeof(uint64_t));
+    failed_pages_acknowledge(r, (const void *)guards.data, guards.bytes / sizeof(uint64_t));
     array_free(&guards);
 }
 
@@ -275,7 +275,7 @@ static void on_searched(struct inquiry *inquiry, bool known)
 {
     const struct search *s = (struct search *)inquiry;
     struct mount *m = s->mount;
-    m->locks.exits.is_searching = false;
+    m->writeback.dying_callers.is_searching = false;
     for (size_t i = 0; known && i < count_suspects(s); i++) {
         const struct suspect *c = &suspects_of(s)[i];
         for (struct request *r; c->has_ending_user && (r = find_to_end(s, c));) {
@@ -295,7 +295,7 @@ static void add_suspect(struct search *s, const struct handle *h, pid_t submitte
         if (suspects_of(s)[i].handle_id == h->id.key && suspects_of(s)[i].submitter == submitter)
             return;
     struct suspect c = {.handle_id = h->id.key,
-                        .handle = holder_describe(h),
+                        .handle = descriptor_search_describe(h),
                         .submitter = submitter,
                         .may_map = mappers_may_use(h)};
     if (!c.handle.opener) /* of a reader, only the thread is recorded */
@@ -310,7 +310,8 @@ static void add_locks(struct search *s)
              o = o->next)
             if (o->replicated)
                 *(struct held_lock *)array_extend(&s->locks, sizeof(struct held_lock)) =
-                    (struct held_lock){link->key, holder_describe(o->handle), o->holders};
+                    (struct held_lock){link->key, descriptor_search_describe(o->handle),
+                                       o->holders};
 }
 
 static void start_search(struct mount *m)
@@ -330,7 +331,7 @@ static void start_search(struct mount *m)
                 add_suspect(s, h, 0);
     }
     add_locks(s);
-    m->locks.exits.is_searching = true;
+    m->writeback.dying_callers.is_searching = true;
     m->running++;
     inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
 }
@@ -362,7 +363,7 @@ static bool is_watched(const struct request *r)
 static void on_poll(struct timer *timer)
 {
     debug_assert_thread("loop");
-    struct mount *m = map_entry(timer, struct mount, locks.exits.poll);
+    struct mount *m = map_entry(timer, struct mount, writeback.dying_callers.poll);
     bool has_watched = false, has_overdue_writes = false;
     list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog) {
         if (!is_watched(r))
@@ -376,15 +377,16 @@ static void on_poll(struct timer *timer)
             note_progress(m);
         }
     }
-    if (has_overdue_writes && !m->locks.exits.is_searching && !m->intake.paused && !m->leaving)
+    if (has_overdue_writes && !m->writeback.dying_callers.is_searching && !m->intake.paused &&
+        !m->leaving)
         start_search(m);
     if (has_watched && !timer_runs(timer))
         poll_in(m, has_overdue_writes ? TIMER_1_S : TIMER_250_MS);
 }
 
-void exits_watch(struct request *r)
+void dying_callers_watch(struct request *r)
 {
     r->is_watched_for_exit = true;
-    if (!timer_runs(&r->mount->locks.exits.poll))
+    if (!timer_runs(&r->mount->writeback.dying_callers.poll))
         poll_in(r->mount, TIMER_250_MS);
 }

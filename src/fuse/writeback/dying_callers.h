@@ -38,7 +38,7 @@ struct handle;
 struct request;
 
 /* A mount's. */
-struct exits {
+struct dying_callers {
     struct timer poll;
     bool is_searching;      /* for the processes behind writeback and AIO */
     uint64_t awaited_index; /* the next to be applied when a process was last let go; or 0 */
@@ -48,13 +48,13 @@ struct exits {
 };
 
 /* A FLUSH, a lock call or a WRITE has arrived. */
-void exits_watch(struct request *r);
+void dying_callers_watch(struct request *r);
 
 /* A lock call. True: it waits for a detached request, and resumes at `again`. */
-bool exits_hold_lock(struct request *r, void (*again)(struct request *r));
+bool dying_callers_hold_lock(struct request *r, void (*again)(struct request *r));
 
 /* Whether a detached request uses it. Its RELEASE must then be held; `then` runs later. */
-bool exits_awaits_handle(const struct handle *handle);
-void exits_hold_release(struct request *r, void (*then)(struct request *r));
+bool dying_callers_awaits_handle(const struct handle *handle);
+void dying_callers_hold_release(struct request *r, void (*then)(struct request *r));
 
 #endif

@@ -20,7 +20,7 @@ enum { ROUND_COMMANDS = 32, LONGEST_RETRY_S = 16 };
 struct retained_file {
     struct list_link link; /* in retained.files */
     struct inode *inode;   /* a reference */
-    struct overlay bytes;
+    struct byte_overlay bytes;
     struct mappers mappers;
     uint64_t mark;         /* of the oldest of them (fence/resend_rules.h) */
     bool has_lease;        /* they were stored while this node held a lock */
@@ -35,9 +35,9 @@ struct retained_file {
 
 static void on_timer(struct timer *timer);
 
-void retained_init(struct retained *retained)
+void failed_pages_init(struct failed_pages *retained)
 {
-    *retained = (struct retained){.timer.expired = on_timer};
+    *retained = (struct failed_pages){.timer.expired = on_timer};
     list_init(&retained->files);
 }
 
@@ -47,23 +47,23 @@ static void make_due(struct retained_file *f)
 {
     struct mount *m = f->inode->mount;
     f->is_due = true;
-    if (m->locks.retained.state != RETAINED_IDLE)
+    if (m->writeback.failed_pages.state != RETAINED_IDLE)
         return;
-    m->locks.retained.state = RETAINED_DUE;
+    m->writeback.failed_pages.state = RETAINED_DUE;
     m->running++;
-    timer_start(&m->timers, &m->locks.retained.timer, TIMER_NOW);
+    timer_start(&m->timers, &m->writeback.failed_pages.timer, TIMER_NOW);
 }
 
 static void remove_bytes(struct retained_file *f, uint64_t start, uint64_t end)
 {
-    struct retained *all = &f->inode->mount->locks.retained;
-    if (start >= end || overlay_count(&f->bytes) == 0)
+    struct failed_pages *all = &f->inode->mount->writeback.failed_pages;
+    if (start >= end || byte_overlay_count(&f->bytes) == 0)
         return;
     all->memory_bytes -= f->bytes.memory_bytes;
-    overlay_remove(&f->bytes, start, end);
+    byte_overlay_remove(&f->bytes, start, end);
     all->memory_bytes += f->bytes.memory_bytes;
     all->removals++;
-    if (overlay_count(&f->bytes) > 0)
+    if (byte_overlay_count(&f->bytes) > 0)
         return;
     list_for_each_entry (struct handle, h, &f->inode->handles, of_inode) {
         h->has_unlocked_retained = false;
@@ -87,7 +87,7 @@ static struct retained_file *find(const struct inode *inode)
     struct retained_file *f = inode ? inode->retained : NULL;
     if (f)
         follow_truncations(f);
-    return f && overlay_count(&f->bytes) > 0 ? f : NULL;
+    return f && byte_overlay_count(&f->bytes) > 0 ? f : NULL;
 }
 
 /* ---- Dropping ---- */
@@ -110,7 +110,7 @@ static void release_lost_locks(struct retained_file *f)
                 "they close their locked files",
                 f->inode->link.key);
     loss_survey_start(m);
-    retained_commit_all(m); /* which drops what the survey fences */
+    failed_pages_commit_all(m); /* which drops what the survey fences */
     held_locks_release_lost(m);
 }
 
@@ -150,16 +150,16 @@ static void drop(struct inode *inode, const char *why)
     release_lost_locks(f);
 }
 
-void retained_drop(struct inode *inode, const char *why)
+void failed_pages_drop(struct inode *inode, const char *why)
 {
     if (find(inode))
         drop(inode, why);
 }
 
-void retained_drop_all(struct mount *m, const char *why)
+void failed_pages_drop_all(struct mount *m, const char *why)
 {
-    list_for_each_entry (const struct retained_file, f, &m->locks.retained.files, link)
-        retained_drop(f->inode, why);
+    list_for_each_entry (const struct retained_file, f, &m->writeback.failed_pages.files, link)
+        failed_pages_drop(f->inode, why);
 }
 
 static bool has_guard(const struct retained_file *f, uint64_t ino)
@@ -171,15 +171,15 @@ static bool has_guard(const struct retained_file *f, uint64_t ino)
     return false;
 }
 
-void retained_note_taken(struct mount *m, uint64_t ino)
+void failed_pages_note_taken(struct mount *m, uint64_t ino)
 {
-    list_for_each_entry (const struct retained_file, f, &m->locks.retained.files, link)
+    list_for_each_entry (const struct retained_file, f, &m->writeback.failed_pages.files, link)
         if (f->inode->link.key == ino || mappers_have_lock_on(&f->mappers, ino) ||
             has_guard(f, ino))
-            retained_drop(f->inode, "another node has taken their lock");
+            failed_pages_drop(f->inode, "another node has taken their lock");
 }
 
-static void keep_bound(struct retained *all)
+static void keep_bound(struct failed_pages *all)
 {
     while (all->memory_bytes > RETAINED_MAX_BYTES) {
         const struct retained_file *largest = NULL;
@@ -196,18 +196,18 @@ static const char *find_obstacle(const struct retained_file *f)
 {
     if (!f->has_lease && !f->is_acknowledged)
         return "they cannot be written back";
-    if (f->has_lease && f->mark <= f->inode->mount->locks.held.ended_mark)
+    if (f->has_lease && f->mark <= f->inode->mount->locks.ended_mark)
         return "the lock lease has ended";
-    if (fence_refuses_pages(f->inode) || !suspects_allow_file(f->inode, f->mark))
+    if (fence_refuses_pages(f->inode) || !resend_rules_allow_file(f->inode, f->mark))
         return "a process that has lost a lock has the file open";
     return NULL;
 }
 
 /* ---- Writeback ---- */
 
-void retained_watch(struct request *r)
+void failed_pages_watch(struct request *r)
 {
-    const struct held_locks *held = &r->mount->locks.held;
+    const struct held_locks *held = &r->mount->locks;
     if (r->handle->inode->locks || held->holders || held->local)
         request_keep_data(r);
 }
@@ -223,7 +223,7 @@ static bool may_be_mapped(const struct inode *inode)
 static void on_mappers_decided(struct mappers *mappers)
 {
     struct retained_file *f = map_entry(mappers, struct retained_file, mappers);
-    struct retained *all = &f->inode->mount->locks.retained;
+    struct failed_pages *all = &f->inode->mount->writeback.failed_pages;
     if (!find(f->inode) || (mappers->locks.count == 0 && !f->is_acknowledged)) {
         discard(f);
     } else if (!all->has_warned) {
@@ -238,7 +238,7 @@ static void on_mappers_decided(struct mappers *mappers)
 static struct retained_file *add_file(struct inode *inode)
 {
     struct mount *m = inode->mount;
-    struct retained *all = &m->locks.retained;
+    struct failed_pages *all = &m->writeback.failed_pages;
     struct retained_file *f = memory_alloc(sizeof(*f));
     *f = (struct retained_file){.inode = inode_get(m, inode->link.key),
                                 .mappers = {.inode = inode, .decided = on_mappers_decided}};
@@ -259,14 +259,14 @@ static struct retained_file *add_file(struct inode *inode)
 /* Bytes that a later write has replaced are skipped, as by the writeback itself. */
 static void put_bytes(struct retained_file *f, const struct request *r)
 {
-    struct retained *all = &r->mount->locks.retained;
+    struct failed_pages *all = &r->mount->writeback.failed_pages;
     const uint64_t end = r->offset + r->bytes;
     follow_truncations(f);
     all->memory_bytes -= f->bytes.memory_bytes;
     for (struct extent part = {r->offset, r->offset}; part.end < end;) {
         part = coherence_next_part(r, (struct extent){part.end, end});
-        overlay_put(&f->bytes, part.start, (const char *)r->kept + (part.start - r->offset),
-                    part.end - part.start);
+        byte_overlay_put(&f->bytes, part.start, (const char *)r->kept + (part.start - r->offset),
+                         part.end - part.start);
     }
     all->memory_bytes += f->bytes.memory_bytes;
     f->has_grown = true;
@@ -274,7 +274,7 @@ static void put_bytes(struct retained_file *f, const struct request *r)
 }
 
 /* Without r->kept the stores came before the lock. */
-void retained_add(struct request *r)
+void failed_pages_retain(struct request *r)
 {
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
@@ -289,10 +289,10 @@ void retained_add(struct request *r)
     /* Their holder may have gone, while its UNLOCK waits. */
     const bool keeps_lease =
         earlier && earlier->has_lease && (earlier->is_acknowledged || request_is_detached(r));
-    m->locks.retained.error = request_is_detached(r) ? -ETIMEDOUT : r->status;
+    m->writeback.failed_pages.error = request_is_detached(r) ? -ETIMEDOUT : r->status;
     struct retained_file *f = inode->retained ? inode->retained : add_file(inode);
     f->mark = mark;
-    f->has_lease = r->lease || held_locks_lease(&m->locks.held) || keeps_lease;
+    f->has_lease = r->lease || held_locks_lease(&m->locks) || keeps_lease;
     put_bytes(f, r);
     f->is_acknowledged |= request_is_detached(r);
     const char *obstacle = find_obstacle(f);
@@ -301,13 +301,13 @@ void retained_add(struct request *r)
         drop(inode, obstacle);
     else if (f->mappers.inquiries == 0)
         on_mappers_decided(&f->mappers);
-    keep_bound(&m->locks.retained);
+    keep_bound(&m->writeback.failed_pages);
 }
 
-bool retained_has_room(const struct request *r)
+bool failed_pages_has_room(const struct request *r)
 {
     return r->handle->cache == r->handle->inode->cache && may_be_mapped(r->handle->inode) &&
-           r->mount->locks.retained.memory_bytes + 2 * r->bytes <= RETAINED_MAX_BYTES;
+           r->mount->writeback.failed_pages.memory_bytes + 2 * r->bytes <= RETAINED_MAX_BYTES;
 }
 
 /* One that has kept no data has sent all of it that is left to write. */
@@ -324,7 +324,7 @@ static void take_data_from_command(struct request *r)
     request_keep_data(r);
 }
 
-void retained_acknowledge(struct request *r, const uint64_t *guards, size_t count)
+void failed_pages_acknowledge(struct request *r, const uint64_t *guards, size_t count)
 {
     const struct inode *inode = r->handle->inode;
     list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
@@ -334,7 +334,7 @@ void retained_acknowledge(struct request *r, const uint64_t *guards, size_t coun
     request_detach(r, 0);
     if (!r->kept)
         take_data_from_command(r);
-    request_cancel(r); /* which ends in retained_add() */
+    request_cancel(r); /* which ends in failed_pages_retain() */
     struct retained_file *f = find(inode);
     for (size_t i = 0; f && i < count; i++)
         if (!has_guard(f, guards[i]))
@@ -343,16 +343,16 @@ void retained_acknowledge(struct request *r, const uint64_t *guards, size_t coun
 
 /* ---- Reads and changes ---- */
 
-bool retained_concerns(const struct request *r)
+bool failed_pages_concerns(const struct request *r)
 {
     return find(r->handle->inode) && !nodeid_is_local(r->nodeid);
 }
 
-bool retained_read(struct request *r, uint64_t removals)
+bool failed_pages_read(struct request *r, uint64_t removals)
 {
-    if (r->status == 0 && retained_concerns(r))
-        overlay_read(&r->handle->inode->retained->bytes, r->offset, r->out, r->result.bytes);
-    return r->status < 0 || removals == r->mount->locks.retained.removals;
+    if (r->status == 0 && failed_pages_concerns(r))
+        byte_overlay_read(&r->handle->inode->retained->bytes, r->offset, r->out, r->result.bytes);
+    return r->status < 0 || removals == r->mount->writeback.failed_pages.removals;
 }
 
 static struct extent extent_changed(const struct command *change, uint64_t size_bytes)
@@ -377,23 +377,23 @@ static struct extent extent_changed(const struct command *change, uint64_t size_
 }
 
 /* A piece that is split costs more than before. */
-void retained_supersede(struct mount *m, const struct buf *command,
-                        const struct store_result *result)
+void failed_pages_supersede(struct mount *m, const struct buf *command,
+                            const struct store_result *result)
 {
     struct command change;
     uint32_t groups[COMMAND_MAX_GROUPS];
     struct retained_file *f =
-        m->locks.retained.memory_bytes ? find(inode_find(m, result->attr.ino)) : NULL;
+        m->writeback.failed_pages.memory_bytes ? find(inode_find(m, result->attr.ino)) : NULL;
     if (!f || !command_decode(&change, groups, command->data, command->bytes))
         return;
     const struct extent changed = extent_changed(&change, result->attr.size_bytes);
     remove_bytes(f, changed.start, changed.end);
-    keep_bound(&m->locks.retained);
+    keep_bound(&m->writeback.failed_pages);
 }
 
 /* ---- Rounds ---- */
 
-static struct retained_file *find_due(const struct retained *all)
+static struct retained_file *find_due(const struct failed_pages *all)
 {
     list_for_each_entry (struct retained_file, f, &all->files, link)
         if (f->is_due)
@@ -412,7 +412,7 @@ static void free_file(struct retained_file *f, struct list *waiters)
     memory_free(f);
 }
 
-static void note_outcome(struct retained *all, struct retained_file *f)
+static void note_outcome(struct failed_pages *all, struct retained_file *f)
 {
     if (all->status == 0) {
         if (!f->has_grown) /* else the next round sends them again */
@@ -424,13 +424,13 @@ static void note_outcome(struct retained *all, struct retained_file *f)
     if (all->retry_s < LONGEST_RETRY_S && !submit_is_outage(all->status))
         all->retry_s *= 2;
     if (f->inode->mount->leaving)
-        retained_drop(f->inode, "the node stops, and they cannot be written back");
+        failed_pages_drop(f->inode, "the node stops, and they cannot be written back");
 }
 
 /* The files take turns. */
 static void end_round(struct mount *m)
 {
-    struct retained *all = &m->locks.retained;
+    struct failed_pages *all = &m->writeback.failed_pages;
     struct retained_file *f = all->file;
     note_outcome(all, f);
     all->file = NULL;
@@ -461,7 +461,7 @@ static void end_round(struct mount *m)
 static void on_sent(void *ctx, int status, const struct store_result *result)
 {
     struct mount *m = ctx;
-    struct retained *all = &m->locks.retained;
+    struct failed_pages *all = &m->writeback.failed_pages;
     if (result && result->status == -EOWNERDEAD)
         all->file->has_grown = true; /* they are dropped by now, or go under the next number */
     else if (status < 0)
@@ -471,7 +471,7 @@ static void on_sent(void *ctx, int status, const struct store_result *result)
 }
 
 static void send_piece(struct mount *m, const struct retained_file *f,
-                       const struct overlay_piece *piece)
+                       const struct byte_overlay_piece *piece)
 {
     const struct command write = {.op = COMMAND_WRITE,
                                   .caller.uid = COMMAND_NO_USER,
@@ -481,26 +481,26 @@ static void send_piece(struct mount *m, const struct retained_file *f,
                                   .data_bytes = (uint32_t)(piece->end - piece->start)};
     const struct submit_options options = {.target = f->inode->orphan ? SUBMIT_ORPHAN
                                                                       : SUBMIT_TREE_OR_ORPHAN,
-                                           .lease = f->has_lease ? m->locks.held.lease : 0,
+                                           .lease = f->has_lease ? m->locks.lease : 0,
                                            .passed_fence = true,
                                            .ignores_pause = true};
-    m->locks.retained.end = piece->end;
-    m->locks.retained.unanswered++;
+    m->writeback.failed_pages.end = piece->end;
+    m->writeback.failed_pages.unanswered++;
     rewrite_note_plain_change(m, write.ino, NULL);
     submit_change(m, &write, &options, on_sent, m);
 }
 
 static void send_round(struct mount *m, struct retained_file *f)
 {
-    struct retained *all = &m->locks.retained;
+    struct failed_pages *all = &m->writeback.failed_pages;
     all->state = RETAINED_SENDING;
     all->unanswered = 1; /* so that the round outlives this loop */
     f->has_grown = false;
     size_t bytes = 0;
-    for (size_t i = 0; i < overlay_count(&f->bytes) && i < ROUND_COMMANDS &&
+    for (size_t i = 0; i < byte_overlay_count(&f->bytes) && i < ROUND_COMMANDS &&
                        bytes < COMMAND_DATA_BYTES && all->status == 0;
          i++) {
-        const struct overlay_piece *piece = overlay_piece(&f->bytes, i);
+        const struct byte_overlay_piece *piece = byte_overlay_piece(&f->bytes, i);
         bytes += piece->end - piece->start;
         send_piece(m, f, piece);
     }
@@ -510,17 +510,17 @@ static void send_round(struct mount *m, struct retained_file *f)
 static void on_paused(struct waiter *waiter, int status)
 {
     (void)status;
-    struct mount *m = map_entry(waiter, struct mount, locks.retained.pause);
-    struct retained_file *f = m->locks.retained.file;
+    struct mount *m = map_entry(waiter, struct mount, writeback.failed_pages.pause);
+    struct retained_file *f = m->writeback.failed_pages.file;
     if (find(f->inode) && (fence_await_surveys(m, waiter) || submit_pause(m, waiter)))
         return;
     const char *obstacle = find_obstacle(f);
     if (obstacle)
-        retained_drop(f->inode, obstacle);
+        failed_pages_drop(f->inode, obstacle);
     send_round(m, f);
 }
 
-static void begin_round(struct retained *all)
+static void begin_round(struct failed_pages *all)
 {
     struct retained_file *f = all->file = find_due(all);
     assert(f);
@@ -536,21 +536,21 @@ static void begin_round(struct retained *all)
 /* Without a leader a round would only hold other changes up. */
 static void on_timer(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, locks.retained.timer);
-    struct retained *all = &m->locks.retained;
+    struct mount *m = map_entry(timer, struct mount, writeback.failed_pages.timer);
+    struct failed_pages *all = &m->writeback.failed_pages;
     if (all->state == RETAINED_DUE)
         begin_round(all);
     else if (++all->idle_s >= all->retry_s && m->backend->has_leader(m->backend->ctx))
-        retained_commit_all(m);
+        failed_pages_commit_all(m);
     else
         timer_start(&m->timers, timer, TIMER_STRETCHED_1_S);
 }
 
 /* ---- Waiting for a commit ---- */
 
-void retained_commit_all(struct mount *m)
+void failed_pages_commit_all(struct mount *m)
 {
-    list_for_each_entry (struct retained_file, f, &m->locks.retained.files, link)
+    list_for_each_entry (struct retained_file, f, &m->writeback.failed_pages.files, link)
         make_due(f);
 }
 
@@ -565,9 +565,10 @@ static bool keeps_shared_memory(const struct inode *inode)
 /* Where the release of this lock has to wait, or NULL. *ino: for which file. */
 static struct list *queue_of_release(struct mount *m, const struct command *lock, uint64_t *ino)
 {
-    if (m->locks.retained.memory_bytes == 0 || keeps_shared_memory(inode_find(m, lock->ino)))
+    if (m->writeback.failed_pages.memory_bytes == 0 ||
+        keeps_shared_memory(inode_find(m, lock->ino)))
         return NULL;
-    list_for_each_entry (struct retained_file, f, &m->locks.retained.files, link) {
+    list_for_each_entry (struct retained_file, f, &m->writeback.failed_pages.files, link) {
         *ino = f->inode->link.key;
         const bool precedes_all = f->is_acknowledged && !f->inode->shared_memory;
         const enum mapper_verdict verdict =
@@ -575,15 +576,15 @@ static struct list *queue_of_release(struct mount *m, const struct command *lock
         if ((verdict == MAPPER_STRANGER && !precedes_all) || !find(f->inode))
             continue;
         if (verdict == MAPPER_UNDECIDED)
-            return &m->locks.fence.waiting;
+            return &m->fencing.fence.waiting;
         make_due(f);
         return verdict == MAPPER_STRANGER ? &f->strangers : &f->waiters;
     }
     return NULL;
 }
 
-bool retained_await(struct mount *m, const struct command *unlock, struct waiter *waiter,
-                    uint64_t *ino)
+bool failed_pages_await(struct mount *m, const struct command *unlock, struct waiter *waiter,
+                        uint64_t *ino)
 {
     struct list *queue = queue_of_release(m, unlock, ino);
     if (queue)
@@ -600,30 +601,30 @@ static bool hold_in(struct list *queue, struct request *r, request_fn *again)
     return true;
 }
 
-bool retained_hold_lock(struct request *r, const struct command *lock, request_fn *again)
+bool failed_pages_hold_lock(struct request *r, const struct command *lock, request_fn *again)
 {
     uint64_t ino;
     return hold_in(queue_of_release(r->mount, lock, &ino), r, again);
 }
 
-bool retained_hold(struct request *r, request_fn *again)
+bool failed_pages_hold(struct request *r, request_fn *again)
 {
-    if (!retained_concerns(r))
+    if (!failed_pages_concerns(r))
         return false;
     make_due(r->handle->inode->retained);
     return hold_in(&r->handle->inode->retained->waiters, r, again);
 }
 
-void retained_note_unlock(struct handle *handle)
+void failed_pages_note_unlock(struct handle *handle)
 {
     if (find(handle->inode))
         handle->has_unlocked_retained = true;
     handle_record(handle);
 }
 
-int retained_error(const struct mount *m)
+int failed_pages_error(const struct mount *m)
 {
-    const struct retained *all = &m->locks.retained;
-    const bool is_settled = all->state == RETAINED_IDLE && m->locks.fence.surveys == 0;
+    const struct failed_pages *all = &m->writeback.failed_pages;
+    const bool is_settled = all->state == RETAINED_IDLE && m->fencing.fence.surveys == 0;
     return is_settled && !list_is_empty(&all->files) ? all->error : 0;
 }

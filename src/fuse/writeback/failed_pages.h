@@ -58,7 +58,7 @@ struct store_result;
 enum { RETAINED_MAX_BYTES = 64 << 20 };
 
 /* Unless it is idle, it counts as running (mount_state.h). */
-enum retained_state {
+enum failed_pages_state {
     RETAINED_IDLE,    /* the timer runs if there are files */
     RETAINED_DUE,     /* a round begins when the timer expires */
     RETAINED_PAUSING, /* for a survey of the fence, or for changes in flight */
@@ -66,11 +66,11 @@ enum retained_state {
 };
 
 /* A mount's. */
-struct retained {
+struct failed_pages {
     struct list files;
     size_t memory_bytes;
     uint64_t removals; /* how often bytes have ceased to be retained */
-    enum retained_state state;
+    enum failed_pages_state state;
     struct timer timer;
     uint32_t retry_s; /* from a failed round to the next */
     uint32_t idle_s;
@@ -86,34 +86,34 @@ struct retained {
     int status;
 };
 
-void retained_init(struct retained *retained);
+void failed_pages_init(struct failed_pages *retained);
 
 /* ---- Writeback ---- */
 
 /* A WRITE of dirty pages has arrived. */
-void retained_watch(struct request *r);
+void failed_pages_watch(struct request *r);
 
 /* It has failed with r->status. Its bytes are retained, or else its pages are invalidated. */
-void retained_add(struct request *r);
+void failed_pages_retain(struct request *r);
 
 /* Ends one that waits for the cluster, and retains its bytes; there must be room for them. */
-bool retained_has_room(const struct request *r);
-void retained_acknowledge(struct request *r, const uint64_t *guards, size_t count);
+bool failed_pages_has_room(const struct request *r);
+void failed_pages_acknowledge(struct request *r, const uint64_t *guards, size_t count);
 
 /* ---- Rules 1 and 2 ---- */
 
 /* Whether the request's file has retained bytes that it has to see. */
-bool retained_concerns(const struct request *r);
+bool failed_pages_concerns(const struct request *r);
 
 /*
  * Puts them over the content that a query has read into r->out. False: bytes that it has missed may
  * be gone by now, so it has to read again. `removals` is the mount's count from before the query.
  */
-bool retained_read(struct request *r, uint64_t removals);
+bool failed_pages_read(struct request *r, uint64_t removals);
 
 /* A change of content has succeeded (request/hooks.h). */
-void retained_supersede(struct mount *m, const struct buf *command,
-                        const struct store_result *result);
+void failed_pages_supersede(struct mount *m, const struct buf *command,
+                            const struct store_result *result);
 
 /* ---- Rules 3 and 4 ---- */
 
@@ -121,28 +121,28 @@ void retained_supersede(struct mount *m, const struct buf *command,
  * True: retained bytes of the file *ino may have to precede this UNLOCK. `waiter` is resumed later,
  * with 0 to ask again or with the error of their commit.
  */
-bool retained_await(struct mount *m, const struct command *unlock, struct waiter *waiter,
-                    uint64_t *ino);
+bool failed_pages_await(struct mount *m, const struct command *unlock, struct waiter *waiter,
+                        uint64_t *ino);
 
 /* The same for a LOCK and for FSYNC. The request resumes at `again` or fails with that error. */
-bool retained_hold_lock(struct request *r, const struct command *lock,
-                        void (*again)(struct request *r));
-bool retained_hold(struct request *r, void (*again)(struct request *r));
+bool failed_pages_hold_lock(struct request *r, const struct command *lock,
+                            void (*again)(struct request *r));
+bool failed_pages_hold(struct request *r, void (*again)(struct request *r));
 
 /* The handle releases a lock and stays open. It is fenced if the bytes of now are dropped. */
-void retained_note_unlock(struct handle *handle);
+void failed_pages_note_unlock(struct handle *handle);
 
 /* Rule 4, if there are any. `why` completes "they are lost because". */
-void retained_drop(struct inode *inode, const char *why);
-void retained_drop_all(struct mount *m, const char *why);
+void failed_pages_drop(struct inode *inode, const char *why);
+void failed_pages_drop_all(struct mount *m, const char *why);
 
 /* The locks of that file were taken, and the lease goes on. */
-void retained_note_taken(struct mount *m, uint64_t ino);
+void failed_pages_note_taken(struct mount *m, uint64_t ino);
 
 /* Begins to commit all of them now. A mount that is leaving drops those for which that fails. */
-void retained_commit_all(struct mount *m);
+void failed_pages_commit_all(struct mount *m);
 
 /* The error for which bytes are still retained, once no commit is running; or 0. */
-int retained_error(const struct mount *m);
+int failed_pages_error(const struct mount *m);
 
 #endif

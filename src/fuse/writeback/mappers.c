@@ -53,7 +53,7 @@ bool mappers_may_use(const struct handle *handle)
 static bool has_descriptor(pid_t process, const struct shared_handle *handle)
 {
     enum descriptors_extent extent;
-    return sharing_find(handle, process, DESCRIPTORS_ALL, &extent);
+    return descriptor_match_find(handle, process, DESCRIPTORS_ALL, &extent);
 }
 
 /* Mappings are read last, since munmap(2) may block that until the inquiry is abandoned. */
@@ -63,7 +63,7 @@ static bool has_inherited_mapping(pid_t process, const struct opening *o)
     if ((process_phase(opener) == PROCESS_LIVES && !process_descends_from(process, opener)) ||
         process_phase(process) != PROCESS_LIVES || !process_is_younger(process, o->opened_us))
         return false;
-    return sharing_is_mapped(&o->handle, process);
+    return descriptor_match_is_mapped(&o->handle, process);
 }
 
 static bool may_map(const struct search *s, pid_t holder, const struct opening *o)
@@ -150,12 +150,12 @@ static struct search *start_search(struct mappers *mappers, const struct lock_ow
     *s = (struct search){.inquiry = {.ask = ask, .answered = on_answered, .destroy = destroy},
                          .mappers = mappers,
                          .locker = o->holders.locker,
-                         .locked = holder_describe(o->handle)};
+                         .locked = descriptor_search_describe(o->handle)};
     s->locked.opener = opener;
     list_for_each_entry (const struct handle, h, &mappers->inode->handles, of_inode) {
         if (!mappers_may_use(h))
             continue;
-        const struct opening opening = {holder_describe(h), h->opened_us};
+        const struct opening opening = {descriptor_search_describe(h), h->opened_us};
         array_append(&s->openings, &opening, sizeof(opening));
         s->is_same_user = s->is_same_user || user == 0 || user == process_owner(handle_opener(h));
     }
@@ -233,7 +233,7 @@ void mappers_fence(struct mappers *mappers)
         if (lock->verdict == MAPPER_CONFIRMED)
             lose(mappers, lock);
         else
-            lock->has_lost_stores = m->locks.fence.expects_loss = true;
+            lock->has_lost_stores = m->fencing.fence.expects_loss = true;
     }
 }
 

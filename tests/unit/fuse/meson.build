@@ -13,7 +13,7 @@ endforeach
 
 exe = executable('test-fuse-leaving-inodes', 'test_leaving_inodes.c', override_options: unoptimized,
   include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
-  link_args: ['-Wl,--wrap=mount_changes_pending', '-Wl,--wrap=doomed_has', '-Wl,--wrap=request_delay',
+  link_args: ['-Wl,--wrap=mount_changes_pending', '-Wl,--wrap=leaving_inodes_has', '-Wl,--wrap=request_delay',
               '-Wl,--wrap=request_reply_open'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-leaving-inodes', exe, suite: 'unit', timeout: 120, is_parallel: false)

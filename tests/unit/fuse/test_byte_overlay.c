@@ -11,24 +11,24 @@
 
 enum { SIZE = 200 };
 
-static void check_pieces(const struct overlay *overlay)
+static void check_pieces(const struct byte_overlay *overlay)
 {
     uint64_t end = 0, bytes = 0;
-    for (size_t i = 0; i < overlay_count(overlay); i++) {
-        const struct overlay_piece *piece = overlay_piece(overlay, i);
+    for (size_t i = 0; i < byte_overlay_count(overlay); i++) {
+        const struct byte_overlay_piece *piece = byte_overlay_piece(overlay, i);
         assert_true(end <= piece->start && piece->start < piece->end);
         end = piece->end;
         bytes += piece->end - piece->start;
     }
     assert_true(overlay->memory_bytes >=
-                bytes + overlay_count(overlay) * sizeof(struct overlay_piece));
+                bytes + byte_overlay_count(overlay) * sizeof(struct byte_overlay_piece));
 }
 
 /* The model has 0 where the overlay has nothing. */
 static void equals_an_array(void **state)
 {
     (void)state;
-    struct overlay overlay = {0};
+    struct byte_overlay overlay = {0};
     char model[SIZE] = {0}, data[SIZE];
     unsigned seed = 70;
     for (int step = 0; step < 20000; step++) {
@@ -39,18 +39,18 @@ static void equals_an_array(void **state)
         if (kind == 0) {
             for (size_t i = 0; i < bytes; i++)
                 model[start + i] = data[i] = (char)(1 + rand_r(&seed) % 100);
-            overlay_put(&overlay, start, data, bytes);
+            byte_overlay_put(&overlay, start, data, bytes);
         } else if (kind == 1) {
             memset(model + start, 0, bytes);
-            overlay_remove(&overlay, start, start + bytes);
+            byte_overlay_remove(&overlay, start, start + bytes);
         } else {
-            overlay_read(&overlay, start, data, bytes);
+            byte_overlay_read(&overlay, start, data, bytes);
             assert_memory_equal(data, model + start, bytes);
             assert_true(bytes == SIZE || data[bytes] == 0);
         }
         check_pieces(&overlay);
     }
-    overlay_remove(&overlay, 0, UINT64_MAX);
+    byte_overlay_remove(&overlay, 0, UINT64_MAX);
     assert_int_equal(overlay.memory_bytes, 0);
     assert_null(overlay.pieces.data);
 }

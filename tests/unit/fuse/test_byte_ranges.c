@@ -17,7 +17,7 @@ static uint64_t bits_of(struct range range)
 static void equals_a_bitmap(void **state)
 {
     (void)state;
-    struct ranges set = {0};
+    struct byte_ranges set = {0};
     uint64_t expected = 0;
     unsigned seed = 45;
     for (int step = 0; step < 20000; step++) {
@@ -25,7 +25,7 @@ static void equals_a_bitmap(void **state)
         length = (step % 8 ? length % 4 : length) % (64 - first);
         const struct range range = {first, first + length};
         bool adds = rand_r(&seed) % 2;
-        (adds ? ranges_add : ranges_remove)(&set, range);
+        (adds ? byte_ranges_add : byte_ranges_remove)(&set, range);
         expected = adds ? expected | bits_of(range) : expected & ~bits_of(range);
 
         const struct range *items = (const void *)set.items.data;
@@ -35,21 +35,21 @@ static void equals_a_bitmap(void **state)
             found |= bits_of(items[i]);
         }
         assert_int_equal(found, expected);
-        assert_int_equal(ranges_are_empty(&set), expected == 0);
+        assert_int_equal(byte_ranges_are_empty(&set), expected == 0);
     }
-    ranges_clear(&set);
+    byte_ranges_clear(&set);
 }
 
 static void reaches_the_last_byte(void **state)
 {
     (void)state;
-    struct ranges set = {0};
-    ranges_add(&set, (struct range){0, INT64_MAX});
-    ranges_remove(&set, (struct range){0, INT64_MAX - 1});
-    assert_false(ranges_are_empty(&set));
-    ranges_remove(&set, (struct range){INT64_MAX, INT64_MAX});
-    assert_true(ranges_are_empty(&set));
-    ranges_clear(&set);
+    struct byte_ranges set = {0};
+    byte_ranges_add(&set, (struct range){0, INT64_MAX});
+    byte_ranges_remove(&set, (struct range){0, INT64_MAX - 1});
+    assert_false(byte_ranges_are_empty(&set));
+    byte_ranges_remove(&set, (struct range){INT64_MAX, INT64_MAX});
+    assert_true(byte_ranges_are_empty(&set));
+    byte_ranges_clear(&set);
 }
 
 int main(void)

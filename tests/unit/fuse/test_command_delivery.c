@@ -17,7 +17,7 @@ static void announce_level(struct solo *s)
 static void count_deliveries(struct solo *s)
 {
     const struct mount *m = s->fs;
-    counted = !list_is_empty(&m->locks.held.sent);
+    counted = !list_is_empty(&m->locks.sent);
 }
 
 /* The UNLOCK lands first, so a repeated LOCK would stay for ever. */
@@ -46,10 +46,10 @@ static void a_local_lock_that_is_released_is_not_replicated_later(void **state)
 
 static void refuse_as_a_member_of_0_7_0(struct solo *s)
 {
-    const uint64_t lease = s->fs->locks.held.lease;
+    const uint64_t lease = s->fs->locks.lease;
     const struct store_result replay = {.status = -EOWNERDEAD, .offset = lease, .replayed = true};
     held_locks_note_refusal(s->fs, lease, &replay);
-    counted = lease && s->fs->locks.held.lease == lease && s->fs->locks.held.in_doubt;
+    counted = lease && s->fs->locks.lease == lease && s->fs->locks.in_doubt;
 }
 
 /* The next number is also the one that follows the end of the whole lease, so its holders would go
@@ -71,7 +71,7 @@ static void a_replayed_grant_that_is_refused_names_no_taken_file(void **state)
 static void resume_next_wait(struct solo *s)
 {
     struct mount *m = s->fs;
-    m->intake.earlier.lock_ticket = ++m->locks.held.ticket;
+    m->intake.earlier.lock_ticket = ++m->locks.ticket;
 }
 
 static void count_asking(struct solo *s)

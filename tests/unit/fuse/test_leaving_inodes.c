@@ -35,8 +35,10 @@ static sem_t opened;                /* or the open waits */
 
 void __real_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
 void __wrap_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
-bool __real_doomed_has(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us);
-bool __wrap_doomed_has(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us);
+bool __real_leaving_inodes_has(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+                               uint64_t now_us);
+bool __wrap_leaving_inodes_has(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+                               uint64_t now_us);
 void __real_request_delay(struct request *r, request_fn *then);
 void __wrap_request_delay(struct request *r, request_fn *then);
 bool __real_request_reply_open(struct request *r);
@@ -56,10 +58,11 @@ void __wrap_mount_changes_pending(struct mount *m, const struct store_change *it
         continue;
 }
 
-bool __wrap_doomed_has(struct doomed *doomed, struct store *store, uint64_t ino, uint64_t now_us)
+bool __wrap_leaving_inodes_has(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+                               uint64_t now_us)
 {
     (void)now_us;
-    return __real_doomed_has(doomed, store, ino, lookup_us);
+    return __real_leaving_inodes_has(doomed, store, ino, lookup_us);
 }
 
 static void note_open(void)
@@ -119,16 +122,16 @@ static void a_removal_that_keeps_failing_holds_up_no_reader(void **state)
 {
     NEEDS_MOUNT(s);
     solo_unmount(s); /* so the store is idle, as between two tries */
-    struct doomed doomed = {0};
-    doomed_init(&doomed);
-    doomed_add(&doomed, s->store, 7, 1);
-    doomed_add(&doomed, s->store, 8, 2);
-    doomed_add(&doomed, s->store, 7, DOOMED_US);
-    assert_true(__real_doomed_has(&doomed, s->store, 7, DOOMED_US));
-    assert_false(__real_doomed_has(&doomed, s->store, 7, DOOMED_US + 1));
-    assert_true(__real_doomed_has(&doomed, s->store, 8, DOOMED_US + 1));
+    struct leaving_inodes doomed = {0};
+    leaving_inodes_init(&doomed);
+    leaving_inodes_add(&doomed, s->store, 7, 1);
+    leaving_inodes_add(&doomed, s->store, 8, 2);
+    leaving_inodes_add(&doomed, s->store, 7, DOOMED_US);
+    assert_true(__real_leaving_inodes_has(&doomed, s->store, 7, DOOMED_US));
+    assert_false(__real_leaving_inodes_has(&doomed, s->store, 7, DOOMED_US + 1));
+    assert_true(__real_leaving_inodes_has(&doomed, s->store, 8, DOOMED_US + 1));
     assert_int_equal(doomed.inodes.count, 1);
-    doomed_close(&doomed);
+    leaving_inodes_close(&doomed);
 }
 
 int main(void)

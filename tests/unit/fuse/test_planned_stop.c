@@ -99,7 +99,7 @@ static bool opens(uint64_t key)
     struct handover h = {0};
     struct handover_mount record;
     struct handover_cursor cursor = {.handover = &h};
-    struct ledger *opened = deposit_open(&options, key, &h);
+    struct ledger *opened = planned_stop_open_deposit(&options, key, &h);
     if (!opened)
         return false;
     assert_true(handover_next(&cursor, HANDOVER_MOUNT, &record, sizeof(record)));
@@ -114,7 +114,7 @@ static void stop(void)
     struct handover h = {.version = HANDOVER_VERSION};
     const struct handover_mount record = {0};
     handover_add(&h, HANDOVER_MOUNT, record);
-    deposit_make(&options, &h);
+    planned_stop_make_deposit(&options, &h);
     handover_free(&h);
     assert_true(opens(KEY));
 }
