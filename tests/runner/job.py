@@ -27,7 +27,7 @@ class Job:
     """
     name: str
     command: str
-    runs: str = ""  # the runs that have it, as in "long sim"; a part of the release run is "release/sim"
+    runs: str = ""  # the runs that have it, as in "long sim"; with a part, as in "release/sim" or "deep/sim"
     load: Load = Load.WAITS
     needs: tuple["Job", ...] = ()  # they make files in build/ for it
     inputs: str = ""  # the files and folders whose change voids its result, besides those of its needs
@@ -38,6 +38,13 @@ class Job:
     def is_preparation(self) -> bool:
         """It is in no run of its own, and is repeated whenever a job needs it."""
         return not self.runs
+
+    @property
+    def parts(self) -> list[str]:
+        return [run.partition("/")[2] for run in self.runs.split() if "/" in run]
+
+    def is_in(self, run: str) -> bool:
+        return any(each.partition("/")[0] == run for each in self.runs.split())
 
 
 def with_needs(jobs: Iterable[Job]) -> list[Job]:

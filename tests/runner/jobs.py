@@ -2,8 +2,8 @@
 """jobs.py - the table of jobs. job.py explains its columns, and CONTRIBUTING.md the runs.
 
 Jobs start in this order, as far as their needs and loads allow. No test runs twice in one build.
-A killed run loses its running jobs, so one of `release` should take about ten minutes: a search is
-cut into slices, and counts work instead of seconds.
+A killed run loses its running jobs, so one of `release` or `deep` should take at most about ten minutes:
+a search is cut into slices, and counts work instead of seconds.
 """
 import shlex
 from collections.abc import Callable
@@ -16,7 +16,7 @@ ENVIRONMENT = {
     "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",  # other plugins could reorder or repeat tests
     "QEMU_LIMIT_S": "3600"}  # for a guest that hangs
 
-# If a command of the release run has the text, the check must pass before the run starts.
+# If a command of `release` or `deep` has the text, the check must pass before the run starts.
 PRECONDITIONS = [("micromamba", "hash micromamba", "install micromamba"),
                  ("packaging/release.sh", "git diff --quiet HEAD", "commit your changes")]
 
@@ -203,35 +203,35 @@ CI = [
         E2E + "tests/kernels.sh", mounts=True),
 ]
 
-# ---- The run before a release: code ----
+# ---- The release run and the deep run: code ----
 
 CODE = [
-    Job("analyzer", configure("none") + "tests/lint.py build/none --analyzer", "release/analyzer", COMPUTES,
+    Job("analyzer", configure("none") + "tests/lint.py build/none --analyzer", "deep/analyzer", COMPUTES,
         inputs=EVERYTHING),
     Job("slow-plain", meson_test("none", "--suite slow-asan --suite slow-tsan --no-suite repeat"),
-        "release/unit", needs=(BUILD,), inputs=UNIT),
-    Job("slow-asan", meson_test(ASAN, "--suite slow-tsan --suite repeat"), "release/unit",
+        "deep/unit", needs=(BUILD,), inputs=UNIT),
+    Job("slow-asan", meson_test(ASAN, "--suite slow-tsan --suite repeat"), "deep/unit",
         needs=(BUILD_ASAN,), inputs=UNIT),
-    Job("slow-tsan", meson_test("thread", "--suite slow-asan --suite repeat"), "release/unit",
+    Job("slow-tsan", meson_test("thread", "--suite slow-asan --suite repeat"), "deep/unit",
         needs=(BUILD_TSAN,), inputs=UNIT),
-    Job("fuzz-asan", compute(ASAN, "fuzz-release"), "release/unit", COMPUTES, (BUILD_ASAN,), UNIT),
-    Job("sim-long-asan", compute(ASAN, "sim-long"), "release/sim", COMPUTES, (BUILD_ASAN,), UNIT),
-    Job("sim-release", compute("none", "sim-release"), "release/sim", COMPUTES, (BUILD,), UNIT),
-    Job("sim-fresh", "build/none/tests/sim/raft-sim --seeds $seed-$((seed + 9999))", "release/sim", COMPUTES,
+    Job("fuzz-asan", compute(ASAN, "fuzz-release"), "deep/unit", COMPUTES, (BUILD_ASAN,), UNIT),
+    Job("sim-long-asan", compute(ASAN, "sim-long"), "deep/sim", COMPUTES, (BUILD_ASAN,), UNIT),
+    Job("sim-release", compute("none", "sim-release"), "deep/sim", COMPUTES, (BUILD,), UNIT),
+    Job("sim-fresh", "build/none/tests/sim/raft-sim --seeds $seed-$((seed + 9999))", "deep/sim", COMPUTES,
         (BUILD,), UNIT),
-    Job("sim-fresh-leases", "build/none/tests/sim/raft-sim --leases $seed-$((seed + 1999))", "release/sim",
+    Job("sim-fresh-leases", "build/none/tests/sim/raft-sim --leases $seed-$((seed + 1999))", "deep/sim",
         COMPUTES, (BUILD,), UNIT),
     Job("sqlite-debian13", with_report("build/debian13/meson-logs/testlog.json", "tests/debian13.sh"),
-        "release/sqlite", inputs=SOURCE + UNIT + "tests/debian13.sh"),
+        "deep/sqlite", inputs=SOURCE + UNIT + "tests/debian13.sh"),
     # The plans of the store's statements change between SQLite's releases.
     Job("sqlite-newest", conda("sqlite", "libsqlite") + "ls build/conda/sqlite/lib/libsqlite3.so.0\n"
         "LD_LIBRARY_PATH=$PWD/build/conda/sqlite/lib " + meson_test("none", "store-plans store-scrub"),
-        "release/sqlite", needs=(BUILD,), inputs=UNIT),
+        "deep/sqlite", needs=(BUILD,), inputs=UNIT),
     # The commands of docs/reference/building.md. clang's warnings do not depend on optimization.
     Job("clang", """rm -rf build/clang
         CC=clang meson setup build/clang --werror -Dtests=disabled -Doptimization=0 -Ddebug=false
         meson install -C build/clang --quiet --destdir root
-        build/clang/root/usr/local/bin/raftfs --version""", "release/clang", COMPUTES, inputs=SHIPPED,
+        build/clang/root/usr/local/bin/raftfs --version""", "deep/clang", COMPUTES, inputs=SHIPPED,
         packages="clang"),
 ]
 
@@ -243,14 +243,14 @@ BOTH = BUILD_ASAN, BUILD_LTO
 
 def release_e2e(name: str, part: str, selection: str, load: Load = WAITS,
                 workers: str = "2 * $(nproc)") -> Job:
-    return Job(name, e2e(ON_BOTH, f"tests/e2e {selection}", workers), f"release/{part}", load,
+    return Job(name, e2e(ON_BOTH, f"tests/e2e {selection}", workers), f"deep/{part}", load,
                (*BOTH, ALL_RELEASES), E2E)
 
 
 def search(name: str, part: str, command: str, needs: tuple[Job, ...] = (BUILD,), load: Load = WAITS,
-           packages: str = "") -> Job:
+           packages: str = "", run: str = "deep") -> Job:
     """A program that starts nodes."""
-    return Job(name, command, f"release/{part}", load, needs,
+    return Job(name, command, f"{run}/{part}", load, needs,
                HARNESS + "tests/faults tests/model tests/sequences", packages)
 
 
@@ -266,15 +266,15 @@ def sweep(name: str, options: str) -> Job:
                   (BUILD, BUILD_ASAN, ALL_RELEASES))
 
 
-def services(name: str, options: str, needs: tuple[Job, ...] = (BUILD,)) -> Job:
-    return search(name, "services", f"tests/faults/services.py {options}", needs, packages=(
+def services(name: str, options: str, needs: tuple[Job, ...] = (BUILD,), run: str = "deep") -> Job:
+    return search(name, "services", f"tests/faults/services.py {options}", needs, run=run, packages=(
         "mariadb-server-core mariadb-client-core python3-pymysql php-cli prometheus:usr/bin/prometheus"))
 
 
 def consul(name: str, command: str) -> Job:
     """The programs run as another user, who may not enter the clone. The comparison is with one version."""
     return Job(name, """top=$(mktemp -d -p /tmp); trap 'rm -rf "$top"' EXIT; chmod 755 "$top"\n"""
-               + conda("conda", "consul=1.7.3 traefik vault opentofu", "$top") + command, "release/consul",
+               + conda("conda", "consul=1.7.3 traefik vault opentofu", "$top") + command, "deep/consul",
                needs=(BUILD,), inputs=HARNESS + "tests/consul", packages="patroni postgresql")
 
 
@@ -286,7 +286,7 @@ MOUNTS = [
                                          "and not test_reftables.py'")),
     Job("reftables", conda("git", "git") + "export RAFTFS_GIT=$PWD/build/conda/git/bin/git\n"
         + e2e(ON_BOTH, "tests/e2e/consistency/test_reftables.py", "1"),
-        "release/reftables", needs=BOTH, inputs=E2E),
+        "deep/reftables", needs=BOTH, inputs=E2E),
     # These have real deadlines, or count who gets the processor.
     release_e2e("e2e-load-counts", "loads", "-m release -k test_load_counts.py", ALONE, "1"),
     *slices(3, lambda n, s: release_e2e(f"e2e-bulk-work-{n}", "loads", f"-m release -k test_bulk_work.py {s}",
@@ -313,7 +313,7 @@ MOUNTS = [
     *slices(5, lambda n, s: search(f"kills-{n}", "kills",
                                    f"tests/faults/kills.py --kills 50 {s} --seed $seed")),
     services("services-rounds", "--rounds 10"),
-    services("services-upgrade", "--rounds 3 --upgrade --on several", (BUILD, RECENT_RELEASES)),
+    services("services-upgrade", "--rounds 3 --upgrade --on several", (BUILD, RECENT_RELEASES), "release"),
     services("services-upgrade-0.6", "--rounds 3 --upgrade cffb7522 --on several", (BUILD, RECENT_RELEASES)),
     services("services-outage", "--rounds 2 --outage 120"),
     services("services-buffered", "--rounds 2 --buffered"),
@@ -329,17 +329,44 @@ BUILD_COVERAGE = Job("build-coverage", "tests/coverage/run.py build", load=COMPU
                      inputs=SOURCE + "tests/coverage", packages="gcovr")
 COUNTED = [
     Job("coverage-unit", with_report("build/coverage/meson-logs/testlog.json", "tests/coverage/run.py unit"),
-        "release/coverage", needs=(BUILD_COVERAGE,), inputs=UNIT),
+        "deep/coverage", needs=(BUILD_COVERAGE,), inputs=UNIT),
     *slices(6, lambda n, _: Job(
         f"coverage-e2e-{n}", f'{SYSTEM_FILES}tests/coverage/run.py e2e {n}/6 --junitxml "$report.xml"',
-        "release/coverage", needs=(BUILD_COVERAGE, RECENT_RELEASES), inputs=E2E)),
+        "deep/coverage", needs=(BUILD_COVERAGE, RECENT_RELEASES), inputs=E2E)),
 ]
 BLIND_SPOTS = [
     *slices(2, lambda n, _: Job(
         f"mutants-{n}", f"tests/mutants/run.py build/none $(tests/mutants/run.py --list | sed -n {n}~2p)",
-        "release/mutants release/model", needs=(BUILD,), inputs=E2E + UNIT + "tests/mutants")),
+        "deep/mutants deep/model", needs=(BUILD,), inputs=E2E + UNIT + "tests/mutants")),
     *COUNTED,
-    Job("coverage-report", "tests/coverage/run.py report 6", "release/coverage", COMPUTES, tuple(COUNTED)),
+    Job("coverage-report", "tests/coverage/run.py report 6", "deep/coverage", COMPUTES, tuple(COUNTED)),
+]
+
+# ---- The release run's sample of each search. Their seeds lie beyond those of the deep run. ----
+
+
+def sample(part: str, command: str, needs: tuple[Job, ...] = (BUILD,), load: Load = WAITS) -> Job:
+    return search(f"{part}-sample", part, command, needs, load, run="release")
+
+
+FRESH = "--seed $((seed + 100000))"
+SAMPLES = [
+    Job("sim-sample", "build/none/tests/sim/raft-sim --seeds $((seed + 100000))-$((seed + 100999))",
+        "release/sim", COMPUTES, (BUILD,), UNIT),
+    sample("lapses", f"tests/model/run.py --phase lapses --count 10 {FRESH}"),
+    sample("kills", f"tests/faults/kills.py --kills 3 {FRESH}"),
+    sample("soak", f"tests/faults/soak.py --seconds 90 {FRESH}"),
+    sample("sequences", f"tests/sequences/run.py --count 1000 {FRESH}"),
+    sample("model", f"{ON_BOTH} tests/model/run.py --count 2 {FRESH} "
+           f"--phase {QUICK_PHASES} faults lingering fencing restarted-turns", BOTH),
+    sample("losses", f"{ON_BOTH} tests/model/run.py --phase buffered --count 1 {FRESH}", BOTH),
+    sample("sweep", f"{ON_SANITIZED} tests/faults/sweep.py --sample 50 {FRESH}",
+           (BUILD, BUILD_ASAN, ALL_RELEASES)),
+    sample("matrix", f"{ON_SANITIZED} tests/faults/matrix.py --slice $((seed % 32 + 1))/32",
+           (BUILD, BUILD_ASAN), ALONE),
+    Job("mutants-sample",
+        "tests/mutants/run.py build/none $(tests/mutants/run.py --list | sed -n $((seed % 10 + 1))~10p)",
+        "release/mutants", needs=(BUILD,), inputs=E2E + UNIT + "tests/mutants"),
 ]
 
 # ---- What users install ----
@@ -347,10 +374,10 @@ BLIND_SPOTS = [
 PACKAGE_INPUTS = SHIPPED + HARNESS + "tests/faults tests/package tests/package.sh"
 BOOKWORM = Job("package-bookworm", "tests/package.sh bookworm", "release/packages", inputs=PACKAGE_INPUTS,
                packages="systemd-container")
-TARBALL_JOB = Job("tarball-build", "packaging/tarball.sh", "release/tarball", COMPUTES, inputs=SHIPPED)
+TARBALL_JOB = Job("tarball-build", "packaging/tarball.sh", "deep/tarball", COMPUTES, inputs=SHIPPED)
 # The command of a release, from the commit HEAD.
 DOWNLOAD = Job("download-build", conda("download", "kubernetes-helm actionlint") + """rm -rf build/download
-    packaging/release.sh build/download registry.example.org/raftfs""", "release/download", COMPUTES,
+    packaging/release.sh build/download registry.example.org/raftfs""", "deep/download", COMPUTES,
                inputs=SHIPPED)
 KUBERNETES = Job("kubernetes-programs", conda(
     "kubernetes", "kubernetes-{server,node,client}=1.34 kubernetes-helm etcd coredns"), load=COMPUTES,
@@ -361,11 +388,11 @@ RELEASED_IMAGE = Job("kubernetes-release", f"""for commit in cffb7522 dd372c75; 
     done""", load=COMPUTES)
 
 
-def kubernetes(name: str, part: str, *needs: Job) -> Job:
+def kubernetes(name: str, part: str, *needs: Job, run: str = "deep") -> Job:
     """In each of these files, a test needs the ones before it."""
     return Job(f"kubernetes-{name}", f"""PATH=$PWD/build/conda/kubernetes/bin:$PATH RAFTFS=$PWD/{PLAIN} \\
         tests/kubernetes/isolate.sh {PYTHON} -m pytest tests/kubernetes/test_{name.replace('-', '_')}.py \\
-        --verbose --exitfirst --junitxml="$report.xml" """, f"release/{part}", ALONE,
+        --verbose --exitfirst --junitxml="$report.xml" """, f"{run}/{part}", ALONE,
                (BUILD, KUBERNETES, *needs), SHIPPED + HARNESS + "tests/kubernetes")
 
 
@@ -373,23 +400,23 @@ INSTALLED = [
     BOOKWORM,
     Job("e2e-packaged", f"ls {PACKAGED}\n" + e2e(ON_PACKAGED, "tests/e2e/docs/test_{docs,manual}.py"),
         "release/packages", needs=(BOOKWORM,), inputs=E2E),
-    Job("package-trixie", "tests/package.sh trixie", "release/packages", inputs=PACKAGE_INPUTS,
+    Job("package-trixie", "tests/package.sh trixie", "deep/packages", inputs=PACKAGE_INPUTS,
         packages=BOOKWORM.packages),
     TARBALL_JOB,
     Job("tarball-glibc", conda("sysroot", "sysroot_linux-64=2.34")
-        + f"tests/tarball/old_glibc.sh {TARBALL} build/conda/sysroot", "release/tarball",
+        + f"tests/tarball/old_glibc.sh {TARBALL} build/conda/sysroot", "deep/tarball",
         needs=(TARBALL_JOB,), inputs="tests/tarball"),
-    Job("containers", f"tests/tarball/containers.sh {TARBALL}", "release/containers", needs=(TARBALL_JOB,),
+    Job("containers", f"tests/tarball/containers.sh {TARBALL}", "deep/containers", needs=(TARBALL_JOB,),
         inputs="tests/tarball", packages="podman podman-compose runc netavark aardvark-dns iptables"),
-    Job("image", conda("image", "kubernetes-helm") + "tests/tarball/image.sh", "release/containers", COMPUTES,
+    Job("image", conda("image", "kubernetes-helm") + "tests/tarball/image.sh", "deep/containers", COMPUTES,
         inputs=SHIPPED + "tests/tarball",
         packages="podman runc netavark docker-registry:usr/bin/docker-registry"),
     DOWNLOAD,
-    Job("download-files", "tests/tarball/download.sh build/download", "release/download", needs=(DOWNLOAD,),
+    Job("download-files", "tests/tarball/download.sh build/download", "deep/download", needs=(DOWNLOAD,),
         inputs="tests/tarball"),
-    Job("workflow", conda("workflow", "actionlint") + "actionlint", "release/download", COMPUTES,
+    Job("workflow", conda("workflow", "actionlint") + "actionlint", "deep/download", COMPUTES,
         inputs=".github"),
-    kubernetes("four-hosts", "kubernetes"),
+    kubernetes("four-hosts", "kubernetes", run="release"),
     kubernetes("one-host", "kubernetes"),
     kubernetes("cloud", "kubernetes-cloud"),
     kubernetes("revisions", "kubernetes-upgrade", RELEASED_IMAGE),
@@ -397,7 +424,7 @@ INSTALLED = [
     kubernetes("last-release", "kubernetes-upgrade", RELEASED_IMAGE),
     kubernetes("rollbacks", "kubernetes-upgrade"),
     Job("nomad", conda("nomad", "nomad=1.11.3") + f"RAFTFS=$PWD/{PLAIN} tests/kubernetes/isolate.sh {PYTHON} "
-        '-m pytest tests/nomad --verbose --exitfirst --junitxml="$report.xml"', "release/nomad",
+        '-m pytest tests/nomad --verbose --exitfirst --junitxml="$report.xml"', "deep/nomad",
         needs=(BUILD,), inputs=HARNESS + "docs/reference/nomad.md tests/nomad tests/kubernetes"),
 ]
 
@@ -408,8 +435,9 @@ BUILD_ARM64 = Job("build-arm64", "tests/arm64.sh", load=COMPUTES, inputs=SOURCE 
 ON_ARM64 = "export RAFTFS=build/arm64/src/raftfs\n"
 
 
-def guest(name: str, part: str, command: str, needs: tuple[Job, ...] = (BUILD,), inputs: str = E2E) -> Job:
-    return Job(name, command, f"release/{part}", ALONE, needs, inputs + "tests/kernels.sh")
+def guest(name: str, part: str, command: str, needs: tuple[Job, ...] = (BUILD,), inputs: str = E2E,
+          run: str = "deep") -> Job:
+    return Job(name, command, f"{run}/{part}", ALONE, needs, inputs + "tests/kernels.sh")
 
 
 def on_kernel(kernel: str) -> list[Job]:
@@ -417,7 +445,8 @@ def on_kernel(kernel: str) -> list[Job]:
     files, security = f"kernel-{kernel}-files", f"kernel-{kernel}-security"
     return [
         *slices(3, lambda n, s: guest(
-            f"linux-{kernel}-files-{n}", files, guest_e2e(kernel, f"{FILE_TESTS} {s}"), needs)),
+            f"linux-{kernel}-files-{n}", files, guest_e2e(kernel, f"{FILE_TESTS} {s}"), needs,
+            run="release" if kernel == "6.1" else "deep")),
         *(guest(f"linux-{kernel}-model-{phases.split()[0]}", files,
                 in_guest(kernel, f"{PYTHON} tests/model/run.py --phase {phases} --count 2 --seed $seed"))
           for phases in (f"{QUICK_PHASES} {FAULT_PHASES}", "buffered", "restarts restarted-turns")),
@@ -442,4 +471,4 @@ GUESTS = [
           (BUILD_ARM64, DOWNLOAD), "tests/tarball "),
 ]
 
-JOBS = [*CI, *CODE, *MOUNTS, *BLIND_SPOTS, *INSTALLED, *GUESTS]
+JOBS = [*CI, *CODE, *MOUNTS, *BLIND_SPOTS, *SAMPLES, *INSTALLED, *GUESTS]

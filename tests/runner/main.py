@@ -6,9 +6,12 @@
   all        both, as CI does
   quick, lint, unit, sim, e2e, shipped, kernel
              parts of those
-  release    what takes too long for CI, or the named parts and jobs of it. It continues
-             with the jobs that have no result for today's source
-  status     lists the results of those jobs, and runs nothing
+  release    what a release needs besides CI, in under two hours
+  deep       all other searches, kernels and packages, in most of a day
+  status     lists the results of those two, and runs nothing
+
+`release` and `deep` continue with the jobs that have no result for today's source. With names,
+either runs those jobs, and all jobs of those parts.
 
 A job that fails stops only those that need it, and no test is retried. The summary names each
 failed and each skipped test, and its last line is the count. The exit status is 0 if all
@@ -41,7 +44,8 @@ sys.path.append(str(TOP / "tests/e2e/support"))
 
 import mounting  # noqa: E402
 
-RUNS = "short long all quick lint unit sim e2e shipped kernel release status".split()
+RUNS = "short long all quick lint unit sim e2e shipped kernel release deep status".split()
+RESUMABLE = "release", "deep"
 
 
 def duration(text: str) -> float:
@@ -52,25 +56,21 @@ def duration(text: str) -> float:
     return sum(float(number) * units[unit[0]] for number, unit in re.findall(part, text))
 
 
-def parts_of(job: Job) -> list[str]:
-    return [run.removeprefix("release/") for run in job.runs.split() if run.startswith("release/")]
-
-
 def parse() -> argparse.Namespace:
-    parts = " ".join(dict.fromkeys(part for job in JOBS for part in parts_of(job)))
-    epilog = textwrap.fill(f"The parts of release: {parts}", 96, break_on_hyphens=False)
+    parts = " ".join(dict.fromkeys(part for job in JOBS for part in job.parts))
+    epilog = textwrap.fill(f"The parts of release and deep: {parts}", 96, break_on_hyphens=False)
     parser = argparse.ArgumentParser(prog="tests/run.sh", description=__doc__, epilog=epilog,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("run", nargs="?", default="short", choices=RUNS, metavar="RUN")
-    parser.add_argument("parts", nargs="*", metavar="PART", help="of release, or the name of a job")
+    parser.add_argument("parts", nargs="*", metavar="PART", help="of release and deep, or the name of a job")
     parser.add_argument("--for", dest="seconds", type=duration, metavar="DURATION",
                         help="start no job after that long, as in 2h")
     parser.add_argument("--again", action="store_true", help="also run the jobs that have a result")
     parser.add_argument("--journal", type=Path, default=RESULTS / "journal", metavar="FILE",
                         help="where the results are kept (default: build/results/journal)")
     args = parser.parse_intermixed_args()
-    if args.parts and args.run not in ("release", "status"):
-        parser.error(f"only release and status have parts, {args.run} has none")
+    if args.parts and args.run not in (*RESUMABLE, "status"):
+        parser.error(f"only release, deep and status have parts, {args.run} has none")
     for part in args.parts:
         if not select("release", [part]):
             parser.error(f"no such part: {part}. `status` lists the jobs, and the parts are: {parts}")
@@ -83,9 +83,10 @@ def parse() -> argparse.Namespace:
 
 
 def select(run: str, parts: list[str]) -> list[Job]:
-    if run in ("release", "status"):
-        return [job for job in JOBS if parts_of(job) and (not parts or {job.name, *parts_of(job)} & {*parts})]
-    return [job for job in JOBS if ({"short", "long"} if run == "all" else {run}) & {*job.runs.split()}]
+    if parts:
+        return [job for job in JOBS if job.parts and {job.name, *job.parts} & {*parts}]
+    runs = {"all": ("short", "long"), "status": RESUMABLE}.get(run, (run,))
+    return [job for job in JOBS if any(map(job.is_in, runs))]
 
 
 def head_commit() -> str:
@@ -178,20 +179,20 @@ def check_preconditions(jobs: list[Job]) -> None:
 
 
 def run(args: argparse.Namespace, chosen: list[Job], began: float) -> int:
-    release = args.run == "release"
+    resumable = args.run in RESUMABLE
     if no_mounts := mounting.obstacle():
-        if release:
-            sys.exit(f"run.sh: the release run cannot mount here: {no_mounts}. {mounting.ADVICE}")
+        if resumable:
+            sys.exit(f"run.sh: the {args.run} run cannot mount here: {no_mounts}. {mounting.ADVICE}")
         print(f"run.sh: the tests that mount are skipped: {no_mounts}. {mounting.ADVICE}", flush=True)
     lock = take_lock()
     args.journal.touch()
-    resumes = release and not args.again
+    resumes = resumable and not args.again
     in_order = stages(pending(chosen, args.journal) if resumes else [chosen], resumes)
     jobs = [job for stage in in_order for job in stage]
     common = SHORT_PACKAGES if args.run in ("short", "quick") else LONG_PACKAGES
     packages.provide(list(dict.fromkeys(" ".join([common, *(job.packages for job in jobs)]).split())))
     os.environ.update(ENVIRONMENT)
-    if release:
+    if resumable:
         check_preconditions(jobs)
     plan = Plan(run=os.urandom(4).hex(), journal=str(args.journal.resolve()), commit=head_commit(),
                 inputs=inputs_hashes(jobs), seed=args.seed, no_mounts=no_mounts,
@@ -200,8 +201,8 @@ def run(args: argparse.Namespace, chosen: list[Job], began: float) -> int:
     records = run_stages(in_order, plan, lock)
     unfinished = [job for job in jobs if job.name not in records]
     late = plan.last_start is not None and time.monotonic() > plan.last_start
-    lost, left = ([], unfinished) if release or late else (unfinished, [])
-    if release:  # its summary covers the earlier runs too, and a failure there stands
+    lost, left = ([], unfinished) if resumable or late else (unfinished, [])
+    if resumable:  # its summary covers the earlier runs too, and a failure there stands
         for job, (state, record) in verdicts(chosen, args.journal).items():
             if record and state is not State.VOID:
                 records[job.name] = record
@@ -223,7 +224,8 @@ def main() -> int:
         if args.run == "status":
             if not args.journal.exists():
                 print(f"run.sh: there is no journal at {args.journal}", file=sys.stderr)
-            return summary.print_status(verdicts(chosen, args.journal), head_commit())
+            required = chosen if args.parts else select("release", [])
+            return summary.print_status(verdicts(chosen, args.journal), required, head_commit())
         return run(args, chosen, began)
     except OSError as e:
         sys.exit(f"run.sh: {e}")

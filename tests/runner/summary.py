@@ -40,12 +40,19 @@ def remark(state: State, r: Record, commit: str) -> str:
     return "; ".join(remarks)
 
 
-def print_status(verdicts: dict[Job, tuple[State, Record | None]], commit: str) -> int:
-    """Returns the exit status: 0 only if every job has passed with today's inputs."""
-    print(f"{'job':32}{'state':9}{'commit':16}{'ended (UTC)':19}  wall s")
-    for job, (state, r) in verdicts.items():
-        details = f"{r.commit:16}{r.ended:19}{r.wall_s:8.0f}  {remark(state, r, commit)}" if r else ""
-        print(f"{job.name:32}{state.value:9}{details}".rstrip())
-    counts = collections.Counter(state for state, _ in verdicts.values())
-    print(f"Of {len(verdicts)} jobs: {', '.join(f'{counts[state]} {state.value}' for state in State)}.")
-    return 1 if counts[State.FAILED] else 0 if counts[State.PASSED] == len(verdicts) else 3
+def print_status(verdicts: dict[Job, tuple[State, Record | None]], required: list[Job], commit: str) -> int:
+    """Returns the exit status: 0 if no job has failed, and the required have passed with today's inputs."""
+    states = {job: state for job, (state, _) in verdicts.items()}
+    runs = {run: [job for job in verdicts if job.is_in(run)] for run in ("deep", "release")}
+    print(f"{'job':32}{'state':9}{'run':9}{'commit':16}{'ended (UTC)':19}  wall s")
+    for run, jobs in runs.items():
+        for job in jobs:
+            state, r = verdicts[job]
+            details = f"{r.commit:16}{r.ended:19}{r.wall_s:8.0f}  {remark(state, r, commit)}" if r else ""
+            print(f"{job.name:32}{state.value:9}{run:9}{details}".rstrip())
+    for run, jobs in runs.items():
+        if counts := collections.Counter(states[job] for job in jobs):
+            print(f"Of {len(jobs)} jobs of {run}: {', '.join(f'{counts[s]} {s.value}' for s in State)}.")
+    if State.FAILED in states.values():
+        return 1
+    return 0 if all(states[job] is State.PASSED for job in required) else 3

@@ -901,7 +901,7 @@ ELSEWHERE = {
 
 # No commands, or such as are only looked at.
 SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "One lock"],
-         "docs/installing.md": ["The tarball", "Downloads"],  # tests/run.sh release runs these and the next
+         "docs/installing.md": ["The tarball", "Downloads"],  # tests/run.sh deep runs these and the next
          "docs/reference/building.md": ["Building from source"],
          "docs/containers.md": ["The image", "A cluster with compose", "Running a node in a container"],
          "docs/reference/nodes.md": ["Named volumes"],  # tests/tarball/containers.sh runs these two pages

@@ -81,7 +81,7 @@ JOBS = [{", ".join(rows)}]""")
         return names
 
     def states(self):
-        return dict(line.split()[:2] for line in self.run("status")[1][1:-1])
+        return dict(line.split()[:2] for line in self.run("status")[1][1:] if not line.startswith("Of "))
 
 
 def pytest_row(top, source):
@@ -263,6 +263,25 @@ def test_another_checkout_continues_a_journal_and_makes_again_what_a_job_needs(t
     status, lines = there.run("release", "--journal", journal)
     assert (status, there.ran()) == (0, ["package", "use"]) and "line 3 of" in lines[0]
     assert here.run("status", "--journal", journal)[0] == 0
+
+
+def test_release_and_deep_share_the_journal_and_the_parts(tmp_path):
+    checkout = Checkout(tmp_path, "job('sample', runs='release/search')",
+                        "job('search-1', runs='deep/search')", "job('kernel', runs='deep/kernels')")
+    assert checkout.run("release")[0] == 0 and checkout.ran() == ["sample"]
+    status, lines = checkout.run("status")
+    assert status == 0 and lines[-2].startswith("Of 2 jobs of deep: 0 passed")
+    assert lines[-1].startswith("Of 1 jobs of release: 1 passed")
+    assert checkout.run("status", "search")[0] == 3
+    assert checkout.run("deep", "--for", "0s")[0] == 3 and checkout.ran() == []
+    assert checkout.run("release", "search")[0] == 0 and checkout.ran() == ["search-1"]
+    assert checkout.run("deep")[0] == 0 and checkout.ran() == ["kernel"]
+    assert checkout.run("deep", "--again", "search")[0] == 0 and checkout.ran() == ["sample", "search-1"]
+
+
+def test_a_failure_of_the_deep_run_fails_the_status(tmp_path):
+    checkout = Checkout(tmp_path, "job('sample')", "job('search', 'false', 'deep/search')")
+    assert [checkout.run(run)[0] for run in ("release", "deep", "status")] == [0, 1, 1]
 
 
 def test_no_job_starts_after_the_time_that_was_given(tmp_path):
