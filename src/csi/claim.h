@@ -2,10 +2,11 @@
 /*
  * claim.h - creates, expands and deletes the driver's own volumes.
  *
- * A *claim* is the volume kubernetes/NAME, with its *record*, the file kubernetes/.claims/NAME. The
- * record proves that the driver made the directory. It is outside the volume, where no pod can
- * forge or remove it, and it holds the directory's inode number, so it does not vouch for another
- * that takes the name. Each step below is atomic, and a repeated call goes on from what it finds:
+ * A *volume claim* is the volume kubernetes/NAME, with its *claim record*, the file
+ * kubernetes/.claims/NAME. The record proves that the driver made the directory. It is outside the
+ * volume, where no pod can forge or remove it, and it holds the directory's inode number, so it
+ * does not vouch for another that takes the name. Each step below is atomic, and a repeated call
+ * goes on from what it finds:
  *
  *                                          record    directory
  *     create   1. a transaction            empty     plain

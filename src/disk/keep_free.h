@@ -3,7 +3,7 @@
  * keep_free.h - -o keep_free: the space that a node leaves to the other users of its disk.
  *
  * The *limit* is reached when the disk has less free than the option says, and less than the data
- * directory occupies. The *room* is how much the directory may grow until then.
+ * directory occupies. The room is how much the directory may grow until then.
  *
  * Some of the directory is *spare*: the node can free it by itself. The owners of those files
  * report their sizes here, and free them as the room runs out, in the order of keep_free_part. The

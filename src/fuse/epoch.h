@@ -5,7 +5,7 @@
  * A cluster that is new or has gone back gives the same inode numbers to other files, and a client
  * keeps its mount through that. An *epoch* is a time in which each number means one file. The
  * kernel knows a file by its *kernel ID*: its nodeid (nodeid.h) plus the epoch's *base*, which is
- * the highest kernel ID of all earlier epochs. So their IDs are *stale*, and no request with one
+ * the highest kernel ID of all earlier epochs. So their IDs are stale, and no request with one
  * reaches a handler: it gets ESTALE. To the kernel a new file is another inode, with its own pages,
  * attributes and locks. A member stays in the first epoch, whose base is 0. st_ino has no base.
  *

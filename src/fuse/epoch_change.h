@@ -5,7 +5,7 @@
  * The mount keys its state by inode number, so that is *drained* first: waiting requests end, open
  * files are closed as if by RELEASE, and orphans are freed. The caller, which waits meanwhile, then
  * replaces the tree. From the drain until the next epoch, the mount counts as running, and requests
- * for the tree are *held*. They are admitted afterwards.
+ * for the tree are held. They are admitted afterwards.
  *
  * A directory that the kernel knows is carried into the next epoch if it has the same number, name,
  * mode, owner and ACL in both trees, and the same holds for all directories above it. A process

@@ -8,7 +8,7 @@
  * sender's *account*, first in, first out, until all of these hold:
  *
  *     the window   The account's admitted tickets weigh at most ADMISSION_WINDOW, or it has none.
- *                  A *weight* estimates from above what a command may cost (store/apply/work.h).
+ *                  A weight estimates from above what a command may cost (store/apply/work.h).
  *                  This bounds how long another sender's command queues in the log.
  *     the debt     The time for which its commands did occupy the thread is paid for, by twice as
  *                  much. This leaves half to others. An account in debt has one ticket at a time.

@@ -3,7 +3,7 @@
  * dispatch.h - passes each event of the driver, the applier and the snapshots to the rooms that it
  * concerns.
  *
- * A room calls only those below it. Whatever must reach a higher one comes through these tables.
+ * A folder calls only those below it. Whatever must reach a higher one comes through these tables.
  *
  * Thread: the loop's, unless the table's definition says otherwise.
  */

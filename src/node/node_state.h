@@ -3,12 +3,13 @@
  * node_state.h - what all parts of the running node share: its directory, loop, driver, store and
  * mount, and the ways to wake the loop and to end the run.
  *
- * Each folder of node/ is a *room*, and has a state of its own. This header only points to those
+ * Each folder of node/ has a state of its own. This header only points to those
  * states, so a file has to include the rooms that it uses. Calls go down the list in
  * docs/design/architecture.md; dispatch.h carries events back up.
  *
- * The loop's thread owns the node and its rooms, except for what is atomic or what a room's header
- * gives to another thread. Before that thread starts and after it ends, the main thread does.
+ * The loop's thread owns the node and those states, except for what is atomic or what a folder's
+ * header gives to another thread. Before that thread starts and after it ends, the main thread
+ * does.
  */
 #ifndef RAFTFS_NODE_NODE_STATE_H
 #define RAFTFS_NODE_NODE_STATE_H

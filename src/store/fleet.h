@@ -97,7 +97,7 @@ int store_redo(struct store *store, struct buf *const *records, uint32_t count, 
 
 /*
  * From now on, a file that another node starts to rewrite keeps its previous value until the end:
- * its changes are *withheld* (replica/withhold.h). Before the thread that applies starts.
+ * its changes are withheld (replica/withhold.h). Before the thread that applies starts.
  */
 void store_keep_previous(struct store *store);
 

@@ -2,9 +2,10 @@
 /*
  * coherence.h - keeps the kernel's page cache coherent with this node's own writes.
  *
- * A *change* is a write, a copy or a punched hole. *Page I/O* is a READ for the page cache or a
- * writeback. A cached page is *stale* if it was read before a change of its bytes was applied. The
- * kernel writes whole pages back, so one store to a stale page would undo the change.
+ * This concerns the changes of content: a write, a copy or a punched hole. *Page I/O* is a READ for
+ * the page cache or a writeback. A cached page is stale if it was read before a change of its
+ * bytes was applied. The kernel writes whole pages back, so one store to a stale page would undo
+ * the change.
  *
  * Linux 6.1 leaves cached pages alone when it sends a direct write. Later kernels drop them first,
  * but a fault can read them again before the WRITE arrives. So on every kernel:

@@ -7,7 +7,7 @@
  * for each 4 KiB, while unlocks and other invalidations wait. No notification asks for ordinary
  * writeback, which sends concurrent requests of 1 MiB. syncfs(2) does.
  *
- * So a *run* of single pages, one at a time and ascending within each file, starts a child process
+ * So a run of single pages, one at a time and ascending within each file, starts a child process
  * that calls syncfs(2) on the mount. The run's latest WRITE is held until the child opens the root.
  * The child only saves time: no WRITE is answered before it is committed, and without the child the
  * kernel launders the rest. It is no thread, because it may sleep uninterruptibly until we reply.
@@ -80,7 +80,7 @@ void flusher_note_opendir(struct mount *m, pid_t thread);
  * Older kernels, 6.1 among them, drop a page as soon as its WRITE is queued, unless they launder
  * it. So the end of an invalidation does not mean that its pages are written back. `done` runs,
  * never within this call, once the WRITEs that are queued now have been read, and those of `nodeid`
- * (0: of any file) answered. That takes several *rounds* if the kernel may have more of them than
+ * (0: of any file) answered. That takes several rounds if the kernel may have more of them than
  * slots. Rounds end in time, since other writers may keep it so for ever.
  */
 void flusher_await(struct mount *m, struct flusher_wait *wait, uint64_t nodeid,

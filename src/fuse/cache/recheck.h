@@ -8,11 +8,11 @@
  * copy. It then checks against what it had, and does not say so. Only SETATTR's answer is always
  * taken. ACLs are never older: the kernel forgets them before it asks.
  *
- * So an inode is *in doubt* from when the kernel is given other permissions than before, until it
- * must have taken them: a GETATTR was answered while the file was closed, it is closed now, and
- * nothing has *disturbed* it for a second. What could void an answer disturbs it: a change, a
- * SETATTR, and a descriptor that was open during all answers. The second covers the time that a
- * request spends in the kernel, as in revocation.h.
+ * So an inode has *uncertain permissions* from when the kernel is given other permissions than
+ * before, until it must have taken them: a GETATTR was answered while the file was closed, it is
+ * closed now, and nothing has *disturbed* it for a second. What could void an answer disturbs it: a
+ * change, a SETATTR, and a descriptor that was open during all answers. The second covers the time
+ * that a request spends in the kernel, as in revocation.h.
  *
  * A *recheck* is the daemon's own test of the permission (caller_recheck()):
  *
@@ -43,7 +43,7 @@ struct store_change;
 /* The kernel is given these attributes with a name, which it knows by now. */
 void recheck_note_entry(struct mount *m, uint64_t nodeid, const struct store_attr *attr);
 
-/* Or by GETATTR. False: it must not cache them, since only a later GETATTR can end the doubt. */
+/* Or by GETATTR. False: it must not cache them, since only a later GETATTR makes them certain. */
 bool recheck_note_getattr(struct mount *m, uint64_t nodeid, const struct store_attr *attr);
 
 /* In place of those, it is given a mode with more bits (inotify/answers.h). */

@@ -24,7 +24,7 @@
  * during a rename between two directories, and would fail with ESTALE each time (__d_unalias). If
  * the directory is only on the way to an argument, the stale decoy makes the kernel walk again.
  *
- * Between the two LOOKUPs, another thread's may *displace* the source: it finds that the name has
+ * Between the two LOOKUPs, another thread's may displace the source: it finds that the name has
  * lost its inode, so the kernel_cache forgets it. That is recorded by name and inode.
  *
  * A name is doubted when its removal is about to be visible. A query may still find it, and the
@@ -38,7 +38,7 @@
  * the reply is then given twice.
  *
  * Callers in other PID namespaces have no thread ID, so their call is never known to be a rename,
- * and they are *refused* with ESTALE. Their source is a name that another node has just taken away,
+ * and they are refused with ESTALE. Their source is a name that another node has just taken away,
  * or the one by which their user found the inode last. What must be told apart is a repetition from
  * another thread's rename:
  *
@@ -50,9 +50,10 @@
  *                           target. Without such an entry, all are refused until a walk has
  *                           begun in its directory.
  *
- * With an entry, the LOOKUP waits for a *probe*: an invalidation of the target, which needs that
- * lock. Once it has ended, no rename holds the source. If it is blocked, all are refused as above,
- * which the kernel hides from a revalidation. Meanwhile no walk begins there: its GETATTR is held.
+ * With an entry, the LOOKUP waits for a *directory probe*: an invalidation of the target, which
+ * needs that lock. Once it has ended, no rename holds the source. If it is blocked, all are refused
+ * as above, which the kernel hides from a revalidation. Meanwhile no walk begins there: its GETATTR
+ * is held.
  *
  * A decoy would need no thread ID, but O_PATH, inotify and bind mounts would keep it without any
  * request. A new generation would fail the file's descriptors with EIO.

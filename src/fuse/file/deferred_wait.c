@@ -70,7 +70,7 @@ static void hold_for_name(struct deferred *d, struct request *r, enum deferred_n
 }
 
 /* The opener's other threads race with it like other processes: they must see no empty value. */
-static bool hold_holders_read(struct request *r, const struct inode *inode, request_fn *again)
+static bool hold_own_read(struct request *r, const struct inode *inode, request_fn *again)
 {
     struct deferred *d = inode->pending;
     while (d && deferred_has_failed(state_of(d)))
@@ -92,7 +92,7 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
     if (!inode) /* as for every directory */
         return need == DEFERRED_CHANGE && deferred_hold_name(r, need, ino, "", again);
     bool reads_own = r->opcode == FUSE_READ && r->handle->deferred; /* also for the page cache */
-    if ((need == DEFERRED_CONTENT || reads_own) && hold_holders_read(r, inode, again))
+    if ((need == DEFERRED_CONTENT || reads_own) && hold_own_read(r, inode, again))
         return true;
     for (struct deferred *d = inode->pending; d; d = d->next) {
         if (need == DEFERRED_CHANGE && deferred_hold_change(d, r, again))

@@ -2,10 +2,10 @@
 /*
  * descriptor_search.h - whether a process has a descriptor of a handle.
  *
- * A *holder* is a process that has a descriptor with a deferred change or a rewrite. It sees its
+ * A process that has a descriptor with a deferred change or a rewrite sees its
  * own truncation, and never waits for its own rewrite: `{ echo a; cat f; } > f`. FUSE does not say
  * who has inherited or duplicated a descriptor, but it reports each close(2): the process that
- * opened the file is a holder until it closes a descriptor. Others are looked up
+ * opened the file counts as having one until it closes one. Others are looked up
  * (descriptor_match.h).
  *
  * Only a process's lowest and highest descriptors are searched, unless it has opened or written the
@@ -14,8 +14,8 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_FUSE_HOLDER_H
-#define RAFTFS_FUSE_HOLDER_H
+#ifndef RAFTFS_FUSE_FILE_DESCRIPTOR_SEARCH_H
+#define RAFTFS_FUSE_FILE_DESCRIPTOR_SEARCH_H
 
 #include "fuse/file/descriptor_match.h"
 #include "fuse/file/inode.h"

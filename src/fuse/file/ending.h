@@ -2,13 +2,13 @@
 /*
  * ending.h - getting the end of a rewrite into the log (store/apply/rewrites.h).
  *
- * A command of its own would double the cost of `echo v > key`. So an end *lingers*, and is
+ * A command of its own would double the cost of `echo v > key`. So an end is delayed, and
  * piggybacked on the next change of this node, whatever that is. Requests that arrive may lead to
  * one, and so may the answer to a change that is in flight. So it is sent alone once the mount has
- * had neither for a moment, or after 4 ms; the other lingering ends are then piggybacked on it.
+ * had neither for a moment, or after 4 ms; the other delayed ends are then piggybacked on it.
  *
  * No change overtakes an end, because a local client shows a file only from its end on
- * (store/replica/withhold.h). A change carries all lingering ends. Those that do not fit into it,
+ * (store/replica/withhold.h). A change carries all delayed ends. Those that do not fit into it,
  * which below LEVEL_MANY_ENDS is all but one, and those that have failed are sent just before it.
  * The leader may still refuse or lose the command that has an end. So a change *follows* the
  * earlier ends that are unconfirmed: the store refuses it if it comes too early (submit.h).
@@ -18,7 +18,7 @@
  * If that fails too, it is retried each second, unless the leader has ended the claim first. An end
  * keeps its inode, which tells this node's readers that the marked value is whole (readers.h).
  *
- * The *discard* of a closed O_TMPFILE (store/apply/tmpfile.h) is an end too, but does not linger.
+ * The *discard* of a closed O_TMPFILE (store/apply/tmpfile.h) is an end too, but is not delayed.
  *
  * Thread: the loop's.
  */
@@ -36,8 +36,8 @@ struct mount;
 
 /* A mount's. */
 struct endings {
-    struct list lingering; /* oldest first */
-    uint32_t count;        /* of them */
+    struct list delayed; /* oldest first */
+    uint32_t count;      /* of them */
     struct timer timer;
     uint64_t requests; /* that the channel had read when the timer was started */
     struct list failed;
@@ -57,7 +57,7 @@ void ending_begin(struct inode *inode);
 void ending_discard(struct inode *inode);
 
 /*
- * Puts the lingering ends into a command that is encoded next, and returns them for
+ * Puts the delayed ends into a command that is encoded next, and returns them for
  * ending_note_carrier(); NULL if there are none.
  */
 struct ending *ending_piggyback(struct mount *m, struct command *command);

@@ -4,7 +4,7 @@
  *
  * A listing leaves out the names that were made after its start (store_list()), or a loop that
  * makes a name for each one that it reads would never end. The position in a listing is the
- * kernel's offset; its *end* is kept here, from the first READDIR that needs it until a rewind or
+ * kernel's offset; its end is kept here, from the first READDIR that needs it until a rewind or
  * RELEASEDIR.
  *
  * A later end is never wrong, it only shows more. So an open directory without one takes it when it

@@ -12,10 +12,10 @@
  * in the queue, and fall silent. The leader or the writer's next daemon then ends the rewrite on a
  * part. So after such a *premature* end, and whenever it polls, the reader recalls like a new one.
  *
- * These do not wait: the rewrite's holders (descriptor_search.h); readers in .raft/local; and
- * readers of a value that this node has just finished, whose end is still on its way. With
- * consistency=local, reads must work without a quorum: they wait only while there is a leader, and
- * for at most 3 s.
+ * These do not wait: processes that have the rewrite's descriptor (descriptor_search.h); readers in
+ * .raft/local; and readers of a value that this node has just finished, whose end is still on its
+ * way. With consistency=local, reads must work without a quorum: they wait only while there is a
+ * leader, and for at most 3 s.
  *
  * Thread: the loop's, except mount_has_readers() and mount_rewrite_ended().
  */

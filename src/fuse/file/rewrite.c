@@ -411,7 +411,7 @@ static void note_claimed(struct handle *handle, int status, const struct store_r
     if (w->state == REWRITE_ENDING && !w->claiming)
         give_up_turn(handle);
     end_unused_claim(inode);
-    readers_wake(inode); /* holders among them */
+    readers_wake(inode); /* some may have its descriptor */
 }
 
 void rewrite_await_turn(struct handle *handle, struct waiter *waiter)

@@ -8,7 +8,7 @@
  *
  *     this node's turn     is taken in OPEN, which waits in a queue. A later request could not: it
  *                          holds the inode's lock, which the running rewrite needs
- *     the cluster's turn   is taken by the *claim* of the command that empties the file, and afresh
+ *     the cluster's turn   is taken by the claim of the command that empties the file, and afresh
  *                          by that of the first write (store/apply/rewrites.h). If the store queues
  *                          the claim, the command is repeated when its turn comes
  *

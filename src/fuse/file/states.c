@@ -84,10 +84,10 @@ static const uint8_t rewrite_table[REWRITE_STATES][REWRITE_EVENTS] = {
 };
 
 static const uint8_t ending_table[ENDING_STATES][ENDING_EVENTS] = {
-    [ENDING_NONE]        = {[ENDING_ON_BEGIN]     = TO(ENDING_LINGERING),
+    [ENDING_NONE]        = {[ENDING_ON_BEGIN]     = TO(ENDING_DELAYED),
                             [ENDING_ON_DISCARD]   = TO(ENDING_SENT),
                             [ENDING_ON_FAILURE]   = TO(ENDING_FAILED)}, /* in the predecessor */
-    [ENDING_LINGERING]   = {[ENDING_ON_PIGGYBACK] = TO(ENDING_PIGGYBACKED),
+    [ENDING_DELAYED]   = {[ENDING_ON_PIGGYBACK] = TO(ENDING_PIGGYBACKED),
                             [ENDING_ON_TIMER]     = TO(ENDING_SENT)},
     [ENDING_PIGGYBACKED] = {[ENDING_ON_SUCCESS]   = TO(ENDING_NONE),
                             [ENDING_ON_FAILURE]   = TO(ENDING_SENT)},

@@ -67,7 +67,7 @@ enum rewrite_event {
 
 enum ending_state {
     ENDING_NONE,
-    ENDING_LINGERING,   /* for another command */
+    ENDING_DELAYED,     /* for another command */
     ENDING_PIGGYBACKED, /* on one that is in flight */
     ENDING_SENT,        /* as a command of its own */
     ENDING_FAILED,      /* it is sent again after a pause */

@@ -30,10 +30,10 @@ static bool is_still_open(const struct inode *inode)
     return false;
 }
 
-uint64_t stream_end_number(struct inode *inode, uint64_t lingering)
+uint64_t stream_end_number(struct inode *inode, uint64_t delayed)
 {
     struct mount *m = inode->mount;
-    bool closed = inode->has_unreported_close || (lingering && !(lingering & REWRITES_NOT_CLOSED));
+    bool closed = inode->has_unreported_close || (delayed && !(delayed & REWRITES_NOT_CLOSED));
     inode->has_unreported_close = false;
     if (!is_enabled(m) || !is_still_open(inode))
         return m->counters.claim;

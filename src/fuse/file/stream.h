@@ -9,7 +9,7 @@
  *     an end (ending.h)     has flags that say whether such a handle is open, and one was closed
  *     a later change        has COMMAND_UNCLOSED, also while the rewrite seems to last: the leader
  *                           may have ended it
- *     the close             is one more end, unless the rewrite's own still lingers
+ *     the close             is one more end, unless the rewrite's own is still delayed
  *
  * Below LEVEL_CLOSE_EVENTS the debt is only noted, since the level may rise before the close.
  *
@@ -28,8 +28,8 @@ struct inode;
 /* `command` is about to be sent for `handle`, which may be NULL. */
 void stream_flag_change(const struct handle *handle, struct command *command);
 
-/* The number, with flags, of an end that starts now. It replaces `lingering`, unless that is 0. */
-uint64_t stream_end_number(struct inode *inode, uint64_t lingering);
+/* The number, with flags, of an end that starts now. It replaces `delayed`, unless that is 0. */
+uint64_t stream_end_number(struct inode *inode, uint64_t delayed);
 
 /* Before the handle's last rewrite_end(). True: the caller must request an end. */
 bool stream_close(struct handle *handle);

@@ -2,11 +2,11 @@
 /*
  * submit.h - the one way by which the mount's commands reach the log.
  *
- *     feature level -> lingering ends are added -> the fence -> the log -> [the orphan] -> done
+ *     feature level -> delayed ends are added -> the fence -> the log -> [the orphan] -> done
  *
  * A *change* is a command that a program has asked for. It names this node's lock lease
- * (fence/fence.h), and takes along the ends of rewrites that linger (ending.h). The mount's own
- * commands, such as that end or an unlock, do neither.
+ * (fence/fence.h), and takes along the ends of rewrites that are delayed (ending.h). The mount's
+ * own commands, such as that end or an unlock, do neither.
  *
  * The store refuses a change that may have overtaken an end (store/apply/rewrites.h). It is then
  * sent again at once, which puts it behind that end. If the end is still unconfirmed after the
@@ -17,12 +17,12 @@
  *
  * In a buffered volume a change may be answered before it reaches the log (buffer/buffer.h). One
  * that a delegation has refused is sent again after that has ended, or fails with -EROFS at the
- * timeout. A sender that must first see the holder's changes repeats it itself.
+ * timeout. A sender that must first see that node's changes repeats it itself.
  *
- * A file that has left the tree lives on as this node's *orphan* (store/orphans/orphans.h). A
+ * A file that has left the tree lives on as this node's orphan (store/orphans/orphans.h). A
  * change through a descriptor means that very file, so it is applied to the orphan instead.
  *
- * Changes of content can be *paused*, for one that has to be ordered with all others.
+ * Changes of content can be paused, for one that has to be ordered with all others.
  *
  * A command counts as running (mount_state.h) until its `done` has returned.
  *

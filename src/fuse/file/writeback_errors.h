@@ -20,8 +20,8 @@
  * exit ignores its result, as most programs do. Such an error fails the next FSYNC of any handle
  *
  *   - if the caller has opened a handle that may have stored;
- *   - or if it is *abandoned*: one of those was released, or its opener has exited. A fenced handle
- *     abandons nothing, so its process leaves no error to its successor.
+ *   - or if one of those was released, or its opener has exited. A fenced handle
+ *     does not count, so its process leaves no error to its successor.
  *
  * The handles' errors outlast a restart and a crash. One that only `unsynced` has does not.
  *

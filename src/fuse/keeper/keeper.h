@@ -6,7 +6,7 @@
  * ledger (ledger.h), so after the daemon's death the mount *lingers*: calls wait in the kernel. The
  * next daemon takes it over (takeover.h). If none comes in time, the keeper closes it.
  *
- * A killed daemon can be *stuck* until some request is answered (guard.h), and keeps its ports and
+ * A killed daemon can be stuck until some request is answered (guard.h), and keeps its ports and
  * its directory meanwhile. So after a second the keeper fails the requests that may hold a lock of
  * the kernel, until that daemon has exited. Its children can be stuck too, and a container restarts
  * only once it is empty. For those, the keeper at first spares the requests that can be repeated.

@@ -199,9 +199,9 @@ static bool step(struct supervisor *t, bool retries)
     return !retries || poll(events, 1, RETRY_MS) <= 0;
 }
 
-static void *watch(void *tether)
+static void *watch(void *supervisor)
 {
-    while (step(tether, true))
+    while (step(supervisor, true))
         continue;
     return NULL;
 }

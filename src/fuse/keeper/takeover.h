@@ -9,9 +9,10 @@
  *     a request in flight   is served again, once, if it changes nothing; else it gets ETIMEDOUT
  *     an open file          goes on; with a lock it is lost (fence/fence.h). It is stale
  *                           (takeover_admission.h) if it is special or removed, has a deferred
- * change, or is in the middle of a rewrite a view                goes on without its value, so it
- * gives ESTALE if the file has changed the kernel's cache    is checked against the tree, as after
- * a snapshot inotify watches       are told of all that may not have been replayed
+ *                           change, or is in the middle of a rewrite
+ *     a view                goes on without its value, so it gives ESTALE if the file has changed
+ *     the kernel's cache    is checked against the tree, as after a snapshot
+ *     inotify watches       are told of all that may not have been replayed
  *
  * The old ledger is only read, and stays with the keeper until a complete new one replaces it. So a
  * kill at any step leaves the takeover to the next daemon.

@@ -4,15 +4,16 @@
  *
  * Three things of the dead daemon's can still reach this one:
  *
- *     its handles    Those that could not be restored are *stale*, and give ESTALE.
+ *     its handles    Those that could not be restored are stale, and give ESTALE.
  *     its replies    The store commits late, so it may be *behind* what programs have seen.
  *                    Requests wait for it. If that takes too long they are served, but no handle of
  *                    that daemon's can read until the store has caught up. Neither applies to reads
  *                    of an open file whose own last change the store has.
  *                    No signal interrupts a FLUSH, writeback or AIO. The first needs no store,
  *                    and such a WRITE is served early, so that a process can end
- * (writeback/dying_callers.h). its replayer   It is killed with its daemon (inotify/replayer.h),
- * but may be in the middle of a call, which this daemon would take for a real change.
+ *                    (writeback/dying_callers.h).
+ *     its replayer   It is killed with its daemon (inotify/replayer.h), but may be in the middle of
+ *                    a call, which this daemon would take for a real change.
  *
  * Thread: the loop's.
  */

@@ -6,8 +6,8 @@
  *
  * Any thread that may ask the store.
  */
-#ifndef RAFTFS_FUSE_INHERITED_H
-#define RAFTFS_FUSE_INHERITED_H
+#ifndef RAFTFS_FUSE_OPS_INHERITED_XATTRS_H
+#define RAFTFS_FUSE_OPS_INHERITED_XATTRS_H
 
 #include <stdint.h>
 

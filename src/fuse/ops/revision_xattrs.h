@@ -9,8 +9,8 @@
  * before feature level 1. Both can be read by name and are in no list, so that programs which copy
  * attributes skip them; they are read-only.
  */
-#ifndef RAFTFS_FUSE_CHANGED_H
-#define RAFTFS_FUSE_CHANGED_H
+#ifndef RAFTFS_FUSE_OPS_REVISION_XATTRS_H
+#define RAFTFS_FUSE_OPS_REVISION_XATTRS_H
 
 #include <stdbool.h>
 

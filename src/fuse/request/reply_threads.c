@@ -27,7 +27,7 @@ enum {
 };
 
 struct direct_read {
-    struct map_link link; /* in replier->reads */
+    struct map_link link; /* in threads->reads */
     uint32_t uid;
     uint32_t caller;
 };
@@ -397,9 +397,9 @@ static bool close_pool(struct reply_pool *pool)
 
 bool reply_threads_close(struct mount *m)
 {
-    struct reply_threads *replier = &m->requests.reply_threads;
-    map_free_all(&replier->reads, offsetof(struct direct_read, link));
-    if (replier->fusectl >= 0)
-        close(replier->fusectl);
-    return close_pool(replier->pool);
+    struct reply_threads *threads = &m->requests.reply_threads;
+    map_free_all(&threads->reads, offsetof(struct direct_read, link));
+    if (threads->fusectl >= 0)
+        close(threads->fusectl);
+    return close_pool(threads->pool);
 }

@@ -3,8 +3,8 @@
  * event_ring.h - a ring buffer of recent events, in which each reader has its own position.
  *
  * The ring has a size limit in bytes. A new event evicts the oldest ones, even if a reader has not
- * seen them, so a slow reader never delays a writer. That reader finds its position (its *place*)
- * gone, and learns from which index on the ring is complete.
+ * seen them, so a slow reader never delays a writer. That reader finds its position gone, and
+ * learns from which index on the ring is complete.
  *
  * Events arrive in index order. Several may share an index, and are evicted together.
  *

@@ -10,13 +10,13 @@
  * Turns are taken in ascending order of inode numbers, or two transactions could deadlock. Blocked
  * by a lower file, a transaction gives up the higher turns and takes them again afterwards.
  *
- * If the caller holds the rewrite (file/descriptor_search.h), it shares that turn and does not
- * wait.
+ * If the caller has the rewrite's descriptor (file/descriptor_search.h), it shares that turn and
+ * does not wait.
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_FUSE_TXN_TURNS_H
-#define RAFTFS_FUSE_TXN_TURNS_H
+#ifndef RAFTFS_FUSE_TXN_REWRITE_WAIT_H
+#define RAFTFS_FUSE_TXN_REWRITE_WAIT_H
 
 #include "base/array.h"
 #include "fuse/request/request.h"

@@ -12,7 +12,7 @@
  *  3. They are committed as soon as the cluster accepts them. FSYNC waits for that, and so does a
  *     call that releases or weakens such a lock. Shared memory (cache/mappings.h) is no
  *     other node's concern until its last lock is released.
- *  4. Otherwise they are *dropped*, and those holders lose their locks and are fenced
+ *  4. Otherwise they are dropped, and those holders lose their locks and are fenced
  *     (fence/fence.h) before they can see the older bytes. The node's other locks stay.
  *
  * Bytes are dropped if the cluster refuses them at an unlock, which must work on a full disk; in an
@@ -22,11 +22,11 @@
  * the most loses them, so that it cannot evict small ones.
  *
  * A commit must not overtake a change that supersedes its bytes, nor be overtaken by one. So it
- * runs in *rounds* of about 1 MiB, for each of which the mount's other changes of content are
+ * runs in rounds of about 1 MiB, for each of which the mount's other changes of content are
  * paused (file/submit.h). A WRITE that has timed out needs no care: its bytes are retained too, and
  * it never lands after a later change (backend.h).
  *
- * A WRITE that an ending process waits for is *acknowledged* instead (dying_callers.h). Its bytes
+ * A WRITE that an ending process waits for is acknowledged instead (dying_callers.h). Its bytes
  * are retained with or without a lock, and precede every unlock. No msync(2) has failed for them,
  * so all who may map the file are fenced if they are dropped. Their process is gone before
  * mappers.h can find its locks, so they come with their *guards*: the files under whose locks they

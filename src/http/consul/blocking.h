@@ -10,7 +10,7 @@
  * An answer that is no news keeps the client's index. Servers whose events began at different
  * indexes thus agree on the latest of them.
  *
- * Equal queries sleep together in a *round*, and share the one read that begins after it has ended.
+ * Equal queries sleep together in a round, and share the one read that begins after it has ended.
  * A thousand watchers of one key thus cost the mount one read for each change.
  *
  * While there is a round, the thread `tracker` keeps .raft/events open and ends the rounds that it

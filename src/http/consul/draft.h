@@ -2,7 +2,7 @@
 /*
  * draft.h - builds the transaction that sets and deletes keys, whatever files are in the way.
  *
- * A draft knows *facts*, which are files as they were read, and the *effects* of its own lines on
+ * A draft knows *facts*, which are files as they were read, and the effects of its own lines on
  * them. It reads a fact that it lacks at once. Each fact that it uses becomes a condition, so the
  * facts need not be of one log index: if any is outdated, the commit fails with ECANCELED.
  *

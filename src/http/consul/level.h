@@ -2,7 +2,7 @@
 /*
  * level.h - the names for ?keys&separator=/, without all that is beneath them.
  *
- * A subdirectory is shown only if it holds a key, and one key proves that: its *witness*. So this
+ * A subdirectory is shown only if it holds a key, and one key proves that: its witness. So this
  * lists the level, looks for witnesses in the local replica, and lists the level again in one
  * transaction with them. A subdirectory without a witness is read whole there. The result is thus
  * one consistent readout, which gives the same names as the whole tree.

@@ -2,7 +2,7 @@
 /*
  * prune.h - removes the directories that PUT has made, once they hold no key.
  *
- * Such a directory has a *mark*: the user, group and umask that made it. It is pruned only if
+ * Such a directory has a mark: the user, group and umask that made it. It is pruned only if
  * making it again would give the same owner, mode, ACLs and attributes, so that no setting of an
  * operator is lost. One that holds only its value file (scope.h) becomes that file again.
  *

@@ -8,7 +8,7 @@
  *     ID/info       the settings, as JSON. The session is *valid* exactly while this exists
  *     ID/alive      expires after twice the TTL. Without it the session is *due*
  *     ID/ended      `info`, renamed while an end takes several transactions
- *     ID/key-HASH   the *record* of a lock: the key's name
+ *     ID/key-HASH   the record of a lock: the key's name
  *     delay-HASH    expires after the lock delay
  *
  * A key is held if it has XATTR_SESSION and that session has its record; a copy of the file has
@@ -19,8 +19,8 @@
  * Keys and prefixes are stored relative to the directory's parent, since a member and a client see
  * the same files under different paths.
  *
- * Any server *ends* a due session (session_end.c): when a request names it or meets one of its
- * keys, and in a *sweep*. After an outage or an election it first waits one TTL, in which renewals
+ * Any server ends a due session (session_end.c): when a request names it or meets one of its
+ * keys, and in a sweep. After an outage or an election it first waits one TTL, in which renewals
  * succeed. So does a new server, unless no election was held since the session was created.
  *
  * Functions that return a reply give a refusal, or status 0. Thread: any that may wait for the

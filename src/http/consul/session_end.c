@@ -2,7 +2,7 @@
 /*
  * session_end.c - ends sessions, and frees or deletes their keys.
  *
- * A *step* is one transaction, conditional on the tag of the session's directory and on the
+ * A step is one transaction, conditional on the tag of the session's directory and on the
  * revision of each key. So a renewal, a new lock or another server's step cancels it. If one step
  * takes all keys, the end is atomic. Otherwise the first renames `info`, and any server can
  * continue. A key that this server cannot free is skipped: it stays held, with its record, until

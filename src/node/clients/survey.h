@@ -2,7 +2,7 @@
 /*
  * survey.h - the text of .raft/connections: the clients that are connected to each member.
  *
- * A *survey* asks every member, this one included. The member's server thread lists its
+ * A survey asks every member, this one included. The member's server thread lists its
  * connections at that moment, so nothing is kept or sent between reads. A member that is down,
  * or has not answered within the capped timeout, is named instead:
  *

@@ -2,8 +2,8 @@
 /*
  * aliases.h - where the files of a path have been, or have gone, by renames of directories.
  *
- * Such a rename leaves no record of the files in the directory. An *alias* is a place that a series
- * of them has connected with the path, forward or backward in time.
+ * Such a rename leaves no record of the files in the directory. A *path alias* is a place that a
+ * series of them has connected with the path, forward or backward in time.
  *
  * Thread: the one that has the archive.
  */

@@ -5,7 +5,7 @@
  *
  * The first configuration lists all nodes, so no write is acknowledged by the founder alone.
  *
- * A cluster that dials an empty directory, in search of another incarnation, *claims* it. That
+ * A cluster that dials an empty directory, in search of another incarnation, claims it. That
  * prevents a new cluster, but not joining. The claimant's address is only shown, never dialled: it
  * may be of a cluster that once had this address, and that the operator does not mean.
  *

@@ -2,7 +2,7 @@
 /*
  * bootstrap_rules.h - decides whether a node with an empty directory creates a cluster.
  *
- * Such a node asks every address of every name in -join, its own too, in *rounds*. Only an explicit
+ * Such a node asks every address of every name in -join, its own too, in rounds. Only an explicit
  * answer counts as empty (struct raft_net_newcomer): a member, an earlier release and a node that
  * is starting or being repaired give none. A round is *clear* if all its nodes are empty, have the
  * same options and different names, and none is claimed by a cluster. The *founder* creates the

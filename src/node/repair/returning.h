@@ -2,7 +2,7 @@
 /*
  * returning.h - a member that was removed for its silence (-o remove_after) joins again by itself.
  *
- * The cluster records the members it has *dropped* in this way (raft/core/standby.c), and says so
+ * The cluster records the members it has dropped in this way (raft/core/standby.c), and says so
  * when such a node dials or asks to join. The node ends its run, and asks to be admitted under a
  * new incarnation, since one that has left never comes back. Only when a leader has committed that
  * are log and store set aside. Until then the directory is unchanged, and the next start does the

@@ -3,7 +3,7 @@
  * overdue.h - the leader ends rewrites that their own node has failed to end
  * (store/apply/rewrites.h) because it died, stalled or was partitioned.
  *
- * The leader samples its applied index at each *tick*. A claim is overdue if it was first in its
+ * The leader samples its applied index at each tick. A claim is overdue if it was first in its
  * queue OVERDUE_TICKS ticks ago, a little longer than its node lets a rewrite last. Only ticks of
  * the current leadership count, and a stalled leader misses its ticks. So time without a leader
  * never ends a rewrite. The file may still be open, so the end is an early one.

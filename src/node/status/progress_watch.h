@@ -17,8 +17,8 @@
  * other members hear of it at once, since it may not be safe to stop one of them meanwhile.
  *
  * An idle cluster writes nothing for this. Only if a member says that a large proposal was lost
- * does the leader propose a *probe*, a large command without effect: if that does not commit, or
- * does not reach that member, the core knows whose link is at fault.
+ * does the leader propose a *commit probe*, a large command without effect: if that does not
+ * commit, or does not reach that member, the core knows whose link is at fault.
  *
  * Thread: the loop's.
  */

@@ -7,7 +7,7 @@
  * counting from the grant's arrival: it waits in a socket for a second, while entries are committed
  * without the holder. A node that must not trust its clock (options.lease) asks for none.
  *
- * Several requests are in flight over a long link. Each carries a *stamp*, its time plus a random
+ * Several requests are in flight over a long link. Each carries a stamp, its time plus a random
  * salt, so the holder keeps no list of them, and a grant to an earlier process matches no time.
  *
  * Renewals run from a read until options.idle_us after the last one. Their interval is a third of

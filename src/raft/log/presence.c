@@ -5,7 +5,7 @@
  * An open file outlives its name, so writes and syncs would succeed although the next start cannot
  * find them. After each sync the writer therefore looks its segment up by name. The others are
  * checked when a segment is begun, at closing, and by raft_log_check(). Once one is gone the log is
- * *lost* until it is closed: nothing more is written, removed or reported as durable.
+ * lost until it is closed: nothing more is written, removed or reported as durable.
  *
  * A log that lacks only its newest segments looks whole to the next start, which would then vote
  * without what it has acknowledged. So an empty file takes the newest one's place: every release

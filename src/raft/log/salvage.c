@@ -2,7 +2,7 @@
 /*
  * salvage.c - makes a log that lacks segments usable again, for a recovery.
  *
- * A *run* is a sequence of segments, none empty, without a gap in their numbers. Each run is a log
+ * A run is a sequence of segments, none empty, without a gap in their numbers. Each run is a log
  * by itself, since its first header says where it begins. The newest run that begins no later than
  * the state machine ends has all the entries that can still be applied. The other segments are
  * renamed, not deleted. Nothing depends on the order of that, so it can be repeated after a crash.

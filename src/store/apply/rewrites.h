@@ -3,18 +3,19 @@
  * rewrites.h - the replicated side of rewrites: which files hold a partly written value, and which
  * node may rewrite a file next. fuse/file/rewrite.h says what a rewrite is.
  *
- * A command that starts a rewrite carries a *claim*, a number that only grows within its session.
- * The claims on one file form a queue, with at most one claim per session:
+ * A command that starts a rewrite carries a *rewrite claim*, a number that only grows within its
+ * session. The claims on one file form a queue, with at most one claim per session:
  *
- *     first in the queue   the command is applied, and the inode gets the *mark* (attr.rewriting)
+ *     first in the queue   the command is applied, and the inode gets the *rewrite mark*
+ *                          (attr.rewriting)
  *     any other place      the command fails with REWRITES_QUEUED; the claim keeps its place
  *
- * An *end* removes a session's claim. If that was the first, the mark is cleared and the next claim
- * has its turn: its node repeats the command. Without the queue, a node whose end rides on its next
- * claim would keep the file for ever. An end is END_REWRITE, or rides on any other command of the
- * session and is applied before it; from LEVEL_MANY_ENDS on, many can. It names a number and leaves
- * higher ones alone, so a late end cannot cut a later rewrite short. Claims also end with their
- * session.
+ * The *end of a rewrite* removes a session's claim. If that was the first, the mark is cleared and
+ * the next claim has its turn: its node repeats the command. Without the queue, a node whose end
+ * rides on its next claim would keep the file for ever. An end is END_REWRITE, or rides on any
+ * other command of the session and is applied before it; from LEVEL_MANY_ENDS on, many can. It
+ * names a number and leaves higher ones alone, so a late end cannot cut a later rewrite short.
+ * Claims also end with their session.
  *
  * The log may have a session's commands in another order than they were sent, or lack some. So from
  * LEVEL_MANY_ENDS on, a change that is sent while ends are on their way has COMMAND_FOLLOWS. It

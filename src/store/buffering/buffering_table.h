@@ -2,7 +2,7 @@
 /*
  * buffering_table.h - how the store keeps buffering.h's answers current.
  *
- * Rules note the volumes that they concern (volumes_note_buffering()). Their rows are *staged*
+ * Rules note the volumes that they concern (volumes_note_buffering()). Their rows are staged
  * within the transaction, where reading may still fail it, and published when it becomes visible.
  *
  * Under the store's writer_lock.

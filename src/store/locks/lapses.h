@@ -6,7 +6,7 @@
  *        ^───────────────────┘ any command of the session
  *
  * The locks of a *lapsed* lease (lock_leases.h) stay in the table, but exclude no other session. A
- * *successor* is a session that gets a conflicting lock; or that changes, removes or renames a
+ * *lock successor* is a session that gets a conflicting lock; or that changes, removes or renames a
  * locked file, or renames a directory above one, as a start script does to get rid of a stale lock.
  *
  * A conflicting grant ends the lease in its own entry. The rest is found by *stamps*: the ctimes of

@@ -43,7 +43,7 @@ bool lock_queue_end_session(struct txn *t, uint64_t session)
 /* ---- Reading a queue ---- */
 
 /*
- * Waiters that want the same range in the same mode are a *class*. A lock that conflicts with
+ * Waiters that want the same range in the same mode are a class. A lock that conflicts with
  * one of a class conflicts with its first, or with its first of another owner. So a long queue is
  * read only up to those *representatives*, and costs as much as it has classes.
  */

@@ -2,7 +2,7 @@
 /*
  * lock_queue.h - the waiters for a file's locks, in the order in which they are served.
  *
- * A *waiter* is a row of the table `lock_wait`. Its node names it by a *ticket*; its *place* is the
+ * A *waiter* is a row of the table `lock_wait`. Its node names it by a ticket; its *place* is the
  * order of arrival. A waiter gets its *turn* once it conflicts with no holder and no waiter ahead.
  * The turn reserves the lock: no other owner gets it. The waiter's node then repeats the command,
  * and takes it. So a waiter costs two commands however long it waits, and one that gives up never

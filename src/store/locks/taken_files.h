@@ -5,9 +5,9 @@
  * *Taking* a file ends the session's locks on it, and raises the number of its lease by one. A note
  * says which file has ended the old number. So every command that names the old number is refused,
  * and no change in flight lands before its node has judged it. The refusal has that file in its
- * `offset`, or 0 if the whole lease has ended. A *probe*, which is an UNLOCK of no file, also gets
- * the files of all later numbers as its output, as 64-bit numbers. The notes end with a probe that
- * names the current number.
+ * `offset`, or 0 if the whole lease has ended. A lease probe, which is an UNLOCK of no file, also
+ * gets the files of all later numbers as its output, as 64-bit numbers. The notes end with a probe
+ * that names the current number.
  *
  * A mount of 0.7.0 forgets all its locks at any refusal. At level 8 only a client can be one. So
  * a client loses single files only while its last lock or probe had COMMAND_LOCK_BY_FILE.

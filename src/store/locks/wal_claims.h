@@ -5,8 +5,8 @@
  * SQLite's transactions lock the *WAL bytes* of the -shm file, 120 to 127. Each process that uses
  * the database also holds the *users' byte*, 128, until it closes the file (os_unix.c).
  *
- * A *claim* is a row that excludes all other sessions from the WAL bytes, and no owner of its own
- * session. That node may then grant them without a command (fuse/lock/wal_locks.h).
+ * A *WAL claim* is a row that excludes all other sessions from the WAL bytes, and no owner of its
+ * own session. That node may then grant them without a command (fuse/lock/wal_locks.h).
  *
  * A lock with COMMAND_LOCK_CLAIMS gives its owner a claim, if the owner holds the users' byte of a
  * -shm file (shm_names.h) and no other session holds or awaits a WAL byte. Its result has an output

@@ -3,7 +3,7 @@
  * pending.h - the inodes and names that pending changes (predict.h) have touched.
  *
  * Each has one entry, with its state after the last such change and that change's number. A
- * volume's entries are also in its *queue*, by number, so retiring visits only those that go. A
+ * volume's entries are also in its queue, by number, so retiring visits only those that go. A
  * change of a name also changes its directory and its inode, so their entries outlive the name's.
  *
  * The applying thread notes what this node's commands have made of each inode here. Retiring

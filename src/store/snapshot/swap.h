@@ -3,7 +3,7 @@
  * swap.h - installs a snapshot in a new member by replacing the file store.db.
  *
  * A transaction (install.c) writes each page twice, and needs space for both copies. An empty store
- * has no state that anybody uses, so the snapshot is instead copied to a *staged* file, which is
+ * has no state that anybody uses, so the snapshot is instead copied to a staged file, which is
  * synced and renamed to store.db. A crash leaves the old file or the new one, and store_open()
  * removes a staged one.
  *

@@ -22,7 +22,7 @@ void lease_table_put(struct txn *t, const struct lease_row *before, const struct
 void lease_table_remove(struct txn *t, const struct lease_row *l);
 
 /*
- * A statement that gives node, session and number of each *holder*: a lease with a lock, a waiter,
+ * A statement that gives node, session and number of each lease with a lock, a waiter,
  * a stream or an ephemeral file.
  */
 sqlite3_stmt *lease_table_list_holders(struct sql *sql);

@@ -35,9 +35,9 @@ static sem_t opened;                /* or the open waits */
 
 void __real_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
 void __wrap_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
-bool __real_leaving_inodes_has(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+bool __real_leaving_inodes_has(struct leaving_inodes *leaving, struct store *store, uint64_t ino,
                                uint64_t now_us);
-bool __wrap_leaving_inodes_has(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+bool __wrap_leaving_inodes_has(struct leaving_inodes *leaving, struct store *store, uint64_t ino,
                                uint64_t now_us);
 void __real_request_delay(struct request *r, request_fn *then);
 void __wrap_request_delay(struct request *r, request_fn *then);
@@ -58,11 +58,11 @@ void __wrap_mount_changes_pending(struct mount *m, const struct store_change *it
         continue;
 }
 
-bool __wrap_leaving_inodes_has(struct leaving_inodes *doomed, struct store *store, uint64_t ino,
+bool __wrap_leaving_inodes_has(struct leaving_inodes *leaving, struct store *store, uint64_t ino,
                                uint64_t now_us)
 {
     (void)now_us;
-    return __real_leaving_inodes_has(doomed, store, ino, lookup_us);
+    return __real_leaving_inodes_has(leaving, store, ino, lookup_us);
 }
 
 static void note_open(void)
@@ -106,7 +106,7 @@ static void a_lookup_waits_for_a_large_batch(void **state)
     open_during_removal(s, "open", 0);
 }
 
-static void a_listing_gives_the_kernel_no_doomed_inode(void **state)
+static void a_listing_gives_the_kernel_no_leaving_inode(void **state)
 {
     NEEDS_MOUNT(s);
     open_during_removal(s, "list", 0);
@@ -122,26 +122,26 @@ static void a_removal_that_keeps_failing_holds_up_no_reader(void **state)
 {
     NEEDS_MOUNT(s);
     solo_unmount(s); /* so the store is idle, as between two tries */
-    struct leaving_inodes doomed = {0};
-    leaving_inodes_init(&doomed);
-    leaving_inodes_add(&doomed, s->store, 7, 1);
-    leaving_inodes_add(&doomed, s->store, 8, 2);
-    leaving_inodes_add(&doomed, s->store, 7, DOOMED_US);
-    assert_true(__real_leaving_inodes_has(&doomed, s->store, 7, DOOMED_US));
-    assert_false(__real_leaving_inodes_has(&doomed, s->store, 7, DOOMED_US + 1));
-    assert_true(__real_leaving_inodes_has(&doomed, s->store, 8, DOOMED_US + 1));
-    assert_int_equal(doomed.inodes.count, 1);
-    leaving_inodes_close(&doomed);
+    struct leaving_inodes leaving = {0};
+    leaving_inodes_init(&leaving);
+    leaving_inodes_add(&leaving, s->store, 7, 1);
+    leaving_inodes_add(&leaving, s->store, 8, 2);
+    leaving_inodes_add(&leaving, s->store, 7, LEAVING_US);
+    assert_true(__real_leaving_inodes_has(&leaving, s->store, 7, LEAVING_US));
+    assert_false(__real_leaving_inodes_has(&leaving, s->store, 7, LEAVING_US + 1));
+    assert_true(__real_leaving_inodes_has(&leaving, s->store, 8, LEAVING_US + 1));
+    assert_int_equal(leaving.inodes.count, 1);
+    leaving_inodes_close(&leaving);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         ON_A_MOUNT(a_lookup_waits_for_a_large_batch),
-        ON_A_MOUNT(a_listing_gives_the_kernel_no_doomed_inode),
+        ON_A_MOUNT(a_listing_gives_the_kernel_no_leaving_inode),
         ON_A_MOUNT(a_lookup_waits_for_a_slow_batch),
         ON_A_MOUNT(a_removal_that_keeps_failing_holds_up_no_reader),
     };
     sem_init(&opened, 0, 0);
-    return cmocka_run_group_tests_name("doomed", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("leaving", tests, NULL, NULL);
 }
