@@ -7,7 +7,7 @@
 #include "fuse/buffer/delegation.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
-#include "fuse/fence/loss_survey.h"
+#include "fuse/fence/fenced_handles.h"
 #include "fuse/fence/process_scan.h"
 #include "fuse/file/deferred_change.h"
 #include "fuse/lock/lock_owner.h"
@@ -150,7 +150,7 @@ static void take_locks(const struct survey *s, const struct process_scan *census
                 any |= lose_locks(h);
     if (!any)
         return;
-    loss_survey_start(m);
+    fenced_handles_find(m);
     failed_pages_commit_all(m); /* which drops what that survey fences */
     held_locks_release_lost(m);
 }

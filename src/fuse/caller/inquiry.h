@@ -34,7 +34,7 @@
 /* No process has these users, so a search of all processes uses up no user's threads. */
 #define INQUIRY_FOR_SURVIVORS ((uid_t)-1)
 #define INQUIRY_FOR_WATCHES   ((uid_t)-2)
-#define INQUIRY_FOR_CENSUS    ((uid_t)-3)
+#define INQUIRY_FOR_SCANS     ((uid_t)-3)
 
 enum inquiry_state { INQUIRY_QUEUED, INQUIRY_ASKING, INQUIRY_ANSWERED, INQUIRY_ABANDONED };
 

@@ -11,7 +11,7 @@
 #include "fuse/fence/lock_record.h"
 #include "fuse/fence/lost_descriptors.h"
 #include "fuse/fence/passed_descriptors.h"
-#include "fuse/fence/survivors.h"
+#include "fuse/fence/previous_holders.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/request/request.h"
@@ -33,8 +33,8 @@ void fence_init(struct fence *fence)
 void fence_open(struct mount *m)
 {
     m->fencing.fence.record = lock_record_open(m->mountpoint, m->device);
-    m->fencing.fence.survivors = survivors_load(m->mountpoint);
-    m->fencing.fence.has_survivors = m->fencing.fence.survivors != NULL;
+    m->fencing.fence.previous = previous_holders_load(m->mountpoint);
+    m->fencing.fence.has_previous_holders = m->fencing.fence.previous != NULL;
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         lock_owner_record(h);
     fenced_processes_search(m);
@@ -44,7 +44,7 @@ void fence_close(struct mount *m)
 {
     struct fence *fence = &m->fencing.fence;
     lock_record_close(fence->record);
-    survivors_free(fence->survivors);
+    previous_holders_free(fence->previous);
     array_free(&fence->users);
     fenced_processes_free(m);
     while (list_pop_front(&m->files.lost))
@@ -54,11 +54,11 @@ void fence_close(struct mount *m)
 
 bool fence_has_losses(const struct mount *m)
 {
-    return !list_is_empty(&m->files.lost) || m->fencing.fence.has_survivors ||
+    return !list_is_empty(&m->files.lost) || m->fencing.fence.has_previous_holders ||
            m->fencing.fence.expects_loss;
 }
 
-void fence_forget_findings(struct mount *m)
+void fence_forget_searches(struct mount *m)
 {
     m->fencing.fence.loss = number_loss();
 }
@@ -67,7 +67,7 @@ void fence_lose(struct handle *handle)
 {
     if (!handle->lost)
         list_push_back(&handle->mount->files.lost, &handle->of_lost);
-    fence_forget_findings(handle->mount);
+    fence_forget_searches(handle->mount);
     handle->lost = true;
 }
 
@@ -86,7 +86,8 @@ bool fence_file_is_lost(const struct handle *handle)
         if (h->lost)
             return true;
     const struct fence *fence = &handle->mount->fencing.fence;
-    return fence->has_survivors && survivors_had_locked(fence->survivors, handle_ino(handle));
+    return fence->has_previous_holders &&
+           previous_holders_had_locked(fence->previous, handle_ino(handle));
 }
 
 /* ---- A sweep ---- */
@@ -94,19 +95,19 @@ bool fence_file_is_lost(const struct handle *handle)
 struct sweep {
     struct inquiry inquiry;
     struct mount *mount;
-    struct survivors *survivors;
+    struct previous_holders *previous;
     pid_t survivor;
 };
 
 static void find_survivor(struct inquiry *inquiry)
 {
     struct sweep *s = (struct sweep *)inquiry;
-    s->survivor = survivors_find(s->survivors, s->survivor);
+    s->survivor = previous_holders_find(s->previous, s->survivor);
 }
 
 static void destroy_sweep(struct inquiry *inquiry)
 {
-    survivors_free(((struct sweep *)inquiry)->survivors);
+    previous_holders_free(((struct sweep *)inquiry)->previous);
 }
 
 static void note_survivor(struct fence *fence, pid_t survivor)
@@ -118,7 +119,7 @@ static void note_survivor(struct fence *fence, pid_t survivor)
     else if (!survivor && fence->survivor)
         report_info("the previous daemon's lock holders are gone");
     fence->survivor = survivor;
-    fence->has_survivors = survivor != 0;
+    fence->has_previous_holders = survivor != 0;
 }
 
 static void on_swept(struct inquiry *inquiry, bool known)
@@ -133,13 +134,13 @@ static void on_swept(struct inquiry *inquiry, bool known)
 
 static void sweep_if_due(struct mount *m)
 {
-    if (!m->fencing.fence.has_survivors || clock_mono_us() < m->fencing.fence.next_sweep_us)
+    if (!m->fencing.fence.has_previous_holders || clock_mono_us() < m->fencing.fence.next_sweep_us)
         return;
     struct sweep *s = memory_alloc(sizeof(*s));
     *s = (struct sweep){
         .inquiry = {.ask = find_survivor, .answered = on_swept, .destroy = destroy_sweep},
         .mount = m,
-        .survivors = survivors_copy(m->fencing.fence.survivors),
+        .previous = previous_holders_copy(m->fencing.fence.previous),
         .survivor = m->fencing.fence.survivor};
     m->fencing.fence.next_sweep_us = UINT64_MAX;
     m->running++;
@@ -153,7 +154,7 @@ struct check {
     struct fence_origin origin;
     void (*done)(void *ctx, int status);
     void *ctx;
-    bool has_caused_survey; /* a writeback, whose file has had a fenced user */
+    bool has_caused_scan; /* a writeback, whose file has had a fenced user */
     bool has_sound_users;
 };
 
@@ -225,7 +226,7 @@ struct waiting_check {
     struct check check;
 };
 
-static void on_surveys_done(struct waiter *waiter, int status)
+static void on_scans_done(struct waiter *waiter, int status)
 {
     (void)status;
     struct waiting_check *waiting = map_entry(waiter, struct waiting_check, waiter);
@@ -234,18 +235,18 @@ static void on_surveys_done(struct waiter *waiter, int status)
     run_check(&check);
 }
 
-static void await_surveys(const struct check *check)
+static void await_scans(const struct check *check)
 {
     struct waiting_check *waiting = memory_alloc(sizeof(*waiting));
-    *waiting = (struct waiting_check){.waiter.resume = on_surveys_done, .check = *check};
+    *waiting = (struct waiting_check){.waiter.resume = on_scans_done, .check = *check};
     waiters_add(&check->mount->fencing.fence.waiting, &waiting->waiter);
 }
 
-bool fence_await_surveys(struct mount *m, struct waiter *waiter)
+bool fence_await_scans(struct mount *m, struct waiter *waiter)
 {
-    if (m->fencing.fence.surveys)
+    if (m->fencing.fence.scans)
         waiters_add(&m->fencing.fence.waiting, waiter);
-    return m->fencing.fence.surveys > 0;
+    return m->fencing.fence.scans > 0;
 }
 
 static bool taints_pages(const struct handle *h)
@@ -262,11 +263,11 @@ bool fence_refuses_pages(const struct inode *inode)
     return inode->purges > 0;
 }
 
-static bool awaits_surveys(const struct fence *fence, const struct fence_origin *origin)
+static bool awaits_scans(const struct fence *fence, const struct fence_origin *origin)
 {
     if (origin->caller && !origin->is_repeated)
         return fence->expects_loss;
-    return (origin->handle || origin->caller) && fence->surveys;
+    return (origin->handle || origin->caller) && fence->scans;
 }
 
 /* The survey decides which handles are fenced. If it cannot tell, the pages are refused. */
@@ -274,14 +275,14 @@ static void on_users_examined(void *ctx, bool is_clear)
 {
     struct check check = *(struct check *)ctx;
     memory_free(ctx);
-    if (!is_clear && check.has_caused_survey) {
+    if (!is_clear && check.has_caused_scan) {
         check.done(check.ctx, -EIO);
         return;
     }
     check.has_sound_users = is_clear;
-    check.has_caused_survey = !is_clear;
+    check.has_caused_scan = !is_clear;
     if (!is_clear)
-        passed_descriptors_survey(check.mount);
+        passed_descriptors_scan(check.mount);
     run_check(&check);
 }
 
@@ -302,11 +303,11 @@ static void run_check(const struct check *check)
     struct mount *m = check->mount;
     const struct fence_origin *origin = &check->origin;
     const struct handle *handle = origin->handle;
-    const bool awaits = awaits_surveys(&m->fencing.fence, origin);
+    const bool awaits = awaits_scans(&m->fencing.fence, origin);
     if ((handle && handle->lost) || (!awaits && is_suspected(check))) {
         check->done(check->ctx, -EIO);
     } else if (awaits) {
-        await_surveys(check);
+        await_scans(check);
     } else if (origin->caller && fence_has_losses(m)) {
         sweep_if_due(m);
         start_examination(check, true);
@@ -345,17 +346,17 @@ void fence_check_request(struct request *r, request_fn *then)
 
 /* ---- A survey ---- */
 
-void fence_begin_survey(struct mount *m)
+void fence_begin_scan(struct mount *m)
 {
-    m->fencing.fence.surveys++;
+    m->fencing.fence.scans++;
     m->running++;
 }
 
-void fence_end_survey(struct mount *m)
+void fence_end_scan(struct mount *m)
 {
-    if (--m->fencing.fence.surveys == 0) {
+    if (--m->fencing.fence.scans == 0) {
         m->fencing.fence.expects_loss = m->fencing.fence.spreads = false;
-        resend_rules_end_surveys(m);
+        resend_rules_end_scans(m);
         waiters_resume(&m->fencing.fence.waiting, 0);
     }
     mount_ran(m);

@@ -8,7 +8,8 @@
  * descriptor may take the lock itself, and is then free, with its own descendants.
  *
  * Locks are also lost when the daemon ends. The next daemon at the mount point fences those holders
- * (survivors.h). While changes arrive, it *sweeps* /proc once a second to learn when they are gone.
+ * (previous_holders.h). While changes arrive, it *sweeps* /proc once a second to learn when they
+ * are gone.
  *
  * Every change passes fence_check() before it is proposed. One that has passed already names the
  * lock lease, and is refused where it is applied (store/locks/lock_leases.h).
@@ -16,8 +17,8 @@
  * Two kinds of change have no caller to look at: a deferred truncation or creation, and the
  * writeback of a mapped page. Their process may be gone by then, so their *handle* is fenced while
  * it can still be told: when a fenced process opens it, or by a *survey* at the moment of the loss
- * (loss_survey.h). Changes wait for the survey. A process that gets a lost descriptor later causes
- * another one (passed_descriptors.h).
+ * (fenced_handles.h). Changes wait for the survey. A process that gets a lost descriptor later
+ * causes another one (passed_descriptors.h).
  *
  * If /proc blocks, a caller is examined again without the mappings. If it still blocks, its change
  * is refused.
@@ -40,22 +41,22 @@ struct inode;
 struct lock_record;
 struct mount;
 struct request;
-struct survivors;
+struct previous_holders;
 
 /* A mount's. */
 struct fence {
     uint64_t loss;     /* numbers the last one, uniquely among this process's mounts */
     uint64_t closes;   /* of lost descriptors, each of which may leave a mapping */
-    uint32_t surveys;  /* that are running */
+    uint32_t scans;    /* that are running */
     bool expects_loss; /* by one of those, so all changes wait for them */
     bool spreads;      /* they also end the other locks of fenced processes */
     struct list waiting;
-    struct array users;          /* passed_descriptors.c's */
-    struct lock_record *record;  /* NULL: the mount is not served */
-    struct survivors *survivors; /* NULL: earlier mounts have left no lock */
-    bool has_survivors;          /* as far as is known */
-    pid_t survivor;              /* that the last sweep found */
-    uint64_t next_sweep_us;      /* UINT64_MAX while one runs */
+    struct array users;                /* passed_descriptors.c's */
+    struct lock_record *record;        /* NULL: the mount is not served */
+    struct previous_holders *previous; /* NULL: earlier mounts have left no lock */
+    bool has_previous_holders;         /* as far as is known */
+    pid_t survivor;                    /* that the last sweep found */
+    uint64_t next_sweep_us;            /* UINT64_MAX while one runs */
 };
 
 void fence_init(struct fence *fence);
@@ -76,18 +77,18 @@ void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void 
 /* The same for a request: `then` runs with r->status set. */
 void fence_check_request(struct request *r, void (*then)(struct request *r));
 
-/* The handle's lock is lost. After the last one, call loss_survey_start(). */
+/* The handle's lock is lost. After the last one, call fenced_handles_find(). */
 void fence_lose(struct handle *handle);
 
-/* Every process is searched afresh (findings.h). */
-void fence_forget_findings(struct mount *m);
+/* Every process is searched afresh (search_cache.h). */
+void fence_forget_searches(struct mount *m);
 
 /* Around an inquiry for which writebacks must wait. */
-void fence_begin_survey(struct mount *m);
-void fence_end_survey(struct mount *m);
+void fence_begin_scan(struct mount *m);
+void fence_end_scan(struct mount *m);
 
 /* True: `waiter` is resumed once the running surveys have ended. */
-bool fence_await_surveys(struct mount *m, struct waiter *waiter);
+bool fence_await_scans(struct mount *m, struct waiter *waiter);
 
 /* After those: whether a fenced process or a suspect may have stored to the file's dirty pages. */
 bool fence_refuses_pages(const struct inode *inode);

@@ -10,8 +10,8 @@
 #include "fuse/caller/process.h"
 #include "fuse/fence/lost_descriptors.h"
 #include "fuse/fence/passed_descriptors.h"
+#include "fuse/fence/previous_holders.h"
 #include "fuse/fence/process_scan.h"
-#include "fuse/fence/survivors.h"
 #include "fuse/file/handle.h"
 
 enum { MOST_NAMED = 16 };
@@ -119,24 +119,24 @@ static void on_timer(struct timer *timer)
 /* ---- Finding members ---- */
 
 /* A survey that runs by now has begun since the member was found. */
-static void on_surveys_done(struct waiter *waiter, int status)
+static void on_scans_done(struct waiter *waiter, int status)
 {
     (void)status;
-    passed_descriptors_survey(map_entry(waiter, struct member, survey)->mount);
+    passed_descriptors_scan(map_entry(waiter, struct member, survey)->mount);
 }
 
-static void add_member(struct mount *m, struct fenced_process fenced, bool is_surveyed)
+static void add_member(struct mount *m, struct fenced_process fenced, bool is_scanned)
 {
     const uint64_t key = (uint64_t)fenced.process;
     if (map_find(&m->fencing.fenced.members, key))
         return;
     struct member *member = memory_alloc(sizeof(*member));
     *member = (struct member){
-        .mount = m, .fenced = fenced, .timer.expired = on_timer, .survey.resume = on_surveys_done};
+        .mount = m, .fenced = fenced, .timer.expired = on_timer, .survey.resume = on_scans_done};
     map_insert(&m->fencing.fenced.members, key, &member->link);
     timer_start(&m->timers, &member->timer, TIMER_1_S);
-    if (!is_surveyed && !fence_await_surveys(m, &member->survey))
-        passed_descriptors_survey(m);
+    if (!is_scanned && !fence_await_scans(m, &member->survey))
+        passed_descriptors_scan(m);
 }
 
 void fenced_processes_note(struct mount *m, struct fenced_process fenced)
@@ -144,53 +144,53 @@ void fenced_processes_note(struct mount *m, struct fenced_process fenced)
     add_member(m, fenced, false);
 }
 
-/* An opener counts as a holder in the census even if it has left the descriptor to a child. */
-static bool has_descriptor(const struct process_scan *census, const struct scanned_process *p,
+/* An opener counts as a holder in the scan even if it has left the descriptor to a child. */
+static bool has_descriptor(const struct process_scan *scan, const struct scanned_process *p,
                            const struct handle *lost)
 {
     return p && p->lost_ino &&
-           (p->is_hidden ? p == process_scan_find(census, handle_opener(lost))
-                         : process_scan_has_file(census, p, lost, true));
+           (p->is_hidden ? p == process_scan_find(scan, handle_opener(lost))
+                         : process_scan_has_file(scan, p, lost, true));
 }
 
-static void add_holders(struct mount *m, const struct process_scan *census, bool is_surveyed)
+static void add_holders(struct mount *m, const struct process_scan *scan, bool is_scanned)
 {
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
         if (h->opener == 0)
-            add_member(m, (struct fenced_process){0, h->nodeid}, is_surveyed);
-        for (size_t i = 0; i < census->count; i++) {
-            const struct scanned_process *p = &census->processes[i];
-            if (has_descriptor(census, p, h) &&
-                !has_descriptor(census, process_scan_parent(census, p), h))
-                add_member(m, (struct fenced_process){p->id, h->nodeid}, is_surveyed);
+            add_member(m, (struct fenced_process){0, h->nodeid}, is_scanned);
+        for (size_t i = 0; i < scan->count; i++) {
+            const struct scanned_process *p = &scan->processes[i];
+            if (has_descriptor(scan, p, h) &&
+                !has_descriptor(scan, process_scan_parent(scan, p), h))
+                add_member(m, (struct fenced_process){p->id, h->nodeid}, is_scanned);
         }
     }
-    if (!census->is_known)
+    if (!scan->is_known)
         fenced_processes_search(m);
 }
 
-void fenced_processes_note_all(struct mount *m, const struct process_scan *census)
+void fenced_processes_note_all(struct mount *m, const struct process_scan *scan)
 {
-    add_holders(m, census, true);
+    add_holders(m, scan, true);
 }
 
-static void on_census(struct mount *m, const struct process_scan *census)
+static void on_scan(struct mount *m, const struct process_scan *scan)
 {
-    add_holders(m, census, false);
+    add_holders(m, scan, false);
 }
 
 struct survivor_search {
     struct inquiry inquiry;
     struct mount *mount;
-    struct survivors *survivors;
+    struct previous_holders *previous;
     struct array found; /* of struct fenced_process */
 };
 
 static bool add_if_survivor(void *ctx, pid_t process)
 {
     struct survivor_search *s = ctx;
-    const uint64_t ino = survivors_file_of(s->survivors, process);
-    if (ino && !survivors_file_of(s->survivors, process_parent(process)))
+    const uint64_t ino = previous_holders_file_of(s->previous, process);
+    if (ino && !previous_holders_file_of(s->previous, process_parent(process)))
         *(struct fenced_process *)array_extend(&s->found, sizeof(struct fenced_process)) =
             (struct fenced_process){process, ino};
     return false;
@@ -213,7 +213,7 @@ static void on_survivors(struct inquiry *inquiry, bool known)
 
 static void destroy_search(struct inquiry *inquiry)
 {
-    survivors_free(((struct survivor_search *)inquiry)->survivors);
+    previous_holders_free(((struct survivor_search *)inquiry)->previous);
     array_free(&((struct survivor_search *)inquiry)->found);
 }
 
@@ -223,7 +223,7 @@ static void search_survivors(struct mount *m)
     *s = (struct survivor_search){
         .inquiry = {.ask = find_survivors, .answered = on_survivors, .destroy = destroy_search},
         .mount = m,
-        .survivors = survivors_copy(m->fencing.fence.survivors)};
+        .previous = previous_holders_copy(m->fencing.fence.previous)};
     m->running++;
     inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
 }
@@ -233,10 +233,10 @@ static void on_search(struct timer *timer)
     struct mount *m = map_entry(timer, struct mount, fencing.fenced.search);
     if (m->locks.leaving)
         return;
-    if (m->fencing.fence.has_survivors)
+    if (m->fencing.fence.has_previous_holders)
         search_survivors(m);
     if (!list_is_empty(&m->files.lost))
-        process_scan_start(m, on_census);
+        process_scan_start(m, on_scan);
 }
 
 void fenced_processes_search(struct mount *m)

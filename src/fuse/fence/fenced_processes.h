@@ -2,14 +2,14 @@
 /*
  * fenced_processes.h - the set of processes that have a lost descriptor (fence.h), for an operator.
  *
- * A census (process_scan.h) and a search for survivors (survivors.h) fill it, so it has idle
+ * A scan (process_scan.h) and a search for previous (previous_holders.h) fill it, so it has idle
  * processes too: one that holds a lock only to be the single instance never gets an error. A
  * refused change adds its caller. Of several holders in a line of descent only the highest is a
  * member, since that one has to be restarted. A member that no survey has found causes one, for its
  * mappings.
  *
  * A member is listed in .raft/locks, and examined once a second until it is no longer fenced. It
- * may have left its descriptor to a daemon, so another census follows. Many programs recover or
+ * may have left its descriptor to a daemon, so another scan follows. Many programs recover or
  * exit at their first EIO. So the log, `health:` and the metric only *name* a member that is still
  * fenced at its first examination.
  *
@@ -39,7 +39,7 @@ struct fenced_processes {
 };
 
 void fenced_processes_note(struct mount *m, struct fenced_process fenced);
-void fenced_processes_note_all(struct mount *m, const struct process_scan *census);
+void fenced_processes_note_all(struct mount *m, const struct process_scan *scan);
 
 /* Looks for members in a second, if any lock is still lost. */
 void fenced_processes_search(struct mount *m);

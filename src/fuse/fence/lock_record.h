@@ -4,8 +4,8 @@
  *
  * A process can outlive the daemon that granted its lock, and use paths in the next mount. The
  * kernel keeps no FUSE locks, so only this record tells the next daemon which descriptors of the
- * dead mount were locked (survivors.h). It is an array of entries, one for each handle that holds a
- * lock or has lost one, in
+ * dead mount were locked (previous_holders.h). It is an array of entries, one for each handle that
+ * holds a lock or has lost one, in
  *
  *     /dev/shm/raftfs-locks.DEVICE.HASH.RANDOM
  *

@@ -5,8 +5,8 @@
 #include "base/memory.h"
 #include "fuse/caller/maps.h"
 #include "fuse/caller/process.h"
-#include "fuse/fence/findings.h"
-#include "fuse/fence/survivors.h"
+#include "fuse/fence/previous_holders.h"
+#include "fuse/fence/search_cache.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
 
@@ -28,8 +28,8 @@ struct lost_descriptors {
     dev_t device;
     uint64_t loss;
     uint64_t closes;
-    struct survivors *survivors; /* or NULL */
-    bool any;                    /* of the files is lost */
+    struct previous_holders *previous; /* or NULL */
+    bool any;                          /* of the files is lost */
     size_t count;
     struct open_file *files;
 };
@@ -65,14 +65,15 @@ struct lost_descriptors *lost_descriptors_collect(struct mount *m, const struct 
     lost->device = m->device;
     lost->loss = m->fencing.fence.loss;
     lost->closes = m->fencing.fence.closes;
-    lost->survivors =
-        m->fencing.fence.has_survivors ? survivors_copy(m->fencing.fence.survivors) : NULL;
+    lost->previous = m->fencing.fence.has_previous_holders
+                         ? previous_holders_copy(m->fencing.fence.previous)
+                         : NULL;
     lost->any = !list_is_empty(&m->files.lost);
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
         if (h == first_lost(h->inode))
             add_files(&files, h->inode, through);
-    for (size_t i = 0; lost->survivors && i < survivors_count(lost->survivors); i++) {
-        const struct inode *inode = inode_find(m, survivors_ino(lost->survivors, i));
+    for (size_t i = 0; lost->previous && i < previous_holders_count(lost->previous); i++) {
+        const struct inode *inode = inode_find(m, previous_holders_ino(lost->previous, i));
         if (inode && !first_lost(inode)) /* a repetition is harmless: none of them is traced */
             add_files(&files, inode, through);
     }
@@ -83,7 +84,7 @@ struct lost_descriptors *lost_descriptors_collect(struct mount *m, const struct 
 
 void lost_descriptors_free(struct lost_descriptors *lost)
 {
-    survivors_free(lost->survivors);
+    previous_holders_free(lost->previous);
     memory_free(lost->files);
     memory_free(lost);
 }
@@ -138,7 +139,7 @@ bool lost_descriptors_opened_by(const struct lost_descriptors *lost, pid_t threa
 
 static bool is_known_holder(const struct lost_descriptors *lost, pid_t process)
 {
-    const enum finding_state state = findings_state(lost->loss, process);
+    const enum finding_state state = search_cache_state(lost->loss, process);
     return state == FINDING_NONE ? lost_descriptors_opened_by(lost, process)
                                  : state == FINDING_HOLDER;
 }
@@ -331,14 +332,14 @@ static struct search search_process(const struct lost_descriptors *lost, pid_t t
                                     bool with_mappings)
 {
     struct search s = {0};
-    if (lost->survivors)
-        survivors_examine(lost->survivors, thread, with_mappings, &s.evidence);
+    if (lost->previous)
+        previous_holders_examine(lost->previous, thread, with_mappings, &s.evidence);
     if (lost->any)
         search_descriptors(lost, thread, &s);
     if (lost->any && with_mappings)
         search_mappings(lost, thread, &s);
     if (count_evidence(&s) > 0)
-        findings_note_evidence(lost->loss, process_id(thread));
+        search_cache_note_evidence(lost->loss, process_id(thread));
     return s;
 }
 
@@ -348,7 +349,7 @@ static bool is_concerned(const void *ctx, struct file_id file)
 {
     const struct lost_descriptors *lost = ctx;
     return has_lost_handle(lost, file) ||
-           (lost->survivors && survivors_concern(lost->survivors, file));
+           (lost->previous && previous_holders_concern(lost->previous, file));
 }
 
 /* False if the process cannot be identified, or looks different for the moment. */
@@ -387,7 +388,7 @@ static bool complete_key(const struct lost_descriptors *lost, pid_t thread, stru
 /* An ancestor has passed nothing that it received since on to a child that it had already. */
 static bool was_clear_after_fork(const struct finding_key *key, pid_t child)
 {
-    const uint64_t cleared_us = child ? findings_cleared_us(key) : 0;
+    const uint64_t cleared_us = child ? search_cache_cleared_us(key) : 0;
     return cleared_us && process_phase(child) == PROCESS_LIVES &&
            !process_is_younger(child, cleared_us);
 }
@@ -418,13 +419,13 @@ static struct search search_once(const struct lost_descriptors *lost, pid_t thre
     if (has_key && was_clear_after_fork(&key, child))
         return s;
     has_key = has_key && complete_key(lost, thread, &key);
-    if (has_key && findings_get(&key, &s.evidence) && still_holds(lost, thread, &s))
+    if (has_key && search_cache_get(&key, &s.evidence) && still_holds(lost, thread, &s))
         return s;
     array_free(&s.evidence);
     s = search_process(lost, thread, with_mappings);
     bool may_mix_up = count_evidence(&s) > 0 && (s.has_sound || find_opened(lost, thread, false));
     if (has_key && !s.hidden && !s.executes && !may_mix_up)
-        findings_put(&key, &s.evidence);
+        search_cache_put(&key, &s.evidence);
     return s;
 }
 

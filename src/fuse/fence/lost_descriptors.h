@@ -8,8 +8,8 @@
  * root has itself opened a sound handle for each such descriptor that it did not inherit.
  *
  * That count may be out of date: a thread that polls the lock has closed its handle before the
- * mount hears of it. So for a root that is known as a holder (findings.h), a handle counts only if
- * it has a lock, or if the request in question has come through it.
+ * mount hears of it. So for a root that is known as a holder (search_cache.h), a handle counts only
+ * if it has a lock, or if the request in question has come through it.
  *
  * What cannot be traced counts as lost: a descriptor that came over a socket, or whose opener has
  * exited or closed its copy.
@@ -18,8 +18,8 @@
  * with a lost handle is traced to the highest ancestor that has it at the same address, and is
  * sound if that one has opened a sound handle of the file, and no lost one.
  *
- * A process is searched once after each loss (findings.h), and again when its descriptors of those
- * files have changed, or it or a holder has closed a lost one. The kernel tells a file system
+ * A process is searched once after each loss (search_cache.h), and again when its descriptors of
+ * those files have changed, or it or a holder has closed a lost one. The kernel tells a file system
  * nothing of one that comes over a socket (receive_fd()), and that may take the number of any that
  * was just closed. So each question lists DESCRIPTORS_MOST, and a process with more is searched
  * again once a second. That delay only concerns a process that never had the lock while it was
@@ -48,7 +48,7 @@ struct lost_holder {
 };
 
 /*
- * Whether the thread's process has one, here or on an earlier mount (survivors.h); or with
+ * Whether the thread's process has one, here or on an earlier mount (previous_holders.h); or with
  * `ancestors` one of those, unless a process below it holds a lock on the same file now. Where
  * /proc is closed, only an opener is known to. Of several such ancestors in a row, gives the
  * highest.

@@ -5,10 +5,10 @@
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
-#include "fuse/fence/findings.h"
+#include "fuse/fence/handle_users.h"
 #include "fuse/fence/lost_descriptors.h"
 #include "fuse/fence/process_scan.h"
-#include "fuse/fence/standing.h"
+#include "fuse/fence/search_cache.h"
 #include "fuse/file/handle.h"
 
 struct user {
@@ -21,16 +21,16 @@ static bool may_store_pages(const struct handle *h)
     return handle_may_be_mapped(h) && !h->lost && !h->fenced && h->cache == h->inode->cache;
 }
 
-void passed_descriptors_note_users(struct mount *m, const struct process_scan *census)
+void passed_descriptors_note_users(struct mount *m, const struct process_scan *scan)
 {
     struct array *users = &m->fencing.fence.users;
-    if (!census->is_known)
+    if (!scan->is_known)
         return;
     array_free(users);
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
-        for (size_t i = 0; may_store_pages(h) && i < census->count; i++) {
-            const struct scanned_process *p = &census->processes[i];
-            if (!p->is_fenced && process_scan_has_file(census, p, h, true))
+        for (size_t i = 0; may_store_pages(h) && i < scan->count; i++) {
+            const struct scanned_process *p = &scan->processes[i];
+            if (!p->is_fenced && process_scan_has_file(scan, p, h, true))
                 *(struct user *)array_extend(users, sizeof(struct user)) =
                     (struct user){h->id.key, p->id};
         }
@@ -47,7 +47,7 @@ void passed_descriptors_note_close(const struct handle *closed, pid_t thread)
         map_find(&m->fencing.fenced.members, (uint64_t)process))
         m->fencing.fence.closes++; /* it may have handed the lock over, to any process */
     else
-        findings_note_close(process);
+        search_cache_note_close(process);
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
         if (process && may_store_pages(h) && h->inode->paged &&
             process_id(handle_opener(h)) == process) {
@@ -129,28 +129,28 @@ static bool may_have_pages(const struct handle *h)
     return handle_may_be_mapped(h) && h->inode->paged && !h->lost && !h->fenced;
 }
 
-static void on_later_census(struct mount *m, const struct process_scan *census)
+static void on_later_scan(struct mount *m, const struct process_scan *scan)
 {
-    struct survey s = {.mount = m, .census = census, .suspects = standing_list_suspects(census)};
+    struct survey s = {.mount = m, .scan = scan, .suspects = handle_users_list_suspects(scan)};
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
-        if (may_have_pages(h) && standing_of_users(&s, h, true) == FENCED) {
+        if (may_have_pages(h) && handle_users_worst(&s, h, true) == FENCED) {
             h->fenced = true;
             handle_record(h);
         }
     }
-    fenced_processes_note_all(m, census);
-    passed_descriptors_note_users(m, census);
+    fenced_processes_note_all(m, scan);
+    passed_descriptors_note_users(m, scan);
     array_free(&s.suspects);
-    fence_end_survey(m);
+    fence_end_scan(m);
 }
 
-void passed_descriptors_survey(struct mount *m)
+void passed_descriptors_scan(struct mount *m)
 {
     bool has_pages = false;
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
         has_pages |= may_have_pages(h);
-    if (m->fencing.fence.surveys || !has_pages)
+    if (m->fencing.fence.scans || !has_pages)
         return;
-    fence_begin_survey(m);
-    process_scan_start(m, on_later_census);
+    fence_begin_scan(m);
+    process_scan_start(m, on_later_scan);
 }

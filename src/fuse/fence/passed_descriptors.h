@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * passed_descriptors.h - finds a process that has got a lost descriptor since the survey
- * (loss_survey.h).
+ * (fenced_handles.h).
  *
  * Such a *receiver* may have a mapping whose handle the survey has found sound. The kernel sends no
  * request when a descriptor is passed over a socket, and a writeback has no caller. So while a
  * descriptor is lost, each writeback examines the *users* of its file: the openers of the handles
  * that may be mapped, and the processes that had the file at the last survey.
  *
- * A census for each writeback would cost too much. So a receiver that has inherited its mapping
- * since that survey is found only by its next change of another kind, or by the census that follows
+ * A scan for each writeback would cost too much. So a receiver that has inherited its mapping
+ * since that survey is found only by its next change of another kind, or by the scan that follows
  * the sender's close (fenced_processes.h).
  *
  * Thread: the loop's. /proc is read in an inquiry, which needs no mappings.
@@ -26,7 +26,7 @@ struct mount;
 struct process_scan;
 
 /* Once a survey has fenced its handles. */
-void passed_descriptors_note_users(struct mount *m, const struct process_scan *census);
+void passed_descriptors_note_users(struct mount *m, const struct process_scan *scan);
 
 /* `done` runs later. `is_clear`: /proc has shown that no user of the file is fenced. */
 void passed_descriptors_examine(const struct inode *inode, void (*done)(void *ctx, bool is_clear),
@@ -39,6 +39,6 @@ void passed_descriptors_note_close(const struct handle *closed, pid_t thread);
  * Another survey, for a receiver. It fences only the mappings that a fenced process is seen to
  * have. Does nothing while a survey runs, or no file is mapped.
  */
-void passed_descriptors_survey(struct mount *m);
+void passed_descriptors_scan(struct mount *m);
 
 #endif

@@ -28,7 +28,7 @@ struct tables {
 struct pass {
     struct inquiry inquiry;
     struct mount *mount;
-    void (*done)(struct mount *m, const struct process_scan *census);
+    void (*done)(struct mount *m, const struct process_scan *scan);
     unsigned number;    /* of first passes so far */
     uint64_t handles;   /* hash_lost_files() at its start */
     struct tables from; /* the first pass's result, which the second one only reads */
@@ -64,29 +64,29 @@ static int compare_ids(const void *id, const void *process)
     return *(const pid_t *)id - ((const struct scanned_process *)process)->id;
 }
 
-static const struct scanned_process *find_process(const struct process_scan *census, pid_t id)
+static const struct scanned_process *find_process(const struct process_scan *scan, pid_t id)
 {
-    return id && census->count ? bsearch(&id, census->processes, census->count,
-                                         sizeof(*census->processes), compare_ids)
-                               : NULL;
+    return id && scan->count
+               ? bsearch(&id, scan->processes, scan->count, sizeof(*scan->processes), compare_ids)
+               : NULL;
 }
 
-const struct scanned_process *process_scan_find(const struct process_scan *census, pid_t thread)
+const struct scanned_process *process_scan_find(const struct process_scan *scan, pid_t thread)
 {
-    return find_process(census, process_id(thread));
+    return find_process(scan, process_id(thread));
 }
 
-const struct scanned_process *process_scan_parent(const struct process_scan *census,
+const struct scanned_process *process_scan_parent(const struct process_scan *scan,
                                                   const struct scanned_process *p)
 {
-    return find_process(census, p->parent);
+    return find_process(scan, p->parent);
 }
 
-static bool has_ancestor(const struct process_scan *census, const struct scanned_process *p,
+static bool has_ancestor(const struct process_scan *scan, const struct scanned_process *p,
                          bool (*matches)(const struct scanned_process *p, const void *ctx),
                          const void *ctx)
 {
-    for (int i = 0; i < PROCESS_MAX_GENERATIONS && (p = process_scan_parent(census, p)); i++)
+    for (int i = 0; i < PROCESS_MAX_GENERATIONS && (p = process_scan_parent(scan, p)); i++)
         if (matches(p, ctx))
             return true;
     return false;
@@ -97,10 +97,10 @@ static bool has_id(const struct scanned_process *p, const void *id)
     return p->id == *(const pid_t *)id;
 }
 
-bool process_scan_descends(const struct process_scan *census, const struct scanned_process *p,
+bool process_scan_descends(const struct process_scan *scan, const struct scanned_process *p,
                            pid_t ancestor)
 {
-    return has_ancestor(census, p, has_id, &ancestor);
+    return has_ancestor(scan, p, has_id, &ancestor);
 }
 
 /* /proc shows either number of an alias (file/inode.h). */
@@ -109,14 +109,14 @@ static uint64_t other_number(const struct handle *handle)
     return nodeid_tree(handle->nodeid) | handle_ino(handle);
 }
 
-bool process_scan_has_file(const struct process_scan *census, const struct scanned_process *p,
+bool process_scan_has_file(const struct process_scan *scan, const struct scanned_process *p,
                            const struct handle *handle, bool or_mapped)
 {
     for (size_t i = p->first_file; i < p->first_file + p->file_count; i++) {
-        const struct scanned_file *file = &census->files[i];
+        const struct scanned_file *file = &scan->files[i];
         if ((file->ino == handle->nodeid || file->ino == other_number(handle)) &&
-            (file->access == CENSUS_MAPPED ? or_mapped && handle_reads(handle)
-                                           : file->access == (handle->flags & O_ACCMODE)))
+            (file->access == SCAN_MAPPED ? or_mapped && handle_reads(handle)
+                                         : file->access == (handle->flags & O_ACCMODE)))
             return true;
     }
     return false;
@@ -130,16 +130,16 @@ static bool has_lookalike(const struct handle *lost)
     return false;
 }
 
-bool process_scan_accounts_for(const struct process_scan *census, const struct handle *lost)
+bool process_scan_accounts_for(const struct process_scan *scan, const struct handle *lost)
 {
-    const struct scanned_process *opener = process_scan_find(census, handle_opener(lost));
-    if (opener && process_scan_has_file(census, opener, lost, true))
+    const struct scanned_process *opener = process_scan_find(scan, handle_opener(lost));
+    if (opener && process_scan_has_file(scan, opener, lost, true))
         return true;
     if (has_lookalike(lost))
         return false;
-    for (size_t i = 0; i < census->count; i++)
-        if (census->processes[i].lost_ino &&
-            process_scan_has_file(census, &census->processes[i], lost, true))
+    for (size_t i = 0; i < scan->count; i++)
+        if (scan->processes[i].lost_ino &&
+            process_scan_has_file(scan, &scan->processes[i], lost, true))
             return true;
     return false;
 }
@@ -220,11 +220,11 @@ static bool is_holder(const struct scanned_process *p, const void *ctx)
 /* One that has taken the lock again is free, so the ancestors alone do not tell. */
 static void find_descendants(struct pass *pass, bool with_mappings)
 {
-    const struct process_scan census = view_of(&pass->found);
-    for (size_t i = 0; i < census.count; i++) {
+    const struct process_scan scan = view_of(&pass->found);
+    for (size_t i = 0; i < scan.count; i++) {
         struct scanned_process *p = process_at(&pass->found, i);
         p->is_fenced |= p->lost_ino != 0;
-        if (!p->is_fenced && has_ancestor(&census, p, is_holder, NULL))
+        if (!p->is_fenced && has_ancestor(&scan, p, is_holder, NULL))
             p->is_fenced = (with_mappings ? lost_descriptors_in
                                           : lost_descriptors_at_loss)(pass->lost, p->id, true)
                                .process;
@@ -246,7 +246,7 @@ static void read_mappings(struct pass *pass, struct scanned_process *p)
     p->shows_mappings = !p->is_hidden && (process_phase(thread) == PROCESS_LIVES ||
                                           process_has_exited(thread) || process_is_zombie(thread));
     for (int i = 0; i < maps.count; i++)
-        add_file(&pass->found, p, (struct scanned_file){maps.items[i].file.ino, CENSUS_MAPPED});
+        add_file(&pass->found, p, (struct scanned_file){maps.items[i].file.ino, SCAN_MAPPED});
     if (maps.count && !p->lost_ino)
         p->lost_ino = lost_descriptors_in(pass->lost, p->id, false).ino;
     maps_free(&maps);
@@ -278,11 +278,11 @@ static bool has_left(const struct scanned_process *p, const void *ctx)
 /* A process below another holder stays as it is. */
 static void acquit_descendants(struct pass *pass)
 {
-    const struct process_scan census = view_of(&pass->found);
-    for (size_t i = 0; i < census.count; i++) {
+    const struct process_scan scan = view_of(&pass->found);
+    for (size_t i = 0; i < scan.count; i++) {
         struct scanned_process *p = process_at(&pass->found, i);
-        if (!p->lost_ino && !has_ancestor(&census, p, is_holder, NULL) &&
-            (has_left(p, NULL) || has_ancestor(&census, p, has_left, NULL)))
+        if (!p->lost_ino && !has_ancestor(&scan, p, is_holder, NULL) &&
+            (has_left(p, NULL) || has_ancestor(&scan, p, has_left, NULL)))
             p->is_fenced = false;
     }
 }
@@ -350,7 +350,7 @@ static void start_pass(struct pass settings)
         qsort(pass->wanted.data, pass->wanted.bytes / sizeof(uint64_t), sizeof(uint64_t),
               compare_numbers);
     m->running++;
-    inquiry_start(&pass->inquiry, m->inbox, INQUIRY_FOR_CENSUS);
+    inquiry_start(&pass->inquiry, m->inbox, INQUIRY_FOR_SCANS);
 }
 
 static bool is_in_closed_session(const struct scanned_process *p, const void *mount)
@@ -360,12 +360,12 @@ static bool is_in_closed_session(const struct scanned_process *p, const void *mo
 
 static void mark_suspects(struct mount *m, struct tables *tables)
 {
-    const struct process_scan census = view_of(tables);
-    for (size_t i = 0; i < census.count; i++) {
+    const struct process_scan scan = view_of(tables);
+    for (size_t i = 0; i < scan.count; i++) {
         struct scanned_process *p = process_at(tables, i);
         p->was_fenced |= p->is_fenced;
         p->is_suspect = p->was_fenced || is_in_closed_session(p, m) ||
-                        has_ancestor(&census, p, is_in_closed_session, m);
+                        has_ancestor(&scan, p, is_in_closed_session, m);
     }
 }
 
@@ -373,47 +373,46 @@ static void mark_suspects(struct mount *m, struct tables *tables)
  * close(2) removes the descriptor first. Its FLUSH waits for the file's dirty pages. An opener
  * counts without its descriptor.
  */
-static bool may_be_closing(const struct process_scan *census, const struct handle *lost)
+static bool may_be_closing(const struct process_scan *scan, const struct handle *lost)
 {
-    const struct scanned_process *opener = process_scan_find(census, handle_opener(lost));
-    return !process_scan_accounts_for(census, lost) ||
-           (lost->inode->paged && !(opener && process_scan_has_file(census, opener, lost, true)));
+    const struct scanned_process *opener = process_scan_find(scan, handle_opener(lost));
+    return !process_scan_accounts_for(scan, lost) ||
+           (lost->inode->paged && !(opener && process_scan_has_file(scan, opener, lost, true)));
 }
 
 static void find_suspects(struct mount *m, struct tables *tables)
 {
-    const struct process_scan census = view_of(tables);
+    const struct process_scan scan = view_of(tables);
     list_for_each_entry (struct handle, h, &m->files.lost, of_lost)
-        if (may_be_closing(&census, h))
+        if (may_be_closing(&scan, h))
             resend_rules_note_close(h, 0);
     mark_suspects(m, tables);
 }
 
 /* Of a shared lock's several handles, process_scan_accounts_for() can tell none. */
-static bool is_shown_below(const struct process_scan *census, const struct handle *lost,
+static bool is_shown_below(const struct process_scan *scan, const struct handle *lost,
                            pid_t ancestor)
 {
-    for (size_t i = 0; i < census->count; i++) {
-        const struct scanned_process *p = &census->processes[i];
-        if (p->lost_ino && process_scan_has_file(census, p, lost, true) &&
-            process_scan_descends(census, p, ancestor))
+    for (size_t i = 0; i < scan->count; i++) {
+        const struct scanned_process *p = &scan->processes[i];
+        if (p->lost_ino && process_scan_has_file(scan, p, lost, true) &&
+            process_scan_descends(scan, p, ancestor))
             return true;
     }
     return false;
 }
 
 /* Whether it has closed all the lost handles that it has opened, and holders show them. */
-static bool has_left_all(const struct mount *m, const struct process_scan *census,
+static bool has_left_all(const struct mount *m, const struct process_scan *scan,
                          const struct scanned_process *p)
 {
     bool any = false;
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
-        if (process_scan_has_file(census, p, h, true))
+        if (process_scan_has_file(scan, p, h, true))
             return false;
-        if (process_scan_find(census, handle_opener(h)) != p)
+        if (process_scan_find(scan, handle_opener(h)) != p)
             continue;
-        if (!h->flushed ||
-            !(process_scan_accounts_for(census, h) || is_shown_below(census, h, p->id)))
+        if (!h->flushed || !(process_scan_accounts_for(scan, h) || is_shown_below(scan, h, p->id)))
             return false;
         any = true;
     }
@@ -423,12 +422,12 @@ static bool has_left_all(const struct mount *m, const struct process_scan *censu
 /* Whether there are any. */
 static bool mark_former_holders(const struct mount *m, struct tables *tables)
 {
-    const struct process_scan census = view_of(tables);
+    const struct process_scan scan = view_of(tables);
     bool any = false;
-    for (size_t i = 0; i < census.count; i++) {
+    for (size_t i = 0; i < scan.count; i++) {
         struct scanned_process *p = process_at(tables, i);
         p->may_have_left =
-            p->lost_ino && !p->is_hidden && !p->is_zombie && has_left_all(m, &census, p);
+            p->lost_ino && !p->is_hidden && !p->is_zombie && has_left_all(m, &scan, p);
         any |= p->may_have_left;
     }
     return any;
@@ -468,9 +467,9 @@ static void finish_second(const struct pass *pass, bool known)
     struct tables copy = {.files = result->files};
     array_append(&copy.processes, result->processes.data, result->processes.bytes);
     mark_suspects(pass->mount, &copy);
-    struct process_scan census = view_of(&copy);
-    census.shows_all_mappings = known && pass->reads_all_mappings && pass->skipped.count == 0;
-    pass->done(pass->mount, &census);
+    struct process_scan scan = view_of(&copy);
+    scan.shows_all_mappings = known && pass->reads_all_mappings && pass->skipped.count == 0;
+    pass->done(pass->mount, &scan);
     array_free(&copy.processes);
 }
 
@@ -488,7 +487,7 @@ static void on_second(struct inquiry *inquiry, bool known)
 static void start_second(struct pass *first)
 {
     struct mount *m = first->mount;
-    const struct process_scan census = view_of(&first->found);
+    const struct process_scan scan = view_of(&first->found);
     struct pass second = {.inquiry = {.ask = ask_second, .answered = on_second},
                           .mount = m,
                           .done = first->done,
@@ -501,12 +500,12 @@ static void start_second(struct pass *first)
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
         has_pages |= handle_may_be_mapped(h);
         second.reads_all_mappings |=
-            h->lost && h->opener && handle_reads(h) && !process_scan_accounts_for(&census, h);
+            h->lost && h->opener && handle_reads(h) && !process_scan_accounts_for(&scan, h);
     }
     second.reads_all_mappings |= has_pages && resend_rules_has_any_session(m);
     const bool has_former_holders = mark_former_holders(m, &first->found);
     if (!has_pages && !second.reads_all_mappings && !has_former_holders) {
-        first->done(m, &census);
+        first->done(m, &scan);
         return;
     }
     first->found = (struct tables){0};
@@ -522,7 +521,7 @@ static void on_first(struct inquiry *inquiry, bool known)
     struct skipped skipped = pass->skipped;
     if (known ? pass->number < MOST_FIRST_PASSES && pass->handles != hash_lost_files(m)
               : skip_obstacle(pass, &skipped)) {
-        fence_forget_findings(m);
+        fence_forget_searches(m);
         start_first((struct pass){.mount = m,
                                   .done = pass->done,
                                   .number = pass->number + known,
@@ -543,13 +542,13 @@ static void start_first(struct pass settings)
 }
 
 void process_scan_start(struct mount *m,
-                        void (*done)(struct mount *m, const struct process_scan *census))
+                        void (*done)(struct mount *m, const struct process_scan *scan))
 {
     start_first((struct pass){.mount = m, .done = done, .number = 1});
 }
 
 void process_scan_start_full(struct mount *m,
-                             void (*done)(struct mount *m, const struct process_scan *census))
+                             void (*done)(struct mount *m, const struct process_scan *scan))
 {
     start_first((struct pass){.mount = m, .done = done, .number = 1, .is_full = true});
 }

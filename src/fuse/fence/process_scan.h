@@ -3,13 +3,13 @@
  * process_scan.h - finds all fenced processes (fence.h), and the files of the mount that they have.
  *
  * FUSE names only the thread that opened a file. That may have exited, or have left the file to a
- * daemon, a worker or the other end of a socket. So a *census* reads the descriptors of all
+ * daemon, a worker or the other end of a socket. So a *scan* reads the descriptors of all
  * processes. A *holder* has a lost descriptor, or has opened one. It is *fenced*, with its
  * descendants. A *suspect* is fenced, or is in the session of a lock that was closed
  * (resend_rules.h), or descends from a member of that session.
  *
  * Mappings are read in a second pass, because munmap(2) blocks that while it waits for a writeback,
- * which waits for the census. It covers only the suspects, and all processes if a lost lock was
+ * which waits for the scan. It covers only the suspects, and all processes if a lost lock was
  * closed or no descriptor accounts for it. The first pass is repeated if a file with a lost lock
  * was opened or closed meanwhile, since lost_descriptors.h counts such handles.
  *
@@ -33,12 +33,12 @@
 struct handle;
 struct mount;
 
-enum { CENSUS_MAPPED = -1 };
+enum { SCAN_MAPPED = -1 };
 
 /* A descriptor or mapping of a file that has a lock, a deferred change, or an O_RDWR handle. */
 struct scanned_file {
     uint64_t ino;
-    int access; /* or CENSUS_MAPPED */
+    int access; /* or SCAN_MAPPED */
 };
 
 struct scanned_process {
@@ -65,29 +65,29 @@ struct process_scan {
     const struct scanned_file *files;
 };
 
-/* `done` runs later, and must not keep the census. The mount counts as running until then. */
+/* `done` runs later, and must not keep the scan. The mount counts as running until then. */
 void process_scan_start(struct mount *m,
-                        void (*done)(struct mount *m, const struct process_scan *census));
+                        void (*done)(struct mount *m, const struct process_scan *scan));
 
 /* The same with the descriptors and mappings of all open files. */
 void process_scan_start_full(struct mount *m,
-                             void (*done)(struct mount *m, const struct process_scan *census));
+                             void (*done)(struct mount *m, const struct process_scan *scan));
 
 /* NULL if the thread has exited, or /proc has not listed its process. */
-const struct scanned_process *process_scan_find(const struct process_scan *census, pid_t thread);
+const struct scanned_process *process_scan_find(const struct process_scan *scan, pid_t thread);
 
-/* As the census has seen it, even if it has exited since. NULL: it was not listed. */
-const struct scanned_process *process_scan_parent(const struct process_scan *census,
+/* As the scan has seen it, even if it has exited since. NULL: it was not listed. */
+const struct scanned_process *process_scan_parent(const struct process_scan *scan,
                                                   const struct scanned_process *p);
 
-bool process_scan_descends(const struct process_scan *census, const struct scanned_process *p,
+bool process_scan_descends(const struct process_scan *scan, const struct scanned_process *p,
                            pid_t ancestor);
 
 /* Whether it has the handle's file open in the same mode; with `or_mapped`, or has it mapped. */
-bool process_scan_has_file(const struct process_scan *census, const struct scanned_process *p,
+bool process_scan_has_file(const struct process_scan *scan, const struct scanned_process *p,
                            const struct handle *handle, bool or_mapped);
 
 /* Whether a holder has been seen with this lost handle, and not only with another of its file. */
-bool process_scan_accounts_for(const struct process_scan *census, const struct handle *lost);
+bool process_scan_accounts_for(const struct process_scan *scan, const struct handle *lost);
 
 #endif

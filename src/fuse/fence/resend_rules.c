@@ -60,15 +60,15 @@ static void add_process(struct resend_rules *suspects, pid_t process)
     s->mark = suspects->mark - 1;
 }
 
-void resend_rules_refuse_processes(struct mount *m, const struct process_scan *census)
+void resend_rules_refuse_processes(struct mount *m, const struct process_scan *scan)
 {
     struct resend_rules *suspects = &m->fencing.resend_rules;
     map_for_each (link, &suspects->processes)
         if (process_has_exited((pid_t)link->key))
             forget(suspects, link);
-    for (size_t i = 0; i < census->count; i++)
-        if (census->processes[i].is_suspect)
-            add_process(suspects, census->processes[i].id);
+    for (size_t i = 0; i < scan->count; i++)
+        if (scan->processes[i].is_suspect)
+            add_process(suspects, scan->processes[i].id);
 }
 
 /* ---- Purges ---- */
@@ -149,7 +149,7 @@ static void note_session(const struct handle *handle, pid_t session)
 {
     if (!handle->lost)
         resend_rules_note_release(handle->mount, handle->inode->link.key, session);
-    else if (handle->mount->fencing.fence.surveys)
+    else if (handle->mount->fencing.fence.scans)
         add_session(handle->mount, session);
 }
 
@@ -162,7 +162,7 @@ void resend_rules_note_close(const struct handle *handle, pid_t thread)
     note_session(handle, handle->lock_session);
     if (session > 0)
         note_session(handle, session);
-    if (process && handle->lost) /* the census may have come between close(2) and its FLUSH */
+    if (process && handle->lost) /* the scan may have come between close(2) and its FLUSH */
         add_process(&handle->mount->fencing.resend_rules, process);
 }
 
@@ -180,7 +180,7 @@ void resend_rules_end_doubt(struct mount *m)
     array_free(&m->fencing.resend_rules.closes);
 }
 
-void resend_rules_end_surveys(struct mount *m)
+void resend_rules_end_scans(struct mount *m)
 {
     array_free(&m->fencing.resend_rules.sessions);
 }

@@ -8,7 +8,7 @@
  * have been made under the lock: a thread writes while another one closes the lock, or a child
  * writes while its parent dies. So the waiting changes of *suspects* fail:
  *
- *   - the processes that were fenced at the survey (loss_survey.h);
+ *   - the processes that were fenced at the survey (fenced_handles.h);
  *   - if a holder has released or closed the lost lock since the mount could last trust it, the
  *     members of its session, in the sense of setsid(2), and their descendants;
  *   - callers that are dying, or cannot be seen.
@@ -62,7 +62,7 @@ void resend_rules_note_close(const struct handle *handle, pid_t thread);
 void resend_rules_note_loss(struct mount *m, uint64_t ino);
 
 void resend_rules_end_doubt(struct mount *m);
-void resend_rules_end_surveys(struct mount *m);
+void resend_rules_end_scans(struct mount *m);
 
 /* The releases. True: some were in doubt, which has to go on. Waiting requests carry a verdict. */
 void resend_rules_save(const struct mount *m, struct handover *h);
@@ -73,7 +73,7 @@ bool resend_rules_restore(struct mount *m, const struct handover *h);
 bool resend_rules_has_session(const struct mount *m, pid_t session);
 bool resend_rules_has_any_session(const struct mount *m);
 
-void resend_rules_refuse_processes(struct mount *m, const struct process_scan *census);
+void resend_rules_refuse_processes(struct mount *m, const struct process_scan *scan);
 void resend_rules_refuse_file(struct inode *inode); /* its waiting pages and deferred changes */
 void resend_rules_purge_pages(const struct handle *handle);
 void resend_rules_refuse_all(struct mount *m);

@@ -8,7 +8,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "fuse/cache/coherence.h"
-#include "fuse/fence/loss_survey.h"
+#include "fuse/fence/fenced_handles.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/writeback/byte_overlay.h"
@@ -109,7 +109,7 @@ static void release_lost_locks(struct retained_file *f)
     report_warn("the mapping of inode %" PRIu64 " has lost changes: its lock holders get EIO until "
                 "they close their locked files",
                 f->inode->link.key);
-    loss_survey_start(m);
+    fenced_handles_find(m);
     failed_pages_commit_all(m); /* which drops what the survey fences */
     held_locks_release_lost(m);
 }
@@ -512,7 +512,7 @@ static void on_paused(struct waiter *waiter, int status)
     (void)status;
     struct mount *m = map_entry(waiter, struct mount, writeback.failed_pages.pause);
     struct retained_file *f = m->writeback.failed_pages.file;
-    if (find(f->inode) && (fence_await_surveys(m, waiter) || submit_pause(m, waiter)))
+    if (find(f->inode) && (fence_await_scans(m, waiter) || submit_pause(m, waiter)))
         return;
     const char *obstacle = find_obstacle(f);
     if (obstacle)
@@ -625,6 +625,6 @@ void failed_pages_note_unlock(struct handle *handle)
 int failed_pages_error(const struct mount *m)
 {
     const struct failed_pages *all = &m->writeback.failed_pages;
-    const bool is_settled = all->state == RETAINED_IDLE && m->fencing.fence.surveys == 0;
+    const bool is_settled = all->state == RETAINED_IDLE && m->fencing.fence.scans == 0;
     return is_settled && !list_is_empty(&all->files) ? all->error : 0;
 }

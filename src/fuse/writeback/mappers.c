@@ -129,7 +129,7 @@ static void on_answered(struct inquiry *inquiry, bool known)
     }
     if (--s->mappers->inquiries == 0)
         s->mappers->decided(s->mappers);
-    fence_end_survey(m);
+    fence_end_scan(m);
 }
 
 /* ---- Finding them ---- */
@@ -160,7 +160,7 @@ static struct search *start_search(struct mappers *mappers, const struct lock_ow
         s->is_same_user = s->is_same_user || user == 0 || user == process_owner(handle_opener(h));
     }
     mappers->inquiries++;
-    fence_begin_survey(o->handle->mount);
+    fence_begin_scan(o->handle->mount);
     inquiry_start(&s->inquiry, o->handle->mount->inbox, user);
     return s;
 }

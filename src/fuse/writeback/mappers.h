@@ -35,7 +35,7 @@ struct mappers {
     struct inode *inode;
     struct map locks; /* all but strangers', also once they are released */
     uint32_t inquiries;
-    bool has_lost_locks; /* for which loss_survey_start() is due; its user resets it */
+    bool has_lost_locks; /* for which fenced_handles_find() is due; its user resets it */
     void (*decided)(struct mappers *mappers); /* after the last inquiry */
 };
 

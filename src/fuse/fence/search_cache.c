@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/fence/findings.h"
+#include "fuse/fence/search_cache.h"
 
 #include <pthread.h>
 
@@ -12,7 +12,7 @@ struct finding {
     struct finding_key key;
     uint64_t used; /* the table's clock at its last use */
     uint64_t made_us;
-    uint64_t closed_us; /* findings_note_close() */
+    uint64_t closed_us; /* search_cache_note_close() */
     struct array evidence;
     enum finding_state state;
 };
@@ -52,7 +52,7 @@ static bool is_recent(const struct finding *f)
     return clock_boot_us() < f->made_us + stretched(PARTIAL_LIFE_US);
 }
 
-uint64_t findings_cleared_us(const struct finding_key *key)
+uint64_t search_cache_cleared_us(const struct finding_key *key)
 {
     pthread_mutex_lock(&table.lock);
     struct finding *f = find_slot(key);
@@ -65,7 +65,7 @@ uint64_t findings_cleared_us(const struct finding_key *key)
     return made_us;
 }
 
-bool findings_get(const struct finding_key *key, struct array *evidence)
+bool search_cache_get(const struct finding_key *key, struct array *evidence)
 {
     pthread_mutex_lock(&table.lock);
     struct finding *f = find_slot(key);
@@ -80,7 +80,7 @@ bool findings_get(const struct finding_key *key, struct array *evidence)
     return found;
 }
 
-void findings_put(const struct finding_key *key, const struct array *evidence)
+void search_cache_put(const struct finding_key *key, const struct array *evidence)
 {
     pthread_mutex_lock(&table.lock);
     struct finding *f = find_slot(key);
@@ -96,7 +96,7 @@ void findings_put(const struct finding_key *key, const struct array *evidence)
     pthread_mutex_unlock(&table.lock);
 }
 
-void findings_note_close(pid_t process)
+void search_cache_note_close(pid_t process)
 {
     const struct finding_key key = {.process = process};
     pthread_mutex_lock(&table.lock);
@@ -110,7 +110,7 @@ void findings_note_close(pid_t process)
     pthread_mutex_unlock(&table.lock);
 }
 
-enum finding_state findings_state(uint64_t loss, pid_t process)
+enum finding_state search_cache_state(uint64_t loss, pid_t process)
 {
     const struct finding_key key = {.loss = loss, .process = process};
     pthread_mutex_lock(&table.lock);
@@ -120,7 +120,7 @@ enum finding_state findings_state(uint64_t loss, pid_t process)
     return state;
 }
 
-void findings_note_evidence(uint64_t loss, pid_t process)
+void search_cache_note_evidence(uint64_t loss, pid_t process)
 {
     const struct finding_key key = {.loss = loss, .process = process};
     pthread_mutex_lock(&table.lock);

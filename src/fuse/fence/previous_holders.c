@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/fence/survivors.h"
+#include "fuse/fence/previous_holders.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -7,8 +7,8 @@
 
 #include "fuse/caller/maps.h"
 #include "fuse/caller/process.h"
-#include "fuse/fence/findings.h"
 #include "fuse/fence/lock_record.h"
+#include "fuse/fence/search_cache.h"
 
 struct dead_lock {
     struct lock_record_entry entry;
@@ -16,7 +16,7 @@ struct dead_lock {
     char record[LOCK_RECORD_PATH_BYTES];
 };
 
-struct survivors {
+struct previous_holders {
     struct dead_lock *locks;
     size_t count;
 };
@@ -29,33 +29,33 @@ static void add_lock(void *ctx, const char *path, dev_t device,
     snprintf(lock->record, sizeof(lock->record), "%s", path);
 }
 
-static struct survivors *adopt(struct array locks)
+static struct previous_holders *adopt(struct array locks)
 {
-    struct survivors *survivors = memory_alloc(sizeof(*survivors));
-    survivors->locks = (struct dead_lock *)(void *)locks.data;
-    survivors->count = locks.bytes / sizeof(struct dead_lock);
-    return survivors;
+    struct previous_holders *previous = memory_alloc(sizeof(*previous));
+    previous->locks = (struct dead_lock *)(void *)locks.data;
+    previous->count = locks.bytes / sizeof(struct dead_lock);
+    return previous;
 }
 
-struct survivors *survivors_load(const char *mountpoint)
+struct previous_holders *previous_holders_load(const char *mountpoint)
 {
     struct array locks = {0};
     lock_record_read_earlier(mountpoint, add_lock, &locks);
     return locks.bytes ? adopt(locks) : NULL;
 }
 
-struct survivors *survivors_copy(const struct survivors *survivors)
+struct previous_holders *previous_holders_copy(const struct previous_holders *previous)
 {
     struct array locks = {0};
-    array_append(&locks, survivors->locks, survivors->count * sizeof(struct dead_lock));
+    array_append(&locks, previous->locks, previous->count * sizeof(struct dead_lock));
     return adopt(locks);
 }
 
-void survivors_free(struct survivors *survivors)
+void previous_holders_free(struct previous_holders *previous)
 {
-    if (survivors)
-        memory_free(survivors->locks);
-    memory_free(survivors);
+    if (previous)
+        memory_free(previous->locks);
+    memory_free(previous);
 }
 
 static bool is_of(const struct dead_lock *lock, uint64_t ino)
@@ -63,22 +63,22 @@ static bool is_of(const struct dead_lock *lock, uint64_t ino)
     return ino == lock->entry.nodeid || ino == lock->entry.ino;
 }
 
-bool survivors_had_locked(const struct survivors *survivors, uint64_t ino)
+bool previous_holders_had_locked(const struct previous_holders *previous, uint64_t ino)
 {
-    for (size_t i = 0; i < survivors->count; i++)
-        if (is_of(&survivors->locks[i], ino))
+    for (size_t i = 0; i < previous->count; i++)
+        if (is_of(&previous->locks[i], ino))
             return true;
     return false;
 }
 
-size_t survivors_count(const struct survivors *survivors)
+size_t previous_holders_count(const struct previous_holders *previous)
 {
-    return survivors->count;
+    return previous->count;
 }
 
-uint64_t survivors_ino(const struct survivors *survivors, size_t i)
+uint64_t previous_holders_ino(const struct previous_holders *previous, size_t i)
 {
-    return survivors->locks[i].entry.ino;
+    return previous->locks[i].entry.ino;
 }
 
 static bool is_file_of(const struct dead_lock *lock, struct file_id file)
@@ -86,11 +86,11 @@ static bool is_file_of(const struct dead_lock *lock, struct file_id file)
     return is_of(lock, file.ino) && file.device == lock->device;
 }
 
-bool survivors_concern(const struct survivors *survivors, struct file_id file)
+bool previous_holders_concern(const struct previous_holders *previous, struct file_id file)
 {
-    for (size_t i = 0; i < survivors->count; i++)
-        if (is_of(&survivors->locks[i], file.ino) &&
-            file_id_may_be_on(file, survivors->locks[i].device))
+    for (size_t i = 0; i < previous->count; i++)
+        if (is_of(&previous->locks[i], file.ino) &&
+            file_id_may_be_on(file, previous->locks[i].device))
             return true;
     return false;
 }
@@ -102,15 +102,15 @@ struct holdings {
     struct maps maps;
 };
 
-static bool is_concerned(const void *survivors, struct file_id file)
+static bool is_concerned(const void *previous, struct file_id file)
 {
-    return survivors_concern(survivors, file);
+    return previous_holders_concern(previous, file);
 }
 
-static struct holdings list_holdings(const struct survivors *survivors, pid_t thread,
+static struct holdings list_holdings(const struct previous_holders *previous, pid_t thread,
                                      bool with_mappings)
 {
-    const struct file_filter filter = {is_concerned, survivors};
+    const struct file_filter filter = {is_concerned, previous};
     return (struct holdings){descriptors_find(thread, DESCRIPTORS_ALL, filter),
                              with_mappings ? maps_find(thread, filter) : (struct maps){0}};
 }
@@ -159,26 +159,26 @@ static bool may_share(const struct holdings *a, const struct holdings *b,
 }
 
 /* Without its record, the device number is another mount's by now. */
-static bool held(const struct survivors *survivors, const struct holdings *h,
+static bool held(const struct previous_holders *previous, const struct holdings *h,
                  const struct dead_lock *lock, bool with_mappings)
 {
     if (!has_file(h, lock) || access(lock->record, F_OK) < 0)
         return false;
     if (process_id(h->descriptors.thread) == process_id(lock->entry.opener))
         return true;
-    struct holdings opener = list_holdings(survivors, lock->entry.opener, with_mappings);
+    struct holdings opener = list_holdings(previous, lock->entry.opener, with_mappings);
     bool lost = !has_file(&opener, lock) || may_share(h, &opener, lock);
     free_holdings(&opener);
     return lost;
 }
 
-void survivors_examine(const struct survivors *survivors, pid_t thread, bool with_mappings,
-                       struct array *evidence)
+void previous_holders_examine(const struct previous_holders *previous, pid_t thread,
+                              bool with_mappings, struct array *evidence)
 {
-    struct holdings h = list_holdings(survivors, thread, with_mappings);
-    for (size_t i = 0; i < survivors->count; i++) {
-        const struct dead_lock *lock = &survivors->locks[i];
-        if (!held(survivors, &h, lock, with_mappings))
+    struct holdings h = list_holdings(previous, thread, with_mappings);
+    for (size_t i = 0; i < previous->count; i++) {
+        const struct dead_lock *lock = &previous->locks[i];
+        if (!held(previous, &h, lock, with_mappings))
             continue;
         int at = find_descriptor(&h, lock, 0);
         *(struct evidence *)array_extend(evidence, sizeof(struct evidence)) = (struct evidence){
@@ -189,26 +189,26 @@ void survivors_examine(const struct survivors *survivors, pid_t thread, bool wit
 
 /* ---- All processes ---- */
 
-uint64_t survivors_file_of(const struct survivors *survivors, pid_t process)
+uint64_t previous_holders_file_of(const struct previous_holders *previous, pid_t process)
 {
     struct array evidence = {0};
-    survivors_examine(survivors, process_live_thread(process), true, &evidence);
+    previous_holders_examine(previous, process_live_thread(process), true, &evidence);
     const uint64_t ino = evidence.bytes ? ((const struct evidence *)(void *)evidence.data)->ino : 0;
     array_free(&evidence);
     return ino;
 }
 
-static bool is_survivor(void *survivors, pid_t process)
+static bool is_survivor(void *previous, pid_t process)
 {
-    return survivors_file_of(survivors, process) != 0;
+    return previous_holders_file_of(previous, process) != 0;
 }
 
 /* Twice, because a survivor may fork and exit during a search. */
-pid_t survivors_find(struct survivors *survivors, pid_t likely)
+pid_t previous_holders_find(struct previous_holders *previous, pid_t likely)
 {
-    if (likely && is_survivor(survivors, likely))
+    if (likely && is_survivor(previous, likely))
         return likely;
-    pid_t found = process_find(is_survivor, survivors);
-    found = found ? found : process_find(is_survivor, survivors);
+    pid_t found = process_find(is_survivor, previous);
+    found = found ? found : process_find(is_survivor, previous);
     return found < 0 ? likely : found; /* that /proc cannot be listed proves nothing */
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * loss_survey.h - what follows from the census (process_scan.h) after a loss.
+ * fenced_handles.h - what follows from the scan (process_scan.h) after a loss.
  *
  * A deferred change and a mapped page have no caller, and their process may be gone when they are
- * sent. So the *survey* judges their handles now, by the processes that have them (standing.h). A
- * handle that a fenced process has is fenced (fence.h). One that a suspect has loses its waiting
+ * sent. So the *survey* judges their handles now, by the processes that have them (handle_users.h).
+ * A handle that a fenced process has is fenced (fence.h). One that a suspect has loses its waiting
  * changes (resend_rules.h). If /proc does not tell, a mapped file is fenced: better EIO than stale
  * pages.
  *
@@ -13,12 +13,12 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_FUSE_FENCE_LOSS_SURVEY_H
-#define RAFTFS_FUSE_FENCE_LOSS_SURVEY_H
+#ifndef RAFTFS_FUSE_FENCE_FENCED_HANDLES_H
+#define RAFTFS_FUSE_FENCE_FENCED_HANDLES_H
 
 struct mount;
 
 /* After the last fence_lose() of a loss. All changes wait until the survey has ended. */
-void loss_survey_start(struct mount *m);
+void fenced_handles_find(struct mount *m);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * findings.h - what the search of each process for lost descriptors has found.
+ * search_cache.h - what the search of each process for lost descriptors has found.
  *
  * A search costs what the process has open and mapped, and every change has to know its result
  * (fence.h). So each process is searched once after a loss. lost_descriptors.c says when a finding
@@ -13,8 +13,8 @@
  *
  * Any thread. The table is the process's, because an inquiry may outlive its mount.
  */
-#ifndef RAFTFS_FUSE_FENCE_FINDINGS_H
-#define RAFTFS_FUSE_FENCE_FINDINGS_H
+#ifndef RAFTFS_FUSE_FENCE_SEARCH_CACHE_H
+#define RAFTFS_FUSE_FENCE_SEARCH_CACHE_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -42,25 +42,25 @@ struct finding_key {
 };
 
 /* Appends the process's `struct evidence` to the array. False if there is no such finding. */
-bool findings_get(const struct finding_key *key, struct array *evidence);
+bool search_cache_get(const struct finding_key *key, struct array *evidence);
 
 /*
  * For a key that lacks `files`: the clock_boot_us() of a partial finding without evidence that has
  * not expired; or 0.
  */
-uint64_t findings_cleared_us(const struct finding_key *key);
+uint64_t search_cache_cleared_us(const struct finding_key *key);
 
 /* It has closed a lost descriptor, which may leave a mapping. This also voids a running search. */
-void findings_note_close(pid_t process);
+void search_cache_note_close(pid_t process);
 
 /* Replaces the finding of that process. */
-void findings_put(const struct finding_key *key, const struct array *evidence);
+void search_cache_put(const struct finding_key *key, const struct array *evidence);
 
 enum finding_state { FINDING_NONE, FINDING_HOLDER, FINDING_NO_HOLDER };
 
-enum finding_state findings_state(uint64_t loss, pid_t process);
+enum finding_state search_cache_state(uint64_t loss, pid_t process);
 
 /* A search has found a lost descriptor, whether or not it is kept as a finding. */
-void findings_note_evidence(uint64_t loss, pid_t process);
+void search_cache_note_evidence(uint64_t loss, pid_t process);
 
 #endif
