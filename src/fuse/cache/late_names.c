@@ -18,18 +18,11 @@ enum {
     EXPIRE_ONLY = 1,       /* since Linux 6.2, and in Debian's 6.1; others drop the entry */
 };
 
-/* Its upper half depends on the directory alone. */
-static uint64_t hash_of(struct kernel_name name)
-{
-    return kernel_name_hash((struct kernel_name){name.dir, ""}) << 32 |
-           (uint32_t)kernel_name_hash(name) | 1;
-}
-
 uint64_t late_names_sent_us(struct mount *m, uint64_t dir)
 {
     struct notifier *n = &m->cache.notifier;
     pthread_mutex_lock(&n->lock);
-    const bool is_in_dir = n->late.dropping >> 32 == hash_of((struct kernel_name){dir, ""}) >> 32;
+    const bool is_in_dir = n->late.dropping.dir == dir;
     const uint64_t sent_us = is_in_dir ? m->requests.watchdog.notify_since_us[WATCHDOG_NAMES] : 0;
     pthread_mutex_unlock(&n->lock);
     return sent_us;
@@ -74,7 +67,7 @@ static void note_dropped(struct notifier *n, struct kernel_name name, uint64_t n
 {
     const bool is_taken_again = rename_race_is_taken(&n->cache, name, sent_us);
     struct kernel_name_state *state = kernel_cache_name_state(&n->cache, name);
-    n->late.dropping = 0;
+    n->late.dropping = (struct kernel_name){0};
     if (state && kernel_cache_has_name(&n->cache, name, nodeid)) {
         state->is_dropped = true;
         state->expires_us = 0;
@@ -100,7 +93,7 @@ void late_names_invalidate(struct mount *m, struct kernel_name name, bool suspec
     }
     const bool is_needless =
         suspect && is_current && kernel_cache_is_sure_of(&n->cache, name, nodeid);
-    n->late.dropping = is_current ? 0 : hash_of(name);
+    n->late.dropping = is_current ? (struct kernel_name){0} : name;
     const uint64_t sent_us = clock_mono_us();
     pthread_mutex_unlock(&n->lock);
     if (!is_needless)
@@ -117,7 +110,7 @@ void late_names_invalidate(struct mount *m, struct kernel_name name, bool suspec
 bool late_names_note_entry(struct notifier *n, struct kernel_name name, bool is_dir)
 {
     debug_assert_locked(&n->lock);
-    if (!n->late.dropping || n->late.dropping != hash_of(name))
+    if (!kernel_name_equals(n->late.dropping, name))
         return false;
     struct kernel_name_state *state = kernel_cache_name_state(&n->cache, name);
     if (state && is_dir) {
@@ -128,8 +121,8 @@ bool late_names_note_entry(struct notifier *n, struct kernel_name name, bool is_
 }
 
 struct exposure {
-    bool ends; /* if the invalidation is done */
-    uint64_t dropping;
+    bool ends;                   /* if the invalidation is done */
+    struct kernel_name dropping; /* valid under the lock */
     bool is_exposed;
     bool is_pending;
 };
@@ -138,7 +131,7 @@ static void check_name(void *ctx, struct kernel_name name, struct kernel_name_st
 {
     struct exposure *e = ctx;
     e->is_exposed = state->is_exposed;
-    e->is_pending = state->is_exposed && e->dropping == hash_of(name);
+    e->is_pending = state->is_exposed && kernel_name_equals(e->dropping, name);
     state->is_exposed = state->is_exposed && (e->is_pending || !e->ends);
 }
 

@@ -7,7 +7,10 @@
 #include <errno.h>
 #include <semaphore.h>
 #include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "formats/level.h"
 #include "fuse/cache/cached_volumes.h"
@@ -22,6 +25,8 @@ static void (*_Atomic before_visible)(void); /* of the next batch */
 static struct solo_child *program;
 static atomic_bool hides_callers;          /* as from a daemon in another PID namespace */
 static struct solo *_Atomic stops_lookups; /* after the next one, at their barriers */
+static atomic_bool has_old_keys;           /* as if 0.8.0 had answered the LOOKUP of f */
+static const char *target = "g";
 
 void __real_watchdog_notify_begin(struct watchdog *watchdog, enum watchdog_queue queue);
 void __wrap_watchdog_notify_begin(struct watchdog *watchdog, enum watchdog_queue queue);
@@ -40,6 +45,8 @@ void __wrap_rename_race_check(struct request *r, request_fn *then)
     struct solo *s = atomic_exchange(&stops_lookups, NULL);
     if (s)
         solo_hold_barriers(s, true);
+    if (has_old_keys && r->just_found)
+        r->just_found = ((uint32_t)XXH3_64bits_withSeed("f", 1, STORE_ROOT_INO) | 2) & ~1u;
     __real_rename_race_check(r, then);
 }
 
@@ -115,7 +122,8 @@ static int tear_down(void **state)
         solo_wait(program);
     }
     program = NULL;
-    skips_wait = hides_callers = false;
+    skips_wait = hides_callers = has_old_keys = false;
+    target = "g";
     return solo_teardown(state);
 }
 
@@ -207,23 +215,123 @@ static void count_target_lookups(struct solo *s)
     struct mount *m = s->fs;
     counted = 0;
     list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog)
-        counted += r->opcode == FUSE_LOOKUP && strcmp(r->name, "g") == 0;
+        counted += r->opcode == FUSE_LOOKUP && strcmp(r->name, target) == 0;
 }
 
 /* The kernel would find one inode under both names, and return 0 without a request. */
+static void check_move_between_lookups(struct solo *s, const char *source)
+{
+    char line[64];
+    snprintf(line, sizeof(line), "rename('%s', '%s')", source, target);
+    solo_create_elsewhere(s, source, "value");
+    program = start(s);
+    assert_string_equal(ask(program, "stat('.') and 0"), "0"); /* the root needs no more requests */
+    stops_lookups = s;
+    solo_say(program, line);
+    await(s, count_target_lookups, 1);
+    rename_elsewhere(s, source, target);
+    solo_hold_barriers(s, false);
+    assert_string_equal(solo_hear(program), "No such file or directory");
+}
+
 static void an_unseen_rename_fails_whose_source_moves_between_its_lookups(void **state)
 {
     NEEDS_MOUNT(s);
     hides_callers = true;
-    solo_create_elsewhere(s, "f", "value");
+    check_move_between_lookups(s, "f");
+}
+
+static void a_rename_fails_whose_source_was_found_by_0_8_0(void **state)
+{
+    NEEDS_MOUNT(s);
+    has_old_keys = true;
+    check_move_between_lookups(s, "f");
+}
+
+struct hashed_name {
+    uint64_t hash;
+    char text[8];
+};
+
+static int compare_hashes(const void *a, const void *b)
+{
+    const struct hashed_name *x = a, *y = b;
+    return (x->hash > y->hash) - (x->hash < y->hash);
+}
+
+/* Among the first numbers as names in the first directories: two whose hashes agree in `mask`. */
+static const struct hashed_name *find_collision(unsigned dirs, uint64_t mask)
+{
+    enum { NAMES = 300 * 1000 };
+    static struct hashed_name names[NAMES];
+    for (unsigned i = 0; i < NAMES; i++) {
+        const struct kernel_name name = {STORE_ROOT_INO + i % dirs, names[i].text};
+        snprintf(names[i].text, sizeof(names[i].text), "%u", i / dirs);
+        names[i].hash = kernel_name_hash(name) & mask;
+    }
+    qsort(names, NAMES, sizeof(names[0]), compare_hashes);
+    for (unsigned i = 1; i < NAMES; i++)
+        if (names[i - 1].hash == names[i].hash)
+            return &names[i - 1];
+    return NULL;
+}
+
+static void short_names_in_neighbouring_directories_have_different_hashes(void **state)
+{
+    (void)state;
+    assert_null(find_collision(300, UINT64_MAX));
+}
+
+static void check_shared_key(struct solo *s)
+{
+    const struct hashed_name *pair = find_collision(1, UINT32_MAX);
+    assert_non_null(pair);
+    target = pair[1].text;
+    check_move_between_lookups(s, pair[0].text);
+}
+
+static void a_rename_fails_whose_names_share_a_key(void **state)
+{
+    NEEDS_MOUNT(s);
+    check_shared_key(s);
+}
+
+static void an_unseen_rename_fails_whose_names_share_a_key(void **state)
+{
+    NEEDS_MOUNT(s);
+    hides_callers = true;
+    check_shared_key(s);
+}
+
+/*
+ * The stat makes the mount forget the kernel's entry for the target. The rename is revalidating
+ * that entry already, so it looks the target up twice.
+ */
+static void a_rename_fails_while_another_program_looks_for_its_target(void **state)
+{
+    NEEDS_MOUNT(s);
+    solo_create_elsewhere(s, "g", "value");
     program = start(s);
-    assert_string_equal(ask(program, "stat('.') and 0"), "0"); /* the root needs no more requests */
-    stops_lookups = s;
+    struct solo_child *onlooker = start(s);
+    hold_names();
+    assert_string_equal(ask(program, "open('g', O_PATH) > 0"), "True");
+    rename_elsewhere(s, "g", "f");
+    assert_string_equal(ask(onlooker, "stat('.') and 0"), "0");
+    solo_hold_barriers(s, true);
     solo_say(program, "rename('f', 'g')");
+    solo_await_barriers(s, 1);
+    solo_say(onlooker, "path.exists('g')");
+    solo_await_barriers(s, 2);
+    solo_let_pass(s, 1); /* the source */
+    await(s, count_target_lookups, 2);
+    solo_let_pass(s, 1); /* the stat, which then waits for the directory's lock */
     await(s, count_target_lookups, 1);
     rename_elsewhere(s, "f", "g");
     solo_hold_barriers(s, false);
-    assert_string_equal(solo_hear(program), "No such file or directory");
+    const bool has_failed = strcmp(solo_hear(program), "No such file or directory") == 0;
+    solo_hear(onlooker);
+    end(onlooker);
+    assert_true(has_failed);
 }
 
 /* ---- Locks in a cached volume ---- */
@@ -353,6 +461,11 @@ int main(void)
         ON_A_HELD_MOUNT(a_rename_fails_whose_source_was_invalidated_and_found_again),
         ON_A_HELD_MOUNT(an_invalidation_does_not_end_the_doubt_of_a_later_move),
         ON_A_HELD_MOUNT(an_unseen_rename_fails_whose_source_moves_between_its_lookups),
+        ON_A_HELD_MOUNT(a_rename_fails_whose_source_was_found_by_0_8_0),
+        cmocka_unit_test(short_names_in_neighbouring_directories_have_different_hashes),
+        ON_A_HELD_MOUNT(a_rename_fails_whose_names_share_a_key),
+        ON_A_HELD_MOUNT(an_unseen_rename_fails_whose_names_share_a_key),
+        ON_A_HELD_MOUNT(a_rename_fails_while_another_program_looks_for_its_target),
         ON_A_HELD_MOUNT(a_lock_file_waits_for_outdated_names),
         ON_A_HELD_MOUNT(a_lock_directory_waits_for_outdated_names),
         ON_A_HELD_MOUNT(flock_waits_for_outdated_names),
