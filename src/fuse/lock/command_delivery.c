@@ -52,10 +52,13 @@ static bool is_held_here(const struct delivery *d)
 
 static bool is_needless(const struct delivery *d)
 {
-    const struct held_locks *locks = &d->mount->locks;
-    bool lease_ended = locks->lost_leases != d->lost_leases; /* and took the locks along */
-    return locks->leaving || (d->command.op == COMMAND_UNLOCK && lease_ended) ||
-           (d->command.op == COMMAND_LOCK && !is_held_here(d));
+    return d->mount->locks.leaving || (d->command.op == COMMAND_LOCK && !is_held_here(d));
+}
+
+/* Whether it releases a lock that was held, and that has not ended with the lease since. */
+static bool releases_lock(const struct delivery *d)
+{
+    return d->is_release && d->lost_leases == d->mount->locks.lost_leases;
 }
 
 static void on_delivered(void *ctx, int status, const struct store_result *result)
@@ -184,7 +187,7 @@ static void note_release(const struct delivery *d)
 bool command_delivery_has_release(const struct mount *m)
 {
     list_for_each_entry (const struct delivery, d, &m->locks.sent, link)
-        if (d->is_release)
+        if (releases_lock(d))
             return true;
     return false;
 }
@@ -192,7 +195,7 @@ bool command_delivery_has_release(const struct mount *m)
 void command_delivery_note_releases(struct mount *m)
 {
     list_for_each_entry (const struct delivery, d, &m->locks.sent, link)
-        if (d->is_release && !is_needless(d))
+        if (releases_lock(d) && !is_needless(d))
             note_release(d);
 }
 
@@ -279,7 +282,7 @@ void command_delivery_list(const struct mount *m,
 {
     list_for_each_entry (const struct delivery, d, &m->locks.sent, link)
         if (d->command.op != COMMAND_LOCK && !is_needless(d))
-            each(&d->command, d->is_release ? &d->holders : NULL, ctx);
+            each(&d->command, releases_lock(d) ? &d->holders : NULL, ctx);
 }
 
 void command_delivery_free_all(struct mount *m)

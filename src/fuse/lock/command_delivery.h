@@ -3,9 +3,9 @@
  * command_delivery.h - sends the lock commands that must not fail, until they land.
  *
  * A *delivery* is an UNLOCK, a CANCEL_WAIT, an END_LEASE, or a LOCK for a row of this node's table
- * (node_locks.h). It is retried every second until it is applied, or has become needless: an UNLOCK
- * does when the lock lease ends. Until then its owner gets no new lock on that file, because the
- * old UNLOCK could release it.
+ * (node_locks.h). It is retried every second until it is applied, or has become needless. Until
+ * then its owner gets no new lock on that file, because the old UNLOCK could release it. The end of
+ * the lock lease replaces no UNLOCK: a LOCK that has timed out can land afterwards, in a new lease.
  *
  * An UNLOCK follows the deferred changes of its holders (release_order.h), and their retained bytes
  * (writeback/failed_pages.h).

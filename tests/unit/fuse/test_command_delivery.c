@@ -6,6 +6,8 @@
 
 #include "formats/level.h"
 #include "fuse/file/inode.h"
+#include "fuse/file/submit.h"
+#include "fuse/lock/command_delivery.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/mount_state.h"
 
@@ -18,6 +20,15 @@ static void count_deliveries(struct solo *s)
 {
     const struct mount *m = s->fs;
     counted = !list_is_empty(&m->locks.sent);
+}
+
+static int lock_elsewhere(struct solo *s)
+{
+    const struct command lock = {.op = COMMAND_LOCK,
+                                 .mode = COMMAND_LOCK_WHOLE | COMMAND_LOCK_EXCLUSIVE,
+                                 .ino = attr_of(s).ino,
+                                 .size = INT64_MAX};
+    return solo_elsewhere(s, &lock).status;
 }
 
 /* The UNLOCK lands first, so a repeated LOCK would stay for ever. */
@@ -36,12 +47,57 @@ static void a_local_lock_that_is_released_is_not_replicated_later(void **state)
     solo_fail_changes(s, 0);
     assert_string_equal(ask(holder, "fcntl.flock(fd, fcntl.LOCK_UN)"), "None");
     await(s, count_deliveries, 0);
-    const struct command lock = {.op = COMMAND_LOCK,
-                                 .mode = COMMAND_LOCK_WHOLE | COMMAND_LOCK_EXCLUSIVE,
-                                 .ino = attr_of(s).ino,
-                                 .size = INT64_MAX};
-    assert_int_equal(solo_elsewhere(s, &lock).status, 0);
+    assert_int_equal(lock_elsewhere(s), 0);
     end(holder);
+}
+
+static void copy_unlock(const struct command *command, const struct release_order *released,
+                        void *ctx)
+{
+    if (command->op == COMMAND_UNLOCK && !released)
+        *(struct command *)ctx = *command;
+}
+
+static _Atomic int late_status = 1;
+
+static void on_late_lock(void *ctx, int status, const struct store_result *result)
+{
+    (void)ctx, (void)result;
+    late_status = status;
+}
+
+/* As when a stalled link moves again. */
+static void end_lease_and_land_lock(struct solo *s)
+{
+    struct command lock = {0};
+    command_delivery_list(s->fs, copy_unlock, &lock);
+    lock.op = COMMAND_LOCK;
+    lock.mode |= COMMAND_LOCK_EXCLUSIVE;
+    solo_fail_changes(s, 0);
+    mount_end_lease(s->fs);
+    submit(s->fs, &lock, on_late_lock, NULL, NULL);
+}
+
+static void a_lock_that_has_timed_out_is_undone_after_the_end_of_the_lease(void **state)
+{
+    NEEDS_MOUNT(s);
+    solo_raise_level(s, LEVEL_LAPSES);
+    solo_create_elsewhere(s, "f", "value");
+    solo_create_elsewhere(s, "other", "value");
+    struct solo_child *holder = start(s), *asker = start(s);
+    assert_string_equal(ask(holder, "fcntl.flock(open('other', O_RDONLY), fcntl.LOCK_EX)"), "None");
+    assert_string_equal(ask(asker, "(fd := open('f', O_RDONLY)) > 0"), "True");
+    solo_fail_changes(s, -ETIMEDOUT);
+    assert_string_equal(ask(asker, "fcntl.flock(fd, fcntl.LOCK_EX)"), "Connection timed out");
+    solo_fail_changes(s, -EROFS);           /* the UNLOCK's retries now fail at once */
+    solo_write_elsewhere(s, "f", "behind"); /* any earlier one */
+    solo_on_loop(s, end_lease_and_land_lock);
+    await(s, count_deliveries, 0);
+    const int status = lock_elsewhere(s);
+    end(asker);
+    end(holder);
+    assert_int_equal(late_status, 0);
+    assert_int_equal(status, 0);
 }
 
 static void refuse_as_a_member_of_0_7_0(struct solo *s)
@@ -109,6 +165,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         ON_A_MOUNT(a_local_lock_that_is_released_is_not_replicated_later),
+        ON_A_MOUNT(a_lock_that_has_timed_out_is_undone_after_the_end_of_the_lease),
         ON_A_MOUNT(a_replayed_grant_that_is_refused_names_no_taken_file),
         ON_A_MOUNT(a_resumed_wait_that_fails_beside_retained_bytes_is_not_counted),
     };
