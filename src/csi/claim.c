@@ -6,10 +6,10 @@
 #include <sys/param.h>
 
 #include "base/report.h"
+#include "csi/in_use.h"
 #include "csi/removal.h"
 
-#define RECORDS CLAIMS "/.claims"
-#define OWNERS  CLAIMS "/.owners"
+#define OWNERS CLAIMS "/.owners"
 
 enum { DEFAULT_BYTES = 1 << 30, BYTES_PER_FILE = 8192, LEAST_FILES = 10000, NUMBER_BYTES = 24 };
 
@@ -23,7 +23,7 @@ enum record_state {
 struct record {
     enum record_state state;
     uint64_t revision;
-    char path[sizeof(RECORDS "/") + NAME_MAX];
+    char path[sizeof(CLAIM_RECORDS "/") + NAME_MAX];
 };
 
 bool claim_is_id(const char *id)
@@ -51,7 +51,7 @@ static bool inspect(struct volume *v, struct record *record, struct reply *reply
     *record = (struct record){0};
     if (!claim_is_id(v->id))
         return volume_inspect(v, reply);
-    snprintf(record->path, sizeof(record->path), RECORDS "%s", strchr(v->id, '/'));
+    snprintf(record->path, sizeof(record->path), CLAIM_RECORDS "%s", strchr(v->id, '/'));
     txn_line(&script, "get", record->path);
     bool known =
         volume_transact(v, "look up", &script, &results, reply) && volume_inspect(v, reply);
@@ -131,7 +131,7 @@ static bool begin(struct volume *v, struct record *record, struct reply *reply)
         return reply_fail(reply, first.status, "%s", first.why);
 
     txn_if(&script, v->id, "absent");
-    add_mkdir(&script, "mkdirs", RECORDS, 0700);
+    add_mkdir(&script, "mkdirs", CLAIM_RECORDS, 0700);
     add_mkdir(&script, "mkdir", v->id, 0777);
     txn_line(&script, "put", record->path);
     txn_value(&script, "", 0);
@@ -236,7 +236,8 @@ bool claim_delete(struct volume *v, struct reply *reply)
                           "the driver did not create %.400s, and will not delete it: set the "
                           "PersistentVolume's reclaim policy to Retain, or delete it by hand",
                           v->id);
-    if (v->state == VOLUME_PRESENT && !volume_request(v, "remove", 0, 0, reply))
+    if (v->state == VOLUME_PRESENT &&
+        !(in_use_require_none(v, reply) && volume_request(v, "remove", 0, 0, reply)))
         return false;
     struct txn_script condition = if_unchanged(&record);
     bool deleted = removal_empty(v, &condition, reply) &&

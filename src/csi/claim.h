@@ -12,7 +12,8 @@
  *     create   1. a transaction            empty     plain
  *              2. `create` the volume      empty     volume
  *              3. a transaction            INODE     volume
- *     delete   4. `remove` the volume      INODE     plain     refused while it has credentials
+ *     delete   4. `remove` the volume      INODE     plain     refused while it has credentials,
+ *                                                              or is mounted (in_use.h)
  *              5. many transactions        INODE     plain     removal.h
  *              6. a transaction            none      none
  *
@@ -26,7 +27,8 @@
 
 #include "csi/volume.h"
 
-#define CLAIMS "kubernetes"
+#define CLAIMS        "kubernetes"
+#define CLAIM_RECORDS CLAIMS "/.claims"
 
 #define CLAIM_MOST_BYTES (INT64_C(1) << 60) /* the highest quota */
 

@@ -144,13 +144,15 @@ def test_the_parameters_make_it_buffered_and_cached(hosts):
     await_writes(hosts)
 
 
-def test_nomad_deletes_a_volume_that_is_in_use(hosts):
-    """The page warns of it."""
-    assert "volume in use" in hosts[0].attempt("nomad volume delete shared").stdout
-    assert not (hosts[1].mount / SHARED).exists()
+def test_a_volume_that_is_in_use_is_not_deleted(hosts):
+    """Nomad asks the driver before it checks its own claims."""
+    refusal = hosts[0].attempt("nomad volume delete shared")
+    assert refusal.returncode != 0 and "has it mounted at /opt/nomad/data/" in refusal.stdout, refusal.stdout
+    await_writes(hosts)
     hosts[0].run("nomad job stop -detach app")
     await_unmounts(hosts)
     hosts[0].run("nomad volume delete shared")
+    assert not (hosts[1].mount / SHARED).exists()
 
 
 def test_a_name_is_one_directory_in_all_namespaces(hosts):

@@ -12,7 +12,7 @@ from csi_driver import MIB, Driver, capability, creation, decode, encode, mounts
 
 def leftovers(node):
     paths = pathlib.Path(node.path("kubernetes")).rglob("*")
-    return sorted(str(path.relative_to(node.mount)) for path in paths)
+    return sorted(str(path.relative_to(node.mount)) for path in paths if path.name != ".mounts")
 
 
 def test_a_claim_from_creation_to_deletion(cluster):
@@ -32,8 +32,11 @@ def test_a_claim_from_creation_to_deletion(cluster):
         os.truncate(there / "file", 2 * MIB)
         assert volumes(two.node)[volume]["max_files"] == "131072"
 
+        for driver in one, two:
+            driver.await_records(**{"pvc-1": "pod"})
         for driver in one, two, two:
             driver.unpublish(volume)
+            driver.await_records()
             assert os.listdir(driver.pods) == ["socket"] and not mounts_below(driver.pods)
         two.delete(volume)
         one.delete(volume)
@@ -165,7 +168,9 @@ def test_a_volume_with_credentials_is_not_deleted(csi):
     with refused("FAILED_PRECONDITION", "clients have credentials"):
         csi.delete(volume)
     assert pathlib.Path(csi.publish(volume), "file").read_bytes() == b"kept"
+    csi.await_records(pvc="pod")
     csi.unpublish(volume)
+    csi.await_records()
     ctl(csi.node, "client", "remove", "web1")
     csi.delete(volume)
     assert leftovers(csi.node) == ["kubernetes/.claims"]

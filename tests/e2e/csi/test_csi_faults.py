@@ -281,10 +281,10 @@ def test_a_stalled_deletion_delays_no_other_call_and_spares_a_later_claim(csi):
     volume, _ = csi.create("pvc")
     csi.node.write(f"{volume}/file", "old")
     slow = Driver(csi.node, "slow")
-    # It waits before its third transaction, which removes the file, until the tracer is killed.
+    # It waits before its fourth transaction, which removes the file, until the tracer is killed.
     slow.wrapper = ["strace", "-DD", "-f", "-o", "/dev/null", "-e", "trace=write",
                     "-P", csi.node.path(".raft/txn"),
-                    "-e", "inject=write:delay_enter=1000s:when=3"]
+                    "-e", "inject=write:delay_enter=1000s:when=4"]
     with slow:
         deletion = slow.begin("Controller/DeleteVolume", {1: volume})
         with open(f"/proc/{slow.process.pid}/status") as f:

@@ -14,6 +14,13 @@ from waiting import eventually
 pytestmark = pytest.mark.long
 
 
+def delete_by_hand(csi, volume):
+    """The driver refuses while it is published."""
+    ctl(csi.node, "volume", "remove", volume)
+    csi.node.write(".raft/txn", f"rmtree {volume}\ncommit\n")
+    csi.delete(volume)
+
+
 def test_flags_and_repetition(csi):
     volume, _ = csi.create("pvc")
     for pod, wanted, options in (("plain", {"rw"}, {}), ("readonly", {"ro"}, {"readonly": True}),
@@ -77,7 +84,7 @@ def test_of_two_pods_that_start_at_once_one_gets_the_claim(csi):
 def test_a_dead_bind_does_not_keep_a_claim_from_the_next_pod(csi):
     volume, _ = csi.create("pvc")
     csi.publish(volume, "deleted", mode=ONE_POD)
-    csi.delete(volume)
+    delete_by_hand(csi, volume)
     csi.create("pvc")
     csi.publish(volume, "crashed", mode=ONE_POD)
     csi.node.kill()
@@ -190,7 +197,7 @@ def test_targets(csi):
 def test_the_bind_of_a_deleted_volume_is_replaced(csi):
     volume, _ = csi.create("pvc")
     target = csi.publish(volume)
-    csi.delete(volume)
+    delete_by_hand(csi, volume)
     with refused("NOT_FOUND"):
         csi.publish(volume)
     csi.create("pvc")

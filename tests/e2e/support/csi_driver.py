@@ -5,6 +5,7 @@ Messages are dictionaries by the field numbers of CSI's specification. They are 
 with the driver's .proto, so that a wrong number there fails a test.
 """
 import contextlib
+import errno
 import os
 import signal
 import subprocess
@@ -13,6 +14,7 @@ import grpc
 
 from cluster import PATIENCE_S, RAFTFS, Node
 from protobuf_wire import decode, encode
+from waiting import eventually
 
 CSI = os.path.abspath(f"{os.path.dirname(RAFTFS)}/csi/raftfs-csi")
 MIB = 1 << 20
@@ -123,6 +125,21 @@ class Driver(Node):
 
     def unpublish(self, volume, pod="pod"):
         self.call("Node/NodeUnpublishVolume", {1: volume, 2: os.path.join(self.pods, pod)})
+
+    def await_records(self, **pods):
+        """Until the tree says that it has mounted these claims for these pods, and no others."""
+        folder = f"kubernetes/.mounts/{self.node.name}@{self.node.name}"
+
+        def records():
+            try:
+                names = os.listdir(self.node.path(folder))
+                return {name: self.node.read(f"{folder}/{name}") for name in names}
+            except OSError as error:  # also while it is being changed
+                return error.errno, error.filename
+
+        missing = errno.ENOENT, self.node.path(folder)
+        wanted = {name: f"{self.pods}/{pod}" for name, pod in pods.items()} or missing
+        eventually("the mount records", records, lambda found: found == wanted)
 
     def usage(self, volume, pod="pod"):
         """Available, total and used; of bytes and of names."""

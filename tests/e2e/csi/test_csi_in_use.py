@@ -1,0 +1,158 @@
+# SPDX-License-Identifier: MIT
+"""raftfs-csi deletes no claim that a host has mounted, and old records keep none from being deleted."""
+import os
+import pathlib
+
+import pytest
+
+from cluster import run
+from commands import ctl
+from csi_driver import MIB, Driver, refused, volumes
+from disks import small_disks
+
+pytestmark = pytest.mark.long
+MOUNTS = "kubernetes/.mounts"
+
+
+def forge(node, driver, claim):
+    """A record as a backup or an earlier driver has left it."""
+    node.write(".raft/txn", f"mkdirs {MOUNTS}/{driver}\nput {MOUNTS}/{driver}/{claim} /old\ncommit\n")
+
+
+def await_member(node, other, up):
+    node.wait(f"up={up}", lambda status: f"up={up}" in status[f"replica.{other.name}"])
+
+
+def test_a_claim_that_another_host_has_mounted(cluster):
+    cluster.start(2)
+    with Driver(cluster.nodes[0]) as here, Driver(cluster.nodes[1]) as there:
+        volume, _ = here.create("pvc")
+        file = pathlib.Path(there.publish(volume, "first pod"), "file")
+        file.write_text("kept")
+        there.publish(volume, "second", readonly=True)
+        there.await_records(pvc="first pod")
+        assert os.stat(here.node.path(MOUNTS)).st_mode & 0o777 == 0o700
+        here.delete(here.create("pv")[0])
+
+        there.kill()  # its pods go on
+        await_member(here.node, there.node, "yes")
+        with refused("FAILED_PRECONDITION", f"{there.node.name} has it mounted at {there.pods}/first pod."):
+            here.delete(volume)
+        assert file.read_text() == "kept" and volume in volumes(here.node)
+
+        there.start()
+        there.unpublish(volume, "first pod")
+        there.await_records(pvc="second")
+        run("umount", "--lazy", f"{there.pods}/second")
+        there.await_records()
+        here.delete(volume)
+        assert not volumes(here.node)
+
+
+def test_its_own_host_counts_at_once(csi):
+    for _ in range(10):
+        volume, _ = csi.create("pvc")
+        target = csi.publish(volume)
+        with refused("FAILED_PRECONDITION", f"{csi.node.name} has it mounted at {target}."):
+            csi.delete(volume)
+        csi.unpublish(volume)
+        csi.delete(volume)
+
+
+def test_it_writes_only_what_differs(csi):
+    ctl(csi.node, "volume", "create", "static")
+    csi.publish("static", "static")
+    for name in "a", "b":
+        csi.publish(csi.create(name)[0], name)
+    csi.await_records(a="a", b="b")
+    record = csi.node.path(f"{MOUNTS}/{csi.node.name}@{csi.node.name}/a")
+    before = os.getxattr(record, "user.raftfs.revision")
+    csi.kill()
+    csi.start()
+    csi.publish("kubernetes/a", "again")
+    csi.unpublish("static", "static")
+    csi.unpublish("kubernetes/b", "b")
+    csi.await_records(a="a")
+    csi.publish("kubernetes/b", "b")
+    csi.await_records(a="a", b="b")
+    assert os.getxattr(record, "user.raftfs.revision") == before
+
+
+def test_records_that_a_restore_has_changed_are_corrected(csi):
+    used, unused = (csi.create(name)[0] for name in ("used", "unused"))
+    csi.publish(used)
+    csi.await_records(used="pod")
+    own = f"{csi.node.name}@{csi.node.name}"
+    csi.node.write(".raft/txn", f"rename {MOUNTS}/{own}/used {MOUNTS}/{own}/unused\ncommit\n")
+    forge(csi.node, "former@host", "unused")
+    csi.delete(unused)
+    assert os.listdir(csi.node.path(MOUNTS)) == [own]
+    csi.await_records(used="pod")
+
+
+def test_the_record_of_a_driver_that_is_gone_is_named(csi):
+    volume, _ = csi.create("pvc")
+    record = f"{MOUNTS}/{csi.node.name}@renamed/pvc"
+    forge(csi.node, f"{csi.node.name}@renamed", "pvc")
+    with refused("FAILED_PRECONDITION", f"remove {record}"):
+        csi.delete(volume)
+    os.unlink(csi.node.path(record))
+    csi.delete(volume)
+
+
+def test_a_member_that_is_down_and_its_dead_binds_do_not_count(cluster):
+    cluster.start(3)
+    with Driver(cluster.nodes[0]) as here, Driver(cluster.nodes[2]) as there:
+        for name in "a", "b":
+            there.publish(here.create(name)[0], name)
+        there.await_records(a="a", b="b")
+        there.node.kill()
+        await_member(here.node, there.node, "no")
+        here.delete("kubernetes/a")
+        there.node.restart()
+        there.await_records()
+        there.delete("kubernetes/b")
+
+
+def test_a_pod_ends_without_a_quorum(cluster):
+    cluster.start(2)
+    one, two = cluster.nodes
+    with Driver(one) as csi:
+        volume, _ = csi.create("pvc")
+        csi.publish(volume)
+        csi.await_records(pvc="pod")
+        two.kill()
+        one.wait("the loss of the quorum", lambda status: not status["quorum"].startswith("yes"))
+        csi.unpublish(volume)
+        two.restart()
+        csi.await_records()
+
+
+def test_a_controller_with_the_hosts_name_keeps_no_records(csi):
+    volume, _ = csi.create("pvc")
+    controller = Driver(csi.node, "controller")
+    controller.wrapper = ["setpriv", "--bounding-set", "-sys_admin"]
+    with controller:
+        csi.kill()
+        forge(csi.node, f"{csi.node.name}@{csi.node.name}", "pvc")  # as of binds that it cannot see
+        with refused("FAILED_PRECONDITION", "mounted at /old."):
+            controller.delete(volume)
+
+
+def test_a_record_goes_while_the_disk_is_full(cluster):
+    node = cluster.add()
+    with small_disks(cluster, [node]) as (disk,):
+        cluster.start_all()
+        with Driver(node) as csi:
+            ending, staying, late = (csi.create(name)[0] for name in ("ending", "staying", "late"))
+            csi.publish(ending, "ending")
+            csi.publish(staying, "staying")
+            csi.await_records(ending="ending", staying="staying")
+            disk.fill()
+            with pytest.raises(OSError, match="No space left"):
+                for _ in range(64):
+                    node.write("big", "x" * MIB)
+            csi.publish(late, "late")
+            csi.hear("other hosts may not know")
+            csi.unpublish(ending, "ending")
+            csi.await_records(staying="staying")
