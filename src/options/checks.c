@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "options/checks.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -42,6 +43,38 @@ enum options_list options_judge_list(const struct options *o, char why[NODE_WHY_
         at += strcspn(at, ",");
     }
     return OPTIONS_LIST_UNUSABLE;
+}
+
+/* A `%` is in order before the zone of an IPv6 address. */
+static bool has_placeholder(const char *addresses)
+{
+    bool is_ipv6 = false;
+    for (const char *at = addresses; at && *at; at++) {
+        if (strchr("$`{}()<>", *at) || (*at == '%' && !is_ipv6))
+            return true;
+        is_ipv6 = *at == ':' || (is_ipv6 && *at != ',');
+    }
+    return false;
+}
+
+bool options_have_placeholder(const struct options *o, char why[NODE_WHY_BYTES])
+{
+    const struct node_options *n = &o->node;
+    const char *const given[][2] = {{"-addr", n->address},
+                                    {"-advertise", n->advertise},
+                                    {"-client-addr", n->client_address},
+                                    {"-join", n->join},
+                                    {"-connect", n->connect}};
+    for (size_t i = 0; i < sizeof(given) / sizeof(*given); i++) {
+        if (has_placeholder(given[i][1])) {
+            snprintf(why, NODE_WHY_BYTES,
+                     "%s '%.400s': nothing is expanded in a conf file: write the host's name or "
+                     "address itself",
+                     given[i][0], given[i][1]);
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Where others reach this node, if that was not said. */

@@ -52,6 +52,34 @@ def test_mistakes_are_named(top):
     fails(check(top, "OPTIONS=-nomount", "my node.conf"), 1, "-id 'my node'")
 
 
+def key_file(top, name, first_line=""):
+    with open(os.open(f"{top}/{name}", os.O_WRONLY | os.O_CREAT, 0o600), "w") as f:
+        f.write(f"{first_line}{new_key()}\n")
+    return f"{top}/{name}"
+
+
+@pytest.mark.needs_no_mount
+def test_an_address_is_not_expanded(top):
+    os.mkdir(f"{top}/mount")
+    start = f"MOUNTPOINT={top}/mount\nOPTIONS=-data {top}/data -key {key_file(top, 'key')}"
+    for option, value in [("-addr", "$HOSTNAME:8001"), ("-addr", "%H:8001"), ("-advertise", "${HOST}:8001"),
+                          ("-client-addr", "$(hostname):8002"), ("-join", "a:1,%i:1"),
+                          ("-join", "a:1,{{peer}}:1"), ("-connect", "<member>:8002")]:
+        fails(check(top, f"{start} {option} {value}"), 1, f"{option} '{value}': nothing is expanded")
+    run(*check(top, f"{start} -addr my_host-1.invalid:8001 -join a:1,[fe80::1%lo]:1"))
+
+
+@pytest.mark.needs_no_mount
+def test_a_key_of_the_wrong_kind(top):
+    members, clients = key_file(top, "cluster.key"), key_file(top, "web1.key", "# raftfs client web1\n")
+    os.mkdir(f"{top}/mount")
+    start = f"MOUNTPOINT={top}/mount\nOPTIONS=-data {top}/data"
+    run(*check(top, f"{start} -key {members}"))
+    run(*check(top, f"{start} -key {clients} -connect a:1"))
+    fails(check(top, f"{start} -key {clients}"), 1, "is a client's key")
+    fails(check(top, f"{start} -key {members} -connect a:1"), 1, "the cluster's key", "client add")
+
+
 @pytest.mark.needs_no_mount
 def test_what_is_no_conf_file(top):
     os.mkfifo(f"{top}/pipe")
