@@ -86,12 +86,14 @@ function drawHealth({ state, node, error }) {
   else drawBanner("good", "Healthy", `${node.leader} leads, and every member is reachable.`);
 }
 
+const logIndex = (n) => element("span", "unbroken", number(n)); // long after a restore
+
 const MEMBER_FACTS = {
   Leader: (node) => node.leader ?? "none",
   Term: (node) => number(node.term),
   "Voters up": (node) => `${node.voters_up} of ${node.voters}`,
   "Clients here": (_, clients) => (clients === null ? unknown() : number(clients)),
-  "Commit index": (node) => number(node.commit_index),
+  "Commit index": (node) => logIndex(node.commit_index),
   Keys: (node) => number(node.keys),
   Content: (node) => size(node.bytes),
 };
@@ -101,7 +103,7 @@ const CLIENT_FACTS = {
   "Replica's age": ({ client }) => (client.age_ms === null ? unknown() : duration(client.age_ms)),
   Access: ({ client }) => ({ ro: "read-only", rw: "read-write" })[client.credential] ?? unknown(),
   Consistency: ({ client }) => client.consistency,
-  "Log index": (node) => number(node.applied_index),
+  "Log index": (node) => logIndex(node.applied_index),
   Keys: MEMBER_FACTS.Keys,
   Content: MEMBER_FACTS.Content,
 };

@@ -8,7 +8,8 @@ import signal
 import pytest
 
 from browser import MARKUP, Browser
-from cluster import write_until_done
+from cluster import RAFTFS, run, write_until_done
+from commands import ctl
 from web import APP_TOKEN, TOKEN, Server, until
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("own_network")]
@@ -100,6 +101,24 @@ def test_the_page_through_an_election(cluster, serve, top):
         assert browser.errors() == []
         loaded = browser.run("return performance.getEntriesByType('resource').map((entry) => entry.name)")
         assert loaded and all(url.startswith(origin) and APP_TOKEN not in url for url in loaded)
+
+
+def test_the_long_index_of_a_restored_cluster_stays_on_one_line(cluster, serve, top):
+    with Browser(top) as browser:
+        cluster.start(1)
+        ctl(cluster.nodes[0], "backup", f"{top}/backup.db")
+        new = cluster.add()
+        run(RAFTFS, "--restore", f"{top}/backup.db", "-data", new.data, "-id", new.name, "-addr", new.address)
+        new.start()
+        browser.open(f"http://127.0.0.1:{serve(new.mount).port}/")
+        until("the index", lambda: re.search(r"Commit index \d+(,\d{3}){3}", browser.text("#facts")))
+        for width in 1280, 900, 600, 360:
+            browser.fit(width, 740)
+            assert browser.run("""const cell = document.querySelectorAll("#facts dd")[4];
+                const text = document.createRange();
+                text.selectNodeContents(cell);
+                return [new Set([...text.getClientRects()].map((line) => line.top)).size,
+                        cell.scrollWidth <= cell.clientWidth]""") == [1, True], width
 
 
 def test_a_client_has_a_view_of_its_own(fleet, top):
