@@ -1,10 +1,23 @@
 # SPDX-License-Identifier: MIT
 """What the packages add to the programs: maintainer scripts, the service's user, and the mount helper."""
+import re
+
 import pytest
 
 from cluster import run
 from commands import SOURCE
 from machine import run_on_machine
+
+
+@pytest.mark.needs_no_mount
+def test_daylight_saving_time_skips_no_backup():
+    """date(1) refuses a time that does not exist. The rules are Berlin's, Helsinki's and Chatham's."""
+    with open(f"{SOURCE}/src/system/raftfs-backup.timer") as f:
+        (time,) = re.findall("^OnCalendar=(.*)", f.read(), re.M)
+    for zone, day in [("CET-1CEST,M3.5.0,M10.5.0/3", "2027-03-28"),
+                      ("EET-2EEST,M3.5.0/3,M10.5.0/4", "2027-03-28"),
+                      ("STD-12:45DST,M9.5.0/2:45,M4.1.0/3:45", "2027-09-26")]:
+        assert run("env", f"TZ={zone}", "date", "-d", f"{day} {time}", "+%R").stdout == f"{time}\n"
 
 
 def test_remount():
