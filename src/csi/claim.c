@@ -26,14 +26,6 @@ struct record {
     char path[sizeof(CLAIM_RECORDS "/") + NAME_MAX];
 };
 
-bool claim_is_id(const char *id)
-{
-    if (strncmp(id, CLAIMS "/", strlen(CLAIMS "/")) != 0)
-        return false;
-    const char *name = id + strlen(CLAIMS "/");
-    return *name != '.' && !strchr(name, '/') && strlen(name) <= NAME_MAX;
-}
-
 static uint64_t files_for(uint64_t bytes)
 {
     return MAX(bytes / BYTES_PER_FILE, LEAST_FILES);

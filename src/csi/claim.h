@@ -25,10 +25,8 @@
 #ifndef RAFTFS_CSI_CLAIM_H
 #define RAFTFS_CSI_CLAIM_H
 
+#include "csi/claim_paths.h"
 #include "csi/volume.h"
-
-#define CLAIMS        "kubernetes"
-#define CLAIM_RECORDS CLAIMS "/.claims"
 
 #define CLAIM_MOST_BYTES (INT64_C(1) << 60) /* the highest quota */
 
@@ -47,8 +45,5 @@ bool claim_set_owner(const struct volume *volume, const char *owner, struct repl
 
 /* Returns when all files are gone. */
 bool claim_delete(struct volume *volume, struct reply *reply);
-
-/* Whether the ID has a claim's form. */
-bool claim_is_id(const char *id);
 
 #endif

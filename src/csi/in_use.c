@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/thread.h"
-#include "csi/claim.h"
+#include "csi/claim_paths.h"
 #include "host/mountinfo.h"
 
 #define MOUNTS CLAIMS "/.mounts"
