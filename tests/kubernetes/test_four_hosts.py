@@ -91,7 +91,11 @@ def test_deleting_the_claim_frees_its_space(user):
     def used_kib():
         return int(user.kube.hosts["host1"].sh(f"df -k --output=used {MOUNT}").split()[1])
 
+    def mount_records():
+        return user.kube.hosts["host1"].sh(f"cat {MOUNT}/kubernetes/.mounts/*/* || true")
+
     assert used_kib() >= 12 * 1024
+    eventually("a driver's record of its pod", lambda: "/pods/" in mount_records())
     user.follow(GUIDE, "A claim", 3)
     eventually("no PersistentVolume", lambda: not user.kube.items("/api/v1/persistentvolumes"))
     assert volumes(user) == []

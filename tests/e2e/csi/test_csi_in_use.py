@@ -5,10 +5,12 @@ import pathlib
 
 import pytest
 
-from cluster import run
+from cluster import PATIENCE_S, run
 from commands import ctl
 from csi_driver import MIB, Driver, refused, volumes
 from disks import small_disks
+from lingering import LINGER, take_over
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 MOUNTS = "kubernetes/.mounts"
@@ -125,6 +127,32 @@ def test_a_pod_ends_without_a_quorum(cluster):
         one.wait("the loss of the quorum", lambda status: not status["quorum"].startswith("yes"))
         csi.unpublish(volume)
         two.restart()
+        csi.await_records()
+
+
+def test_the_driver_can_exit_while_its_records_wait_for_a_daemon(cluster):
+    """The kubelet starts the next daemon only once the old pod has no process left."""
+    cluster.start(1, ["-o", f"{LINGER},timeout={PATIENCE_S}"])
+    (node,) = cluster.nodes
+    with Driver(node) as csi:
+        target = csi.publish(csi.create("pvc")[0])
+        csi.await_records(pvc="pod")
+
+        def has_the_mount_open():
+            return node.mount in run("ls", "-l", f"/proc/{csi.process.pid}/fd", check=False).stdout.split()
+
+        csi.kill()
+        node.kill()
+        try:
+            csi.start()
+            run("umount", "--lazy", "--no-canonicalize", target)
+            eventually("a comparison", has_the_mount_open)
+            csi.process.terminate()
+            assert csi.process.wait(PATIENCE_S) == 0
+            csi.reap()
+        finally:
+            take_over(node)
+        csi.start()
         csi.await_records()
 
 
