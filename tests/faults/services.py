@@ -18,8 +18,8 @@ anything or exit.
 After the last round the node's daemon gets kill -9. Each service must then go on, exit or be named
 as fenced. Started again, on that node and then on another, it must find all that it acknowledged.
 
-With --upgrade the nodes start on an earlier release. Before the first round they are upgraded with
--o max_level, go back to that release, and are upgraded for good, all as docs/upgrading.md says.
+With --upgrade the nodes start on an earlier release. Before the first round they are upgraded, with
+-o max_level if its level is lower. They go back to it, and are upgraded for good, as docs/upgrading.md says.
 
 With --buffered each service has a buffered volume to itself, which is delegated at every change.
 
@@ -50,7 +50,7 @@ from commands import CTL  # noqa: E402
 from kills import NOBODY, let_users_mount  # noqa: E402
 from kills_trial import LIBC, unshare_mounts  # noqa: E402
 from lingering import crash, remove_tree, resume, standalone_keeper, wait_keeper  # noqa: E402
-from released import LEVELS, PREVIOUS, V0_6, VERSIONS, WAYS_BACK, released  # noqa: E402
+from released import LEVELS, RECENT, V0_6, V0_8, VERSIONS, released, since  # noqa: E402
 from rereads import ConfFile  # noqa: E402
 from restarts import install, restart  # noqa: E402
 from waiting import eventually  # noqa: E402
@@ -328,9 +328,10 @@ class Trial:
 
     def upgrade_and_go_back(self) -> None:
         level, version = LEVELS[self.args.upgrade], VERSIONS[self.args.upgrade]
-        with self.event(f"the upgrade with max_level={level}", self.bystander):
+        hold = f",max_level={level}" if level < LEVEL_HIGHEST else ""
+        with self.event(f"the upgrade that keeps level {level}", self.bystander):
             for node, program in self.new_programs.items():
-                assert not self.replace_daemon(node, program, f",max_level={level}").startswith(version)
+                assert not self.replace_daemon(node, program, hold).startswith(version)
         self.wait_stored(self.next_numbers())
         with self.event(f"the way back to {version}", self.bystander):
             for node in self.nodes:
@@ -472,13 +473,13 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=10, help="default: %(default)s")
     parser.add_argument("--on", choices=["member", "client", "several"], default="member",
                         help="where they run; several: on two members and a client, which take turns")
-    parser.add_argument("--upgrade", nargs="?", const=PREVIOUS, choices=WAYS_BACK,
-                        help="start on the previous release, or that one: upgrade, go back, and upgrade")
+    parser.add_argument("--upgrade", nargs="?", const=RECENT[-1], choices=since(V0_6),
+                        help="start on the last release, or that one: upgrade, go back, and upgrade")
     parser.add_argument("--unprivileged", action="store_true", help="run the daemons as the services' user")
     parser.add_argument("--buffered", action="store_true", help="give each service a buffered volume")
     args = parser.parse_args()
-    if args.buffered and (args.upgrade or args.on != "member"):
-        parser.error("--buffered excludes --upgrade and --on: no earlier release and no client buffers")
+    if args.buffered and (args.upgrade not in (None, *since(V0_8)) or args.on != "member"):
+        parser.error("--buffered needs --on member, and no release before 0.8.0: nothing else buffers")
     if os.geteuid() != 0 or not os.path.exists("/dev/fuse"):
         parser.error("mounting needs root and /dev/fuse")
     if args.rounds < 0 or args.outage < 0:

@@ -314,6 +314,8 @@ MOUNTS = [
                                    f"tests/faults/kills.py --kills 50 {s} --seed $seed")),
     services("services-rounds", "--rounds 10"),
     services("services-upgrade", "--rounds 3 --upgrade --on several", (BUILD, RECENT_RELEASES), "release"),
+    services("services-upgrade-buffered", "--rounds 1 --upgrade --buffered", (BUILD, RECENT_RELEASES)),
+    services("services-upgrade-0.7", "--rounds 3 --upgrade dd372c75 --on several", (BUILD, RECENT_RELEASES)),
     services("services-upgrade-0.6", "--rounds 3 --upgrade cffb7522 --on several", (BUILD, RECENT_RELEASES)),
     services("services-outage", "--rounds 2 --outage 120"),
     services("services-buffered", "--rounds 2 --buffered"),

@@ -8,15 +8,17 @@ from cluster import RAFTFS, run
 
 UNKNOWN = "--zzz"  # ends the program before it acts
 
-# Of 0.7.0: the options, with = if they need a value; and the ambiguous prefixes that one of them has kept.
+# Of 0.8.0: the options, with = if they need a value; and the ambiguous prefixes that one of them has kept.
 RELEASED = {
     "raftfs": ("id= addr= advertise= join= bootstrap bootstrap-expect= client-addr= connect= data= key= "
-               "new-key nonvoter nomount recover force cut-log restore= check-backup= help version",
-               {"bootstrap"[:length]: "bootstrap" for length in range(1, 9)}),
+               "new-key nonvoter nomount recover force cut-log restore= check-backup= check-conf= "
+               "help version",
+               {"bootstrap"[:length]: "bootstrap" for length in range(1, 9)}
+               | {"check-"[:length]: "check-backup=" for length in range(2, 7)}),
     "ctl/raftfsctl": ("help version exec= if-revision= if-absent parents delete dry-run to= last since= "
                       "skip-missing atomic exclude= no-perms quota= files= symlinks= cached deep yes prefix "
-                      "ttl= reread",
-                      {"e": "exec=", "ex": "exec=", "p": "parents", "t": "to="}),
+                      "ttl= reread buffered from= merge force",
+                      {"e": "exec=", "ex": "exec=", "f": "files=", "p": "parents", "t": "to="}),
     "http/raftfs-http": ("m= listen= tokens= tls-cert= tls-key= help version sessions=", {}),
     "csi/raftfs-csi": ("m= listen= node= name= fs-group help version", {}),
 }

@@ -10,7 +10,7 @@ from cluster import PATIENCE_S, STRETCH
 from key_files import put_keys
 from lingering import LINGER, crash, resume, standalone_keeper, take_over, wait_keeper
 from locking import is_free, opened, wait_free
-from released import LEVELS, V0_6, V0_7, VERSIONS, released, since
+from released import LEVELS, RECENT, V0_6, V0_7, VERSIONS, released, since
 from waiting import eventually
 
 pytestmark = pytest.mark.long
@@ -223,10 +223,11 @@ def test_to_and_from_the_release_without_deposits(cluster, program):
     assert other.read("lock") == "x" * 5
 
 
+@pytest.mark.repeats(*(f"{commit}-{keeper}" for commit in RECENT for keeper in (V0_6, commit)))
 @pytest.mark.parametrize("keeper", since(V0_6))
 @pytest.mark.parametrize("commit", since(V0_7))
 def test_to_and_from_a_release_with_deposits(cluster, program, commit, keeper):
-    """As in helm upgrade and helm rollback. The last start lets the level rise."""
+    """As in helm upgrade and helm rollback. The last start lets a lower level rise."""
     node, level = cluster.add(), LEVELS[commit]
     options = ["-o", f"{LINGER},{PLANNED}"]
     holding, new = node.argv(options=[*options, "-o", f"max_level={level}"]), node.argv(options=options)

@@ -10,7 +10,7 @@ from cluster import PATIENCE_S, RAFTFS, STRETCH
 from commands import ctl, ctl_json
 from lingering import LINGER, Programs, resume
 from locking import applied
-from released import V0_7, released
+from released import LEVELS, V0_7, V0_8, released, since
 from restarts import install, try_restart
 from waiting import eventually
 
@@ -356,3 +356,20 @@ def test_a_client_goes_back_to_0_7_only_without_an_open_database(fleet, programs
     assert refusal.returncode != 0 and "has version 5" in refusal.stderr
     user.do("shm.reopen()")
     restart(client)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("commit", since(V0_8))
+def test_a_transaction_outlasts_an_upgrade_and_the_way_back(fleet, programs, commit):
+    node = fleet.add()
+    node.program = f"{fleet.top}/raftfs"
+    install(node.program, released(commit))
+    node.start(options=STEADY)
+    node.wait_level(LEVELS[commit])
+    writer, rival = programs(node.mount, f"{CONNECT}; {CREATE}"), programs(node.mount, CONNECT)
+    for count, daemon in enumerate([RAFTFS, released(commit)], 1):
+        assert writer(RAISE) is None and node.metric("wal_locks_total") > 0
+        install(node.program, daemon)
+        restart(node)
+        assert rival(RAISE) == LOCKED
+        assert (writer(COMMIT), rival(READ)) == (None, count)

@@ -10,13 +10,13 @@ import sys
 import pytest
 
 import stored
-from cluster import PATIENCE_S, RAFTFS, run, write_until_done
+from cluster import LEVEL_HIGHEST, PATIENCE_S, RAFTFS, run, write_until_done
 from commands import ctl
 from fleets import refused
 from histories import change, log
 from listings import Stream
 from locking import enqueue, is_free, release
-from released import LEVELS, RECENT, V0_7, VERSIONS, WAYS_BACK, released, to_start
+from released import LEVELS, RECENT, V0_6, V0_7, V0_8, VERSIONS, released, since, to_start
 from rereads import CALM, Unit
 from restarts import await_request, install, restart
 from transactions import attempt, read_text, write_text
@@ -211,6 +211,7 @@ def hold_locks(held, node, other):
     return check
 
 
+@pytest.mark.repeats(*RECENT)
 @pytest.mark.parametrize("commit", to_start(VERSIONS))
 def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held, commit):
     """The first node restarts beside the old release; the last one raises the level, if that is lower."""
@@ -261,7 +262,7 @@ def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
 
 
 def use_every_feature(fleet, level):
-    """Also try here what the highest level adds: it must be refused or off. Returns two clients."""
+    """What a higher level adds must be refused or off. Returns two clients."""
     (node,) = fleet.nodes
     for fill in stored.fill, stored.fill_level_1, stored.fill_level_2, stored.go_on, stored.go_on_level_2:
         fill(node.mount)
@@ -273,22 +274,30 @@ def use_every_feature(fleet, level):
     ctl(node, "undo", node.path("deleted"))
     for mount in node.mount, clients[1].mount:
         outcome = attempt(mount, "put stamped 1", "mtime stamped 1")
-        assert outcome.error == "ENOTSUP" and "feature level 8" in outcome.text
+        if level >= LEVELS[V0_8]:
+            assert not outcome.error
+        else:
+            assert outcome.error == "ENOTSUP" and "feature level 8" in outcome.text
     ctl(node, "restore", "now", "restored", "--from", "etc")
     if level >= LEVELS[V0_7]:
         stored.fill_level_7(node)
     else:
         refused(node, "volume create fast --cached", 1, "feature level 7")
-    refused(node, "volume create faster --buffered", 1, "feature level 8")
+    if level >= LEVELS[V0_8]:
+        stored.fill_level_8(node)
+    else:
+        refused(node, "volume create faster --buffered", 1, "feature level 8")
     return clients
 
 
-@pytest.mark.parametrize("commit", WAYS_BACK)
+@pytest.mark.repeats(*RECENT)
+@pytest.mark.parametrize("commit", since(V0_6))
 def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top, commit):
     """That release must be able to use all that this one stores, logs and hands over meanwhile."""
     old, level = released(commit), LEVELS[commit]
     options = f"{CALM} -o voters=3,remove_after=1h"
-    holding = f"{options},max_level={level}"
+    holding = options if level == LEVEL_HIGHEST else f"{options},max_level={level}"
+    holders = None if level == LEVEL_HIGHEST else "node1=max_level node2=max_level"
 
     def add(program, more, join=None):
         node = fleet.add()
@@ -307,7 +316,7 @@ def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top, commit):
     units.append(add(RAFTFS, holding, first.address))
     for node in fleet.nodes:
         node.wait("health", lambda s: (s["health"], s.get("level_held_by"), s["feature_level"]) == (
-            "ok", "node1=max_level node2=max_level", str(level)))
+            "ok", holders, str(level)))
     backed_up = stored.describe(first.mount)
     ctl(first, "backup", f"{top}/backup.db")
 

@@ -24,10 +24,12 @@ V0_4 = "9350faf2"  # the first that keeps Consul's prefixes, sessions and locks 
 V0_5 = "dbb0005d"  # the first with a voter limit, standbys and history.db-values
 V0_6 = "cffb7522"  # the first with lent votes, remove_after, the keeper and its ledger
 V0_7 = "dd372c75"  # the first with lapsed leases, cached volumes and the deposit of a planned stop
+V0_8 = "dda267e8"  # the first with buffered volumes, WAL claims and taken files
 # The highest feature level of each, oldest first. The newest may have this version's level.
-LEVELS = {V0_1_LEVEL_0: 0, V0_1_LEVEL_1: 1, V0_2: 2, V0_3: 3, V0_4: 4, V0_5: 5, V0_6: 6, V0_7: 7}
+LEVELS = {V0_1_LEVEL_0: 0, V0_1_LEVEL_1: 1, V0_2: 2, V0_3: 3, V0_4: 4, V0_5: 5, V0_6: 6, V0_7: 7, V0_8: 8}
 # Of those that restart in place.
-VERSIONS = {V0_2: "0.2.0", V0_3: "0.3.0", V0_4: "0.4.0", V0_5: "0.5.0", V0_6: "0.6.0", V0_7: "0.7.0"}
+VERSIONS = {V0_2: "0.2.0", V0_3: "0.3.0", V0_4: "0.4.0", V0_5: "0.5.0", V0_6: "0.6.0", V0_7: "0.7.0",
+            V0_8: "0.8.0"}
 # For tests that CI does not repeat with each release. At least one has a lower level than this version.
 RECENT = list(LEVELS)[-2:]
 PREVIOUS = V0_7  # the newest with a lower level than this version: -o max_level leads back to it

@@ -10,6 +10,8 @@ From 0.5.0 on the history has values in history.db-values, and `voter` and `stan
 directories of a second cluster, which has a voter limit of 1.
 From 0.6.0 on, COMMIT-loan.tar.xz holds a third cluster, with a lent vote and -o remove_after.
 From 0.7.0 on, `data` has CACHED_VOLUME, in which a third killed client holds LAPSED_LOCKS.
+From 0.8.0 on, that client has also lost a taken file. COMMIT-buffered.tar.xz holds a fourth cluster. Both its
+nodes were killed with a delegation, and the first with a WAL claim. Its last snapshot has those too.
 A release's archive is made once, by its own daemon and raftfs-http, and never again:
 
     tests/e2e/support/stored.py COMMIT        # as root, after a build; one of the commits in released.py
@@ -35,8 +37,10 @@ from cluster import Cluster, write_until_done
 from commands import ctl_json, ctl_ok
 from fleets import volumes
 from histories import index, shell, value_files, wait_written
+from lingering import Programs
 from locking import enqueue
-from released import HTTP_PROGRAM, LEVELS, V0_1_LEVEL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, released, since
+from released import (HTTP_PROGRAM, LEVELS, V0_1_LEVEL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, released,
+                      since)
 from same_options import wait_voters
 from transactions import commit as commit_transaction
 from waiting import eventually
@@ -48,6 +52,11 @@ VOLUME = "apps/web"
 CACHED_VOLUME = "apps/fast"
 LAPSED_LOCKS = "flock", "lockf"  # each file is named after its lock
 LOCK_NOTES = 7, 8, 9, 10  # as in store/tables/lock.h
+TAKEN_NOTES, WAL_CLAIM = (11, 12, 13), 14  # likewise, from feature level 8 on
+WRITERS = "first", "second"  # the nodes of the fourth cluster, and the buffered volume of each
+SYNCED_LINES = 100  # of the file `log` in those volumes, whose lines count from 0
+DATABASE = "import wal_user; db = wal_user.Database()"
+FILL_DATABASE = "db('PRAGMA journal_mode=WAL', 'CREATE TABLE t(n)', 'INSERT INTO t VALUES(8)')"
 ACCESSES = "ro", "rw"  # also the names of the credentials
 ROLES = "voter", "standby"  # of node1 and node2 in the second cluster
 LOAN_ROLES = "stayed", "stopped", "owner", "borrower", "removed"  # of node1 to node5 in the third
@@ -108,6 +117,19 @@ def unpack_loan(commit, cluster):
     cluster.add_namespaces(len(LOAN_ROLES))
     for node, role in zip(cluster.nodes, LOAN_ROLES):
         node.data = f"{cluster.top}/{role}"
+
+
+def unpack_buffered(commit, cluster):
+    """Adds the nodes of WRITERS to the cluster."""
+    with tarfile.open(STORED / f"{commit}-buffered.tar.xz") as tar:
+        tar.extractall(cluster.top)
+    cluster.add_namespaces(len(WRITERS))
+    for node, name in zip(cluster.nodes, WRITERS):
+        node.data = f"{cluster.top}/{name}"
+
+
+def last_snapshot(node):
+    return max(glob.glob(f"{node.data}/snapshots/*.db"), key=os.path.getmtime, default=None)
 
 
 # ---- Making one ---------------------------------------------------------------------------------
@@ -228,23 +250,36 @@ def fill_level_7(node):
     node.write(f"{CACHED_VOLUME}/key", "cached")
 
 
-def lapse(fleet, program):
-    """Leaves a row of each of LOCK_NOTES. Returns the lapsed locks."""
+def fill_level_8(node):
+    """What a user may have from feature level 8 on, and keeps without a running program."""
+    commit_transaction(node.mount, "put stamped 1", "mtime stamped 1")
+    ctl_ok(node, "volume", "create", "apps/buffered", "--buffered")
+    for i in range(50):
+        node.write(f"apps/buffered/{i}", "buffered")
+    shell(node, "sync apps/buffered")
+
+
+def lapse(fleet, program, takes):
+    """Leaves a row of each of LOCK_NOTES, and of TAKEN_NOTES if it `takes`. Returns the lapsed locks."""
     (node,) = fleet.nodes
     client = fleet.new_client(fleet.credential("lapsed", CACHED_VOLUME, "rw"))
     client.program = program
     client.start()
     client.wait_healthy()
-    files = {name: open(client.path(name), "w") for name in ("removed", *LAPSED_LOCKS)}
+    files = {name: open(client.path(name), "w") for name in ("removed", *LAPSED_LOCKS, *["taken"] * takes)}
     fcntl.flock(files["removed"], fcntl.LOCK_EX)
     shell(node, f"cd {CACHED_VOLUME}; rm removed; mkdir directory; mv directory renamed")
     for name in LAPSED_LOCKS:
         getattr(fcntl, name)(files[name], fcntl.LOCK_EX)
+    if takes:
+        fcntl.flock(files["taken"], fcntl.LOCK_EX)
     client.kill()
     for f in files.values():
         with contextlib.suppress(OSError):  # the mount is dead
             f.close()
     eventually("the lapse", lambda: len(lapsed_locks(node)) >= len(LAPSED_LOCKS))
+    if takes:
+        shell(node, f"flock {CACHED_VOLUME}/taken true")
     return lapsed_locks(node)
 
 
@@ -294,6 +329,42 @@ def make_loan(top, commit):
     finally:
         cluster.close()
     return LOAN_ROLES
+
+
+def make_buffered(top, commit):
+    """The fourth cluster. Returns the names in `top` that belong in its archive."""
+    cluster, programs = Cluster(top), Programs()
+    wanted = [f"lock WHERE kind = {WAL_CLAIM}",
+              *(f"delegation WHERE volume = {i} AND state = 1 AND landed > 0" for i in (1, 2))]
+
+    def is_in_snapshot():
+        with contextlib.suppress(sqlite3.Error):  # there is none yet, or a newer one
+            with sqlite3.connect(f"file:{last_snapshot(first)}?immutable=1", uri=True) as db:
+                return all(db.execute(f"SELECT * FROM {rows}").fetchone() for rows in wanted)
+    try:
+        cluster.add_namespaces(len(WRITERS))
+        first, second = cluster.nodes
+        for node, name in zip(cluster.nodes, WRITERS):
+            node.program, node.data = released(commit), f"{top}/{name}"
+        first.start(options=["-o", "snapshot=50"])
+        second.start(first.address, ["-nonvoter"])
+        second.wait_level(LEVELS[commit])
+        programs(first.mount, f"{DATABASE}; {FILL_DATABASE}")
+        for name in WRITERS:
+            ctl_ok(first, "volume", "create", name, "--buffered")
+        for node, name in zip(cluster.nodes, WRITERS):
+            writer = programs(node.path(name), "import time; fd = open('log', O_WRONLY | O_CREAT | O_APPEND)")
+            writer.do(f"[write(fd, b'%d\\n' % i) for i in range({SYNCED_LINES})]; fsync(fd)")
+            writer.start("[write(fd, b'%d\\n' % i) and time.sleep(0.001) "
+                         f"for i in range({SYNCED_LINES}, 10**6)]")
+        eventually("a snapshot with the delegations and the claim", is_in_snapshot)
+        for node in cluster.nodes:
+            node.kill()
+    finally:
+        programs.close(cluster.nodes)
+        cluster.close()
+    assert is_in_snapshot() and all(has_rows(first.data, rows) for rows in wanted), "try again"
+    return WRITERS
 
 
 def fill_consul(server):
@@ -378,6 +449,8 @@ def make(top, commit):
         expected["large indexes"] = fill_level_5(node)
     if commit in since(V0_7):
         fill_level_7(node)
+    if commit in since(V0_8):
+        fill_level_8(node)
     expected["snapshot"] = describe(node.mount)
     assert node.shell("echo > .raft/snapshot").returncode == 0
     if has_clients:
@@ -391,7 +464,7 @@ def make(top, commit):
         session = node.path(f".#sessions/{expected['consul'].pop('expired')}")
         eventually("a session that is due", lambda: "alive" not in os.listdir(session))
     if commit in since(V0_7):
-        expected["lapsed"] = lapse(cluster, node.program)
+        expected["lapsed"] = lapse(cluster, node.program, commit in since(V0_8))
     if has_clients:
         expected["volumes"] = volumes(node)
         expected["replica"] = describe(clients[0].mount)
@@ -423,7 +496,7 @@ def make(top, commit):
     cluster.close()
     for table in ["garbage"] + (["rewrite", "lock_wait", "tick"] if level >= LEVELS[V0_2] else []):
         assert has_rows(node.data, table), f"the table {table} was empty at the end: try again"
-    for kind in LOCK_NOTES if commit in since(V0_7) else []:
+    for kind in LOCK_NOTES * (commit in since(V0_7)) + TAKEN_NOTES * (commit in since(V0_8)):
         assert has_rows(node.data, f"lock WHERE kind = {kind}"), f"no note of kind {kind}: try again"
     directories = dict(zip(["data", *ACCESSES], [node, *clients]))
     if commit in since(V0_5):
@@ -452,6 +525,8 @@ def main():
     pack(make, commit, STORED / f"{commit}.tar.xz")
     if commit in since(V0_6):
         pack(make_loan, commit, STORED / f"{commit}-loan.tar.xz")
+    if commit in since(V0_8):
+        pack(make_buffered, commit, STORED / f"{commit}-buffered.tar.xz")
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ from histories import log, shell
 from lingering import Programs
 from locking import COUNT, finish, is_free, opened, python
 from mock_client import COMMAND, MockClient, command, message
-from released import LEVELS, RECENT, V0_3, V0_4, V0_7, VERSIONS, released, since, to_start
+from released import LEVELS, RECENT, V0_3, V0_4, V0_7, V0_8, VERSIONS, released, since, to_start
 from restarts import install, restart, try_restart
 from stored import fill, fill_level_1, lapsed_locks
 from transactions import attempt, commit, revision
@@ -197,7 +197,7 @@ def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_rele
     with opened(rw.path("locked")) as fd:
         hold(rw, fd)
         work(fleet, rw, "new")
-        assert attempt(rw.mount, "mtime copied 1").error == "ENOTSUP"
+        assert attempt(rw.mount, "mtime copied 1").error == (None if release in since(V0_8) else "ENOTSUP")
         assert check_replicas(fleet) == [1, 1]
         check_held(member, fd)
     for client in clients:
@@ -268,6 +268,7 @@ class Appender(Writer):
         self.done += 1
 
 
+@pytest.mark.repeats(*RECENT)
 def test_a_rolling_upgrade_keeps_clients_volumes_and_history(fleet, release, old):
     """A lower level rises under connected clients of both versions, and while another one is stopped."""
     start_members(fleet, 3, release)

@@ -16,11 +16,13 @@ from corruption import scrub
 from costs import requests_of
 from fleets import volumes
 from histories import kinds, log, stored_bytes, value_files
+from lingering import Programs
 from locking import is_free, opened, wait_free
-from released import LEVELS, V0_3, V0_4, V0_5, V0_6, V0_7, since
+from released import LEVELS, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, since
 from same_options import wait_voters
-from stored import (ACCESSES, CACHED_VOLUME, LAPSED_LOCKS, LARGE_VALUES, REMOVE_AFTER_S, ROLES, VOLUME,
-                    describe, describe_consul, lapsed_locks, look, unpack, unpack_loan)
+from stored import (ACCESSES, CACHED_VOLUME, DATABASE, LAPSED_LOCKS, LARGE_VALUES, REMOVE_AFTER_S, ROLES,
+                    SYNCED_LINES, VOLUME, WRITERS, describe, describe_consul, lapsed_locks, last_snapshot,
+                    look, unpack, unpack_buffered, unpack_loan)
 from waiting import eventually
 from web import APP_WRITER, Server, until
 
@@ -186,7 +188,58 @@ def test_a_lapsed_lease_goes_on_until_it_has_a_successor(cluster, commit):
     assert {f"/{path}" for path in paths} <= {lock["path"] for lock in expected["lapsed"]}
     with opened(node.path(paths[0])) as fd:
         assert is_free(fd)
-    assert lapsed_locks(node) == []
+    others = [lock for lock in expected["lapsed"] if lock["path"] != f"/{paths[0]}"]
+    assert lapsed_locks(node) == (others if commit in since(V0_8) else [])  # that client loses single files
+    scrub(node)
+
+
+def use_buffered_volumes_and_database(node):
+    """Neither the delegations nor the WAL claim of the killed nodes may be in the way."""
+    assert [v["path"] for v in ctl_json(node.mount, "volume", "list") if v["buffered"]] == list(WRITERS)
+    for name in WRITERS:
+        lines = node.read(f"{name}/log").split()
+        assert len(lines) > SYNCED_LINES and lines == [str(i) for i in range(len(lines))]
+        node.write(f"{name}/new", "value")
+    assert node.shell("sync .status").returncode == 0
+    programs = Programs()
+    try:
+        user = programs(node.mount, DATABASE)
+        assert user("db('UPDATE t SET n = n + 1'), db('SELECT n FROM t')") == (None, 9)
+        assert user("db('PRAGMA integrity_check')") == "ok"
+    finally:
+        programs.close([node])
+
+
+@pytest.mark.real_deadlines  # for the second node's silence
+@pytest.mark.parametrize("second_node", ["returns", "stays away"])
+@pytest.mark.parametrize("commit", since(V0_8))
+def test_delegations_and_a_wal_claim_end_with_their_holders(cluster, commit, second_node):
+    unpack_buffered(commit, cluster)
+    first, second = cluster.nodes
+    patient = ["-o", f"timeout={PATIENCE_S}"]
+    first.start(options=patient)
+    if second_node == "returns":
+        second.start(options=["-nonvoter", *patient])
+        second.wait_level()
+        use_buffered_volumes_and_database(second)
+        cluster.wait_equal()
+    else:
+        first.wait_level()
+        use_buffered_volumes_and_database(first)
+        os.unlink(first.path(f".raft/members/{second.name}"))
+    scrub(first)
+
+
+@pytest.mark.parametrize("commit", since(V0_8))
+def test_a_snapshot_with_delegations_and_a_wal_claim_is_restored(cluster, commit):
+    unpack_buffered(commit, cluster)
+    node = cluster.nodes[0]
+    snapshot, node.data = last_snapshot(node), f"{cluster.top}/restored"
+    subprocess.run([RAFTFS, "--restore", snapshot, "-id", node.name, "-addr", node.address,
+                    "-data", node.data], check=True)
+    node.start(options=["-o", f"timeout={PATIENCE_S}"])
+    node.wait_level()
+    use_buffered_volumes_and_database(node)
     scrub(node)
 
 

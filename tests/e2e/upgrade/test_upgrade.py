@@ -107,6 +107,7 @@ def use_what_is_new(cluster):
                     lock(wanted, fcntl.LOCK_EX)
 
 
+@pytest.mark.repeats(*RECENT)
 def test_every_mount_is_written_and_read_meanwhile(cluster, release, old):
     start_old(cluster, old, 3)
     with Writers(cluster, kind=partial(ReadingWriter, cluster.nodes)) as writers:
