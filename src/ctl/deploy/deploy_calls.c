@@ -163,10 +163,10 @@ static int make_link(struct deploy *d, const struct task *task, const struct at 
     return error;
 }
 
-int deploy_call(struct deploy *d, const struct task *task)
+int deploy_call(struct deploy *d, const struct task *task, const char *key)
 {
     struct at at;
-    int error = open_at(d, task->key, &at);
+    int error = open_at(d, key, &at);
     if (error)
         return error;
     if (task->kind == TASK_LINK)

@@ -21,19 +21,30 @@ const struct first_link *deploy_find_first_link(const struct deploy *d,
                      link);
 }
 
+static bool has_inode(struct deploy *d, const char *key, uint64_t ino)
+{
+    struct stat st;
+    const char *name;
+    int dir = deploy_open_parent(d, key, &name);
+    bool has = dir >= 0 && fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == ino;
+    if (dir >= 0)
+        close(dir);
+    return has;
+}
+
 /* A failure counts as no, which costs only a copy of the file. */
 static bool leads_to(struct deploy *d, const struct deploy_entry *wanted, uint64_t ino)
 {
     struct array key = {0};
-    struct stat st;
-    const char *name;
     text_append(&key, "%s%s%s", d->plan->root, *d->plan->root ? "/" : "", wanted->path);
-    int dir = deploy_open_parent(d, key.data, &name);
-    bool does = dir >= 0 && fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == ino;
-    if (dir >= 0)
-        close(dir);
+    bool does = has_inode(d, key.data, ino);
     array_free(&key);
     return does;
+}
+
+bool deploy_is_kept_inode(struct deploy *d, const char *key, const struct found *found)
+{
+    return map_find(&d->plan->kept_inodes, found->ino) && has_inode(d, key, found->ino);
 }
 
 bool deploy_may_keep_inode(struct deploy *d, const struct deploy_entry *wanted,

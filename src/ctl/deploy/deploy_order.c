@@ -21,12 +21,12 @@ enum order { BY_NAME, ADD_FIRST, DELETE_FIRST, SHRINK_FIRST, TIGHTEST, ORDERS };
 
 /* clang-format off */
 static const uint8_t ranks[ORDERS][ROLES] = {
-    /*                prepare add add_link shrink replace shrink_link link clear delete call seal */
-    [BY_NAME] =      {0,      0,  0,       0,     0,      0,          0,   0,    0,     0,   0},
-    [ADD_FIRST] =    {0,      1,  2,       3,     3,      4,          4,   4,    5,     6,   7},
-    [DELETE_FIRST] = {0,      2,  3,       4,     4,      5,          5,   1,    1,     6,   7},
-    [SHRINK_FIRST] = {0,      4,  5,       2,     3,      6,          6,   1,    1,     7,   8},
-    [TIGHTEST] =     {0,      3,  3,       2,     3,      2,          3,   1,    1,     4,   5},
+    /*                prepare add add_link shrink replace shrink_link link clear delete yield call seal */
+    [BY_NAME] =      {0,      0,  0,       0,     0,      0,          0,   0,    0,     0,    0,   0},
+    [ADD_FIRST] =    {0,      1,  2,       3,     3,      4,          4,   4,    5,     6,    6,   7},
+    [DELETE_FIRST] = {0,      2,  3,       4,     4,      5,          5,   1,    1,     1,    6,   7},
+    [SHRINK_FIRST] = {0,      4,  5,       2,     3,      6,          6,   1,    1,     1,    7,   8},
+    [TIGHTEST] =     {0,      3,  3,       2,     3,      2,          3,   1,    1,     1,    4,   5},
 };
 /* clang-format on */
 
@@ -153,8 +153,11 @@ static void add_task(struct excess *excess, struct task *task, enum order order)
     int64_t freed = task->keeps_inode ? 0 : cost->freed_bytes;
     int64_t removed = task->found && task->kind != TASK_OPEN_UP && task->kind != TASK_SEAL;
     bool in_place = !cost->is_staged && (task->kind == TASK_WRITE || task->kind == TASK_ATTRIBUTES);
+    task->is_renamed_over = task->role == ROLE_YIELD && order == ADD_FIRST;
     if (!volume)
         return;
+    if (task->is_renamed_over)
+        add_step(excess, volume, task[1].cost.peak_bytes, 1);
     excess->is_unknown |= volume->may_be_exceeded && cost->files > 0;
     /* A staged file exists beside the one that it replaces, if there is space for both. */
     bool both_fit =

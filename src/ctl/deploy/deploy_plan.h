@@ -20,7 +20,7 @@
 #include "base/map.h"
 #include "ctl/deploy/deploy.h"
 
-/* A large file has a name that starts so, for a moment. A later plan removes what is left. */
+/* A staged file has a name that starts so, for a moment. A later plan removes what is left. */
 #define DEPLOY_STAGING_PREFIX ".raftfs-staging."
 
 #define DEPLOY_ACL         "system.posix_acl_access"
@@ -92,6 +92,7 @@ enum role {
     ROLE_LINK,
     ROLE_CLEAR, /* empties such a directory */
     ROLE_DELETE,
+    ROLE_YIELD, /* deletes the name that the next task of the walk, a call, makes anew */
     ROLE_CALL, /* after what it links to, and after the deletions whose tags it would change */
     ROLE_SEAL,
     ROLES,
@@ -132,6 +133,7 @@ struct task {
     size_t position;        /* in the walk */
     bool keeps_inode;       /* the old file has other names still */
     bool deletes_first;     /* staged, and there is no space for both files */
+    bool is_renamed_over;   /* ROLE_YIELD: it is done by the rename of the next task's file */
     size_t changes_end;     /* deploy.changes up to here are made with it */
     uint64_t tag;           /* for that condition */
     struct task *next_link; /* the next task that removes a hard link of the same file */
@@ -225,6 +227,9 @@ const struct first_link *deploy_find_first_link(const struct deploy *d,
 bool deploy_may_keep_inode(struct deploy *d, const struct deploy_entry *wanted,
                            const struct found *found);
 
+/* Whether the name still leads to an inode that stays, and so may have gained hard links. */
+bool deploy_is_kept_inode(struct deploy *d, const char *key, const struct found *found);
+
 /* `kept` is what stays at that key as it is, or NULL. */
 void deploy_add_first_link(struct deploy *d, const struct deploy_entry *wanted, const char *key,
                            const struct found *kept);
@@ -234,8 +239,8 @@ void deploy_add_first_link(struct deploy *d, const struct deploy_entry *wanted, 
 /* Adds what no listing shows, to names of one directory. */
 int deploy_inspect(struct deploy *d, struct found *found, size_t count);
 
-/* Does a task of an exact deployment. A special file is made without permissions. */
-int deploy_call(struct deploy *d, const struct task *task);
+/* Does a task of an exact deployment, at `key`. A special file is made without permissions. */
+int deploy_call(struct deploy *d, const struct task *task, const char *key);
 
 /* For utimensat(2). */
 void deploy_times(const struct deploy_entry *wanted, struct timespec times[2]);
