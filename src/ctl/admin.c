@@ -36,7 +36,8 @@ int ctl_refused(const char *name, const char *what, int error)
     return ctl_fail(CTL_FAILED, "%s: %s", what, strerror(error));
 }
 
-int ctl_admin_write(const struct ctl *ctl, const char *name, const char *request, const char *what)
+int ctl_admin_request(const struct ctl *ctl, const char *name, const char *request,
+                      const char *what)
 {
     ctl_progress("%s …", what);
     int fd = ctl_open(ctl, name, O_WRONLY), error = 0;
@@ -45,12 +46,5 @@ int ctl_admin_write(const struct ctl *ctl, const char *name, const char *request
     if (fd >= 0)
         close(fd);
     ctl_progress("%s", "");
-    return error;
-}
-
-int ctl_admin_request(const struct ctl *ctl, const char *name, const char *request,
-                      const char *what)
-{
-    int error = ctl_admin_write(ctl, name, request, what);
     return error ? ctl_refused(name, what, error) : CTL_DONE;
 }

@@ -7,7 +7,8 @@
  * base/escape.h, numbers are decimal, and paths start with a slash:
  *
  *     raftfs-export 1
- *     volume PATH         each volume of the backup
+ *     backup CLUSTER TIME in hexadecimal, and that of its last change in UTC; "-" if unknown
+ *     volume PATH WORD... each volume of the backup, with its settings as .raft/volumes takes them
  *     entry PATH INODE MODE UID GID LINKS RDEV SIZE STORED_BYTES MTIME_NS
  *     xattr NAME VALUE    of that entry
  *     data VALUE          its target, or its content if that has at most EXPORT_INLINE_BYTES
@@ -37,5 +38,24 @@ enum { EXPORT_INLINE_BYTES = 512, EXPORT_READ_BYTES = 1024 * 1024 };
 
 /* A snapshot that the mount has open has a second link in DIR/orphans, with a name like this. */
 #define SNAPSHOT_LINK_PREFIX "snapshot-"
+
+/*
+ * Written to .raft/snapshot, these words ask for a snapshot of that purpose, without a barrier. The
+ * same descriptor then describes it. A daemon before 0.9.0 takes an ordinary one instead.
+ */
+#define SNAPSHOT_WORD_RESTORE "for-restore"
+#define SNAPSHOT_WORD_DRY_RUN "for-dry-run"
+
+enum snapshot_purpose {
+    SNAPSHOT_ORDINARY,
+    SNAPSHOT_FOR_RESTORE, /* `restore now`: the latest is kept beside the ordinary ones */
+    SNAPSHOT_FOR_DRY_RUN, /* never listed; its reader holds a shared flock(2), and deletes it */
+};
+
+/* While only one for a restore exists, .raft/snapshot has just the line "directory: PATH". */
+
+/* How their files' names end. */
+#define SNAPSHOT_SUFFIX_RESTORE ".now.db"
+#define SNAPSHOT_SUFFIX_DRY_RUN ".dry-run"
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* requests.c - lead and snapshot, which are one admin request each. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@
 #include "access/json.h"
 #include "ctl/ctl.h"
 #include "ctl/status_file.h"
+#include "formats/snapshot_files.h"
 
 int ctl_lead(const struct ctl *ctl)
 {
@@ -19,32 +21,67 @@ int ctl_lead(const struct ctl *ctl)
     return status == CTL_DONE ? ctl_print_json_status(ctl) : status;
 }
 
-/* A process that copies a snapshot has a shared lock on its file (snapshot_remove_unused()). */
-static bool is_newest_being_copied(const struct ctl *ctl, struct facts *facts)
+int ctl_find_snapshot_dir(const struct ctl *ctl, char dir[CTL_PATH_BYTES])
 {
-    if (status_file_load(ctl, ".raft/snapshot", facts))
+    static struct facts facts;
+    int error = status_file_load(ctl, ".raft/snapshot", &facts);
+    if (error)
+        return error;
+    const char *file = facts_get(&facts, "file"), *slash = strrchr(file, '/');
+    if (slash)
+        snprintf(dir, CTL_PATH_BYTES, "%.*s", (int)(slash - file), file);
+    else
+        snprintf(dir, CTL_PATH_BYTES, "%s", facts_get(&facts, "directory"));
+    return 0;
+}
+
+/* A process that copies a snapshot has a shared lock on its file (snapshot_remove_unused()). */
+static bool is_any_being_copied(const struct ctl *ctl)
+{
+    char path[CTL_PATH_BYTES];
+    bool is_locked = false;
+    DIR *dir = ctl_find_snapshot_dir(ctl, path) == 0 ? opendir(path) : NULL;
+    if (!dir)
         return false;
-    int fd = open(facts_get(facts, "file"), O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    bool is_locked = flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK;
-    close(fd);
+    for (const struct dirent *e; !is_locked && (e = readdir(dir));) {
+        int fd = *e->d_name == '.'
+                     ? -1
+                     : openat(dirfd(dir), e->d_name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+        if (fd < 0)
+            continue;
+        is_locked = flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+        close(fd);
+    }
+    closedir(dir);
     return is_locked;
 }
 
+/* 0 with the snapshot's description, or an errno. */
+static int write_request(const struct ctl *ctl, const char *word, const char *what,
+                         struct facts *facts)
+{
+    ctl_progress("%s …", what);
+    int fd = ctl_open(ctl, ".raft/snapshot", O_RDWR);
+    int error = fd < 0 || write(fd, word, strlen(word)) < 0 || !facts_read(fd, facts) ? errno : 0;
+    if (fd >= 0)
+        close(fd);
+    ctl_progress("%s", "");
+    return error;
+}
+
 /*
- * 0 or an errno. On a tight disk, a new one fits only once the node may delete the last. Others may
+ * Likewise. On a tight disk, a new one fits only once the node may delete the last. Others may
  * have waited too, and lock it unseen for a moment, so a failure after a wait is not final at once.
  */
 static int ask_for_snapshot(const struct ctl *ctl, const char *word, const char *what,
                             struct facts *facts)
 {
     for (int attempts_left = 1, waits = 0;;) {
-        bool was_being_copied = is_newest_being_copied(ctl, facts); /* it may end meanwhile */
-        int error = ctl_admin_write(ctl, ".raft/snapshot", word, what);
+        bool was_being_copied = is_any_being_copied(ctl); /* it may end meanwhile */
+        int error = write_request(ctl, word, what, facts);
         if (error != ENOSPC)
             return error;
-        if (!was_being_copied && !is_newest_being_copied(ctl, facts)) {
+        if (!was_being_copied && !is_any_being_copied(ctl)) {
             if (--attempts_left == 0)
                 return error;
             continue;
@@ -52,10 +89,32 @@ static int ask_for_snapshot(const struct ctl *ctl, const char *word, const char 
         if (waits++ == 0)
             ctl_fail(CTL_DONE, "the disk has no space for a second snapshot; waiting until a "
                                "backup, restore or member has finished copying the first");
-        while (is_newest_being_copied(ctl, facts))
+        while (is_any_being_copied(ctl))
             sleep(1);
         attempts_left = CTL_SNAPSHOT_ATTEMPTS;
     }
+}
+
+static int report_failure(const char *what, int error)
+{
+    if (error != ENOSPC)
+        return ctl_refused(".raft/snapshot", what, error);
+    return ctl_fail(CTL_FAILED,
+                    "%s: %s; free up space on this node's disk, delete files in the mount, or "
+                    "close those that are open in .raft/snapshots",
+                    what, strerror(error));
+}
+
+int ctl_take_restore_snapshot(const struct ctl *ctl, struct facts *facts)
+{
+    const char *what = "take a snapshot";
+    int error = ctl->dry_run ? write_request(ctl, SNAPSHOT_WORD_DRY_RUN, what, facts)
+                             : ask_for_snapshot(ctl, SNAPSHOT_WORD_RESTORE, what, facts);
+    if (error == ENOSPC && ctl->dry_run)
+        return ctl_fail(CTL_FAILED,
+                        "restore: this node's disk has no room for another snapshot, and a dry run "
+                        "deletes none; free up space there, or give a backup as SOURCE");
+    return error ? report_failure(what, error) : CTL_DONE;
 }
 
 int ctl_take_snapshot(const struct ctl *ctl, bool *wants_all, struct facts *facts)
@@ -67,16 +126,8 @@ int ctl_take_snapshot(const struct ctl *ctl, bool *wants_all, struct facts *fact
             *wants_all = !ctl_warn_if_stale(ctl, -error);
             continue;
         }
-        if (error == ENOSPC)
-            return ctl_fail(CTL_FAILED,
-                            "%s: %s; free up space on this node's disk, delete files in the "
-                            "mount, or close those that are open in .raft/snapshots",
-                            what, strerror(error));
         if (error)
-            return ctl_refused(".raft/snapshot", what, error);
-        error = status_file_load(ctl, ".raft/snapshot", facts);
-        if (error)
-            return ctl_fail(CTL_FAILED, "%s/.raft/snapshot: %s", ctl->mount, strerror(error));
+            return report_failure(what, error);
         if (*facts_get(facts, "file"))
             return CTL_DONE;
     }

@@ -45,6 +45,16 @@ static int hold(const struct ctl *ctl, struct source *s)
     return s->held < 0 ? errno : 0;
 }
 
+/* 0 or an errno. */
+static int lock_file(struct source *s)
+{
+    s->locked = open(s->file, O_RDONLY | O_CLOEXEC);
+    if (s->locked < 0)
+        return errno;
+    (void)flock(s->locked, LOCK_SH);
+    return 0;
+}
+
 /* A snapshot is named after its file's modification time. 0 or an errno. */
 static int find_file_in(const char *data_dir, const char *folder, const char *pattern,
                         struct source *s)
@@ -62,21 +72,19 @@ static int find_file_in(const char *data_dir, const char *folder, const char *pa
             strcmp(name, s->snapshot) == 0)
             snprintf(s->file, sizeof(s->file), "%s/%s", path, e->d_name);
     closedir(dir);
-    if (*s->file && (s->locked = open(s->file, O_RDONLY | O_CLOEXEC)) >= 0)
-        (void)flock(s->locked, LOCK_SH);
+    if (*s->file)
+        (void)lock_file(s); /* the reader reports a failure */
     return *s->file ? 0 : ENOENT;
 }
 
 /* The second link comes first: it stays if newer snapshots displace this one. */
 static int find_file(const struct ctl *ctl, struct source *s)
 {
-    static struct facts newest;
     char dir[CTL_PATH_BYTES];
-    int error = status_file_load(ctl, ".raft/snapshot", &newest);
+    int error = ctl_find_snapshot_dir(ctl, dir);
     if (error)
         return ctl_refused(".raft/snapshot", "restore", error);
-    snprintf(dir, sizeof(dir), "%s", facts_get(&newest, "file"));
-    for (int up = 0; up < 2 && strrchr(dir, '/'); up++)
+    if (strrchr(dir, '/'))
         *strrchr(dir, '/') = '\0';
     if (find_file_in(dir, "orphans", SNAPSHOT_LINK_PREFIX "*", s) == 0)
         return CTL_DONE;
@@ -98,6 +106,29 @@ static int fail_to_hold(const struct ctl *ctl, const struct source *s, int error
     return ctl_fail(CTL_FAILED, "restore: the snapshot %s: %s", s->snapshot, strerror(error));
 }
 
+/* A restart in place forgets the answer to a request, and shows the newest snapshot instead. */
+static int fail_for_restart(void)
+{
+    return ctl_fail(CTL_FAILED, "restore: the node has restarted meanwhile; run this again");
+}
+
+static int take_temporary(const struct ctl *ctl, struct facts *facts, struct source *s)
+{
+    int status = ctl_take_restore_snapshot(ctl, facts);
+    if (status != CTL_DONE)
+        return status;
+    snprintf(s->file, sizeof(s->file), "%s", facts_get(facts, "file"));
+    s->is_temporary = fnmatch("*" SNAPSHOT_SUFFIX_DRY_RUN, s->file, 0) == 0;
+    if (!s->is_temporary)
+        return fail_for_restart();
+    int error = lock_file(s);
+    return error ? ctl_fail(CTL_FAILED,
+                            "restore: %s: %s; run this on the node's machine, as the user who runs "
+                            "the node",
+                            paths_shown(s->file), strerror(error))
+                 : CTL_DONE;
+}
+
 static int take_snapshot(const struct ctl *ctl, struct source *s)
 {
     static struct facts facts;
@@ -106,12 +137,25 @@ static int take_snapshot(const struct ctl *ctl, struct source *s)
         return ctl_fail(error == -ETIMEDOUT ? CTL_NO_QUORUM : CTL_FAILED,
                         "restore: this node cannot tell what is current: %s; see raftfsctl status",
                         strerror(-error));
+    error = status_file_load(ctl, ".status", &facts);
+    if (error)
+        return ctl_refused(".status", "restore", error);
+    const bool knows_purposes = strverscmp(facts_get(&facts, "version"), "0.9.0") >= 0;
+    if (ctl->dry_run && !knows_purposes)
+        return ctl_fail(CTL_FAILED,
+                        "restore: for a dry run of now, this node would delete an older "
+                        "snapshot; upgrade it to raftfs 0.9.0, or give a backup as SOURCE");
+    if (ctl->dry_run)
+        return take_temporary(ctl, &facts, s);
     /* Another request's snapshot may replace it before it is held. */
     for (int attempts = 0; attempts == 0 || (attempts < 3 && (error == ENOENT || error == ESTALE));
          attempts++) {
-        int status = ctl_take_snapshot(ctl, &(bool){false}, &facts);
+        int status = knows_purposes ? ctl_take_restore_snapshot(ctl, &facts)
+                                    : ctl_take_snapshot(ctl, &(bool){false}, &facts);
         if (status != CTL_DONE)
             return status;
+        if (knows_purposes && fnmatch("*" SNAPSHOT_SUFFIX_RESTORE, facts_get(&facts, "file"), 0))
+            return fail_for_restart();
         error = take_name(facts_get(&facts, "time"), s) ? hold(ctl, s) : EPROTO;
     }
     return error ? fail_to_hold(ctl, s, error) : find_file(ctl, s);
@@ -157,6 +201,9 @@ int source_open(const struct ctl *ctl, const char *argument, struct source *s)
 
 void source_close(struct source *s)
 {
+    if (s->is_temporary)
+        unlink(s->file); /* or the node does, once it is unlocked */
+    s->is_temporary = false;
     if (s->held >= 0)
         close(s->held);
     if (s->locked >= 0)

@@ -15,9 +15,10 @@
 
 struct source {
     char file[2 * CTL_PATH_BYTES];
-    char snapshot[sizeof("2026-12-18T09:00:00Z")]; /* its name; "" for a backup */
+    char snapshot[sizeof("2026-12-18T09:00:00Z")]; /* its name; "" for a backup or a dry run */
     int held;                                      /* its directory, or -1 */
-    int locked; /* its file, or -1: the node then does not delete it for its space */
+    int locked;        /* its file, or -1: the node then does not delete it for its space */
+    bool is_temporary; /* a dry run's, which source_close() deletes */
 };
 
 /* For `now` it takes a snapshot. Returns an exit status, and has reported a failure. */

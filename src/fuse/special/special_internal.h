@@ -33,7 +33,8 @@ struct special_file {
     uint64_t nodeid;
     char new_member[NAME_MAX + 1];   /* that is to be made, or empty */
     char refusal[BACKEND_WHY_BYTES]; /* why the last write was refused, or empty */
-    uint64_t seen; /* the state counter at the last read of offset 0; 0: unread or outdated */
+    bool has_answer; /* `text` answers the last write, and a read does not renew it */
+    uint64_t seen;   /* the state counter at the last read of offset 0; 0: unread or outdated */
     struct fuse_pollhandle *poll;
     struct command_caller opener; /* only its uid, unless the file is txn or has events */
     struct allowance allowance;

@@ -72,14 +72,22 @@ static int read_order(const struct request *r, const struct special_file *file,
 struct order_request {
     struct request request;
     struct backend_order order;
-    bool must_be_current; /* a snapshot fails instead of being stale */
+    bool must_be_current;      /* a snapshot fails instead of being stale */
+    struct special_file *file; /* the write keeps it open */
+    struct array answer;
 };
 
 static void on_order(struct backend_order *order, int status)
 {
     debug_assert_thread("loop");
-    struct request *r = &map_entry(order, struct order_request, order)->request;
+    struct order_request *op = map_entry(order, struct order_request, order);
+    struct request *r = &op->request;
     r->wait = REQUEST_RUNS;
+    if (op->answer.bytes) {
+        special_set_text(op->file, op->answer.data, op->answer.bytes);
+        op->file->has_answer = true;
+    }
+    array_free(&op->answer);
     if (status < 0 || order->kind == BACKEND_ORDER_REMOVE)
         request_reply(r, status);
     else
@@ -118,7 +126,7 @@ static void recall_all(struct request *r)
 
 static bool says(const struct request *r, const char *word)
 {
-    char text[sizeof("current")];
+    char text[sizeof(SNAPSHOT_WORD_RESTORE)];
     return copy_text(r, text, sizeof(text)) && strcasecmp(text, word) == 0;
 }
 
@@ -126,7 +134,11 @@ static bool says(const struct request *r, const char *word)
 static void order_snapshot(struct request *r)
 {
     struct order_request *op = request_state(r, struct order_request);
-    const bool accepts_stale = says(r, "stale");
+    op->order.purpose = says(r, SNAPSHOT_WORD_RESTORE)   ? SNAPSHOT_FOR_RESTORE
+                        : says(r, SNAPSHOT_WORD_DRY_RUN) ? SNAPSHOT_FOR_DRY_RUN
+                                                         : SNAPSHOT_ORDINARY;
+    op->order.answer = &op->answer;
+    const bool accepts_stale = says(r, "stale") || op->order.purpose != SNAPSHOT_ORDINARY;
     op->must_be_current = says(r, "current");
     request_keep_data(r);
     if (op->must_be_current || store_applied_index(r->store) == 0)
@@ -147,6 +159,8 @@ static void write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_
     r->bytes = bytes;
     int status = read_order(r, file, &op->order);
     file->refusal[0] = '\0';
+    file->has_answer = false;
+    op->file = file;
     op->order.why = file->refusal; /* the write keeps the file open */
     if (status < 0)
         request_reply(r, status);

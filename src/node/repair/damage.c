@@ -205,7 +205,10 @@ static int refuse_with_last_resorts(const struct datadir *dir, char why[NODE_WHY
                  "acknowledged ones",
                  (uintmax_t)tail.last_index, (uintmax_t)tail.last_term);
     snprintf(snapshots, sizeof(snapshots), "%s/snapshots", dir->path);
-    if (snapshot_list(snapshots, found, NULL) > 0)
+    int count = snapshot_list(snapshots, found, NULL);
+    if (count > 0 && found[count - 1].index > found[0].index) /* one for a restore */
+        found[0] = found[count - 1];
+    if (count > 0)
         text_add(&t, "%sstart a new cluster from its newest snapshot: raftfs --restore %s/%s",
                  has_tail || has_gap ? ". Or " : "", snapshots, found[0].name);
     else if (!has_tail && !has_gap)

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/number.h"
@@ -39,6 +40,8 @@ struct snapshots {
     atomic_bool is_taking;
     atomic_bool is_sound;
     _Atomic uint64_t bytes;
+    _Atomic uint64_t restore_bytes; /* of those, the one for a restore */
+    _Atomic uint64_t dry_run_bytes; /* besides them */
 
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -52,20 +55,27 @@ struct snapshots {
     bool failed;
     struct snapshot_fault fault; /* at the last look; there is another every RETRY_S */
     bool arrived;                /* one was received: those that need not stay are to go */
-    int count;                   /* how many there are */
+    int count;                   /* how many ordinary ones there are */
     unsigned displaced;          /* history.h; only for the snapshot thread */
     int64_t period;              /* the last one that was looked at (retention_period()) */
     bool begins;                 /* a period, and the one before has changed something */
     bool told;                   /* that it failed, and none was taken since */
     struct list asked;           /* for the next one */
+    struct list restores;        /* for one of their own each */
     struct list taking;          /* for the one that is being taken */
     struct list ended;           /* to be answered */
 };
 
 /* -o keep_free leaves no room for another, and for as many bytes of changes meanwhile. */
+static bool is_crowded_with(const struct snapshots *s, uint64_t freed_bytes)
+{
+    return keep_free_room(KEEP_FREE_SNAPSHOTS) <
+           2 * (int64_t)store_stored_bytes(s->options.store) - (int64_t)freed_bytes;
+}
+
 static bool is_crowded(const struct snapshots *s)
 {
-    return keep_free_room(KEEP_FREE_SNAPSHOTS) < 2 * (int64_t)store_stored_bytes(s->options.store);
+    return is_crowded_with(s, s->restore_bytes + s->dry_run_bytes);
 }
 
 static bool is_wanted(const struct snapshots *s)
@@ -120,14 +130,21 @@ static void note_bytes(struct snapshots *s, const struct snapshot *all, int coun
     for (int i = 0; i < count; i++)
         bytes += all[i].bytes;
     s->bytes = bytes;
+    s->restore_bytes = retention_count_ordinary(all, count) < count ? all[count - 1].bytes : 0;
     keep_free_set_spare(KEEP_FREE_SNAPSHOTS, bytes);
     keep_free_set_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
 }
 
+static bool is_short_with(const struct snapshots *s, uint64_t freed_bytes)
+{
+    struct disk_space disk = store_disk_space(s->options.store, s->dir);
+    disk.free_bytes += freed_bytes;
+    return !space_allows_history(disk, store_tree_bytes(s->options.store), s->newest.bytes);
+}
+
 static bool is_short_of_space(const struct snapshots *s)
 {
-    return !space_allows_history(store_disk_space(s->options.store, s->dir),
-                                 store_tree_bytes(s->options.store), s->newest.bytes);
+    return is_short_with(s, s->restore_bytes + s->dry_run_bytes);
 }
 
 static void remove_oldest(const struct snapshots *s, const struct snapshot *oldest)
@@ -158,7 +175,7 @@ static void trim_history(struct snapshots *s, bool is_low)
         s->options.on_removed(s->options.ctx, name);
 }
 
-/* Without the lock. Returns how many there are. */
+/* Without the lock. Returns how many ordinary ones there are. */
 static int look_over(struct snapshots *s, bool again, bool short_of_space)
 {
     struct snapshot_fault fault;
@@ -170,18 +187,21 @@ static int look_over(struct snapshots *s, bool again, bool short_of_space)
     s->fault = fault;
     pthread_mutex_unlock(&s->lock);
     count = retention_prune(&s->options.retention, s->dir, all, count, again);
+    int ordinary = retention_count_ordinary(all, count);
+    note_bytes(s, all, count);
     s->displaced = history_set(s->history, all, count);
     trim_history(s, false);
-    bool crowds_out_log =
-        count == 2 && !space_allows_two_snapshots(disk_space(s->dir), all[0].bytes + all[1].bytes);
-    if ((short_of_space && count > SNAPSHOT_KEPT) || crowds_out_log ||
-        (count > 1 && is_crowded(s))) {
-        remove_oldest(s, &all[--count]);
+    bool crowds_out_log = ordinary == 2 && !space_allows_two_snapshots(disk_space(s->dir),
+                                                                       all[0].bytes + all[1].bytes);
+    if ((short_of_space && ordinary > SNAPSHOT_KEPT) || crowds_out_log ||
+        (ordinary > 1 && is_crowded(s))) {
+        remove_oldest(s, &all[--ordinary]);
+        all[ordinary] = all[--count];
         s->displaced = history_set(s->history, all, count);
         trim_history(s, true);
     }
     note_bytes(s, all, count);
-    return count;
+    return ordinary;
 }
 
 /* Under the lock, which it gives up meanwhile. */
@@ -334,6 +354,93 @@ static void take(struct snapshots *s)
     end(s, &s->taking, status == -ECANCELED ? -EINTR : status);
 }
 
+/* ---- Those for restores ---- */
+
+/* Without the lock. */
+static int take_for(struct snapshots *s, enum snapshot_purpose purpose, struct snapshot *taken)
+{
+    struct store *store = s->options.store;
+    (void)mkdir(s->dir, 0700);
+    s->dry_run_bytes = snapshot_sweep_dry_runs(s->dir, false);
+    if (purpose == SNAPSHOT_FOR_RESTORE)
+        make_way(s);
+    else if (snapshot_surplus(store) < 0 || is_crowded_with(s, 0))
+        return -ENOSPC;
+    int status = snapshot_take_for(purpose, store, s->dir, &s->closing, taken);
+    keep_free_set_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
+    s->dry_run_bytes = snapshot_sweep_dry_runs(s->dir, false);
+    return status;
+}
+
+static size_t describe(const struct snapshots *s, const struct snapshot *one, char *out,
+                       size_t out_bytes)
+{
+    char time[SNAPSHOT_TIME_BYTES];
+    snapshot_time(one, time);
+    int n = snprintf(out, out_bytes,
+                     "index: %" PRIu64 "\nterm: %" PRIu64 "\nbytes: %" PRIu64
+                     "\nfile: %s/%s\ntime: %s\n",
+                     one->index, one->term, one->bytes, s->dir, one->name, time);
+    return n < 0 || (size_t)n >= out_bytes ? 0 : (size_t)n;
+}
+
+/* Under the lock, which it gives up meanwhile. The order may be cancelled meanwhile. */
+static void take_for_restore(struct snapshots *s)
+{
+    struct snapshot taken;
+    char text[2 * SNAPSHOT_PATH_BYTES];
+    struct list_link *link = list_pop_front(&s->restores);
+    const enum snapshot_purpose purpose = order_of(link)->purpose;
+    list_push_back(&s->taking, link);
+    s->is_taking = true;
+    pthread_mutex_unlock(&s->lock);
+    int status = take_for(s, purpose, &taken);
+    pthread_mutex_lock(&s->lock);
+    if (status == 0 && purpose == SNAPSHOT_FOR_RESTORE)
+        tidy(s, false);
+    s->is_taking = false;
+    if (status == 0)
+        s->newest_us = clock_mono_us();
+    if (status == 0 && !list_is_empty(&s->taking))
+        array_append(order_of(link)->answer, text, describe(s, &taken, text, sizeof(text)));
+    end(s, &s->taking, status == -ECANCELED ? -EINTR : status);
+}
+
+/* Without the lock. */
+static bool remove_restores_one(const struct snapshots *s)
+{
+    char time[SNAPSHOT_TIME_BYTES];
+    struct snapshot all[SNAPSHOT_MOST_LISTED];
+    int count = snapshot_list(s->dir, all, NULL);
+    if (count <= 0 || all[count - 1].purpose != SNAPSHOT_FOR_RESTORE)
+        return true; /* it is gone already */
+    if (history_held_bytes(s->history, all[count - 1].name) ||
+        !snapshot_remove_unused(s->dir, all[count - 1].name))
+        return false;
+    snapshot_time(&all[count - 1], time);
+    report_info("deleted the snapshot of %s, which a restore took, because the disk is low", time);
+    return true;
+}
+
+/* While there are any, every WATCH_S. Under the lock, which it may give up meanwhile. */
+static void watch_restores(struct snapshots *s)
+{
+    if (!s->restore_bytes && !s->dry_run_bytes)
+        return;
+    bool is_fresh = clock_mono_us() < s->newest_us + FRESH_S * 1000000u;
+    bool must_go = s->restore_bytes && !is_fresh && s->is_sound &&
+                   (is_short_with(s, s->dry_run_bytes) || is_crowded_with(s, s->dry_run_bytes));
+    pthread_mutex_unlock(&s->lock);
+    if (s->dry_run_bytes)
+        s->dry_run_bytes = snapshot_sweep_dry_runs(s->dir, !is_fresh);
+    bool is_gone = must_go && remove_restores_one(s);
+    pthread_mutex_lock(&s->lock);
+    if (is_gone)
+        tidy(s, false);
+}
+
+/* ---- The thread ---- */
+
 /* Waits for something to do; after a failure, or to watch, not for ever. */
 static void wait_for_work(struct snapshots *s)
 {
@@ -341,6 +448,7 @@ static void wait_for_work(struct snapshots *s)
     bool retries = s->failed || s->fault.status;
     uint64_t until_us = clock_mono_us() + (retries ? RETRY_S : WATCH_S) * 1000000u;
     bool wakes = retries || watches || keep_free_is_on() || s->displaced;
+    wakes = wakes || s->restore_bytes || s->dry_run_bytes;
     if (!thread_wait_until(&s->changed, &s->lock, wakes ? until_us : UINT64_MAX)) {
         s->failed = false;
         s->arrived = s->arrived || s->fault.status;
@@ -350,6 +458,7 @@ static void wait_for_work(struct snapshots *s)
         trim_history(s, false);
         pthread_mutex_lock(&s->lock);
     }
+    watch_restores(s);
     if (watches)
         watch(s);
     make_room(s);
@@ -362,12 +471,15 @@ static void *snapshot_thread(void *arg)
     while (!s->closing) {
         if (s->arrived)
             tidy(s, false);
+        else if (!list_is_empty(&s->restores))
+            take_for_restore(s);
         else if (is_due(s) || !list_is_empty(&s->asked))
             take(s);
         else
             wait_for_work(s);
     }
     end(s, &s->asked, -EINTR);
+    end(s, &s->restores, -EINTR);
     pthread_mutex_unlock(&s->lock);
     return NULL;
 }
@@ -417,16 +529,18 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
     if (options->handover)
         history_restore(s->history, options->handover);
     s->displaced = history_set(s->history, all, count);
-    s->count = count;
+    s->count = retention_count_ordinary(all, count);
+    s->dry_run_bytes = snapshot_sweep_dry_runs(s->dir, false);
     s->fault = fault;
     s->newest_us = clock_mono_us();
     note_bytes(s, all, count);
-    if (count > 0)
+    if (s->count > 0)
         s->newest = all[0];
     s->period = retention_period(&options->retention, s->newest.made_ns);
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
     list_init(&s->asked);
+    list_init(&s->restores);
     list_init(&s->taking);
     list_init(&s->ended);
     thread_start(&s->thread, "snapshot", snapshot_thread, s);
@@ -529,7 +643,8 @@ void snapshots_order(struct snapshots *s, struct backend_order *order)
     pthread_mutex_lock(&s->lock);
     bool taken = !s->closing;
     if (taken)
-        list_push_back(&s->asked, &order->link);
+        list_push_back(order->purpose == SNAPSHOT_ORDINARY ? &s->asked : &s->restores,
+                       &order->link);
     pthread_cond_signal(&s->changed);
     pthread_mutex_unlock(&s->lock);
     if (!taken)
@@ -570,7 +685,7 @@ uint64_t snapshots_taking_index(struct snapshots *s)
 
 bool snapshots_is_taking(const struct snapshots *s)
 {
-    return s->is_taking;
+    return s->is_taking || s->dry_run_bytes;
 }
 
 bool snapshots_have_failed(struct snapshots *s)
@@ -591,14 +706,9 @@ struct snapshot_fault snapshots_fault(struct snapshots *s)
 
 size_t snapshots_text(struct snapshots *s, char *out, size_t out_bytes)
 {
-    char time[SNAPSHOT_TIME_BYTES];
     struct snapshot newest = snapshots_newest(s);
-    if (newest.index == 0)
-        return 0;
-    snapshot_time(&newest, time);
-    int n = snprintf(out, out_bytes,
-                     "index: %" PRIu64 "\nterm: %" PRIu64 "\nbytes: %" PRIu64
-                     "\nfile: %s/%s\ntime: %s\n",
-                     newest.index, newest.term, newest.bytes, s->dir, newest.name, time);
+    if (newest.index)
+        return describe(s, &newest, out, out_bytes);
+    int n = s->restore_bytes ? snprintf(out, out_bytes, "directory: %s\n", s->dir) : 0;
     return n < 0 || (size_t)n >= out_bytes ? 0 : (size_t)n;
 }

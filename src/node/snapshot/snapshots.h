@@ -15,6 +15,10 @@
  * go before the node refuses changes. Both spare a snapshot that is being copied or is yet to be
  * installed, and those of a corrupt store, which may be its last sound copies.
  *
+ * One for `raftfsctl restore` (snapshot_purpose) is never the newest, and only borrows its space:
+ * no other is deleted early because of it. It goes itself if the disk is low, once its reader has
+ * unlocked it. A dry run's goes then in any case, and is taken only if nothing must give way.
+ *
  * Threads: one of its own takes them, at normal priority: on busy processors a lower one would let
  * the log outgrow every snapshot. snapshots_stop() any; all else the loop's.
  */

@@ -64,6 +64,13 @@ static bool is_first(const struct snapshot *all, int count, int i, int unit)
     return older == count;
 }
 
+int retention_count_ordinary(const struct snapshot *all, int count)
+{
+    while (count > 0 && all[count - 1].purpose != SNAPSHOT_ORDINARY)
+        count--;
+    return count;
+}
+
 int retention_prune(const struct retention *k, const char *dir, struct snapshot *all, int count,
                     bool again)
 {
@@ -71,11 +78,14 @@ int retention_prune(const struct retention *k, const char *dir, struct snapshot 
     char path[SNAPSHOT_PATH_BYTES];
     bool stays[SNAPSHOT_MOST_LISTED] = {false};
     int newest = again && !retention_any(k) ? 1 : SNAPSHOT_KEPT, left = 0;
-    for (int i = 0; i < count && i < newest; i++)
+    const int ordinary = retention_count_ordinary(all, count);
+    if (ordinary < count)
+        stays[ordinary] = true;
+    for (int i = 0; i < ordinary && i < newest; i++)
         stays[i] = true;
     for (int unit = 0; unit < RETENTION_UNITS; unit++)
-        for (uint32_t i = 0, found = 0; i < (uint32_t)count && found < k->periods[unit]; i++)
-            if (is_first(all, count, (int)i, unit)) {
+        for (uint32_t i = 0, found = 0; i < (uint32_t)ordinary && found < k->periods[unit]; i++)
+            if (is_first(all, ordinary, (int)i, unit)) {
                 stays[i] = true;
                 found++;
             }

@@ -5,6 +5,8 @@
  * The newest SNAPSHOT_KEPT are retained. With -o keep, so is the first snapshot of each of the last
  * N hours, days and weeks (in UTC; weeks start on Monday) that have one. Only periods with
  * snapshots count, so neither a clock jump nor downtime removes any.
+ *
+ * Of those for a restore, the newest is retained. They count for none of the rules above.
  */
 #ifndef RAFTFS_STORE_SNAPSHOT_RETENTION_H
 #define RAFTFS_STORE_SNAPSHOT_RETENTION_H
@@ -29,6 +31,9 @@ bool retention_any(const struct retention *retention);
 
 /* The ordinal of the period that contains the time, in the shortest unit in use. */
 int64_t retention_period(const struct retention *retention, int64_t time_ns);
+
+/* How many of a list's first ones are ordinary (snapshot_list()). */
+int retention_count_ordinary(const struct snapshot *all, int count);
 
 /*
  * Deletes from `dir` the snapshots in `all` (newest first) that are not retained, compacts the

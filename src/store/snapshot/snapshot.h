@@ -3,6 +3,7 @@
  * snapshot.h - consistent copies of the store, each one SQLite file.
  *
  *     DIR/snapshots/TERM-INDEX.db     whole, synced; sqlite3 opens it
+ *     DIR/snapshots/TERM-INDEX.now.db, ID.dry-run   for `raftfsctl restore` (snapshot_purpose)
  *     DIR/snapshots/new               being made
  *     DIR/snapshots/incoming-...      being received (snapshot_sink.h)
  *
@@ -28,6 +29,7 @@
 
 #include <stdatomic.h>
 
+#include "formats/snapshot_files.h"
 #include "store/store.h"
 
 enum {
@@ -47,6 +49,7 @@ struct snapshot {
     uint64_t bytes;
     int64_t made_ns;    /* the file's mtime, since the epoch */
     int64_t changed_ns; /* the time of the last change in it */
+    enum snapshot_purpose purpose;
     char name[SNAPSHOT_NAME_BYTES];
 };
 
@@ -80,6 +83,8 @@ int snapshot_open_dir(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED]
  */
 int snapshot_take(struct store *store, const char *dir, const atomic_bool *cancel,
                   struct snapshot *out);
+int snapshot_take_for(enum snapshot_purpose purpose, struct store *store, const char *dir,
+                      const atomic_bool *cancel, struct snapshot *out);
 
 /*
  * The free space that one taken now would leave, by a cautious estimate; negative: so much is
@@ -92,5 +97,8 @@ bool snapshot_may_fit(struct store *store, uint64_t freed_bytes);
 
 /* made_ns as people read it: 2026-12-18T09:00:00Z. */
 void snapshot_time(const struct snapshot *snapshot, char out[SNAPSHOT_TIME_BYTES]);
+
+/* changed_ns likewise, or "" if it has none. Unlike made_ns, it survives copying the file. */
+void snapshot_change_time(const struct snapshot *snapshot, char out[SNAPSHOT_TIME_BYTES]);
 
 #endif

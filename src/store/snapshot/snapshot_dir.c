@@ -61,6 +61,18 @@ static int read_rows(struct sql *sql, struct snapshot *out)
     return 0;
 }
 
+static const char *const suffixes[] = {[SNAPSHOT_ORDINARY] = ".db",
+                                       [SNAPSHOT_FOR_RESTORE] = SNAPSHOT_SUFFIX_RESTORE,
+                                       [SNAPSHOT_FOR_DRY_RUN] = SNAPSHOT_SUFFIX_DRY_RUN};
+
+static enum snapshot_purpose purpose_of(const char *name)
+{
+    const char *suffix = strchrnul(name, '.');
+    return strcmp(suffix, SNAPSHOT_SUFFIX_RESTORE) == 0   ? SNAPSHOT_FOR_RESTORE
+           : strcmp(suffix, SNAPSHOT_SUFFIX_DRY_RUN) == 0 ? SNAPSHOT_FOR_DRY_RUN
+                                                          : SNAPSHOT_ORDINARY;
+}
+
 int snapshot_look(const char *path, struct snapshot *out)
 {
     debug_assert(waiting_is_allowed());
@@ -79,6 +91,7 @@ int snapshot_look(const char *path, struct snapshot *out)
     out->bytes = (uint64_t)st.st_size;
     out->made_ns = (int64_t)st.st_mtim.tv_sec * NS_A_SECOND + st.st_mtim.tv_nsec;
     snprintf(out->name, sizeof(out->name), "%s", slash ? slash + 1 : path);
+    out->purpose = purpose_of(out->name);
     return status;
 }
 
@@ -88,11 +101,16 @@ static bool is_snapshot(const char *name)
     return n > 3 && n < SNAPSHOT_NAME_BYTES && strcmp(name + n - 3, ".db") == 0;
 }
 
+static bool precedes(const struct snapshot *a, const struct snapshot *b)
+{
+    return a->purpose != b->purpose ? a->purpose < b->purpose : a->index > b->index;
+}
+
 /* Inserts in order, newest first; a full list loses its oldest. Returns the new count. */
 static int add(struct snapshot all[SNAPSHOT_MOST_LISTED], int count, const struct snapshot *s)
 {
     int at = count;
-    for (; at > 0 && all[at - 1].index < s->index; at--)
+    for (; at > 0 && precedes(s, &all[at - 1]); at--)
         if (at < SNAPSHOT_MOST_LISTED)
             all[at] = all[at - 1];
     if (at < SNAPSHOT_MOST_LISTED)
@@ -227,6 +245,13 @@ void snapshot_time(const struct snapshot *s, char out[SNAPSHOT_TIME_BYTES])
     strftime(out, SNAPSHOT_TIME_BYTES, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&made_s, &utc));
 }
 
+void snapshot_change_time(const struct snapshot *s, char out[SNAPSHOT_TIME_BYTES])
+{
+    out[0] = '\0';
+    if (s->changed_ns > 0)
+        snapshot_time(&(struct snapshot){.made_ns = s->changed_ns}, out);
+}
+
 static bool has_time_within(DIR *d, time_t first_s, time_t last_s)
 {
     struct stat st;
@@ -255,7 +280,11 @@ int snapshot_set_time(const char *dir, int fd, int64_t time_ns)
 int snapshot_publish(const char *dir, const char *made, struct snapshot *s)
 {
     char from[SNAPSHOT_PATH_BYTES], to[SNAPSHOT_PATH_BYTES], name[SNAPSHOT_NAME_BYTES];
-    snprintf(name, sizeof(name), "%" PRIu64 "-%" PRIu64 ".db", s->term, s->index);
+    if (s->purpose == SNAPSHOT_FOR_DRY_RUN) /* each run deletes its own */
+        snprintf(name, sizeof(name), "%016" PRIx64 "%s", s->id, suffixes[s->purpose]);
+    else
+        snprintf(name, sizeof(name), "%" PRIu64 "-%" PRIu64 "%s", s->term, s->index,
+                 suffixes[s->purpose]);
     snapshot_path(from, dir, made);
     snapshot_path(to, dir, name);
     if (rename(from, to) < 0)
@@ -275,4 +304,20 @@ bool snapshot_remove_unused(const char *dir, const char *name)
     bool is_gone = !is_used && unlink(path) == 0;
     close(fd);
     return is_gone;
+}
+
+uint64_t snapshot_sweep_dry_runs(const char *dir, bool removes)
+{
+    uint64_t bytes = 0;
+    struct stat st;
+    DIR *d = opendir(dir);
+    if (!d)
+        return 0;
+    for (struct dirent *e; (e = readdir(d));)
+        if (purpose_of(e->d_name) == SNAPSHOT_FOR_DRY_RUN &&
+            !(removes && snapshot_remove_unused(dir, e->d_name)) &&
+            fstatat(dirfd(d), e->d_name, &st, 0) == 0)
+            bytes += (uint64_t)st.st_size;
+    closedir(d);
+    return bytes;
 }

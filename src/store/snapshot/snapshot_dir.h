@@ -23,6 +23,7 @@ bool snapshot_is_useless(int status);
 /*
  * All that can be read, newest first: their number or a negative errno. Others are logged, and do
  * not fail the call: one bad sector would stop all pruning and sending. `fault` may be NULL.
+ * Those for a restore come after all ordinary ones, and so are the first to be given up.
  */
 int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED],
                   struct snapshot_fault *fault);
@@ -38,7 +39,7 @@ int snapshot_set_time(const char *dir, int fd, int64_t time_ns);
 
 /*
  * Gives the whole and synced file `made` in `dir` the name of the snapshot that it is. `s` has id,
- * term and index; the rest is filled in.
+ * term, index and purpose; the rest is filled in.
  */
 int snapshot_publish(const char *dir, const char *made, struct snapshot *s);
 
@@ -47,5 +48,9 @@ int snapshot_publish(const char *dir, const char *made, struct snapshot *s);
  * space would not be freed. Returns whether it is gone.
  */
 bool snapshot_remove_unused(const char *dir, const char *name);
+
+/* The size of the files of dry runs. With `removes`, those that are not locked are deleted first.
+ */
+uint64_t snapshot_sweep_dry_runs(const char *dir, bool removes);
 
 #endif
