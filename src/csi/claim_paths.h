@@ -7,8 +7,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#define CLAIMS        "kubernetes"
-#define CLAIM_RECORDS CLAIMS "/.claims"
+#include "formats/claim_files.h"
 
 /* Whether the ID has a claim's form. */
 static inline bool claim_is_id(const char *id)

@@ -1,6 +1,6 @@
 # Without sanitizers in every build, because plain daemons and other programs load them too.
-foreach library : ['disk_faults', 'mock_resolver', 'nth_call', 'slow_disk', 'stuck_open',
-  'wrong_checkpoint', 'wrong_clock']
+foreach library : ['disk_faults', 'kill_at_step', 'mock_resolver', 'nth_call', 'slow_disk',
+  'stuck_open', 'wrong_checkpoint', 'wrong_clock']
   shared_module(library, library + '.c', name_prefix: '', dependencies: threads,
     override_options: 'b_sanitize=none')
 endforeach

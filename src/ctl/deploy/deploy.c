@@ -24,7 +24,8 @@ const char *deploy_action_name(enum deploy_action action)
     static const char *const names[] = {[DEPLOY_CREATE] = "create",
                                         [DEPLOY_UPDATE] = "update",
                                         [DEPLOY_ATTRIBUTES] = "attributes",
-                                        [DEPLOY_DELETE] = "delete"};
+                                        [DEPLOY_DELETE] = "delete",
+                                        [DEPLOY_VOLUME] = "volume"};
     return names[action];
 }
 
@@ -263,6 +264,7 @@ void deploy_free(struct deploy *d)
     map_free_all(&plan->first_links, offsetof(struct first_link, link));
     map_free_all(&plan->kept_inodes, 0);
     map_free_all(&plan->met_links, 0);
+    volume_list_free(&plan->listed);
     txn_reply_free(&plan->reply);
     memory_free(plan);
     d->plan = NULL;

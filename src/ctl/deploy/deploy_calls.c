@@ -171,6 +171,8 @@ int deploy_call(struct deploy *d, const struct task *task, const char *key)
         return error;
     if (task->kind == TASK_LINK)
         error = make_link(d, task, &at);
+    else if (task->kind == TASK_VOLUME)
+        error = deploy_create_volume(d, task, at.dir, at.name);
     else if (task->kind == TASK_MKNOD
                  ? mknodat(at.dir, at.name, task->mode & S_IFMT, task->wanted->rdev) < 0
                  : !finish(d, task, &at))

@@ -8,6 +8,7 @@
  * An inode with several names is never changed, since one of them may be outside the root. It stays
  * if it is as wanted, and has no more names than it should; otherwise it is replaced.
  */
+#include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -60,15 +61,28 @@ bool deploy_may_keep_inode(struct deploy *d, const struct deploy_entry *wanted,
 }
 
 void deploy_add_first_link(struct deploy *d, const struct deploy_entry *wanted, const char *key,
-                           const struct found *kept)
+                           struct place *place, const struct found *kept)
 {
     if (kept && kept->entry.links > 1)
         map_insert(&d->plan->kept_inodes, kept->ino, memory_alloc(sizeof(struct map_link)));
     if (!wanted->next_link)
         return;
     struct first_link *first = memory_alloc(sizeof(*first));
-    *first = (struct first_link){.key = key, .kept_ino = kept ? kept->ino : 0};
+    *first = (struct first_link){.key = key, .place = place, .kept_ino = kept ? kept->ino : 0};
     map_insert(&d->plan->first_links, wanted->source_inode, &first->link);
+}
+
+int deploy_check_link(struct deploy *d, const struct first_link *first, struct place *place,
+                      const char *key)
+{
+    int error = deploy_find_volume(d, first->place);
+    if (error == 0)
+        error = deploy_find_volume(d, place);
+    if (error || first->place->volume == place->volume)
+        return error;
+    return deploy_fail(d, -EXDEV, key,
+                       "that hard link would cross the boundary of a volume: restore the volume "
+                       "and the paths beside it separately");
 }
 
 bool deploy_has_met_link(const struct deploy *d, uint64_t ino)

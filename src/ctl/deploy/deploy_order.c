@@ -47,7 +47,7 @@ static enum role role_of(const struct task *task)
         return ROLE_CALL;
     if (task->kind == TASK_DELETE)
         return task->role; /* the walk knows why */
-    if (task->kind == TASK_CREATE)
+    if (task->kind == TASK_CREATE || task->kind == TASK_VOLUME)
         return S_ISLNK(task->mode) ? ROLE_ADD_LINK : ROLE_ADD;
     if (S_ISDIR(task->mode) && task->kind != TASK_REPLACE)
         return ROLE_PREPARE;
@@ -219,10 +219,12 @@ static int refuse(struct deploy *d, const struct excess *excess)
     }
     snprintf(why, sizeof(why),
              "%s: the result exceeds the volume's quota of %s by %s%" PRId64
-             " (raftfsctl volume set %s raises it)",
+             " (raftfsctl volume %s %s %s)",
              strerror(EDQUOT), of_bytes ? "bytes" : "files",
              of_bytes && excess->volume->margin_bytes ? "at least " : "",
-             of_bytes ? excess->bytes : excess->files, of_bytes ? "--quota" : "--files");
+             of_bytes ? excess->bytes : excess->files, excess->volume->is_new ? "create" : "set",
+             of_bytes ? "--quota" : "--files",
+             excess->volume->is_new ? "makes it with a higher one" : "raises it");
     return deploy_fail(d, -EDQUOT, excess->volume->key, why);
 }
 

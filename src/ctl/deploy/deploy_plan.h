@@ -19,6 +19,7 @@
 #include "access/txn_client.h"
 #include "base/map.h"
 #include "ctl/deploy/deploy.h"
+#include "ctl/fleet/volume_list.h"
 
 /* A staged file has a name that starts so, for a moment. A later plan removes what is left. */
 #define DEPLOY_STAGING_PREFIX ".raftfs-staging."
@@ -51,6 +52,7 @@ struct volume {
     int64_t free_files;
     int64_t margin_bytes; /* free_bytes may be off by this much, either way */
     bool may_be_exceeded; /* it shows as full, so less than nothing may be free */
+    bool is_new;          /* a task creates it */
     int64_t added_bytes;  /* by the tasks so far, while an order is tried */
     int64_t added_files;
     struct volume *next;
@@ -93,7 +95,7 @@ enum role {
     ROLE_CLEAR, /* empties such a directory */
     ROLE_DELETE,
     ROLE_YIELD, /* deletes the name that the next task of the walk, a call, makes anew */
-    ROLE_CALL, /* after what it links to, and after the deletions whose tags it would change */
+    ROLE_CALL,  /* after what it links to, and after the deletions whose tags it would change */
     ROLE_SEAL,
     ROLES,
 };
@@ -111,6 +113,7 @@ enum task_kind {
     /* Of an exact deployment. They have no `found`: an earlier task has cleared the name. */
     TASK_MKNOD,
     TASK_LINK,
+    TASK_VOLUME,
     TASK_FINISH, /* sets the time, and the attributes that transactions have left out */
 };
 
@@ -141,7 +144,8 @@ struct task {
 
 static inline bool deploy_is_call(const struct task *task)
 {
-    return task->kind == TASK_MKNOD || task->kind == TASK_LINK || task->by_calls;
+    return task->kind == TASK_MKNOD || task->kind == TASK_LINK || task->kind == TASK_VOLUME ||
+           task->by_calls;
 }
 
 struct deploy_plan {
@@ -155,6 +159,8 @@ struct deploy_plan {
     uint32_t umask;
     size_t missing_parents; /* of the root */
     struct volume *volumes;
+    struct volume_list listed; /* empty if it cannot be read */
+    bool has_listed;
     int64_t free_disk_bytes; /* only if exact */
     struct map first_links;  /* deploy_links.c */
     struct map kept_inodes;
@@ -217,6 +223,7 @@ bool deploy_defers_xattr(const char *name);
 struct first_link {
     struct map_link link; /* in plan.first_links, by source_inode */
     const char *key;
+    struct place *place;
     uint64_t kept_ino; /* 0: it gets a new inode, or has no other names yet */
 };
 
@@ -232,7 +239,11 @@ bool deploy_is_kept_inode(struct deploy *d, const char *key, const struct found 
 
 /* `kept` is what stays at that key as it is, or NULL. */
 void deploy_add_first_link(struct deploy *d, const struct deploy_entry *wanted, const char *key,
-                           const struct found *kept);
+                           struct place *place, const struct found *kept);
+
+/* Fails with -EXDEV if the two names are in different volumes. */
+int deploy_check_link(struct deploy *d, const struct first_link *first, struct place *place,
+                      const char *key);
 
 /* ---- deploy_calls.c. None follows a symbolic link. They return 0 or a negative errno. ---- */
 
@@ -244,6 +255,14 @@ int deploy_call(struct deploy *d, const struct task *task, const char *key);
 
 /* For utimensat(2). */
 void deploy_times(const struct deploy_entry *wanted, struct timespec times[2]);
+
+/* ---- deploy_volumes.c ---- */
+
+/* The directory, which is empty by then, counts as that volume from now on. */
+void deploy_expect_volume(struct deploy *d, struct place *place, const struct deploy_entry *wanted);
+
+/* Does TASK_VOLUME for the directory `name` in `dir`. 0 or a negative errno. */
+int deploy_create_volume(struct deploy *d, const struct task *task, int dir, const char *name);
 
 /* ---- The others ---- */
 

@@ -132,6 +132,8 @@ static int check_task(struct deploy *d, const struct task *task)
     bool in_place = task->kind == TASK_WRITE || task->kind == TASK_ATTRIBUTES;
     if (task->kind == TASK_OPEN_UP || task->kind == TASK_SEAL)
         return 0; /* planned only for the owner */
+    if (task->kind == TASK_VOLUME)
+        return 0; /* the caller has read .raft/volumes */
     if (task->kind == TASK_FINISH)
         return check_finish(d, task);
     if (task->kind == TASK_MKNOD && (S_ISCHR(task->mode) || S_ISBLK(task->mode)) &&

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Which volume a directory is in, and how much of its quotas is free.
+ * Which volume a directory is in, how much of its quotas is free, and creating one.
  *
  * statfs(2) answers everybody, but rounds the quota and its use up to blocks. .raft/volumes is
  * exact, but only root and the node's user can read it, and only on a member.
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "access/facts.h"
 #include "access/volume_statfs.h"
-#include "base/escape.h"
 #include "ctl/deploy/deploy_plan.h"
 #include "ctl/fleet/fleet.h"
 
@@ -31,27 +31,16 @@ static int stat_volume(struct deploy *d, const char *key, struct statvfs *st)
 
 static void read_exact_use(const struct deploy *d, struct volume *volume)
 {
-    int fd = openat(d->mount_fd, ".raft/volumes", O_RDONLY | O_CLOEXEC);
-    FILE *list = fd < 0 ? NULL : fdopen(fd, "r");
-    char *line = NULL;
-    size_t capacity = 0;
-    while (list && getline(&line, &capacity, list) > 0) {
-        size_t bytes = strcspn(line, " ");
-        int64_t free_bytes = (int64_t)(fleet_number(line, "quota") - fleet_number(line, "bytes"));
-        int64_t free_files =
-            (int64_t)(fleet_number(line, "max_files") - fleet_number(line, "files"));
-        if (!escape_decode(line, &bytes))
-            continue;
-        line[bytes] = '\0';
-        if (strcmp(line + (*line == '/'), volume->key) == 0)
-            *volume = (struct volume){
-                .key = volume->key, .free_bytes = free_bytes, .free_files = free_files};
-    }
-    free(line);
-    if (list)
-        fclose(list);
-    else if (fd >= 0)
-        close(fd);
+    if (!d->plan->has_listed)
+        (void)volume_list_read(&d->plan->listed, d->mount_fd);
+    d->plan->has_listed = true;
+    const struct listed_volume *listed = volume_list_find(&d->plan->listed, volume->key);
+    if (listed)
+        *volume = (struct volume){.key = volume->key,
+                                  .free_bytes = facts_number(listed->words, "quota") -
+                                                facts_number(listed->words, "bytes"),
+                                  .free_files = facts_number(listed->words, "max_files") -
+                                                facts_number(listed->words, "files")};
 }
 
 /* Volumes do not nest, so its root is the first directory on the way to `key` that is in one. */
@@ -98,4 +87,39 @@ int deploy_find_volume(struct deploy *d, struct place *place)
         return status;
     status = stat_volume(d, place->key, &st);
     return status > 0 ? add_volume(d, place->key, &place->volume) : status;
+}
+
+/* ---- New ones ---- */
+
+void deploy_expect_volume(struct deploy *d, struct place *place, const struct deploy_entry *wanted)
+{
+    struct volume *volume = deploy_keep(d, memory_alloc(sizeof(*volume)));
+    *volume = (struct volume){.key = place->key,
+                              .free_bytes = (int64_t)wanted->volume->quota_bytes,
+                              .free_files = (int64_t)wanted->volume->quota_files,
+                              .is_new = true,
+                              .next = d->plan->volumes};
+    for (size_t i = 0; i < wanted->xattr_count; i++)
+        volume->free_bytes -= (int64_t)(strlen(wanted->xattrs[i].name) + wanted->xattrs[i].bytes);
+    d->plan->volumes = place->volume = volume;
+    place->knows_volume = wanted->volume->is_planned = true;
+}
+
+int deploy_create_volume(struct deploy *d, const struct task *task, int dir, const char *name)
+{
+    const struct deploy_volume *v = task->wanted->volume;
+    char line[FLEET_TEXT_BYTES], reason[FLEET_TEXT_BYTES];
+    struct stat st;
+    int fd = fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0
+                 ? -1
+                 : openat(d->mount_fd, ".raft/volumes", O_RDWR | O_CLOEXEC);
+    if (fd < 0)
+        return deploy_fail(d, -errno, task->key, strerror(errno));
+    snprintf(
+        line, sizeof(line), "create %ju quota=%" PRIu64 " max_files=%" PRIu64 " symlinks=%s%s%s",
+        (uintmax_t)st.st_ino, v->quota_bytes, v->quota_files, v->any_symlinks ? "any" : "inside",
+        v->is_cached ? " cached=yes" : "", v->is_buffered ? " buffered=yes" : "");
+    int error = fleet_write(fd, line, reason);
+    close(fd);
+    return error ? deploy_fail(d, -error, task->key, reason[0] ? reason : strerror(error)) : 0;
 }

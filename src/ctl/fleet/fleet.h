@@ -21,6 +21,9 @@ int fleet_open(const struct ctl *ctl, const char *name, int flags, const char *w
 /* If the daemon gives a reason for a refusal, that is left to the caller to report. */
 int fleet_request(int fd, const char *line, const char *what, char reason[FLEET_TEXT_BYTES]);
 
+/* The same, but it returns 0 or an errno, and reports nothing. */
+int fleet_write(int fd, const char *line, char reason[FLEET_TEXT_BYTES]);
+
 /* Prints a table, or a JSON array. `print` gets each line without its newline. */
 int fleet_list(const struct ctl *ctl, const char *name, const char *heading,
                void (*print)(const struct ctl *ctl, char *line));

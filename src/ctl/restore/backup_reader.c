@@ -12,8 +12,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "access/facts.h"
 #include "base/escape.h"
 #include "base/number.h"
+#include "base/text.h"
 #include "ctl/ctl.h"
 #include "ctl/paths.h"
 #include "formats/snapshot_files.h"
@@ -135,6 +137,27 @@ static bool parse_entry(char *line, struct deploy_entry *e)
     return key && line && !*line;
 }
 
+static bool parse_volume(char *line, struct source_volume *volume)
+{
+    volume->key = take_key(&line);
+    if (!volume->key || !line)
+        return false;
+    volume->settings =
+        (struct deploy_volume){.quota_bytes = (uint64_t)facts_number(line, "quota"),
+                               .quota_files = (uint64_t)facts_number(line, "max_files"),
+                               .any_symlinks = text_is_listed("symlinks=any", line, " "),
+                               .is_cached = text_is_listed("cached=yes", line, " "),
+                               .is_buffered = text_is_listed("buffered=yes", line, " ")};
+    return volume->settings.quota_bytes && volume->settings.quota_files;
+}
+
+/* NULL for "-". */
+static const char *take_known(char **line)
+{
+    const char *word = strsep(line, " ");
+    return word && strcmp(word, "-") != 0 ? word : NULL;
+}
+
 static bool parse_line(struct backup_reader *r, char *line, struct array *entries,
                        struct array *xattrs)
 {
@@ -144,10 +167,12 @@ static bool parse_line(struct backup_reader *r, char *line, struct array *entrie
     size_t bytes;
     if (strcmp(keyword, "entry") == 0)
         return parse_entry(line, array_extend(entries, sizeof(*last)));
-    if (strcmp(keyword, "volume") == 0) {
-        const char *key = take_key(&line);
-        array_append(&r->volumes, &key, sizeof(key));
-        return key != NULL;
+    if (strcmp(keyword, "volume") == 0)
+        return parse_volume(line, array_extend(&r->volumes, sizeof(struct source_volume)));
+    if (strcmp(keyword, "backup") == 0) {
+        r->cluster = take_known(&line);
+        r->time = take_known(&line);
+        return true;
     }
     if (strcmp(keyword, "journal") == 0)
         return (r->journal = take_key(&line)) != NULL;
@@ -218,6 +243,16 @@ static void join_hard_links(struct backup_reader *r)
     memory_free(linked);
 }
 
+static void join_volumes(struct backup_reader *r)
+{
+    struct source_volume *all = (void *)r->volumes.data;
+    for (size_t i = 0; i < r->volumes.bytes / sizeof(*all); i++) {
+        struct deploy_entry *entry = backup_reader_find(r, all[i].key);
+        if (entry && S_ISDIR(entry->mode))
+            entry->volume = &all[i].settings;
+    }
+}
+
 /* ---- Contents ---- */
 
 static bool ask(struct backup_reader *r, const char *verb, const struct deploy_entry *entry,
@@ -273,6 +308,7 @@ int backup_reader_open(struct backup_reader *r, const char *file, const char *ke
     }
     qsort(r->entries, r->count, sizeof(*r->entries), compare_paths);
     join_hard_links(r);
+    join_volumes(r);
     r->contents = (struct deploy_reader){.read = read_content, .seek = seek_content, .ctx = r};
     return CTL_DONE;
 }

@@ -16,12 +16,19 @@
 #include "base/array.h"
 #include "ctl/deploy/deploy.h"
 
+struct source_volume {
+    const char *key;
+    struct deploy_volume settings;
+};
+
 /* All zero at first. It owns all that it points to. */
 struct backup_reader {
     /* The directories above the path, then the path and all below it; sorted by their keys. */
     struct deploy_entry *entries;
     size_t count;
-    struct array volumes; /* the keys of all that the backup has */
+    struct array volumes; /* a source_volume for each of the backup; entries point to these */
+    const char *cluster;  /* as in .status; NULL: unknown */
+    const char *time;     /* of its last change; likewise */
     const char *journal;  /* if the path is a file: the key of a journal that it needs, or NULL */
     struct deploy_reader contents;
 

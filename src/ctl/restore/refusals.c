@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/escape.h"
 #include "base/text.h"
 #include "ctl/cluster/locks.h"
 #include "ctl/keys/keys.h"
@@ -15,51 +14,6 @@
 #include "formats/snapshot_files.h"
 
 #define UNCHANGED "; nothing was changed"
-
-/* ---- Volumes ---- */
-
-static int refuse_volume(const char *volume, const char *where)
-{
-    return ctl_fail(
-        CTL_FAILED,
-        "restore: the volume %s lies below that path%s: restore each volume by itself" UNCHANGED,
-        paths_shown(volume), where);
-}
-
-static int fail_to_list(int error)
-{
-    if (error == ETIMEDOUT)
-        return ctl_fail(CTL_NO_QUORUM, "restore: no quorum answered" UNCHANGED);
-    return ctl_refused(".raft/volumes", "restore", error);
-}
-
-int refuse_volume_in_mount(const struct ctl *ctl, const char *path)
-{
-    struct array list = {0};
-    int fd = ctl_open(ctl, ".raft/volumes", O_RDONLY);
-    if (fd < 0)
-        return fail_to_list(errno);
-    int error = text_read(&list, fd, SIZE_MAX);
-    int status = error ? fail_to_list(-error) : CTL_DONE;
-    for (char *rest = list.data, *line; status == CTL_DONE && (line = strsep(&rest, "\n"));) {
-        char *volume = strsep(&line, " ");
-        escape_decode_string(volume);
-        if (paths_is_below(volume, path))
-            status = refuse_volume(volume, "");
-    }
-    array_free(&list);
-    close(fd);
-    return status;
-}
-
-int refuse_volume_in_source(const struct backup_reader *reader, const char *other)
-{
-    const char *const *volumes = (const void *)reader->volumes.data;
-    for (size_t i = 0; i < reader->volumes.bytes / sizeof(*volumes); i++)
-        if (paths_is_below(volumes[i], other))
-            return refuse_volume(volumes[i], " in the source");
-    return CTL_DONE;
-}
 
 /* ---- The backup ---- */
 

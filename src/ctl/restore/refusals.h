@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * refusals.h - what stops a restore before its first change, besides the checks of deploy.h.
+ * refusals.h - what stops a restore before its first change, besides deploy.h and volumes.h.
  *
  * Keys are normalized. Each function returns an exit status, and has reported a refusal.
  */
@@ -9,10 +9,6 @@
 
 #include "ctl/ctl.h"
 #include "ctl/restore/backup_reader.h"
-
-/* A volume's settings are not restored, and it can be neither removed nor linked into. */
-int refuse_volume_in_mount(const struct ctl *ctl, const char *path);
-int refuse_volume_in_source(const struct backup_reader *reader, const char *other);
 
 /* The restore would destroy its own source, and could not be repeated. */
 int refuse_backup_in_path(const struct ctl *ctl, const char *file, const char *path);

@@ -4,6 +4,7 @@
  *
  *     source.h          finds the file, or takes a snapshot
  *     backup_reader.h   lists OTHER in it, which is PATH without --from
+ *     volumes.h         says which volumes are created, and claims.h corrects the driver's records
  *     deploy.h          plans an exact deployment
  *     refusals.h        and a question come before the first change
  *
@@ -23,8 +24,10 @@
 #include "ctl/keys/keys.h"
 #include "ctl/paths.h"
 #include "ctl/question.h"
+#include "ctl/restore/claims.h"
 #include "ctl/restore/refusals.h"
 #include "ctl/restore/source.h"
+#include "ctl/restore/volumes.h"
 #include "ctl/signals.h"
 #include "ctl/status_file.h"
 #include "ctl/streams.h"
@@ -39,6 +42,9 @@ struct restore {
     char *other;
     struct source source;
     struct backup_reader reader;
+    struct volumes volumes;
+    struct claims claims;
+    char cluster[32];     /* the mount's */
     struct array entries; /* for the deployment: the reader's, with paths below its root */
     struct deploy deploy;
     size_t done; /* changes */
@@ -200,28 +206,54 @@ static int plan(struct restore *r)
     if (!own)
         return ctl_fail(CTL_FAILED, "restore: the source has no %s; nothing was changed",
                         paths_shown(r->other));
-    int status = refuse_volume_in_source(&r->reader, r->other);
+    int status = status_file_read(r->ctl, &file);
+    if (status != CTL_DONE)
+        return status;
+    const unsigned level = (unsigned)strtoul(facts_get(&file.facts, "feature_level"), NULL, 10);
+    snprintf(r->cluster, sizeof(r->cluster), "%s", facts_get(&file.facts, "cluster"));
+    status = volumes_read(&r->volumes, d->mount_fd); /* again: checking the source takes long */
+    if (status == CTL_DONE && !is_copy(r))
+        status = claims_prepare(&r->claims, d->mount_fd, &r->reader, r->source.file, r->path);
     if (status == CTL_DONE)
-        status = status_file_read(r->ctl, &file);
+        status = volumes_choose(&r->volumes, r->ctl->merge, level);
     if (status != CTL_DONE)
         return status;
     const struct deploy_entry *top = find_top(r, own);
     choose_entries(r, top);
     d->root = top == own ? r->path : top->path;
     d->delete_extra = top == own && !r->ctl->merge; /* `top` may be created meanwhile */
-    d->has_mtime_step =
-        strtoul(facts_get(&file.facts, "feature_level"), NULL, 10) >= LEVEL_MTIME_STEP;
+    d->has_mtime_step = level >= LEVEL_MTIME_STEP;
     ctl_progress("comparing %zu names", d->entry_count);
     int error = deploy_plan(d);
     ctl_progress("%s", "");
-    return error ? report_failure(r, error)
-                 : refuse_journal(r->ctl, &r->reader, r->path, r->other, d);
+    if (error == 0)
+        return refuse_journal(r->ctl, &r->reader, r->path, r->other, d);
+    status = report_failure(r, error);
+    if (error == -ENOSPC)
+        ctl_fail(status, "restore: snapshots keep the space of deleted files. If you need none of "
+                         "them, raftfsctl snapshot, run twice on each member, replaces them");
+    return status;
+}
+
+static bool is_foreign(const struct restore *r)
+{
+    return r->reader.cluster && strcmp(r->reader.cluster, r->cluster) != 0;
+}
+
+static void print_origin(const struct restore *r)
+{
+    const char *cluster = r->reader.cluster, *time = r->reader.time;
+    ctl_fail(CTL_DONE, "restore: the source is of %s%s%s%s, and its last change was at %s",
+             !cluster        ? "an unknown cluster"
+             : is_foreign(r) ? "another cluster, "
+                             : "this cluster, ",
+             cluster ? cluster : "", is_foreign(r) ? ", not of " : "",
+             is_foreign(r) ? r->cluster : "", time ? time : "an unknown time");
 }
 
 static void print_notes(const struct restore *r)
 {
     const struct deploy *d = &r->deploy;
-    const char *const *volumes = (const void *)r->reader.volumes.data;
     for (const char *const *note = d->notes; *note; note++)
         ctl_fail(CTL_DONE, "restore: %s", *note);
     if (S_ISLNK(backup_reader_find(&r->reader, r->other)->mode))
@@ -229,17 +261,7 @@ static void print_notes(const struct restore *r)
                  "restore: %s is a symbolic link in the source, so only the link is restored; for "
                  "the files, give the path that it leads to",
                  paths_shown(r->other));
-    if (d->change_count == 0 || d->changes[0].action != DEPLOY_CREATE ||
-        strcmp(d->changes[0].key, d->root) != 0)
-        return;
-    for (size_t i = 0; i < r->reader.volumes.bytes / sizeof(*volumes); i++)
-        if (is_copy(r)
-                ? strcmp(volumes[i], r->other) == 0
-                : mounts_is_beneath(r->path, volumes[i]) && mounts_is_beneath(volumes[i], d->root))
-            ctl_fail(CTL_DONE,
-                     "restore: %s becomes an ordinary directory; raftfsctl volume create makes it "
-                     "a volume, as in the source",
-                     paths_shown(is_copy(r) ? r->path : volumes[i]));
+    volumes_print_notes(&r->volumes, d->root);
 }
 
 /* ---- The question ---- */
@@ -273,7 +295,10 @@ static int confirm(const struct restore *r)
     const struct deploy *d = &r->deploy;
     size_t replaced = count_changes(d, DEPLOY_UPDATE), removed = count_changes(d, DEPLOY_DELETE);
     size_t adjusted = count_changes(d, DEPLOY_ATTRIBUTES);
-    if (r->ctl->yes || r->ctl->dry_run || replaced + removed + adjusted == 0)
+    bool needs_consent = !r->ctl->yes && !r->ctl->dry_run && replaced + removed + adjusted > 0;
+    if (is_foreign(r) || (needs_consent && (removed || question_has_terminal())))
+        print_origin(r);
+    if (!needs_consent)
         return CTL_DONE;
     if (!question_has_terminal())
         return removed ? ctl_fail(CTL_FAILED,
@@ -345,8 +370,10 @@ static int apply(struct restore *r)
         results_print_line("keep", d->extras[i], false);
     if (error)
         return report_failure(r, error);
-    rollback_confirm_completion(r->ctl, d);
-    return CTL_DONE;
+    int status = r->ctl->dry_run ? CTL_DONE : claims_complete(&r->claims, d);
+    if (status == CTL_DONE)
+        rollback_confirm_completion(r->ctl, d);
+    return status;
 }
 
 /* ---- The command ---- */
@@ -361,7 +388,11 @@ static bool is_missing(const struct restore *r, const char *key)
 /* A transaction waits for the buffered changes of the volumes that it reaches, and of no others. */
 static int await_buffered_changes(const struct restore *r)
 {
-    const int error = txn_barrier_at(r->deploy.mount_fd, r->other);
+    const struct volume_list *list = &r->volumes.existing;
+    int error = txn_barrier_at(r->deploy.mount_fd, r->other);
+    for (size_t i = 0; i < list->count && error != -ETIMEDOUT && error != -EROFS; i++)
+        if (paths_is_below(list->all[i].key, r->other))
+            error = txn_barrier_at(r->deploy.mount_fd, list->all[i].key);
     if (error != -ETIMEDOUT && error != -EROFS)
         return CTL_DONE; /* a path that is unusable is explained later */
     return ctl_fail(CTL_NO_QUORUM,
@@ -372,14 +403,14 @@ static int await_buffered_changes(const struct restore *r)
 static int read_source(struct restore *r)
 {
     const struct ctl *ctl = r->ctl;
-    /* A typing error must not cost a snapshot: the new one displaces the oldest. */
+    /* A typing error must not cost a snapshot: the new one displaces the last of `now`. */
     if (is_now(ctl) && is_missing(r, r->other) && ctl_barrier(ctl) == 0 && is_missing(r, r->other))
         return ctl_fail(CTL_FAILED, "restore: %s does not exist; nothing was changed",
                         paths_shown(r->other));
     int status = is_now(ctl) ? await_buffered_changes(r) : CTL_DONE;
     if (status == CTL_DONE)
         status = source_open(ctl, ctl->args[0], &r->source);
-    if (status == CTL_DONE && is_now(ctl) && !ctl->json) {
+    if (status == CTL_DONE && is_now(ctl) && !ctl->json && !ctl->dry_run) {
         printf("snapshot %s\n", r->source.snapshot);
         fflush(stdout);
     }
@@ -395,7 +426,8 @@ static int read_source(struct restore *r)
 static int run(struct restore *r)
 {
     const struct ctl *ctl = r->ctl;
-    int status = refuse_volume_in_mount(ctl, r->path);
+    r->volumes = (struct volumes){.path = r->path, .other = r->other, .reader = &r->reader};
+    int status = volumes_read(&r->volumes, r->deploy.mount_fd);
     if (status == CTL_DONE)
         status = refuse_lock(ctl, r->path, NULL);
     if (status == CTL_DONE)
@@ -432,6 +464,8 @@ int ctl_restore(const struct ctl *ctl)
         status = run(&r);
     deploy_free(&r.deploy);
     array_free(&r.entries);
+    claims_free(&r.claims);
+    volume_list_free(&r.volumes.existing);
     backup_reader_close(&r.reader);
     source_close(&r.source);
     if (r.deploy.mount_fd >= 0)

@@ -2,12 +2,14 @@
 #include "node/repair/restore.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/report.h"
 #include "node/identity/datadir.h"
 #include "node/identity/keyed.h"
 #include "node/repair/offline.h"
 #include "store/snapshot/install.h"
+#include "store/snapshot/snapshot.h"
 
 static int restore(struct datadir *dir, const char *snapshot_path, char why[NODE_WHY_BYTES])
 {
@@ -40,12 +42,15 @@ int node_restore(const char *snapshot_path, const struct node_options *o, char w
 
 int node_check_backup(const char *snapshot_path, char why[NODE_WHY_BYTES])
 {
-    uint64_t index, cluster;
-    int status = store_check_snapshot(snapshot_path, &index, &cluster, why);
-    if (status == 0 && cluster) /* examples/backup.sh reads this */
-        report_info("%s is sound: it holds the tree as of index %" PRIu64 " of cluster %016" PRIx64,
-                    snapshot_path, index, cluster);
-    else if (status == 0)
-        report_info("%s is sound: it holds the tree as of index %" PRIu64, snapshot_path, index);
-    return status;
+    struct snapshot found;
+    char time[SNAPSHOT_TIME_BYTES], cluster[32] = "";
+    int status = store_check_snapshot(snapshot_path, &found, why);
+    if (status != 0)
+        return status;
+    if (found.cluster) /* examples/backup.sh reads this */
+        snprintf(cluster, sizeof(cluster), " of cluster %016" PRIx64, found.cluster);
+    snapshot_change_time(&found, time);
+    report_info("%s is sound: it holds the tree as of index %" PRIu64 "%s%s%s", snapshot_path,
+                found.index, cluster, time[0] ? ", and its last change was at " : "", time);
+    return 0;
 }

@@ -13,6 +13,7 @@
 #include "formats/snapshot_files.h"
 #include "store/fleet.h"
 #include "store/snapshot/install.h"
+#include "store/snapshot/snapshot.h"
 #include "store/store_state.h"
 #include "store/tables/progress.h"
 
@@ -28,6 +29,7 @@ struct export
     struct store *store;
     int fd;
     struct stat opened;
+    struct snapshot found;
     struct array word;    /* scratch */
     struct array pending; /* a stack of name_to_print */
     const char *dir;      /* that is being listed */
@@ -67,12 +69,11 @@ static int load_level(struct store *store)
 
 static int open_checked(struct export *e, const char *file, char why[STORE_WHY_BYTES])
 {
-    uint64_t index, cluster;
     struct stat st;
     e->fd = open(file, O_PATH | O_CLOEXEC);
     if (e->fd < 0 || fstat(e->fd, &e->opened) < 0 || access(file, R_OK) < 0)
         return -errno;
-    int status = store_check_snapshot(file, &index, &cluster, why);
+    int status = store_check_snapshot(file, &e->found, why);
     if (status == 0)
         status = store_open_snapshot(file, &e->store);
     if (status == 0 && stat(file, &st) == 0 && !is_as_opened(e, &st))
@@ -92,8 +93,21 @@ static void print_word(struct export *e, const char *before, const void *data, s
 
 static void print_volume(void *ctx, const struct store_volume *volume, const char *path)
 {
-    (void)volume;
     print_word(ctx, "\nvolume /", path, strlen(path));
+    printf(" quota=%" PRIu64 " max_files=%" PRIu64 " symlinks=%s%s%s", volume->quota_bytes,
+           volume->quota_files, volume->any_symlinks ? "any" : "inside",
+           volume->is_cached ? " cached=yes" : "", volume->is_buffered ? " buffered=yes" : "");
+}
+
+static void print_origin(const struct snapshot *found)
+{
+    char time[SNAPSHOT_TIME_BYTES];
+    snapshot_change_time(found, time);
+    if (found->cluster)
+        printf("\nbackup %016" PRIx64, found->cluster);
+    else
+        fputs("\nbackup -", stdout);
+    printf(" %s", time[0] ? time : "-");
 }
 
 static int print_xattrs(struct export *e, uint64_t ino)
@@ -247,6 +261,7 @@ static int print_path(struct export *e, const char *path)
 static int print_listing(struct export *e, const char *path)
 {
     fwrite(EXPORT_GREETING, 1, strlen(EXPORT_GREETING) - 1, stdout); /* each line ends the last */
+    print_origin(&e->found);
     int status = store_list_volumes(e->store, print_volume, e);
     if (status == 0)
         status = print_path(e, path + (*path == '/'));

@@ -40,11 +40,13 @@ enum { STORE_RESTORE_INDEX_GAP = 1000 * 1000 * 1000 };
 int store_restore(const char *snapshot_path, const char *dir, uint64_t incarnation,
                   char why[STORE_WHY_BYTES]);
 
+struct snapshot;
+
 /*
  * Whether store_restore() would take the file without a warning: all pages pass their checksums,
- * and the rows match the fingerprint. 0 with its index and cluster, or a negative errno and `why`.
+ * and the rows match the fingerprint. 0 with what it holds, or a negative errno and `why`.
  */
-int store_check_snapshot(const char *snapshot_path, uint64_t *index, uint64_t *cluster,
+int store_check_snapshot(const char *snapshot_path, struct snapshot *found,
                          char why[STORE_WHY_BYTES]);
 
 #endif

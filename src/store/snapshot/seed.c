@@ -7,12 +7,14 @@
  * and synced. Sessions go with what they hold, or the new cluster would keep those of nodes that it
  * never had; their numbers stay used up, because the inodes that they made bear them.
  */
+#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/number.h"
 #include "base/report.h"
 #include "disk/file.h"
 #include "store/apply/claim_table.h"
@@ -27,6 +29,8 @@
 #include "store/tables/inode_names.h"
 #include "store/tables/progress.h"
 #include "store/tables/schema.h"
+
+enum { HEADER_BYTES = 100 }; /* of an SQLite file */
 
 /* Its transactions sync the whole file. */
 static int adopt(const char *made, uint64_t incarnation)
@@ -77,14 +81,25 @@ static const char *advice(int status)
                : "";
 }
 
-/* Why the file is of another kind, or NULL. Its page checksums would suggest a bad disk. */
+/* Whether it has fewer pages than its header says. With a WAL, the others might be in that. */
+static bool is_cut(const uint8_t header[HEADER_BYTES], uint64_t file_bytes)
+{
+    enum { WRITE_VERSION_AT = 18, WITHOUT_WAL = 1, PAGE_COUNT_AT = 28 };
+    uint32_t pages;
+    memcpy(&pages, header + PAGE_COUNT_AT, sizeof(pages));
+    return file_bytes < VFS_PAGE_BYTES || (header[WRITE_VERSION_AT] == WITHOUT_WAL &&
+                                           file_bytes / VFS_PAGE_BYTES < be32toh(pages));
+}
+
+/* Why the file is of another kind or incomplete, or NULL. Its page checksums would suggest a bad
+ * disk. */
 static const char *wrong_file_type(const char *path)
 {
     static const char sqlite[16] = "SQLite format 3";
     static const char *const compressed[] = {"\x1f\x8b", "\xfd\x37zXZ", "\x28\xb5\x2f\xfd", "BZh"};
     enum { RESERVED_BYTES_AT = 20 };
-    char header[RESERVED_BYTES_AT + 1] = "";
-    struct stat st;
+    uint8_t header[HEADER_BYTES] = {0};
+    struct stat st = {0};
     if (stat(path, &st) == 0 && S_ISFIFO(st.st_mode))
         return "it is a pipe; save it to a file first";
     ssize_t bytes = file_load(path, header, sizeof(header));
@@ -93,6 +108,13 @@ static const char *wrong_file_type(const char *path)
                "snapshots/";
     if (bytes < 0)
         return NULL;
+    bool may_be_ours =
+        bytes <= RESERVED_BYTES_AT || header[RESERVED_BYTES_AT] == VFS_RESERVED_BYTES;
+    if (may_be_ours && memcmp(header, sqlite, min_of((size_t)bytes, sizeof(sqlite))) == 0 &&
+        is_cut(header, (uint64_t)st.st_size))
+        return bytes ? "it is cut short, as by a full disk or an interrupted transfer; copy it "
+                       "again, or use another one"
+                     : "it is empty; copy it again, or use another one";
     if (memcmp(header, sqlite, sizeof(sqlite)) == 0)
         return header[RESERVED_BYTES_AT] == VFS_RESERVED_BYTES
                    ? NULL
@@ -171,11 +193,9 @@ static int read_all_pages(const char *path)
     return rc == SQLITE_OK ? status : sql_errno(rc);
 }
 
-int store_check_snapshot(const char *path, uint64_t *index, uint64_t *cluster,
-                         char why[STORE_WHY_BYTES])
+int store_check_snapshot(const char *path, struct snapshot *found, char why[STORE_WHY_BYTES])
 {
     static const atomic_bool never;
-    struct snapshot found = {0};
     const char *wrong = wrong_file_type(path);
     if (wrong) {
         snprintf(why, STORE_WHY_BYTES, "%s cannot be restored: %s", path, wrong);
@@ -183,7 +203,7 @@ int store_check_snapshot(const char *path, uint64_t *index, uint64_t *cluster,
     }
     int status = vfs_register();
     if (status == 0)
-        status = snapshot_look(path, &found);
+        status = snapshot_look(path, found);
     if (status == 0)
         status = read_all_pages(path);
     if (status == 0)
@@ -194,7 +214,5 @@ int store_check_snapshot(const char *path, uint64_t *index, uint64_t *cluster,
     else if (status < 0)
         snprintf(why, STORE_WHY_BYTES, "%s cannot be restored: %s%s", path, strerror(-status),
                  advice(status));
-    *index = found.index;
-    *cluster = found.cluster;
     return status;
 }

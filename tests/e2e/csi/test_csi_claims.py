@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """test_csi_claims.py - raftfs-csi creates, expands and deletes volumes, and only its own."""
 import errno
+import itertools
 import os
 import pathlib
 
@@ -8,6 +9,7 @@ import pytest
 
 from commands import ctl
 from csi_driver import MIB, Driver, capability, creation, decode, encode, mounts_below, refused, volumes
+from restores import back_up, is_killed_at, restore
 
 
 def leftovers(node):
@@ -41,6 +43,27 @@ def test_a_claim_from_creation_to_deletion(cluster):
         two.delete(volume)
         one.delete(volume)
         assert not volumes(one.node) and leftovers(one.node) == ["kubernetes/.claims"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("path", ["/", "kubernetes/pvc-1"])
+def test_a_restored_claim_is_still_the_drivers(csi, top, path):
+    node, (volume, _) = csi.node, csi.create("pvc-1")
+    node.write(f"{volume}/key", "value")
+    ctl(node, "volume", "create", "kubernetes/manual")
+    node.write("kubernetes/.claims/manual", "1\n")  # of an earlier directory
+    backup = back_up(node, top)
+    for step in itertools.count(1):
+        csi.delete(volume)
+        was_killed = is_killed_at(step, node, backup, path)
+        restore(node, backup, path)
+        assert node.read("kubernetes/.claims/pvc-1") == f"{os.stat(node.path(volume)).st_ino}\n"
+        assert restore(node, backup, path) == [] and node.read(f"{volume}/key") == "value"
+        assert csi.expand(volume, 2 * MIB) == 2 * MIB
+        if not was_killed:
+            break
+    with refused("FAILED_PRECONDITION", "did not create"):
+        csi.delete("kubernetes/manual")
 
 
 @pytest.mark.long

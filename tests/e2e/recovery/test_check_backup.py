@@ -2,6 +2,8 @@
 """raftfs --check-backup. test_scrub.py has a backup whose rows are wrong, test_stored.py older ones."""
 import os
 import subprocess
+import time
+from datetime import datetime
 
 import pytest
 
@@ -24,15 +26,21 @@ def test_every_page_is_checked_and_nothing_is_written(cluster, top):
     fails(check, 0, "is sound")
     assert (os.stat(backup).st_mtime_ns, os.stat(f"{top}/backups").st_mtime_ns) == before
 
+    os.utime(backup, (0, 0))  # a copy has another time
+    said = subprocess.run(check, capture_output=True, text=True).stderr
+    changed = datetime.fromisoformat(said.split("its last change was at ")[1].split()[0]).timestamp()
+    assert int(os.stat(node.path("key")).st_ctime) <= changed <= time.time()
+    assert f"of cluster {node.status()['cluster']}" in said
+
     size = os.path.getsize(backup)
     for offset in range(PAGE // 2, size, PAGE):
         flip(backup, offset)
         r = subprocess.run(check, capture_output=True, text=True)
         assert r.returncode == 1 and "it is corrupt" in r.stderr, (offset, r)
         flip(backup, offset)
-    for size in size - 1, size - PAGE, 0:
+    for size in size - 1, size - PAGE, PAGE, 30, 5, 0:
         os.truncate(backup, size)
-        assert subprocess.run(check, capture_output=True).returncode == 1, size
+        fails(check, 1, "it is cut short" if size else "it is empty")
 
     fails([RAFTFS, "--check-backup", f"{top}/absent"], 1, "No such file")
     fails([RAFTFS, "--check-backup", top], 1, "it is a directory")

@@ -3,12 +3,14 @@
 import contextlib
 import fcntl
 import glob
+import itertools
 import os
 import random
 import re
 import shutil
 import signal
 import sqlite3
+import stat
 import subprocess
 
 import pytest
@@ -22,31 +24,10 @@ from histories import on_a_terminal
 from random_trees import change, describe, paths, rsync_differences
 from released import LEVELS
 from restarts import children, proc_text
+from restores import back_up, is_killed_at, refused, restore, shell
 from snapshots import newest
 from transactions import commit
 from waiting import eventually
-
-
-def shell(node, script):
-    r = node.shell(f"set -e\n{script}")
-    assert r.returncode == 0, r
-    return r.stdout
-
-
-def back_up(node, top):
-    ctl(node, "backup", f"{top}/backup.db")
-    return f"{top}/backup.db"
-
-
-def restore(node, *args):
-    return ctl(node, "restore", "--yes", *args).stdout.splitlines()
-
-
-def refused(node, *args, said, status=1, **options):
-    before = commit(node.mount, "tree /").text.split("\n")[1:]
-    r = ctl(node, "restore", *args, status=status, **options)
-    assert said in r.stderr, r
-    assert commit(node.mount, "tree /").text.split("\n")[1:] == before
 
 
 def commits(node):
@@ -62,7 +43,25 @@ def put_files(node, folder, count):
 
 # ---- What is restored ----
 
-def check_random_tree(cluster, top, seed, level, steps, in_volume=False):
+def regular_files(tree):
+    """Their contents. Some attributes are set later."""
+    return {name: look[5] for name, look in tree.items() if stat.S_ISREG(int(look[0], 8))}
+
+
+def kill_at_random(rng, node, backup, saved):
+    """Until a run completes. After each kill, each name of a regular file is the old or the new one."""
+    app, step = node.path("app"), 0
+    changed = describe(app)
+    old, new = regular_files(changed), regular_files(saved)
+    while is_killed_at(step := step + rng.randrange(1, 20), node, backup, "app"):
+        tree = describe(app)
+        found = regular_files(tree)
+        for name in old.keys() | new.keys():
+            assert found.get(name) in (old.get(name), new.get(name)), (step, name)
+            assert name in tree or name not in changed or name not in saved, (step, name)
+
+
+def check_random_tree(cluster, top, seed, level, steps, in_volume=False, kills=True):
     """A volume is a cached one, and is restored by a follower."""
     cluster.start(2 if in_volume else 1, ("-o", f"max_level={level}"))
     node = cluster.nodes[-1]
@@ -84,19 +83,49 @@ def check_random_tree(cluster, top, seed, level, steps, in_volume=False):
         assert describe(app) == saved and rsync_differences(then, app) == b""
         assert describe(outside) == others and os.stat(app).st_ino == inode
         assert restore(node, backup, "app") == []
+    if kills:
+        change(rng, app, steps // 2, linked)
+        others = describe(outside)
+        kill_at_random(rng, node, backup, saved)
+        assert describe(app) == saved and describe(outside) == others
     restore(node, "now", "deep/copy", "--from", "app")
     assert describe(node.path("deep/copy")) == describe(app) == saved
 
 
-@pytest.mark.parametrize("level", [LEVEL_HIGHEST, 7])
-def test_a_random_tree_comes_back(cluster, top, level):
-    check_random_tree(cluster, top, level, level, 80)
+@pytest.mark.parametrize("level, kills", [(LEVEL_HIGHEST, False), (LEVEL_HIGHEST, True), (7, False)])
+def test_a_random_tree_comes_back(cluster, top, level, kills):
+    check_random_tree(cluster, top, level + kills, level, 80, kills=kills)
 
 
 @pytest.mark.release
 @pytest.mark.parametrize("seed", range(100, 124))
 def test_more_random_trees(cluster, top, seed):
     check_random_tree(cluster, top, seed, LEVEL_HIGHEST if seed % 4 else 7, 120, in_volume=seed % 3 == 0)
+
+
+@pytest.mark.long
+def test_hard_links_and_special_files_are_never_missing(one, top):
+    shell(one, """mkdir app; cd app; echo old >a; ln a b; ln a c; ln a dir; mkfifo fifo
+        echo same >x; ln x y; ln x z; ln x ../outside""")
+    backup, saved = back_up(one, top), describe(one.path("app"))
+    for step in itertools.count(1):
+        shell(one, """cd app; echo new >a; rm dir fifo c y; mkdir dir; echo new >fifo
+            ln x c; echo new >y""")  # linking y to x changes what c is, before its turn
+        was_killed = is_killed_at(step, one, backup, "app")
+        assert all(os.path.lexists(one.path(f"app/{name.decode()}")) for name in saved), step
+        restore(one, backup, "app")
+        assert describe(one.path("app")) == saved
+        if not was_killed:
+            break
+
+
+def test_a_hard_link_is_deleted_first_only_if_that_is_said(one, top):
+    ctl(one, "volume", "create", "v", "--files", "2")
+    shell(one, "echo old >v/a; ln v/a v/b")
+    backup, saved = back_up(one, top), describe(one.path("v"))
+    one.write("v/a", "new")
+    assert "deleting comes first" in ctl(one, "restore", backup, "v").stderr
+    assert describe(one.path("v")) == saved
 
 
 def test_a_database_loses_its_later_journal_and_no_link_is_followed(one, top):
@@ -215,7 +244,8 @@ def test_the_backups_of_all_releases(one, top):
                   if not any(name in str([path, look]) for name in (".#sessions", "user.consul.session"))}
         inner = expected.get("snapshot volumes", {})
         if inner:
-            refused(one, backup, release, "--from", "apps", said="lies below that path in the source")
+            said = ctl(one, "restore", backup, "new", "--from", "apps", "--dry-run").stderr
+            assert "an ordinary directory" in said
         tops = [path for path in wanted if "/" not in path and path != "." and not (inner and path == "apps")]
         for path in *tops, *inner:
             restore(one, backup, f"{release}/{path}", "--from", path)
@@ -247,6 +277,16 @@ def test_snapshots_and_a_clone_of_a_volume(one):
     refused(one, "2001-01-01T00:00:00Z", "live", said="no snapshot 2001")
 
 
+def test_a_backup_of_another_cluster_is_called_so(one, cluster, top):
+    shell(one, "mkdir app")
+    backup, other = back_up(one, top), cluster.add()
+    assert ctl(one, "restore", backup, "copy", "--from", "app").stderr == ""
+    other.start()
+    other.wait_level()
+    said = f"of another cluster, {one.status()['cluster']}, not of {other.status()['cluster']}"
+    assert said in ctl(other, "restore", backup, "app").stderr
+
+
 def test_paths_that_do_not_mean_what_they_seem_to(one, top):
     shell(one, "mkdir app; echo old >app/key; ln -s app current")
     backup, name = back_up(one, top), newest(one)["time"]
@@ -270,14 +310,13 @@ def test_refusals(one, top):
         head -c 20000 {backup} >{top}/cut.db; gzip <{backup} >{top}/backup.gz""")
     for args, said in [
         ("missing", "the source has no missing"), ("file/x", "has no file/x"),
-        ("apps", "the volume apps/web lies below"), ("/", "the volume apps/web lies below"),
-        ("new --from apps", "below that path in the source"), ("app --from file", "it is a directory"),
+        ("app --from file", "it is a directory"),
         ("app --yes", "itself in the path"), (".status --from file", "special file"),
     ]:
         refused(one, one.path("app/sub/backup.db") if "--yes" in args else backup, *args.split(), said=said)
     with contextlib.closing(sqlite3.connect(f"{top}/other.db")) as db:
         db.execute("create table t(a)")
-    for source, said in [("cut.db", "corrupt"), ("backup.gz", "decompress"), ("none", "No such file"),
+    for source, said in [("cut.db", "cut short"), ("backup.gz", "decompress"), ("none", "No such file"),
                          (".", "Is a directory"), ("other.db", "another program's")]:
         refused(one, source, "app", "--yes", said=said, cwd=top)
     for args, said in [
@@ -304,6 +343,7 @@ def test_refusals(one, top):
             fcntl.flock(f, fcntl.LOCK_UN)  # close(2) does not wait for the release
     status, shown = on_a_terminal(one, "n", "restore", backup, "app")
     assert status == 1 and "replace app/key" in shown and "remove app/later" in shown, shown
+    assert f"of this cluster, {one.status()['cluster']}, and its last change was at 20" in shown, shown
     assert one.read("app/key") == "new\n"
     status, shown = on_a_terminal(one, "y", "restore", backup, "app")
     assert status == 0 and re.search(r"\] \d+ of 4 bytes", shown), shown
