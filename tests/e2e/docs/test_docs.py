@@ -435,7 +435,7 @@ SCRIPTS = {
             printf '#!/bin/sh\\n%s\\n' 'truncate -s 5000 "$2"; exec /run/bin/raftfs "$@"' >/tmp/raftfs
             chmod +x /tmp/raftfs
             if systemctl start raftfs-backup.service 2>/tmp/said; then false; fi
-            grep corrupt /tmp/said
+            grep "cut short" /tmp/said
             test "$(ls -A)" = "$kept"
             test "$(stat -Lc %y $metrics)" = "$written"
             """,
