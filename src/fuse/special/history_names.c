@@ -78,15 +78,23 @@ struct history_name *history_name_find(const struct mount *m, uint64_t nodeid)
     return name && name->nodeid == nodeid ? name : NULL;
 }
 
+/* Whether the nodeid stands for another name. */
+static bool is_in_use(const struct mount *m, const struct history_name *name)
+{
+    const struct history_name *other = history_name_find(m, name->nodeid);
+    return other && (strcmp(other->path, name->path) != 0 || strcmp(other->file, name->file) != 0);
+}
+
 static uint64_t remember(struct mount *m, const char *path, const char *file, uint64_t flags)
 {
     size_t path_bytes = strlen(path) + 1, file_bytes = strlen(file) + 1;
     struct history_name *name = memory_zalloc(sizeof(*name) + path_bytes + file_bytes);
     memcpy(name->path, path, path_bytes);
     name->file = memcpy(name->path + path_bytes, file, file_bytes);
-    name->nodeid =
-        HISTORY_FILES_ROOT | flags |
-        (XXH3_64bits(name->path, path_bytes + file_bytes) & (HISTORY_FILES_WRITABLE - 1));
+    uint64_t hash = XXH3_64bits(name->path, path_bytes + file_bytes);
+    do
+        name->nodeid = HISTORY_FILES_ROOT | flags | (hash++ & (HISTORY_FILES_WRITABLE - 1));
+    while (is_in_use(m, name));
     if (!m->special.history_names)
         m->special.history_names = memory_zalloc(SLOTS * sizeof(struct history_name *));
     memory_free(m->special.history_names[name->nodeid % SLOTS]);

@@ -10,6 +10,7 @@ import pytest
 
 from commands import CTL, ctl, ctl_json
 from histories import index, kinds, log, shell
+from locking import opened
 
 pytestmark = pytest.mark.slow_creators
 
@@ -132,6 +133,17 @@ def test_an_answer_that_could_mislead_says_so(pair):
     assert "give --to" in ctl(b, "diff", "real").stderr
     assert "another member" not in ctl(b, "undo", "real/large", status=1).stderr
     assert ctl(b, "undo", "real/fits").stderr == ""
+
+
+def test_two_paths_with_one_hash_keep_their_own_histories(pair):
+    a, _ = pair
+    first, second = "986651", "18090543"  # their hashes agree in the 46 bits of a node ID
+    for name in first, second:
+        a.write(name, name)
+    with opened(a.path(f".raft/history/{first}"), os.O_PATH) as directory:
+        assert a.read(f".raft/history/{second}/@{index(a)}") == second
+        with open(os.open(f"@{index(a)}", os.O_RDONLY, dir_fd=directory)) as version:
+            assert version.read() == first
 
 
 def test_versions_can_be_read_with_cat_and_cp(pair, top):
