@@ -27,6 +27,8 @@ static atomic_bool hides_callers;          /* as from a daemon in another PID na
 static struct solo *_Atomic stops_lookups; /* after the next one, at their barriers */
 static atomic_bool has_old_keys;           /* as if 0.8.0 had answered the LOOKUP of f */
 static const char *target = "g";
+static uint64_t directory = STORE_ROOT_INO; /* of renames */
+static atomic_int onlookers; /* one stats the target just before each of its next LOOKUPs */
 
 void __real_watchdog_notify_begin(struct watchdog *watchdog, enum watchdog_queue queue);
 void __wrap_watchdog_notify_begin(struct watchdog *watchdog, enum watchdog_queue queue);
@@ -40,11 +42,28 @@ struct fuse_ctx *__real_fuse_req_ctx(fuse_req_t req);
 struct fuse_ctx *__wrap_fuse_req_ctx(fuse_req_t req);
 double __wrap_cached_name_timeout(const struct request *r, struct kernel_name name, uint32_t mode);
 
+/* What their LOOKUPs do to the kernel_cache. The first misses the name, and the last finds it. */
+static void look_on(const struct request *r)
+{
+    struct notifier *n = &r->mount->cache.notifier;
+    const struct kernel_name name = {r->nodeid, r->name};
+    pthread_mutex_lock(&n->lock);
+    if (--onlookers > 0) {
+        kernel_cache_unlink(&n->cache, name);
+    } else {
+        kernel_cache_add(&n->cache, r->result.attr.ino, false, name);
+        kernel_cache_forget(&n->cache, r->result.attr.ino, 1);
+    }
+    pthread_mutex_unlock(&n->lock);
+}
+
 void __wrap_rename_race_check(struct request *r, request_fn *then)
 {
     struct solo *s = atomic_exchange(&stops_lookups, NULL);
     if (s)
         solo_hold_barriers(s, true);
+    if (onlookers && strcmp(r->name, target) == 0)
+        look_on(r);
     if (has_old_keys && r->just_found)
         r->just_found = ((uint32_t)XXH3_64bits_withSeed("f", 1, STORE_ROOT_INO) | 2) & ~1u;
     __real_rename_race_check(r, then);
@@ -124,6 +143,8 @@ static int tear_down(void **state)
     program = NULL;
     skips_wait = hides_callers = has_old_keys = false;
     target = "g";
+    directory = STORE_ROOT_INO;
+    onlookers = 0;
     return solo_teardown(state);
 }
 
@@ -142,10 +163,10 @@ static void begin(struct solo *s)
 static void rename_elsewhere(struct solo *s, const char *from, const char *to)
 {
     const struct command command = {.op = COMMAND_RENAME,
-                                    .parent = STORE_ROOT_INO,
+                                    .parent = directory,
                                     .name = from,
                                     .name_bytes = (uint8_t)strlen(from),
-                                    .new_parent = STORE_ROOT_INO,
+                                    .new_parent = directory,
                                     .new_name = to,
                                     .new_name_bytes = (uint8_t)strlen(to)};
     assert_int_equal(solo_elsewhere(s, &command).status, 0);
@@ -223,8 +244,10 @@ static void check_move_between_lookups(struct solo *s, const char *source)
 {
     char line[64];
     snprintf(line, sizeof(line), "rename('%s', '%s')", source, target);
-    solo_create_elsewhere(s, source, "value");
-    program = start(s);
+    if (!program) {
+        solo_create_elsewhere(s, source, "value");
+        program = start(s);
+    }
     assert_string_equal(ask(program, "stat('.') and 0"), "0"); /* the root needs no more requests */
     stops_lookups = s;
     solo_say(program, line);
@@ -303,35 +326,21 @@ static void an_unseen_rename_fails_whose_names_share_a_key(void **state)
     check_shared_key(s);
 }
 
-/*
- * The stat makes the mount forget the kernel's entry for the target. The rename is revalidating
- * that entry already, so it looks the target up twice.
- */
-static void a_rename_fails_while_another_program_looks_for_its_target(void **state)
+/* The kernel has an entry for the target, so it looks that up twice. */
+static void a_rename_fails_while_other_programs_look_for_its_target(void **state)
 {
     NEEDS_MOUNT(s);
-    solo_create_elsewhere(s, "g", "value");
+    struct store_attr dir;
     program = start(s);
-    struct solo_child *onlooker = start(s);
+    assert_string_equal(ask(program, "mkdir('d') or chdir('d') or mknod('f') or mknod('g')"),
+                        "None");
+    assert_int_equal(store_lookup(s->store, STORE_ROOT_INO, "d", 1, &dir), 0);
+    directory = dir.ino;
     hold_names();
     assert_string_equal(ask(program, "open('g', O_PATH) > 0"), "True");
-    rename_elsewhere(s, "g", "f");
-    assert_string_equal(ask(onlooker, "stat('.') and 0"), "0");
-    solo_hold_barriers(s, true);
-    solo_say(program, "rename('f', 'g')");
-    solo_await_barriers(s, 1);
-    solo_say(onlooker, "path.exists('g')");
-    solo_await_barriers(s, 2);
-    solo_let_pass(s, 1); /* the source */
-    await(s, count_target_lookups, 2);
-    solo_let_pass(s, 1); /* the stat, which then waits for the directory's lock */
-    await(s, count_target_lookups, 1);
-    rename_elsewhere(s, "f", "g");
-    solo_hold_barriers(s, false);
-    const bool has_failed = strcmp(solo_hear(program), "No such file or directory") == 0;
-    solo_hear(onlooker);
-    end(onlooker);
-    assert_true(has_failed);
+    onlookers = 2;
+    check_move_between_lookups(s, "f");
+    assert_int_equal(onlookers, 0);
 }
 
 /* ---- Locks in a cached volume ---- */
@@ -465,7 +474,7 @@ int main(void)
         cmocka_unit_test(short_names_in_neighbouring_directories_have_different_hashes),
         ON_A_HELD_MOUNT(a_rename_fails_whose_names_share_a_key),
         ON_A_HELD_MOUNT(an_unseen_rename_fails_whose_names_share_a_key),
-        ON_A_HELD_MOUNT(a_rename_fails_while_another_program_looks_for_its_target),
+        ON_A_HELD_MOUNT(a_rename_fails_while_other_programs_look_for_its_target),
         ON_A_HELD_MOUNT(a_lock_file_waits_for_outdated_names),
         ON_A_HELD_MOUNT(a_lock_directory_waits_for_outdated_names),
         ON_A_HELD_MOUNT(flock_waits_for_outdated_names),
