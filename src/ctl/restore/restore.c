@@ -231,7 +231,8 @@ static int plan(struct restore *r)
     status = report_failure(r, error);
     if (error == -ENOSPC)
         ctl_fail(status, "restore: snapshots keep the space of deleted files. If you need none of "
-                         "them, raftfsctl snapshot, run twice on each member, replaces them");
+                         "them, raftfsctl snapshot, run twice on each member, replaces them, "
+                         "except with -o keep");
     return status;
 }
 

@@ -1,14 +1,13 @@
 # SPDX-License-Identifier: MIT
 """What a dry run and `raftfsctl restore now` leave of a node's snapshots, and the space that those take."""
 import os
-import shutil
 
 import pytest
 
 from commands import ctl, ctl_json
 from disks import MIB, small_disks
 from random_trees import describe
-from restores import back_up, is_killed_at, refused, restore, shell
+from restores import back_up, is_killed_at, restore, shell
 from snapshots import files
 from waiting import eventually
 
@@ -25,6 +24,17 @@ def take(node):
 
 def copy_now(node, path):
     return ctl_json(node, "restore", "now", path, "--from", "app")["snapshot"]
+
+
+def fill_until_refused(disk, left_mib, node, *args, said):
+    """The node frees parts of its log and store meanwhile, so the disk may have to be filled again."""
+    def is_refused():
+        disk.make_room()
+        disk.fill(left_mib)
+        r = ctl(node, "restore", *args, "--dry-run", status=None)
+        return r.returncode == 1 and said in r.stderr
+
+    eventually("the refusal", is_refused)
 
 
 def test_a_dry_run_changes_nothing_in_any_command(one, top):
@@ -93,11 +103,10 @@ def test_on_a_low_disk_the_others_stay(cluster):
         node.wait_level()
         shell(node, "mkdir app; echo 1 >app/key; head -c 40M /dev/zero >large")
         others = [take(node), take(node)]
-        disk.fill(20)
-        refused(node, "now", "copy", "--from", "app", "--dry-run", said="a dry run deletes none")
+        fill_until_refused(disk, 24, node, "now", "copy", "--from", "app", said="a dry run deletes none")
         assert names(node) == others
         disk.make_room()
-        disk.fill(120)
+        disk.fill(100)
         restore(node, "now", "copy", "--from", "app", "--dry-run")
         assert copy_now(node, "copy") not in others
         eventually("the end of that of now", lambda: names(node) == others)
@@ -115,9 +124,7 @@ def test_a_refusal_for_space_names_the_command_that_frees_it(cluster, top):
         backup = back_up(node, top)
         shell(node, "rm app/large")
         eventually("the deletion", lambda: int(node.status()["stored_bytes"]) < MIB)
-        disk.fill(40)
-        assert shutil.disk_usage(node.mount).free < 30 * MIB
-        refused(node, backup, "app", said="raftfsctl snapshot, run twice on each member")
+        fill_until_refused(disk, 48, node, backup, "app", said="raftfsctl snapshot, run twice on each member")
         for _ in range(2):
             ctl(node, "snapshot")
         assert "create app/large" in restore(node, backup, "app")
