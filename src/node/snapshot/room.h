@@ -3,8 +3,8 @@
  * room.h - whether this node could take a snapshot, and whether its log must make room.
  *
  * A new member and a backup each need a snapshot, long after the disk has become too tight for one.
- * So the node checks in advance, and `health:` reports a voter that has no room. Older snapshots
- * and the spare log (keep_free.h) count as free, since they give way.
+ * So the node checks in advance, and `health:` reports its own lack of room, and any voter's.
+ * Older snapshots and the spare log (keep_free.h) count as free, since they give way.
  *
  * The log gives way early, so that the space is there when it is asked for. It stays if that would
  * not help: it is then the only way back for a member that is behind.

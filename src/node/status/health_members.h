@@ -20,7 +20,7 @@ void health_add_log_error(const struct health_facts *f, struct text *t);
 /* Each adds its text and returns true if the fault is there. */
 bool health_no_quorum(const struct health_facts *f, struct text *t);
 bool health_voter_down(const struct health_facts *f, struct text *t);
-bool health_voter_lacks_room(const struct health_facts *f, struct text *t);
+bool health_member_lacks_room(const struct health_facts *f, struct text *t);
 bool health_nonvoter_down(const struct health_facts *f, struct text *t);
 bool health_member_corrupt(const struct health_facts *f, struct text *t);
 bool health_member_far_behind(const struct health_facts *f, struct text *t);
