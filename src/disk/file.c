@@ -15,6 +15,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/report.h"
 #include "disk/disk_watch.h"
 
@@ -156,4 +157,24 @@ void file_raise_limit(void)
     report_warn(
         "the open file limit is only %ju: raise it to %d (ulimit -Hn, or LimitNOFILE= in systemd)",
         (uintmax_t)limit.rlim_max, ENOUGH_DESCRIPTORS);
+}
+
+void disk_update_space(const char *dir)
+{
+    struct statfs fs;
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    if (fstatfs(fd, &fs) == 0 && (uint32_t)fs.f_type == BTRFS_SUPER_MAGIC)
+        (void)syncfs(fd);
+    close(fd);
+}
+
+void disk_await_freed(const char *dir, uint64_t bytes)
+{
+    enum { PAUSE_US = 10 * 1000, PAUSES = 50 };
+    uint64_t goal_bytes = disk_space(dir).free_bytes + bytes;
+    disk_update_space(dir);
+    for (int i = 0; i < PAUSES && disk_space(dir).free_bytes < goal_bytes; i++)
+        clock_sleep_us(PAUSE_US);
 }

@@ -66,4 +66,16 @@ struct disk_space disk_space(const char *path);
 /* The same for an open file, without the blocks that are reserved for root. */
 struct disk_space disk_space_unreserved(int fd);
 
+/*
+ * Makes btrfs commit: until then, its free space shows neither the latest files nor the latest
+ * deletions. Waits for the disk. Does nothing elsewhere.
+ */
+void disk_update_space(const char *dir);
+
+/*
+ * The same after a deletion. It then waits, for at most half a second, until the free space has
+ * grown by so much, since XFS frees a deleted file in the background.
+ */
+void disk_await_freed(const char *dir, uint64_t bytes);
+
 #endif

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/number.h"
+#include "disk/file.h"
 
 enum { MOST_OWED_BYTES = 16 << 20 };
 
@@ -92,6 +93,14 @@ void keep_free_set_spare(enum keep_free_part part, uint64_t bytes)
         return;
     rest_bytes -= (int64_t)bytes; /* they were there at the start, and have been measured */
     usable_bytes += (int64_t)bytes;
+}
+
+void keep_free_settle_spare(enum keep_free_part part, uint64_t bytes)
+{
+    uint64_t freed_bytes = excess_of((uint64_t)spare_bytes[part], bytes);
+    if (freed_bytes && keep_free_is_low(freed_bytes + MOST_OWED_BYTES))
+        disk_await_freed(dir, excess_of(freed_bytes + MOST_OWED_BYTES, keep_free_writable()));
+    keep_free_set_spare(part, bytes);
 }
 
 int64_t keep_free_room(enum keep_free_part part)

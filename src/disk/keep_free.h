@@ -48,6 +48,12 @@ bool keep_free_is_on(void);
 
 void keep_free_set_spare(enum keep_free_part part, uint64_t bytes);
 
+/*
+ * The same after files were deleted. If the disk would be low until it shows their space as free,
+ * this waits for that first. Any thread that may wait.
+ */
+void keep_free_settle_spare(enum keep_free_part part, uint64_t bytes);
+
 /* Whether the part has anything to spare, and it is needed. */
 bool keep_free_wants(enum keep_free_part part);
 
