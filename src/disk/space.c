@@ -119,6 +119,20 @@ bool space_allows_two_snapshots(struct disk_space disk, uint64_t bytes)
     return disk.total_bytes == 0 || disk.total_bytes >= bytes + EMPTY_MEMBER_BYTES;
 }
 
+/* A small one needs less, or a small disk would never have one again. */
+bool space_surplus_is_ample(int64_t surplus, uint64_t stored_bytes)
+{
+    return surplus >= (int64_t)min_of(8 * stored_bytes, SPACE_RETURN_BYTES);
+}
+
+bool space_allows_following(struct disk_space disk, int64_t headroom, uint64_t segment_bytes,
+                            uint64_t freed_bytes)
+{
+    disk.free_bytes += freed_bytes;
+    return headroom >= SPACE_RESUME_BYTES - (int64_t)freed_bytes / 2 &&
+           (space_is_cramped(disk, segment_bytes) || space_allows_segment(disk, segment_bytes));
+}
+
 static bool recording_fits(struct disk_space disk, const struct space_recording *r, uint64_t bytes)
 {
     bool grows = bytes > r->limit_bytes;

@@ -17,6 +17,7 @@
  *     free space below 16 MiB                                 the rest of the history of changes
  *     headroom below SPACE_SNAPSHOT_BYTES                     a snapshot that is being taken
  *     headroom below SPACE_FULL_BYTES                         changes other than deletes
+ *     the same, or no next log segment, for 2 s               the last snapshots, if that helps
  *     headroom below SPACE_PACKED_BYTES                       appending to the Raft log
  *
  * For the first two, copies of volumes count as free space: they only borrow it.
@@ -111,6 +112,14 @@ bool space_allows_history(struct disk_space disk, uint64_t tree_bytes, uint64_t 
 
 /* Whether two of this total size leave a member enough to go on once its tree is deleted. */
 bool space_allows_two_snapshots(struct disk_space disk, uint64_t bytes);
+
+/* Whether one with this surplus leaves the log and the WAL the space to grow, so that it can stay.
+ */
+bool space_surplus_is_ample(int64_t surplus, uint64_t stored_bytes);
+
+/* Whether a full node with this headroom could accept entries again once so much is freed. */
+bool space_allows_following(struct disk_space disk, int64_t headroom, uint64_t segment_bytes,
+                            uint64_t freed_bytes);
 
 /* How much must be freed before one can be received and installed. */
 uint64_t space_missing_to_install(uint64_t free_bytes, uint64_t snapshot_bytes);

@@ -143,6 +143,8 @@ static uint64_t pump(struct node *n, bool repairs, uint64_t now_us)
     uint64_t taking_index = snapshots_taking_index(c->snapshots); /* first: it may end meanwhile */
     struct snapshot newest = snapshots_newest(c->snapshots);
     snapshots_set_sound(c->snapshots, c->callbacks->may_take(n));
+    snapshots_set_full(c->snapshots,
+                       raft_driver_is_full(n->driver) && !fetching_is_installing(c->fetching));
     room_check(&c->room, n->store, c->snapshots, spare_log_bytes(n), now_us);
     struct compaction_needs needs = {.durable_index = store_durable_index(n->store),
                                      .snapshot_index = newest.index,

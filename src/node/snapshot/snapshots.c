@@ -2,7 +2,6 @@
 #include "node/snapshot/snapshots.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -15,20 +14,23 @@
 #include "base/memory.h"
 #include "base/number.h"
 #include "base/report.h"
+#include "base/shrink.h"
 #include "base/thread.h"
 #include "disk/disk_error.h"
 #include "disk/file.h"
 #include "disk/keep_free.h"
 #include "disk/space.h"
 #include "node/requests/orders.h"
+#include "raft/log/log.h"
 #include "store/fleet.h"
 #include "store/snapshot/snapshot_dir.h"
 
 enum {
     RETRY_S = 5,  /* after one that failed, unless one is ordered */
-    WATCH_S = 1,  /* with -o keep or keep_free: how often clock and disk are looked at */
+    WATCH_S = 1,  /* how often clock and disk are looked at, while they matter */
     FRESH_S = 10, /* in which its requester opens it */
     GRACE_S = 2,  /* the same, while another request waits for its space */
+    FULL_S = 2,   /* in which a full node frees all else, and retries its log's next segment */
 };
 
 struct snapshots {
@@ -60,6 +62,8 @@ struct snapshots {
     int64_t period;              /* the last one that was looked at (retention_period()) */
     bool begins;                 /* a period, and the one before has changed something */
     bool told;                   /* that it failed, and none was taken since */
+    uint64_t full_us;            /* since when the disk is full; 0: it is not */
+    bool is_tight;               /* none is taken unasked until one fits_amply() */
     struct list asked;           /* for the next one */
     struct list restores;        /* for one of their own each */
     struct list taking;          /* for the one that is being taken */
@@ -78,6 +82,12 @@ static bool is_crowded(const struct snapshots *s)
     return is_crowded_with(s, s->restore_bytes + s->dry_run_bytes);
 }
 
+static bool fits_amply(const struct snapshots *s)
+{
+    return space_surplus_is_ample(snapshot_surplus(s->options.store),
+                                  store_stored_bytes(s->options.store));
+}
+
 static bool is_wanted(const struct snapshots *s)
 {
     return s->wanted_index > s->newest.index && s->wanted_index <= s->applied_index;
@@ -87,7 +97,7 @@ static bool is_due(const struct snapshots *s)
 {
     if (s->failed)
         return false;
-    if (s->damaged || (s->begins && !is_crowded(s)))
+    if (s->damaged || (s->begins && !s->is_tight && !is_crowded(s)))
         return true;
     if (s->applied_index <= s->newest.index)
         return false;
@@ -95,7 +105,7 @@ static bool is_due(const struct snapshots *s)
         return true;
     uint64_t entries = s->options.entries;
     return entries > 0 && s->applied_index >= s->newest.index + entries &&
-           s->log_bytes >= s->newest.bytes && !is_crowded(s);
+           s->log_bytes >= s->newest.bytes && !s->is_tight && !is_crowded(s);
 }
 
 /* Under the lock. */
@@ -131,8 +141,13 @@ static void note_bytes(struct snapshots *s, const struct snapshot *all, int coun
         bytes += all[i].bytes;
     s->bytes = bytes;
     s->restore_bytes = retention_count_ordinary(all, count) < count ? all[count - 1].bytes : 0;
-    keep_free_set_spare(KEEP_FREE_SNAPSHOTS, bytes);
-    keep_free_set_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
+}
+
+/* Once the history has closed those that are gone: until then they keep their space. */
+static void report_spare(const struct snapshots *s)
+{
+    keep_free_settle_spare(KEEP_FREE_SNAPSHOTS, s->bytes);
+    keep_free_settle_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
 }
 
 static bool is_short_with(const struct snapshots *s, uint64_t freed_bytes)
@@ -201,6 +216,7 @@ static int look_over(struct snapshots *s, bool again, bool short_of_space)
         trim_history(s, true);
     }
     note_bytes(s, all, count);
+    report_spare(s);
     return ordinary;
 }
 
@@ -231,6 +247,7 @@ static void forget_newest(struct snapshots *s)
     if (s->wanted_index <= s->newest.index)
         s->wanted_index = 0;
     s->newest = (struct snapshot){0};
+    s->damaged = false;
 }
 
 /*
@@ -270,11 +287,37 @@ static void make_room(struct snapshots *s)
         tidy(s, true);
     bool is_fresh = clock_mono_us() < s->newest_us + FRESH_S * 1000000u;
     pthread_mutex_unlock(&s->lock);
-    if (keep_free_wants(KEEP_FREE_WAL))
+    if (keep_free_wants(KEEP_FREE_WAL)) {
         store_truncate_wal(s->options.store);
+        disk_update_space(s->dir);
+    }
     if (!is_fresh && keep_free_wants(KEEP_FREE_SNAPSHOTS))
         give_up_one(s, "-o keep_free");
     pthread_mutex_lock(&s->lock);
+}
+
+static bool could_follow(const struct snapshots *s, uint64_t freed_bytes)
+{
+    return space_allows_following(disk_space(s->dir), store_free_bytes(s->options.store),
+                                  shrunk(RAFT_LOG_SEGMENT_BYTES), freed_bytes);
+}
+
+/* On a full disk, every WATCH_S. Under the lock, which it may give up meanwhile. */
+static void yield_to_log(struct snapshots *s)
+{
+    uint64_t due_us = max_of(s->full_us + FULL_S * 1000000u, s->newest_us + GRACE_S * 1000000u);
+    if (!s->full_us || clock_mono_us() < due_us)
+        return;
+    pthread_mutex_unlock(&s->lock);
+    uint64_t spare_bytes = excess_of(s->bytes, history_held_bytes(s->history, NULL));
+    bool has_yielded = !could_follow(s, 0) && could_follow(s, spare_bytes) &&
+                       give_up_one(s, "changes, since the disk is full");
+    if (has_yielded)
+        disk_update_space(s->dir);
+    pthread_mutex_lock(&s->lock);
+    s->is_tight = s->is_tight || has_yielded;
+    if (has_yielded && s->full_us)
+        s->full_us = clock_mono_us();
 }
 
 /* ---- Taking one ---- */
@@ -289,19 +332,19 @@ static void wait_for_grace(struct snapshots *s)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Without the lock. btrfs frees the space of a deleted file only when it commits. */
+/* Without the lock. */
 static void make_way(struct snapshots *s)
 {
     struct store *store = s->options.store;
+    if (s->bytes)
+        disk_update_space(s->dir);
     if (s->bytes && snapshot_surplus(store) < 0)
         wait_for_grace(s);
     while (snapshot_surplus(store) < 0 && snapshot_may_fit(store, s->bytes) &&
            give_up_one(s, "a new one")) {
-        int fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        if (fd >= 0 && snapshot_surplus(store) < 0)
-            (void)syncfs(fd);
-        if (fd >= 0)
-            close(fd);
+        int64_t surplus = snapshot_surplus(store);
+        if (surplus < 0)
+            disk_await_freed(s->dir, (uint64_t)-surplus);
     }
 }
 
@@ -332,7 +375,7 @@ static void take(struct snapshots *s)
     s->is_taking = true;
     int status = take_one(s, &newest, damaged, is_asked_for, &taken);
     int count = status == 0 ? look_over(s, taken.index == newest.index, false) : 0;
-    keep_free_set_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
+    keep_free_settle_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
     s->is_taking = false;
     pthread_mutex_lock(&s->lock);
     s->taking_index = 0;
@@ -448,7 +491,7 @@ static void wait_for_work(struct snapshots *s)
     bool retries = s->failed || s->fault.status;
     uint64_t until_us = clock_mono_us() + (retries ? RETRY_S : WATCH_S) * 1000000u;
     bool wakes = retries || watches || keep_free_is_on() || s->displaced;
-    wakes = wakes || s->restore_bytes || s->dry_run_bytes;
+    wakes = wakes || s->restore_bytes || s->dry_run_bytes || s->full_us || s->is_tight;
     if (!thread_wait_until(&s->changed, &s->lock, wakes ? until_us : UINT64_MAX)) {
         s->failed = false;
         s->arrived = s->arrived || s->fault.status;
@@ -462,6 +505,8 @@ static void wait_for_work(struct snapshots *s)
     if (watches)
         watch(s);
     make_room(s);
+    yield_to_log(s);
+    s->is_tight = s->is_tight && !fits_amply(s);
 }
 
 static void *snapshot_thread(void *arg)
@@ -534,8 +579,12 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
     s->fault = fault;
     s->newest_us = clock_mono_us();
     note_bytes(s, all, count);
+    report_spare(s);
     if (s->count > 0)
         s->newest = all[0];
+    /* The previous run may have given up its last one. A small one hardly fills a disk. */
+    s->is_tight =
+        count == 0 && store_stored_bytes(options->store) >= SPACE_SNAPSHOT_BYTES && !fits_amply(s);
     s->period = retention_period(&options->retention, s->newest.made_ns);
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
@@ -609,7 +658,8 @@ void snapshots_renew_if_gone(struct snapshots *s)
     if (access(path, F_OK) == 0)
         return;
     pthread_mutex_lock(&s->lock);
-    if (is_crowded(s))
+    s->is_tight = !fits_amply(s);
+    if (s->is_tight || is_crowded(s))
         forget_newest(s);
     s->arrived = true;
     pthread_mutex_unlock(&s->lock);
@@ -619,6 +669,17 @@ void snapshots_renew_if_gone(struct snapshots *s)
 void snapshots_set_sound(struct snapshots *s, bool is_sound)
 {
     s->is_sound = is_sound;
+}
+
+void snapshots_set_full(struct snapshots *s, bool is_full)
+{
+    pthread_mutex_lock(&s->lock);
+    if (is_full != (s->full_us != 0)) {
+        s->full_us = is_full ? clock_mono_us() : 0;
+        if (!s->failed) /* as in snapshots_want() */
+            pthread_cond_signal(&s->changed);
+    }
+    pthread_mutex_unlock(&s->lock);
 }
 
 uint64_t snapshots_bytes(const struct snapshots *s)

@@ -12,8 +12,10 @@
  * so full that the node would have to save on anything else.
  *
  * One that is asked for takes the space of older ones, if it fits only so. With -o keep_free, all
- * go before the node refuses changes. Both spare a snapshot that is being copied or is yet to be
- * installed, and those of a corrupt store, which may be its last sound copies.
+ * go before the node refuses changes. A node whose disk stays full gives them up too, the newest
+ * last, if it can then follow the log again. It then takes none unasked until one fits with room to
+ * spare, or it would fill the disk again. All three spare a snapshot that is being copied or is yet
+ * to be installed, and those of a corrupt store, which may be its last sound copies.
  *
  * One for `raftfsctl restore` (snapshot_purpose) is never the newest, and only borrows its space:
  * no other is deleted early because of it. It goes itself if the disk is low, once its reader has
@@ -61,11 +63,14 @@ void snapshots_want(struct snapshots *snapshots, uint64_t index);
 /* The newest is damaged: takes another. */
 void snapshots_renew(struct snapshots *snapshots);
 
-/* The same if installing it has taken its room, and keep_free allows. Any thread that may wait. */
+/* The same if installing it has taken its room, and another fits. Any thread that may wait. */
 void snapshots_renew_if_gone(struct snapshots *snapshots);
 
 /* Whether the store is fit for taking one; false until it is said. */
 void snapshots_set_sound(struct snapshots *snapshots, bool is_sound);
+
+/* Whether the disk is too full for the node to accept changes. */
+void snapshots_set_full(struct snapshots *snapshots, bool is_full);
 
 /* The size of those that are there. Any thread. */
 uint64_t snapshots_bytes(const struct snapshots *snapshots);

@@ -105,6 +105,11 @@ void raft_driver_tell_disk(struct raft_driver *d)
                      &(struct raft_event){.kind = RAFT_DISK, .disk = {full, !d->packed, crowded}});
 }
 
+bool raft_driver_is_full(const struct raft_driver *d)
+{
+    return d->told_full;
+}
+
 bool raft_driver_needs_space(const struct raft_driver *d)
 {
     return d->told_full || d->nearly_short;

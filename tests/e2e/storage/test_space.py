@@ -2,6 +2,7 @@
 """test_space.py - trees that fill their own disks: removing files frees space, by itself and soon."""
 import contextlib
 import errno
+import fcntl
 import filecmp
 import glob
 import os
@@ -400,10 +401,12 @@ def test_older_snapshots_make_way(cluster):
         write_mib(leader, "kept", 70)
         cluster.wait_equal()
         small.write(".raft/snapshot", "now")
-        write_mib(leader, "big", DISK_MIB)
-        write_mib(leader, "more", 30)
-        os.unlink(leader.path("big"))
-        small.hear("to free space for a newer snapshot")
+        with open(glob.glob(f"{small.data}/snapshots/*.db")[0]) as older:
+            fcntl.flock(older, fcntl.LOCK_SH)  # or it would go as soon as the disk is full
+            write_mib(leader, "big", DISK_MIB)
+            write_mib(leader, "more", 30)
+            os.unlink(leader.path("big"))
+            small.hear("to free space for a newer snapshot")
         write_soon(small, "again", "x")
         cluster.wait_equal()
         assert filecmp.cmp(leader.path("kept"), small.path(".raft/local/kept"), shallow=False)
