@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """-o keep_free."""
+import contextlib
 import errno
 import fcntl
 import os
@@ -12,7 +13,7 @@ import pytest
 
 from cluster import RAFTFS
 from commands import ctl, fails, fails_with
-from disks import MIB, first_segment, small_disks
+from disks import MIB, MKFS_OPTIONS, first_segment, on_each_kind, small_disks, with_free
 from rereads import CALM, Unit
 from restarts import restart
 from waiting import eventually, happens
@@ -25,6 +26,13 @@ def free_mib(node):
     return disk.f_bavail * disk.f_frsize // MIB
 
 
+def reserved_mib(node):
+    """What XFS holds beyond the ends of the store and of removed files, until others need it."""
+    data = pathlib.Path(node.data)
+    files = [path.stat() for path in (data / "store.db", *data.glob("orphans/*"))]
+    return sum(max(0, file.st_blocks * 512 - file.st_size) for file in files) // MIB
+
+
 def wait_health(node, text):
     node.wait(text, lambda s: s["health"].startswith(text))
 
@@ -34,26 +42,27 @@ def test_wrong_values():
         fails([RAFTFS, "-o", f"keep_free={value}"], 2, "such as 20%")
 
 
-@pytest.mark.repeats
+@on_each_kind()
 @pytest.mark.parametrize("removed", [False, True])
-def test_a_writer_leaves_the_space(cluster, removed):
+def test_a_writer_leaves_the_space(cluster, removed, kind):
     """Scheduled snapshots leave it too. The margin is for what was accepted before."""
     node = cluster.add()
-    with small_disks(cluster, [node], 400):
+    with small_disks(cluster, [node], *with_free(400, kind)):
         node.start(options=[*CALM.split(), "-o", "keep_free=40%,snapshot=20"])
         node.write("file", "x")
         with open(node.path("file"), "ab", buffering=0) as f, pytest.raises(OSError, match="No space"):
             if removed:
                 os.unlink(f.name)
             while f.write(b"x" * MIB):
-                assert free_mib(node) > 90
+                assert free_mib(node) + (reserved_mib(node) if kind == "xfs" else 0) > 90
 
 
-def test_rm_cures_a_small_host_among_roomy_voters(cluster):
+@on_each_kind()
+def test_rm_cures_a_small_host_among_roomy_voters(cluster, kind):
     cluster.start(1, CALM.split())
     voter, host = cluster.nodes[0], cluster.add()
     options = f"{CALM} -nonvoter -o history=off"
-    with small_disks(cluster, [host], 600) as (disk,):
+    with small_disks(cluster, [host], *with_free(600, kind)) as (disk,):
         unit = Unit(host, options, voter.address)
         wait_health(host, "ok")
         host.write("large", "x" * 60 * MIB)
@@ -107,10 +116,12 @@ def test_the_mount_may_be_in_the_data_directory(cluster):
     assert node.read("key") == "value"
 
 
-def test_log_and_history_give_way_to_a_small_tree(cluster):
+@pytest.mark.repeats
+@pytest.mark.parametrize("kind", MKFS_OPTIONS)
+def test_log_and_history_give_way_to_a_small_tree(cluster, kind):
     """The disk is large, so the log's own share of it is more than is free."""
     node = cluster.add()
-    with small_disks(cluster, [node], 4096, "ext4") as (disk,):
+    with small_disks(cluster, [node], 4096, kind) as (disk,):
         node.data += "/data"  # or the filler would count as its own
         disk.fill(400)
         node.start(options=[*CALM.split(), "-o", "keep_free=20%"])
@@ -119,17 +130,59 @@ def test_log_and_history_give_way_to_a_small_tree(cluster):
         assert free_mib(node) > 150
 
 
-def test_a_backup_does_not_stop_the_writes(cluster):
+@on_each_kind()
+def test_a_backup_does_not_stop_the_writes(cluster, kind):
     """Its snapshot counts as free space, and is deleted afterwards."""
     node = cluster.add()
-    with small_disks(cluster, [node], 400):
-        node.start(options=[*CALM.split(), "-o", "keep_free=50%"])
+    with small_disks(cluster, [node], *with_free(400, kind)):
+        node.start(options=[*CALM.split(), "-o", "keep_free=200M"])
         node.write("large", "x" * 70 * MIB)
         ctl(node, "backup", f"{cluster.top}/backup")
         node.write("key", "during")
         eventually("its deletion", lambda: not os.listdir(f"{node.data}/snapshots"))
         node.write("key", "after")
         ctl(node, "backup", f"{cluster.top}/backup")
+
+
+def leave_writable(node, disk, mib):
+    """Other programs take and return space, until df of the mount stays near so much available.
+
+    The node measures its directory once a second.
+    """
+    def excess_mib():
+        with contextlib.suppress(OSError):
+            node.write("key", "v")  # a WAL that was truncated grows again
+        disk.sync()
+        return shutil.disk_usage(node.mount).free // MIB - mib
+
+    with open(f"{disk.path}/others", "wb") as others:
+        while happens(lambda: abs(excess_mib()) > 3, patience_s=2.5, pause_s=0.1):
+            size, more = os.path.getsize(others.name), excess_mib() * MIB
+            if more > 0:
+                os.posix_fallocate(others.fileno(), size, more)
+            else:
+                others.truncate(size + more)
+
+
+@on_each_kind("xfs", "btrfs")
+def test_small_writes_succeed_while_a_snapshot_comes_and_goes(cluster, kind):
+    """XFS reserves space beyond a growing file's end, and btrfs frees a deleted one's late."""
+    node = cluster.add()
+    with small_disks(cluster, [node], 1000, kind) as (disk,), ThreadPoolExecutor() as pool:
+        node.data += "/data"  # or the others' files would count as its own
+        node.start(options=[*CALM.split(), "-o", "keep_free=40%,history=off"])
+        node.write("large", "x" * 72 * MIB)
+        leave_writable(node, disk, 24)
+        backup = pool.submit(ctl, node, "backup", os.devnull)
+
+        def write_until(condition):
+            return happens(lambda: node.write("key", "v") or condition(), pause_s=0.02)
+
+        assert write_until(backup.done) and backup.result()
+        assert write_until(lambda: any("for -o keep_free" in line for line in node.lines))
+        for _ in range(50):
+            node.write("key", "v")
+            time.sleep(0.02)
 
 
 def test_the_snapshot_for_a_new_member_is_not_taken_again(cluster):
@@ -147,10 +200,11 @@ def test_the_snapshot_for_a_new_member_is_not_taken_again(cluster):
         assert not happens(lambda: any(snapshots.iterdir()), patience_s=2), voter.lines
 
 
-def test_df_shows_what_is_accepted(cluster):
+@on_each_kind()
+def test_df_shows_what_is_accepted(cluster, kind):
     node = cluster.add()
-    with small_disks(cluster, [node], 400) as (disk,):
-        node.start(options=[*CALM.split(), "-o", "keep_free=50%"])
+    with small_disks(cluster, [node], *with_free(400, kind)) as (disk,):
+        node.start(options=[*CALM.split(), "-o", "keep_free=200M"])
         node.write("large", "x" * 20 * MIB)
         assert 32 * MIB < shutil.disk_usage(node.mount).free < (free_mib(node) - 100) * MIB
         disk.fill(50)
@@ -158,15 +212,15 @@ def test_df_shows_what_is_accepted(cluster):
         fails_with(errno.ENOSPC, node.write, "new", "x")
 
 
-@pytest.mark.repeats
+@on_each_kind()
 @pytest.mark.real_deadlines
 @pytest.mark.parametrize("is_new", [True, False])
-def test_two_copies_suffice_to_install_a_snapshot(cluster, is_new):
+def test_two_copies_suffice_to_install_a_snapshot(cluster, is_new, kind):
     options = [*CALM.split(), "-o", "snapshot=20,history=off"]
     cluster.start(1, options)
     voter, host = cluster.nodes[0], cluster.add()
-    with small_disks(cluster, [host], 400), ThreadPoolExecutor() as pool:
-        options += ["-nonvoter", "-o", "keep_free=25%"]
+    with small_disks(cluster, [host], *with_free(400, kind)), ThreadPoolExecutor() as pool:
+        options += ["-nonvoter", "-o", "keep_free=100M"]
         if not is_new:
             host.start(join=voter.address, options=options)
             ctl(host, "wait")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""While `health:` says ok, a voter has the space for a snapshot: members can join, and backups succeed."""
+"""While `health:` says ok, a member has the space for a snapshot: members can join, and backups succeed."""
 import contextlib
 import errno
 import itertools
@@ -11,7 +11,7 @@ import subprocess
 import pytest
 
 from commands import CTL, ctl, ctl_json
-from disks import MIB, SmallDisk, first_segment, scatter, small_disks
+from disks import MIB, MKFS_OPTIONS, SmallDisk, first_segment, on_each_kind, scatter, small_disks, with_free
 from rereads import CALM
 from waiting import eventually
 
@@ -79,9 +79,10 @@ def grow(cluster, voters, mib, kind, step_mib, options):
 
 
 @pytest.mark.release
+@pytest.mark.parametrize("kind", MKFS_OPTIONS)
 @pytest.mark.parametrize("keep_free, least_mib", [("off", 80), ("20%", 80), ("40%", 64)])
-def test_a_tree_grows_on_three_disks_of_400_mib(cluster, keep_free, least_mib):
-    assert grow(cluster, 3, 400, "ext4", 16, ["-o", f"keep_free={keep_free}"]) >= least_mib
+def test_a_tree_grows_on_three_disks_of_400_mib(cluster, keep_free, least_mib, kind):
+    assert grow(cluster, 3, 400, kind, 16, ["-o", f"keep_free={keep_free}"]) >= least_mib
 
 
 @pytest.mark.long
@@ -90,10 +91,11 @@ def test_a_tree_grows_on_a_small_disk(cluster):
 
 
 @pytest.mark.long
-def test_all_members_and_a_joiner_name_the_voter_without_space(cluster):
+@on_each_kind()
+def test_all_members_and_a_joiner_name_the_voter_without_space(cluster, kind):
     voter, host, new = (cluster.add() for _ in range(3))
     options = [*CALM.split(), "-o", "history=off"]
-    with small_disks(cluster, [voter], 320) as (disk,):
+    with small_disks(cluster, [voter], *with_free(320, kind)) as (disk,):
         voter.start(options=options)
         host.start(join=voter.address, options=[*options, "-nonvoter"])
         ctl(host, "wait")
@@ -114,6 +116,25 @@ def test_all_members_and_a_joiner_name_the_voter_without_space(cluster):
         assert shutil.disk_usage(new.mount).used >= 72 * MIB
 
 
+@pytest.mark.long
+def test_a_member_without_a_vote_reports_its_own_lack_of_space(cluster):
+    voter, host = cluster.add(), cluster.add()
+    options = [*CALM.split(), "-o", "history=off"]
+    with small_disks(cluster, [host], 320) as (disk,):
+        voter.start(options=options)
+        host.start(join=voter.address, options=[*options, "-nonvoter"])
+        scatter(host.path("large"), 64 * MIB)
+        disk.fill(40)
+        warning = f"{NO_SPACE}{host.name}: backups there can fail."
+        host.wait("the warning", lambda s: s["health"].startswith(warning))
+        assert "No space" in ctl(host, "backup", os.devnull, status=1).stderr
+        ctl(host, "wait")
+        assert host.status()["timing_out"] == "-" and voter.status()["health"] == "ok"
+        disk.make_room()
+        host.wait("health", lambda s: s["health"] == "ok")
+        ctl(host, "backup", os.devnull)
+
+
 @contextlib.contextmanager
 def backup(node, path):
     with subprocess.Popen([CTL, "-m", node.mount, "backup", path], stdout=subprocess.PIPE,
@@ -125,9 +146,10 @@ def backup(node, path):
 
 
 @pytest.mark.long
-def test_backups_wait_for_each_other_where_only_one_snapshot_fits(cluster):
+@on_each_kind()
+def test_backups_wait_for_each_other_where_only_one_snapshot_fits(cluster, kind):
     node = cluster.add()
-    with small_disks(cluster, [node], 400) as (disk,), contextlib.ExitStack() as stack:
+    with small_disks(cluster, [node], *with_free(400, kind)) as (disk,), contextlib.ExitStack() as stack:
         node.start(options=[*CALM.split(), "-o", "history=off"])
         scatter(node.path("large"), 96 * MIB)
         slow = stack.enter_context(backup(node, "-"))
@@ -147,9 +169,10 @@ def test_backups_wait_for_each_other_where_only_one_snapshot_fits(cluster):
 
 
 @pytest.mark.long
-def test_a_snapshot_with_an_open_file_is_not_deleted_in_vain(cluster):
+@on_each_kind()
+def test_a_snapshot_with_an_open_file_is_not_deleted_in_vain(cluster, kind):
     node = cluster.add()
-    with small_disks(cluster, [node], 400) as (disk,):
+    with small_disks(cluster, [node], *with_free(400, kind)) as (disk,):
         node.start(options=[*CALM.split(), "-o", "history=off"])
         node.write("key", "old")
         scatter(node.path("large"), 96 * MIB)

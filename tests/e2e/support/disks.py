@@ -15,6 +15,17 @@ DISK_MIB = 112
 LEFT_MIB = 12  # less than the log's next segment takes, more than the store needs
 IMAGE_MIB = 300  # the least that mkfs.xfs accepts
 MKFS_OPTIONS = {"ext4": ["-b", "4096"], "xfs": [], "btrfs": []}  # blocks as on a large disk
+KINDS = ["tmpfs", *MKFS_OPTIONS]
+
+
+def on_each_kind(*in_ci):
+    """Gives a long test the parameter `kind`. CI runs those that are named, or else tmpfs."""
+    return lambda test: pytest.mark.repeats(*in_ci)(pytest.mark.parametrize("kind", KINDS)(test))
+
+
+def with_free(mib, kind):
+    """small_disks()'s last arguments, for a disk of 300 to 600 MiB on which about so much is free."""
+    return mib + (0 if kind == "tmpfs" else 90), kind
 
 
 def mount_image(path, kind, mib, image=None):
@@ -58,9 +69,11 @@ class SmallDisk:
             mount_image(self.path, kind, mib)
 
     def fill(self, left_mib=LEFT_MIB):
+        self.sync()
         s = os.statvfs(self.path)
         with open(f"{self.path}/filler", "wb") as f:
             os.posix_fallocate(f.fileno(), 0, s.f_bavail * s.f_frsize - left_mib * MIB)
+        self.sync()
 
     def fill_whole(self):
         """To the last byte, as another program's file does that grows until it cannot."""
@@ -74,6 +87,11 @@ class SmallDisk:
     def make_room(self):
         if os.path.exists(f"{self.path}/filler"):
             os.unlink(f"{self.path}/filler")
+            self.sync()
+
+    def sync(self):
+        """btrfs shows what was allocated or freed only when it commits."""
+        run("sync", "-f", self.path)
 
     def close(self):
         run("umount", "-l", self.path, check=False)
