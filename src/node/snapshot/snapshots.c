@@ -410,7 +410,8 @@ static int take_for(struct snapshots *s, enum snapshot_purpose purpose, struct s
     else if (snapshot_surplus(store) < 0 || is_crowded_with(s, 0))
         return -ENOSPC;
     int status = snapshot_take_for(purpose, store, s->dir, &s->closing, taken);
-    keep_free_set_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
+    if (status < 0 || purpose != SNAPSHOT_FOR_RESTORE) /* else it is spare until tidy() counts it */
+        keep_free_settle_spare(KEEP_FREE_NEW_SNAPSHOT, 0);
     s->dry_run_bytes = snapshot_sweep_dry_runs(s->dir, false);
     return status;
 }
