@@ -71,7 +71,9 @@ PHASES = {
                        "timeout=2,lock_lease=3,snapshot=300,linger=1h", stretched=True),
     "fencing": Phase(fencing_phase.run_seed, "timeout=2,lock_lease=3", stretched=False),
     "lapses": Phase(lapse_phase.run_seed, "timeout=60,lock_lease=3,linger=1h,stop=linger", stretched=False),
-    "buffered": Phase(buffered_phase.run_seed, f"{CALM},snapshot=40", stretched=False, seeds_per_cluster=2),
+    # With a longer lock lease, the leader would wait longer for a silent writer.
+    "buffered": Phase(buffered_phase.run_seed, "timeout=60,lock_lease=4,snapshot=40", stretched=False,
+                      seeds_per_cluster=2),
     "watchers": Phase(watcher_phase.run_seed, CALM, stretched=True),
     "restarts": Phase(restart_phase.run_seed, CALM, stretched=True),
     "restarted-turns": Phase(restart_phase.run_seed_in_turns, CALM, stretched=False),
