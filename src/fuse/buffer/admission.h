@@ -12,7 +12,7 @@
  * An accepted change names no lock lease, or a neighbour's lost lock would destroy the queue. It
  * has passed the fence, and its lease is checked here instead: it is never accepted in doubt.
  *
- * Lock commands, and removals by a process with queues elsewhere, are *followers*: they first wait
+ * Lock commands, and removals by a session with queues elsewhere, are *followers*: they first wait
  * for the horizon of their arrival. Transactions wait for nothing, since the store refuses those
  * that reach a delegated volume.
  *

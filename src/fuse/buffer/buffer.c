@@ -56,6 +56,7 @@ struct buffer *buffer_new(struct mount *m)
     list_init(&b->followers);
     list_init(&b->strays);
     list_init(&b->arrivals);
+    list_init(&b->unjudged);
     list_init(&b->waiters);
     return b;
 }

@@ -124,7 +124,7 @@ void delegation_observe(struct delegation *d);
 /* 0: the horizon is reached. 1: its batches are sent at once. -ETIMEDOUT: there is an outage. */
 int delegation_await(struct delegation *d, uint64_t horizon);
 
-/* The same for all volumes but `except`. With a process, only for the batches that it is in. */
+/* The same for all volumes but `except`. With a process, only for its session's batches. */
 int delegation_await_all(struct buffer *b, uint64_t horizon, uint32_t except, pid_t process);
 
 /* Before the first request: takes over a queue of an earlier daemon's ledger. */

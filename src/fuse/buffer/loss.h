@@ -13,10 +13,13 @@
  * changes, writeback, and callers that cannot be seen. Together those count as one bystander.
  *
  * A process is an ID and a start time, so a child of a victim is none, unless it had inherited a
- * file before the loss. One that has started in the clock tick of the loss counts as older.
+ * file before the loss. One that has started in the clock tick of the loss counts as older. But the
+ * later commands in a maker's session fail for a while too.
  *
- *     loss_record.c   what is remembered, also by the next daemon
- *     loss_processes.c       finds them and takes their locks; verdicts wait for that *survey*
+ *     loss_record.c       what is remembered, also by the next daemon
+ *     loss_processes.c    finds the victims and takes their locks; verdicts wait for that *survey*
+ *     loss_jobs.c         the rule for the makers' sessions
+ *     loss_directories.c  directories whose removal is lost
  *
  * A volume may be BUFFER_ANY_VOLUME, as for a file whose creation is lost. That stands for each.
  *
@@ -33,6 +36,9 @@
  * process is a victim. Call it while the overlay still shows the files that were never made.
  */
 void loss_note(struct buffer *b, uint32_t volume, const struct queue *queue, const char *cause);
+
+/* Whether the checks below have to wait. The tick runs afterwards. */
+bool loss_awaits_verdict(struct buffer *b, uint32_t volume, pid_t caller);
 
 /* These give 0 or -EIO. `caller` waits for a reply, or is 0; `handle` may be NULL. */
 int loss_check_change(struct buffer *b, uint32_t volume, pid_t caller, const struct handle *handle);

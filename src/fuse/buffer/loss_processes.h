@@ -29,11 +29,14 @@ struct survey;
 /* A mount has it from its first loss on. */
 struct losses {
     struct buffer *buffer;
-    uint64_t noted_us;        /* clock_mono_us() at the last one, or at the end of its survey */
-    struct survey *running;   /* or NULL */
-    struct survey *next;      /* likewise */
-    struct timer sweep;       /* for victims that have exited */
-    struct ledger_losses own; /* without a ledger */
+    uint64_t noted_us;            /* clock_mono_us() at the last one, or at the end of its survey */
+    struct survey *running;       /* or NULL */
+    struct survey *next;          /* likewise */
+    struct timer sweep;           /* for victims that have exited */
+    struct timer job_sweep;       /* loss_jobs.c */
+    struct map job_members;       /* likewise */
+    struct timer directory_sweep; /* loss_directories.c */
+    struct ledger_losses own;     /* without a ledger */
 };
 
 static inline struct ledger_losses *losses_record(const struct buffer *b)
@@ -46,6 +49,14 @@ static inline bool loss_processes_are_unknown(const struct buffer *b)
 {
     return b->losses && b->losses->running;
 }
+
+static inline bool loss_concerns(const struct ledger_loss *loss, uint32_t volume)
+{
+    return volume == BUFFER_ANY_VOLUME || loss->volume == volume;
+}
+
+/* When a caller's process started. 0: unknown, as in execve(2), where /proc may block. */
+uint64_t loss_start_of(pid_t thread);
 
 /* A new loss makes the handles old that its volume has now. */
 void loss_processes_find(struct buffer *b, struct ledger_loss *loss, bool is_new);

@@ -79,7 +79,7 @@ struct ledger_witness *loss_record_find(struct ledger_losses *record,
     return find_key(record, key_of(loss, process));
 }
 
-/* NULL: all are running victims. */
+/* NULL: all are running victims, or hit sessions. */
 static struct ledger_witness *make_room(struct ledger_losses *record)
 {
     struct ledger_witness *room = find_key(record, 0);
@@ -88,10 +88,10 @@ static struct ledger_witness *make_room(struct ledger_losses *record)
     if (record->used_witnesses < LEDGER_WITNESSES)
         return &record->witnesses[record->used_witnesses++];
     loss_record_for_each_witness (w, record)
-        if (witness_process(w) && process_has_exited(witness_process(w)))
+        if (!witness_kind(w) && witness_process(w) && process_has_exited(witness_process(w)))
             loss_record_forget(room = w);
     loss_record_for_each_witness (w, record)
-        if (!room && !w->victim_us)
+        if (!room && !w->victim_us && witness_kind(w) != WITNESS_SESSION)
             loss_record_forget(room = w);
     return room;
 }
@@ -113,10 +113,17 @@ void loss_record_add_victim(struct ledger_losses *record, struct ledger_loss *lo
     raise_to(w ? &w->victim_us : &loss->all_victims_us, at_us);
 }
 
+bool loss_record_put(struct ledger_losses *record, const struct ledger_loss *loss, pid_t id,
+                     uint64_t told_us)
+{
+    struct ledger_witness *w = place_witness(record, key_of(loss, id));
+    if (w)
+        w->told_us = told_us;
+    return w;
+}
+
 void loss_record_add_told(struct ledger_losses *record, const struct ledger_loss *loss,
                           pid_t process)
 {
-    struct ledger_witness *w = place_witness(record, key_of(loss, process));
-    if (w)
-        w->told_us = loss->at_us;
+    loss_record_put(record, loss, process, loss->at_us);
 }

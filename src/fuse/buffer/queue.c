@@ -2,6 +2,8 @@
 #include "fuse/buffer/queue.h"
 
 #include <assert.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 
@@ -49,11 +51,12 @@ static size_t add_record(struct array *out, const struct command *c)
     return bytes;
 }
 
-bool batch_has_maker(const struct batch *batch, pid_t process)
+bool batch_has_maker(const struct batch *batch, struct maker maker)
 {
-    const pid_t *makers = (const pid_t *)batch->makers.data;
+    const struct maker *makers = (const struct maker *)batch->makers.data;
     for (size_t i = 0; i < batch->makers.bytes / sizeof(*makers); i++)
-        if (makers[i] == process)
+        if (makers[i].process == maker.process ||
+            (maker.session >= 0 && makers[i].session == maker.session))
             return true;
     return false;
 }
@@ -67,11 +70,24 @@ bool batch_has_end(const struct batch *batch, uint64_t ino)
     return false;
 }
 
-struct batch *queue_append(struct queue *q, struct command *c, pid_t maker, uint64_t number,
+/* The spool takes one piece, so a session lies behind the batch's last record for a moment. */
+static void spool_record(struct queue *q, struct batch *batch, uint32_t tag, size_t bytes,
+                         const pid_t *session)
+{
+    const size_t end = batch->records.bytes, all_bytes = bytes + (session ? sizeof(*session) : 0);
+    assert(bytes >= QUEUE_LEAST_RECORD_BYTES);
+    if (session)
+        array_append(&batch->records, session, sizeof(*session));
+    spool_append(&q->spool, tag, batch->records.data + end - bytes, (uint32_t)all_bytes);
+    batch->spooled_bytes += all_bytes;
+    batch->records.bytes = end;
+}
+
+struct batch *queue_append(struct queue *q, struct command *c, struct maker maker, uint64_t number,
                            uint64_t now_us)
 {
     struct batch *batch = queue_open_batch(q);
-    const uint32_t tag = (uint32_t)maker | (batch ? 0 : BEGINS_BATCH);
+    const uint32_t tag = (uint32_t)maker.process | (batch ? 0 : BEGINS_BATCH);
     if (!batch) {
         assert(q->count < QUEUE_BATCHES);
         batch = memory_alloc(sizeof(*batch));
@@ -82,9 +98,10 @@ struct batch *queue_append(struct queue *q, struct command *c, pid_t maker, uint
     c->seq = batch->last = ++q->accepted;
     const size_t bytes = add_record(&batch->records, c);
     q->bytes += bytes;
-    spool_append(&q->spool, tag, batch->records.data + batch->records.bytes - bytes,
-                 (uint32_t)bytes);
-    if (maker && !batch_has_maker(batch, maker))
+    const bool is_new_maker =
+        maker.process && !batch_has_maker(batch, (struct maker){maker.process, -1});
+    spool_record(q, batch, tag, bytes, is_new_maker ? &maker.session : NULL);
+    if (is_new_maker)
         array_append(&batch->makers, &maker, sizeof(maker));
     if (c->op == COMMAND_END_REWRITE)
         array_append(&batch->ended, &c->ino, sizeof(c->ino));
@@ -105,7 +122,7 @@ void queue_remove_first(struct queue *q)
     struct batch *batch = list_entry(list_pop_front(&q->batches), struct batch, link);
     q->count--;
     q->bytes -= batch->records.bytes;
-    spool_remove(&q->spool, batch->last - batch->after, batch->records.bytes);
+    spool_remove(&q->spool, batch->last - batch->after, batch->spooled_bytes);
     array_free(&batch->records);
     array_free(&batch->makers);
     array_free(&batch->ended);
@@ -198,7 +215,13 @@ static bool inherit_record(void *ctx, uint32_t tag, const void *data, uint32_t b
     if (tag & BEGINS_BATCH ? q->count == QUEUE_BATCHES : !queue_open_batch(q))
         return false;
     q->accepted = c.seq - 1;
-    queue_append(q, &c, (pid_t)(tag & ~(uint32_t)BEGINS_BATCH), ++heir->number, 0);
+    struct maker maker = {.process = (pid_t)(tag & ~(uint32_t)BEGINS_BATCH)};
+    const void *session = bytes_take(&record, sizeof(maker.session));
+    if (session)
+        memcpy(&maker.session, session, sizeof(maker.session));
+    else if (maker.process) /* the batch knows this maker, or 0.8.0 has written the record */
+        maker.session = getsid(maker.process);
+    queue_append(q, &c, maker, ++heir->number, 0);
     return true;
 }
 

@@ -8,7 +8,9 @@
  * is encoded, which saves the store from rewriting a chunk for each.
  *
  * With -o linger the queue has a spool (keeper/spool.h), which has each record and knows where the
- * batches begin. So the next daemon sends the same batches, and the store applies each once.
+ * batches begin. So the next daemon sends the same batches, and the store applies each once. A
+ * record's tag there has its maker's process. The session follows that maker's first record in each
+ * batch, where 0.8.0 ignores it.
  *
  * One thread.
  */
@@ -22,7 +24,13 @@
 #include "fuse/keeper/spool.h"
 #include "store/apply/command.h"
 
-enum { QUEUE_BATCHES = 8, QUEUE_BYTES = 4 * COMMAND_DATA_BYTES };
+enum { QUEUE_BATCHES = 8, QUEUE_BYTES = 4 * COMMAND_DATA_BYTES, QUEUE_LEAST_RECORD_BYTES = 40 };
+
+/* A process that has made a change. */
+struct maker {
+    pid_t process; /* 0: none */
+    pid_t session; /* of setsid(2); -1: unknown */
+};
 
 struct batch {
     struct list_link link;
@@ -32,7 +40,8 @@ struct batch {
     uint64_t opened_us;
     size_t padding_bytes; /* delegation.h */
     bool is_closed;
-    struct array makers; /* of pid_t: the processes that have made its changes */
+    size_t spooled_bytes;
+    struct array makers; /* of struct maker, one for each process */
     pid_t last_thread;   /* whose process is among them */
     struct array ended;  /* of uint64_t: the inodes whose rewrites it ends */
 };
@@ -71,13 +80,14 @@ void queue_close_at(struct queue *queue, uint64_t seq);
 struct batch *queue_open_batch(const struct queue *queue);
 
 /*
- * After queue_make_room(). Sets c->seq, and returns the batch that has it now. `maker` may be 0 if
- * that batch knows it already.
+ * After queue_make_room(). Sets c->seq, and returns the batch that has it now. `maker` may be none
+ * if that batch knows it already.
  */
-struct batch *queue_append(struct queue *queue, struct command *c, pid_t maker, uint64_t number,
-                           uint64_t now_us);
+struct batch *queue_append(struct queue *queue, struct command *c, struct maker maker,
+                           uint64_t number, uint64_t now_us);
 
-bool batch_has_maker(const struct batch *batch, pid_t process);
+/* Whether this process, or another of its session, has made one of its changes. */
+bool batch_has_maker(const struct batch *batch, struct maker maker);
 bool batch_has_end(const struct batch *batch, uint64_t ino);
 
 /* The `number` of the batch that has this `seq`; 0: none has. */

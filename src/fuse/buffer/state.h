@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* state.h - the state that this folder's files share. buffer.h is the design. */
+/* state.h - the state that this folder's files share. README.md is the design. */
 #ifndef RAFTFS_FUSE_BUFFER_STATE_H
 #define RAFTFS_FUSE_BUFFER_STATE_H
 
@@ -46,6 +46,7 @@ struct buffer {
     struct list followers; /* admission.c: changes that wait for a horizon in other volumes */
     struct list strays;    /* and those whose inode an inherited change may make */
     struct list arrivals;  /* and those whose volume is unknown, while a thread searches */
+    struct list unjudged;  /* and those whose caller's job is unknown (loss_jobs.h) */
     bool is_searching;
     struct list waiters;   /* each tick resumes them, and they check their condition again */
     struct losses *losses; /* loss_processes.h; NULL: there was none */

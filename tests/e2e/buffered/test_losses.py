@@ -19,8 +19,8 @@ from buffering import LONG, Start, control, is_applied, paused, stall
 from cluster import STRETCH, Cluster, Node
 from commands import ctl_ok
 from inotify import Watcher
-from lingering import (LINGER, Program, Programs, crash, drain_requests, resume, take_over, wait_keeper,
-                       waits_for_mount)
+from lingering import (INTERPRETER, LINGER, Program, Programs, crash, drain_requests, resume, take_over,
+                       wait_keeper, waits_for_mount)
 from locking import is_free, opened, wait_free
 from restarts import children, proc_text, restart
 from waiting import eventually
@@ -596,3 +596,154 @@ def test_the_removal_of_a_member_recalls_only_its_delegations(cluster: Cluster, 
     os.unlink(leader.path(f".raft/members/{holder.name}"))
     assert holder.reap() == 1
     assert is_applied(leader, f"web/{name}")
+
+
+@pytest.mark.long
+@pytest.mark.real_deadlines
+def test_the_leader_waits_for_a_silent_writer_as_long_as_its_callers_do(cluster: Cluster,
+                                                                        program: Start) -> None:
+    there = start(cluster, f"{LONG},voters=1,lock_lease=300")
+    here = cluster.add()
+    here.environment[STRETCH] = "2"  # for the hooks
+    here.start(there.address, ["-o", f"{LONG},voters=1"])
+    eventually("the volume", lambda: is_applied(here, "lock"))
+    maker, looker = program(here), program(there)
+    name = queue(here, maker)
+    with paused(here):
+        looker.put_in_flight(there, f"stat({name!r}).st_nlink > 0")
+        time.sleep(5)  # beyond the least silence
+        assert looker.waits()
+    control(here, "keep")
+    assert [looker.result(), maker(SYNC)] == [True, None]
+
+
+# ---- Jobs ----
+
+def start_script(node: Node, program: Start) -> Program:
+    """Its run() returns the exit status of a command, as in a shell."""
+    return program(node, "import subprocess; run = lambda command: subprocess.call(command, shell=True, "
+                         "stderr=subprocess.DEVNULL)")
+
+
+def queue_by_command(node: Node, script: Program) -> str:
+    return queue(node, script, "assert run('mkdir ' + name) == 0")
+
+
+def succeeds(script: Program, *commands: str) -> list[bool]:
+    return [script(f"run({command!r})") == 0 for command in commands]
+
+
+def test_a_loss_fails_its_job_and_no_other_session(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    script, stranger = start_script(node, program), start_script(node, program)
+    queue_by_command(node, script)
+    forfeit(node)
+    node.wait("the job", lambda status: f"jobs of session {script.process.pid} " in status["health"])
+    assert succeeds(stranger, "mkdir other", "echo x > new", "rm new", "rmdir ../source") == [True] * 4
+    refused = ["mkdir a", "echo x > b", "sh -c 'sh -c \"touch file; exit\"; exit'", "rm ../lock",
+               "unshare --pid --fork mv file c", "timeout 100 mkdir d",
+               "exec 9< file; flock 9 && flock --unlock 9",
+               "echo 'put web/e x\ncommit' > ../.raft/txn"]
+    assert succeeds(script, *refused) == [False] * len(refused)
+    assert succeeds(script, "cat file > ../copy", "setsid --wait mkdir own") == [True] * 2
+    assert f"jobs of session {script.process.pid} " in node.status()["health"]
+    assert succeeds(script, "sync .", "sync .", "mkdir a", "rm ../lock") == [False, True, True, True]
+    node.wait("health", lambda status: status["health"] == "ok")
+
+
+def test_each_job_of_a_session_is_told_separately(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    script = start_script(node, program)
+    script.do("other = subprocess.Popen('read go; mkdir stamp; exit', shell=True, stdin=subprocess.PIPE)")
+    queue_by_command(node, script)
+    forfeit(node)
+    script.do("orphan = subprocess.Popen('exec 3<&0; (read go <&3; mkdir late; echo $?) &', shell=True, "
+              "stdin=subprocess.PIPE, stdout=subprocess.PIPE); orphan.wait()")
+    assert script("orphan.communicate()[0]") == b"1\n"
+    assert succeeds(script, "sync .", "mkdir a") == [False, True]
+    assert script("other.communicate(), other.returncode")[1] == 1
+
+
+def test_a_sole_maker_that_has_got_the_error_spares_its_session(cluster: Cluster, program: Start) -> None:
+    """As a service beside others under one supervisor."""
+    node = start(cluster)
+    supervisor = start_script(node, program)
+    supervisor.do("service = subprocess.Popen([sys.executable, '-I', '-S', '-c', "
+                  f"{INTERPRETER!r}, '/'], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)")
+    supervisor.do("ask = lambda line: (print(line, file=service.stdin, flush=True), "
+                  "eval(service.stdout.readline()))[1]")
+    queue(node, supervisor, "assert ask(f'mkdir({name!r})') is None")
+    forfeit(node)
+    assert supervisor("ask('mkdir(\"a\")'), ask('system(\"mkdir b\") == 0')") == ("EIO", False)
+    assert succeeds(supervisor, "mkdir c") == [True]
+
+
+@pytest.mark.long
+def test_a_job_that_never_calls_fsync_recovers(cluster: Cluster, program: Start,
+                                               monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(STRETCH, "2")
+    node = start(cluster)
+    supervisor = start_script(node, program)
+    queue_by_command(node, supervisor)
+    forfeit(node)
+    assert succeeds(supervisor, "mkdir a") == [False]
+    node.wait("the end of its errors", lambda status: status["health"] == "ok")
+    assert succeeds(supervisor, "mkdir a", "sync .", "sync .") == [True, False, True]
+
+
+def test_a_removal_elsewhere_waits_for_its_session(cluster: Cluster, program: Start) -> None:
+    """`cp x VOLUME && rm x` keeps one copy."""
+    node = start(cluster)
+    script, stranger = start_script(node, program), start_script(node, program)
+    name = queue_by_command(node, script)
+    assert succeeds(stranger, "rmdir ../source") == [True]
+    control(node, "keep")
+    assert succeeds(script, "rm ../lock") == [True]
+    assert is_applied(node, f"web/{name}")
+
+
+def test_health_forgets_a_job_that_has_exited(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    script = start_script(node, program)
+    queue_by_command(node, script)
+    forfeit(node)
+    assert succeeds(script, "mkdir a") == [False]
+    end(script)
+    node.wait("health", lambda status: status["health"] == "ok")
+
+
+@pytest.mark.long
+def test_later_daemons_remember_jobs(cluster: Cluster, program: Start) -> None:
+    node = start(cluster, f"{LONG},{LINGER},stop=linger")
+    script = start_script(node, program)
+    queue_by_command(node, script)
+    forfeit(node)
+    for command in "mkdir a", "sync .":
+        assert succeeds(script, command) == [False]
+        for event in restart, crash, stop_and_resume:
+            wait_keeper(node, "own")
+            event(node)
+            assert succeeds(script, f"mkdir {event.__name__}") == [command == "sync ."]
+
+
+@pytest.mark.long
+@pytest.mark.common_paths
+def test_a_loss_after_a_crash_fails_its_job_and_revives_its_directory(
+        cluster: Cluster, program: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The script keeps the kernel's inode of the directory, which is dead."""
+    monkeypatch.setenv(STRETCH, "2")
+    there, here = start_standbys(cluster, 1, LINGER)
+    script = start_script(here, program)
+    wait_keeper(here, "own")
+    name = queue(here, script, "assert run(f'mkdir {name} && rmdir {name}.d') == 0",
+                 setup=f"mkdir(name + '.d'); open(name + '.d', O_PATH); {SYNC}")
+    here.kill()
+    assert os.path.exists(there.path(f"web/{name}.d"))
+    take_over(here)
+    here.hear("may be lost")
+    assert succeeds(script, "mkdir stamp") == [False]
+    for event in None, restart, crash:
+        if event:
+            wait_keeper(here, "own")
+            event(here)
+        assert program(here, f"chdir('{name}.d')")(f"mkdir(urandom(4).hex()), {SYNC}") == (None, None)

@@ -141,10 +141,11 @@ def test_a_damaged_record_is_a_loss(cluster: Cluster, program: Start) -> None:
         os.pwrite(f.fileno(), blocks.replace(b"two,", b"TWO,"), CARRIED_AT)
     take_over(node)
     node.hear("is damaged")
+    assert writer("fchdir(top), system('mkdir c') != 0") == (None, True)
     calls = "fsync(top)", "mkdir('b', dir_fd=top)", "rmdir('../source', dir_fd=top)"
     assert [writer(call) for call in calls] == ["EIO"] * 3
     assert not os.path.exists(node.path(key))
-    eventually("a new process that can write", lambda: node.shell("touch web/new").returncode == 0)
+    eventually("a new job that can write", lambda: node.shell("setsid --wait touch web/new").returncode == 0)
 
 
 @pytest.mark.long

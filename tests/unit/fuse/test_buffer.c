@@ -51,7 +51,7 @@ static bool append(struct command c)
     const bool fits = queue_make_room(&queue, encoded->bytes);
     buf_unref(encoded);
     if (fits)
-        queue_append(&queue, &c, (pid_t)c.ino, c.time_ns, 0);
+        queue_append(&queue, &c, (struct maker){(pid_t)c.ino, (pid_t)c.ino + 1000}, c.time_ns, 0);
     return fits;
 }
 

@@ -38,6 +38,21 @@ static void a_full_record_errs_towards_eio(void **state)
     assert_int_equal(loss->all_victims_us, 100);
 }
 
+static void a_hit_session_stays_when_its_leader_has_exited(void **state)
+{
+    (void)state;
+    record = (struct ledger_losses){0};
+    struct ledger_loss *loss = loss_record_add(&record, 1, 100);
+    exited = 7;
+    assert_true(loss_record_put(&record, loss, WITNESS_SESSION | exited, 100));
+    assert_true(loss_record_put(&record, loss, WITNESS_JOB | exited, 200));
+    for (pid_t process = 10; process < 10 + LEDGER_WITNESSES - 1; process++)
+        loss_record_add_victim(&record, loss, process, 100);
+    assert_null(loss_record_find(&record, loss, WITNESS_JOB | exited));
+    assert_false(loss_record_put(&record, loss, WITNESS_SESSION | 8, 100));
+    assert_int_equal(loss_record_find(&record, loss, WITNESS_SESSION | exited)->told_us, 100);
+}
+
 static void a_settled_loss_makes_room_first(void **state)
 {
     (void)state;
@@ -58,6 +73,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_full_record_errs_towards_eio),
+        cmocka_unit_test(a_hit_session_stays_when_its_leader_has_exited),
         cmocka_unit_test(a_settled_loss_makes_room_first),
     };
     return cmocka_run_group_tests_name("loss_record", tests, NULL, NULL);
