@@ -81,6 +81,7 @@ class Nemesis:
         began = time.monotonic()
         announce("fault")
         with getattr(self, self.fault.action)([self.victim]):
+            announce("injected")
             if self.fault.until == "robbed":
                 rob()
             elif self.fault.until == "snapshot":

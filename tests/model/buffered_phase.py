@@ -5,11 +5,14 @@ A seed has a *round* for each fault of buffered_faults.py, with two new volumes.
 writes in the first, and often in the second. Other nodes read or write there too, or leave the
 volume alone, in which case no silence may cost anything. buffered_oracle.py judges the calls.
 After a loss on a mount that survives, the round also checks which processes get EIO.
+Shell scripts (buffered_scripts.py) run beside the victim's writers.
 
 A fault may find the queue empty. So a seed goes on until it has had such a loss, and fails if it
 cannot bring one about.
 """
+import contextlib
 import itertools
+import math
 import os
 import random
 import shutil
@@ -20,6 +23,7 @@ import buffered_actors as actors
 from buffered_actors import Journal, Setting, State, Writer, as_writer
 from buffered_faults import FAULTS, LINGERING, ROBBERY, BufferedRig, Fault, Nemesis
 from buffered_oracle import LOOKS, Harm, Oracle, Queue, queue_of
+from buffered_scripts import JOBS, Scripts
 from cluster import Node
 from commands import ctl_ok
 from data import Violation
@@ -58,6 +62,7 @@ class Round:
         self.robber = Journal("robber", rng.choice([n for n in range(NODES) if n != self.victim]), first)
         self.control = tempfile.mkdtemp(dir=rig.top)
         self.processes: dict[str, Worker] = {}
+        self.cleanups = contextlib.ExitStack()
 
     def _populate(self, volume: str, home: int, writers: int, company: int) -> None:
         """`company`: none, a reader on another node, or also a writer on one."""
@@ -79,7 +84,9 @@ class Round:
                        [w.name for w in self.writers if w.volume == journal.volume], aspects)
 
     def _announce(self, stage: str) -> None:
-        open(f"{self.control}/stages/{stage}", "x").close()
+        self.scripts.announce(stage)
+        if stage != "injected":  # the actors are still quick
+            open(f"{self.control}/stages/{stage}", "x").close()
 
     def _prepare(self) -> None:
         for directory in "stages", "ready":
@@ -94,6 +101,8 @@ class Round:
         for journal in self.writers:
             self.processes[journal.name] = self.rig.guest()
             self.processes[journal.name].call(actors.become_writer, journal, self._setting(journal))
+        self.scripts = Scripts(self.control, node.path(self.robber.volume), node.path(self.name))
+        self.cleanups.callback(self.scripts.close)
         self._catch_up()
         for number in LINGERING:
             self.nodes[number].wait("its keeper", lambda status: status["keeper"] == "own")
@@ -116,6 +125,7 @@ class Round:
         harm = Nemesis(self.rig, self.fault, self.victim, self.rng).inject(self._announce, self._rob)
         time.sleep(0.1)
         self._announce("stop")
+        self.scripts.finish(*JOBS)
         for journal in self.writers:
             self.processes[journal.name].result()
         self.writers = [self.processes[journal.name].call(as_writer, Writer.end) for journal in self.writers]
@@ -171,6 +181,22 @@ class Round:
             for call, error in self.processes[writer.name].call(as_writer, Writer.go_on_after_a_loss).items():
                 expect(f"after the loss, {writer.name}'s {call}", error, "EIO")
 
+    def _check_scripts(self, oracle: Oracle, harm: Harm) -> None:
+        """After the writers' last fsync, so the victim knows of any loss."""
+        queue = Queue(self.victim, self.robber.volume)
+        self.scripts.announce("settled")
+        self.scripts.finish("stranger")
+        may_fail = self.victim in harm.killed or harm.fills_disks or oracle.earliest_loss(queue) < math.inf
+        for name, said in self.scripts.errors.items():
+            if self.victim not in harm.unmounted and (name == "stranger" or not may_fail):
+                raise Violation(f"the script {name} has failed without a cause: {said}")
+        volume = self.nodes[(self.victim + 1) % NODES].path(queue.volume)
+        if self.rig.local:
+            actors.put(f"{volume}/marker", "CREAT|TRUNC", b"x")
+        incomplete = self.scripts.check(volume)
+        if queue in oracle.lost and self.victim not in harm.unmounted:
+            self.rig.counts["scripts stopped by a loss"] += incomplete
+
     def play(self) -> None:
         rig = self.rig
         installs = self._installs()
@@ -190,6 +216,7 @@ class Round:
                 if earliest >= harm.began:  # otherwise a daemon that has ended may have told
                     self._check_log_and_metric(self.nodes[queue.node])
                 self._check_report(queue, harm, earliest)
+            self._check_scripts(oracle, harm)
             rig.dismiss_guests()
         shutil.rmtree(self.control)
         rig.counts.update({
@@ -222,7 +249,8 @@ def run_seed(rig: Rig, seed: int, only: str | None = None) -> None:
     for number, fault in enumerate(itertools.chain(faults, further)):
         round = Round(rig, fault, f"{seed}.{number}")
         try:
-            round.play()
+            with round.cleanups:
+                round.play()
         except (AssertionError, OSError, RuntimeError) as e:
             raise Violation(f"{e}{round}") from e
     if lacking():
