@@ -10,8 +10,8 @@
  *     FLUSH, lock calls   are *detached*: the kernel gets its answer, and the request runs on. So
  *                         an unlock still follows all that was changed under the lock.
  *     writeback           is *acknowledged*: its bytes are retained until they are committed
- *                         (failed_pages.h). An error would lose them, and reach the file's other
- * users. AIO                 is cancelled, if the process was killed.
+ *                         (failed_pages.h). An error would lose them, and reach others too.
+ *     AIO                 is cancelled, if the process was killed.
  *
  * The kernel closes no descriptor of a file during its writeback. So that is also acknowledged for
  * a killed process that only has the file open.
