@@ -140,9 +140,14 @@ static void add_problem(const struct client *c, struct text *t)
         stuck = mount_stuck(c->mount, clock_mono_us());
     if (add_feed_problem(c, t))
         return;
-    if (stuck.requests || stuck.notifier_ms)
-        text_add(t, "%s stuck. Check the disk of %s; if it responds, restart this client",
-                 stuck.requests ? "requests" : "cache invalidation", c->options->data_dir);
+    if (stuck.requests && stuck.cause)
+        text_add(t, "requests stuck. %s", stuck.cause);
+    else if (stuck.requests)
+        text_add(t, "requests stuck. Check the disk of %s; if it responds, restart this client",
+                 c->options->data_dir);
+    else if (stuck.notifier_ms)
+        text_add(t, "cache invalidation stuck. Look for processes in state D on this mount; if it "
+                    "lasts, restart this client");
     else if (c->discards_store)
         text_add(t,
                  "%s/store.db is corrupt or was deleted. If this lasts, stop and start this client",

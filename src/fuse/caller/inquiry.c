@@ -205,6 +205,7 @@ static void on_tick(uv_timer_t *tick)
 void inquiry_start(struct inquiry *inquiry, struct inbox *inbox, uid_t user)
 {
     inquiry->inbox = inbox;
+    inquiry->started_us = clock_mono_us();
     inquiry->answer.deliver = on_answer;
     uv_timer_init(inbox->wake.loop, &inquiry->tick);
     inquiry->tick.data = inquiry;
@@ -212,6 +213,23 @@ void inquiry_start(struct inquiry *inquiry, struct inbox *inbox, uid_t user)
     pthread_mutex_lock(&pool.lock);
     enqueue(inquiry, user);
     pthread_mutex_unlock(&pool.lock);
+}
+
+static uint64_t oldest_in(const struct list *inquiries, uint64_t oldest_us)
+{
+    list_for_each_entry (const struct inquiry, inquiry, inquiries, link)
+        if (inquiry->inbox && inquiry->state != INQUIRY_ABANDONED &&
+            (oldest_us == 0 || inquiry->started_us < oldest_us))
+            oldest_us = inquiry->started_us;
+    return oldest_us;
+}
+
+uint64_t inquiry_oldest_us(void)
+{
+    pthread_mutex_lock(&pool.lock);
+    const uint64_t oldest_us = oldest_in(&pool.queue, oldest_in(&pool.running, 0));
+    pthread_mutex_unlock(&pool.lock);
+    return oldest_us;
 }
 
 /* ---- A thread that waits ---- */

@@ -51,6 +51,7 @@ struct inquiry {
     pid_t thread; /* that asks */
     struct list_link link;
     struct inbox *inbox; /* NULL: inquiry_run() waits */
+    uint64_t started_us; /* 0 with inquiry_run() */
     struct inbox_item answer;
     uv_timer_t tick;
     atomic_uint refs;
@@ -64,6 +65,9 @@ void inquiry_start(struct inquiry *inquiry, struct inbox *inbox, uid_t user);
 
 /* The same for a thread that may wait: `answered` runs on it, before this returns. */
 void inquiry_run(struct inquiry *inquiry, uid_t user);
+
+/* When the oldest inquiry for which the loop still waits was started; or 0. */
+uint64_t inquiry_oldest_us(void);
 
 /* A read has returned. Does nothing outside of `ask`. */
 void inquiry_note_progress(void);

@@ -329,6 +329,7 @@ void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void 
 static void on_request_checked(void *ctx, int status)
 {
     struct request *r = ctx;
+    watchdog_wait_end(&r->own_wait);
     r->status = status;
     r->then(r);
 }
@@ -341,6 +342,7 @@ void fence_check_request(struct request *r, request_fn *then)
                                         .locks =
                                             r->opcode == FUSE_SETLK || r->opcode == FUSE_SETLKW};
     r->then = then;
+    request_mark_wait(r, WATCHDOG_FENCE);
     fence_check(r->mount, origin, on_request_checked, r);
 }
 

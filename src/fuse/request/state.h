@@ -48,6 +48,7 @@ struct request_layer {
 static inline void request_layer_init(struct request_layer *layer, uv_loop_t *loop)
 {
     list_init(&layer->watchdog.live);
+    list_init(&layer->watchdog.waits);
     map_init(&layer->allowances.users);
     query_lanes_init(&layer->query_lanes, loop);
     map_init(&layer->senders);

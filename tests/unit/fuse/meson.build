@@ -2,7 +2,7 @@
 solo = static_library('solo', 'solo.c', 'solo_apply.c', 'solo_backend.c', 'solo_child.c',
   'rewrite_fixture.c', include_directories: inc, dependencies: [cmocka, fuse, uv, threads])
 foreach name : ['cache', 'command_delivery', 'deferred', 'loop', 'read', 'rewrite_ends',
-                'rewrite_readers', 'rewrite_writers', 'special', 'watchdog']
+                'rewrite_readers', 'rewrite_writers', 'special']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', override_options: unoptimized,
     include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
     link_args: name == 'loop' ? '-Wl,--wrap=store_read' : [],
@@ -10,6 +10,13 @@ foreach name : ['cache', 'command_delivery', 'deferred', 'loop', 'read', 'rewrit
   test('fuse-' + name, exe, timeout: 120, is_parallel: false,
     suite: name in ['rewrite_ends', 'rewrite_readers'] ? ['unit', 'slow', 'slow-asan'] : 'unit')
 endforeach
+
+exe = executable('test-fuse-watchdog', 'test_watchdog.c', override_options: unoptimized,
+  include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
+  link_args: ['-Wl,--wrap=inquiry_start', '-Wl,--wrap=fuse_lowlevel_notify_inval_inode',
+              '-Wl,--wrap=store_orphan_apply'],
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-watchdog', exe, suite: 'unit', timeout: 120, is_parallel: false)
 
 exe = executable('test-fuse-leaving-inodes', 'test_leaving_inodes.c', override_options: unoptimized,
   include_directories: inc, link_with: [solo, mount_lib, store_lib, common],

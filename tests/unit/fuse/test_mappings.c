@@ -111,6 +111,7 @@ static int open_mount(void **state)
     m->backend = &backend;
     list_init(&m->cache.newly_paged);
     list_init(&m->requests.watchdog.live);
+    list_init(&m->requests.watchdog.waits);
     handle = (struct handle){.flags = O_RDWR, .nodeid = UINT32_MAX + UINT64_C(2)};
     list_init(&inode.handles);
     list_push_back(&inode.handles, &handle.of_inode);
