@@ -43,6 +43,8 @@ struct request_layer {
     /* cache/rename_race.h: by thread, the name that */
     struct walk found;   /* its last request has looked up */
     struct walk doubted; /* made the kernel repeat its call; by name: a decoy may have it */
+
+    struct walk probed; /* ops/capability_removal.h: the nodeid whose capability it has found */
 };
 
 static inline void request_layer_init(struct request_layer *layer, uv_loop_t *loop)
@@ -63,6 +65,7 @@ static inline void request_layer_clear_walks(struct request_layer *layer)
     walk_clear(&layer->rewalks);
     walk_clear(&layer->found);
     walk_clear(&layer->doubted);
+    walk_clear(&layer->probed);
 }
 
 #endif
