@@ -44,6 +44,7 @@ struct request_layer {
     struct walk found;   /* its last request has looked up */
     struct walk doubted; /* made the kernel repeat its call; by name: a decoy may have it */
 
+    struct walk moved;  /* cache/moved_directories.h: the one that it was given last */
     struct walk probed; /* ops/capability_removal.h: the nodeid whose capability it has found */
 };
 
@@ -65,6 +66,7 @@ static inline void request_layer_clear_walks(struct request_layer *layer)
     walk_clear(&layer->rewalks);
     walk_clear(&layer->found);
     walk_clear(&layer->doubted);
+    walk_clear(&layer->moved);
     walk_clear(&layer->probed);
 }
 
