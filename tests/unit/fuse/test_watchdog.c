@@ -245,7 +245,7 @@ static void a_lock_that_waits_for_the_kernel_is_named(void **state)
 {
     NEEDS_MOUNT(s);
     struct solo_child *child = block_at(s, WATCHDOG_KERNEL, MAP, "fcntl.flock(fd, fcntl.LOCK_EX)");
-    expect_report(s, child, "lock", "kernel");
+    expect_report(s, child, "setlkw", "kernel");
 }
 
 static void an_unlock_that_waits_for_the_kernel_is_named(void **state)
@@ -253,7 +253,7 @@ static void an_unlock_that_waits_for_the_kernel_is_named(void **state)
     NEEDS_MOUNT(s);
     struct solo_child *child = block_at(s, WATCHDOG_KERNEL, "fcntl.flock(fd, fcntl.LOCK_EX); " MAP,
                                         "fcntl.flock(fd, fcntl.LOCK_UN)");
-    expect_report(s, child, "lock", "kernel");
+    expect_report(s, child, "setlkw", "kernel");
 }
 
 static void the_kernel_is_not_blamed_for_the_cluster(void **state)
@@ -266,7 +266,7 @@ static void the_kernel_is_not_blamed_for_the_cluster(void **state)
     const struct mount_stuck stuck = stuck_in(s, PROMISED_S);
     solo_hold(s, false);
     assert_int_equal(solo_wait(changer), 0);
-    expect_report(s, child, "lock", "kernel");
+    expect_report(s, child, "setlkw", "kernel");
     assert_int_equal(stuck.requests, 0);
 }
 
