@@ -137,24 +137,32 @@ static uint64_t walker_of(const struct request *r)
     return r->caller ? request_user_walker(r, r->nodeid) ^ (uint64_t)r->caller : 0;
 }
 
+/* The repetition may also follow an ESTALE of the daemon's, as in rename_race.h. */
+static bool may_be_last_try(const struct request *r, uint64_t nodeid, bool was_given)
+{
+    struct request_layer *layer = &r->mount->requests;
+    if (!r->caller)
+        return was_given || walk_peek(&layer->rewalks, request_user_walker(r, nodeid));
+    return (walk_take(&layer->moved, walker_of(r)) == nodeid && was_given) ||
+           request_is_repeated(r);
+}
+
 bool moved_directories_hold_lookup(struct request *r, request_fn *again)
 {
     debug_assert_thread("loop");
     struct notifier *n = &r->mount->cache.notifier;
-    struct walk *moved = &r->mount->requests.moved;
     const uint64_t nodeid = r->result.attr.ino | nodeid_tree(r->nodeid);
     if (!S_ISDIR(r->result.attr.mode) || r->replays || name_is_dots(r->name))
         return false;
     pthread_mutex_lock(&n->lock);
-    const bool was_given = move_of(n, nodeid);
-    const bool is_repeated = was_given && (!r->caller || walk_take(moved, walker_of(r)) == nodeid);
+    const bool is_repeated = may_be_last_try(r, nodeid, move_of(n, nodeid));
     moved_directories_note(n, nodeid, r->nodeid);
     const struct kernel_move *move = move_of(n, nodeid);
     const bool waits =
         move && (is_repeated || notify_is_cached_locked(n, move->dir)) && begin_wait(r, nodeid);
     pthread_mutex_unlock(&n->lock);
     if (move && !waits)
-        walk_note(moved, walker_of(r), nodeid);
+        walk_note(&r->mount->requests.moved, walker_of(r), nodeid);
     return hold(r, waits, again);
 }
 
