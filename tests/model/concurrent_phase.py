@@ -12,6 +12,7 @@ import tempfile
 import time
 from collections.abc import Callable
 
+from bystanders import stand_by
 from client import FAULT_ERRORS, LINGER_ERRORS, Client, Event
 from cluster import until_done
 from data import Violation, describe
@@ -23,12 +24,19 @@ from workloads.blocks import Blocks
 from workloads.counters import Counters
 from workloads.listings import Listings
 from workloads.log import Log
+from workloads.moves import Moves
 from workloads.names import Names
 from workloads.replace import Replace
 from workloads.transfers import Transfers
 from workloads.values import Values
 
-WORKLOADS: tuple[Callable[[Setting], Workload], ...] = (Values, Log, Counters, Blocks, Names, Replace,
+
+def names(setting: Setting) -> Workload:
+    """These share a place, so that the other workloads keep their seeds."""
+    return Moves(setting) if setting.rng.random() < 0.4 else Names(setting)
+
+
+WORKLOADS: tuple[Callable[[Setting], Workload], ...] = (Values, Log, Counters, Blocks, names, Replace,
                                                         Listings, Transfers, Values)
 WORKLOAD_NAMES = [workload.__name__.lower() for workload in WORKLOADS]
 LEAST_S = 0.4
@@ -46,10 +54,13 @@ class Round:
         self.nodes = [spread[i % len(spread)] for i in range(len(self.workload.jobs()))]
         self.fault = Fault.draw(rng, rig.lingers) if faults else None
         self.signals = rng.random() < 0.25
+        looks = random.Random(f"{seed} bystanders")
+        self.bystanders = [looks.choice(spread) for _ in range(looks.choice((0, 1, 2, 3)))]  # their nodes
         self.directories = rig.new_directory()
 
     def __str__(self) -> str:
         return (f"\n    {self.workload}\n    jobs on nodes {[node + 1 for node in self.nodes]}"
+                + f", bystanders on {[node + 1 for node in self.bystanders]}" * bool(self.bystanders)
                 + ", interrupted by signals" * self.signals + (f"\n    {self.fault}" if self.fault else ""))
 
     def play(self) -> None:
@@ -81,10 +92,12 @@ class Round:
 
     def _run_jobs(self) -> list[Event]:
         control = tempfile.mkdtemp(dir=self.rig.top)
-        workers = self.rig.workers(len(self.nodes))
+        jobs = [*self.workload.jobs(), *[functools.partial(stand_by, self.workload)] * len(self.bystanders)]
+        workers = self.rig.workers(len(jobs))
         errors = set() if not self.fault else LINGER_ERRORS if self.rig.lingers else FAULT_ERRORS
-        for number, (worker, job, node) in enumerate(zip(workers, self.workload.jobs(), self.nodes)):
-            client = Client(number, node, self.seed, control, self.workload.ITERATIONS, errors)
+        for number, (worker, job, node) in enumerate(zip(workers, jobs, self.nodes + self.bystanders)):
+            share = self.workload.ITERATIONS if number < len(self.nodes) else 0
+            client = Client(number, node, self.seed, control, share, errors)
             worker.submit(client.run, job, self.directories[node], self.signals)
         if self.fault:
             self.fault.inject(self.rig.cluster, self.setting.rng)

@@ -8,6 +8,7 @@ import abc
 import bisect
 import itertools
 import math
+import os
 import random
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -53,6 +54,14 @@ class Workload(abc.ABC):
 
     @abc.abstractmethod
     def check(self, history: History) -> None: ...
+
+    def contested_paths(self) -> list[str]:
+        """What its jobs are using now, for bystanders (bystanders.py)."""
+        return [".", *os.listdir()]
+
+    def moves_directories(self) -> bool:
+        """Then a call can fail with ESTALE (docs/reference/posix.md, "Names and mounts")."""
+        return False
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({', '.join(f'{k}={v!r}' for k, v in vars(self).items())})"

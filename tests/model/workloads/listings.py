@@ -46,6 +46,9 @@ class Listings(Workload):
         sweepers: list[Job] = [self.sweep] * bool(self.creators)
         return [self.list_names] * self.listers + [self.churn] + [self.create] * self.creators + sweepers
 
+    def contested_paths(self) -> list[str]:
+        return ["listed", *(f"listed/{name}" for name in os.listdir("listed"))]
+
     def _act_on(self, c: Client, name: str, own: list[str]) -> None:
         """A copy is copied in turn if the listing shows it."""
         new = f"listed/c{c.number}.{c.iterations}.{len(own)}"

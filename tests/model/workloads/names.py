@@ -45,6 +45,14 @@ class Names(Workload):
     def jobs(self) -> Sequence[Job]:
         return [self.race] * self.racers + [self.list_names] * 2
 
+    def contested_paths(self) -> list[str]:
+        count = len(os.listdir("names"))
+        numbers = range(max(count - 1, 0), count + 2)
+        return ["names", *(path for n in numbers for path in (f"job{n}", f"names/{n:0{self.name_bytes}}"))]
+
+    def moves_directories(self) -> bool:
+        return self.call == "rename" and self.renames_directories
+
     def _create(self, c: Client, event: Event, path: str) -> None:
         if self.call == "open":
             event.written = c.record(pick_size(c.rng, 5 * KIB, HEADER_BYTES))
