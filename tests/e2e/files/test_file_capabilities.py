@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""What the kernel sends by itself to take a file's privileges away fails no call, and has a local disk's effect."""
+"""The kernel's own removal of a file's privileges fails no call, and has a local disk's effect."""
+import concurrent.futures
+import contextlib
 import errno
 import os
 import struct
@@ -80,7 +82,8 @@ def compare(top, made_in, changed_in, user, mode, changes):
     assert change_all(made_in, changed_in, user, mode, changes) == expected
 
 
-@pytest.mark.parametrize("user, mode", [(USER, 0o6777), (0, 0o6777), (0, 0o755)], ids=["user", "root", "plain"])
+@pytest.mark.parametrize("user, mode", [(USER, 0o6777), (0, 0o6777), (0, 0o755)],
+                         ids=["user", "root", "plain"])
 def test_a_change_takes_privileges_away_as_on_a_disk(cluster, top, user, mode):
     cluster.start(1, ["-o", "suid"])
     os.mkdir(directory := cluster.nodes[0].path("d"))
@@ -122,3 +125,21 @@ def test_removexattr_keeps_its_effect_and_its_error(cluster):
     with pytest.raises(OSError) as raised:
         os.removexattr(program, NAME)
     assert (raised.value.errno, os.listxattr(program)) == (errno.ENODATA, [])
+
+
+@pytest.mark.long
+def test_a_change_succeeds_if_another_node_removes_the_capability_first(cluster):
+    cluster.start(2)
+    here, there = (node.path("program") for node in cluster.nodes)
+
+    def remove():
+        with contextlib.suppress(OSError):
+            os.removexattr(there, NAME)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        for _ in range(40):
+            make_program(here)
+            removal = pool.submit(remove)
+            os.truncate(here, 1)
+            removal.result()
+            assert os.listxattr(here) == []
