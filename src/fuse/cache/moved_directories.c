@@ -53,7 +53,7 @@ static void copy_old_name(void *ctx, struct kernel_name name, struct kernel_name
 }
 
 /* If it moves a second time, the kernel may have either name, so the first is invalidated now. */
-void moved_directories_note(struct notifier *n, uint64_t nodeid, uint64_t parent)
+static void note_move(struct notifier *n, uint64_t nodeid, uint64_t parent)
 {
     debug_assert_locked(&n->lock);
     struct renaming renaming = {.parent = parent, .recorded = move_of(n, nodeid)};
@@ -90,6 +90,13 @@ static bool begin_wait(struct request *r, uint64_t nodeid)
     r->move.batch = move->batch;
     r->move.busy_us = clock_mono_us();
     return true;
+}
+
+void moved_directories_note(struct mount *m, uint64_t nodeid, uint64_t parent)
+{
+    pthread_mutex_lock(&m->cache.notifier.lock);
+    note_move(&m->cache.notifier, nodeid, parent);
+    pthread_mutex_unlock(&m->cache.notifier.lock);
 }
 
 /* ---- Waiting ---- */
@@ -156,7 +163,7 @@ bool moved_directories_hold_lookup(struct request *r, request_fn *again)
         return false;
     pthread_mutex_lock(&n->lock);
     const bool is_repeated = may_be_last_try(r, nodeid, move_of(n, nodeid));
-    moved_directories_note(n, nodeid, r->nodeid);
+    note_move(n, nodeid, r->nodeid);
     const struct kernel_move *move = move_of(n, nodeid);
     const bool waits =
         move && (is_repeated || notify_is_cached_locked(n, move->dir)) && begin_wait(r, nodeid);

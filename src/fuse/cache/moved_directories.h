@@ -26,8 +26,8 @@
 
 #include "fuse/request/request.h"
 
-/* Under the notifier's lock, before the kernel_cache gives the directory a name in `parent`. */
-void moved_directories_note(struct notifier *n, uint64_t nodeid, uint64_t parent);
+/* Before the kernel is given a name for the directory in `parent`. */
+void moved_directories_note(struct mount *m, uint64_t nodeid, uint64_t parent);
 
 /* A LOOKUP has found r->result.attr; a GETATTR begins. True: it goes on at `again`. */
 bool moved_directories_hold_lookup(struct request *r, request_fn *again);
