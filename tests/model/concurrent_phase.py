@@ -44,11 +44,11 @@ MOST_S = 8  # to wait for slow jobs
 
 
 class Round:
-    def __init__(self, rig: Rig, seed: int, faults: bool) -> None:
+    def __init__(self, rig: Rig, seed: int, faults: bool, restarts: bool) -> None:
         rng = random.Random(seed)
         self.rig = rig
         self.seed = seed
-        self.setting = Setting(rng, rig.local, rig.local_content, faults, rig.stretched)
+        self.setting = Setting(rng, rig.local, rig.local_content, faults, rig.stretched, restarts)
         self.workload = WORKLOADS[seed % len(WORKLOADS)](self.setting)
         spread = rng.sample(range(NODES), rng.choice((1, 1, 2, 3, 3, 3)))
         self.nodes = [spread[i % len(spread)] for i in range(len(self.workload.jobs()))]
@@ -122,8 +122,8 @@ class Round:
         return contents[0]
 
 
-def run_seed(rig: Rig, seed: int, faults: bool = False) -> None:
-    round = Round(rig, seed, faults)
+def run_seed(rig: Rig, seed: int, faults: bool = False, restarts: bool = False) -> None:
+    round = Round(rig, seed, faults, restarts)
     try:
         round.play()
     except (AssertionError, OSError) as e:

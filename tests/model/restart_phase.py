@@ -143,7 +143,7 @@ def run_seed(rig: Rig, seed: int, workload: str | None = None,
     """Every concurrent workload, or that one."""
     names = concurrent_phase.WORKLOAD_NAMES
     seeds = sorted({seed * len(names) + names.index(name) for name in names if workload in (None, name)})
-    runs = [functools.partial(concurrent_phase.run_seed, rig, s) for s in seeds]
+    runs = [functools.partial(concurrent_phase.run_seed, rig, s, restarts=True) for s in seeds]
     run_with_bystanders(rig, seed, runs, restarts)
 
 

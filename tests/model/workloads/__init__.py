@@ -25,6 +25,7 @@ class Setting(NamedTuple):
     local_content: bool  # so may what an open finds and reads: only consistency=local
     faults: bool
     stretched: bool  # the deadlines are (src/base/stretch.h)
+    restarts: bool = False  # in place, meanwhile
 
 
 @dataclass

@@ -76,6 +76,7 @@ class Moves(Workload):
         setting = history.setting
         if setting.faults or setting.local:
             return
+        may_be_stale = setting.restarts or not setting.stretched
         moves = history.attempted("move")
         for e in moves + history.attempted("read"):
             job, stage = e.value
@@ -83,7 +84,7 @@ class Moves(Workload):
             if e.error == errno.ENOENT and not any(m.value == rival and m.start < e.failed_at and not m.error
                                                    for m in moves):
                 raise Violation(f"a name is missing: node{e.node + 1} cannot {e.kind} job {job}")
-            if e.error == errno.ESTALE and setting.stretched and not _is_in_use(history, e):
+            if e.error == errno.ESTALE and not may_be_stale and not _is_in_use(history, e):
                 raise Violation(f"unexpected error: node{e.node + 1}: ESTALE in a {e.kind} of job {job}")
 
 
