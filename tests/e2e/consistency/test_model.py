@@ -47,7 +47,8 @@ def in_release(*parameters):
     ("turns", 101, 1, "--local"),
     in_release("turns", 102, 3, "--local"),
     ("concurrent", 18, 7, ""),
-    in_release("concurrent", 25, 7, ""),
+    in_release("concurrent", 25, 6, ""),
+    ("concurrent", 31, 1, ""),  # moving directories
     in_release("concurrent", 104, 6, "--local"),
     in_release("faults", 10, 5, ""),
     ("faults", 16, 1, ""),  # transactions
