@@ -20,7 +20,9 @@ struct store_listed_lock {
     uint64_t writer; /* the member, as store_writer() names it; 0 for a client */
     char client[STORE_CREDENTIAL_NAME_BYTES + 1]; /* "" for a member, and after its revocation */
     bool of_client;
-    bool lost; /* only its file, process and node are known */
+    bool lost;     /* only its file, process and node are known */
+    bool has_user; /* instead of the process */
+    uint32_t user;
 };
 
 /* False ends the list. */

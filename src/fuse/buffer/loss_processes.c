@@ -8,7 +8,8 @@
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/fence/fenced_handles.h"
-#include "fuse/fence/process_scan.h"
+#include "fuse/fence/handle_users.h"
+#include "fuse/fence/scan_passes.h"
 #include "fuse/file/deferred_change.h"
 #include "fuse/lock/lock_owner.h"
 
@@ -96,21 +97,6 @@ static bool is_victim(const struct survey *s, pid_t process)
     return false;
 }
 
-/* /proc does not name handles. One that waits for the lock has opened the file itself. */
-static bool shares_handle(const struct process_scan *census, const struct scanned_process *p,
-                          const struct handle *handle)
-{
-    if (!process_scan_has_file(census, p, handle, false))
-        return false;
-    const struct scanned_process *opener = process_scan_find(census, handle_opener(handle));
-    if (opener && (opener == p || process_scan_descends(census, p, opener->id)))
-        return true;
-    list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
-        if (h != handle && !h->released && process_scan_find(census, handle_opener(h)) == p)
-            return false;
-    return true;
-}
-
 static bool is_held_by_victim(const struct survey *s, const struct process_scan *census,
                               const struct lock_owner *o)
 {
@@ -120,10 +106,10 @@ static bool is_held_by_victim(const struct survey *s, const struct process_scan 
         return false;
     for (const struct scanned_process *p = census->processes;
          p && p < census->processes + census->count; p++)
-        if (shares_handle(census, p, o->handle) && is_victim(s, p->id))
+        if (handle_users_has_descriptor(census, p, o->handle) != ANSWER_NO && is_victim(s, p->id))
             return true;
-    const struct scanned_process *opener = process_scan_find(census, handle_opener(o->handle));
-    return (!opener || opener->is_hidden) && is_victim(s, process_id(handle_opener(o->handle)));
+    return !process_scan_find(census, handle_opener(o->handle)) &&
+           is_victim(s, process_id(handle_opener(o->handle)));
 }
 
 /* Whether it had any. */
@@ -211,7 +197,7 @@ static void on_volumes_found(uv_work_t *work, int status)
     for_each_in (const struct candidate, c, s->candidates)
         if (is_in_volume(c))
             fence_pages(handle_find(s->buffer->mount, c->handle));
-    process_scan_start_full(s->buffer->mount, on_census);
+    scan_passes_start_full(s->buffer->mount, on_census);
 }
 
 static void start_next(struct losses *losses)

@@ -4,6 +4,7 @@
  *
  * FUSE sends a uid, a gid and a thread id, which is 0 for another PID namespace. The rest is looked
  * up: rights (credentials.h), identity (process.h), descriptors.h, maps.h and system_call.h.
+ * A rule about which process has which open file reads these through process_table.h.
  *
  * Reading takes locks that a process may hold while it waits for this daemon:
  *
@@ -31,7 +32,7 @@
  * 4. A process is an id and a start time. One that has exited matches no other.
  * 5. The cost of a repeated call does not grow with its caller's descriptors or mappings: a search
  *    is bounded, or its result is kept. While a descriptor is lost, that is for a second
- *    (fence/lost_descriptors.h).
+ *    (fence/search_cache.h).
  */
 #ifndef RAFTFS_FUSE_CALLER_H
 #define RAFTFS_FUSE_CALLER_H

@@ -105,9 +105,9 @@ static void add_if_wanted(struct descriptors *list, struct array *found, int num
     if (!read_info(list->thread, &d, &mount_id) || (d.flags & O_PATH) ||
         !filter.wants(filter.ctx, d.file))
         return;
-    if (status < 0 &&
-        !filter.wants(filter.ctx, (struct file_id){.device = find_device(list->thread, mount_id),
-                                                   .ino = d.file.ino}))
+    if (status < 0)
+        d.file.device = find_device(list->thread, mount_id);
+    if (status < 0 && !filter.wants(filter.ctx, d.file))
         return;
     array_append(found, &d, sizeof(d));
     list->items = (struct descriptor *)(void *)found->data;
@@ -157,17 +157,12 @@ void descriptors_free(struct descriptors *list)
     list->count = 0;
 }
 
-enum sameness descriptors_compare(const struct descriptors *a, int i, const struct descriptors *b,
-                                  int k)
+enum file_order descriptors_compare(pid_t a, int number_in_a, pid_t b, int number_in_b)
 {
-    if (a->thread == b->thread && a->items[i].number == b->items[k].number)
-        return SAMENESS_SAME;
-    if (a->executes || b->executes)
-        return SAMENESS_UNKNOWN;
+    static const enum file_order orders[] = {FILE_ORDER_SAME, FILE_ORDER_LESS, FILE_ORDER_GREATER};
     inquiry_note_progress();
-    long order =
-        syscall(SYS_kcmp, a->thread, b->thread, KCMP_FILE, a->items[i].number, b->items[k].number);
-    return order < 0 ? SAMENESS_UNKNOWN : order == 0 ? SAMENESS_SAME : SAMENESS_DIFFERENT;
+    const long result = syscall(SYS_kcmp, a, b, KCMP_FILE, number_in_a, number_in_b);
+    return result >= 0 && result <= 2 ? orders[result] : FILE_ORDER_UNKNOWN;
 }
 
 /* ---- Watches ---- */

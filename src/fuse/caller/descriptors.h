@@ -4,8 +4,8 @@
  *
  * The link /proc/TID/fd/N names the file, and only if that is wanted is its fdinfo read, so that
  * the lock of an epoll is not needed. In execve(2) it is the other way round: there the link may
- * need the lock that the process holds, so fdinfo has to do, and the device stays unknown. A filter
- * is then also asked with the device of the descriptor's mount, if mountinfo lists that.
+ * need the lock that the process holds, so fdinfo has to do. The device is then that of the
+ * descriptor's mount, and unknown if mountinfo does not list that.
  *
  * Thread: an inquiry's, but for descriptors_probe().
  */
@@ -70,11 +70,10 @@ struct descriptors descriptors_find_at(pid_t thread, int number, struct file_fil
 
 void descriptors_free(struct descriptors *list);
 
-enum sameness { SAMENESS_UNKNOWN, SAMENESS_DIFFERENT, SAMENESS_SAME };
+enum file_order { FILE_ORDER_UNKNOWN, FILE_ORDER_LESS, FILE_ORDER_SAME, FILE_ORDER_GREATER };
 
-/* Whether item i of `a` and item k of `b` came from the same open(2). */
-enum sameness descriptors_compare(const struct descriptors *a, int i, const struct descriptors *b,
-                                  int k);
+/* The same if both came from one open(2). It waits while either thread is in execve(2). */
+enum file_order descriptors_compare(pid_t a, int number_in_a, pid_t b, int number_in_b);
 
 /*
  * The file behind one descriptor of a waiting caller, which may be in execve(2). False if there is

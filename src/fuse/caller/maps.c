@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "fuse/caller/proc.h"
+#include "fuse/caller/process.h"
 
 struct search {
     struct file_filter filter;
@@ -27,16 +28,13 @@ static bool take_mapping(void *ctx, const char *line)
     return true;
 }
 
+/* A process gives its address space up before it unmaps it, and then shows an empty list. */
 struct maps maps_find(pid_t thread, struct file_filter filter)
 {
     struct search search = {.filter = filter};
-    proc_read_lines(thread, "maps", take_mapping, &search);
-    return (struct maps){.count = (int)(search.found.bytes / sizeof(struct mapping)),
+    const bool is_read = proc_read_lines(thread, "maps", take_mapping, &search);
+    return (struct maps){.is_known = (is_read && process_phase(thread) == PROCESS_LIVES) ||
+                                     process_has_exited(thread) || process_is_zombie(thread),
+                         .count = (int)(search.found.bytes / sizeof(struct mapping)),
                          .items = (struct mapping *)(void *)search.found.data};
-}
-
-void maps_free(struct maps *maps)
-{
-    memory_free(maps->items);
-    *maps = (struct maps){0};
 }

@@ -16,11 +16,12 @@ struct mapping {
 };
 
 struct maps {
-    int count; /* 0 also if /proc does not tell */
+    bool is_known; /* not if /proc is closed, or the process is exiting or in execve(2) */
+    int count;
     struct mapping *items;
 };
 
+/* The caller frees `items`. */
 struct maps maps_find(pid_t thread, struct file_filter filter);
-void maps_free(struct maps *maps);
 
 #endif

@@ -3,20 +3,15 @@
 
 #include <errno.h>
 
-#include "base/clock.h"
 #include "base/memory.h"
-#include "base/report.h"
-#include "fuse/caller/inquiry.h"
-#include "fuse/caller/process.h"
+#include "fuse/fence/fence_inquiry.h"
+#include "fuse/fence/lineage.h"
 #include "fuse/fence/lock_record.h"
-#include "fuse/fence/lost_descriptors.h"
 #include "fuse/fence/passed_descriptors.h"
 #include "fuse/fence/previous_holders.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/request/request.h"
-
-enum { SWEEP_INTERVAL_US = 1000 * 1000 };
 
 static uint64_t number_loss(void)
 {
@@ -28,13 +23,13 @@ void fence_init(struct fence *fence)
 {
     *fence = (struct fence){.loss = number_loss()};
     list_init(&fence->waiting);
+    list_init(&fence->inquiries);
 }
 
 void fence_open(struct mount *m)
 {
     m->fencing.fence.record = lock_record_open(m->mountpoint, m->device);
-    m->fencing.fence.previous = previous_holders_load(m->mountpoint);
-    m->fencing.fence.has_previous_holders = m->fencing.fence.previous != NULL;
+    m->fencing.fence.dead_locks = previous_holders_load(m->mountpoint);
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         lock_owner_record(h);
     fenced_processes_search(m);
@@ -44,7 +39,7 @@ void fence_close(struct mount *m)
 {
     struct fence *fence = &m->fencing.fence;
     lock_record_close(fence->record);
-    previous_holders_free(fence->previous);
+    array_free(&fence->dead_locks);
     array_free(&fence->users);
     fenced_processes_free(m);
     while (list_pop_front(&m->files.lost))
@@ -54,8 +49,16 @@ void fence_close(struct mount *m)
 
 bool fence_has_losses(const struct mount *m)
 {
-    return !list_is_empty(&m->files.lost) || m->fencing.fence.has_previous_holders ||
+    return !list_is_empty(&m->files.lost) || m->fencing.fence.dead_locks.bytes ||
            m->fencing.fence.expects_loss;
+}
+
+bool fence_has_foreign_holder(const struct mount *m)
+{
+    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+        if (h->opener == 0)
+            return true;
+    return false;
 }
 
 void fence_forget_searches(struct mount *m)
@@ -85,66 +88,8 @@ bool fence_file_is_lost(const struct handle *handle)
     list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
         if (h->lost)
             return true;
-    const struct fence *fence = &handle->mount->fencing.fence;
-    return fence->has_previous_holders &&
-           previous_holders_had_locked(fence->previous, handle_ino(handle));
-}
-
-/* ---- A sweep ---- */
-
-struct sweep {
-    struct inquiry inquiry;
-    struct mount *mount;
-    struct previous_holders *previous;
-    pid_t survivor;
-};
-
-static void find_survivor(struct inquiry *inquiry)
-{
-    struct sweep *s = (struct sweep *)inquiry;
-    s->survivor = previous_holders_find(s->previous, s->survivor);
-}
-
-static void destroy_sweep(struct inquiry *inquiry)
-{
-    previous_holders_free(((struct sweep *)inquiry)->previous);
-}
-
-static void note_survivor(struct fence *fence, pid_t survivor)
-{
-    if (survivor && !fence->survivor)
-        report_warn("process %d lost a lock when the previous daemon exited: it and its "
-                    "descendants get EIO until it closes the locked file, as do other such holders",
-                    (int)survivor);
-    else if (!survivor && fence->survivor)
-        report_info("the previous daemon's lock holders are gone");
-    fence->survivor = survivor;
-    fence->has_previous_holders = survivor != 0;
-}
-
-static void on_swept(struct inquiry *inquiry, bool known)
-{
-    const struct sweep *s = (struct sweep *)inquiry;
-    struct mount *m = s->mount;
-    if (known)
-        note_survivor(&m->fencing.fence, s->survivor);
-    m->fencing.fence.next_sweep_us = clock_mono_us() + SWEEP_INTERVAL_US;
-    mount_ran(m);
-}
-
-static void sweep_if_due(struct mount *m)
-{
-    if (!m->fencing.fence.has_previous_holders || clock_mono_us() < m->fencing.fence.next_sweep_us)
-        return;
-    struct sweep *s = memory_alloc(sizeof(*s));
-    *s = (struct sweep){
-        .inquiry = {.ask = find_survivor, .answered = on_swept, .destroy = destroy_sweep},
-        .mount = m,
-        .previous = previous_holders_copy(m->fencing.fence.previous),
-        .survivor = m->fencing.fence.survivor};
-    m->fencing.fence.next_sweep_us = UINT64_MAX;
-    m->running++;
-    inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
+    return previous_holders_had_locked(&handle->mount->fencing.fence.dead_locks,
+                                       handle_ino(handle));
 }
 
 /* ---- A check ---- */
@@ -160,71 +105,97 @@ struct check {
 
 static void run_check(const struct check *check);
 
-/* Of a check's caller. */
-struct examination {
-    struct inquiry inquiry;
-    struct check check;
-    bool with_mappings;
-    uint64_t loss; /* the last one that it knows of */
-    struct lost_descriptors *lost;
-    struct lost_holder holder;
-};
-
-static void examine(struct inquiry *inquiry)
-{
-    struct examination *e = (struct examination *)inquiry;
-    const struct fence_origin *origin = &e->check.origin;
-    if (e->with_mappings)
-        e->holder = lost_descriptors_in(e->lost, origin->caller, !origin->locks);
-    else
-        e->holder = lost_descriptors_at_loss(e->lost, origin->caller, !origin->locks);
-}
-
-static void destroy_examination(struct inquiry *inquiry)
-{
-    lost_descriptors_free(((struct examination *)inquiry)->lost);
-}
-
-static void on_examined(struct inquiry *inquiry, bool known);
-
-static void start_examination(const struct check *check, bool with_mappings)
-{
-    struct examination *e = memory_alloc(sizeof(*e));
-    *e = (struct examination){
-        .inquiry = {.ask = examine, .answered = on_examined, .destroy = destroy_examination},
-        .check = *check,
-        .with_mappings = with_mappings,
-        .loss = check->mount->fencing.fence.loss,
-        .lost = lost_descriptors_collect(check->mount, check->origin.handle)};
-    inquiry_start(&e->inquiry, check->mount->inbox, process_owner(check->origin.caller));
-}
-
 static bool is_suspected(const struct check *check)
 {
     return check->origin.is_repeated && !resend_rules_allow(check->mount, &check->origin);
 }
 
-/* The loss of one file's locks leaves the lease running, so the store would not refuse the change.
- */
-static void on_examined(struct inquiry *inquiry, bool known)
-{
-    const struct examination *e = (struct examination *)inquiry;
-    const struct check *check = &e->check;
-    if (known && e->holder.process && e->with_mappings)
-        fenced_processes_note(check->mount,
-                              (struct fenced_process){e->holder.process, e->holder.ino});
-    if (!known && e->with_mappings)
-        start_examination(check, false);
-    else if (e->loss != check->mount->fencing.fence.loss)
-        run_check(check);
-    else
-        check->done(check->ctx, !known || e->holder.process || is_suspected(check) ? -EIO : 0);
-}
-
 struct waiting_check {
     struct waiter waiter;
     struct check check;
+    uint64_t loss; /* these two are its examination's */
+    bool is_fenced;
 };
+
+/* The loss of one file's locks leaves the lease running, so the store would not refuse the change.
+ */
+static void conclude(const struct check *check, uint64_t loss, bool is_fenced)
+{
+    if (loss != check->mount->fencing.fence.loss)
+        run_check(check);
+    else
+        check->done(check->ctx, is_fenced || is_suspected(check) ? -EIO : 0);
+}
+
+static void on_announced(struct waiter *waiter, int status)
+{
+    (void)status;
+    struct waiting_check *waiting = map_entry(waiter, struct waiting_check, waiter);
+    conclude(&waiting->check, waiting->loss, waiting->is_fenced);
+    memory_free(waiting);
+}
+
+static void announce_open(const struct check *check, bool is_fenced)
+{
+    struct waiting_check *waiting = memory_alloc(sizeof(*waiting));
+    *waiting = (struct waiting_check){.waiter.resume = on_announced,
+                                      .check = *check,
+                                      .loss = check->mount->fencing.fence.loss,
+                                      .is_fenced = is_fenced};
+    fence_inquiry_announce(check->origin.handle, &waiting->waiter);
+}
+
+/* Of a check's caller. */
+struct examination {
+    struct fence_inquiry inquiry;
+    struct check check;
+    enum search_kind kind;
+    uint64_t loss; /* the last one that it knows of */
+    struct lost_holder holder;
+};
+
+/* A descendant may take the lock itself. */
+static void examine(struct fence_inquiry *q, struct holder_search *search)
+{
+    struct examination *e = (struct examination *)q;
+    const struct fence_origin *origin = &e->check.origin;
+    if (origin->locks)
+        e->holder = lineage_find_self(search, origin->caller, e->kind);
+    else if (e->kind == SEARCH_ALL)
+        e->holder = lineage_find_highest(search, origin->caller);
+    else
+        e->holder = lineage_find(search, origin->caller, e->kind);
+}
+
+static void on_examined(struct fence_inquiry *q, bool known);
+
+static void start_examination(const struct check *check, enum search_kind kind)
+{
+    struct examination *e = memory_alloc(sizeof(*e));
+    *e = (struct examination){
+        .inquiry = {.ask = examine, .answered = on_examined, .mount = check->mount},
+        .check = *check,
+        .kind = kind,
+        .loss = check->mount->fencing.fence.loss};
+    fence_inquiry_start(&e->inquiry, check->origin.handle, process_owner(check->origin.caller));
+}
+
+/* A caller with a hidden ancestor passes: on a user's mount, init is one. */
+static void on_examined(struct fence_inquiry *q, bool known)
+{
+    const struct examination *e = (struct examination *)q;
+    const struct check *check = &e->check;
+    const bool is_fenced = !known || e->holder.answer == ANSWER_YES;
+    if (known && is_fenced && e->kind == SEARCH_ALL)
+        fenced_processes_note(check->mount, e->holder.process, e->holder.ino);
+    if (!known && e->kind == SEARCH_ALL)
+        start_examination(check, SEARCH_AT_LOSS);
+    else if (known && e->loss == check->mount->fencing.fence.loss && check->origin.handle &&
+             fence_inquiry_needs_announcement(check->origin.handle))
+        announce_open(check, is_fenced);
+    else
+        conclude(check, e->loss, is_fenced);
+}
 
 static void on_scans_done(struct waiter *waiter, int status)
 {
@@ -270,7 +241,7 @@ static bool awaits_scans(const struct fence *fence, const struct fence_origin *o
     return (origin->handle || origin->caller) && fence->scans;
 }
 
-/* The survey decides which handles are fenced. If it cannot tell, the pages are refused. */
+/* The scan decides which handles are fenced. If it cannot tell, the pages are refused. */
 static void on_users_examined(void *ctx, bool is_clear)
 {
     struct check check = *(struct check *)ctx;
@@ -309,8 +280,7 @@ static void run_check(const struct check *check)
     } else if (awaits) {
         await_scans(check);
     } else if (origin->caller && fence_has_losses(m)) {
-        sweep_if_due(m);
-        start_examination(check, true);
+        start_examination(check, SEARCH_ALL);
     } else if (origin->caller || !handle) {
         check->done(check->ctx, 0);
     } else if (origin->writeback) {
@@ -346,7 +316,7 @@ void fence_check_request(struct request *r, request_fn *then)
     fence_check(r->mount, origin, on_request_checked, r);
 }
 
-/* ---- A survey ---- */
+/* ---- A scan ---- */
 
 void fence_begin_scan(struct mount *m)
 {

@@ -1,29 +1,56 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * fence.h - a holder that has lost its lock changes nothing.
+ * fence.h - a process that has lost its lock changes nothing.
  *
- * The rule: when a lock is lost, the descriptor through which it was taken is *lost* until it is
- * closed and unmapped. A process that has a lost descriptor is *fenced*, with its descendants:
- * every change that they make fails with EIO, in whichever file. A descendant without the
- * descriptor may take the lock itself, and is then free, with its own descendants.
+ * A lock can end while its holder still runs: the node was cut off, or the daemon crashed. Another
+ * node's process may then take the lock, and the old holder must not overwrite its work.
  *
- * Locks are also lost when the daemon ends. The next daemon at the mount point fences those holders
- * (previous_holders.h). While changes arrive, it *sweeps* /proc once a second to learn when they
- * are gone.
+ *     node1$ flock job.lock sh -c 'sleep 60; echo old > result'      # node1 is cut off now
+ *     node2$ flock job.lock sh -c 'echo new > result'                # runs 10 s later
+ *     node1: sh: cannot create result: Input/output error            # after node1 has returned
  *
- * Every change passes fence_check() before it is proposed. One that has passed already names the
- * lock lease, and is refused where it is applied (store/locks/lock_leases.h).
+ * A *handle* is one open(2), with all descriptors that were duplicated or inherited from it. FUSE
+ * names a request's handle and calling thread, but not who else has that handle. So the daemon
+ * infers that from /proc, in *inquiries*: jobs on other threads that give up if a read blocks.
  *
- * Two kinds of change have no caller to look at: a deferred truncation or creation, and the
- * writeback of a mapped page. Their process may be gone by then, so their *handle* is fenced while
- * it can still be told: when a fenced process opens it, or by a *survey* at the moment of the loss
- * (fenced_handles.h). Changes wait for the survey. A process that gets a lost descriptor later
- * causes another one (passed_descriptors.h).
+ * 1. When a lock is lost, the handle through which it was taken is *lost*, with its descriptors,
+ *    until all of them are closed and unmapped.
+ * 2. A process that has a lost descriptor is *fenced*: every change that it makes fails with EIO,
+ *    in any file of the mount. So is one that receives such a descriptor later.
+ * 3. Its descendants are fenced too, and so is its session if it leads that. A descendant without
+ *    the descriptor may take the lock itself, and is then free, with its own descendants.
+ * 4. Every change passes fence_check() before it is sent to the cluster. While a descriptor is
+ *    lost, that searches the caller and its ancestors. Otherwise /proc is not read.
+ * 5. The writeback of a mapped page has no caller, nor has a truncation or creation that open(2)
+ *    has deferred. So their handle is fenced instead: when a fenced process opens it, or by a scan
+ *    of all processes at the moment of the loss. Changes wait for that scan.
+ * 6. The cluster refuses all of the node's changes that were on their way at the loss. They are
+ *    sent again, except those of *suspects*: processes that may have made them under the lock.
+ * 7. A daemon's end loses all its locks. The next one at that mount point fences their holders.
+ * 8. If /proc blocks, a caller is searched again without its mappings, and then its change is
+ *    refused. If /proc hides a process's descriptors, only a lost handle's opener is fenced.
+ * 9. The log, `health:` and `raftfsctl locks` name the fenced processes, and each lost handle for
+ *    which none is found.
  *
- * If /proc blocks, a caller is examined again without the mappings. If it still blocks, its change
- * is refused.
+ *     fence.c                the check of each change (4, 5, 8)
+ *     lost_descriptors.c     whether one process has a lost descriptor (2)
+ *     lineage.c              whether it or an ancestor has (3)
+ *     search_cache.c         saves repeating those searches
+ *     fence_inquiry.c        runs them on a copy of the handles, and keeps that copy complete
+ *     process_scan.c         a list of all processes, with their files and who is fenced (5)
+ *     scan_passes.c          runs such a scan, also past processes that block it
+ *     handle_users.c         which processes of a scan use a handle
+ *     fenced_handles.c       fences handles by the scan after a loss (5)
+ *     passed_descriptors.c   and later, when a process has received a lost descriptor (2)
+ *     resend_rules.c         which refused changes are sent again (6)
+ *     lock_record.c          the locked handles, in a file that outlasts the daemon (7)
+ *     previous_holders.c     whether a process has one of those, of a dead mount (7)
+ *     fenced_processes.c     names them for the operator (9)
+ *     second_inode.c         gives a database's new users other pages than the fenced ones
  *
- * Thread: the loop's. /proc is read in inquiries, and only while a descriptor is lost.
+ * docs/reference/locks.md has the promises and their limits.
+ *
+ * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_FENCE_FENCE_H
 #define RAFTFS_FUSE_FENCE_FENCE_H
@@ -41,7 +68,6 @@ struct inode;
 struct lock_record;
 struct mount;
 struct request;
-struct previous_holders;
 
 /* A mount's. */
 struct fence {
@@ -51,12 +77,10 @@ struct fence {
     bool expects_loss; /* by one of those, so all changes wait for them */
     bool spreads;      /* they also end the other locks of fenced processes */
     struct list waiting;
-    struct array users;                /* passed_descriptors.c's */
-    struct lock_record *record;        /* NULL: the mount is not served */
-    struct previous_holders *previous; /* NULL: earlier mounts have left no lock */
-    bool has_previous_holders;         /* as far as is known */
-    pid_t survivor;                    /* that the last sweep found */
-    uint64_t next_sweep_us;            /* UINT64_MAX while one runs */
+    struct array users;         /* passed_descriptors.c's */
+    struct lock_record *record; /* NULL: the mount is not served */
+    struct array dead_locks;    /* previous_holders.h; empty once their holders are gone */
+    struct list inquiries;      /* fence_inquiry.c's */
 };
 
 void fence_init(struct fence *fence);
@@ -69,6 +93,9 @@ void fence_close(struct mount *m);
 
 /* Whether any process may have lost a lock. */
 bool fence_has_losses(const struct mount *m);
+
+/* Whether a process in another PID namespace has. */
+bool fence_has_foreign_holder(const struct mount *m);
 
 /* Calls `done`, at once or later, with 0 or -EIO. */
 void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),
@@ -87,7 +114,7 @@ void fence_forget_searches(struct mount *m);
 void fence_begin_scan(struct mount *m);
 void fence_end_scan(struct mount *m);
 
-/* True: `waiter` is resumed once the running surveys have ended. */
+/* True: `waiter` is resumed once the running scans have ended. */
 bool fence_await_scans(struct mount *m, struct waiter *waiter);
 
 /* After those: whether a fenced process or a suspect may have stored to the file's dirty pages. */

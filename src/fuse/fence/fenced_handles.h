@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * fenced_handles.h - what follows from the scan (process_scan.h) after a loss.
+ * fenced_handles.h - after a loss, finds the handles whose pages and deferred changes must not
+ * land.
  *
  * A deferred change and a mapped page have no caller, and their process may be gone when they are
- * sent. So the *survey* judges their handles now, by the processes that have them (handle_users.h).
- * A handle that a fenced process has is fenced (fence.h). One that a suspect has loses its waiting
- * changes (resend_rules.h). If /proc does not tell, a mapped file is fenced: better EIO than stale
+ * sent. So a scan judges their handles now, by the processes that use them (handle_users.h). A
+ * handle that a fenced process uses is fenced (fence.h). One that a suspect uses loses its waiting
+ * changes (resend_rules.h). If that is unknown, a mapped file is fenced: better EIO than stale
  * pages.
  *
  * A fenced process cannot use its other locks, and a successor would wait for them. So after a lock
- * was taken (lock/held_locks.h), the files of those locks are lost too, and another survey follows.
+ * was taken (lock/held_locks.h), the files of those locks are lost too, and another scan follows.
  *
  * Thread: the loop's.
  */
@@ -18,7 +19,7 @@
 
 struct mount;
 
-/* After the last fence_lose() of a loss. All changes wait until the survey has ended. */
+/* After the last fence_lose() of a loss. All changes wait until the scan has ended. */
 void fenced_handles_find(struct mount *m);
 
 #endif

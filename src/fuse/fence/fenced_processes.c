@@ -2,33 +2,33 @@
 #include "fuse/fence/fenced_processes.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
+#include "base/array_items.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/text.h"
-#include "fuse/caller/inquiry.h"
-#include "fuse/caller/process.h"
-#include "fuse/fence/lost_descriptors.h"
+#include "fuse/fence/fence_inquiry.h"
+#include "fuse/fence/lineage.h"
 #include "fuse/fence/passed_descriptors.h"
 #include "fuse/fence/previous_holders.h"
-#include "fuse/fence/process_scan.h"
+#include "fuse/fence/scan_passes.h"
 #include "fuse/file/handle.h"
 
-enum { MOST_NAMED = 16 };
+enum { MOST_NAMED = 16, SCANS_TO_NAME_A_HANDLE = 2, USER_TEXT_BYTES = 32 };
 
 struct member {
     struct map_link link;
     struct mount *mount;
     struct fenced_process fenced;
     bool is_named;
-    struct timer timer;   /* runs unless it is being examined */
-    struct waiter survey; /* for the end of those that may have missed it */
+    struct timer timer; /* runs unless it is being examined */
+    struct waiter scan; /* for the end of those that may have missed it */
 };
 
 struct review {
-    struct inquiry inquiry;
+    struct fence_inquiry inquiry;
     struct member *member;
-    struct lost_descriptors *lost;
     pid_t process;
     struct lost_holder found;
 };
@@ -38,7 +38,7 @@ static void forget(struct member *member)
     member->mount->requests.op_stats.fenced_processes -= member->is_named;
     map_remove(&member->mount->fencing.fenced.members, &member->link);
     timer_stop(&member->timer);
-    waiter_remove(&member->survey);
+    waiter_remove(&member->scan);
     memory_free(member);
 }
 
@@ -63,31 +63,18 @@ static void name(struct member *member)
 
 /* ---- Until it is no longer fenced ---- */
 
-static void ask(struct inquiry *inquiry)
+static void ask(struct fence_inquiry *q, struct holder_search *search)
 {
-    struct review *review = (struct review *)inquiry;
-    review->found = lost_descriptors_in(review->lost, review->process, false);
+    struct review *review = (struct review *)q;
+    review->found = lineage_find_self(search, review->process, SEARCH_ALL);
 }
 
-static void destroy(struct inquiry *inquiry)
+static void on_reviewed(struct fence_inquiry *q, bool known)
 {
-    lost_descriptors_free(((struct review *)inquiry)->lost);
-}
-
-static bool has_unidentified_holder(const struct mount *m)
-{
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
-        if (h->opener == 0)
-            return true;
-    return false;
-}
-
-static void on_reviewed(struct inquiry *inquiry, bool known)
-{
-    const struct review *review = (struct review *)inquiry;
+    const struct review *review = (struct review *)q;
     struct member *member = review->member;
     struct mount *m = member->mount;
-    if (review->process ? !known || review->found.process : has_unidentified_holder(m)) {
+    if (review->process ? !known || review->found.process : fence_has_foreign_holder(m)) {
         if (known && review->found.process) /* refused pages may be another file's */
             member->fenced.ino = review->found.ino;
         name(member);
@@ -98,7 +85,6 @@ static void on_reviewed(struct inquiry *inquiry, bool known)
         forget(member);
         fenced_processes_search(m);
     }
-    mount_ran(m);
 }
 
 static void on_timer(struct timer *timer)
@@ -108,43 +94,73 @@ static void on_timer(struct timer *timer)
     if (m->locks.leaving)
         return;
     struct review *review = memory_alloc(sizeof(*review));
-    *review = (struct review){.inquiry = {.ask = ask, .answered = on_reviewed, .destroy = destroy},
+    *review = (struct review){.inquiry = {.ask = ask, .answered = on_reviewed, .mount = m},
                               .member = member,
-                              .lost = lost_descriptors_collect(m, NULL),
                               .process = member->fenced.process};
-    m->running++;
-    inquiry_start(&review->inquiry, m->inbox, process_owner(review->process));
+    fence_inquiry_start(&review->inquiry, NULL, process_owner(review->process));
+}
+
+/* ---- Lost handles without a holder ---- */
+
+static bool lacks_holder(const struct handle *lost)
+{
+    return lost->scans_without_holder == SCANS_TO_NAME_A_HANDLE;
+}
+
+static const char *describe_user(const struct handle *h, char text[USER_TEXT_BYTES])
+{
+    snprintf(text, USER_TEXT_BYTES, "user %ju", (uintmax_t)h->opener_user);
+    return h->opener_user == HANDLE_NO_USER ? "an unknown user" : text;
+}
+
+static void note_no_holder(struct handle *lost)
+{
+    char user[USER_TEXT_BYTES];
+    if (lacks_holder(lost))
+        return;
+    if (++lost->scans_without_holder < SCANS_TO_NAME_A_HANDLE)
+        fenced_processes_search(lost->mount);
+    else
+        report_warn("the lock on inode %" PRIu64 " is lost, but its holder cannot be found, and "
+                    "may still write. Restart the program of %s that has this file open",
+                    lost->nodeid, describe_user(lost, user));
 }
 
 /* ---- Finding members ---- */
 
-/* A survey that runs by now has begun since the member was found. */
+/* A scan that runs by now has begun since the member was found. */
 static void on_scans_done(struct waiter *waiter, int status)
 {
     (void)status;
-    passed_descriptors_scan(map_entry(waiter, struct member, survey)->mount);
+    passed_descriptors_scan(map_entry(waiter, struct member, scan)->mount);
 }
 
-static void add_member(struct mount *m, struct fenced_process fenced, bool is_scanned)
+/* False if it is one already. */
+static bool add_member(struct mount *m, pid_t process, uint64_t ino, bool is_scanned)
 {
-    const uint64_t key = (uint64_t)fenced.process;
-    if (map_find(&m->fencing.fenced.members, key))
-        return;
+    if (map_find(&m->fencing.fenced.members, (uint64_t)process))
+        return false;
     struct member *member = memory_alloc(sizeof(*member));
-    *member = (struct member){
-        .mount = m, .fenced = fenced, .timer.expired = on_timer, .survey.resume = on_scans_done};
-    map_insert(&m->fencing.fenced.members, key, &member->link);
+    *member = (struct member){.mount = m,
+                              .fenced = {process, ino, HANDLE_NO_USER},
+                              .timer.expired = on_timer,
+                              .scan.resume = on_scans_done};
+    map_insert(&m->fencing.fenced.members, (uint64_t)process, &member->link);
     timer_start(&m->timers, &member->timer, TIMER_1_S);
-    if (!is_scanned && !fence_await_scans(m, &member->survey))
+    if (!is_scanned && !fence_await_scans(m, &member->scan))
         passed_descriptors_scan(m);
+    return true;
 }
 
-void fenced_processes_note(struct mount *m, struct fenced_process fenced)
+void fenced_processes_note(struct mount *m, pid_t process, uint64_t ino)
 {
-    add_member(m, fenced, false);
+    if (add_member(m, process, ino, false))
+        list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+            if (lacks_holder(h)) /* this may be it */
+                fenced_processes_search(m);
 }
 
-/* An opener counts as a holder in the scan even if it has left the descriptor to a child. */
+/* An opener has lost a lock in the scan even if it has left the descriptor to a child. */
 static bool has_descriptor(const struct process_scan *scan, const struct scanned_process *p,
                            const struct handle *lost)
 {
@@ -155,15 +171,22 @@ static bool has_descriptor(const struct process_scan *scan, const struct scanned
 
 static void add_holders(struct mount *m, const struct process_scan *scan, bool is_scanned)
 {
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
+    list_for_each_entry (struct handle, h, &m->files.lost, of_lost) {
+        bool has_holder = h->opener == 0;
         if (h->opener == 0)
-            add_member(m, (struct fenced_process){0, h->nodeid}, is_scanned);
+            add_member(m, 0, h->nodeid, is_scanned);
         for (size_t i = 0; i < scan->count; i++) {
             const struct scanned_process *p = &scan->processes[i];
-            if (has_descriptor(scan, p, h) &&
-                !has_descriptor(scan, process_scan_parent(scan, p), h))
-                add_member(m, (struct fenced_process){p->id, h->nodeid}, is_scanned);
+            if (!has_descriptor(scan, p, h))
+                continue;
+            has_holder = true;
+            if (!has_descriptor(scan, process_scan_parent(scan, p), h))
+                add_member(m, p->id, h->nodeid, is_scanned);
         }
+        if (has_holder)
+            h->scans_without_holder = 0;
+        else
+            note_no_holder(h);
     }
     if (!scan->is_known)
         fenced_processes_search(m);
@@ -179,53 +202,79 @@ static void on_scan(struct mount *m, const struct process_scan *scan)
     add_holders(m, scan, false);
 }
 
-struct survivor_search {
-    struct inquiry inquiry;
-    struct mount *mount;
-    struct previous_holders *previous;
-    struct array found; /* of struct fenced_process */
+/* ---- The holders of dead mounts ---- */
+
+struct previous_search {
+    struct fence_inquiry inquiry;
+    struct holder_search *search; /* while it asks */
+    struct array found;           /* of struct lost_holder */
+    bool is_listed;
 };
 
-static bool add_if_survivor(void *ctx, pid_t process)
+/* One of the files whose locks it held; or 0. */
+static uint64_t find_dead_lock(const struct holder_search *s, pid_t process)
 {
-    struct survivor_search *s = ctx;
-    const uint64_t ino = previous_holders_file_of(s->previous, process);
-    if (ino && !previous_holders_file_of(s->previous, process_parent(process)))
-        *(struct fenced_process *)array_extend(&s->found, sizeof(struct fenced_process)) =
-            (struct fenced_process){process, ino};
-    return false;
+    const pid_t thread = process_table_live_thread(s->table, process);
+    int number;
+    array_for_each (const struct dead_lock, lock, &s->files->dead_locks)
+        if (previous_holders_held(s->table, lock, thread, true, &number) == ANSWER_YES)
+            return lock->entry.ino;
+    return 0;
 }
 
-static void find_survivors(struct inquiry *inquiry)
+static void add_if_previous_holder(void *ctx, pid_t process)
 {
-    process_find(add_if_survivor, inquiry);
+    struct previous_search *s = ctx;
+    const uint64_t ino = find_dead_lock(s->search, process);
+    if (ino && !find_dead_lock(s->search, process_table_parent(s->search->table, process)))
+        *array_add(struct lost_holder, &s->found) = (struct lost_holder){ANSWER_YES, process, ino};
 }
 
-static void on_survivors(struct inquiry *inquiry, bool known)
+/* Twice, because a holder may fork and exit during a search. */
+static void find_previous_holders(struct fence_inquiry *q, struct holder_search *search)
 {
-    const struct survivor_search *s = (struct survivor_search *)inquiry;
-    for (size_t i = 0; known && i < s->found.bytes / sizeof(struct fenced_process); i++)
-        fenced_processes_note(s->mount, ((const struct fenced_process *)(void *)s->found.data)[i]);
-    if (!known)
-        fenced_processes_search(s->mount);
-    mount_ran(s->mount);
+    struct previous_search *s = (struct previous_search *)q;
+    s->search = search;
+    for (int i = 0; i < 2 && !s->found.bytes; i++)
+        s->is_listed = process_source_list(add_if_previous_holder, s);
 }
 
-static void destroy_search(struct inquiry *inquiry)
+/* That /proc cannot be listed for the moment does not prove that known holders are gone. */
+static void on_previous_holders(struct fence_inquiry *q, bool known)
 {
-    previous_holders_free(((struct survivor_search *)inquiry)->previous);
-    array_free(&((struct survivor_search *)inquiry)->found);
+    const struct previous_search *s = (struct previous_search *)q;
+    struct mount *m = q->mount;
+    bool *has_any = &m->fencing.fenced.has_previous_holders;
+    if (!known || (!s->is_listed && *has_any)) {
+        fenced_processes_search(m);
+        return;
+    }
+    if (s->found.bytes && !*has_any)
+        report_warn("process %d lost a lock when the previous daemon exited: it and its "
+                    "descendants get EIO until it closes the locked file, as do other such holders",
+                    (int)array_items(struct lost_holder, &s->found)->process);
+    else if (!s->found.bytes && *has_any)
+        report_info("the previous daemon's lock holders are gone");
+    *has_any = s->found.bytes > 0;
+    if (!*has_any)
+        array_free(&m->fencing.fence.dead_locks);
+    array_for_each (const struct lost_holder, holder, &s->found)
+        fenced_processes_note(m, holder->process, holder->ino);
 }
 
-static void search_survivors(struct mount *m)
+static void destroy_search(struct fence_inquiry *q)
 {
-    struct survivor_search *s = memory_alloc(sizeof(*s));
-    *s = (struct survivor_search){
-        .inquiry = {.ask = find_survivors, .answered = on_survivors, .destroy = destroy_search},
-        .mount = m,
-        .previous = previous_holders_copy(m->fencing.fence.previous)};
-    m->running++;
-    inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
+    array_free(&((struct previous_search *)q)->found);
+}
+
+static void search_previous_holders(struct mount *m)
+{
+    struct previous_search *s = memory_alloc(sizeof(*s));
+    *s = (struct previous_search){.inquiry = {.ask = find_previous_holders,
+                                              .answered = on_previous_holders,
+                                              .destroy = destroy_search,
+                                              .mount = m}};
+    fence_inquiry_start(&s->inquiry, NULL, INQUIRY_FOR_SURVIVORS);
 }
 
 static void on_search(struct timer *timer)
@@ -233,16 +282,16 @@ static void on_search(struct timer *timer)
     struct mount *m = map_entry(timer, struct mount, fencing.fenced.search);
     if (m->locks.leaving)
         return;
-    if (m->fencing.fence.has_previous_holders)
-        search_survivors(m);
+    if (m->fencing.fence.dead_locks.bytes)
+        search_previous_holders(m);
     if (!list_is_empty(&m->files.lost))
-        process_scan_start(m, on_scan);
+        scan_passes_start(m, on_scan);
 }
 
 void fenced_processes_search(struct mount *m)
 {
     m->fencing.fenced.search.expired = on_search;
-    if (fence_has_losses(m))
+    if (fence_has_losses(m) && !timer_runs(&m->fencing.fenced.search))
         timer_start(&m->timers, &m->fencing.fenced.search, TIMER_1_S);
 }
 
@@ -253,15 +302,36 @@ void fenced_processes_each(const struct mount *m,
 {
     map_for_each (link, &m->fencing.fenced.members)
         each(ctx, map_entry(link, struct member, link)->fenced);
+    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+        if (lacks_holder(h))
+            each(ctx, (struct fenced_process){0, h->nodeid, h->opener_user});
+}
+
+static bool describe_handles(const struct mount *m, struct text *t)
+{
+    unsigned count = 0;
+    char user[USER_TEXT_BYTES];
+    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+        if (lacks_holder(h) && count++ < MOST_NAMED)
+            text_add(t, "%s inode %" PRIu64 " (opened by %s)",
+                     count > 1 ? ","
+                               : "fenced: a lock was lost, but its holder cannot be found, and may "
+                                 "still write. Restart the program that has open",
+                     h->nodeid, describe_user(h, user));
+    if (count > MOST_NAMED)
+        text_add(t, " and %u more, which the log names", count - MOST_NAMED);
+    return count > 0;
 }
 
 bool mount_describe_fenced(struct mount *m, struct text *t)
 {
     const uint64_t count = m ? m->requests.op_stats.fenced_processes : 0;
+    const bool has_handles = m && describe_handles(m, t);
     unsigned named = 0;
     if (count == 0)
-        return false;
-    text_add(t, "fenced: a lock was lost, so changes keep failing with EIO. Restart process");
+        return has_handles;
+    text_add(t, "%s changes keep failing with EIO. Restart process",
+             has_handles ? ". Other holders'" : "fenced: a lock was lost, so");
     map_for_each (link, &m->fencing.fenced.members)
         if (map_entry(link, struct member, link)->is_named && named < MOST_NAMED)
             text_add(t, "%s %" PRIu64 "%s", named++ ? "," : "", link->key,

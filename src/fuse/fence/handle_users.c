@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/fence/handle_users.h"
 
-#include "fuse/caller/process.h"
+#include "base/array_items.h"
 #include "fuse/file/handle.h"
 
 enum standing standing_of(const struct scanned_process *p)
@@ -9,78 +9,188 @@ enum standing standing_of(const struct scanned_process *p)
     return !p ? STRANGER : p->is_fenced ? FENCED : p->is_suspect ? SUSPECT : STRANGER;
 }
 
-bool handle_users_is_orphaned(const struct survey *s, const struct handle *h)
+static const struct scanned_process *opener_of(const struct process_scan *scan,
+                                               const struct handle *h)
 {
-    const struct scanned_process *opener = process_scan_find(s->scan, handle_opener(h));
-    return opener ? opener->is_zombie : h->opener && process_has_exited(handle_opener(h));
+    return process_scan_find(scan, handle_opener(h));
 }
 
-static bool may_have_inherited(const struct survey *s, const struct scanned_process *p,
+static bool has_exited(const struct process_scan *scan, pid_t thread)
+{
+    return process_table_fact(scan->threads, thread, FACT_HAS_EXITED);
+}
+
+static bool is_orphaned(const struct process_scan *scan, const struct handle *h)
+{
+    const struct scanned_process *opener = opener_of(scan, h);
+    return opener ? opener->is_zombie : h->opener && has_exited(scan, handle_opener(h));
+}
+
+/* ---- Hidden processes ---- */
+
+/* Root's daemons change their user. */
+static bool may_be_opened_for(const struct handle *h, uid_t user)
+{
+    return h->opener_user == user || h->opener_user == 0 || h->opener_user == HANDLE_NO_USER;
+}
+
+/* Until a descriptor of the handle is closed, all its heirs still descend from the opener. */
+static bool may_have_escaped_to(const struct process_scan *scan, const struct handle *lost,
+                                uid_t user)
+{
+    const struct scanned_process *opener = opener_of(scan, lost);
+    if (opener && !opener->is_zombie)
+        return lost->flushed && opener->user == user;
+    return may_be_opened_for(lost, user);
+}
+
+static bool has_user(const struct array *users, uid_t user)
+{
+    array_for_each (const uid_t, listed, users)
+        if (*listed == user)
+            return true;
+    return false;
+}
+
+static void add_hidden_users(struct handle_users *u, const struct handle *lost)
+{
+    for (size_t i = 0; i < u->scan->count; i++) {
+        const struct scanned_process *p = &u->scan->processes[i];
+        if (p->is_hidden && !has_user(&u->hidden_users, p->user) &&
+            may_have_escaped_to(u->scan, lost, p->user) && !has_exited(u->scan, p->id))
+            *array_add(uid_t, &u->hidden_users) = p->user;
+    }
+}
+
+struct handle_users handle_users_begin(const struct process_scan *scan, const struct list *lost)
+{
+    struct handle_users u = {.scan = scan, .has_missing_holder = !scan->is_known};
+    for (size_t i = 0; i < scan->count; i++)
+        if (scan->processes[i].is_suspect)
+            *array_add(size_t, &u.suspects) = i;
+    list_for_each_entry (const struct handle, h, lost, of_lost) {
+        u.has_unlisted_holder |= h->opener && !opener_of(scan, h) && !is_orphaned(scan, h);
+        if (!h->opener || process_scan_accounts_for(scan, h))
+            continue;
+        u.has_missing_holder |= !scan->shows_all_mappings && handle_reads(h);
+        add_hidden_users(&u, h);
+    }
+    u.has_missing_holder |= u.has_unlisted_holder;
+    return u;
+}
+
+void handle_users_end(struct handle_users *u)
+{
+    array_free(&u->suspects);
+    array_free(&u->hidden_users);
+}
+
+/* ---- Who uses a handle ---- */
+
+static bool may_have_inherited(const struct process_scan *scan, const struct scanned_process *p,
                                const struct handle *h)
 {
-    return handle_users_is_orphaned(s, h) ||
-           process_scan_descends(s->scan, p, process_id(handle_opener(h)));
+    const struct scanned_process *opener = opener_of(scan, h);
+    return is_orphaned(scan, h) || (opener && process_scan_descends(scan, p, opener->id));
 }
 
 /* The process shows the handle's file. Whether it may have that through this very handle. */
-static bool may_use(const struct survey *s, const struct scanned_process *p, const struct handle *h)
+static bool may_use(const struct process_scan *scan, const struct scanned_process *p,
+                    const struct handle *h)
 {
-    const bool has_descriptor = process_scan_has_file(s->scan, p, h, false);
+    const bool has_descriptor = process_scan_has_file(scan, p, h, false);
     bool has_inherited = false;
     list_for_each_entry (const struct handle, other, &h->inode->handles, of_inode) {
         if (other->released || (has_descriptor && ((other->flags ^ h->flags) & O_ACCMODE)))
             continue;
-        if (standing_of(process_scan_find(s->scan, handle_opener(other))) >= standing_of(p))
+        if (standing_of(opener_of(scan, other)) >= standing_of(p))
             return false;
-        has_inherited = has_inherited || may_have_inherited(s, p, other);
+        has_inherited = has_inherited || may_have_inherited(scan, p, other);
     }
     /* A descriptor that it has neither opened nor inherited has come over a socket. */
-    return has_inherited ? may_have_inherited(s, p, h) : has_descriptor;
+    return has_inherited ? may_have_inherited(scan, p, h) : has_descriptor;
 }
 
-bool handle_users_is_shown_by_stranger(const struct survey *s, const struct handle *h,
-                                       const struct scanned_process *heir)
+/* Whether a stranger has the file, and none of those is an ancestor of `heir`, if there is one. */
+static bool is_shown_by_stranger(const struct process_scan *scan, const struct handle *h,
+                                 const struct scanned_process *heir)
 {
     bool is_shown = false;
-    for (size_t i = 0; i < s->scan->count; i++) {
-        const struct scanned_process *p = &s->scan->processes[i];
-        if (p->is_suspect || !process_scan_has_file(s->scan, p, h, true))
+    for (size_t i = 0; i < scan->count; i++) {
+        const struct scanned_process *p = &scan->processes[i];
+        if (p->is_suspect || !process_scan_has_file(scan, p, h, true))
             continue;
-        if (heir && process_scan_descends(s->scan, heir, p->id))
+        if (heir && process_scan_descends(scan, heir, p->id))
             return false;
         is_shown = true;
     }
     return is_shown;
 }
 
-/* The process is exiting or in munmap(2), and may be writing back pages that it had inherited. */
-static bool may_map_unseen(const struct survey *s, const struct scanned_process *p,
+/* It is hidden, exiting or in munmap(2), and may be writing back pages that it had inherited. */
+static bool may_map_unseen(const struct process_scan *scan, const struct scanned_process *p,
                            const struct handle *h)
 {
-    return h->inode->paged && !p->shows_mappings && may_have_inherited(s, p, h) &&
-           !(handle_users_is_orphaned(s, h) && handle_users_is_shown_by_stranger(s, h, p));
+    if (!h->inode->paged || p->shows_mappings || !may_have_inherited(scan, p, h))
+        return false;
+    if (!is_orphaned(scan, h))
+        return true;
+    return (!p->is_hidden || may_be_opened_for(h, p->user)) && !is_shown_by_stranger(scan, h, p);
 }
 
-enum standing handle_users_worst(const struct survey *s, const struct handle *h, bool for_pages)
+enum standing handle_users_worst(const struct handle_users *u, const struct handle *h,
+                                 bool for_pages)
 {
-    const size_t *suspects = (const void *)s->suspects.data;
-    enum standing worst = standing_of(process_scan_find(s->scan, handle_opener(h)));
-    for (size_t i = 0; i < s->suspects.bytes / sizeof(*suspects); i++) {
-        const struct scanned_process *p = &s->scan->processes[suspects[i]];
+    enum standing worst = standing_of(opener_of(u->scan, h));
+    array_for_each (const size_t, suspect, &u->suspects) {
+        const struct scanned_process *p = &u->scan->processes[*suspect];
         if (standing_of(p) <= worst)
             continue;
-        if (process_scan_has_file(s->scan, p, h, for_pages) ? may_use(s, p, h)
-                                                            : for_pages && may_map_unseen(s, p, h))
+        if (process_scan_has_file(u->scan, p, h, for_pages)
+                ? may_use(u->scan, p, h)
+                : for_pages && may_map_unseen(u->scan, p, h))
             worst = standing_of(p);
     }
     return worst;
 }
 
-struct array handle_users_list_suspects(const struct process_scan *scan)
+bool handle_users_is_abandoned(const struct handle_users *u, const struct handle *h)
 {
-    struct array suspects = {0};
-    for (size_t i = 0; i < scan->count; i++)
-        if (scan->processes[i].is_suspect)
-            array_append(&suspects, &i, sizeof(i));
-    return suspects;
+    return is_orphaned(u->scan, h) && !is_shown_by_stranger(u->scan, h, NULL);
+}
+
+static bool may_be_hidden_holders(const struct handle_users *u, const struct handle *h)
+{
+    array_for_each (const uid_t, user, &u->hidden_users)
+        if (may_be_opened_for(h, *user))
+            return handle_users_is_abandoned(u, h);
+    return false;
+}
+
+enum answer handle_users_are_fenced(const struct handle_users *u, const struct handle *h)
+{
+    const struct scanned_process *opener = opener_of(u->scan, h);
+    if (handle_users_worst(u, h, handle_may_be_mapped(h)) == FENCED)
+        return ANSWER_YES;
+    const bool is_unknown =
+        is_orphaned(u->scan, h)
+            ? u->has_missing_holder || may_be_hidden_holders(u, h)
+            : !opener || opener->is_blocked ||
+                  (opener->is_hidden && has_user(&u->hidden_users, opener->user));
+    return is_unknown ? ANSWER_UNKNOWN : ANSWER_NO;
+}
+
+/* One that waits for the lock has opened the file itself. */
+enum answer handle_users_has_descriptor(const struct process_scan *scan,
+                                        const struct scanned_process *p, const struct handle *h)
+{
+    const struct scanned_process *opener = opener_of(scan, h);
+    if (!process_scan_has_file(scan, p, h, false))
+        return p == opener && p->is_hidden ? ANSWER_UNKNOWN : ANSWER_NO;
+    if (opener && (opener == p || process_scan_descends(scan, p, opener->id)))
+        return ANSWER_YES;
+    list_for_each_entry (const struct handle, other, &h->inode->handles, of_inode)
+        if (other != h && !other->released && opener_of(scan, other) == p)
+            return ANSWER_NO;
+    return ANSWER_YES;
 }

@@ -1,529 +1,283 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/fence/lost_descriptors.h"
 
-#include "base/clock.h"
+#include <fcntl.h>
+
+#include "base/array_items.h"
 #include "base/memory.h"
-#include "fuse/caller/maps.h"
-#include "fuse/caller/process.h"
 #include "fuse/fence/previous_holders.h"
-#include "fuse/fence/search_cache.h"
-#include "fuse/file/handle.h"
-#include "fuse/lock/lock_owner.h"
 
-/* ---- What the mount knows ---- */
+/* ---- Handles ---- */
 
-struct open_file {
-    uint64_t id;
-    uint64_t nodeid;
-    uint64_t ino; /* what /proc shows of an alias (file/inode.h), sooner or later */
-    int access;
-    pid_t opener;
-    uint64_t opened_us; /* 0: unknown */
-    bool lost;
-    bool locked;
-    bool is_used; /* by the request in question */
-};
-
-struct lost_descriptors {
-    dev_t device;
-    uint64_t loss;
-    uint64_t closes;
-    struct previous_holders *previous; /* or NULL */
-    bool any;                          /* of the files is lost */
-    size_t count;
-    struct open_file *files;
-};
-
-static void add_files(struct array *files, const struct inode *inode, const struct handle *through)
+static bool has_lost_handle(const struct lost_files *files, struct file_id id)
 {
-    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
-        if (h->opened && !h->released)
-            *(struct open_file *)array_extend(files, sizeof(struct open_file)) =
-                (struct open_file){.id = h->id.key,
-                                   .nodeid = h->nodeid,
-                                   .ino = nodeid_tree(h->nodeid) | handle_ino(h),
-                                   .access = h->flags & O_ACCMODE,
-                                   .opener = handle_opener(h),
-                                   .opened_us = h->opened_us,
-                                   .lost = h->lost,
-                                   .locked = lock_owner_through(h),
-                                   .is_used = h == through};
-}
-
-static const struct handle *first_lost(const struct inode *inode)
-{
-    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
-        if (h->lost)
-            return h;
-    return NULL;
-}
-
-struct lost_descriptors *lost_descriptors_collect(struct mount *m, const struct handle *through)
-{
-    struct array files = {0};
-    struct lost_descriptors *lost = memory_zalloc(sizeof(*lost));
-    lost->device = m->device;
-    lost->loss = m->fencing.fence.loss;
-    lost->closes = m->fencing.fence.closes;
-    lost->previous = m->fencing.fence.has_previous_holders
-                         ? previous_holders_copy(m->fencing.fence.previous)
-                         : NULL;
-    lost->any = !list_is_empty(&m->files.lost);
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
-        if (h == first_lost(h->inode))
-            add_files(&files, h->inode, through);
-    for (size_t i = 0; lost->previous && i < previous_holders_count(lost->previous); i++) {
-        const struct inode *inode = inode_find(m, previous_holders_ino(lost->previous, i));
-        if (inode && !first_lost(inode)) /* a repetition is harmless: none of them is traced */
-            add_files(&files, inode, through);
-    }
-    lost->files = (struct open_file *)(void *)files.data;
-    lost->count = files.bytes / sizeof(struct open_file);
-    return lost;
-}
-
-void lost_descriptors_free(struct lost_descriptors *lost)
-{
-    previous_holders_free(lost->previous);
-    memory_free(lost->files);
-    memory_free(lost);
-}
-
-static bool is_of(const struct open_file *file, uint64_t ino)
-{
-    return ino == file->nodeid || ino == file->ino;
-}
-
-static bool may_be(const struct descriptor *d, const struct open_file *file)
-{
-    return is_of(file, d->file.ino) && (d->flags & O_ACCMODE) == file->access;
-}
-
-static bool has_lost_handle(const void *ctx, struct file_id id)
-{
-    const struct lost_descriptors *lost = ctx;
-    for (size_t i = 0; i < lost->count; i++)
-        if (lost->files[i].lost && is_of(&lost->files[i], id.ino))
-            return file_id_may_be_on(id, lost->device);
+    if (file_id_may_be_on(id, files->device))
+        array_for_each (const struct open_file, file, &files->lost)
+            if (open_file_is(file, id.ino))
+                return true;
     return false;
+}
+
+bool lost_descriptors_concern(const void *lost_files, struct file_id file)
+{
+    const struct lost_files *files = lost_files;
+    return has_lost_handle(files, file) || previous_holders_concern(&files->dead_locks, file);
 }
 
 /* A daemon outlives its opener by months. Reading a start time blocks during execve(2). */
-static bool has_reused_id(const struct open_file *file)
+static bool has_reused_id(struct process_table *t, const struct open_file *file)
 {
-    return file->opened_us && process_phase(file->opener) == PROCESS_LIVES &&
-           process_started_us(file->opener) > file->opened_us;
+    return file->opened_us && process_table_lives(t, file->opener) &&
+           (uint64_t)process_table_fact(t, file->opener, FACT_STARTED_US) > file->opened_us;
 }
 
-/* A lost handle that the process has opened; or with !is_lost, a sound one of such a file. */
-static const struct open_file *find_opened(const struct lost_descriptors *lost, pid_t thread,
-                                           bool is_lost)
+const struct open_file *lost_descriptors_opened(const struct holder_search *s,
+                                                const struct array *files, pid_t thread)
 {
-    pid_t process = process_id(thread), last = 0;
-    for (size_t i = 0; process && i < lost->count; i++) {
-        const struct open_file *file = &lost->files[i];
-        if (file->lost != is_lost || file->opener == last)
-            continue;
-        if (process_id(file->opener) != process)
-            last = file->opener;
-        else if (!has_reused_id(file))
+    const pid_t process = process_table_id(s->table, thread);
+    array_for_each (const struct open_file, file, files)
+        if (process && process_table_id(s->table, file->opener) == process &&
+            !has_reused_id(s->table, file))
             return file;
-    }
     return NULL;
 }
 
-bool lost_descriptors_opened_by(const struct lost_descriptors *lost, pid_t thread)
+/* Whether the sound handle explains one descriptor or mapping of that process. */
+static bool explains(const struct holder_search *s, const struct open_file *file, pid_t process)
 {
-    return find_opened(lost, thread, true) != NULL;
+    if (!process || process_table_id(s->table, file->opener) != process)
+        return false;
+    if (file->is_locked || file->is_used)
+        return true;
+    return file->opener_had_lost == ANSWER_UNKNOWN
+               ? !lost_descriptors_opened(s, &s->files->lost, process)
+               : file->opener_had_lost == ANSWER_NO;
 }
 
-static bool is_known_holder(const struct lost_descriptors *lost, pid_t process)
+/* ---- Descriptors ---- */
+
+static bool may_be(const struct holder_search *s, const struct descriptor *d,
+                   const struct open_file *file)
 {
-    const enum finding_state state = search_cache_state(lost->loss, process);
-    return state == FINDING_NONE ? lost_descriptors_opened_by(lost, process)
-                                 : state == FINDING_HOLDER;
+    return open_file_is(file, d->file.ino) && (d->flags & O_ACCMODE) == file->access &&
+           file_id_may_be_on(d->file, s->files->device);
 }
 
-/* Whether the handle explains one descriptor or mapping of that process. */
-static bool explains(const struct open_file *file, pid_t process, bool is_holder)
+static const struct open_file *find_lost_like(const struct holder_search *s,
+                                              const struct descriptor *d)
 {
-    return !file->lost && (!is_holder || file->locked || file->is_used) &&
-           process_id(file->opener) == process;
+    array_for_each (const struct open_file, file, &s->files->lost)
+        if (may_be(s, d, file))
+            return file;
+    return NULL;
 }
 
-/* ---- A process's descriptors that look like lost ones ---- */
-
-static bool looks_lost(const struct lost_descriptors *lost, const struct descriptor *d)
+static const struct descriptors *parents_descriptors(const struct holder_search *s, pid_t thread)
 {
-    for (size_t i = 0; i < lost->count; i++)
-        if (lost->files[i].lost && may_be(d, &lost->files[i]))
-            return true;
-    return false;
+    const pid_t parent = process_table_parent(s->table, thread);
+    return process_table_descriptors(s->table, process_table_live_thread(s->table, parent),
+                                     DESCRIPTORS_ALL);
 }
 
-static struct descriptors find_suspects(const struct lost_descriptors *lost, pid_t thread)
+/* Whether the process has opened all its descriptors that look like `lost` and are not inherited.
+ */
+static bool has_opened_enough(const struct holder_search *s, const struct descriptors *own,
+                              const struct open_file *lost)
 {
-    struct descriptors s = descriptors_find(process_live_thread(thread), DESCRIPTORS_ALL,
-                                            (struct file_filter){has_lost_handle, lost});
-    const int all = s.count;
-    s.count = 0;
-    for (int i = 0; i < all; i++)
-        if (looks_lost(lost, &s.items[i]))
-            s.items[s.count++] = s.items[i];
-    return s;
+    const struct descriptors *parent = parents_descriptors(s, own->thread);
+    const pid_t process = process_table_id(s->table, own->thread);
+    int spare = 0;
+    array_for_each (const struct open_file, file, &s->files->sound)
+        spare += file->access == lost->access &&
+                 (open_file_is(file, lost->nodeid) || open_file_is(file, lost->ino)) &&
+                 explains(s, file, process);
+    for (int i = 0, at; spare >= 0 && i < own->count; i++)
+        spare -= may_be(s, &own->items[i], lost) && !process_table_is_duplicate(own, i) &&
+                 process_table_shares(own, i, parent, &at) != ANSWER_YES;
+    return spare >= 0;
 }
 
-/* ---- Tracing ---- */
+/* What is known of one descriptor, or of all that look like one lost handle and are not inherited.
+ */
+struct verdict {
+    struct map_link link;
+    bool is_sound;
+};
 
-static bool are_alike(const struct descriptor *a, const struct descriptor *b)
+static const struct verdict *find_verdict(const struct holder_search *s, uint64_t key)
 {
-    return a->file.ino == b->file.ino && ((a->flags ^ b->flags) & O_ACCMODE) == 0;
+    return map_entry(map_find(&s->verdicts, key), struct verdict, link);
 }
 
-/* The index of the first of `in` that is the same open file as descriptor k of `of`; or -1. */
-static int find_same(const struct descriptors *of, int k, const struct descriptors *in)
+static bool add_verdict(struct holder_search *s, uint64_t key, bool is_sound)
 {
-    for (int i = 0; i < in->count; i++)
-        if (are_alike(&of->items[k], &in->items[i]) &&
-            descriptors_compare(of, k, in, i) == SAMENESS_SAME)
-            return i;
-    return -1;
+    struct verdict *verdict = memory_alloc(sizeof(*verdict));
+    verdict->is_sound = is_sound;
+    map_insert(&s->verdicts, key, &verdict->link);
+    return is_sound;
 }
 
-static bool has_opened_enough(const struct lost_descriptors *lost, const struct descriptors *root,
-                              int k, const struct descriptors *parent)
+static uint64_t key_of(pid_t thread, int number)
 {
-    int unexplained = 0;
-    for (int i = 0; i < root->count; i++) {
-        if (!are_alike(&root->items[i], &root->items[k]))
-            continue;
-        int first = find_same(root, i, root);
-        bool is_duplicate = first >= 0 && first < i;
-        unexplained += !is_duplicate && find_same(root, i, parent) < 0;
+    return (uint64_t)thread << 32 | (uint32_t)number;
+}
+
+static bool is_own_sound(struct holder_search *s, const struct descriptors *own,
+                         const struct open_file *lost)
+{
+    const int index = (int)(lost - array_items(const struct open_file, &s->files->lost));
+    const uint64_t key = key_of(own->thread, -1 - index);
+    const struct verdict *known = find_verdict(s, key);
+    return known ? known->is_sound : add_verdict(s, key, has_opened_enough(s, own, lost));
+}
+
+/* Item k looks like `lost`. */
+static bool is_sound(struct holder_search *s, const struct descriptors *own, int k,
+                     const struct open_file *lost)
+{
+    uint64_t keys[PROCESS_MAX_GENERATIONS]; /* of the ancestors on the way */
+    int count = 0;
+    const struct verdict *known = NULL;
+    while (!known && count < PROCESS_MAX_GENERATIONS) {
+        const struct descriptors *parent = parents_descriptors(s, own->thread);
+        if (process_table_shares(own, k, parent, &k) != ANSWER_YES)
+            break;
+        own = parent;
+        keys[count] = key_of(own->thread, own->items[k].number);
+        known = find_verdict(s, keys[count]);
+        count += !known;
     }
-    const pid_t process = process_id(root->thread);
-    const bool is_holder = is_known_holder(lost, process);
-    for (size_t i = 0; process && unexplained > 0 && i < lost->count; i++) {
-        const struct open_file *file = &lost->files[i];
-        unexplained -= may_be(&root->items[k], file) && explains(file, process, is_holder);
-    }
-    return unexplained <= 0;
-}
-
-static bool is_sound(const struct lost_descriptors *lost, const struct descriptors *own, int k)
-{
-    struct descriptors child = *own;
-    for (;;) {
-        struct descriptors parent = find_suspects(lost, process_parent(child.thread));
-        int inherited = find_same(&child, k, &parent);
-        bool sound = inherited < 0 && has_opened_enough(lost, &child, k, &parent);
-        if (child.items != own->items)
-            descriptors_free(&child);
-        if (inherited < 0) {
-            descriptors_free(&parent);
-            return sound;
-        }
-        child = parent;
-        k = inherited;
-    }
+    const bool sound =
+        known ? known->is_sound : count < PROCESS_MAX_GENERATIONS && is_own_sound(s, own, lost);
+    while (count > 0)
+        add_verdict(s, keys[--count], sound);
+    return sound;
 }
 
 /* ---- Mappings ---- */
 
-static bool may_map(const struct open_file *file, const struct mapping *mapping)
+static bool may_map(const struct holder_search *s, const struct open_file *file,
+                    const struct mapping *mapping)
 {
-    return is_of(file, mapping->file.ino) && file->access != O_WRONLY;
+    return open_file_is(file, mapping->file.ino) && file->access != O_WRONLY &&
+           file_id_may_be_on(mapping->file, s->files->device);
 }
 
-static bool mapping_looks_lost(const struct lost_descriptors *lost, const struct mapping *mapping)
+static bool has_mapping(struct process_table *t, pid_t process, const struct mapping *mapping)
 {
-    for (size_t i = 0; i < lost->count; i++)
-        if (lost->files[i].lost && may_map(&lost->files[i], mapping))
+    const struct maps *maps = process_table_maps(t, process_table_live_thread(t, process));
+    for (int i = 0; i < maps->count; i++)
+        if (maps->items[i].address == mapping->address &&
+            maps->items[i].file.ino == mapping->file.ino)
             return true;
     return false;
 }
 
-static bool has_mapping(const struct lost_descriptors *lost, pid_t process,
-                        const struct mapping *mapping)
+static pid_t trace_mapping(struct process_table *t, pid_t thread, const struct mapping *mapping)
 {
-    bool found = false;
-    struct maps maps =
-        maps_find(process_live_thread(process), (struct file_filter){has_lost_handle, lost});
-    for (int i = 0; !found && i < maps.count; i++)
-        found = maps.items[i].address == mapping->address &&
-                maps.items[i].file.ino == mapping->file.ino;
-    maps_free(&maps);
-    return found;
+    pid_t highest = process_table_id(t, thread);
+    for (int i = 0;
+         i < PROCESS_MAX_GENERATIONS && has_mapping(t, process_table_parent(t, highest), mapping);
+         i++)
+        highest = process_table_parent(t, highest);
+    return highest;
 }
 
-static bool is_mapping_sound(const struct lost_descriptors *lost, pid_t thread,
-                             const struct mapping *mapping)
+static bool is_mapping_lost(const struct holder_search *s, pid_t thread,
+                            const struct mapping *mapping)
 {
-    bool sound = false;
-    pid_t root = process_id(thread);
-    for (pid_t parent; has_mapping(lost, parent = process_parent(root), mapping);)
-        root = parent;
-    const bool is_holder = is_known_holder(lost, root);
-    for (size_t i = 0; i < lost->count; i++) {
-        const struct open_file *file = &lost->files[i];
-        if (!may_map(file, mapping) || process_id(file->opener) != root)
-            continue;
-        if (file->lost)
-            return false;
-        sound = sound || explains(file, root, is_holder);
-    }
-    return sound;
-}
-
-/* ---- Searching one process ---- */
-
-struct search {
-    struct array evidence;
-    bool hidden;    /* /proc does not show its descriptors */
-    bool has_sound; /* a descriptor that only looks lost */
-    bool executes;  /* so devices and kcmp(2) have not told */
-};
-
-static size_t count_evidence(const struct search *s)
-{
-    return s->evidence.bytes / sizeof(struct evidence);
-}
-
-static struct evidence evidence_at(const struct search *s, size_t i)
-{
-    return ((const struct evidence *)(const void *)s->evidence.data)[i];
-}
-
-/* One for each file is enough. */
-static void add_evidence(struct search *s, uint64_t ino, int number)
-{
-    for (size_t i = 0; i < count_evidence(s); i++)
-        if (evidence_at(s, i).ino == ino)
-            return;
-    *(struct evidence *)array_extend(&s->evidence, sizeof(struct evidence)) =
-        (struct evidence){ino, number};
-}
-
-static void search_descriptors(const struct lost_descriptors *lost, pid_t thread, struct search *s)
-{
-    struct descriptors own = find_suspects(lost, thread);
-    s->hidden = own.extent == DESCRIPTORS_HIDDEN;
-    s->executes = own.executes;
-    for (int k = 0; k < own.count; k++) {
-        if (is_sound(lost, &own, k))
-            s->has_sound = true;
-        else
-            add_evidence(s, own.items[k].file.ino, own.items[k].number);
-    }
-    descriptors_free(&own);
-}
-
-static void search_mappings(const struct lost_descriptors *lost, pid_t thread, struct search *s)
-{
-    struct maps maps = maps_find(thread, (struct file_filter){has_lost_handle, lost});
-    for (int i = 0; i < maps.count; i++)
-        if (mapping_looks_lost(lost, &maps.items[i]) &&
-            !is_mapping_sound(lost, thread, &maps.items[i]))
-            add_evidence(s, maps.items[i].file.ino, EVIDENCE_MAPPING);
-    maps_free(&maps);
-}
-
-static struct search search_process(const struct lost_descriptors *lost, pid_t thread,
-                                    bool with_mappings)
-{
-    struct search s = {0};
-    if (lost->previous)
-        previous_holders_examine(lost->previous, thread, with_mappings, &s.evidence);
-    if (lost->any)
-        search_descriptors(lost, thread, &s);
-    if (lost->any && with_mappings)
-        search_mappings(lost, thread, &s);
-    if (count_evidence(&s) > 0)
-        search_cache_note_evidence(lost->loss, process_id(thread));
-    return s;
-}
-
-/* ---- Not searching it again ---- */
-
-static bool is_concerned(const void *ctx, struct file_id file)
-{
-    const struct lost_descriptors *lost = ctx;
-    return has_lost_handle(lost, file) ||
-           (lost->previous && previous_holders_concern(lost->previous, file));
-}
-
-/* False if the process cannot be identified, or looks different for the moment. */
-static bool begin_key(const struct lost_descriptors *lost, pid_t thread, bool with_mappings,
-                      struct finding_key *key)
-{
-    const pid_t process = process_id(thread);
-    if (!process || process_phase(thread) == PROCESS_EXECUTES)
+    bool looks_lost = false;
+    array_for_each (const struct open_file, file, &s->files->lost)
+        looks_lost |= may_map(s, file, mapping);
+    if (!looks_lost)
         return false;
-    *key = (struct finding_key){.loss = lost->loss,
-                                .closes = lost->closes,
-                                .process = process,
-                                .started_us = process_started_us(process),
-                                .asked_us = clock_boot_us(),
-                                .skips_mappings = !with_mappings};
+    const pid_t highest = trace_mapping(s->table, thread, mapping);
+    array_for_each (const struct open_file, file, &s->files->lost)
+        if (may_map(s, file, mapping) && process_table_id(s->table, file->opener) == highest)
+            return true;
+    array_for_each (const struct open_file, file, &s->files->sound)
+        if (may_map(s, file, mapping) && explains(s, file, highest))
+            return false;
     return true;
 }
 
-/* False likewise, or if its descriptors are hidden. */
-static bool complete_key(const struct lost_descriptors *lost, pid_t thread, struct finding_key *key)
+/* ---- One process ---- */
+
+static bool has_evidence(const struct finding *f, uint64_t ino)
 {
-    struct descriptors own =
-        descriptors_find(thread, DESCRIPTORS_MOST, (struct file_filter){is_concerned, lost});
-    key->is_partial = own.extent == DESCRIPTORS_PARTIAL;
-    for (int i = 0; i < own.count; i++)
-        key->files =
-            (key->files ^ own.items[i].file.ino ^ (uint64_t)(own.items[i].number + 1) << 20) *
-            0x9e3779b97f4a7c15u;
-    for (size_t i = 0; (own.count || key->is_partial) && i < lost->count; i++)
-        if (explains(&lost->files[i], key->process, false)) /* a count may rest on them */
-            key->files = (key->files ^ lost->files[i].id) * 0x9e3779b97f4a7c15u;
-    descriptors_free(&own);
-    return own.extent != DESCRIPTORS_HIDDEN && !own.executes;
-}
-
-/* An ancestor has passed nothing that it received since on to a child that it had already. */
-static bool was_clear_after_fork(const struct finding_key *key, pid_t child)
-{
-    const uint64_t cleared_us = child ? search_cache_cleared_us(key) : 0;
-    return cleared_us && process_phase(child) == PROCESS_LIVES &&
-           !process_is_younger(child, cleared_us);
-}
-
-/* A holder may have unmapped the file, or put a sound descriptor of it under the same number. */
-static bool still_holds(const struct lost_descriptors *lost, pid_t thread, const struct search *s)
-{
-    bool holds = count_evidence(s) == 0 || !find_opened(lost, thread, false);
-    for (size_t i = 0; holds && i < count_evidence(s); i++) {
-        const struct evidence e = evidence_at(s, i);
-        if (e.number == EVIDENCE_MAPPING)
-            return false;
-        struct descriptors now =
-            descriptors_find_at(thread, e.number, (struct file_filter){is_concerned, lost});
-        holds = now.count == 1 && now.items[0].file.ino == e.ino;
-        descriptors_free(&now);
-    }
-    return holds;
-}
-
-/* `child`: for which it is searched as an ancestor; or 0. */
-static struct search search_once(const struct lost_descriptors *lost, pid_t thread,
-                                 bool with_mappings, pid_t child)
-{
-    struct finding_key key;
-    struct search s = {0};
-    bool has_key = begin_key(lost, thread, with_mappings, &key);
-    if (has_key && was_clear_after_fork(&key, child))
-        return s;
-    has_key = has_key && complete_key(lost, thread, &key);
-    if (has_key && search_cache_get(&key, &s.evidence) && still_holds(lost, thread, &s))
-        return s;
-    array_free(&s.evidence);
-    s = search_process(lost, thread, with_mappings);
-    bool may_mix_up = count_evidence(&s) > 0 && (s.has_sound || find_opened(lost, thread, false));
-    if (has_key && !s.hidden && !s.executes && !may_mix_up)
-        search_cache_put(&key, &s.evidence);
-    return s;
-}
-
-/* ---- Ancestors ---- */
-
-/* The caller's process and its ancestors, as far as they have been examined. */
-struct lineage {
-    const struct lost_descriptors *lost;
-    bool with_mappings;
-    bool counts_openers; /* also where /proc shows that they have no descriptor */
-    struct lost_holder found;
-    int count;
-    pid_t processes[256];
-};
-
-static bool is_locked_again(const struct lineage *below, uint64_t ino)
-{
-    const struct lost_descriptors *lost = below->lost;
-    for (size_t k = 0; k < lost->count; k++) {
-        const struct open_file *file = &lost->files[k];
-        bool counts = file->locked && is_of(file, ino);
-        pid_t opener = counts && below->count ? process_id(file->opener) : 0;
-        for (int i = 0; opener && i < below->count; i++)
-            if (below->processes[i] == opener)
-                return true;
-    }
+    array_for_each (const struct evidence, e, &f->evidence)
+        if (e->ino == ino)
+            return true;
     return false;
 }
 
-/* An opener that has taken the lock again has closed the lost descriptor. */
-static uint64_t find_lost_by_opener(const struct lineage *below, pid_t thread)
+static void add_evidence(struct finding *f, uint64_t ino, int number)
 {
-    const struct lost_descriptors *lost = below->lost;
-    const struct open_file *opened = find_opened(lost, thread, true);
-    if (!opened || is_locked_again(below, opened->nodeid))
-        return 0;
-    for (size_t i = 0; i < lost->count; i++)
-        if (lost->files[i].locked && is_of(&lost->files[i], opened->nodeid) &&
-            explains(&lost->files[i], process_id(thread), true))
-            return 0;
-    return opened->nodeid;
+    if (!has_evidence(f, ino))
+        *array_add(struct evidence, &f->evidence) = (struct evidence){ino, number};
 }
 
-static bool examine(struct lineage *below, pid_t caller)
+static struct finding search(struct holder_search *s, pid_t thread, bool with_mappings)
 {
-    const struct lost_descriptors *lost = below->lost;
-    const pid_t thread = process_live_thread(caller);
-    const pid_t child = below->count ? below->processes[below->count - 1] : 0;
-    struct search s = below->counts_openers
-                          ? search_process(lost, thread, false)
-                          : search_once(lost, thread, below->with_mappings, child);
-    uint64_t found = s.hidden || below->counts_openers ? find_lost_by_opener(below, thread) : 0;
-    for (size_t i = 0; !found && i < count_evidence(&s); i++)
-        if (!is_locked_again(below, evidence_at(&s, i).ino))
-            found = evidence_at(&s, i).ino;
-    array_free(&s.evidence);
-    if (found) {
-        const pid_t process = process_id(thread);
-        below->found = (struct lost_holder){process ? process : thread, found};
+    struct finding f = {0};
+    bool has_sound = false;
+    const struct descriptors *own = process_table_descriptors(s->table, thread, DESCRIPTORS_ALL);
+    array_for_each (const struct dead_lock, lock, &s->files->dead_locks) {
+        int number = EVIDENCE_MAPPING;
+        if (previous_holders_held(s->table, lock, thread, with_mappings, &number) == ANSWER_YES)
+            add_evidence(&f, lock->entry.ino, number);
     }
-    return found;
-}
-
-static bool examine_lineage(struct lineage *below, pid_t thread, bool ancestors)
-{
-    const int most = sizeof(below->processes) / sizeof(below->processes[0]);
-    bool found = examine(below, thread);
-    pid_t process = ancestors ? process_id(thread) : 0;
-    while (!found && process && below->count < most) {
-        below->processes[below->count++] = process;
-        process = process_parent(process);
-        found = process && examine(below, process);
+    for (int k = 0; k < own->count; k++) {
+        const struct open_file *lost = find_lost_like(s, &own->items[k]);
+        if (lost && is_sound(s, own, k, lost))
+            has_sound = true;
+        else if (lost)
+            add_evidence(&f, own->items[k].file.ino, own->items[k].number);
     }
-    return found;
+    const struct maps *maps = with_mappings ? process_table_maps(s->table, thread) : NULL;
+    for (int i = 0; maps && i < maps->count; i++)
+        if (is_mapping_lost(s, thread, &maps->items[i]))
+            add_evidence(&f, maps->items[i].file.ino, EVIDENCE_MAPPING);
+    const bool is_hidden = own->extent == DESCRIPTORS_HIDDEN;
+    f.answer = f.evidence.bytes ? ANSWER_YES : is_hidden ? ANSWER_UNKNOWN : ANSWER_NO;
+    f.may_change =
+        is_hidden || own->executes ||
+        (f.evidence.bytes && (has_sound || lost_descriptors_opened(s, &s->files->sound, thread)));
+    return f;
 }
 
-struct lost_holder lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread,
-                                       bool ancestors)
+struct kept_finding {
+    struct map_link link;
+    struct finding finding;
+};
+
+struct finding lost_descriptors_find(struct holder_search *s, pid_t thread, enum search_kind kind)
 {
-    struct lineage below = {.lost = lost, .with_mappings = true};
-    bool goes_on = examine_lineage(&below, thread, ancestors) && ancestors;
-    for (int i = 0; goes_on && i < PROCESS_MAX_GENERATIONS; i++) {
-        const pid_t parent = process_parent(below.found.process);
-        goes_on = parent && examine(&below, parent);
+    const uint64_t key = key_of(thread, kind == SEARCH_ALL);
+    struct kept_finding *kept = map_entry(map_find(&s->findings, key), struct kept_finding, link);
+    if (!kept) {
+        kept = memory_alloc(sizeof(*kept));
+        kept->finding = search(s, thread, kind == SEARCH_ALL);
+        map_insert(&s->findings, key, &kept->link);
     }
-    return below.found;
+    struct finding copy = {.answer = kept->finding.answer, .may_change = kept->finding.may_change};
+    array_append(&copy.evidence, kept->finding.evidence.data, kept->finding.evidence.bytes);
+    return copy;
 }
 
-struct lost_holder lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread,
-                                            bool ancestors)
+struct holder_search lost_descriptors_begin(const struct lost_files *files,
+                                            struct process_table *table)
 {
-    struct lineage below = {.lost = lost, .counts_openers = true};
-    examine_lineage(&below, thread, ancestors);
-    return below.found;
+    struct holder_search s = {.files = files, .table = table};
+    map_init(&s.findings);
+    map_init(&s.verdicts);
+    return s;
 }
 
-bool lost_descriptors_are_shown(const struct lost_descriptors *lost, pid_t thread)
+void lost_descriptors_end(struct holder_search *s)
 {
-    struct lineage below = {.lost = lost};
-    return examine_lineage(&below, thread, true);
+    map_for_each (link, &s->findings)
+        array_free(&map_entry(link, struct kept_finding, link)->finding.evidence);
+    map_free_all(&s->findings, offsetof(struct kept_finding, link));
+    map_free_all(&s->verdicts, offsetof(struct verdict, link));
 }

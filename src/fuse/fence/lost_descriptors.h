@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * lost_descriptors.h - whether a process has a descriptor whose lock was lost (fence.h).
+ * lost_descriptors.h - whether one process has a descriptor whose lock was lost (fence.h).
  *
  * /proc shows a descriptor's file and access mode, but not its handle, and the file may be open
- * again by now: the next `flock lock cmd` has the same one. So a descriptor that looks like a lost
- * one is traced to its *root*, the highest ancestor that shares it (kcmp(2)). It is sound if the
- * root has itself opened a sound handle for each such descriptor that it did not inherit.
+ * again by now: the next `flock lock cmd` has the same one. A handle that is not lost is *sound*.
+ * So a descriptor that looks like a lost one is traced to the highest ancestor that shares it
+ * (kcmp(2)). It is sound if that process has itself opened a sound handle for each such descriptor
+ * that it did not inherit.
  *
- * That count may be out of date: a thread that polls the lock has closed its handle before the
- * mount hears of it. So for a root that is known as a holder (search_cache.h), a handle counts only
- * if it has a lock, or if the request in question has come through it.
+ * That count may be too high: a thread that polls the lock has closed its handle before the mount
+ * hears of it. So for a process that had a lost descriptor when it was last searched, a handle
+ * counts only if it has a lock, or if the request in question has come through it. The count is
+ * never too low (fence_inquiry.h).
  *
  * What cannot be traced counts as lost: a descriptor that came over a socket, or whose opener has
  * exited or closed its copy.
@@ -18,56 +20,88 @@
  * with a lost handle is traced to the highest ancestor that has it at the same address, and is
  * sound if that one has opened a sound handle of the file, and no lost one.
  *
- * A process is searched once after each loss (search_cache.h), and again when its descriptors of
- * those files have changed, or it or a holder has closed a lost one. The kernel tells a file system
- * nothing of one that comes over a socket (receive_fd()), and that may take the number of any that
- * was just closed. So each question lists DESCRIPTORS_MOST, and a process with more is searched
- * again once a second. That delay only concerns a process that never had the lock while it was
- * valid. To list all for each change would make strangers pay for what they have open.
- *
- * Thread: lost_descriptors_collect() the loop's; the questions an inquiry's.
+ * Thread: an inquiry's. It reads only its arguments.
  */
 #ifndef RAFTFS_FUSE_FENCE_LOST_DESCRIPTORS_H
 #define RAFTFS_FUSE_FENCE_LOST_DESCRIPTORS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-#include <sys/types.h>
+#include "base/array.h"
+#include "base/map.h"
+#include "fuse/caller/process_table.h"
 
-struct handle;
-struct lost_descriptors;
-struct mount;
-
-/* A copy of what the mount knows now of the files that have lost handles. `through` may be NULL. */
-struct lost_descriptors *lost_descriptors_collect(struct mount *m, const struct handle *through);
-void lost_descriptors_free(struct lost_descriptors *lost);
-
-struct lost_holder {
-    pid_t process; /* 0: none */
-    uint64_t ino;  /* of one of its lost descriptors */
+/* A handle. */
+struct open_file {
+    uint64_t id;
+    uint64_t nodeid;
+    uint64_t ino; /* what /proc shows of an alias (file/inode.h), sooner or later */
+    int access;
+    pid_t opener;       /* a thread */
+    uint64_t opened_us; /* 0: unknown */
+    bool is_locked;
+    bool is_used;                /* by the request in question */
+    enum answer opener_had_lost; /* a lost descriptor, when it was last searched */
 };
 
-/*
- * Whether the thread's process has one, here or on an earlier mount (previous_holders.h); or with
- * `ancestors` one of those, unless a process below it holds a lock on the same file now. Where
- * /proc is closed, only an opener is known to. Of several such ancestors in a row, gives the
- * highest.
- */
-struct lost_holder lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread,
-                                       bool ancestors);
+static inline bool open_file_is(const struct open_file *file, uint64_t ino)
+{
+    return ino == file->nodeid || ino == file->ino;
+}
 
-/*
- * The same without reading mappings, which munmap(2) blocks while it waits for writeback. In their
- * place an opener counts even without the descriptor. That also suits the moment after a loss, when
- * it may have just closed it.
- */
-struct lost_holder lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread,
-                                            bool ancestors);
+/* A copy of what the mount knows of the files whose locks were lost. */
+struct lost_files {
+    dev_t device;
+    uint64_t loss; /* these two are struct fence's */
+    uint64_t closes;
+    uint64_t copied_us;      /* clock_boot_us() */
+    struct array lost;       /* of struct open_file */
+    struct array sound;      /* likewise */
+    struct array dead_locks; /* previous_holders.h */
+};
 
-/* Likewise with ancestors, but an opener needs a descriptor too. */
-bool lost_descriptors_are_shown(const struct lost_descriptors *lost, pid_t thread);
+/* Whether it is one of those files, on this mount or a dead one. A filter for a table. */
+bool lost_descriptors_concern(const void *lost_files, struct file_id file);
 
-/* Whether the thread's process has opened a lost handle. */
-bool lost_descriptors_opened_by(const struct lost_descriptors *lost, pid_t thread);
+enum { EVIDENCE_MAPPING = -1 };
+
+/* A lost descriptor or mapping. */
+struct evidence {
+    uint64_t ino;
+    int number; /* or EVIDENCE_MAPPING */
+};
+
+struct finding {
+    enum answer answer;    /* unknown: no evidence, but its descriptors are hidden */
+    struct array evidence; /* one for each file; the caller frees it */
+    bool may_change;       /* although the process keeps the same numbers of the same files */
+};
+
+enum search_kind {
+    SEARCH_ALL,
+    SEARCH_DESCRIPTORS, /* no mappings, which munmap(2) blocks while it waits for writeback */
+    SEARCH_AT_LOSS,     /* likewise; but an opener counts, since it may have just closed it */
+};
+
+/* The searches of one inquiry. */
+struct holder_search {
+    const struct lost_files *files;
+    struct process_table *table;
+    /* search_cache_find(); or NULL, and lineage.h remembers nothing from earlier inquiries. */
+    struct finding (*find)(struct holder_search *s, pid_t thread, enum search_kind kind,
+                           pid_t child);
+    struct map findings; /* these two are lost_descriptors.c's */
+    struct map verdicts;
+};
+
+/* The table must want what lost_descriptors_concern() does. */
+struct holder_search lost_descriptors_begin(const struct lost_files *files,
+                                            struct process_table *table);
+void lost_descriptors_end(struct holder_search *s);
+
+/* Searches a live thread's process, also for the locks of dead mounts. */
+struct finding lost_descriptors_find(struct holder_search *s, pid_t thread, enum search_kind kind);
+
+/* One of `lost` or `sound` that the thread's process has opened; or NULL. */
+const struct open_file *lost_descriptors_opened(const struct holder_search *s,
+                                                const struct array *files, pid_t thread);
 
 #endif

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/fence/passed_descriptors.h"
 
-#include "base/array.h"
+#include "base/array_items.h"
 #include "base/memory.h"
-#include "fuse/caller/inquiry.h"
-#include "fuse/caller/process.h"
+#include "fuse/fence/fence_inquiry.h"
 #include "fuse/fence/handle_users.h"
-#include "fuse/fence/lost_descriptors.h"
-#include "fuse/fence/process_scan.h"
+#include "fuse/fence/lineage.h"
+#include "fuse/fence/scan_passes.h"
 #include "fuse/fence/search_cache.h"
 #include "fuse/file/handle.h"
 
@@ -60,69 +59,65 @@ void passed_descriptors_note_close(const struct handle *closed, pid_t thread)
 /* ---- Examining a file's users ---- */
 
 struct examination {
-    struct inquiry inquiry;
+    struct fence_inquiry inquiry;
     void (*done)(void *ctx, bool is_clear);
     void *ctx;
-    struct lost_descriptors *lost;
     struct array processes; /* of pid_t */
     bool has_found;
 };
 
-static void add_process(struct array *processes, pid_t process)
+static void ask(struct fence_inquiry *q, struct holder_search *search)
 {
-    const pid_t *all = (const void *)processes->data;
-    for (size_t i = 0; i < processes->bytes / sizeof(*all); i++)
-        if (all[i] == process)
-            return;
-    if (process)
-        array_append(processes, &process, sizeof(process));
+    struct examination *e = (struct examination *)q;
+    array_for_each (const pid_t, process, &e->processes)
+        e->has_found =
+            e->has_found || lineage_find(search, *process, SEARCH_DESCRIPTORS).answer == ANSWER_YES;
 }
 
-static void ask(struct inquiry *inquiry)
+static void on_answered(struct fence_inquiry *q, bool known)
 {
-    struct examination *e = (struct examination *)inquiry;
-    const pid_t *all = (const void *)e->processes.data;
-    for (size_t i = 0; !e->has_found && i < e->processes.bytes / sizeof(*all); i++)
-        e->has_found = lost_descriptors_are_shown(e->lost, all[i]);
-}
-
-static void on_answered(struct inquiry *inquiry, bool known)
-{
-    const struct examination *e = (struct examination *)inquiry;
+    const struct examination *e = (struct examination *)q;
     e->done(e->ctx, known && !e->has_found);
 }
 
-static void destroy(struct inquiry *inquiry)
+static void destroy(struct fence_inquiry *q)
 {
-    struct examination *e = (struct examination *)inquiry;
-    lost_descriptors_free(e->lost);
-    array_free(&e->processes);
+    array_free(&((struct examination *)q)->processes);
+}
+
+static void add_process(struct array *processes, pid_t process)
+{
+    array_for_each (const pid_t, listed, processes)
+        if (*listed == process)
+            return;
+    if (process)
+        *array_add(pid_t, processes) = process;
 }
 
 void passed_descriptors_examine(const struct inode *inode, void (*done)(void *ctx, bool is_clear),
                                 void *ctx)
 {
     struct mount *m = inode->mount;
-    const struct user *users = (const void *)m->fencing.fence.users.data;
     pid_t opener = 0;
     struct examination *e = memory_alloc(sizeof(*e));
-    *e = (struct examination){.inquiry = {.ask = ask, .answered = on_answered, .destroy = destroy},
-                              .done = done,
-                              .ctx = ctx,
-                              .lost = lost_descriptors_collect(m, NULL)};
+    *e = (struct examination){
+        .inquiry = {.ask = ask, .answered = on_answered, .destroy = destroy, .mount = m},
+        .done = done,
+        .ctx = ctx};
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode) {
         if (!may_store_pages(h) || h->released)
             continue;
+        if (opener != handle_opener(h))
+            add_process(&e->processes, process_id(handle_opener(h)));
         opener = handle_opener(h);
-        add_process(&e->processes, process_id(opener));
-        for (size_t i = 0; i < m->fencing.fence.users.bytes / sizeof(*users); i++)
-            if (users[i].handle_id == h->id.key)
-                add_process(&e->processes, users[i].process);
+        array_for_each (const struct user, user, &m->fencing.fence.users)
+            if (user->handle_id == h->id.key)
+                add_process(&e->processes, user->process);
     }
-    inquiry_start(&e->inquiry, m->inbox, process_owner(opener));
+    fence_inquiry_start(&e->inquiry, NULL, process_owner(opener));
 }
 
-/* ---- Another survey ---- */
+/* ---- Another scan ---- */
 
 static bool may_have_pages(const struct handle *h)
 {
@@ -131,16 +126,16 @@ static bool may_have_pages(const struct handle *h)
 
 static void on_later_scan(struct mount *m, const struct process_scan *scan)
 {
-    struct survey s = {.mount = m, .scan = scan, .suspects = handle_users_list_suspects(scan)};
+    struct handle_users users = handle_users_begin(scan, &m->files.lost);
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
-        if (may_have_pages(h) && handle_users_worst(&s, h, true) == FENCED) {
+        if (may_have_pages(h) && handle_users_worst(&users, h, true) == FENCED) {
             h->fenced = true;
             handle_record(h);
         }
     }
     fenced_processes_note_all(m, scan);
     passed_descriptors_note_users(m, scan);
-    array_free(&s.suspects);
+    handle_users_end(&users);
     fence_end_scan(m);
 }
 
@@ -152,5 +147,5 @@ void passed_descriptors_scan(struct mount *m)
     if (m->fencing.fence.scans || !has_pages)
         return;
     fence_begin_scan(m);
-    process_scan_start(m, on_later_scan);
+    scan_passes_start(m, on_later_scan);
 }

@@ -1,41 +1,28 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * process_scan.h - finds all fenced processes (fence.h), and the files of the mount that they have.
+ * process_scan.h - a list of all processes: which are fenced (fence.h), and which files they have.
  *
  * FUSE names only the thread that opened a file. That may have exited, or have left the file to a
- * daemon, a worker or the other end of a socket. So a *scan* reads the descriptors of all
- * processes. A *holder* has a lost descriptor, or has opened one. It is *fenced*, with its
- * descendants. A *suspect* is fenced, or is in the session of a lock that was closed
- * (resend_rules.h), or descends from a member of that session.
+ * daemon, a worker or the other end of a socket. So a scan reads the descriptors of all processes,
+ * and then the mappings of some (scan_passes.h).
  *
- * Mappings are read in a second pass, because munmap(2) blocks that while it waits for a writeback,
- * which waits for the scan. It covers only the suspects, and all processes if a lost lock was
- * closed or no descriptor accounts for it. The first pass is repeated if a file with a lost lock
- * was opened or closed meanwhile, since lost_descriptors.h counts such handles.
+ * A process has lost a lock if it has a lost descriptor, or has opened one. It is fenced, with its
+ * descendants (lineage.h). An opener that has left its lock to another process, as a supervisor
+ * does, is not if it has no mapping either. It and its descendants are still suspects
+ * (resend_rules.h): their waiting changes may be older than its close(2).
  *
- * Any process can block a read of /proc. A pass that is abandoned for that is repeated *without*
- * that process: its descriptors count as hidden, or its mappings as not shown.
- *
- * An opener that has left its lock to another process, as a supervisor does, is no holder if the
- * second pass finds no mapping either. It and its descendants are still suspects: their waiting
- * changes may be older than its close(2).
- *
- * Thread: the loop's. /proc is read in inquiries.
+ * Thread: one at a time; an inquiry's for reading. It reads only its arguments.
  */
 #ifndef RAFTFS_FUSE_FENCE_PROCESS_SCAN_H
 #define RAFTFS_FUSE_FENCE_PROCESS_SCAN_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <sys/types.h>
+#include "fuse/fence/lost_descriptors.h"
 
 struct handle;
-struct mount;
 
 enum { SCAN_MAPPED = -1 };
 
-/* A descriptor or mapping of a file that has a lock, a deferred change, or an O_RDWR handle. */
+/* A descriptor or mapping of a wanted file. */
 struct scanned_file {
     uint64_t ino;
     int access; /* or SCAN_MAPPED */
@@ -45,13 +32,15 @@ struct scanned_process {
     pid_t id;
     pid_t parent;
     pid_t session;
-    uint64_t lost_ino; /* of a holder: one of its lost files; otherwise 0 */
+    uid_t user;
+    uint64_t lost_ino; /* one of the files whose locks it has lost; or 0 */
     bool is_fenced;
     bool is_suspect;
     bool was_fenced;    /* in the first pass; it stays a suspect */
     bool may_have_left; /* an opener of lost handles, which only other processes show */
     bool is_zombie;
     bool is_hidden;      /* /proc does not show its descriptors */
+    bool is_blocked;     /* likewise, but only because reading them has blocked */
     bool shows_mappings; /* they are among its files; an exiting process shows none */
     size_t first_file;
     size_t file_count;
@@ -63,15 +52,10 @@ struct process_scan {
     const struct scanned_process *processes; /* by id */
     size_t count;
     const struct scanned_file *files;
+    struct process_table *threads; /* asked only what never blocks */
 };
 
-/* `done` runs later, and must not keep the scan. The mount counts as running until then. */
-void process_scan_start(struct mount *m,
-                        void (*done)(struct mount *m, const struct process_scan *scan));
-
-/* The same with the descriptors and mappings of all open files. */
-void process_scan_start_full(struct mount *m,
-                             void (*done)(struct mount *m, const struct process_scan *scan));
+/* ---- Questions ---- */
 
 /* NULL if the thread has exited, or /proc has not listed its process. */
 const struct scanned_process *process_scan_find(const struct process_scan *scan, pid_t thread);
@@ -80,8 +64,14 @@ const struct scanned_process *process_scan_find(const struct process_scan *scan,
 const struct scanned_process *process_scan_parent(const struct process_scan *scan,
                                                   const struct scanned_process *p);
 
+/* By its parents alone. */
 bool process_scan_descends(const struct process_scan *scan, const struct scanned_process *p,
                            pid_t ancestor);
+
+/* Whether `matches` holds for an ancestor, or for the leader of its or an ancestor's session. */
+bool process_scan_has_ancestor(const struct process_scan *scan, const struct scanned_process *p,
+                               bool (*matches)(const struct scanned_process *p, const void *ctx),
+                               const void *ctx);
 
 /* Whether it has the handle's file open in the same mode; with `or_mapped`, or has it mapped. */
 bool process_scan_has_file(const struct process_scan *scan, const struct scanned_process *p,
@@ -89,5 +79,29 @@ bool process_scan_has_file(const struct process_scan *scan, const struct scanned
 
 /* Whether a holder has been seen with this lost handle, and not only with another of its file. */
 bool process_scan_accounts_for(const struct process_scan *scan, const struct handle *lost);
+
+/* ---- Reading ---- */
+
+/* What a scan is a view of. */
+struct scan_arrays {
+    struct array processes;
+    struct array files;
+};
+
+struct process_scan process_scan_view(const struct scan_arrays *arrays,
+                                      struct process_table *threads);
+
+struct scan_reader {
+    struct file_filter wanted; /* the search's table must want these files too */
+    _Atomic(pid_t) reading;    /* that process; or 0 */
+    struct scan_arrays found;  /* the reader's user frees them */
+};
+
+/* False if the processes cannot be listed. */
+bool process_scan_read_descriptors(struct scan_reader *r, struct holder_search *s);
+
+/* Copies `first`, and adds the mappings of its suspects or of all. */
+void process_scan_read_mappings(struct scan_reader *r, struct holder_search *s,
+                                const struct scan_arrays *first, bool of_all);
 
 #endif

@@ -18,25 +18,25 @@ struct suspect {
     uint64_t mark;
 };
 
-void resend_rules_init(struct resend_rules *suspects)
+void resend_rules_init(struct resend_rules *rules)
 {
-    *suspects = (struct resend_rules){.mark = 1};
-    map_init(&suspects->processes);
+    *rules = (struct resend_rules){.mark = 1};
+    map_init(&rules->processes);
 }
 
-static void forget(struct resend_rules *suspects, struct map_link *link)
+static void forget(struct resend_rules *rules, struct map_link *link)
 {
-    map_remove(&suspects->processes, link);
+    map_remove(&rules->processes, link);
     memory_free(map_entry(link, struct suspect, link));
 }
 
-void resend_rules_free(struct resend_rules *suspects)
+void resend_rules_free(struct resend_rules *rules)
 {
-    map_for_each (link, &suspects->processes)
-        forget(suspects, link);
-    map_close(&suspects->processes);
-    array_free(&suspects->closes);
-    array_free(&suspects->sessions);
+    map_for_each (link, &rules->processes)
+        forget(rules, link);
+    map_close(&rules->processes);
+    array_free(&rules->closes);
+    array_free(&rules->sessions);
 }
 
 void resend_rules_refuse_all(struct mount *m)
@@ -49,26 +49,26 @@ void resend_rules_refuse_file(struct inode *inode)
     inode->suspect_mark = inode->mount->fencing.resend_rules.mark - 1;
 }
 
-static void add_process(struct resend_rules *suspects, pid_t process)
+static void add_process(struct resend_rules *rules, pid_t process)
 {
     struct suspect *s =
-        map_entry(map_find(&suspects->processes, (uint64_t)process), struct suspect, link);
+        map_entry(map_find(&rules->processes, (uint64_t)process), struct suspect, link);
     if (!s) {
         s = memory_alloc(sizeof(*s));
-        map_insert(&suspects->processes, (uint64_t)process, &s->link);
+        map_insert(&rules->processes, (uint64_t)process, &s->link);
     }
-    s->mark = suspects->mark - 1;
+    s->mark = rules->mark - 1;
 }
 
 void resend_rules_refuse_processes(struct mount *m, const struct process_scan *scan)
 {
-    struct resend_rules *suspects = &m->fencing.resend_rules;
-    map_for_each (link, &suspects->processes)
+    struct resend_rules *rules = &m->fencing.resend_rules;
+    map_for_each (link, &rules->processes)
         if (process_has_exited((pid_t)link->key))
-            forget(suspects, link);
+            forget(rules, link);
     for (size_t i = 0; i < scan->count; i++)
         if (scan->processes[i].is_suspect)
-            add_process(suspects, scan->processes[i].id);
+            add_process(rules, scan->processes[i].id);
 }
 
 /* ---- Purges ---- */
@@ -195,12 +195,12 @@ static void save_release(struct handover *h, uint64_t ino, pid_t session)
 
 void resend_rules_save(const struct mount *m, struct handover *h)
 {
-    const struct resend_rules *suspects = &m->fencing.resend_rules;
-    const struct close *closes = (const void *)suspects->closes.data;
-    const pid_t *sessions = (const void *)suspects->sessions.data;
-    for (size_t i = 0; i < suspects->closes.bytes / sizeof(*closes); i++)
+    const struct resend_rules *rules = &m->fencing.resend_rules;
+    const struct close *closes = (const void *)rules->closes.data;
+    const pid_t *sessions = (const void *)rules->sessions.data;
+    for (size_t i = 0; i < rules->closes.bytes / sizeof(*closes); i++)
         save_release(h, closes[i].ino, closes[i].session);
-    for (size_t i = 0; i < suspects->sessions.bytes / sizeof(*sessions); i++)
+    for (size_t i = 0; i < rules->sessions.bytes / sizeof(*sessions); i++)
         save_release(h, 0, sessions[i]);
 }
 

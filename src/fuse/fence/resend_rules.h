@@ -8,7 +8,7 @@
  * have been made under the lock: a thread writes while another one closes the lock, or a child
  * writes while its parent dies. So the waiting changes of *suspects* fail:
  *
- *   - the processes that were fenced at the survey (fenced_handles.h);
+ *   - the processes that were fenced by the scan after the loss (fenced_handles.h);
  *   - if a holder has released or closed the lost lock since the mount could last trust it, the
  *     members of its session, in the sense of setsid(2), and their descendants;
  *   - callers that are dying, or cannot be seen.
@@ -44,13 +44,13 @@ struct resend_rules {
     uint64_t mark;         /* from 1 on; a change that was handed over may have 0 */
     uint64_t all_mark;     /* up to which no change is repeated */
     struct array closes;   /* of locks that may turn out to be lost */
-    struct array sessions; /* of lost locks that were closed, until the surveys end */
+    struct array sessions; /* of lost locks that were closed, until the scans end */
     struct map processes;
     uint32_t purges; /* that are running; they need requests to be read */
 };
 
-void resend_rules_init(struct resend_rules *suspects);
-void resend_rules_free(struct resend_rules *suspects);
+void resend_rules_init(struct resend_rules *rules);
+void resend_rules_free(struct resend_rules *rules);
 
 /* In doubt: a holder of that session has released a lock of the file. 0: of any session. */
 void resend_rules_note_release(struct mount *m, uint64_t ino, pid_t session);
@@ -68,7 +68,7 @@ void resend_rules_end_scans(struct mount *m);
 void resend_rules_save(const struct mount *m, struct handover *h);
 bool resend_rules_restore(struct mount *m, const struct handover *h);
 
-/* ---- For the survey ---- */
+/* ---- For the scan ---- */
 
 bool resend_rules_has_session(const struct mount *m, pid_t session);
 bool resend_rules_has_any_session(const struct mount *m);
@@ -78,7 +78,7 @@ void resend_rules_refuse_file(struct inode *inode); /* its waiting pages and def
 void resend_rules_purge_pages(const struct handle *handle);
 void resend_rules_refuse_all(struct mount *m);
 
-/* ---- After the surveys ---- */
+/* ---- After the scans ---- */
 
 bool resend_rules_allow(const struct mount *m, const struct fence_origin *origin);
 bool resend_rules_allow_file(const struct inode *inode, uint64_t mark);

@@ -9,7 +9,7 @@
  *
  * So if all handles of such a file are lost, its next OPEN gives it another *cache number*
  * (epoch.h), and fails with ESTALE. The kernel looks the name up again, and makes a second inode.
- * The lost handles are *set apart* with the first: they still read, but it is no longer invalidated
+ * The lost handles stay with the first: they still read, but it is no longer invalidated
  * or opened. Only databases' shared memory is treated so, since the name loses its inotify watches
  * and bind mounts. If no number is free, the pages are shared.
  *

@@ -4,96 +4,76 @@
 #include <fcntl.h>
 
 #include "base/memory.h"
-#include "fuse/caller/maps.h"
-#include "fuse/caller/process.h"
 
 static bool is_file(const void *handle, struct file_id file)
 {
     return descriptor_match_is_file(handle, file);
 }
 
-bool descriptor_match_is_mapped(const struct shared_handle *handle, pid_t process)
+struct process_table *descriptor_match_table(const struct shared_handle *handle)
 {
-    struct maps maps = maps_find(process, (struct file_filter){is_file, handle});
-    const bool found = maps.count > 0;
-    maps_free(&maps);
-    return found;
+    return process_table_new((struct file_filter){is_file, handle});
 }
 
-bool descriptor_match_is_possible(const struct shared_handle *handle, const struct descriptor *d)
+enum answer descriptor_match_is_mapped(struct process_table *t, const struct shared_handle *handle,
+                                       pid_t process)
+{
+    const struct maps *maps = process_table_maps(t, process);
+    for (int i = 0; i < maps->count; i++)
+        if (descriptor_match_is_file(handle, maps->items[i].file))
+            return ANSWER_YES;
+    return maps->is_known ? ANSWER_NO : ANSWER_UNKNOWN;
+}
+
+static bool is_possible(const struct shared_handle *handle, const struct descriptor *d)
 {
     return descriptor_match_is_file(handle, d->file) &&
            ((d->flags ^ handle->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
            (!handle->at_start || d->position == 0);
 }
 
-static struct descriptors find_candidates(const struct shared_handle *handle, pid_t thread,
-                                          enum descriptors_range range)
+/* Whether an opener has descriptor k of `own` too. Unknown if it shows none like it. */
+static enum answer is_shared_with(struct process_table *t, const struct shared_handle *handle,
+                                  const struct descriptors *own, int k, pid_t opener)
 {
-    struct descriptors list =
-        descriptors_find(thread, range, (struct file_filter){is_file, handle});
-    const int all = list.count;
-    list.count = 0;
-    for (int i = 0; i < all; i++)
-        if (descriptor_match_is_possible(handle, &list.items[i]))
-            list.items[list.count++] = list.items[i];
-    return list;
-}
-
-/* Whether the process has descriptor k of `own` too. Unknown if it shows no candidate at all. */
-static enum sameness is_shared_with(const struct shared_handle *handle,
-                                    const struct descriptors *own, int k, pid_t process)
-{
-    if (process && process == process_id(own->thread))
-        return SAMENESS_SAME;
-    struct descriptors other = find_candidates(handle, process, DESCRIPTORS_ALL);
-    enum sameness best = other.count ? SAMENESS_DIFFERENT : SAMENESS_UNKNOWN;
-    for (int i = 0; i < other.count && best != SAMENESS_SAME; i++) {
-        enum sameness sameness = descriptors_compare(own, k, &other, i);
-        best = sameness == SAMENESS_DIFFERENT ? best : sameness;
-    }
-    descriptors_free(&other);
-    return best;
-}
-
-static bool is_duplicate(const struct descriptors *own, int k)
-{
-    for (int i = 0; i < k; i++)
-        if (descriptors_compare(own, i, own, k) == SAMENESS_SAME)
-            return true;
-    return false;
+    if (opener && opener == process_table_id(t, own->thread))
+        return ANSWER_YES;
+    const struct descriptors *other = process_table_descriptors(t, opener, DESCRIPTORS_ALL);
+    for (int i = 0, at; i < other->count; i++)
+        if (is_possible(handle, &other->items[i]))
+            return process_table_shares(own, k, other, &at);
+    return ANSWER_UNKNOWN;
 }
 
 /* Marks the lookalike that accounts for the descriptor, if there is one. */
-static bool is_handles(const struct shared_handle *handle, const struct descriptors *own, int k,
-                       bool *used)
+static bool is_handles(struct process_table *t, const struct shared_handle *handle,
+                       const struct descriptors *own, int k, bool *used)
 {
-    const enum sameness with_opener = is_shared_with(handle, own, k, handle->opener);
+    const enum answer with_opener = is_shared_with(t, handle, own, k, handle->opener);
     for (size_t i = 0; i < handle->lookalike_count; i++) {
         const struct lookalike *other = &handle->lookalikes[i];
-        if (used[i] ||
-            (with_opener == SAMENESS_SAME && process_descends_from(other->opener, handle->opener)))
+        if (used[i] || (with_opener == ANSWER_YES &&
+                        process_table_descends(t, other->opener, handle->opener) == ANSWER_YES))
             continue;
-        const enum sameness with_other = is_shared_with(handle, own, k, other->opener);
-        used[i] = with_other == SAMENESS_SAME ||
-                  (handle->doubts && with_other == SAMENESS_UNKNOWN) ||
-                  (other->is_callers && with_opener != SAMENESS_SAME);
+        const enum answer with_other = is_shared_with(t, handle, own, k, other->opener);
+        used[i] = with_other == ANSWER_YES || (handle->doubts && with_other == ANSWER_UNKNOWN) ||
+                  (other->is_callers && with_opener != ANSWER_YES);
         if (used[i])
             return false;
     }
-    return with_opener != SAMENESS_DIFFERENT;
+    return with_opener != ANSWER_NO;
 }
 
-bool descriptor_match_find(const struct shared_handle *handle, pid_t thread,
-                           enum descriptors_range range, enum descriptors_extent *extent)
+enum answer descriptor_match_find(struct process_table *t, const struct shared_handle *handle,
+                                  pid_t thread, enum descriptors_range range)
 {
-    struct descriptors own = find_candidates(handle, thread, range);
-    bool found = own.count > 0 && handle->lookalike_count == 0;
+    const struct descriptors *own = process_table_descriptors(t, thread, range);
+    bool found = false;
     bool *used = memory_zalloc(handle->lookalike_count + 1);
-    for (int k = 0; !found && k < own.count; k++)
-        found = !is_duplicate(&own, k) && is_handles(handle, &own, k, used);
+    for (int k = 0; !found && k < own->count; k++)
+        found = is_possible(handle, &own->items[k]) &&
+                (handle->lookalike_count == 0 ||
+                 (!process_table_is_duplicate(own, k) && is_handles(t, handle, own, k, used)));
     memory_free(used);
-    *extent = own.extent;
-    descriptors_free(&own);
-    return found;
+    return found ? ANSWER_YES : own->extent == DESCRIPTORS_COMPLETE ? ANSWER_NO : ANSWER_UNKNOWN;
 }

@@ -13,7 +13,7 @@
 #ifndef RAFTFS_FUSE_FILE_DESCRIPTOR_MATCH_H
 #define RAFTFS_FUSE_FILE_DESCRIPTOR_MATCH_H
 
-#include "fuse/caller/descriptors.h"
+#include "fuse/caller/process_table.h"
 
 struct lookalike {
     pid_t opener;    /* process id; 0: unknown */
@@ -39,14 +39,15 @@ static inline bool descriptor_match_is_file(const struct shared_handle *handle, 
            file_id_may_be_on(file, handle->device);
 }
 
-/* Whether the process maps its file. */
-bool descriptor_match_is_mapped(const struct shared_handle *handle, pid_t process);
+/* A table that wants only the handle's file. The caller frees it. */
+struct process_table *descriptor_match_table(const struct shared_handle *handle);
 
-/* By its file, mode and position. */
-bool descriptor_match_is_possible(const struct shared_handle *handle, const struct descriptor *d);
+/* Whether the process maps the handle's file. */
+enum answer descriptor_match_is_mapped(struct process_table *t, const struct shared_handle *handle,
+                                       pid_t process);
 
-/* Whether the thread's process has one in that range; *extent says how much was searched. */
-bool descriptor_match_find(const struct shared_handle *handle, pid_t thread,
-                           enum descriptors_range range, enum descriptors_extent *extent);
+/* Unknown if none is found, and the process has descriptors that are hidden or out of the range. */
+enum answer descriptor_match_find(struct process_table *t, const struct shared_handle *handle,
+                                  pid_t thread, enum descriptors_range range);
 
 #endif

@@ -106,26 +106,37 @@ static void start_search(struct search *s)
 /* ---- Any request ---- */
 
 /* A process that was there before the open(2) can have got it only over a socket. */
-static bool is_likely(const struct search *s, pid_t process)
+static bool is_likely(struct process_table *t, const struct search *s, pid_t process)
 {
-    return process == s->handle.opener || process == process_id(s->writer) ||
-           process_is_younger(process, s->opened_us);
+    return process == s->handle.opener || process == process_table_id(t, s->writer) ||
+           process_table_is_younger(t, process, s->opened_us);
+}
+
+/* *extent says how much was searched. */
+static bool find(struct process_table *t, const struct search *s, pid_t thread,
+                 enum descriptors_range range, enum descriptors_extent *extent)
+{
+    *extent = process_table_descriptors(t, thread, range)->extent;
+    return descriptor_match_find(t, &s->handle, thread, range) == ANSWER_YES;
 }
 
 static void search_caller(struct inquiry *inquiry)
 {
     struct search *s = (struct search *)inquiry;
-    const pid_t process = process_id(s->caller);
+    struct process_table *t = descriptor_match_table(&s->handle);
+    const pid_t process = process_table_id(t, s->caller);
     enum descriptors_extent extent;
-    bool found = descriptor_match_find(&s->handle, s->caller, DESCRIPTORS_ENDS, &extent);
-    if (!found && extent == DESCRIPTORS_PARTIAL && process != s->cleared && is_likely(s, process)) {
-        found = descriptor_match_find(&s->handle, s->caller, DESCRIPTORS_ALL, &extent);
+    bool found = find(t, s, s->caller, DESCRIPTORS_ENDS, &extent);
+    if (!found && extent == DESCRIPTORS_PARTIAL && process != s->cleared &&
+        is_likely(t, s, process)) {
+        found = find(t, s, s->caller, DESCRIPTORS_ALL, &extent);
         s->cleared = found ? s->cleared : process;
     }
     if (found)
         s->answer = s->is_sibling ? HOLDER_SIBLING : HOLDER_YES;
     else if (extent != DESCRIPTORS_HIDDEN)
         s->answer = HOLDER_NO;
+    process_table_free(t);
 }
 
 static void add_lookalikes(struct shared_handle *shared, const struct request *r,
@@ -199,15 +210,17 @@ void descriptor_search_note_close(struct handle *handle, pid_t caller)
 static void search_remaining(struct inquiry *inquiry)
 {
     struct search *s = (struct search *)inquiry;
+    struct process_table *t = descriptor_match_table(&s->handle);
     enum descriptors_extent own, openers = DESCRIPTORS_COMPLETE;
-    if (descriptor_match_find(&s->handle, s->caller, s->range, &own) ||
-        (own != DESCRIPTORS_HIDDEN && process_id(s->caller) != s->handle.opener &&
-         descriptor_match_find(&s->handle, s->handle.opener, s->range, &openers)))
+    if (find(t, s, s->caller, s->range, &own) ||
+        (own != DESCRIPTORS_HIDDEN && process_table_id(t, s->caller) != s->handle.opener &&
+         find(t, s, s->handle.opener, s->range, &openers)))
         s->answer = HOLDER_YES;
     else if (own == DESCRIPTORS_PARTIAL || openers == DESCRIPTORS_PARTIAL)
         s->answer = s->if_partial;
     else if (own == DESCRIPTORS_COMPLETE) /* but a lookalike may have taken the handle's */
         s->answer = s->handle.lookalike_count ? s->if_partial : HOLDER_NO;
+    process_table_free(t);
 }
 
 static void guess_remaining(struct inquiry *inquiry)

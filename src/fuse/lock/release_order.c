@@ -10,7 +10,6 @@
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/file/deferred.h"
-#include "fuse/file/descriptor_match.h"
 #include "fuse/file/descriptor_search.h"
 
 /* A deferred change that no known holder has opened. */
@@ -18,18 +17,13 @@ struct candidate {
     uint64_t handle_id;
     struct shared_handle handle;
     bool is_under_lock; /* it was opened while the lock was held */
-    bool precedes;      /* the inquiry's answer */
+    enum answer precedes;
 };
-
-enum { KNOWN_HOLDERS = 3 };
 
 struct search {
     struct inquiry inquiry;
     struct mount *mount;
-    struct release_order holders;
-    pid_t known[KNOWN_HOLDERS];
-    struct shared_handle locked;
-    bool is_flock;
+    struct released_lock lock;
     struct candidate *candidates; /* owned */
     size_t count;
     void (*done)(void *ctx);
@@ -58,78 +52,83 @@ void release_order_note_releaser(struct release_order *holders, pid_t thread)
     holders->releaser = process_of(thread);
 }
 
-static bool is_known_holder(const struct search *s, pid_t process)
+/* ---- The rule ---- */
+
+static bool is_known_holder(const struct released_lock *lock, pid_t process)
 {
-    for (int i = 0; i < KNOWN_HOLDERS; i++)
-        if (s->known[i] == process)
-            return true;
-    return false;
+    return process == lock->opener || process == lock->holders.locker ||
+           process == lock->holders.releaser;
+}
+
+/* If its parent has exited, a process of the locker's session may have been a holder's child. */
+static bool may_be_holders_orphan(struct process_table *t, const struct released_lock *lock,
+                                  pid_t process, pid_t parent)
+{
+    const pid_t session = process_table_session(t, process);
+    return session == lock->holders.session && session != process &&
+           (parent == 1 || (parent && process_table_session(t, parent) != session)) &&
+           process_table_is_younger(t, process, lock->holders.since_us);
+}
+
+static enum answer descends_from_holder(struct process_table *t, const struct released_lock *lock,
+                                        pid_t process)
+{
+    for (int i = 0; i < PROCESS_MAX_GENERATIONS; i++) {
+        if (is_known_holder(lock, process))
+            return ANSWER_YES;
+        if (process == 1)
+            return ANSWER_NO;
+        const pid_t parent = (pid_t)process_table_fact(t, process, FACT_PARENT);
+        if (parent < 0 || may_be_holders_orphan(t, lock, process, parent))
+            return ANSWER_UNKNOWN;
+        if (parent == 0)
+            return ANSWER_NO;
+        process = parent;
+    }
+    return ANSWER_UNKNOWN;
+}
+
+static bool has_descriptor(struct process_table *t, pid_t process,
+                           const struct shared_handle *handle)
+{
+    return descriptor_match_find(t, handle, process, DESCRIPTORS_ENDS) == ANSWER_YES;
+}
+
+enum answer release_order_precedes(struct process_table *t, const struct released_lock *lock,
+                                   const struct shared_handle *changed, bool is_under_lock)
+{
+    if (has_descriptor(t, lock->holders.releaser, changed))
+        return ANSWER_YES;
+    if (!is_under_lock && !lock->is_flock)
+        return ANSWER_NO;
+    const enum answer descends = descends_from_holder(t, lock, changed->opener);
+    if (is_under_lock && descends == ANSWER_YES)
+        return ANSWER_YES;
+    if (!is_under_lock && descends == ANSWER_NO)
+        return ANSWER_NO;
+    if (has_descriptor(t, changed->opener, &lock->handle))
+        return ANSWER_YES;
+    return is_under_lock ? descends : ANSWER_NO;
 }
 
 /* ---- The inquiry ---- */
 
-/* If its parent has exited, a process of the locker's session may have been a holder's child. */
-static bool may_be_holders_orphan(const struct search *s, pid_t process, pid_t parent)
+static bool is_wanted(const void *search, struct file_id file)
 {
-    const pid_t session = getsid(process);
-    return session == s->holders.session && session != process &&
-           (parent == 1 || (parent && getsid(parent) != session)) &&
-           process_is_younger(process, s->holders.since_us);
-}
-
-/* True also if /proc does not tell. */
-static bool may_descend_from_holder(const struct search *s, pid_t process)
-{
-    for (int i = 0; i < PROCESS_MAX_GENERATIONS; i++) {
-        pid_t parent;
-        if (is_known_holder(s, process))
+    const struct search *s = search;
+    for (const struct candidate *c = s->candidates; c < s->candidates + s->count; c++)
+        if (descriptor_match_is_file(&c->handle, file))
             return true;
-        if (process == 1)
-            return false;
-        if (!process_read_parent(process, &parent) || may_be_holders_orphan(s, process, parent))
-            return true;
-        if (parent == 0)
-            return false;
-        process = parent;
-    }
-    return true;
-}
-
-static bool has_descriptor(pid_t process, const struct shared_handle *handle)
-{
-    enum descriptors_extent extent;
-    return descriptor_match_find(handle, process, DESCRIPTORS_ENDS, &extent);
-}
-
-static bool is_opened_for_holder(const struct search *s, const struct candidate *c)
-{
-    const pid_t opener = c->handle.opener;
-    if (c->is_under_lock)
-        return may_descend_from_holder(s, opener) || has_descriptor(opener, &s->locked);
-    return s->is_flock && may_descend_from_holder(s, opener) && has_descriptor(opener, &s->locked);
-}
-
-static bool is_on_mount(const void *search, struct file_id file)
-{
-    return file_id_may_be_on(file, ((const struct search *)search)->locked.device);
-}
-
-static bool is_among(const struct descriptors *list, const struct shared_handle *handle)
-{
-    for (int i = 0; i < list->count; i++)
-        if (descriptor_match_is_possible(handle, &list->items[i]))
-            return true;
-    return false;
+    return descriptor_match_is_file(&s->lock.handle, file);
 }
 
 static void ask(struct inquiry *inquiry)
 {
     struct search *s = (struct search *)inquiry;
-    struct descriptors releasers = descriptors_find(s->holders.releaser, DESCRIPTORS_ENDS,
-                                                    (struct file_filter){is_on_mount, s});
+    struct process_table *t = process_table_new((struct file_filter){is_wanted, s});
     for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++)
-        c->precedes = is_among(&releasers, &c->handle) || is_opened_for_holder(s, c);
-    descriptors_free(&releasers);
+        c->precedes = release_order_precedes(t, &s->lock, &c->handle, c->is_under_lock);
+    process_table_free(t);
 }
 
 /* ---- The loop ---- */
@@ -139,7 +138,9 @@ static void on_answered(struct inquiry *inquiry, bool known)
     const struct search *s = (struct search *)inquiry;
     for (const struct candidate *c = s->candidates; c < s->candidates + s->count; c++) {
         struct handle *handle = handle_find(s->mount, c->handle_id);
-        if (handle && handle->deferred && (known ? c->precedes : c->is_under_lock))
+        const enum answer precedes = known ? c->precedes : ANSWER_UNKNOWN;
+        if (handle && handle->deferred &&
+            (precedes == ANSWER_YES || (precedes == ANSWER_UNKNOWN && c->is_under_lock)))
             deferred_precede_unlocks(handle);
     }
     s->done(s->ctx);
@@ -154,7 +155,8 @@ static void destroy(struct inquiry *inquiry)
 /* A process that releases the lock by exiting has no descriptors left for /proc to show. */
 static bool is_closed_by_holder(const struct search *s, const struct handle *h)
 {
-    return h->closed_us > s->holders.since_us && is_known_holder(s, process_of(h->closer));
+    return h->closed_us > s->lock.holders.since_us &&
+           is_known_holder(&s->lock, process_of(h->closer));
 }
 
 /* Marks what the known holders have opened or closed, and lists the rest. */
@@ -162,13 +164,13 @@ static void list_candidates(struct search *s)
 {
     struct array all = {0};
     for (struct handle *h = NULL; (h = deferred_next(s->mount, h));) {
-        if (is_known_holder(s, handle_opener(h)) || is_closed_by_holder(s, h)) {
+        if (is_known_holder(&s->lock, handle_opener(h)) || is_closed_by_holder(s, h)) {
             deferred_precede_unlocks(h);
             continue;
         }
         const struct candidate c = {.handle_id = h->id.key,
                                     .handle = descriptor_search_describe(h),
-                                    .is_under_lock = h->id.key > s->holders.since_handle};
+                                    .is_under_lock = h->id.key > s->lock.holders.since_handle};
         array_append(&all, &c, sizeof(c));
     }
     s->candidates = (struct candidate *)(void *)all.data;
@@ -183,15 +185,14 @@ void release_order_mark_changes(const struct release_order *holders, const struc
         done(ctx);
         return;
     }
-    struct search s = {
-        .inquiry = {.ask = ask, .answered = on_answered, .destroy = destroy},
-        .mount = m,
-        .holders = *holders,
-        .known = {process_of(handle_opener(locked)), holders->locker, holders->releaser},
-        .locked = descriptor_search_describe(locked),
-        .is_flock = is_flock,
-        .done = done,
-        .ctx = ctx};
+    struct search s = {.inquiry = {.ask = ask, .answered = on_answered, .destroy = destroy},
+                       .mount = m,
+                       .lock = {.holders = *holders,
+                                .opener = process_of(handle_opener(locked)),
+                                .handle = descriptor_search_describe(locked),
+                                .is_flock = is_flock},
+                       .done = done,
+                       .ctx = ctx};
     list_candidates(&s);
     if (s.count == 0) {
         done(ctx);

@@ -23,6 +23,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "fuse/file/descriptor_match.h"
+
 struct handle;
 struct mount;
 
@@ -47,5 +49,22 @@ void release_order_note_releaser(struct release_order *holders, pid_t thread);
  */
 void release_order_mark_changes(const struct release_order *holders, const struct handle *locked,
                                 bool is_flock, void (*done)(void *ctx), void *ctx);
+
+/* ---- The rule, for an inquiry ---- */
+
+/* A lock that is being released. */
+struct released_lock {
+    struct release_order holders;
+    pid_t opener; /* of its handle; a process */
+    struct shared_handle handle;
+    bool is_flock;
+};
+
+/*
+ * Whether a handle's deferred change precedes the release. `is_under_lock`: it was opened while the
+ * lock was held. Unknown if its opener's ancestors are. Descriptors count only if they are seen.
+ */
+enum answer release_order_precedes(struct process_table *t, const struct released_lock *lock,
+                                   const struct shared_handle *changed, bool is_under_lock);
 
 #endif

@@ -9,6 +9,7 @@
 #include "base/escape.h"
 #include "base/text.h"
 #include "base/thread.h"
+#include "fuse/file/handle.h"
 #include "fuse/lock/wal_locks.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
@@ -29,7 +30,7 @@ struct draft_line {
 static bool draft_lock(void *ctx, const struct store_listed_lock *l)
 {
     struct array *draft = ctx;
-    char end[24] = "EOF", words[256];
+    char end[24] = "EOF", user[16] = "", words[256];
     const char *path = l->path ? l->path : "";
     const char *held = l->lapsed ? "lapsed" : "held";
     if (l->lock.last < INT64_MAX)
@@ -40,11 +41,13 @@ static bool draft_lock(void *ctx, const struct store_listed_lock *l)
              l->ino, l->waiting ? "waiting" : held, l->whole ? "flock" : "fcntl",
              l->lock.exclusive ? "exclusive" : "shared", l->lock.first, end, l->lock.pid,
              l->of_client ? "client" : "node", l->client);
+    if (l->has_user)
+        snprintf(user, sizeof(user), " uid=%" PRIu32, l->user);
     if (l->lost)
         snprintf(words, sizeof(words),
                  " inode=%" PRIu64 " state=lost kind=- mode=- start=0 end=EOF pid=%" PRIu32
-                 " %s=%s",
-                 l->ino, l->lock.pid, l->of_client ? "client" : "node", l->client);
+                 "%s %s=%s",
+                 l->ino, l->lock.pid, user, l->of_client ? "client" : "node", l->client);
     size_t path_bytes = escape_length(path, strlen(path));
     const struct draft_line line = {l->writer, !l->of_client, 1 + path_bytes + strlen(words)};
     array_append(draft, &line, sizeof(line));
@@ -97,8 +100,11 @@ static void on_listed(struct request *r)
 
 static void add_lost(void *lost, struct fenced_process fenced)
 {
-    const struct store_listed_lock lock = {
-        .lock.pid = (uint32_t)fenced.process, .ino = fenced.ino, .lost = true};
+    const struct store_listed_lock lock = {.lock.pid = (uint32_t)fenced.process,
+                                           .ino = fenced.ino,
+                                           .lost = true,
+                                           .has_user = fenced.user != HANDLE_NO_USER,
+                                           .user = fenced.user};
     array_append(lost, &lock, sizeof(lock));
 }
 

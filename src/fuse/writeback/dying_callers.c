@@ -2,9 +2,8 @@
 #include "fuse/writeback/dying_callers.h"
 
 #include <errno.h>
-#include <unistd.h>
 
-#include "base/array.h"
+#include "base/array_items.h"
 #include "base/clock.h"
 #include "base/debug_assert.h"
 #include "base/memory.h"
@@ -138,6 +137,7 @@ struct search {
     bool has_leader;
     struct array suspects;
     struct array locks;
+    struct process_table *table; /* while it asks */
 };
 
 static struct suspect *suspects_of(const struct search *s)
@@ -150,68 +150,77 @@ static size_t count_suspects(const struct search *s)
     return s->suspects.bytes / sizeof(struct suspect);
 }
 
-static bool is_locked_file(const void *search, struct file_id file)
+static bool is_wanted(const void *search, struct file_id file)
 {
     const struct search *s = search;
-    const struct held_lock *all = (const void *)s->locks.data;
-    for (size_t i = 0; i < s->locks.bytes / sizeof(*all); i++)
-        if (descriptor_match_is_file(&all[i].handle, file))
+    array_for_each (const struct held_lock, lock, &s->locks)
+        if (descriptor_match_is_file(&lock->handle, file))
+            return true;
+    array_for_each (const struct suspect, c, &s->suspects)
+        if (descriptor_match_is_file(&c->handle, file))
             return true;
     return false;
 }
 
 /* A worker that is killed with its parent may be an orphan already, but is still in its session. */
-static bool may_work_under(const struct held_lock *lock, pid_t process,
-                           const struct descriptors *own)
+static bool is_left_in_session(struct process_table *t, pid_t process,
+                               const struct shared_handle *locked,
+                               const struct release_order *holders)
 {
-    const pid_t locker = lock->holders.locker;
-    for (int i = 0; i < own->count; i++)
-        if (descriptor_match_is_possible(&lock->handle, &own->items[i]))
-            return true;
-    return process == locker || process == lock->handle.opener ||
-           (getsid(process) == lock->holders.session && process_phase(locker) != PROCESS_LIVES &&
-            process_phase(lock->handle.opener) != PROCESS_LIVES);
+    return holders->session && process_table_session(t, process) == holders->session &&
+           !process_table_lives(t, holders->locker) && !process_table_lives(t, locked->opener);
+}
+
+enum answer dying_callers_works_under(struct process_table *t, pid_t process,
+                                      const struct shared_handle *locked,
+                                      const struct release_order *holders)
+{
+    enum answer answer = ANSWER_NO;
+    for (int i = 0; answer != ANSWER_YES && process && i < PROCESS_MAX_GENERATIONS; i++) {
+        if (process == holders->locker || process == locked->opener ||
+            is_left_in_session(t, process, locked, holders))
+            return ANSWER_YES;
+        const pid_t thread = process_table_live_thread(t, process);
+        answer = answer_or(answer, descriptor_match_find(t, locked, thread, DESCRIPTORS_ALL));
+        process = process_table_parent(t, process);
+    }
+    return answer;
 }
 
 static void add_guards(const struct search *s, pid_t process, struct array *guards)
 {
-    const struct held_lock *all = (const void *)s->locks.data;
-    for (int i = 0; all && process && i < PROCESS_MAX_GENERATIONS; i++) {
-        struct descriptors own = descriptors_find(process_live_thread(process), DESCRIPTORS_ALL,
-                                                  (struct file_filter){is_locked_file, s});
-        for (size_t k = 0; k < s->locks.bytes / sizeof(*all); k++)
-            if (may_work_under(&all[k], process, &own))
-                array_append(guards, &all[k].ino, sizeof(all[k].ino));
-        descriptors_free(&own);
-        process = process_parent(process);
-    }
+    array_for_each (const struct held_lock, lock, &s->locks)
+        if (dying_callers_works_under(s->table, process, &lock->handle, &lock->holders) ==
+            ANSWER_YES)
+            array_append(guards, &lock->ino, sizeof(lock->ino));
 }
 
 /* A process gives its mappings up before its descriptors. */
-static bool examine(void *ctx, pid_t process)
+static void examine(void *ctx, pid_t process)
 {
     const struct search *s = ctx;
-    const enum process_end end = process_end_of(process);
-    enum descriptors_extent extent;
+    const int64_t end = process_table_fact(s->table, process, FACT_END);
     if (end == PROCESS_NOT_ENDING || (end == PROCESS_ENDS_ITSELF && s->has_leader))
-        return false;
-    for (size_t i = 0; i < count_suspects(s); i++) {
-        struct suspect *c = &suspects_of(s)[i];
+        return;
+    array_for_each (struct suspect, c, &s->suspects) {
         if (c->submitter) {
             c->has_ending_user |= c->submitter == process && end == PROCESS_IS_KILLED;
         } else if (c->handle.opener == process ||
-                   descriptor_match_find(&c->handle, process, DESCRIPTORS_ALL, &extent)) {
+                   descriptor_match_find(s->table, &c->handle, process, DESCRIPTORS_ALL) ==
+                       ANSWER_YES) {
             c->has_ending_user |= c->may_map || end == PROCESS_IS_KILLED;
             if (c->may_map)
                 add_guards(s, process, &c->guards);
         }
     }
-    return false;
 }
 
 static void ask(struct inquiry *inquiry)
 {
-    process_find(examine, inquiry);
+    struct search *s = (struct search *)inquiry;
+    s->table = process_table_new((struct file_filter){is_wanted, s});
+    process_source_list(examine, s);
+    process_table_free(s->table);
 }
 
 static void destroy(struct inquiry *inquiry)

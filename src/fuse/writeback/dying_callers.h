@@ -32,6 +32,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "fuse/lock/release_order.h"
 #include "fuse/request/timer.h"
 
 struct handle;
@@ -56,5 +57,13 @@ bool dying_callers_hold_lock(struct request *r, void (*again)(struct request *r)
 /* Whether a detached request uses it. Its RELEASE must then be held; `then` runs later. */
 bool dying_callers_awaits_handle(const struct handle *handle);
 void dying_callers_hold_release(struct request *r, void (*then)(struct request *r));
+
+/*
+ * For an inquiry: whether the process or an ancestor may work under a lock, which is held through
+ * `locked`. The unlock then waits for its acknowledged pages. Unknown counts as no.
+ */
+enum answer dying_callers_works_under(struct process_table *t, pid_t process,
+                                      const struct shared_handle *locked,
+                                      const struct release_order *holders);
 
 #endif

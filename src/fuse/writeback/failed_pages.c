@@ -110,7 +110,7 @@ static void release_lost_locks(struct retained_file *f)
                 "they close their locked files",
                 f->inode->link.key);
     fenced_handles_find(m);
-    failed_pages_commit_all(m); /* which drops what the survey fences */
+    failed_pages_commit_all(m); /* which drops what the scan fences */
     held_locks_release_lost(m);
 }
 

@@ -61,7 +61,7 @@ enum { RETAINED_MAX_BYTES = 64 << 20 };
 enum failed_pages_state {
     RETAINED_IDLE,    /* the timer runs if there are files */
     RETAINED_DUE,     /* a round begins when the timer expires */
-    RETAINED_PAUSING, /* for a survey of the fence, or for changes in flight */
+    RETAINED_PAUSING, /* for a scan of the fence, or for changes in flight */
     RETAINED_SENDING,
 };
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/writeback/mappers.h"
 
+#include "base/array_items.h"
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
@@ -50,38 +51,51 @@ bool mappers_may_use(const struct handle *handle)
 
 /* ---- The inquiry ---- */
 
-static bool has_descriptor(pid_t process, const struct shared_handle *handle)
+static bool has_descriptor(struct process_table *t, pid_t process,
+                           const struct shared_handle *handle)
 {
-    enum descriptors_extent extent;
-    return descriptor_match_find(handle, process, DESCRIPTORS_ALL, &extent);
+    return descriptor_match_find(t, handle, process, DESCRIPTORS_ALL) == ANSWER_YES;
 }
 
 /* Mappings are read last, since munmap(2) may block that until the inquiry is abandoned. */
-static bool has_inherited_mapping(pid_t process, const struct opening *o)
+static bool has_inherited_mapping(struct process_table *t, pid_t process, const struct opening *o)
 {
     const pid_t opener = o->handle.opener;
-    if ((process_phase(opener) == PROCESS_LIVES && !process_descends_from(process, opener)) ||
-        process_phase(process) != PROCESS_LIVES || !process_is_younger(process, o->opened_us))
+    if ((process_table_lives(t, opener) &&
+         process_table_descends(t, process, opener) != ANSWER_YES) ||
+        !process_table_lives(t, process) || !process_table_is_younger(t, process, o->opened_us))
         return false;
-    return descriptor_match_is_mapped(&o->handle, process);
+    return descriptor_match_is_mapped(t, &o->handle, process) == ANSWER_YES;
 }
 
-static bool may_map(const struct search *s, pid_t holder, const struct opening *o)
+static bool may_map(struct process_table *t, const struct search *s, pid_t holder,
+                    const struct opening *o)
 {
-    if (process_descends_from(o->handle.opener, holder) || has_descriptor(holder, &o->handle))
+    if (process_table_descends(t, o->handle.opener, holder) == ANSWER_YES ||
+        has_descriptor(t, holder, &o->handle))
         return true;
-    if (holder == s->locked.opener && process_phase(holder) != PROCESS_LIVES)
-        return has_descriptor(o->handle.opener, &s->locked);
-    return has_inherited_mapping(holder, o);
+    if (holder == s->locked.opener && !process_table_lives(t, holder))
+        return has_descriptor(t, o->handle.opener, &s->locked);
+    return has_inherited_mapping(t, holder, o);
+}
+
+static bool is_wanted(const void *search, struct file_id file)
+{
+    const struct search *s = search;
+    array_for_each (const struct opening, o, &s->openings)
+        if (descriptor_match_is_file(&o->handle, file))
+            return true;
+    return descriptor_match_is_file(&s->locked, file);
 }
 
 static void ask(struct inquiry *inquiry)
 {
     struct search *s = (struct search *)inquiry;
-    const struct opening *all = (const void *)s->openings.data;
-    for (size_t i = 0; !s->may_map && i < s->openings.bytes / sizeof(*all); i++)
-        s->may_map = may_map(s, s->locker, &all[i]) ||
-                     (s->locked.opener != s->locker && may_map(s, s->locked.opener, &all[i]));
+    struct process_table *t = process_table_new((struct file_filter){is_wanted, s});
+    array_for_each (const struct opening, o, &s->openings)
+        s->may_map = s->may_map || may_map(t, s, s->locker, o) ||
+                     (s->locked.opener != s->locker && may_map(t, s, s->locked.opener, o));
+    process_table_free(t);
 }
 
 static void destroy(struct inquiry *inquiry)

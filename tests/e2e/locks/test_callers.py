@@ -2,6 +2,7 @@
 """The daemon tells processes apart, at a cost that does not grow with what they have open."""
 import errno
 import fcntl
+import itertools
 import os
 import re
 import signal
@@ -83,8 +84,8 @@ def node(cluster):
     return cluster.nodes[0]
 
 
-def count_calls(node, names, pattern, action):
-    """The daemon's system calls on files that match, while the action runs."""
+def trace_calls(node, names, action):
+    """The daemon's system calls while the action runs."""
     log = f"{node.data}.strace"
     with subprocess.Popen(["strace", "-fyo", log, "-e", f"trace={names}",
                            "-p", str(node.process.pid)], stderr=subprocess.PIPE, text=True) as strace:
@@ -95,7 +96,12 @@ def count_calls(node, names, pattern, action):
             strace.send_signal(signal.SIGINT)
             strace.communicate(timeout=PATIENCE_S)
     with open(log, errors="replace") as f:
-        return sum(bool(re.search(pattern, line)) for line in f)
+        return f.readlines()
+
+
+def count_calls(node, names, pattern, action):
+    """Of those, the ones on files that match."""
+    return sum(bool(re.search(pattern, line)) for line in trace_calls(node, names, action))
 
 
 def cost(node, action):
@@ -124,11 +130,11 @@ def lose(cluster, monkeypatch):
     for key in "lock", "data":
         other.write(key, "")
 
-    def pause():
+    def pause(resume=lost.resume):
         lost.pause()
         with opened(other.path("lock")) as fd:
             wait_free(fd)
-        lost.resume()
+        resume()
         cluster.wait_whole()
         until_done(lambda: lost.write("unrelated", "this process has lost nothing"))
     return lost, pause
@@ -184,6 +190,46 @@ def test_a_strangers_pages_and_children_cost_no_further_search(lose, worker):
     change()
     assert count_searches(node, mapper, change) == 0
     assert count_calls(node, "statx,openat", f"/proc/{parent.process.pid}/(maps|fd)", change) == 0
+
+
+def count_scan(node, pause, worker, pool):
+    """
+    The calls about a holder and its children between its loss and the search of a stranger, whose
+    write has waited for them. That search is the first to read the stranger's start time.
+    """
+    holder, stranger = worker(node), worker(node)
+    holder("(ends := pipe()), chdir('/')")
+    spawn = "posix_spawn('/bin/cat', ['cat'], {}, file_actions=[(POSIX_SPAWN_DUP2, ends[0], 0)])"
+    children = holder(f"[{spawn} for _ in range({pool})]")
+    ids = {str(holder.process.pid), *re.findall(r"\d+", children)}
+    assert len(ids) == pool + 1
+    assert holder(f"len([open({node.path('lock')!r}, O_RDWR) for _ in range({pool - 1})])") == str(pool - 1)
+    assert holder(f"len([dup(0) for _ in range({15 * pool})])") == str(15 * pool)
+    assert holder(f"fcntl.flock(open({node.path('lock')!r}, O_RDWR), fcntl.LOCK_EX)") == "None"
+
+    calls = []
+
+    def resume_and_write():
+        stranger.send("append('data')")
+        node.resume()
+        assert stranger.result() == "1"
+    names = "%file,%desc,kcmp,tgkill,getsid,getpgid"
+    pause(lambda: calls.extend(trace_calls(node, names, resume_and_write)))
+    assert holder(f"append({node.path('data')!r})") == FENCED
+    holder.process.kill()
+    holder.process.wait()
+    node.wait("its health", lambda status: "fenced" not in status["health"])
+    scan = itertools.takewhile(lambda line: f'/proc/{stranger.process.pid}/stat"' not in line, calls)
+    about = (re.search(r"(?:/proc/|(?:kcmp|tgkill|getsid|getpgid)\()(\d+)", line) for line in scan)
+    return sum(bool(found and found[1] in ids) for found in about)
+
+
+@pytest.mark.long
+def test_the_scan_after_a_loss_costs_what_is_open(lose, worker):
+    """The holder has a pool of descriptors of its file, 15 times as many others, and as many children."""
+    small, large = (count_scan(*lose, worker, pool) for pool in (100, 1000))
+    print(f"system calls: {small} and {large}")
+    assert 16000 < large <= min(20 * 16000 + 100 * 1001, 15 * small)
 
 
 # Executes another program with dirty pages, once it is sent a line. Its child appends when it is

@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: MIT
 """The fence judges processes, whichever thread has opened a file, and wherever its descriptor has gone."""
+import fcntl
 import os
 import signal
 
 import pytest
 
 from cluster import PATIENCE_S, until_done
+from commands import ctl_json
 from lingering import Programs
 from locking import opened, wait_free
 from preload import preload
-from restarts import children
+from restarts import children, try_restart
 from waiting import eventually
 
 pytestmark = pytest.mark.long
@@ -51,6 +53,14 @@ def count_writes():
         except OSError:
             pass
     return landed
+def count_failures():
+    failed, end = 0, polls + 200
+    while polls < end:
+        try:
+            pwrite(data, b'own', 0)
+        except OSError:
+            failed += 1
+    return failed
 def serve_without_first_thread():
     def serve():
         sys.stdin.readline()
@@ -69,7 +79,7 @@ def serve_without_first_thread():
 class Scene:
     """Programs on a client. Each has a file of its own, and all holders share one lock."""
 
-    def __init__(self, fleet, stuck_opens):
+    def __init__(self, fleet, stuck_opens, wrapper):
         self.stuck_opens = stuck_opens
         fleet.start(1, ["-o", "lock_lease=3"])
         (self.member,) = fleet.nodes
@@ -77,8 +87,9 @@ class Scene:
         self.node = fleet.new_client(fleet.volume("v", "rw"))
         if stuck_opens:
             preload(self.node, "stuck_open", STUCK_OPENS=str(stuck_opens))
-        self.node.start(options=["-o", f"timeout={10 * PATIENCE_S}"])
-        self.node.wait_healthy()
+        self.node.start_argv = [*wrapper, *self.node.argv(options=["-o", f"timeout={10 * PATIENCE_S}"])]
+        self.node.restart()
+        self.node.wait("its health", lambda s: s["health"] == "ok" or "inspection is off" in s["health"])
         self.node.write("lock", "old")
         self.programs = Programs()
 
@@ -117,12 +128,15 @@ class Scene:
 
 @pytest.fixture
 def scene(fleet, request, tmp_path):
-    made = Scene(fleet, tmp_path if hasattr(request, "param") else None)
+    kind = getattr(request, "param", None)
+    made = Scene(fleet, tmp_path if kind == "stuck_open" else None,
+                 ["setpriv", "--bounding-set", "-sys_ptrace"] if kind == "no_ptrace" else [])
     yield made
     made.programs.close([*fleet.nodes, *fleet.clients])
 
 
 blocks_proc = pytest.mark.parametrize("scene", ["stuck_open"], indirect=True)
+cannot_inspect = pytest.mark.parametrize("scene", ["no_ptrace"], indirect=True)
 OPEN = "data = open(name, O_RDWR)"
 
 
@@ -134,6 +148,69 @@ def test_a_thread_that_polls_the_lock_excuses_no_write(scene):
     scene.lose()
     for name, holder in holders.items():
         assert (holder("count_writes()"), scene.read(name)) == (0, "old")
+
+
+def test_a_standby_that_polls_the_lock_has_lost_nothing(scene):
+    """Its many descriptors make each search slow enough for the other thread to open the file again."""
+    scene.start("holder", HOLD)
+    scene.lose()
+    with opened(scene.member.path("v/lock")) as fd:
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        standby = scene.start("standby", "idle = [dup(0) for _ in range(200)]", OPEN, MAP,
+                              "threading.Thread(target=poll_lock, daemon=True).start()")
+        assert standby("count_failures()") == 0
+        assert (standby(STORE), scene.read("standby")) == (None, "new")
+
+
+def test_a_job_in_the_session_of_a_holder_is_fenced_if_the_holder_leads_that(scene):
+    """Each job has lost its parent, as after system("job &"). The second holder is its sibling."""
+    orphan = "fork() and (wait(), time.sleep(1000)); fork() and _exit(0)"
+    sibling = (f"ends = pipe(); fork() or (exec({HOLD!r}), write(ends[1], b'.'), time.sleep(1000));"
+               "read(ends[0], 1)")
+    jobs = {"service": scene.start("service", HOLD, orphan, "close(fd)", OPEN, MAP),
+            "shell": scene.start("shell", sibling, orphan, OPEN, MAP)}
+    try:
+        scene.lose()
+        got = {name: (job(STORE), job("pwrite(data, b'r', 3)"), scene.read(name))
+               for name, job in jobs.items()}
+        assert got == {"service": ("EIO", "EIO", "old"), "shell": (None, 1, "newr")}
+    finally:
+        for job in jobs.values():
+            os.killpg(job.process.pid, signal.SIGKILL)
+
+
+def start_as(scene, user, name, *steps):
+    scene.node.write(name, "old")
+    for path in name, "lock":
+        os.chmod(scene.node.path(path), 0o666)
+    return scene.start(name, f"setgroups([]); setgid({user}); setuid({user})", *steps)
+
+
+@cannot_inspect
+@pytest.mark.parametrize("steps", [[HOLD], [HOLD, DAEMONIZE]], ids=["opener", "daemon"])
+def test_a_hidden_holder_leaves_the_mappings_of_other_users_alone(scene, steps):
+    holder = start_as(scene, 5001, "holder", *steps, OPEN, MAP)
+    strangers = {"service": start_as(scene, 5002, "service", OPEN, MAP),
+                 "daemon": start_as(scene, 5002, "daemon", OPEN, MAP, DAEMONIZE)}
+    scene.lose()
+    assert (holder(STORE), scene.read("holder")) == ("EIO", "old")
+    for name, stranger in strangers.items():
+        assert (name, stranger(STORE), scene.read(name)) == (name, None, "new")
+
+
+@cannot_inspect
+def test_a_lost_lock_without_a_visible_holder_is_named(scene):
+    holder = start_as(scene, 5001, "holder", HOLD, DAEMONIZE)
+    words = f"inode {os.stat(scene.node.path('lock')).st_ino} (opened by user 5001)"
+    scene.lose()
+    for restarts in False, True:
+        if restarts:
+            assert try_restart(scene.node.mount).returncode == 0
+        scene.node.wait("its name", lambda s: words in s["health"])
+        (row,) = ctl_json(scene.node.mount, "locks")
+        assert (row["path"], row["state"], row["pid"], row["uid"]) == ("/lock", "lost", None, 5001)
+    holder.do("close(fd)")
+    scene.node.wait("its end", lambda s: "fenced" not in s["health"])
 
 
 def test_pages_are_refused_for_the_processes_that_have_lost_a_lock(scene):
@@ -230,7 +307,7 @@ def test_a_receiver_loses_an_inherited_mapping_once_the_sender_has_closed(scene)
 
 
 @blocks_proc
-def test_processes_that_block_the_census_cost_strangers_nothing(scene):
+def test_processes_that_block_the_scan_cost_strangers_nothing(scene):
     """Only the mappings of all processes reveal this holder."""
     for name in "fdinfo", "maps":
         scene.block_proc(scene.start(name), name)
@@ -242,9 +319,9 @@ def test_processes_that_block_the_census_cost_strangers_nothing(scene):
 
 
 @blocks_proc
-def test_a_receiver_that_is_found_during_a_survey_causes_another(scene):
+def test_a_receiver_that_is_found_during_a_scan_causes_another(scene):
     """
-    The first receiver's survey has read all descriptors, and waits for the holder's mappings.
+    The first receiver's scan has read all descriptors, and waits for the holder's mappings.
     The pause only makes that order likely.
     """
     holder = scene.start("holder", HOLD)

@@ -57,6 +57,11 @@ exe = executable('test-fuse-loss-record', 'test_loss_record.c', include_director
   link_with: [mount_lib, common], link_args: '-Wl,--wrap=process_has_exited', dependencies: [cmocka])
 test('fuse-loss-record', exe, suite: 'unit')
 
+exe = executable('test-fuse-process-rules', 'test_process_rules.c', 'made_up_processes.c',
+  include_directories: inc, link_with: [mount_lib, store_lib, common],
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-process-rules', exe, suite: 'unit', timeout: 120)
+
 exe = executable('test-fuse-epoch', 'test_epoch.c', include_directories: inc,
   link_with: [mount_lib, store_lib, common],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
