@@ -126,6 +126,7 @@ void queue_remove_first(struct queue *q)
     array_free(&batch->records);
     array_free(&batch->makers);
     array_free(&batch->ended);
+    array_free(&batch->edits);
     memory_free(batch);
 }
 

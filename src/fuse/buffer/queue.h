@@ -39,6 +39,7 @@ struct batch {
     uint64_t number;      /* of its first change, among all of the mount's */
     uint64_t opened_us;
     size_t padding_bytes; /* delegation.h */
+    struct array edits;   /* edits.h */
     bool is_closed;
     size_t spooled_bytes;
     struct array makers; /* of struct maker, one for each process */

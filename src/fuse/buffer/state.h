@@ -37,6 +37,7 @@ struct buffer {
     uint64_t inherited;     /* that of the last inherited one, until that horizon is reached */
     bool is_uninformed;     /* no earlier daemon has told of its queues; until they are reported */
     size_t queued_bytes;
+    uint64_t removed_batches;
     size_t holders;      /* the other nodes that have a delegation */
     struct array unsent; /* of struct unsent_queue, once the mount stops */
 

@@ -94,6 +94,23 @@ static void note_size(struct inode *inode, uint64_t size_bytes)
         continue;
 }
 
+void inode_note_needless_emptying(struct inode *inode, int64_t ctime_ns)
+{
+    inode->needless_emptying_ns = ctime_ns;
+}
+
+/* Whether it is that emptying, or an earlier one of the same queue. Their stamps only grow. */
+static bool is_needless(struct inode *inode, const struct store_change *item)
+{
+    int64_t until_ns = inode->needless_emptying_ns;
+    if (!item->local || !until_ns)
+        return false;
+    const bool is_covered = item->attr.ctime_ns <= until_ns;
+    if (item->attr.ctime_ns >= until_ns)
+        atomic_compare_exchange_strong(&inode->needless_emptying_ns, &until_ns, 0);
+    return is_covered;
+}
+
 void inode_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     pthread_mutex_lock(&m->files.open_lock);
@@ -105,7 +122,7 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
             inode->remote_version = item->attr.version;
         if (inode && item->attr.ino)
             note_size(inode, item->emptied ? 0 : item->attr.size_bytes);
-        if (inode && item->emptied)
+        if (inode && item->emptied && !is_needless(inode, item))
             inode->emptied_version = item->emptied;
         if (inode && item->emptied && item->local && item->attr.size_bytes == 0)
             inode->truncated_version = item->emptied;
