@@ -38,8 +38,9 @@ struct batch {
     uint64_t after, last; /* it has the records with a `seq` between these, and the last */
     uint64_t number;      /* of its first change, among all of the mount's */
     uint64_t opened_us;
-    size_t padding_bytes; /* delegation.h */
-    struct array edits;   /* edits.h */
+    size_t padding_bytes;   /* delegation.h */
+    size_t destroyed_bytes; /* of values, which history has to keep (admission.c) */
+    struct array edits;     /* edits.h */
     bool is_closed;
     size_t spooled_bytes;
     struct array makers; /* of struct maker, one for each process */
