@@ -35,6 +35,18 @@ void metric_add_numbers(struct metrics_page *p, const struct metric_number *numb
     }
 }
 
+static void add_unbuffered(struct metrics_page *p, const struct op_stats *fuse)
+{
+    static const char *const causes[OP_STATS_UNBUFFERED_CAUSES] = {
+        [OP_STATS_CREDENTIAL] = "credential",       [OP_STATS_DISK_SPACE] = "disk_space",
+        [OP_STATS_NO_DELEGATION] = "no_delegation", [OP_STATS_CALLER] = "caller",
+        [OP_STATS_UNPREDICTED] = "unpredicted",     [OP_STATS_FILE_IN_USE] = "file_in_use"};
+    metric_begin(p, "unbuffered_changes_total", "counter",
+                 "Changes in buffered volumes that had to wait for their own commit.");
+    for (int i = 0; i < OP_STATS_UNBUFFERED_CAUSES; i++)
+        metric_add_labelled(p, "unbuffered_changes_total", "cause", causes[i], fuse->unbuffered[i]);
+}
+
 void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, bool healthy,
                        const struct op_stats *fuse, uint64_t overdue_rewrites)
 {
@@ -84,6 +96,7 @@ void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, bool healthy,
     for (int i = 0; i < OP_STATS_FAILURES; i++)
         metric_add_labelled(p, "fuse_failures_total", "error",
                             op_stats_failure_name((enum op_stats_failure)i), fuse->failures[i]);
+    add_unbuffered(p, fuse);
 }
 
 void metric_add_fallback(struct metrics_page *p, bool active, const struct op_stats *fuse)

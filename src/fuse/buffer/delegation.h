@@ -101,6 +101,9 @@ void delegation_note_change(struct delegation *d);
 /* Another node's delegation has refused a command of this node. */
 void delegation_note_refusal(struct delegation *d);
 
+/* With less free space, none is taken or kept. */
+bool delegation_has_disk_space(const struct mount *m);
+
 bool delegation_is_trusted(const struct delegation *d);
 
 /* For the next change. */

@@ -24,6 +24,17 @@ enum op_stats_failure {
     OP_STATS_FAILURES
 };
 
+/* Why a change of a buffered volume was committed by itself (buffer/admission.h). */
+enum op_stats_unbuffered {
+    OP_STATS_CREDENTIAL,
+    OP_STATS_DISK_SPACE,
+    OP_STATS_NO_DELEGATION,
+    OP_STATS_CALLER,
+    OP_STATS_UNPREDICTED,
+    OP_STATS_FILE_IN_USE,
+    OP_STATS_UNBUFFERED_CAUSES
+};
+
 struct op_stats {
     uint64_t woken_us;
     uint32_t opcode; /* of the request that is being read */
@@ -44,6 +55,7 @@ struct op_stats {
     uint64_t wal_locks; /* granted without a command (lock/wal_locks.h) */
 
     uint64_t buffered_losses; /* buffer/loss.h */
+    uint64_t unbuffered[OP_STATS_UNBUFFERED_CAUSES];
 };
 
 void op_stats_add(struct op_stats *op_stats, uint32_t opcode, uint64_t since_us);
