@@ -19,8 +19,6 @@
 #include "ctl/fleet/fleet.h"
 #include "ctl/streams.h"
 
-#define CLIENTS ".raft/clients"
-
 enum { SECRET_BYTES = 32, KEY_BYTES = 2 * SECRET_BYTES + 1, NAME_BYTES = 63 };
 
 int ctl_check_client(const struct ctl *ctl)
@@ -92,6 +90,8 @@ static int add(const struct ctl *ctl, int fd, const char *what)
     if (status == CTL_DONE && !print_key(ctl, name, key))
         return ctl_fail(CTL_FAILED, "%s: its key cannot be written: %s; remove it and add it again",
                         what, strerror(errno));
+    if (status == CTL_DONE)
+        volume_warn_if_unbuffered(ctl, &dir);
     return status;
 }
 
@@ -117,7 +117,7 @@ static int list(const struct ctl *ctl)
 {
     int status = connections_load(ctl);
     if (status == CTL_DONE)
-        status = fleet_list(ctl, CLIENTS, "NAME                 ACCESS VOLUME", print_row);
+        status = fleet_list(ctl, FLEET_CLIENTS, "NAME                 ACCESS VOLUME", print_row);
     if (status == CTL_DONE)
         connections_warn();
     return status;
@@ -129,7 +129,7 @@ int ctl_client(const struct ctl *ctl)
     if (!ctl->args[0] || !ctl->args[1])
         return list(ctl);
     snprintf(what, sizeof(what), "%s client %s", ctl->args[0], ctl->args[1]);
-    int fd, status = fleet_open(ctl, CLIENTS, O_RDWR, what, &fd);
+    int fd, status = fleet_open(ctl, FLEET_CLIENTS, O_RDWR, what, &fd);
     if (status != CTL_DONE)
         return status;
     snprintf(line, sizeof(line), "remove %s", ctl->args[1]);

@@ -14,6 +14,8 @@
 #include "base/text.h"
 #include "ctl/ctl.h"
 
+#define FLEET_CLIENTS ".raft/clients"
+
 enum { FLEET_TEXT_BYTES = 512 };
 
 int fleet_open(const struct ctl *ctl, const char *name, int flags, const char *what, int *fd);
@@ -39,6 +41,9 @@ struct volume_dir {
     uint64_t ino;
     int created; /* how many of its last names */
 };
+
+/* Warns if the volume is buffered, and has a credential that keeps it from buffering. */
+void volume_warn_if_unbuffered(const struct ctl *ctl, const struct volume_dir *dir);
 
 /* `path` is a key, and is taken apart in place. With `create`, as mkdir -p. */
 int volume_dir_find(const struct ctl *ctl, char *path, bool create, const char *what,
