@@ -26,7 +26,7 @@ sources = files(
   'status/health_watch.c', 'status/progress_watch.c', 'status/stall_text.c',
   'status/event_lines.c', 'status/health.c', 'status/metrics.c', 'status/status.c',
   'status/status_files.c', 'status/status_guard.c', 'status/vitals.c',
-  'status/quorum_watch.c', 'status/texts.c',
+  'status/quorum_watch.c', 'status/recall_watch.c', 'status/texts.c',
 )
 daemon_sources += sources
 node_lib = static_library('node', sources, build_by_default: false,

@@ -9,6 +9,7 @@
 #include "node/status/health_watch.h"
 #include "node/status/progress_watch.h"
 #include "node/status/quorum_watch.h"
+#include "node/status/recall_watch.h"
 #include "node/status/status_files.h"
 #include "node/status/timeout_watch.h"
 
@@ -19,6 +20,7 @@ struct status_state {
     struct health_watch health;
     struct progress_watch progress;
     struct quorum_watch quorum;
+    struct recall_watch recalls;
     struct status_files files;
     struct timeout_watch timeouts;
 };
