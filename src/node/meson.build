@@ -17,7 +17,7 @@ sources = files(
   'requests/ages.c', 'requests/barriers.c', 'requests/expiring.c', 'requests/leader_transfer.c',
   'requests/leases.c', 'requests/members.c', 'requests/member_spec.c', 'requests/orders.c',
   'requests/overdue.c', 'requests/freshness.c', 'requests/lock_checks.c', 'requests/lock_entries.c',
-  'requests/forfeiting.c', 'requests/revoking.c',
+  'requests/disclaiming.c', 'requests/forfeiting.c', 'requests/revoking.c',
   'restart/node_handover.c',
   'snapshot/catchup.c', 'snapshot/compaction.c', 'snapshot/fetching.c', 'snapshot/intake.c',
   'snapshot/rescue.c', 'snapshot/room.c', 'snapshot/serving.c', 'snapshot/snapshots.c',

@@ -121,6 +121,9 @@ void delegation_accept(struct delegation *d, struct command *c, pid_t thread, si
 /* A change that was not accepted, and was sent at this clock_boot_us(), has a result or none. */
 void delegation_note_outcome(struct delegation *d, uint64_t sent_us, bool is_known);
 
+/* It accepts no more changes, if it did. */
+void delegation_yield(struct delegation *d);
+
 /* Takes in what the store says. That may retire changes, or find them lost. */
 void delegation_observe(struct delegation *d);
 

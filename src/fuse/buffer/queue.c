@@ -169,9 +169,8 @@ static void merge_writes(struct bytes_reader *records, struct command *part, str
     }
 }
 
-struct buf *queue_encode_first(struct queue *q, uint32_t volume, uint64_t delegation, uint32_t mode)
+struct buf *batch_encode(struct batch *batch, uint32_t volume, uint64_t delegation, uint32_t mode)
 {
-    struct batch *batch = queue_first(q);
     struct bytes_reader records = bytes_reader(batch->records.data, batch->records.bytes);
     struct array parts = {0}, joined = {0};
     struct command part;

@@ -95,9 +95,8 @@ bool batch_has_end(const struct batch *batch, uint64_t ino);
 /* The `number` of the batch that has this `seq`; 0: none has. */
 uint64_t queue_horizon_of(const struct queue *queue, uint64_t seq);
 
-/* Closes the first batch, and returns its BATCH with this mode. */
-struct buf *queue_encode_first(struct queue *queue, uint32_t volume, uint64_t delegation,
-                               uint32_t mode);
+/* Closes it, and returns its BATCH with this mode. */
+struct buf *batch_encode(struct batch *batch, uint32_t volume, uint64_t delegation, uint32_t mode);
 
 void queue_remove_first(struct queue *queue);
 

@@ -41,6 +41,12 @@ struct buffer {
     size_t holders;      /* the other nodes that have a delegation */
     struct array unsent; /* of struct unsent_queue, once the mount stops */
 
+    struct {
+        uint64_t disclaimed; /* no delegation up to this number may accept a change */
+        uint64_t flushed_us, pause_us;
+        uint32_t in_flight;
+    } lag; /* lag.c */
+
     struct array cached_looks; /* lock_recalls.c */
     struct array causes;       /* recall.c */
 

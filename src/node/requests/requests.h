@@ -10,6 +10,7 @@
 #include "daemon/changes.h"
 #include "load/bulk.h"
 #include "node/requests/barriers.h"
+#include "node/requests/disclaiming.h"
 #include "node/requests/expiring.h"
 #include "node/requests/forfeiting.h"
 #include "node/requests/freshness.h"
@@ -30,6 +31,7 @@ struct requests {
     struct overdue overdue;
     struct revoking revoking;
     struct forfeiting forfeiting;
+    struct disclaiming disclaiming;
     struct freshness freshness;
     struct leader_transfer leader_transfer;
     struct members *members;

@@ -21,7 +21,7 @@ static bool get_voters(struct bytes_reader *r, struct voter_names *v)
 {
     v->config_index = bytes_get_u64(r);
     v->count = bytes_get_u8(r);
-    bool valid = v->count > 0 && v->count <= RAFT_MAX_VOTERS;
+    bool valid = v->count <= RAFT_MAX_VOTERS;
     for (uint32_t i = 0; valid && i < v->count; i++) {
         bytes_get_string(r, v->names[i], RAFT_NAME_BYTES);
         valid = !r->bad && raft_net_is_name(v->names[i]);
@@ -43,14 +43,17 @@ size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
         bytes_put_u8(&w, (uint8_t)(disk.full * DISK_FULL | disk.stalled * DISK_STALLED |
                                    d->lags.stalls[i] << STALLS_SHIFT));
     }
-    if (d->client_address[0] || d->lags.throttles || d->troubles || d->voters.count)
+    const bool reaches_voters = d->voters.count || d->disclaimed;
+    if (d->client_address[0] || d->lags.throttles || d->troubles || reaches_voters)
         bytes_put_string(&w, d->client_address);
-    if (d->lags.throttles || d->troubles || d->voters.count)
+    if (d->lags.throttles || d->troubles || reaches_voters)
         bytes_put_u8(&w, d->lags.throttles);
-    if (d->troubles || d->voters.count)
+    if (d->troubles || reaches_voters)
         bytes_put_u8(&w, d->troubles);
-    if (d->voters.count)
+    if (reaches_voters)
         put_voters(&w, &d->voters);
+    if (d->disclaimed)
+        bytes_put_u64(&w, d->disclaimed);
     assert(!w.bad);
     return bytes_written(&w);
 }
@@ -90,7 +93,9 @@ void details_get(struct details *details, const uint8_t *data, size_t bytes)
         details->client_address[0] = '\0';
     details->lags.throttles = bytes_get_u8(&r) == 1;
     details->troubles = bytes_get_u8(&r);
-    if (!get_voters(&r, &details->voters))
+    const bool is_valid = get_voters(&r, &details->voters);
+    details->disclaimed = is_valid ? bytes_get_u64(&r) : 0;
+    if (!is_valid || details->voters.count == 0)
         details->voters = (struct voter_names){0};
 }
 

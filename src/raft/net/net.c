@@ -104,6 +104,14 @@ void raft_net_set_troubles(struct raft_net *net, uint8_t troubles)
     raft_net_report_now(net);
 }
 
+void raft_net_disclaim(struct raft_net *net, uint64_t index)
+{
+    if (index <= net->disclaimed)
+        return;
+    net->disclaimed = index;
+    raft_net_report_soon(net);
+}
+
 static void report_tick(struct raft_net *net, uint64_t now_ms)
 {
     struct raft_net_report report = {0};
@@ -112,7 +120,8 @@ static void report_tick(struct raft_net *net, uint64_t now_ms)
     net->report_ms = now_ms;
     if (net->callbacks.report)
         net->callbacks.report(net->callbacks.ctx, &report);
-    struct details details = {.keys = net->details.keys, .troubles = net->troubles};
+    struct details details = {
+        .keys = net->details.keys, .troubles = net->troubles, .disclaimed = net->disclaimed};
     memcpy(details.client_address, net->identity.client_address, RAFT_ADDRESS_BYTES);
     if (net->callbacks.fill_details)
         net->callbacks.fill_details(net->callbacks.ctx, &details);

@@ -420,6 +420,9 @@ const struct details *raft_net_details(const struct raft_net *net, raft_id id);
 /* Sets details.troubles of this node. A change is reported at once. */
 void raft_net_set_troubles(struct raft_net *net, uint8_t troubles);
 
+/* Raises details.disclaimed of this node. */
+void raft_net_disclaim(struct raft_net *net, uint64_t index);
+
 /* Why the last attempt to connect to a peer was refused, with the remedy; NULL: it was not. */
 const char *raft_net_peer_refusal(const struct raft_net *net, raft_id peer);
 

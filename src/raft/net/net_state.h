@@ -163,6 +163,7 @@ struct raft_net {
     struct raft_net_report report; /* the last one sent */
     struct details details;        /* likewise, but its keys are always those in use */
     uint8_t troubles;              /* for the next report */
+    uint64_t disclaimed;           /* likewise */
     uint64_t ticked_ms;            /* when deadlines were looked at last */
     uint64_t report_ms;            /* when it was looked at last */
     struct net_join join;

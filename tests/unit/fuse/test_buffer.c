@@ -83,7 +83,7 @@ static void only_adjacent_writes_of_one_kind_are_merged(void **state)
         append(c);
     }
     struct command batch;
-    struct buf *encoded = queue_encode_first(&queue, 7, 9, 0);
+    struct buf *encoded = batch_encode(queue_first(&queue), 7, 9, 0);
     assert_true(command_decode(&batch, groups, encoded->data, encoded->bytes));
     assert_true(batch.uid == 7 && batch.ticket == 9 && batch.offset == 0 &&
                 batch.size == 2 + count);
@@ -103,9 +103,9 @@ static void a_batch_that_was_sent_never_changes(void **state)
 {
     (void)state;
     append((struct command){.ino = 1, .data = "a", .data_bytes = 1});
-    struct buf *first = queue_encode_first(&queue, 1, 1, 0);
+    struct buf *first = batch_encode(queue_first(&queue), 1, 1, 0);
     append((struct command){.ino = 1, .offset = 1, .data = "b", .data_bytes = 1});
-    struct buf *again = queue_encode_first(&queue, 1, 1, 0);
+    struct buf *again = batch_encode(queue_first(&queue), 1, 1, 0);
     assert_int_equal(again->bytes, first->bytes);
     assert_memory_equal(again->data, first->data, first->bytes);
     buf_unref(first);
@@ -133,7 +133,7 @@ static void it_is_bounded_and_each_batch_fits_a_command(void **state)
         while (queue.count) {
             assert_in_range(queue_first(&queue)->last - queue_first(&queue)->after, 1,
                             COMMAND_BATCH_PARTS);
-            buf_unref(queue_encode_first(&queue, 1, 1, 0));
+            buf_unref(batch_encode(queue_first(&queue), 1, 1, 0));
             queue_remove_first(&queue);
         }
     }
@@ -168,8 +168,8 @@ static void an_heir_has_the_same_batches(void **state)
             const struct array *makers = &queue_first(&queue)->makers;
             assert_int_equal(queue_first(&heir)->makers.bytes, makers->bytes);
             assert_memory_equal(queue_first(&heir)->makers.data, makers->data, makers->bytes);
-            struct buf *own = queue_encode_first(&queue, 7, 9, 0);
-            struct buf *inherited = queue_encode_first(&heir, 7, 9, 0);
+            struct buf *own = batch_encode(queue_first(&queue), 7, 9, 0);
+            struct buf *inherited = batch_encode(queue_first(&heir), 7, 9, 0);
             assert_int_equal(own->bytes, inherited->bytes);
             assert_int_equal(memcmp(own->data, inherited->data, own->bytes), 0);
             buf_unref(own);

@@ -469,6 +469,7 @@ static void details_come_back_or_are_unknown(void **state)
     most.lags.disks[0].full = most.lags.disks[1].stalled = most.lags.throttles = true;
     most.troubles = TROUBLE_TIMEOUTS;
     most.voters.config_index = 9;
+    most.disclaimed = 11;
     while (most.voters.count < RAFT_MAX_VOTERS)
         memset(most.voters.names[most.voters.count++], 'n', RAFT_NAME_BYTES - 1);
     snprintf(most.client_address, sizeof(most.client_address), "%0*d:1", RAFT_ADDRESS_BYTES - 3, 0);
@@ -477,15 +478,22 @@ static void details_come_back_or_are_unknown(void **state)
     assert_true(details_equal(&back, &most));
     assert_memory_equal(back.lags.disks, most.lags.disks, sizeof(most.lags.disks));
     assert_false(details_equal(&back, &unknown));
-    for (size_t n = DETAILS_MAX_BYTES - DETAILS_VOTERS_BYTES; n < DETAILS_MAX_BYTES; n++) {
+    const size_t voters_end = DETAILS_MAX_BYTES - sizeof(most.disclaimed);
+    for (size_t n = voters_end; n < DETAILS_MAX_BYTES; n++) {
+        details_get(&back, out, n);
+        assert_int_equal(back.voters.count, most.voters.count);
+        assert_int_equal(back.disclaimed, 0);
+    }
+    for (size_t n = voters_end - DETAILS_VOTERS_BYTES; n < voters_end; n++) {
         details_get(&back, out, n);
         assert_int_equal(back.troubles, most.troubles);
         assert_int_equal(back.voters.config_index, 0);
     }
-    out[DETAILS_MAX_BYTES - 1] = '\n';
+    out[voters_end - 1] = '\n';
     details_get(&back, out, sizeof(out));
     assert_int_equal(back.voters.count, 0);
-    for (size_t n = 0; n < DETAILS_MAX_BYTES - DETAILS_VOTERS_BYTES - 3 - RAFT_ADDRESS_BYTES; n++) {
+    assert_int_equal(back.disclaimed, 0);
+    for (size_t n = 0; n < voters_end - DETAILS_VOTERS_BYTES - 3 - RAFT_ADDRESS_BYTES; n++) {
         details_get(&back, out, n);
         assert_true(details_equal(&back, &unknown));
     }
@@ -502,12 +510,14 @@ static void a_leader_that_serves_no_clients_can_throttle_or_have_troubles(void *
     (void)state;
     uint8_t out[DETAILS_MAX_BYTES];
     struct details back;
-    for (uint8_t i = 0; i < 4; i++) {
+    for (uint8_t i = 0; i < 8; i++) {
         bool throttles = i & 1;
-        struct details sent = {.lags = {.term = 7, .throttles = throttles}, .troubles = i & 2};
+        struct details sent = {
+            .lags = {.term = 7, .throttles = throttles}, .troubles = i & 2, .disclaimed = i & 4};
         details_get(&back, out, details_put(out, &sent));
         assert_int_equal(back.lags.throttles, throttles);
         assert_int_equal(back.troubles, sent.troubles);
+        assert_int_equal(back.disclaimed, sent.disclaimed);
         assert_string_equal(back.client_address, "");
     }
 }
