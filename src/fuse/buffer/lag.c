@@ -3,12 +3,12 @@
  * lag.c - a writer whose own store fails or lags gives its volumes up.
  *
  * Such a writer sees neither a recall nor what has landed, and the leader still hears it. So it
- * accepts no more changes, and *flushes* each queue: it sends all batches at once, a RECALL, and a
+ * accepts no more changes, and *pushes* each queue: it sends all batches at once, a RECALL, and a
  * REVOKE that names the last change. Unlike a RETURN, that ends the delegation only if the whole
- * queue has landed, and leaves the row. So a flush loses nothing, whichever of its commands fail.
+ * queue has landed, and leaves the row. So a push loses nothing, whichever of its commands fail.
  *
- * The results are ignored. The queue stays until the store shows it (delegation.h), and is flushed
- * again after pauses that double. A flush does not use the reserve of full disks.
+ * The results are ignored. The queue stays until the store shows it (delegation.h), and is pushed
+ * again after pauses that double. A push does not use the reserve of full disks.
  *
  * The store may not even show a delegation, or this daemon may have no session yet. So the node
  * also *disclaims* those without a queue (node/requests/disclaiming.h).
@@ -22,16 +22,16 @@
 
 enum { LEAST_PAUSE_US = 2 * 1000 * 1000, MOST_PAUSE_US = 64 * 1000 * 1000 };
 
-struct flushed {
+struct pushed {
     struct backend_change change;
     struct buffer *buffer;
 };
 
-static void on_flushed(struct backend_change *change, int status, const struct store_result *result)
+static void on_pushed(struct backend_change *change, int status, const struct store_result *result)
 {
     (void)status;
     (void)result;
-    struct flushed *f = map_entry(change, struct flushed, change);
+    struct pushed *f = map_entry(change, struct pushed, change);
     struct buffer *b = f->buffer;
     memory_free(f);
     count_down(b->lag.in_flight);
@@ -40,14 +40,14 @@ static void on_flushed(struct backend_change *change, int status, const struct s
 
 static void send_blindly(struct buffer *b, struct buf *command)
 {
-    struct flushed *f = memory_alloc(sizeof(*f));
-    *f = (struct flushed){{.command = command, .ignores_outage = true, .done = on_flushed}, b};
+    struct pushed *f = memory_alloc(sizeof(*f));
+    *f = (struct pushed){{.command = command, .ignores_outage = true, .done = on_pushed}, b};
     b->lag.in_flight++;
     b->mount->running++;
     b->mount->backend->change(b->mount->backend->ctx, &f->change);
 }
 
-static void flush(struct delegation *d)
+static void push(struct delegation *d)
 {
     struct command end = {.op = COMMAND_DELEGATE,
                           .mode = COMMAND_DELEGATE_RECALL,
@@ -66,10 +66,10 @@ static void flush(struct delegation *d)
 }
 
 /* A stop would have to wait for it. */
-static bool is_flush_due(const struct buffer *b, uint64_t now_us)
+static bool is_push_due(const struct buffer *b, uint64_t now_us)
 {
     const struct mount *m = b->mount;
-    return !b->lag.in_flight && now_us >= b->lag.flushed_us + b->lag.pause_us &&
+    return !b->lag.in_flight && now_us >= b->lag.pushed_us + b->lag.pause_us &&
            !m->intake.is_stopping && b->hold != BUFFER_HOLDS_ALL &&
            m->backend->session(m->backend->ctx);
 }
@@ -83,7 +83,7 @@ uint64_t mount_note_lag(struct mount *m, uint64_t committed, bool has_begun)
         return 0;
     if (has_begun)
         b->lag.pause_us = 0;
-    const bool is_due = is_flush_due(b, now_us);
+    const bool is_due = is_push_due(b, now_us);
     uint64_t disclaimed = committed;
     list_for_each_entry (struct delegation, d, &b->busy, in_use) {
         delegation_yield(d);
@@ -91,10 +91,10 @@ uint64_t mount_note_lag(struct mount *m, uint64_t committed, bool has_begun)
             continue;
         disclaimed = min_of(disclaimed, d->number - 1);
         if (is_due && d->state == DELEGATION_DRAINING)
-            flush(d);
+            push(d);
     }
     if (is_due && b->queued_bytes) {
-        b->lag.flushed_us = now_us;
+        b->lag.pushed_us = now_us;
         b->lag.pause_us = min_of(max_of(2 * b->lag.pause_us, LEAST_PAUSE_US), MOST_PAUSE_US);
     }
     raise_to(&b->lag.disclaimed, disclaimed);

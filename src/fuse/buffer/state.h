@@ -43,7 +43,7 @@ struct buffer {
 
     struct {
         uint64_t disclaimed; /* no delegation up to this number may accept a change */
-        uint64_t flushed_us, pause_us;
+        uint64_t pushed_us, pause_us;
         uint32_t in_flight;
     } lag; /* lag.c */
 
