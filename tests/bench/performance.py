@@ -49,7 +49,7 @@ HOW = """## How to repeat it
 
 The parts are {parts}; `report` writes [docs/report/](../report/report.md). They need root, /dev/fuse and the
 Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox; `reads` needs nginx and php-cli,
-`writes` rsync and sqlite3, `http` `consul` in PATH, and
+`writes` rsync, sqlite3 and nodejs, `http` `consul` in PATH, and
 `size` 50 GB of disk. etcd 3.5 is unpacked from Debian 13's
 packages into `build/etcd`, also on Debian 12. Each part
 runs in a temporary directory and cleans up; one that fails keeps its earlier figures. publish.sh shows the script behind each part. These take any
@@ -241,7 +241,8 @@ row is the geometric mean, over the programs, of the median of the rounds' ratio
 
 WRITERS = {"tar": "`tar -x`", "cp": "`cp -a`", "rsync": "`rsync -a`", "clone": "`git clone`",
            "checkout": "`git checkout`", "rm": "`rm -r`", "stream": "1,000 writes of 4 KiB",
-           "echo": "100 rewrites of one file", "insert": "SQLite, 100 INSERTs", "select": "SQLite, 1,000 SELECTs"}
+           "echo": "100 rewrites of one file", "insert": "SQLite, 100 INSERTs", "select": "SQLite, 1,000 SELECTs",
+           "gcc": "`gcc`, 30 files and a link", "node": "200 of Node's `copyFileSync`"}
 WRITE_TARGETS = {"bindfs": "bindfs", "glusterfs": "GlusterFS", "plain": "plain volume", "buffered": "`--buffered`",
                  "cached": "`--buffered --cached`"}
 

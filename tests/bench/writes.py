@@ -8,7 +8,7 @@ a container, the programs reach their directory through a bind mount. On raftfs 
 its time includes its last commit.
 
 In each round the targets take turns at each program. A ratio is the median of the rounds' ratios to the first
-target. The geometric mean leaves out SQLite. Commits are entries of the Raft log, and FUSE requests include
+target. The geometric mean is of the first seven. Commits are entries of the Raft log, and FUSE requests include
 FLUSH and RELEASE. CPU time is that of the program and of bindfs or all three nodes. Needs root.
 """
 import argparse
@@ -50,6 +50,8 @@ COMMANDS = {
     "echo": 'for i in $(seq $((FILES / 2))); do echo "$i" >key; done',
     "insert": 'sqlite3 -bail db <"$SOURCE/insert.sql"',
     "select": 'sqlite3 -bail db <"$SOURCE/select.sql"',
+    "gcc": 'mkdir objects; cd objects; gcc -g -c "$SOURCE"/units/*.c; gcc ./*.o -o program',
+    "node": 'mkdir copies; node "$SOURCE/copy.js" "$SOURCE/units/0.c" "$FILES"',
 }
 NEEDS = {"checkout": "clone", "rm": "tar", "select": "insert"}
 IN_MEAN = "tar", "cp", "rsync", "clone", "checkout", "rm", "stream"
@@ -101,6 +103,12 @@ def make_source(source: pathlib.Path, files: int, is_flat: bool) -> None:
                 stderr=subprocess.DEVNULL)
     run("git", f"--git-dir={source}/git", "gc", "-q")
     run("tar", "-cf", "tree.tar", "tree", cwd=source)
+    (source / "units").mkdir()
+    for i in range(max(1, files * 3 // 20)):
+        (source / f"units/{i}.c").write_text(f"int {f'f{i}' if i else 'main'}(void) {{ return {i}; }}\n")
+    (source / "copy.js").write_text("const [, , from, count] = process.argv;\n"
+                                    "for (let i = 0; i < count; i++)\n"
+                                    "    require('fs').copyFileSync(from, `copies/${i}`);\n")
     (source / "stream").write_bytes(rng.randbytes(5 * files * 4096))
     (source / "insert.sql").write_text("pragma journal_mode=wal; create table t(x);\n" +
                                        "insert into t values(randomblob(200));\n" * (files // 2))
@@ -256,6 +264,7 @@ def parse_arguments() -> argparse.Namespace:
     needs = [("git", "git", True), ("bindfs", "bindfs", "bindfs" in args.on),
              ("glusterd", "glusterfs-server", "glusterfs" in args.on),
              ("rsync", "rsync", "rsync" in args.programs),
+             ("gcc", "gcc", "gcc" in args.programs), ("node", "nodejs", "node" in args.programs),
              ("sqlite3", "sqlite3", {"insert", "select"} & set(args.programs))]
     if missing := [package for program, package, is_used in needs if is_used and not shutil.which(program)]:
         parser.error(f"install these packages first: {' '.join(missing)}")

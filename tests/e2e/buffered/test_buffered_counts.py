@@ -40,6 +40,11 @@ def test_programs_take_few_commits(volumes: int) -> None:
         assert 0 < figure["commits"] <= volumes * MOST_COMMITS[program], program
 
 
+def test_a_build_takes_few_commits() -> None:
+    """A plain volume takes about 550."""
+    assert 0 < measure("buffered", ["gcc"])["gcc"]["commits"] <= 60
+
+
 def test_programs_take_few_requests_in_a_cached_volume() -> None:
     for program, figure in measure("cached", list(MOST_CACHED_REQUESTS)).items():
         assert 0 < figure["commits"] <= MOST_COMMITS[program], program
