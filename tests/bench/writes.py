@@ -8,7 +8,7 @@ a container, the programs reach their directory through a bind mount. On raftfs 
 its time includes its last commit.
 
 In each round the targets take turns at each program. A ratio is the median of the rounds' ratios to the first
-target. The geometric mean is of the first seven. Commits are entries of the Raft log, and FUSE requests include
+target. The mean is that of the first seven. Commits are entries of the Raft log, and FUSE requests include
 FLUSH and RELEASE. CPU time is that of the program and of bindfs or all three nodes. Needs root.
 """
 import argparse

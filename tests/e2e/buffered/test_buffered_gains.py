@@ -27,7 +27,8 @@ def applied_index(node: Node) -> int:
 
 
 def change_at_random(rng: random.Random, fds: list[int]) -> None:
-    dice, offset, data = rng.random(), rng.choice([0, rng.randrange(40000)]), rng.randbytes(rng.randrange(1, 9000))
+    dice, offset = rng.random(), rng.choice([0, rng.randrange(40000)])
+    data = rng.randbytes(rng.randrange(1, 9000))
     for fd in fds:
         if dice < 0.15:
             os.ftruncate(fd, offset + 1)
@@ -48,7 +49,8 @@ def test_a_writer_reads_back_what_it_wrote_without_commits(cluster: Cluster, top
     try:
         for step in range(reads):
             change_at_random(rng, fds)
-            count, offset = rng.randrange(1, 50000), rng.choice([0, rng.randrange(os.fstat(fds[1]).st_size + 9)])
+            count = rng.randrange(1, 50000)
+            offset = rng.choice([0, rng.randrange(os.fstat(fds[1]).st_size + 9)])
             assert os.pread(fds[0], count, offset) == os.pread(fds[1], count, offset), step
         os.fsync(fds[0])
     finally:
@@ -58,7 +60,7 @@ def test_a_writer_reads_back_what_it_wrote_without_commits(cluster: Cluster, top
 
 
 def test_emptying_an_empty_file_is_buffered_and_spares_later_writes(cluster: Cluster, program: Start) -> None:
-    """Node's copyFile truncates each new file. Its first write must not take that for another's truncation."""
+    """Node's copyFile truncates each new file. Its first write must not take that for another's doing."""
     here, there = start(cluster, 2)
     writer, other = program(here), program(there)
     writer.do("fd = open('first', O_WRONLY | O_CREAT)")
@@ -76,7 +78,8 @@ def test_emptying_an_empty_file_is_buffered_and_spares_later_writes(cluster: Clu
 @pytest.mark.long
 @pytest.mark.parametrize("destroy", [
     "unlink(f)", "close(open('new', O_WRONLY | O_CREAT)); rename('new', f)",
-    "fd = open(f, O_WRONLY | O_TRUNC); write(fd, b'x'); close(fd)", "fd = open(f, O_WRONLY); write(fd, b'x'); close(fd)"],
+    "fd = open(f, O_WRONLY | O_TRUNC); write(fd, b'x'); close(fd)",
+    "fd = open(f, O_WRONLY); write(fd, b'x'); close(fd)"],
     ids=["unlink", "rename", "rewrite", "overwrite"])
 def test_no_commit_destroys_more_than_history_takes(cluster: Cluster, program: Start, destroy: str) -> None:
     """History is sure to copy 5 MiB. So few bytes in all fit its queue, however slow its thread is."""
@@ -91,7 +94,7 @@ def test_no_commit_destroys_more_than_history_takes(cluster: Cluster, program: S
     for name in values:
         writer.do(f"f = '{name}'; {destroy}")
     writer.do("fsync(top)")
-    indexes = [int(ctl_ok(node, "log", node.path(f"web/{name}")).splitlines()[0].split()[0]) for name in values]
+    indexes = [int(ctl_ok(node, "log", node.path(f"web/{name}")).split()[0]) for name in values]
     assert min(indexes) > before and max(map(indexes.count, indexes)) <= 5
     ctl(node, "undo", node.path("web/tree"), "--to", before, "--yes")
     writer.do("fsync(top)")
@@ -99,7 +102,8 @@ def test_no_commit_destroys_more_than_history_takes(cluster: Cluster, program: S
 
 
 def count_unbuffered(node: Node, cause: str) -> int:
-    count, = re.findall(rf'raftfs_unbuffered_changes_total{{.*cause="{cause}"}} (\d+)', node.read(".raft/metrics"))
+    series = rf'raftfs_unbuffered_changes_total{{.*cause="{cause}"}} (\d+)'
+    count, = re.findall(series, node.read(".raft/metrics"))
     return int(count)
 
 

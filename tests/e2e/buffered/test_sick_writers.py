@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A writer whose store fails or lags blocks no volume and loses nothing. A volume that stays blocked is named.
+"""A writer whose store fails or lags blocks no volume and loses nothing. A blocked volume is named.
 
 Batches are lazy here, so a queue stays until the fault. The leader hears the writer throughout.
 """
@@ -60,7 +60,8 @@ def test_a_writer_with_a_failing_store_lands_its_queue(cluster: Cluster, program
 
     def queue_three_batches() -> str | None:
         name = os.urandom(4).hex()
-        error = writer(f"fd = open('{name}', O_WRONLY | O_CREAT); [write(fd, b'x' * 900000) for _ in range(3)]; pass")
+        error = writer(f"fd = open('{name}', O_WRONLY | O_CREAT); "
+                       "[write(fd, b'x' * 900000) for _ in range(3)]; pass")
         return None if error or is_applied(here, f"web/{name}") else name
     name = eventually("a queue", queue_three_batches)
     with failing_store(here, there, disk):
@@ -73,7 +74,7 @@ def test_a_writer_with_a_failing_store_lands_its_queue(cluster: Cluster, program
     assert here.metric("buffered_losses_total") == 0
 
 
-def test_a_delegation_that_its_writer_has_never_seen_holds_up_no_request(cluster: Cluster, program: Start) -> None:
+def test_a_delegation_its_writer_has_never_seen_blocks_nothing(cluster: Cluster, program: Start) -> None:
     here, there, disk = start_with_faulty_disk(cluster, "store.db-wal")
     writer, reader = program(here, "fd = open('file', O_WRONLY | O_CREAT); fsync(fd)"), program(there)
     assert reader("stat('file').st_size") == 0
@@ -89,7 +90,7 @@ def test_a_delegation_that_its_writer_has_never_seen_holds_up_no_request(cluster
     assert here.metric("buffered_losses_total") == 0
 
 
-def test_a_crashed_writer_that_waits_for_a_snapshot_holds_up_no_request(cluster: Cluster, program: Start) -> None:
+def test_a_crashed_writer_that_waits_for_a_snapshot_blocks_nothing(cluster: Cluster, program: Start) -> None:
     here, there, disk = start_with_faulty_disk(cluster, "snapshots")
     name = buffer_one(here, program(here), "a")
     here.kill()
@@ -115,7 +116,7 @@ def test_every_member_names_a_volume_that_stays_blocked(cluster: Cluster, progra
     buffer_one(here, writer, "a")
     blocked = f"volume blocked: {here.name} has not committed its buffered changes in volume 1 "
     with stalled(here):
-        listed = eventually("a list", lambda: (r := ctl(impatient, "volume", "list", status=None)).stdout and r)
+        listed = eventually("a list", lambda: (r := ctl(impatient, "volume", status=None)).stdout and r)
         assert listed.returncode == 1 and listed.stdout.endswith(" web\n")
         assert "has not committed its buffered changes" in listed.stderr and "quorum" not in listed.stderr
         for node in cluster.nodes:
