@@ -12,7 +12,7 @@ import pytest
 
 from buffering import LONG, Start, buffer_one, is_applied, paused, start
 from cluster import Cluster, Node
-from commands import ctl_ok
+from commands import ctl, ctl_ok
 from file_handles import by_handle, handle_of
 from fleets import refused
 from released import LEVELS, V0_7, released
@@ -204,7 +204,7 @@ def test_a_restart_a_stop_and_a_new_client_lose_nothing(cluster: Cluster, progra
     node.restart()
     writer = program(node)
     names.append(buffer_one(node, writer, "client-"))
-    ctl_ok(node, "client", "add", "c", "web", "ro")
+    assert "buffers no changes" in ctl(node, "client", "add", "c", "web", "ro").stderr
     writer.do("mkdir('plain')")
     assert all(is_applied(node, f"web/{name}") for name in [*names, "plain"])
 
