@@ -6,7 +6,7 @@
  * (store/buffering/buffering.h), never from a command's result. So timeouts, repetitions and
  * snapshots need no cases of their own: a batch is sent until the store shows it, or shows the end.
  *
- * The holder *trusts* its delegation for a quarter of the silence after which the leader may revoke
+ * The writer *trusts* its delegation for a quarter of the silence after which the leader may revoke
  * it (node/requests/revoking.h). That counts from when it sent the last command after which the
  * delegation was unrecalled, by a clock that also runs while the process or the machine stands
  * still. Only a trusted delegation accepts changes, and saves reads their barrier. A change of the

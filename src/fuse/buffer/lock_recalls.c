@@ -52,7 +52,7 @@ static bool is_doubtful(const struct request *r, const struct cached_look *look)
 }
 
 /* Here the horizon is a log index. */
-static void await_holders(struct request *r)
+static void await_writers(struct request *r)
 {
     struct buffer *b = r->mount->buffer;
     size_t count;
@@ -68,7 +68,7 @@ static void await_holders(struct request *r)
             waits |= recall_await(b, r, &one) > 0;
     }
     if (waits)
-        request_park(r, &b->waiters, await_holders);
+        request_park(r, &b->waiters, await_writers);
     else
         r->buffering.then(r);
 }
@@ -77,7 +77,7 @@ static void on_current(struct request *r)
 {
     r->buffering.horizon = store_applied_index(r->mount->store);
     r->buffering.began_us = clock_mono_us();
-    await_holders(r);
+    await_writers(r);
 }
 
 void buffer_recall_cached(struct request *r, request_fn *then)

@@ -5,7 +5,7 @@
  * In a cached volume (cache/cached_volumes.h) the kernel answers for a second without asking, and
  * so without a recall. A *look* is a query whose answer it may still have. A lock request first
  * passes a barrier and recalls the buffered volumes with such a look. It waits only until the look
- * has expired, so it never fails for a holder.
+ * has expired, so it never fails for a writer.
  *
  * The lock's own volume is left to the LOCK, which recalls it.
  *

@@ -2,9 +2,9 @@
 /*
  * recall.h - waiting for the end of a delegation.
  *
- * A recall goes through the log, so the holder needs no other message. The wait is for the one
+ * A recall goes through the log, so the writer needs no other message. The wait is for the one
  * delegation that was running when it began. A later one has only changes that returned after that,
- * so a busy holder cannot starve a reader.
+ * so a busy writer cannot starve a reader.
  *
  * This node's first request that waits for a delegation is its *cause*. If the delegation is then
  * revoked, the log names that request and its process, even if the request has ended by then.

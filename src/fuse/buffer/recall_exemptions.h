@@ -2,7 +2,7 @@
 /*
  * recall_exemptions.h - queries in another node's delegated volume that need no recall.
  *
- * A recall costs a silent holder its queue, so watching a volume's space must cause none. STATFS
+ * A recall costs a silent writer its queue, so watching a volume's space must cause none. STATFS
  * never recalls, but the requests that lead to it look like those of stat(2). So the caller's
  * system call decides. The replica answers these, and the kernel does not cache them:
  *

@@ -38,7 +38,7 @@ struct buffer {
     bool is_uninformed;     /* no earlier daemon has told of its queues; until they are reported */
     size_t queued_bytes;
     uint64_t removed_batches;
-    size_t holders;      /* the other nodes that have a delegation */
+    size_t writers;      /* the other nodes that have a delegation */
     struct array unsent; /* of struct unsent_queue, once the mount stops */
 
     struct {
