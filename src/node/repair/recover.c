@@ -45,12 +45,14 @@ static int install_newer_snapshot(const struct datadir *dir, char why[NODE_WHY_B
     int status = offline_last_applied(dir, &index, &term, why); /* first: it sets up SQLite */
     if (status < 0)
         return status;
-    int count = snapshot_list(snapshots, all, NULL), newest = 0;
-    while (newest < count && all[newest].cluster == 0)
-        newest++;
-    if (newest >= count || all[newest].index <= index)
+    const struct snapshot *newest = NULL;
+    int count = snapshot_list(snapshots, all, NULL);
+    for (int i = 0; i < count; i++)
+        if (all[i].cluster && all[i].index > (newest ? newest->index : index))
+            newest = &all[i];
+    if (!newest)
         return 0;
-    snapshot_path(path, snapshots, all[newest].name);
+    snapshot_path(path, snapshots, newest->name);
     report_info("%s is newer than store.db: installing it", path);
     return offline_install(dir, path, why);
 }
@@ -65,7 +67,9 @@ static int quarantine_newer_snapshots(const struct datadir *dir, char why[NODE_W
     snapshot_sink_remove_left(snapshots);
     int count = snapshot_list(snapshots, all, NULL);
     int status = count > 0 ? offline_last_applied(dir, &index, &term, why) : 0;
-    for (int i = 0; status == 0 && i < count && all[i].index > index; i++) {
+    for (int i = 0; status == 0 && i < count; i++) {
+        if (all[i].index <= index)
+            continue;
         status = snapshot_abandon(snapshots, all[i].name,
                                   "is beyond store.db and does not record its cluster");
         if (status < 0)

@@ -121,6 +121,32 @@ def test_a_snapshot_that_was_received_but_not_installed(three, top, records_clus
     assert set(os.listdir(two.mount)) == expected
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("records_cluster", [True, False])
+def test_a_snapshot_of_a_restore_is_beyond_the_store(cluster, top, records_cluster):
+    """It is listed after the ordinary ones, although it is newer."""
+    cluster.start(1)
+    (one,) = cluster.nodes
+    os.mkdir(one.path("early"))
+    ctl_json(one, "snapshot")
+    one.stop()
+    shutil.copytree(one.data, f"{top}/earlier")
+    one.start()
+    for i in range(40):
+        write_until_done(one, "missed", str(i))
+    ctl_json(one, "restore", "now", "copy", "--from", "early")
+    one.stop()
+    if not records_cluster:
+        assert recover(one).returncode == 0
+    (name,) = (name for name in files(one) if name.endswith(".now.db"))
+    shutil.copy(f"{one.data}/snapshots/{name}", f"{top}/earlier/snapshots")
+    one.data = f"{top}/earlier"
+    assert recover(one).returncode == 0
+    assert (name if records_cluster else f"{name}.abandoned") in files(one)
+    start_alone(one)
+    assert set(os.listdir(one.mount)) == ({"early", "missed"} if records_cluster else {"early"})
+
+
 @pytest.mark.release
 def test_a_snapshot_that_an_earlier_release_left_at_recovery(cluster, top):
     one, two, survivor = (cluster.add() for _ in range(3))
