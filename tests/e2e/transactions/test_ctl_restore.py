@@ -119,6 +119,19 @@ def test_hard_links_and_special_files_are_never_missing(one, top):
             break
 
 
+@pytest.mark.long
+def test_a_killed_restore_of_one_special_file_is_completed(one, top):
+    shell(one, "mkfifo fifo")
+    backup = back_up(one, top)
+    for step in itertools.count(1):
+        shell(one, "rm fifo; echo new >fifo")
+        was_killed = is_killed_at(step, one, backup, "fifo")
+        restore(one, backup, "fifo")
+        assert os.listdir(one.mount) == ["fifo"] and stat.S_ISFIFO(os.lstat(one.path("fifo")).st_mode)
+        if not was_killed:
+            break
+
+
 def test_a_hard_link_is_deleted_first_only_if_that_is_said(one, top):
     ctl(one, "volume", "create", "v", "--files", "2")
     shell(one, "echo old >v/a; ln v/a v/b")
