@@ -17,10 +17,8 @@
 #include "csi/claim_paths.h"
 #include "host/mountinfo.h"
 
-#define MOUNTS CLAIMS "/.mounts"
-
 enum { COMPARE_MS = 5000, PATIENCE_MS = 2000, PAUSE_MS = 100 };
-enum { DIR_BYTES = sizeof(MOUNTS "/") + NAME_MAX, RECORD_BYTES = DIR_BYTES + 1 + NAME_MAX };
+enum { DIR_BYTES = sizeof(CLAIM_MOUNTS "/") + NAME_MAX, RECORD_BYTES = DIR_BYTES + 1 + NAME_MAX };
 
 struct bind {
     char name[NAME_MAX + 1]; /* the claim's */
@@ -44,8 +42,8 @@ static const char *last_name(const char *path)
 
 static void own_directory(const struct facts *status, char dir[DIR_BYTES])
 {
-    snprintf(dir, DIR_BYTES, MOUNTS "/%s@%s", facts_get(status, "id"), node_name);
-    for (char *slash = dir + strlen(MOUNTS "/"); (slash = strchr(slash, '/'));)
+    snprintf(dir, DIR_BYTES, CLAIM_MOUNTS "/%s@%s", facts_get(status, "id"), node_name);
+    for (char *slash = dir + strlen(CLAIM_MOUNTS "/"); (slash = strchr(slash, '/'));)
         *slash = '_';
 }
 
@@ -113,7 +111,7 @@ static bool put_record(const struct volume *v, const char *dir, const struct bin
     snprintf(path, sizeof(path), "%s/%s", dir, bind->name);
     txn_if(&script, CLAIM_RECORDS, "exists");
     txn_line(&script, "mkdirs", dir);
-    txn_line(&script, "chmod", MOUNTS);
+    txn_line(&script, "chmod", CLAIM_MOUNTS);
     txn_words(&script, "700");
     txn_line(&script, "put", path);
     txn_value(&script, bind->target, strlen(bind->target));
@@ -156,7 +154,7 @@ static void update_records(struct reply *reply)
     struct volume v;
     struct binds binds = {0};
     char dir[DIR_BYTES];
-    if (volume_open(&v, MOUNTS, reply) && volume_read_status(&v, status, reply) &&
+    if (volume_open(&v, CLAIM_MOUNTS, reply) && volume_read_status(&v, status, reply) &&
         !facts_is_client(status) && facts_has_quorum(status) && read_binds(&v, &binds, reply)) {
         own_directory(status, dir);
         write_differences(&v, dir, &binds, reply);
@@ -222,7 +220,7 @@ static bool add_lookups(const struct volume *v, struct txn_script *lookups, stru
     struct txn_reply results = {0};
     struct txn_result dir;
     char own[DIR_BYTES] = "", path[RECORD_BYTES];
-    txn_line(&script, "list", MOUNTS);
+    txn_line(&script, "list", CLAIM_MOUNTS);
     const bool known = volume_transact(v, "look up", &script, &results, reply) &&
                        volume_read_status(v, status, reply);
     if (known && keeps_records)
@@ -231,7 +229,7 @@ static bool add_lookups(const struct volume *v, struct txn_script *lookups, stru
         if (dir.kind != TXN_ENTRY || !S_ISDIR(dir.mode) || !strchr(dir.path, '@') ||
             strcmp(last_name(dir.path), last_name(own)) == 0)
             continue;
-        snprintf(path, sizeof(path), MOUNTS "/%s/%s", last_name(dir.path), last_name(v->id));
+        snprintf(path, sizeof(path), CLAIM_MOUNTS "/%s/%s", last_name(dir.path), last_name(v->id));
         if (!find_member(status, dir.path, &member))
             remove_path(v, dir.path, &(struct reply){0}); /* or the next deletion does */
         else if (member.up)

@@ -8,7 +8,7 @@
  * dead mount do not count.
  *
  * A thread compares the two when the table changes, and every few seconds, since a write may have
- * failed or a restore may have brought old records back. It writes only what differs. Publishing
+ * failed or --restore may have brought old records back. It writes only what differs. Publishing
  * and unpublishing do not involve it, so they never wait for it. The records therefore lag, and the
  * refusal is a best effort.
  *

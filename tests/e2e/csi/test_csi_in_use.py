@@ -10,6 +10,7 @@ from commands import ctl
 from csi_driver import MIB, Driver, refused, volumes
 from disks import small_disks
 from lingering import LINGER, take_over
+from restores import back_up, restore
 from waiting import eventually
 
 pytestmark = pytest.mark.long
@@ -80,7 +81,21 @@ def test_it_writes_only_what_differs(csi):
     assert os.getxattr(record, "user.raftfs.revision") == before
 
 
-def test_records_that_a_restore_has_changed_are_corrected(csi):
+def test_a_restore_leaves_the_records_alone(csi, top):
+    """The driver would undo its changes meanwhile, and so make it fail."""
+    earlier, later = (csi.create(name)[0] for name in ("earlier", "later"))
+    csi.publish(earlier)
+    csi.await_records(earlier="pod")
+    backup = back_up(csi.node, top)
+    csi.unpublish(earlier)
+    csi.await_records()
+    assert restore(csi.node, backup, "/") == [f"attributes {MOUNTS}/"]
+    csi.publish(later)
+    csi.await_records(later="pod")
+    assert restore(csi.node, backup, "/") == [f"attributes {MOUNTS}/"]
+
+
+def test_records_from_a_backup_are_corrected(csi):
     used, unused = (csi.create(name)[0] for name in ("used", "unused"))
     csi.publish(used)
     csi.await_records(used="pod")
