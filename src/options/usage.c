@@ -9,7 +9,7 @@ const char options_usage[] =
     "       raftfs --new-key > FILE\n"
     "       raftfs --recover [--force] [--cut-log] -data DIR\n"
     "       raftfs --restore FILE -data DIR [-id NAME] [-addr HOST:PORT]\n"
-    "       raftfs --check-backup FILE\n"
+    "       raftfs --check-backup FILE [-data DIR]\n"
     "       raftfs --check-conf FILE\n"
     "       raftfs --keeper DIR\n"
     "\n"

@@ -315,6 +315,15 @@ bool datadir_owner(const char *path, char name[RAFT_NAME_BYTES])
     return owned;
 }
 
+uint64_t datadir_cluster(const char *path)
+{
+    char why[DATADIR_WHY_BYTES];
+    struct datadir dir = {.path = memory_strdup(path), .lock_fd = -1};
+    uint64_t cluster = load(&dir, why) == 0 ? dir.identity.cluster : 0;
+    datadir_close(&dir);
+    return cluster;
+}
+
 /* But for our own lock, a keeper's socket, and what mkfs leaves. */
 static int check_nothing_in(const struct datadir *dir, char why[DATADIR_WHY_BYTES])
 {

@@ -90,6 +90,9 @@ bool datadir_has_run(const char *path);
 /* Whose directory that is; false: nobody's, or of one that was removed from its cluster. */
 bool datadir_owner(const char *path, char name[RAFT_NAME_BYTES]);
 
+/* Its cluster; 0 if it has none, or cannot be read. */
+uint64_t datadir_cluster(const char *path);
+
 /*
  * Puts this start on file: before it opens a session, but after the other members have greeted this
  * node. They may know a later start than the directory does, and this would hide it.

@@ -40,7 +40,23 @@ int node_restore(const char *snapshot_path, const struct node_options *o, char w
     return status;
 }
 
-int node_check_backup(const char *snapshot_path, char why[NODE_WHY_BYTES])
+static void compare_clusters(uint64_t of_backup, const char *data_dir)
+{
+    uint64_t own = datadir_cluster(data_dir);
+    if (!of_backup)
+        report_warn("it does not record its cluster");
+    else if (!own)
+        report_warn("the cluster of %s is unknown: give a member's data directory, as a user who "
+                    "may read it",
+                    data_dir);
+    else if (own != of_backup)
+        report_warn("it is of another cluster than %s, which belongs to %016" PRIx64, data_dir,
+                    own);
+    else
+        report_info("it is of the same cluster as %s", data_dir);
+}
+
+int node_check_backup(const char *snapshot_path, const char *data_dir, char why[NODE_WHY_BYTES])
 {
     struct snapshot found;
     char time[SNAPSHOT_TIME_BYTES], cluster[32] = "";
@@ -52,5 +68,7 @@ int node_check_backup(const char *snapshot_path, char why[NODE_WHY_BYTES])
     snapshot_change_time(&found, time);
     report_info("%s is sound: it holds the tree as of index %" PRIu64 "%s%s%s", snapshot_path,
                 found.index, cluster, time[0] ? ", and its last change was at " : "", time);
+    if (data_dir)
+        compare_clusters(found.cluster, data_dir);
     return 0;
 }

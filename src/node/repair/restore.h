@@ -21,7 +21,10 @@
 int node_restore(const char *snapshot_path, const struct node_options *options,
                  char why[NODE_WHY_BYTES]);
 
-/* Reads all of a snapshot file, writes nothing, and logs that it is sound. Returns likewise. */
-int node_check_backup(const char *snapshot_path, char why[NODE_WHY_BYTES]);
+/*
+ * Reads all of a snapshot file, writes nothing, and logs that it is sound. Unless `data_dir` is
+ * NULL, it also logs whether that member is of the same cluster. Returns likewise.
+ */
+int node_check_backup(const char *snapshot_path, const char *data_dir, char why[NODE_WHY_BYTES]);
 
 #endif

@@ -51,6 +51,20 @@ def test_every_page_is_checked_and_nothing_is_written(cluster, top):
 
 
 @pytest.mark.long
+def test_its_cluster_is_compared_with_a_members(cluster, top):
+    cluster.start(1)
+    (one,) = cluster.nodes
+    backup, other = f"{top}/backup.db", cluster.add()
+    ctl(one, "backup", backup)
+    other.start()
+    other.wait_level()
+    for data, said in [(one.data, "of the same cluster"), (top, "is unknown"),
+                       (other.data, f"another cluster than {other.data}, which belongs to "
+                                    f"{other.status()['cluster']}")]:
+        fails([RAFTFS, "--check-backup", backup, "-data", data], 0, "is sound", said, lines=2)
+
+
+@pytest.mark.long
 def test_the_script_deletes_only_its_own_clusters_backups(cluster, top):
     def keep(source, data=b""):
         path = f"{os.path.dirname(RAFTFS)}:{os.path.dirname(CTL)}:{os.environ['PATH']}"

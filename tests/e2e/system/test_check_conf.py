@@ -80,6 +80,20 @@ def test_a_key_of_the_wrong_kind(top):
     fails(check(top, f"{start} -key {members} -connect a:1"), 1, "the cluster's key", "client add")
 
 
+@pytest.mark.long
+def test_a_client_that_has_run_needs_no_first_line(fleet, top):
+    fleet.add()
+    fleet.start_all()
+    fleet.ctl("volume", "create", "web")
+    key = fleet.credential("web1", "web").split()[-1]
+    client = fleet.client(key)
+    client.stop()
+    with open(key_file(top, "bare.key"), "w") as f:
+        f.write(key)
+    conf = f"MOUNTPOINT={client.mount}\nOPTIONS=-data {client.data} -key {f.name} -connect a:1"
+    fails(check(top, conf), 0, "give it the first line")
+
+
 @pytest.mark.needs_no_mount
 def test_what_is_no_conf_file(top):
     os.mkfifo(f"{top}/pipe")
