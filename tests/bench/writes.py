@@ -165,7 +165,8 @@ def forget_cached_pages(nodes: ThreeNodes) -> None:
 
 def measure(target: Target, directory: str, program: str, source: pathlib.Path) -> Sample:
     def run_in(path: pathlib.Path) -> None:
-        run("sh", "-ec", COMMANDS[program], cwd=path,
+        # As separate services: in one session, each rename would wait for the other volumes' changes.
+        run("sh", "-ec", COMMANDS[program], cwd=path, start_new_session=True,
             env={**os.environ, "SOURCE": str(source), "FILES": source.name})
         if target.nodes:
             fd = os.open(path, os.O_RDONLY)
