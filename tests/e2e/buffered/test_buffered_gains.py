@@ -9,8 +9,8 @@ import re
 
 import pytest
 
-from buffering import Start, buffer_one, is_applied, start
-from cluster import DELEGATE, Cluster, Node
+from buffering import Start, buffer_one, control, is_applied, start
+from cluster import DELEGATE, Cluster, Node, readable
 from commands import ctl, ctl_ok
 from waiting import eventually
 
@@ -57,6 +57,19 @@ def test_a_writer_reads_back_what_it_wrote_without_commits(cluster: Cluster, top
         for fd in fds:
             os.close(fd)
     assert applied_index(node) - before < reads / 4
+
+
+def test_the_queue_shows_no_part_of_another_descriptors_value(cluster: Cluster, program: Start) -> None:
+    node, = start(cluster, 1)
+    reader, writer = program(node, "fd = open('key', O_RDWR | O_CREAT); fsync(fd)"), program(node)
+    writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'first,')")
+    buffer_one(node, writer, "a")
+    writer.do("write(fd, b'second,')")
+    reader.start("pread(fd, 100, 0)")
+    eventually("the read", lambda: readable(reader.process.stdout, 0) or control(node, "state") > 0)
+    writer.do("write(fd, b'third'); close(fd)")
+    assert reader.result() == b"first,second,third"
+    reader.do("fsync(fd)")
 
 
 def test_emptying_an_empty_file_is_buffered_and_spares_later_writes(cluster: Cluster, program: Start) -> None:
