@@ -132,6 +132,5 @@ def test_a_queue_that_cannot_be_sent_is_not_disclaimed(cluster: Cluster, program
     name = buffer_one(here, writer, "a")
     with stalled(here), failing_store(here, there, disk):
         reader.block(f"path.isdir('{name}')")
-        assert not readable(reader.process.stdout, 2 * LAG_S)
-    assert reader.result() is True
-    writer.do("fsync(open('.', O_RDONLY))")
+        has_waited = not readable(reader.process.stdout, 2 * LAG_S)
+    assert (writer("fsync(open('.', O_RDONLY))"), has_waited, reader.result()) == (None, True, True)

@@ -358,6 +358,22 @@ static void a_stalled_cluster_refuses_at_once(void **state)
     assert_int_equal(second.status, -EROFS);
 }
 
+static void a_change_that_ignores_an_outage_is_sent(void **state)
+{
+    (void)state;
+    struct request first, second = {.change = {.ignores_outage = true, .done = on_done}};
+    open_session();
+    ask(&first);
+    pump();
+    wait_for_timeout();
+    second.change.command = command_encode(&(struct command){.op = COMMAND_DELEGATE});
+    changes_submit(changes, &second.change);
+    pump();
+    apply(driver.last.seq);
+    assert_int_equal(second.done, 1);
+    assert_int_equal(second.status, 0);
+}
+
 static void the_dead_are_answered_at_every_stage(void **state)
 {
     (void)state;
@@ -478,6 +494,7 @@ int main(void)
         T(a_cancelled_change_does_not_hold_up_the_next_session),
         T(a_follower_that_is_sealed_after_a_failure_gets_no_mark),
         T(a_stalled_cluster_refuses_at_once),
+        T(a_change_that_ignores_an_outage_is_sent),
         T(the_dead_are_answered_at_every_stage),
         T(more_than_a_window_waits_its_turn),
     };
