@@ -113,12 +113,15 @@ static const char *describe_user(const struct handle *h, char text[USER_TEXT_BYT
     return h->opener_user == HANDLE_NO_USER ? "an unknown user" : text;
 }
 
-static void note_no_holder(struct handle *lost)
+/* Scans that hold writebacks up may follow each other at once, while a close(2) waits for them. */
+static void note_no_holder(struct handle *lost, bool is_timers_scan)
 {
     char user[USER_TEXT_BYTES];
     if (lacks_holder(lost))
         return;
-    if (++lost->scans_without_holder < SCANS_TO_NAME_A_HANDLE)
+    if (is_timers_scan || lost->scans_without_holder == 0)
+        lost->scans_without_holder++;
+    if (!lacks_holder(lost))
         fenced_processes_search(lost->mount);
     else
         report_warn("the lock on inode %" PRIu64 " is lost, but its holder cannot be found, and "
@@ -186,7 +189,7 @@ static void add_holders(struct mount *m, const struct process_scan *scan, bool i
         if (has_holder)
             h->scans_without_holder = 0;
         else
-            note_no_holder(h);
+            note_no_holder(h, !is_scanned);
     }
     if (!scan->is_known)
         fenced_processes_search(m);
