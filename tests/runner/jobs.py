@@ -353,14 +353,16 @@ def sample(part: str, command: str, needs: tuple[Job, ...] = (BUILD,), load: Loa
 
 FRESH = "--seed $((seed + 100000))"
 SAMPLES = [
-    Job("sim-sample", "build/none/tests/sim/raft-sim --seeds $((seed + 100000))-$((seed + 100999))",
+    Job("sim-sample", """build/none/tests/sim/raft-sim --seeds $((seed + 100000))-$((seed + 100999))
+        build/none/tests/sim/raft-sim --leases $((seed + 100000))-$((seed + 100199))""",
         "release/sim", COMPUTES, (BUILD,), UNIT),
     sample("lapses", f"tests/model/run.py --phase lapses --count 10 {FRESH}"),
     sample("kills", f"tests/faults/kills.py --kills 3 {FRESH}"),
     sample("soak", f"tests/faults/soak.py --seconds 90 {FRESH}"),
     sample("sequences", f"tests/sequences/run.py --count 1000 {FRESH}"),
     sample("model", f"{ON_BOTH} tests/model/run.py --count 2 {FRESH} "
-           f"--phase {QUICK_PHASES} faults lingering fencing restarted-turns", BOTH),
+           f"--phase {QUICK_PHASES} faults lingering fencing restarted-turns\n"
+           f"{ON_BOTH} tests/model/on_clients.py --count 1 {FRESH}", BOTH),
     sample("losses", f"{ON_BOTH} tests/model/run.py --phase buffered --count 1 {FRESH}", BOTH),
     sample("sweep", f"{ON_SANITIZED} tests/faults/sweep.py --sample 50 {FRESH}",
            (BUILD, BUILD_ASAN, ALL_RELEASES)),
