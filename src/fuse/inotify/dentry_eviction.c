@@ -59,8 +59,8 @@ int dentry_eviction_replay(struct mount *m, const struct store_change *link,
                            dentry_eviction_fn *replay)
 {
     debug_assert_thread("relay");
-    struct budget *budget = &m->relay.evicting;
-    unsigned attempts = budget_wait_us(budget) ? HURRIED_ATTEMPTS : MOST_ATTEMPTS;
+    struct time_budget *budget = &m->relay.evicting;
+    unsigned attempts = time_budget_wait_us(budget) ? HURRIED_ATTEMPTS : MOST_ATTEMPTS;
     uint64_t begun_us = clock_mono_us();
     for (unsigned attempt = 0; attempt < attempts; attempt++) {
         if (attempt)
@@ -71,6 +71,6 @@ int dentry_eviction_replay(struct mount *m, const struct store_change *link,
         if (status != -EEXIST)
             return status;
     }
-    budget_spend(budget, clock_mono_us() - begun_us);
+    time_budget_spend(budget, clock_mono_us() - begun_us);
     return -EEXIST;
 }

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/inotify/budget.h"
+#include "fuse/inotify/time_budget.h"
 
 #include "base/clock.h"
 
-void budget_init(struct budget *b, uint64_t share)
+void time_budget_init(struct time_budget *b, uint64_t share)
 {
-    *b = (struct budget){.share = share, .left_us = BUDGET_SAVED_US, .since_us = clock_mono_us()};
+    *b = (struct time_budget){
+        .share = share, .left_us = BUDGET_SAVED_US, .since_us = clock_mono_us()};
 }
 
-uint64_t budget_wait_us(struct budget *b)
+uint64_t time_budget_wait_us(struct time_budget *b)
 {
     uint64_t earned_us = (clock_mono_us() - b->since_us) / b->share;
     b->since_us += earned_us * b->share;
@@ -19,7 +20,7 @@ uint64_t budget_wait_us(struct budget *b)
 }
 
 /* The debt is bounded: a call that waited long for a lock must not stop the work for minutes. */
-void budget_spend(struct budget *b, uint64_t took_us)
+void time_budget_spend(struct time_budget *b, uint64_t took_us)
 {
     b->left_us -= (int64_t)took_us;
     if (b->left_us < -BUDGET_SAVED_US)

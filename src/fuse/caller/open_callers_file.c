@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/caller/reopen.h"
+#include "fuse/caller/open_callers_file.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -17,7 +17,7 @@ struct reopening {
     pid_t thread;
     struct file_id file;
     bool is_open;
-    reopen_fn *done;
+    callers_file_fn *done;
     void *ctx;
     int fd;
 };
@@ -83,8 +83,8 @@ static void destroy(struct inquiry *inquiry)
         close(q->fd);
 }
 
-void reopen_ask(struct inbox *inbox, uid_t user, pid_t thread, struct file_id file, bool is_open,
-                reopen_fn *done, void *ctx)
+void open_callers_file(struct inbox *inbox, uid_t user, pid_t thread, struct file_id file,
+                       bool is_open, callers_file_fn *done, void *ctx)
 {
     struct reopening *q = memory_alloc(sizeof(*q));
     *q = (struct reopening){.inquiry = {.ask = ask, .answered = answered, .destroy = destroy},
