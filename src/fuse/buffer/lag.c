@@ -11,7 +11,7 @@
  * again after pauses that double. A push does not use the reserve of full disks.
  *
  * The store may not even show a delegation, or this daemon may have no session yet. So the node
- * also *disclaims* those without a queue (node/requests/disclaiming.h).
+ * also disclaims those without a queue (node/requests/disclaiming.h).
  */
 #include "base/clock.h"
 #include "base/debug_assert.h"

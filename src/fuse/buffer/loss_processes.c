@@ -56,21 +56,21 @@ static bool covers(const struct survey *s, uint64_t at_us)
 
 /* ---- Who has the old handles ---- */
 
-static void add_holders(const struct survey *s, const struct process_scan *census,
-                        struct ledger_loss *loss, const struct candidate *c)
+static void add_handle_users(const struct survey *s, const struct process_scan *scan,
+                             struct ledger_loss *loss, const struct candidate *c)
 {
     struct ledger_losses *record = losses_record(s->buffer);
     const struct handle *handle = handle_find(s->buffer->mount, c->handle);
-    const struct scanned_process *opener = process_scan_find(census, c->opener);
+    const struct scanned_process *opener = process_scan_find(scan, c->opener);
     const uint64_t at_us = min_of(loss->at_us, s->last_us);
     if (c->opener_has_it || !opener || opener->is_hidden || !opener->shows_mappings)
         loss_record_add_victim(record, loss, c->opener, at_us);
     for_each_in (const struct closing, closing, s->closings)
         if (closing->handle == c->handle)
             loss_record_add_victim(record, loss, closing->process, at_us);
-    for (size_t i = 0; handle && i < census->count; i++)
-        if (process_scan_has_file(census, &census->processes[i], handle, true))
-            loss_record_add_victim(record, loss, census->processes[i].id, at_us);
+    for (size_t i = 0; handle && i < scan->count; i++)
+        if (process_scan_has_file(scan, &scan->processes[i], handle, true))
+            loss_record_add_victim(record, loss, scan->processes[i].id, at_us);
 }
 
 void buffer_note_close(const struct handle *handle, pid_t thread)
@@ -97,18 +97,18 @@ static bool is_victim(const struct survey *s, pid_t process)
     return false;
 }
 
-static bool is_held_by_victim(const struct survey *s, const struct process_scan *census,
+static bool is_held_by_victim(const struct survey *s, const struct process_scan *scan,
                               const struct lock_owner *o)
 {
     if (is_victim(s, o->holders.locker))
         return true;
     if (!o->whole && process_id(o->holders.locker))
         return false;
-    for (const struct scanned_process *p = census->processes;
-         p && p < census->processes + census->count; p++)
-        if (handle_users_has_descriptor(census, p, o->handle) != ANSWER_NO && is_victim(s, p->id))
+    for (const struct scanned_process *p = scan->processes; p && p < scan->processes + scan->count;
+         p++)
+        if (handle_users_has_descriptor(scan, p, o->handle) != ANSWER_NO && is_victim(s, p->id))
             return true;
-    return !process_scan_find(census, handle_opener(o->handle)) &&
+    return !process_scan_find(scan, handle_opener(o->handle)) &&
            is_victim(s, process_id(handle_opener(o->handle)));
 }
 
@@ -122,7 +122,7 @@ static bool lose_locks(struct handle *handle)
     return true;
 }
 
-static void take_locks(const struct survey *s, const struct process_scan *census)
+static void take_locks(const struct survey *s, const struct process_scan *scan)
 {
     struct mount *m = s->buffer->mount;
     bool any = false;
@@ -132,7 +132,7 @@ static void take_locks(const struct survey *s, const struct process_scan *census
     }
     list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
         for (const struct lock_owner *o = h->is_locked ? h->inode->locks : NULL; o; o = o->next)
-            if (o->handle == h && lock_owner_holds(o) && is_held_by_victim(s, census, o))
+            if (o->handle == h && lock_owner_holds(o) && is_held_by_victim(s, scan, o))
                 any |= lose_locks(h);
     if (!any)
         return;
@@ -162,16 +162,16 @@ static void free_survey(struct survey *s)
     memory_free(s);
 }
 
-static void on_census(struct mount *m, const struct process_scan *census)
+static void on_census(struct mount *m, const struct process_scan *scan)
 {
     struct buffer *b = m->buffer;
     struct survey *s = b->losses->running;
     loss_record_for_each (loss, losses_record(b))
         for_each_in (const struct candidate, c, s->candidates)
             if (c->volume == loss->volume && is_in_volume(c))
-                add_holders(s, census, loss, c);
+                add_handle_users(s, scan, loss, c);
     if (!m->leaving) /* which ends all locks */
-        take_locks(s, census);
+        take_locks(s, scan);
     loss_record_for_each (loss, losses_record(b))
         loss->is_surveyed |= covers(s, loss->at_us);
     b->losses->noted_us = clock_mono_us();

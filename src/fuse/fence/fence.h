@@ -2,53 +2,9 @@
 /*
  * fence.h - a process that has lost its lock changes nothing.
  *
- * A lock can end while its holder still runs: the node was cut off, or the daemon crashed. Another
- * node's process may then take the lock, and the old holder must not overwrite its work.
- *
- *     node1$ flock job.lock sh -c 'sleep 60; echo old > result'      # node1 is cut off now
- *     node2$ flock job.lock sh -c 'echo new > result'                # runs 10 s later
- *     node1: sh: cannot create result: Input/output error            # after node1 has returned
- *
- * A *handle* is one open(2), with all descriptors that were duplicated or inherited from it. FUSE
- * names a request's handle and calling thread, but not who else has that handle. So the daemon
- * infers that from /proc, in *inquiries*: jobs on other threads that give up if a read blocks.
- *
- * 1. When a lock is lost, the handle through which it was taken is *lost*, with its descriptors,
- *    until all of them are closed and unmapped.
- * 2. A process that has a lost descriptor is *fenced*: every change that it makes fails with EIO,
- *    in any file of the mount. So is one that receives such a descriptor later.
- * 3. Its descendants are fenced too, and so is its session if it leads that. A descendant without
- *    the descriptor may take the lock itself, and is then free, with its own descendants.
- * 4. Every change passes fence_check() before it is sent to the cluster. While a descriptor is
- *    lost, that searches the caller and its ancestors. Otherwise /proc is not read.
- * 5. The writeback of a mapped page has no caller, nor has a truncation or creation that open(2)
- *    has deferred. So their handle is fenced instead: when a fenced process opens it, or by a scan
- *    of all processes at the moment of the loss. Changes wait for that scan.
- * 6. The cluster refuses all of the node's changes that were on their way at the loss. They are
- *    sent again, except those of *suspects*: processes that may have made them under the lock.
- * 7. A daemon's end loses all its locks. The next one at that mount point fences their holders.
- * 8. If /proc blocks, a caller is searched again without its mappings, and then its change is
- *    refused. If /proc hides a process's descriptors, only a lost handle's opener is fenced.
- * 9. The log, `health:` and `raftfsctl locks` name the fenced processes, and each lost handle for
- *    which none is found.
- *
- *     fence.c                the check of each change (4, 5, 8)
- *     lost_descriptors.c     whether one process has a lost descriptor (2)
- *     lineage.c              whether it or an ancestor has (3)
- *     search_cache.c         saves repeating those searches
- *     fence_inquiry.c        runs them on a copy of the handles, and keeps that copy complete
- *     process_scan.c         a list of all processes, with their files and who is fenced (5)
- *     scan_passes.c          runs such a scan, also past processes that block it
- *     handle_users.c         which processes of a scan use a handle
- *     fenced_handles.c       fences handles by the scan after a loss (5)
- *     passed_descriptors.c   and later, when a process has received a lost descriptor (2)
- *     resend_rules.c         which refused changes are sent again (6)
- *     lock_record.c          the locked handles, in a file that outlasts the daemon (7)
- *     previous_holders.c     whether a process has one of those, of a dead mount (7)
- *     fenced_processes.c     names them for the operator (9)
- *     second_inode.c         gives a database's new users other pages than the fenced ones
- *
- * docs/reference/locks.md has the promises and their limits.
+ * When a lock is lost, the handle through which it was taken is *lost*, with its descriptors. A
+ * process that has a lost descriptor is *fenced*, with its descendants: its changes fail with EIO.
+ * Every change passes fence_check() before it is sent to the cluster. README.md has all the rules.
  *
  * Thread: the loop's.
  */

@@ -11,7 +11,7 @@
  * judged by the capped one (base/timeout_cap.h), counted from when a leader was last missing.
  *
  * No timeout explains a wait for this node's own work, so that is stuck after STUCK_LEAST_MS. Code
- * that starts such a wait marks it with its *place*, which `health:` names. Reads of /proc need no
+ * that starts such a wait marks it with its place, which `health:` names. Reads of /proc need no
  * mark: the oldest inquiry counts (caller/inquiry.h). Nor do queries, which the daemon reports as
  * stalled reads (mount_oldest_query()). The kernel may in turn wait for the cluster, so a wait for
  * it is excused while a request has long waited for that, and while pages are being written back.

@@ -3,7 +3,7 @@
  * ack_latency.c - which members are too slow to hold a read lease while there are writes.
  *
  * Commits wait for every holder (grant.c), so a distant, overloaded or stopped one would set the
- * writers' pace. A member's *lag* is how long after the quorum it acknowledges an entry; it is
+ * writers' pace. A member's lag is how long after the quorum it acknowledges an entry; it is
  * measured for all members, holders or not, one entry at a time. A lag of over half the quorum's
  * own latency makes the member *slow*: while that entry is outstanding, and then until the log has
  * been idle for PENALTY times the lag. A slow member is granted nothing and asks for each read.
