@@ -162,7 +162,7 @@ static void free_survey(struct survey *s)
     memory_free(s);
 }
 
-static void on_census(struct mount *m, const struct process_scan *scan)
+static void on_scan(struct mount *m, const struct process_scan *scan)
 {
     struct buffer *b = m->buffer;
     struct survey *s = b->losses->running;
@@ -197,7 +197,7 @@ static void on_volumes_found(uv_work_t *work, int status)
     for_each_in (const struct candidate, c, s->candidates)
         if (is_in_volume(c))
             fence_pages(handle_find(s->buffer->mount, c->handle));
-    scan_passes_start_full(s->buffer->mount, on_census);
+    scan_passes_start_full(s->buffer->mount, on_scan);
 }
 
 static void start_next(struct losses *losses)

@@ -3,8 +3,7 @@
  * loss_processes.h - finds the processes that had a file open or mapped at a loss (loss.h), takes
  * the victims' locks, and notices when they have exited.
  *
- *     the volume's old handles -> a census (fence/process_scan.h) -> locks are lost -> callers go
- * on
+ *     the volume's old handles -> a scan (fence/process_scan.h) -> locks are lost -> callers go on
  *
  * A process has an old handle if /proc shows that, or if it closes one during the survey. Where
  * /proc does not tell, the opener has it.
