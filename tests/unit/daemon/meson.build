@@ -9,3 +9,8 @@ endforeach
 exe = executable('test-daemon-stop-deadline', 'test_stop_deadline.c', link_args: '-Wl,--wrap=sleep',
   include_directories: inc, link_with: [daemon_lib, common], dependencies: [cmocka, threads])
 test('daemon-stop-deadline', exe, suite: 'unit', timeout: 120)
+
+exe = executable('test-client-health', 'test_client_health.c', override_options: unoptimized,
+  link_args: ['-Wl,--wrap=mount_stuck'], include_directories: inc,
+  link_with: daemon_libraries, dependencies: [cmocka] + daemon_dependencies)
+test('client-health', exe, suite: 'unit')

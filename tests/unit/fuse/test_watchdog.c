@@ -1,19 +1,23 @@
 /* SPDX-License-Identifier: MIT */
 /* watchdog.c on a real mount, asked about a time in the future: no test waits for a deadline. */
 #include <errno.h>
+#include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
 #include "base/clock.h"
 #include "formats/level.h"
+#include "fuse/buffer/state.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/mount_state.h"
+#include "fuse/request/request.h"
 #include "solo.h"
 
 enum { HOUR_S = 3600, PROMISED_S = 10 };
@@ -77,17 +81,39 @@ static void a_blocked_invalidation_is_reported(void **state)
 
 /* ---- This node's own work, which the tests block at one place each ---- */
 
-enum { NOWHERE = WATCHDOG_PLACES };
+enum obstacle {
+    NOWHERE,
+    AT_FENCE,
+    AT_SCAN,
+    AT_PROC,
+    AT_ORPHAN,
+    AT_GROUPS,
+    AT_ACCESS,
+    AT_VOLUME,
+    AT_PAGES,
+    AT_SIZE,
+};
 
 static atomic_int blocked = NOWHERE;
 static atomic_bool has_arrived;
 
-static void pass(enum watchdog_place place)
+static void pass(enum obstacle place)
 {
     for (; blocked == (int)place; usleep(1000)) {
         has_arrived = true;
         inquiry_note_progress();
     }
+}
+
+static pthread_t loop_thread;
+
+/* A page that is not cached: the loop gets EAGAIN, and another thread waits for the disk. */
+static bool is_uncached(enum obstacle place)
+{
+    if (pthread_equal(pthread_self(), loop_thread))
+        return blocked == (int)place;
+    pass(place);
+    return false;
 }
 
 /* NOLINTBEGIN(bugprone-reserved-identifier): the linker's names */
@@ -101,18 +127,30 @@ int __real_store_orphan_apply(struct store *store, const struct command *command
                               struct store_attr *attr);
 int __wrap_store_orphan_apply(struct store *store, const struct command *command,
                               struct store_attr *attr);
+int __real_store_getattr(struct store *store, uint64_t ino, struct store_attr *attr);
+int __wrap_store_getattr(struct store *store, uint64_t ino, struct store_attr *attr);
+int __real_store_access(struct store *store, const struct command_caller *caller,
+                        const struct store_attr *attr, unsigned want);
+int __wrap_store_access(struct store *store, const struct command_caller *caller,
+                        const struct store_attr *attr, unsigned want);
+bool __real_caller_init(struct command_caller *caller, fuse_req_t req);
+bool __wrap_caller_init(struct command_caller *caller, fuse_req_t req);
+bool __real_store_has_buffered_volumes(const struct store *store);
+bool __wrap_store_has_buffered_volumes(const struct store *store);
+int __real_statx(int fd, const char *path, int flags, unsigned mask, struct statx *st);
+int __wrap_statx(int fd, const char *path, int flags, unsigned mask, struct statx *st);
 
 static void (*real_ask)(struct inquiry *inquiry);
 
 static void ask_slowly(struct inquiry *inquiry)
 {
-    pass(WATCHDOG_PROC);
+    pass(AT_PROC);
     real_ask(inquiry);
 }
 
 void __wrap_inquiry_start(struct inquiry *inquiry, struct inbox *inbox, uid_t user)
 {
-    if (blocked == WATCHDOG_PROC && !real_ask) {
+    if (blocked == AT_PROC && !real_ask) {
         real_ask = inquiry->ask;
         inquiry->ask = ask_slowly;
     }
@@ -124,19 +162,50 @@ int __wrap_fuse_lowlevel_notify_inval_inode(struct fuse_session *session, fuse_i
                                             off_t start, off_t bytes)
 {
     if (start >= 0)
-        pass(WATCHDOG_KERNEL);
+        pass(AT_PAGES);
     return __real_fuse_lowlevel_notify_inval_inode(session, nodeid, start, bytes);
 }
-
-static pthread_t loop_thread;
 
 int __wrap_store_orphan_apply(struct store *store, const struct command *command,
                               struct store_attr *attr)
 {
-    if (blocked == WATCHDOG_DISK && pthread_equal(pthread_self(), loop_thread))
+    return is_uncached(AT_ORPHAN) ? -EAGAIN : __real_store_orphan_apply(store, command, attr);
+}
+
+/* The kernel's lookups are over, so the next attributes are read for a change. */
+static atomic_bool is_changing;
+
+int __wrap_store_getattr(struct store *store, uint64_t ino, struct store_attr *attr)
+{
+    if (is_changing && (is_uncached(AT_GROUPS) || is_uncached(AT_VOLUME)))
         return -EAGAIN;
-    pass(WATCHDOG_DISK);
-    return __real_store_orphan_apply(store, command, attr);
+    return __real_store_getattr(store, ino, attr);
+}
+
+int __wrap_store_access(struct store *store, const struct command_caller *caller,
+                        const struct store_attr *attr, unsigned want)
+{
+    return is_uncached(AT_ACCESS) ? -EAGAIN : __real_store_access(store, caller, attr, want);
+}
+
+/* False: the caller's groups are unknown. */
+bool __wrap_caller_init(struct command_caller *caller, fuse_req_t req)
+{
+    const bool is_known = __real_caller_init(caller, req);
+    is_changing = blocked == AT_GROUPS || blocked == AT_VOLUME;
+    return is_known && blocked != AT_GROUPS;
+}
+
+bool __wrap_store_has_buffered_volumes(const struct store *store)
+{
+    return blocked == AT_VOLUME || __real_store_has_buffered_volumes(store);
+}
+
+int __wrap_statx(int fd, const char *path, int flags, unsigned mask, struct statx *st)
+{
+    if (mask == (STATX_SIZE | STATX_CTIME))
+        pass(AT_SIZE);
+    return __real_statx(fd, path, flags, mask, st);
 }
 /* NOLINTEND(bugprone-reserved-identifier) */
 
@@ -148,7 +217,7 @@ static void check_fence(struct mount *m, struct fence_origin origin,
                         void (*done)(void *ctx, int status), void *ctx)
 {
     (void)m, (void)origin;
-    if (blocked != WATCHDOG_FENCE) {
+    if (blocked != AT_FENCE) {
         done(ctx, 0);
         return;
     }
@@ -167,31 +236,73 @@ static void prepare(struct solo *s)
 
 static void unblock(struct solo *s)
 {
-    (void)s;
-    if (atomic_exchange(&blocked, NOWHERE) == WATCHDOG_FENCE)
+    const int place = atomic_exchange(&blocked, NOWHERE);
+    is_changing = s->fs->buffer->is_eager = false;
+    if (place == AT_FENCE)
         fence_done(fence_ctx, 0);
+    if (place == AT_SCAN)
+        fence_end_scan(s->fs);
 }
 
-/* Starts Python, and returns when its last line is blocked. The timeout never ends. */
-static struct solo_child *block_at(struct solo *s, enum watchdog_place place, const char *first,
-                                   const char *last)
+static void block(struct solo *s)
+{
+    s->fs->buffer->is_eager = blocked == AT_VOLUME; /* an idle buffer would not search */
+    if (blocked != AT_SCAN)
+        return;
+    s->fs->fencing.fence.expects_loss = true;
+    fence_begin_scan(s->fs);
+}
+
+static void note_scans_waiters(struct solo *s)
+{
+    if (!list_is_empty(&s->fs->fencing.fence.waiting))
+        has_arrived = true;
+}
+
+static void await_arrival(struct solo *s)
+{
+    for (; !has_arrived; usleep(1000))
+        solo_on_loop(s, note_scans_waiters);
+}
+
+/* Starts Python, which runs its last line once it is told to. */
+static struct solo_child *start_python(struct solo *s, const char *first, const char *last)
 {
     char script[512];
     snprintf(script, sizeof(script),
              "import fcntl, mmap, os\nfd = os.open('f', os.O_RDWR)\n%s\n"
              "print(flush=True)\ninput()\n%s",
              first, last);
+    struct solo_child *child = solo_start(s, "python3", script);
+    solo_hear(child);
+    return child;
+}
+
+/* The timeout never ends. */
+static void set_up_file(struct solo *s)
+{
     solo_raise_level(s, LEVEL_HIGHEST);
     solo_be_leaderless(s, false);
     solo_on_loop(s, prepare);
     solo_create_elsewhere(s, "f", "value");
-    struct solo_child *child = solo_start(s, "python3", script);
-    solo_hear(child);
+}
+
+static void go_until(struct solo *s, struct solo_child *child, enum obstacle place)
+{
     has_arrived = false;
     blocked = (int)place;
+    solo_on_loop(s, block);
     solo_say(child, "");
-    while (!has_arrived)
-        usleep(1000);
+    await_arrival(s);
+}
+
+/* Returns when Python's last line is blocked. */
+static struct solo_child *block_at(struct solo *s, enum obstacle place, const char *first,
+                                   const char *last)
+{
+    set_up_file(s);
+    struct solo_child *child = start_python(s, first, last);
+    go_until(s, child, place);
     return child;
 }
 
@@ -212,13 +323,19 @@ static void expect_report(struct solo *s, struct solo_child *child, const char *
 static void a_wait_for_the_fence_is_named(void **state)
 {
     NEEDS_MOUNT(s);
-    expect_report(s, block_at(s, WATCHDOG_FENCE, "", "os.mkdir('d')"), "mkdir", "lost a lock");
+    expect_report(s, block_at(s, AT_FENCE, "", "os.mkdir('d')"), "mkdir", "lost a lock");
+}
+
+static void an_open_that_waits_for_a_scan_is_named(void **state)
+{
+    NEEDS_MOUNT(s);
+    expect_report(s, block_at(s, AT_SCAN, "", "os.open('f', os.O_WRONLY)"), "open", "lost a lock");
 }
 
 static void a_wait_for_proc_is_named(void **state)
 {
     NEEDS_MOUNT(s);
-    struct solo_child *child = block_at(s, WATCHDOG_PROC, "t = os.open('.raft/txn', os.O_WRONLY)",
+    struct solo_child *child = block_at(s, AT_PROC, "t = os.open('.raft/txn', os.O_WRONLY)",
                                         "os.write(t, b'mkdir d\\ncommit\\n')");
     expect_report(s, child, "write", "/proc");
 }
@@ -226,8 +343,68 @@ static void a_wait_for_proc_is_named(void **state)
 static void a_wait_for_a_removed_files_disk_is_named(void **state)
 {
     NEEDS_MOUNT(s);
-    struct solo_child *child = block_at(s, WATCHDOG_DISK, "os.unlink('f')", "os.write(fd, b'x')");
+    struct solo_child *child = block_at(s, AT_ORPHAN, "os.unlink('f')", "os.write(fd, b'x')");
     expect_report(s, child, "write", NULL);
+}
+
+static void a_search_for_groups_is_named(void **state)
+{
+    NEEDS_MOUNT(s);
+    expect_report(s, block_at(s, AT_GROUPS, "", "os.unlink('f')"), "unlink", NULL);
+}
+
+static void a_search_for_the_volume_is_named(void **state)
+{
+    NEEDS_MOUNT(s);
+    expect_report(s, block_at(s, AT_VOLUME, "", "os.unlink('f')"), "other", NULL);
+}
+
+static void a_check_of_a_file_that_a_creation_has_found_is_named(void **state)
+{
+    NEEDS_MOUNT(s);
+    set_up_file(s);
+    solo_hold(s, true);
+    struct solo_child *child =
+        solo_start(s, "python3", "import os\nos.fsync(os.open('g', os.O_WRONLY | os.O_CREAT))");
+    solo_await_waiting(s, 1);
+    solo_create_elsewhere(s, "g", "theirs");
+    has_arrived = false;
+    blocked = AT_ACCESS;
+    solo_hold(s, false);
+    await_arrival(s);
+    expect_report(s, child, "create", NULL);
+}
+
+static bool is_read_held;
+
+static void note_held_read(struct solo *s)
+{
+    list_for_each_entry (struct request, r, &s->fs->requests.watchdog.live, in_watchdog)
+        if (r->opcode == FUSE_READ && r->wait == REQUEST_PARKED)
+            is_read_held = true;
+}
+
+static void a_wait_for_the_kernels_size_is_named_with_the_reads_behind_it(void **state)
+{
+    NEEDS_MOUNT(s);
+    set_up_file(s);
+    struct solo_child *child = start_python(s, "", "os.fstat(fd)");
+    struct solo_child *reader = start_python(s, "", "os.read(fd, 1)");
+    solo_write_elsewhere(s, "f", "v");
+    go_until(s, child, AT_SIZE);
+    const uint32_t alone = stuck_in(s, PROMISED_S).requests;
+    is_read_held = false;
+    solo_say(reader, "");
+    for (; !is_read_held; usleep(1000))
+        solo_on_loop(s, note_held_read);
+    const struct mount_stuck stuck = stuck_in(s, PROMISED_S);
+    solo_on_loop(s, unblock);
+    assert_int_equal(solo_wait(child), 0);
+    assert_int_equal(solo_wait(reader), 0);
+    assert_int_equal(alone, 1);
+    assert_int_equal(stuck.requests, 2);
+    assert_string_equal(stuck.operation, "getattr");
+    assert_non_null(strstr(stuck.cause, "kernel"));
 }
 
 #define MAP "m = mmap.mmap(fd, 0); m[0]"
@@ -236,7 +413,7 @@ static void a_write_that_waits_for_the_kernel_is_named(void **state)
 {
     NEEDS_MOUNT(s);
     struct solo_child *child =
-        block_at(s, WATCHDOG_KERNEL, MAP "; w = os.open('f', os.O_WRONLY)", "os.write(w, b'x')");
+        block_at(s, AT_PAGES, MAP "; w = os.open('f', os.O_WRONLY)", "os.write(w, b'x')");
     expect_report(s, child, "write", "kernel");
 }
 
@@ -244,14 +421,14 @@ static void a_write_that_waits_for_the_kernel_is_named(void **state)
 static void a_lock_that_waits_for_the_kernel_is_named(void **state)
 {
     NEEDS_MOUNT(s);
-    struct solo_child *child = block_at(s, WATCHDOG_KERNEL, MAP, "fcntl.flock(fd, fcntl.LOCK_EX)");
+    struct solo_child *child = block_at(s, AT_PAGES, MAP, "fcntl.flock(fd, fcntl.LOCK_EX)");
     expect_report(s, child, "setlkw", "kernel");
 }
 
 static void an_unlock_that_waits_for_the_kernel_is_named(void **state)
 {
     NEEDS_MOUNT(s);
-    struct solo_child *child = block_at(s, WATCHDOG_KERNEL, "fcntl.flock(fd, fcntl.LOCK_EX); " MAP,
+    struct solo_child *child = block_at(s, AT_PAGES, "fcntl.flock(fd, fcntl.LOCK_EX); " MAP,
                                         "fcntl.flock(fd, fcntl.LOCK_UN)");
     expect_report(s, child, "setlkw", "kernel");
 }
@@ -259,7 +436,7 @@ static void an_unlock_that_waits_for_the_kernel_is_named(void **state)
 static void the_kernel_is_not_blamed_for_the_cluster(void **state)
 {
     NEEDS_MOUNT(s);
-    struct solo_child *child = block_at(s, WATCHDOG_KERNEL, MAP, "fcntl.flock(fd, fcntl.LOCK_EX)");
+    struct solo_child *child = block_at(s, AT_PAGES, MAP, "fcntl.flock(fd, fcntl.LOCK_EX)");
     solo_hold(s, true);
     struct solo_child *changer = solo_start(s, "bash", "mkdir d");
     solo_await_waiting(s, 1);
@@ -276,8 +453,13 @@ int main(void)
         ON_A_MOUNT(the_oldest_unanswered_request_is_reported),
         ON_A_MOUNT(a_blocked_invalidation_is_reported),
         ON_A_MOUNT(a_wait_for_the_fence_is_named),
+        ON_A_MOUNT(an_open_that_waits_for_a_scan_is_named),
         ON_A_MOUNT(a_wait_for_proc_is_named),
         ON_A_MOUNT(a_wait_for_a_removed_files_disk_is_named),
+        ON_A_MOUNT(a_search_for_groups_is_named),
+        ON_A_MOUNT(a_search_for_the_volume_is_named),
+        ON_A_MOUNT(a_check_of_a_file_that_a_creation_has_found_is_named),
+        ON_A_MOUNT(a_wait_for_the_kernels_size_is_named_with_the_reads_behind_it),
         ON_A_MOUNT(a_write_that_waits_for_the_kernel_is_named),
         ON_A_MOUNT(a_lock_that_waits_for_the_kernel_is_named),
         ON_A_MOUNT(an_unlock_that_waits_for_the_kernel_is_named),
