@@ -32,19 +32,23 @@ static const char *root_of(char *field)
     return strcmp(field, "/") == 0 ? "" : decode(field);
 }
 
-/* False: it is not a raftfs. */
-static bool parse(struct mountinfo *m)
+static bool is_raftfs(const char *line)
 {
     static const char type[] = " - fuse.raftfs ";
-    char *fields[FIELDS], *line = m->line, *end;
     const char *separator = strstr(line, " - ");
-    if (!separator || strncmp(separator, type, strlen(type)) != 0)
-        return false;
+    return separator && strncmp(separator, type, strlen(type)) == 0;
+}
+
+static bool parse(struct mountinfo *m)
+{
+    char *fields[FIELDS], *line = m->line, *end;
     for (enum field f = ID; f < FIELDS; f++) {
         fields[f] = strsep(&line, " ");
         if (!fields[f])
             return false;
     }
+    m->id = strtoul(fields[ID], NULL, 10);
+    m->parent = strtoul(fields[PARENT], NULL, 10);
     unsigned long major = strtoul(fields[DEVICE], &end, 10);
     m->device = makedev(major, strtoul(end + 1, NULL, 10));
     m->read_only = strncmp(fields[OPTIONS], "ro", 2) == 0;
@@ -53,12 +57,22 @@ static bool parse(struct mountinfo *m)
     return true;
 }
 
-bool mountinfo_next(struct mountinfo *m)
+static bool next(struct mountinfo *m, bool of_any_type)
 {
     while (m->file && getline(&m->line, &m->capacity, m->file) > 0)
-        if (parse(m))
+        if ((of_any_type || is_raftfs(m->line)) && parse(m))
             return true;
     return false;
+}
+
+bool mountinfo_next(struct mountinfo *m)
+{
+    return next(m, false);
+}
+
+bool mountinfo_next_any(struct mountinfo *m)
+{
+    return next(m, true);
 }
 
 void mountinfo_close(struct mountinfo *m)

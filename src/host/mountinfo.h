@@ -23,6 +23,8 @@ struct mountinfo {
     size_t capacity;
 
     /* The current mount. The strings last until the next call. */
+    unsigned long id;
+    unsigned long parent; /* the ID of the mount that it is on */
     dev_t device;
     bool read_only;
     const char *dir;  /* where it is mounted */
@@ -34,6 +36,9 @@ int mountinfo_open(struct mountinfo *mounts);
 
 /* Advances to the next mount; false at the end. */
 bool mountinfo_next(struct mountinfo *mounts);
+
+/* The same for mounts of any file system. */
+bool mountinfo_next_any(struct mountinfo *mounts);
 
 void mountinfo_close(struct mountinfo *mounts);
 

@@ -26,7 +26,8 @@ static void invalidate(struct notifier *n, struct kernel_move *move)
 {
     if (move->batch || n->closing)
         return;
-    const struct invalidation item = notify_of_name(move->dir, move->text);
+    struct invalidation item = notify_of_name(move->dir, move->text);
+    item.spares_mounts = true;
     notify_append(n, &item);
     move->batch = notify_last_batch(n, &n->names);
     notify_wake(n);

@@ -17,7 +17,8 @@
  * parent has had no change in flight for a moment.
  *
  * An entry that is in use is not freed, and its walk can still fail. A second node ID would avoid
- * that, but would silently part the directory from its watches, flock(2) locks and mounts.
+ * that, but would silently part the directory from its watches, flock(2) locks and mounts. Nor is
+ * one with a mount beneath it (submounts.h): an error is safer than a write under the mount point.
  *
  * Thread: the loop's.
  */

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A directory that another node has moved to a new parent opens, however busy the old parent is."""
+import contextlib
 import os
 import subprocess
 
@@ -87,3 +88,33 @@ def test_its_mounts_move_with_it_while_the_old_parent_is_idle(cluster):
         assert [os.path.ismount(here.path("done/job/mounted")) for _ in range(3)] == [True] * 3
     finally:
         subprocess.run(["umount", here.path("done/job/mounted")], check=False)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("through", ["the tree", "a bind mount"])
+def test_its_mounts_move_with_it_while_the_old_parent_is_busy(cluster, program, tmp_path, through):
+    there, here = start(cluster, "plain")
+    os.mkdir(here.path("done"))
+    with contextlib.ExitStack() as mounts:
+        def mount(*words, at, later_at):
+            subprocess.run(["mount", *words, at], check=True)
+            mounts.callback(subprocess.run, ["umount", "--lazy", later_at], check=False)
+
+        points = []
+        for job in range(JOBS):
+            old, new = here.path(f"new/job{job}"), here.path(f"done/job{job}")
+            os.makedirs(f"{old}/mounted")
+            if through == "a bind mount":
+                bound = tmp_path / f"bound{job}"
+                bound.mkdir()
+                mount("--bind", "--make-private", old, at=bound, later_at=bound)
+                old = new = bound
+            mount("-t", "tmpfs", "none", at=f"{old}/mounted", later_at=f"{new}/mounted")
+            points.append(f"{new}/mounted")
+        neighbour = program(here.mount)
+        neighbour.start(f"exec({UNTIL_NEXT_LINE + BUSY['mkdir'].format('new/')!r})")
+        for job in range(JOBS):
+            os.rename(there.path(f"new/job{job}"), there.path(f"done/job{job}"))
+            os.path.exists(here.path(f"done/job{job}"))  # which may meet ESTALE
+        assert neighbour("pass") is None
+        assert [os.path.ismount(point) for point in points] == [True] * JOBS
