@@ -209,37 +209,14 @@ static void on_scan(struct mount *m, const struct process_scan *scan)
 
 struct previous_search {
     struct fence_inquiry inquiry;
-    struct holder_search *search; /* while it asks */
-    struct array found;           /* of struct lost_holder */
+    struct array found; /* of struct previous_holder */
     bool is_listed;
 };
 
-/* One of the files whose locks it held; or 0. */
-static uint64_t find_dead_lock(const struct holder_search *s, pid_t process)
-{
-    const pid_t thread = process_table_live_thread(s->table, process);
-    int number;
-    array_for_each (const struct dead_lock, lock, &s->files->dead_locks)
-        if (previous_holders_held(s->table, lock, thread, true, &number) == ANSWER_YES)
-            return lock->entry.ino;
-    return 0;
-}
-
-static void add_if_previous_holder(void *ctx, pid_t process)
-{
-    struct previous_search *s = ctx;
-    const uint64_t ino = find_dead_lock(s->search, process);
-    if (ino && !find_dead_lock(s->search, process_table_parent(s->search->table, process)))
-        *array_add(struct lost_holder, &s->found) = (struct lost_holder){ANSWER_YES, process, ino};
-}
-
-/* Twice, because a holder may fork and exit during a search. */
 static void find_previous_holders(struct fence_inquiry *q, struct holder_search *search)
 {
     struct previous_search *s = (struct previous_search *)q;
-    s->search = search;
-    for (int i = 0; i < 2 && !s->found.bytes; i++)
-        s->is_listed = process_source_list(add_if_previous_holder, s);
+    s->is_listed = previous_holders_find(search->table, &search->files->dead_locks, &s->found);
 }
 
 /* That /proc cannot be listed for the moment does not prove that known holders are gone. */
@@ -255,13 +232,13 @@ static void on_previous_holders(struct fence_inquiry *q, bool known)
     if (s->found.bytes && !*has_any)
         report_warn("process %d lost a lock when the previous daemon exited: it and its "
                     "descendants get EIO until it closes the locked file, as do other such holders",
-                    (int)array_items(struct lost_holder, &s->found)->process);
+                    (int)array_items(struct previous_holder, &s->found)->process);
     else if (!s->found.bytes && *has_any)
         report_info("the previous daemon's lock holders are gone");
     *has_any = s->found.bytes > 0;
     if (!*has_any)
         array_free(&m->fencing.fence.dead_locks);
-    array_for_each (const struct lost_holder, holder, &s->found)
+    array_for_each (const struct previous_holder, holder, &s->found)
         fenced_processes_note(m, holder->process, holder->ino);
 }
 

@@ -104,3 +104,51 @@ enum answer previous_holders_held(struct process_table *t, const struct dead_loc
             return ANSWER_YES;
     return ANSWER_NO;
 }
+
+/* ---- All holders ---- */
+
+struct search {
+    struct process_table *table;
+    const struct array *dead_locks;
+    struct array *found;
+    struct previous_holder heir; /* one whose parent is a holder too */
+};
+
+/* One of the files whose locks it held; or 0. */
+static uint64_t find_dead_lock(const struct search *s, pid_t process)
+{
+    const pid_t thread = process_table_live_thread(s->table, process);
+    int number;
+    array_for_each (const struct dead_lock, lock, s->dead_locks)
+        if (previous_holders_held(s->table, lock, thread, true, &number) == ANSWER_YES)
+            return lock->entry.ino;
+    return 0;
+}
+
+static void add_if_holder(void *ctx, pid_t process)
+{
+    struct search *s = ctx;
+    const struct previous_holder holder = {process, find_dead_lock(s, process)};
+    if (!holder.ino)
+        return;
+    if (find_dead_lock(s, process_table_parent(s->table, process)))
+        s->heir = holder;
+    else
+        *array_add(struct previous_holder, s->found) = holder;
+}
+
+/*
+ * Twice, because a holder may fork and exit during a search. The table still shows a parent that
+ * has exited before it was listed, so then its heir stands for it.
+ */
+bool previous_holders_find(struct process_table *t, const struct array *dead_locks,
+                           struct array *found)
+{
+    struct search s = {.table = t, .dead_locks = dead_locks, .found = found};
+    bool is_listed = false;
+    for (int i = 0; i < 2 && !found->bytes; i++)
+        is_listed = process_source_list(add_if_holder, &s);
+    if (!found->bytes && s.heir.process)
+        *array_add(struct previous_holder, found) = s.heir;
+    return is_listed;
+}

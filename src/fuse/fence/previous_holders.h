@@ -44,4 +44,16 @@ bool previous_holders_concern(const struct array *dead_locks, struct file_id fil
 enum answer previous_holders_held(struct process_table *t, const struct dead_lock *lock,
                                   pid_t thread, bool with_mappings, int *number);
 
+struct previous_holder {
+    pid_t process;
+    uint64_t ino; /* of one of its locks */
+};
+
+/*
+ * Searches all processes, in an inquiry. Of a holder and its descendants it adds only the highest
+ * to `found`, which stays empty only if none is left. False if the processes cannot be listed.
+ */
+bool previous_holders_find(struct process_table *t, const struct array *dead_locks,
+                           struct array *found);
+
 #endif

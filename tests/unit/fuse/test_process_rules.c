@@ -538,6 +538,32 @@ static void a_dead_mounts_lock_is_held_by_the_heirs_of_its_opener(void **state)
     }
 }
 
+static void expect_one_previous_holder(struct process_table *t, struct dead_lock lock,
+                                       pid_t process)
+{
+    struct array locks = {0}, found = {0};
+    *array_add(struct dead_lock, &locks) = lock;
+    assert_true(previous_holders_find(t, &locks, &found));
+    assert_int_equal(array_count(struct previous_holder, &found), 1);
+    assert_int_equal(array_items(struct previous_holder, &found)->process, process);
+    array_free(&locks);
+    array_free(&found);
+}
+
+/* Once process IDs have wrapped, a child is listed first, and its parent is read through it. */
+static void a_dead_mounts_heir_is_found_if_its_parent_exits_during_the_search(void **state)
+{
+    (void)state;
+    const pid_t opener = world_start_service();
+    world_open(opener, LOCK, O_RDWR);
+    const pid_t heir = world_fork(opener);
+    const struct dead_lock lock = {.entry = {LOCK, LOCK, O_RDWR, opener}, .device = DEVICE};
+    struct process_table *t = inquire();
+    expect_one_previous_holder(t, lock, opener);
+    world_exit(opener);
+    expect_one_previous_holder(t, lock, heir);
+}
+
 /* Unlike a live mount, a dead one does not know the waiter's handle. */
 static void a_dead_mounts_waiter_is_told_apart_only_beside_the_opener(void **state)
 {
@@ -757,6 +783,7 @@ int main(void)
         TEST(of_hidden_processes_only_an_opener_is_known_to_be_fenced),
         TEST(a_receiver_that_polls_the_lock_stays_fenced),
         TEST(a_dead_mounts_lock_is_held_by_the_heirs_of_its_opener),
+        TEST(a_dead_mounts_heir_is_found_if_its_parent_exits_during_the_search),
         TEST(a_dead_mounts_waiter_is_told_apart_only_beside_the_opener),
         TEST(a_scan_fences_every_process_that_a_check_would),
         TEST(a_handle_is_fenced_exactly_if_a_fenced_process_has_it),
