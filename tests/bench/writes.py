@@ -163,10 +163,9 @@ def forget_cached_pages(nodes: ThreeNodes) -> None:
         node.data)
 
 
-def measure(target: Target, directory: str, program: str, source: pathlib.Path) -> Sample:
+def measure(target: Target, directory: str, program: str, source: pathlib.Path, setsid: bool) -> Sample:
     def run_in(path: pathlib.Path) -> None:
-        # As separate services: in one session, each rename would wait for the other volumes' changes.
-        run("sh", "-ec", COMMANDS[program], cwd=path, start_new_session=True,
+        run("sh", "-ec", COMMANDS[program], cwd=path, start_new_session=setsid,
             env={**os.environ, "SOURCE": str(source), "FILES": source.name})
         if target.nodes:
             fd = os.open(path, os.O_RDONLY)
@@ -194,7 +193,7 @@ def run_round(args: argparse.Namespace, targets: dict[str, Target], source: path
         for name, target in list(targets.items())[::-1 if number % 2 else 1]:
             if args.cold and target.nodes and program in NEEDS:
                 forget_cached_pages(target.nodes)
-            sample = measure(target, directory, program, source)
+            sample = measure(target, directory, program, source, args.setsid)
             if program in args.programs:
                 samples[int(source.name), name, program].append(sample)
 
@@ -250,6 +249,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--flat", action="store_true", help="all files in one directory, not ten in each")
     parser.add_argument("--cold", action="store_true", help="checkout, rm and select find no cached rows")
     parser.add_argument("--volumes", type=int, default=1, help="each with a program, at once (1)")
+    parser.add_argument("--setsid", action="store_true", help="each program in a session of its own")
     parser.add_argument("--all-nodes", action="store_true", help="each node runs a program in each volume")
     parser.add_argument("--round-trip-ms", type=float, default=0, help="between nodes")
     parser.add_argument("--json", action="store_true", help="a line for each figure")

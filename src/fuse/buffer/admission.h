@@ -12,9 +12,10 @@
  * An accepted change names no lock lease, or a neighbour's lost lock would destroy the queue. It
  * has passed the fence, and its lease is checked here instead: it is never accepted in doubt.
  *
- * Lock commands, and removals by a session with queues elsewhere, are *followers*: they first wait
- * for the horizon of their arrival. Transactions wait for nothing, since the store refuses those
- * that reach a delegated volume.
+ * Lock commands, removals and renames are *followers*: they first wait for the horizon of their
+ * arrival. A removal or rename waits only for other volumes, and for its process's changes. If it
+ * can destroy a file, it also waits for its session's, which may have copied that file.
+ * Transactions wait for nothing, since the store refuses those that reach a delegated volume.
  *
  * A change that waits here is linked as the backend links one that was just asked for, so the
  * backend can cancel it. It fails with -EROFS after the timeout.

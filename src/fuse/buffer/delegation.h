@@ -130,8 +130,14 @@ void delegation_observe(struct delegation *d);
 /* 0: the horizon is reached. 1: its batches are sent at once. -ETIMEDOUT: there is an outage. */
 int delegation_await(struct delegation *d, uint64_t horizon);
 
-/* The same for all volumes but `except`. With a process, only for its session's batches. */
-int delegation_await_all(struct buffer *b, uint64_t horizon, uint32_t except, pid_t process);
+/* The same for all volumes. */
+int delegation_await_all(struct buffer *b, uint64_t horizon);
+
+/*
+ * The same for all but `except`, and only for the batches of this process, and those of its session
+ * that may have a copy. Process 0 stands for all.
+ */
+int delegation_await_maker(struct buffer *b, uint64_t horizon, uint32_t except, struct maker maker);
 
 /* Before the first request: takes over a queue of an earlier daemon's ledger. */
 void delegation_inherit(struct buffer *b, const struct ledger *from,

@@ -103,6 +103,7 @@ struct batch *queue_append(struct queue *q, struct command *c, struct maker make
     spool_record(q, batch, tag, bytes, is_new_maker ? &maker.session : NULL);
     if (is_new_maker)
         array_append(&batch->makers, &maker, sizeof(maker));
+    batch->may_have_copy |= c->op != COMMAND_UNLINK && c->op != COMMAND_RMDIR;
     if (c->op == COMMAND_END_REWRITE)
         array_append(&batch->ended, &c->ino, sizeof(c->ino));
     batch->is_closed = batch->last - batch->after == COMMAND_BATCH_PARTS;

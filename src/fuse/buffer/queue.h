@@ -42,6 +42,7 @@ struct batch {
     size_t destroyed_bytes; /* of values, which history has to keep (admission.c) */
     struct array edits;     /* edits.h */
     bool is_closed;
+    bool may_have_copy; /* it does more than remove names */
     size_t spooled_bytes;
     struct array makers; /* of struct maker, one for each process */
     pid_t last_thread;   /* whose process is among them */

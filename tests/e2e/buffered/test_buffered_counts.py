@@ -34,9 +34,14 @@ def measure(target: str, programs: list[str], *options: str) -> dict[str, dict[s
     return {program: figures[f"writes {program}, {target}"] for program in programs}
 
 
-@pytest.mark.parametrize("volumes", [1, 4])
-def test_programs_take_few_commits(volumes: int) -> None:
-    for program, figure in measure("buffered", list(MOST_COMMITS), "--volumes", str(volumes)).items():
+@pytest.mark.parametrize("volumes, programs, options", [
+    (1, list(MOST_COMMITS), []),
+    (4, ["tar", "cp", "rsync", "rm", "stream"], []),
+    # Git replaces files while it writes, so in one session each would wait for the others' changes.
+    (4, ["clone", "checkout"], ["--setsid"]),
+], ids=["1", "4", "4-sessions"])
+def test_programs_take_few_commits(volumes: int, programs: list[str], options: list[str]) -> None:
+    for program, figure in measure("buffered", programs, "--volumes", str(volumes), *options).items():
         assert 0 < figure["commits"] <= volumes * MOST_COMMITS[program], program
 
 

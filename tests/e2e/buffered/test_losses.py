@@ -702,6 +702,36 @@ def test_a_removal_elsewhere_waits_for_its_session(cluster: Cluster, program: St
     assert is_applied(node, f"web/{name}")
 
 
+def test_only_a_rename_that_replaces_a_file_waits_for_its_session(cluster: Cluster, program: Start) -> None:
+    """mv(1) would first try RENAME_NOREPLACE."""
+    node = start(cluster)
+    script = start_script(node, program)
+    script.do("close(open('../old', O_CREAT)); rename_in_child = lambda *names: subprocess.call("
+              "[sys.executable, '-ISc', 'import os, sys; os.rename(*sys.argv[1:])', *names])")
+    name = queue_by_command(node, script)
+    assert script("rename_in_child('../lock', '../moved'), run('mv ../moved ../new')") == (0, 0)
+    assert not is_applied(node, f"web/{name}")
+    control(node, "keep")
+    assert script("rename_in_child('../new', '../old')") == 0
+    assert is_applied(node, f"web/{name}")
+
+
+def test_a_removal_elsewhere_overtakes_its_sessions_removals(cluster: Cluster, program: Start) -> None:
+    node = start(cluster)
+    script = start_script(node, program)
+
+    def queue_removal() -> str:
+        name = os.urandom(4).hex()
+        control(node, "keep")
+        script.do(f"mkdir({name!r}); {SYNC}; assert run('rmdir {name}') == 0")
+        stall(node)
+        return name if is_applied(node, f"web/{name}") else ""
+    name = eventually("a queued removal", queue_removal)
+    assert succeeds(script, "rm ../lock") == [True]
+    assert is_applied(node, f"web/{name}")
+    control(node, "keep")
+
+
 def test_health_forgets_a_job_that_has_exited(cluster: Cluster, program: Start) -> None:
     node = start(cluster)
     script = start_script(node, program)
