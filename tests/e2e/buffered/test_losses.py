@@ -16,13 +16,14 @@ from collections.abc import Callable
 import pytest
 
 from buffering import LONG, Start, control, is_applied, paused, stall
-from cluster import STRETCH, Cluster, Node
+from cluster import RAFTFS, STRETCH, Cluster, Node
 from commands import ctl_ok
 from inotify import Watcher
 from lingering import (INTERPRETER, LINGER, Program, Programs, crash, drain_requests, resume, take_over,
                        wait_keeper, waits_for_mount)
 from locking import is_free, opened, wait_free
-from restarts import children, proc_text, restart
+from released import V0_8, VERSIONS, released, since
+from restarts import children, install, proc_text, restart
 from waiting import eventually
 
 SYNC = "fsync(open('.', O_RDONLY))"
@@ -777,3 +778,37 @@ def test_a_loss_after_a_crash_fails_its_job_and_revives_its_directory(
             wait_keeper(here, "own")
             event(here)
         assert program(here, f"chdir('{name}.d')")(f"mkdir(urandom(4).hex()), {SYNC}") == (None, None)
+
+
+@pytest.mark.long
+@pytest.mark.common_paths
+@pytest.mark.parametrize("commit", since(V0_8))
+def test_a_release_takes_the_record_of_jobs_and_returns_it(cluster: Cluster, program: Start,
+                                                           commit: str) -> None:
+    """The record has a victim, a session, a sole maker, a job and a directory."""
+    node = cluster.add()
+    node.program = f"{cluster.top}/raftfs"
+    install(node.program, RAFTFS)
+    node.start(options=["-o", f"{LONG},{LINGER},stop=linger"])
+    prepare(node)
+    script, victim = start_script(node, program), program(node)
+    victim.do("fd = open('file', O_RDWR)")
+    name = queue(node, script, "assert run(f'mkdir {name}') == 0; rmdir(name + '.d')",
+                 setup=f"mkdir(name + '.d'); open(name + '.d', O_PATH); {SYNC}")
+    other = start_script(node, program)
+    forfeit(node)
+    queue_by_command(node, other)
+    forfeit(node)
+    assert succeeds(other, "mkdir a") == [False]
+    for event in restart, crash, stop_and_resume:
+        for daemon in released(commit), RAFTFS:
+            wait_keeper(node, "own")
+            install(node.program, daemon)
+            event(node)
+            assert node.status()["version"].startswith(VERSIONS[commit]) == (daemon != RAFTFS)
+            assert victim("mkdir('a')") == "EIO"
+            assert program(node)(f"mkdir(urandom(4).hex()), {SYNC}") == (None, None)
+        assert succeeds(other, "mkdir a") == [False]
+        assert program(node, f"chdir('{name}.d')")("mkdir(urandom(4).hex())") is None
+        assert program(node)(SYNC) is None
+    assert succeeds(other, "sync .", "mkdir a") == [False, True]
