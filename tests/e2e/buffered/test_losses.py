@@ -703,17 +703,33 @@ def test_a_removal_elsewhere_waits_for_its_session(cluster: Cluster, program: St
     assert is_applied(node, f"web/{name}")
 
 
+@pytest.mark.common_paths
 def test_only_a_rename_that_replaces_a_file_waits_for_its_session(cluster: Cluster, program: Start) -> None:
-    """mv(1) would first try RENAME_NOREPLACE."""
+    """mv(1) would first try RENAME_NOREPLACE. After a miss in the cache, any rename waits."""
     node = start(cluster)
     script = start_script(node, program)
-    script.do("close(open('../old', O_CREAT)); rename_in_child = lambda *names: subprocess.call("
+    script.do("rename_in_child = lambda *names: subprocess.call("
               "[sys.executable, '-ISc', 'import os, sys; os.rename(*sys.argv[1:])', *names])")
-    name = queue_by_command(node, script)
-    assert script("rename_in_child('../lock', '../moved'), run('mv ../moved ../new')") == (0, 0)
-    assert not is_applied(node, f"web/{name}")
+
+    def overtake() -> str:
+        name = queue_by_command(node, script)
+        control(node, "keep")
+        assert script("rename_in_child('../lock', '../moved'), run('mv ../moved ../lock')") == (0, 0)
+        return "" if is_applied(node, f"web/{name}") else name
+    node.write("old", "x")
+    name = eventually("renames that do not wait", overtake)
+    assert script("rename_in_child('../lock', '../old')") == 0
+    assert is_applied(node, f"web/{name}")
+
+
+def test_a_rename_elsewhere_waits_for_its_process(cluster: Cluster, program: Start) -> None:
+    """Also if it replaces nothing, and another thread calls it."""
+    node = start(cluster)
+    maker = program(node, "from concurrent.futures import ThreadPoolExecutor; pool = ThreadPoolExecutor(1)")
+    maker.do("import ctypes; renameat2 = ctypes.CDLL(None).renameat2; top = open('..', O_PATH)")
+    name = queue(node, maker)
     control(node, "keep")
-    assert script("rename_in_child('../new', '../old')") == 0
+    assert maker("pool.submit(renameat2, top, b'lock', top, b'moved', 1).result()") == 0  # RENAME_NOREPLACE
     assert is_applied(node, f"web/{name}")
 
 
