@@ -252,6 +252,11 @@ void cached_await_all_names(struct request *r, request_fn *then)
     await_names(r, true, then);
 }
 
+bool cached_awaits_names(const struct request *r)
+{
+    return r->waiter.resume == poll_names;
+}
+
 /* ---- Opens ---- */
 
 /* Its record in `rewalks` is a time: the thread's walks show all changes from before that. */

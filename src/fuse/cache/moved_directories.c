@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/stretch.h"
 #include "base/thread.h"
+#include "fuse/cache/cached_volumes.h"
 #include "fuse/nodeid.h"
 
 enum {
@@ -102,11 +103,14 @@ void moved_directories_note(struct mount *m, uint64_t nodeid, uint64_t parent)
 
 /* ---- Waiting ---- */
 
-/* A rename may have either parent's lock. */
+/*
+ * A rename may have either parent's lock. In a cached volume a creation keeps the lock after its
+ * commit, until the old name has expired.
+ */
 static bool has_change_in_flight(const struct mount *m, uint64_t dir)
 {
     list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog)
-        if (r->wait == REQUEST_CHANGES &&
+        if ((r->wait == REQUEST_CHANGES || cached_awaits_names(r)) &&
             (r->nodeid == dir || r->opcode == FUSE_RENAME || r->opcode == FUSE_RENAME2))
             return true;
     return false;

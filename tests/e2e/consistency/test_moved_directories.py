@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, STRETCH
 from commands import ctl_ok
 from lingering import Programs
 from name_races import unseeing_pair
@@ -69,6 +69,28 @@ def test_a_moved_directory_opens(cluster, program, options):
 def test_it_opens_where_names_are_cached(cluster, program, mode):
     there, here = start(cluster, mode)
     check_jobs(program, there.path("v"), here.path("v"))
+
+
+@pytest.mark.long
+def test_it_opens_while_a_creation_waits_for_its_old_name_to_expire(cluster, program, monkeypatch):
+    """That creation holds the old parent's lock, so each job may take two seconds."""
+    monkeypatch.setenv(STRETCH, "4")  # with more, a walk's waits for an idle parent would outlast the name
+    there, here = start(cluster, "cached")
+    os.mkdir(here.path("v/new"))
+    os.mkdir(here.path("v/done"))
+    reader = program(here.path("v"))
+    neighbours = [program(here.path("v")) for _ in range(3)]  # one is always ahead of the invalidation
+    loop = UNTIL_NEXT_LINE + "mkdir('new/' + urandom(8).hex())"
+    for neighbour in neighbours:
+        neighbour.start(f"exec({loop!r})")
+    results = []
+    for job in range(3):
+        os.mkdir(here.path(f"v/new/{job}"))
+        os.mknod(here.path(f"v/new/{job}/result"))
+        os.rename(there.path(f"v/new/{job}"), there.path(f"v/done/{job}"))
+        results.append(reader(f"cat('done/{job}/result')"))
+    assert [neighbour("pass") for neighbour in neighbours] == [None] * 3
+    assert results == [b""] * 3
 
 
 @pytest.mark.long
