@@ -68,6 +68,11 @@ exe = executable('test-fuse-epoch', 'test_epoch.c', include_directories: inc,
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-epoch', exe, suite: 'unit')
 
+exe = executable('test-fuse-recheck', 'test_recheck.c', include_directories: inc,
+  link_with: [mount_lib, store_lib, common],
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-recheck', exe, suite: 'unit')
+
 exe = executable('test-fuse-said', 'test_said.c', include_directories: inc,
   link_with: [mount_lib, store_lib, common],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
