@@ -114,15 +114,20 @@ static void name_volume(void *ctx, const struct store_volume *volume, const char
         snprintf(naming->text, sizeof(naming->text), "%s", path);
 }
 
-static void report_unsent(struct store *store, const struct unsent_queue *q)
+static void report_unsent(const struct mount *m, const struct unsent_queue *q)
 {
     struct naming naming = {.volume = q->volume};
     snprintf(naming.text, sizeof(naming.text), "with id=%" PRIu32, q->volume);
-    (void)store_list_volumes(store, name_volume, &naming); /* or the ID has to do */
+    (void)store_list_volumes(m->store, name_volume, &naming); /* or the ID has to do */
     if (q->is_kept)
         report_warn("%" PRIu64 " buffered changes (%" PRIu64 " bytes) of the volume %s are not "
                     "durable, and wait in the keeper: start this node again before -o linger ends",
                     q->changes, q->bytes, naming.text);
+    else if (m->buffer->lag.pause_us)
+        report_error("the stop cannot confirm %" PRIu64 " buffered changes (%" PRIu64 " bytes) of "
+                     "the volume %s: this node has sent them, but its store fails or lags. On "
+                     "another node, check the files that were last written there",
+                     q->changes, q->bytes, naming.text);
     else
         report_error("the stop drops %" PRIu64 " buffered changes (%" PRIu64 " bytes) of the "
                      "volume %s, which it could not commit. Check the files that were last written "
@@ -137,7 +142,7 @@ enum mount_unsent buffer_report_unsent(struct mount *m)
     const struct unsent_queue *queues = (const struct unsent_queue *)unsent->data;
     enum mount_unsent worst = MOUNT_UNSENT_NONE;
     for (size_t i = 0; i < unsent->bytes / sizeof(*queues); i++) {
-        report_unsent(m->store, &queues[i]);
+        report_unsent(m, &queues[i]);
         if (worst != MOUNT_UNSENT_DROPPED)
             worst = queues[i].is_kept ? MOUNT_UNSENT_KEPT : MOUNT_UNSENT_DROPPED;
     }

@@ -65,12 +65,13 @@ static void push(struct delegation *d)
     send_blindly(d->buffer, command_encode(&end));
 }
 
-/* A stop would have to wait for it. */
+/* A stop has to wait for each push, so it repeats none. */
 static bool is_push_due(const struct buffer *b, uint64_t now_us)
 {
     const struct mount *m = b->mount;
+    const bool is_stopping = m->leaving || m->intake.is_stopping;
     return !b->lag.in_flight && now_us >= b->lag.pushed_us + b->lag.pause_us &&
-           !m->intake.is_stopping && b->hold != BUFFER_HOLDS_ALL &&
+           (!is_stopping || b->lag.pause_us == 0) && b->hold != BUFFER_HOLDS_ALL &&
            m->backend->session(m->backend->ctx);
 }
 
@@ -79,7 +80,7 @@ uint64_t mount_note_lag(struct mount *m, uint64_t committed, bool has_begun)
     debug_assert_thread("loop");
     struct buffer *b = m->buffer;
     const uint64_t now_us = clock_mono_us();
-    if (!b->is_open || m->leaving || b->unsent.bytes) /* the ledger may have a queue */
+    if (!b->is_open || b->unsent.bytes) /* the ledger may have a queue */
         return 0;
     if (has_begun)
         b->lag.pause_us = 0;

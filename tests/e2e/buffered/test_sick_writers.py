@@ -13,8 +13,9 @@ from buffering import LONG, Start, buffer_one, is_applied, stalled, start
 from cluster import DELEGATE, STRETCH, Cluster, Node, readable, until_done
 from commands import ctl, ctl_ok
 from faults import FaultyDisk
+from lingering import Program
 from snapshots import OFTEN, first_index, put_many
-from waiting import eventually
+from waiting import PATIENCE_S, eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.common_paths]  # a miss in the cache sends the queue
 LAG_S = 6  # when it is stretched
@@ -49,6 +50,16 @@ def failing_store(node: Node, sound: Node, disk: FaultyDisk) -> Iterator[None]:
         disk.remove("unwritable")
 
 
+def queue_three_batches(node: Node, writer: Program) -> str:
+    """Returns the name of their file, which stays open as `fd`."""
+    def attempt() -> str | None:
+        name = os.urandom(4).hex()
+        error = writer(f"fd = open('{name}', O_WRONLY | O_CREAT); "
+                       "[write(fd, b'x' * 900000) for _ in range(3)]; pass")
+        return None if error or is_applied(node, f"web/{name}") else name
+    return eventually("a queue", attempt)
+
+
 @pytest.mark.parametrize("has_timed_out", [False, True], ids=["patient", "timed-out"])
 def test_a_writer_with_a_failing_store_lands_its_queue(cluster: Cluster, program: Start,
                                                        has_timed_out: bool) -> None:
@@ -57,13 +68,7 @@ def test_a_writer_with_a_failing_store_lands_its_queue(cluster: Cluster, program
     writer, outsider = program(here), program(here)
     until_done(lambda: here.write("outside", "x"))
     eventually("the open", lambda: outsider("fd = open('../outside', O_WRONLY)") is None)
-
-    def queue_three_batches() -> str | None:
-        name = os.urandom(4).hex()
-        error = writer(f"fd = open('{name}', O_WRONLY | O_CREAT); "
-                       "[write(fd, b'x' * 900000) for _ in range(3)]; pass")
-        return None if error or is_applied(here, f"web/{name}") else name
-    name = eventually("a queue", queue_three_batches)
+    name = queue_three_batches(here, writer)
     with failing_store(here, there, disk):
         if has_timed_out:
             assert outsider("write(fd, b'y')") in ("ETIMEDOUT", "EROFS")
@@ -134,3 +139,20 @@ def test_a_queue_that_cannot_be_sent_is_not_disclaimed(cluster: Cluster, program
         reader.block(f"path.isdir('{name}')")
         has_waited = not readable(reader.process.stdout, 2 * LAG_S)
     assert (writer("fsync(open('.', O_RDONLY))"), has_waited, reader.result()) == (None, True, True)
+
+
+@pytest.mark.parametrize("lingers", [False, True], ids=["unmounts", "lingers"])
+def test_a_writer_that_stops_with_a_failing_store_lands_its_queue(cluster: Cluster, program: Start,
+                                                                  lingers: bool) -> None:
+    """The stop begins before the node has noticed its lag."""
+    options = f"timeout={3 * LAG_S}" + ",linger=300,stop=linger" * lingers
+    here, there, disk = start_with_faulty_disk(cluster, "store.db-wal", "-o", options)
+    name = queue_three_batches(here, program(here))
+    with failing_store(here, there, disk):
+        here.process.terminate()
+        assert program(there)(f"stat('{name}').st_size") == 2700000
+        status = here.reap(3 * PATIENCE_S)
+    assert status == (0 if lingers else 1)
+    assert lingers or any("the stop cannot confirm" in line for line in here.lines), here.lines
+    here.restart()
+    assert until_done(lambda: os.stat(here.path(f"web/{name}")).st_size) == 2700000
