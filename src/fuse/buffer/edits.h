@@ -2,10 +2,12 @@
 /*
  * edits.h - reading a file's content before its changes have landed.
  *
- * Assemblers and linkers read a block back before they change it, so a commit for each such read
- * would leave a build without gain. An *edit* is what one record of a queue does to content: it
- * zeroes one range, and then writes another. Each sets bytes without regard to what they were. So
- * replaying all edits gives the same content, whichever of their batches the store has applied.
+ * Assemblers and linkers read a block back before they change it, and each step of a build reads
+ * what the last has written. A commit for each such read would leave a build without gain.
+ *
+ * An *edit* is what one record of a queue does to content: it zeroes one range, and then writes
+ * another. Each sets bytes without regard to what they were. So replaying all edits gives the same
+ * content, whichever of their batches the store has applied.
  *
  * One thread.
  */

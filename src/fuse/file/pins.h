@@ -15,6 +15,10 @@
  * beyond that a view has no copy, and a reader whose value changes half way gets ESTALE instead of
  * a mixture.
  *
+ * Content that includes buffered changes has no version yet, since the log decides that. Its view
+ * gets a *private* version, which no file and no other view has. So it needs a pin of its own, and
+ * gives ESTALE once a crash has taken that.
+ *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_PINS_H
@@ -34,6 +38,8 @@ enum {
     PINS_VALUE_BYTES = STORE_VALUE_BYTES,
     PINS_MAX_BYTES = 64 * 1024 * 1024,
 };
+
+#define PINS_PRIVATE_VERSION (UINT64_C(1) << 63) /* plus the ID of the handle */
 
 struct pin;
 

@@ -9,9 +9,11 @@ import re
 
 import pytest
 
-from buffering import Start, buffer_one, control, is_applied, start
+from buffering import LONG, Start, buffer_one, control, is_applied, start
 from cluster import DELEGATE, Cluster, Node, readable
 from commands import ctl, ctl_ok
+from lingering import LINGER, Program, crash, wait_keeper
+from restarts import restart
 from waiting import eventually
 
 pytestmark = pytest.mark.common_paths  # a miss in the cache sends the queue
@@ -57,6 +59,108 @@ def test_a_writer_reads_back_what_it_wrote_without_commits(cluster: Cluster, top
         for fd in fds:
             os.close(fd)
     assert applied_index(node) - before < reads / 4
+
+
+def read_in_pieces(path: str, piece_bytes: int) -> bytes:
+    with open(path, "rb", buffering=0) as file:
+        return b"".join(iter(lambda: file.read(piece_bytes), b""))
+
+
+def change_and_read(seed: int, directory: str) -> list[bytes]:
+    """Each change has a descriptor of its own. `kept` stays open across them."""
+    rng, seen = random.Random(seed), []
+    for number in range(30):
+        path = f"{directory}/{number}"
+        with open(path, rng.choice(["wb", "xb", "ab", "w+b"]), buffering=0) as file:
+            for _ in range(rng.randrange(3)):
+                file.write(rng.randbytes(rng.randrange(1, 9000)))
+        with open(path, "rb", buffering=0) as kept:
+            for _ in range(4):
+                seen.append(read_in_pieces(path, rng.choice([3000, 20000, 200000])))
+                fd = os.open(path, rng.choice([os.O_WRONLY, os.O_RDWR, os.O_WRONLY | os.O_APPEND]))
+                change_at_random(rng, [fd])
+                os.close(fd)
+                seen.append(os.pread(kept.fileno(), rng.randrange(1, 50000), rng.randrange(1, 9000)))
+        with open(path, "rb") as source, open(f"{path}.copy", "wb") as target:
+            while os.copy_file_range(source.fileno(), target.fileno(), 30000):
+                pass
+        seen.append(read_in_pieces(f"{path}.copy", 20000))
+    return seen
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_other_descriptors_read_what_a_local_file_has(cluster: Cluster, top: str, seed: int) -> None:
+    node, = start(cluster, 1)
+    before, expected = applied_index(node), change_and_read(seed, top)
+    for step, seen in enumerate(change_and_read(seed, node.path("web"))):
+        assert seen == expected[step], step
+    assert applied_index(node) - before < len(expected) / 3
+
+
+def test_reading_new_files_takes_no_commits(cluster: Cluster) -> None:
+    node, = start(cluster, 1)
+    before = applied_index(node)
+    for number in range(100):
+        node.write(f"web/{number}", f"value {number}")
+        assert read_in_pieces(node.path(f"web/{number}"), 4) == b"value %d" % number
+    assert applied_index(node) - before < 25
+
+
+def begin_to_read_queued(node: Node, writer: Program, reader: Program, value: str = "b'old value'") -> str:
+    """The reader has got 4 bytes through `fd`, of a file that is only in the queue. Returns its name."""
+    def attempt() -> str | None:
+        name = os.urandom(4).hex()
+        writer.do(f"name = '{name}'; fd = open(name, O_WRONLY | O_CREAT); write(fd, {value}); close(fd)")
+        assert reader(f"read(fd := open('{name}', O_RDONLY), 4)") == b"old "
+        return None if is_applied(node, f"web/{name}") else name
+    return str(eventually("a read from the queue", attempt))
+
+
+@pytest.mark.parametrize("event", ["none", "commit", "restart", "crash"])
+def test_a_reader_of_the_queue_sees_one_version(cluster: Cluster, program: Start, event: str) -> None:
+    """The two values have the same size, and the log has given neither a version."""
+    node, = start(cluster, 1, f"{LONG},{LINGER}")
+    wait_keeper(node, "own")
+    writer, reader, second = program(node), program(node), program(node)
+    name = begin_to_read_queued(node, writer, reader)
+    writer.do("fd = open(name, O_WRONLY); write(fd, b'new VALUE')")
+    assert second(f"read(fd := open('{name}', O_RDONLY), 4)") == b"new "
+    if event == "commit":
+        writer.do("fsync(fd)")
+    elif event == "restart":
+        restart(node)
+    elif event == "crash":
+        crash(node)
+    assert reader("read(fd, 100)") == ("ESTALE" if event == "crash" else b"value")
+    assert second("read(fd, 100)") == ("ESTALE" if event == "crash" else b"VALUE")
+    assert reader("pread(fd, 100, 0)") == b"new VALUE"
+
+
+def test_a_reader_of_the_queue_sees_its_own_transaction(cluster: Cluster, program: Start) -> None:
+    node, = start(cluster, 1)
+    reader = program(node)
+    name = begin_to_read_queued(node, program(node), reader)
+    reader.do(f"write(open('../.raft/txn', O_WRONLY), b'put web/{name} new VALUE\\ncommit\\n')")
+    assert reader("read(fd, 100)") == b"VALUE"
+
+
+def test_readers_of_the_queue_get_no_error_beyond_the_room_for_copies(cluster: Cluster,
+                                                                      program: Start) -> None:
+    """Each has its own copy, and there is room for 64 MiB."""
+    node, = start(cluster, 1)
+    reader = program(node)
+    name = begin_to_read_queued(node, program(node), reader, "b'old value'.ljust(800000)")
+    reader.do(f"fds = [open('{name}', O_RDONLY) for _ in range(100)]")
+    assert reader("{read(fd, 4) for fd in fds}") == {b"old "}
+    assert reader("{read(fd, 5) for fd in fds}") == {b"value"}
+
+
+def test_a_read_that_checks_for_revoked_access_waits(cluster: Cluster, program: Start) -> None:
+    """It has to know whether the file was written since the open, which takes the log's version."""
+    node, = start(cluster, 1, f"{LONG},consistency=local")
+    name = begin_to_read_queued(node, program(node), program(node))
+    assert program(node, "setuid(65534)")(f"cat('{name}')") == b"old value"
+    assert is_applied(node, f"web/{name}")
 
 
 def test_the_queue_shows_no_part_of_another_descriptors_value(cluster: Cluster, program: Start) -> None:

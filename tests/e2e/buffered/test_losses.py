@@ -111,6 +111,19 @@ def role(p: Program) -> str:
     return next((name for name, expected in roles.items() if results == expected), str(results))
 
 
+def test_readers_of_a_lost_change_are_told(cluster: Cluster, program: Start) -> None:
+    """One is half way through the value at the loss, and gets the rest of that version."""
+    node = start(cluster)
+    maker, finished, halfway = program(node), program(node), program(node)
+    queue(node, maker, then="fd = open('file', O_WRONLY); write(fd, b'new'); close(fd)")
+    assert finished("cat('file')") == b"new"
+    assert halfway("read(fd := open('file', O_RDONLY), 1)") == b"n"
+    forfeit(node)
+    assert halfway("read(fd, 9)") == b"ew"
+    assert halfway("pread(fd, 9, 0)") == finished("cat('file')") == b"old"
+    assert [role(p) for p in (maker, halfway, finished)] == ["victim", "victim", "bystander"]
+
+
 def end(p: Program) -> None:
     p.process.kill()
     p.process.wait()

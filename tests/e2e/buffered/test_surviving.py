@@ -353,7 +353,7 @@ def test_a_planned_stop_in_an_outage_keeps_the_queue(cluster: Cluster, program: 
 @pytest.mark.long
 def test_a_planned_stop_fails_no_call_that_waits_for_the_queue(cluster: Cluster, program: Start) -> None:
     here, there = start(cluster, 2, f"{LINGER},stop=linger,consistency=local")
-    writer, reader = program(here), program(here)
+    writer, reader = program(here), program(here, "setuid(65534)")  # whose first read waits
     key = queue_log(here, writer)
     reader.do(f"fd = open('../{key}/log', O_RDONLY)")
     there.kill()
