@@ -94,7 +94,7 @@ enum role {
     ROLE_LINK,
     ROLE_CLEAR, /* empties such a directory */
     ROLE_DELETE,
-    ROLE_YIELD, /* deletes the name that the next task of the walk, a call, makes anew */
+    ROLE_YIELD, /* deletes the name that the next task of the walk, a call, creates */
     ROLE_CALL,  /* after what it links to, and after the deletions whose tags it would change */
     ROLE_SEAL,
     ROLES,

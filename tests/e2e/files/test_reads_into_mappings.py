@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A reply that waits for the lock of its caller's page delays nobody else (src/fuse/request/reply_threads.h)."""
+"""A reply that waits for the lock of its caller's page delays no other (fuse/request/reply_threads.h)."""
 import contextlib
 import ctypes
 import errno
