@@ -20,7 +20,7 @@ from lingering import LINGER, crash, drain_requests, take_over, wait_keeper
 from locking import holder, opened, wait_free
 from restarts import bind_mount, proc_text, restart
 from syscall_abi import POLL
-from threads import stopped_thread
+from threads import held_exit, stopped_thread
 from waiting import eventually
 from watchdog import fusectl
 
@@ -426,8 +426,10 @@ def test_a_rename_that_the_keeper_fails_leaves_no_name_cached(start_pair, progra
         eventually("the notifier's wait", lambda: "State:\tD" in proc_text(f"{notifier}/status"))
         wal = pathlib.Path(node.data, "store.db-wal")  # so that the next daemon does not apply it again
         eventually("the store's commit", lambda: b"brand-new" in wal.read_bytes())
-        node.process.kill()
-    assert p.result() == "ETIMEDOUT"
+        with held_exit(node, "notifier"):  # on some kernels a kill ends its wait
+            node.process.kill()
+            stack.close()
+            assert p.result() == "ETIMEDOUT"
     node.reap()
     take_over(node)
     eventually("the old name's end", lambda: p("stat('old').st_size") == "ENOENT")

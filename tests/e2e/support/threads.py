@@ -11,14 +11,15 @@ import syscall_abi
 from cluster import PATIENCE_S, Node, Timeout
 
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
+PTRACE_O_TRACEEXIT = 0x40
 WAIT_ALL = 0x40000000
 FUTEX_WAIT_BITSET_PRIVATE, FUTEX_CLOCK_REALTIME = 0x89, 0x100
 
 libc = ctypes.CDLL(None, use_errno=True)
 
 
-def ptrace(request: int, thread: int) -> None:
-    if libc.ptrace(ctypes.c_long(request), ctypes.c_long(thread), None, None) < 0:
+def ptrace(request: int, thread: int, options: int = 0) -> None:
+    if libc.ptrace(ctypes.c_long(request), ctypes.c_long(thread), None, ctypes.c_long(options)) < 0:
         raise OSError(ctypes.get_errno(), f"ptrace of thread {thread}")
 
 
@@ -29,6 +30,19 @@ def waits_for_condition(state: list[str]) -> bool:
 def has_not_moved(before: list[str], stopped: list[str]) -> bool:
     """On arm64 a stopped thread shows no call, and has been put back one instruction to repeat it."""
     return before[-2] == stopped[-2] and int(before[-1], 16) - int(stopped[-1], 16) in (0, 4)
+
+
+@contextlib.contextmanager
+def held_exit(node: Node, name: str) -> Iterator[None]:
+    """The node must be killed meanwhile. That thread then keeps its descriptors open until the block ends."""
+    thread = int(costs.threads(node, name)[0].name)
+    ptrace(PTRACE_SEIZE, thread, PTRACE_O_TRACEEXIT)
+    try:
+        yield
+    finally:
+        node.process.kill()
+        if os.WIFSTOPPED(os.waitpid(thread, WAIT_ALL)[1]):
+            ptrace(PTRACE_DETACH, thread)
 
 
 @contextlib.contextmanager
