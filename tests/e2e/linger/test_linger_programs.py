@@ -399,6 +399,7 @@ def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
 
 
 @pytest.mark.long
+@pytest.mark.common_paths  # the loop must apply the rename itself
 def test_a_rename_that_the_keeper_fails_leaves_no_name_cached(start_pair, program):
     """The daemon is killed as it is about to reply, and its notifier waits for a page being read."""
     node, other = start_pair(f"consistency=local,{PATIENT}")
