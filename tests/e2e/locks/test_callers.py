@@ -5,6 +5,7 @@ import fcntl
 import itertools
 import os
 import re
+import resource
 import signal
 import subprocess
 import sys
@@ -198,6 +199,7 @@ def count_scan(node, pause, worker, pool):
     write has waited for them. That search is the first to read the stranger's start time.
     """
     holder, stranger = worker(node), worker(node)
+    resource.prlimit(holder.process.pid, resource.RLIMIT_NOFILE, (17 * pool, 17 * pool))
     holder("(ends := pipe()), chdir('/')")
     spawn = "posix_spawn('/bin/cat', ['cat'], {}, file_actions=[(POSIX_SPAWN_DUP2, ends[0], 0)])"
     children = holder(f"[{spawn} for _ in range({pool})]")
