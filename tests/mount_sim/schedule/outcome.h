@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * outcome.h - what a run tells its caller: a trace, a failure, a digest and counts.
+ *
+ * Each schedule runs in a forked process. The outcome is in shared memory, so it outlives a crash.
+ * None of these functions switches fibers or draws a random number.
+ */
+#ifndef RAFTFS_MOUNT_SIM_OUTCOME_H
+#define RAFTFS_MOUNT_SIM_OUTCOME_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Each level includes those before it, and is indented further. */
+enum trace_level {
+    TRACE_NOTHING,
+    TRACE_CALLS,    /* system calls, faults, and what the daemons report */
+    TRACE_LOG,      /* entries of the log */
+    TRACE_REQUESTS, /* requests and replies, events, and what each node applies */
+};
+
+extern enum trace_level trace_level;
+
+/* Prints one line, after the simulated time. The arguments are evaluated only if it is printed. */
+#define trace(level, ...) (trace_level >= (level) ? trace_line(level, __VA_ARGS__) : (void)0)
+void trace_line(enum trace_level level, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/*
+ * Ends the run as failed. The format identifies the kind of failure, which shrinking preserves. A
+ * limit of the simulator itself is reported with the prefix "simulator: ".
+ */
+void fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
+
+/* Adds the bytes and the simulated time to the digest. They must contain no address or path. */
+void digest(const void *data, size_t bytes);
+
+/* Counts that a state was reached, as in tally("delegation", "RECALLED"). */
+void tally(const char *group, const char *name);
+
+#endif
