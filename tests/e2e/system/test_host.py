@@ -96,10 +96,12 @@ def test_mount_right_after_umount():
 @pytest.mark.long
 def test_a_start_waits_for_a_slow_shutdown(cluster):
     old = cluster.add()
-    disk = FaultyDisk(old, "store.db")
+    # The thread that takes signals also saves the store, so only the checkpoint's sync may stall.
+    disk = FaultyDisk(old, "store.db$")
     old.start()
     old.wait_quorum(1)
     old.write("key", "value")
+    old.read(".raft/volumes")  # saves the store, as that thread would
     new = cluster.add(old.name, old.address)
     with disk.stall():
         run("umount", old.mount)
