@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * log.h - the one ordered log that stands for Raft, as the oracle reads it.
+ *
+ * What reaches a leader that has a quorum is committed at once. A command that was sent again may
+ * have several entries; the store applies only the first.
+ */
+#ifndef RAFTFS_TESTS_MOUNT_SIM_CLUSTER_LOG_H
+#define RAFTFS_TESTS_MOUNT_SIM_CLUSTER_LOG_H
+
+#include "machine/daemon.h"
+#include "raft/log/log.h"
+#include "store/apply/command.h"
+
+struct log_entry {
+    struct raft_entry raft;
+    int node;               /* that has proposed it; -1: it is no command */
+    struct command command; /* decoded */
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    uint64_t proposed_us, committed_us;
+    uint64_t applied_us[NODES]; /* when its loop learnt that, also by a snapshot; or NEVER */
+
+    /* From the first node that has applied it. */
+    bool has_result;
+    int status;
+    bool is_replayed; /* an earlier entry has this command */
+};
+
+uint64_t log_last_index(void);
+
+/* From 1 to that index. */
+const struct log_entry *log_entry(uint64_t index);
+
+/* Its operation without COMMAND_; for DELEGATE its mode, such as TAKE or RECALL. */
+const char *command_name(const struct command *command);
+
+/* For cluster/ alone. The log takes the payload's reference. */
+struct log_entry *log_append(enum raft_entry_kind kind, uint64_t term, struct buf *payload,
+                             int node);
+struct store_result;
+void log_note_result(uint64_t index, const struct store_result *result);
+void log_note_applied(int node, uint64_t index);
+
+#endif
