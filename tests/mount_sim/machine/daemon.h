@@ -25,18 +25,24 @@ struct daemon {
     bool has_ended;
     unsigned threads; /* that it has started */
     void *globals;
+    struct descriptors *descriptors;
+    struct loop *loop; /* libuv's, while it has one */
 };
 
 /* `run` is its main thread. The daemon ends when that returns. */
 struct daemon *daemon_start(int node, void *(*run)(void *arg), void *arg);
 
 /*
- * As SIGKILL: none of its fibers runs again, and fiber_wake(daemon) follows. It does not return if
- * the caller is one of them. Memory and real descriptors are not released.
+ * As SIGKILL: none of its fibers runs again, its simulated descriptors close, and
+ * fiber_wake(daemon) follows. It does not return if the caller is one of those fibers. Memory and
+ * real descriptors are not released.
  */
 void daemon_end(struct daemon *daemon);
 
 /* That of the calling fiber, or NULL. */
 struct daemon *daemon_current(void);
+
+/* The one that has this process or thread, unless that has ended; or NULL. */
+struct daemon *daemon_of_thread(pid_t thread);
 
 #endif
