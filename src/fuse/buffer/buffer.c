@@ -90,11 +90,19 @@ void buffer_inherit(struct mount *m, const struct ledger *ledger)
     for (size_t i = 0; i < LEDGER_SPOOLS; i++)
         if (ledger->head->spools[i].volume)
             delegation_inherit(m->buffer, ledger, &ledger->head->spools[i]);
+    buffer_set_uninformed(m, ledger->head->is_uninformed);
 }
 
-void buffer_inherit_nothing(struct mount *m)
+void buffer_set_uninformed(struct mount *m, bool is_uninformed)
 {
-    m->buffer->is_uninformed = true;
+    m->buffer->is_uninformed = is_uninformed;
+    if (m->ledger)
+        ledger_publish(&m->ledger->head->is_uninformed, is_uninformed);
+}
+
+bool buffer_is_uninformed(const struct mount *m)
+{
+    return m->buffer->is_uninformed;
 }
 
 void buffer_close(struct mount *m, bool is_kept)

@@ -35,7 +35,7 @@ struct buffer {
     uint64_t swept_version; /* as of which this node has no forgotten delegation */
     uint64_t accepted;      /* the number of the last change */
     uint64_t inherited;     /* that of the last inherited one, until that horizon is reached */
-    bool is_uninformed;     /* no earlier daemon has told of its queues; until they are reported */
+    bool is_uninformed;     /* buffer.h */
     size_t queued_bytes;
     uint64_t removed_batches;
     size_t writers;      /* the other nodes that have a delegation */

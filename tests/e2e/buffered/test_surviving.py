@@ -183,6 +183,23 @@ def test_the_log_tells_of_a_crash_without_a_keeper(cluster: Cluster, program: St
 
 
 @pytest.mark.long
+def test_the_warning_of_a_crash_outlasts_daemons_without_a_quorum(cluster: Cluster, program: Start) -> None:
+    here, there = start(cluster, 2)
+    key = queue_log(here, program(here))
+    there.kill()
+    here.kill()
+    here.start_argv = here.argv(there.address, ["-o", f"timeout=1,{LINGER},stop=linger"])
+    here.restart()
+    restart(here)
+    here.stop()
+    resume(here)
+    crash(here)
+    there.restart()
+    here.hear(MISSING_QUEUE)
+    assert not os.path.exists(here.path(key))
+
+
+@pytest.mark.long
 def test_a_writer_that_returns_without_a_mount_frees_the_volume(cluster: Cluster, program: Start) -> None:
     """The leader has no cause to revoke the delegation, since it hears its holder."""
     here, there, _ = start(cluster, 3)
