@@ -11,11 +11,11 @@
  *     lock               needed by                         held while the kernel sends
  *     exec_update_lock   maps, syscall, kcmp(2); in later  writeback of the old program's mappings;
  *                        point releases of 6.1 and 6.12,   in earlier point releases also FLUSH of
- *                        and since, stat and fd/N too      the descriptors that close on exec
+ *                        and since, stat, fd/N and ns/user the descriptors that close on exec
  *     mmap_lock          maps                              writeback from munmap(2); some READs
  *                                                          from page faults
  *     an epoll's mutex   fdinfo/N of that epoll            POLL; READ for its events' buffer
- *     none               status, statm, listings of task, fd and fdinfo
+ *     none               status, statm, uid_map, gid_map, listings of task, fd and fdinfo
  *
  * Read-ahead and AIO do not wait for their READ or WRITE, so its sender may be anywhere by then.
  * And a reader of status, statm or stat borrows the address space: if the process exits meanwhile,
@@ -23,8 +23,8 @@
  *
  * 1. The loop reads nothing that can block. It reads only about a *waiting caller*, a thread that
  *    sleeps until its request is answered, and so neither exits nor lets another thread execute;
- *    and never maps, syscall, fdinfo/N or kcmp(2). Before it reads stat or fd/N it rules out
- *    execve(2), by the kind of request or by process_phase().
+ *    and never maps, syscall, fdinfo/N or kcmp(2). Before it reads stat, fd/N or ns/user it rules
+ *    out execve(2), by the kind of request, by process_phase() or by what status shows.
  * 2. Everything else is read in an inquiry (inquiry.h), never on libuv's threads. An inquiry has a
  *    deadline, after which the answer is "unknown".
  * 3. No reply waits for a lock that its own caller may hold. FLUSH and writeback never depend on

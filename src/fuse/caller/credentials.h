@@ -39,6 +39,11 @@
  * capabilities since. A WRITE shows that of CAP_FSETID, and then has none at all. Otherwise only
  * the opener's and the worker's limit them.
  *
+ * So a transaction reads /proc twice, also if one thread opens and writes. The kernel reports no
+ * change of groups, capabilities or umask, so the opener's entry may be out of date at the WRITE.
+ * And a WRITE does not show whether its sender waits, so the entry under its thread id may by then
+ * be that of a privileged program, or of another process.
+ *
  * Thread: the functions for checked requests and for openers need a waiting caller (caller.h), and
  * may then run on any thread. The sender of a READ or WRITE need not wait, so its rights are read
  * in an inquiry.

@@ -13,15 +13,22 @@
 
 #include "fuse/caller/inquiry.h"
 
-enum { CHUNK_BYTES = 8192, DOT_ENTRIES = 2 };
+enum { CHUNK_BYTES = 8192, STEP_BYTES = 4096, DOT_ENTRIES = 2 };
+
+static bool prepare_path(char path[PROC_PATH_BYTES], pid_t thread, const char *name)
+{
+    if (thread <= 0)
+        return false;
+    inquiry_note_progress();
+    snprintf(path, PROC_PATH_BYTES, "/proc/%d/%s", (int)thread, name);
+    return true;
+}
 
 int proc_open(pid_t thread, const char *name, int flags)
 {
     char path[PROC_PATH_BYTES];
-    if (thread <= 0)
+    if (!prepare_path(path, thread, name))
         return -ESRCH;
-    inquiry_note_progress();
-    snprintf(path, sizeof(path), "/proc/%d/%s", (int)thread, name);
     int fd = open(path, flags | O_CLOEXEC);
     return fd < 0 ? -errno : fd;
 }
@@ -33,6 +40,28 @@ bool proc_read(pid_t thread, const char *name, char *text, size_t bytes)
     if (fd >= 0)
         close(fd);
     text[got > 0 ? got : 0] = '\0';
+    return got > 0;
+}
+
+int proc_read_all(pid_t thread, const char *name, struct array *text)
+{
+    const int fd = proc_open(thread, name, O_RDONLY);
+    if (fd < 0)
+        return fd;
+    for (ssize_t got = STEP_BYTES; got == STEP_BYTES;) {
+        got = read(fd, array_extend(text, STEP_BYTES), STEP_BYTES);
+        text->bytes -= STEP_BYTES - (size_t)(got > 0 ? got : 0);
+    }
+    close(fd);
+    array_append(text, "", 1);
+    return 0;
+}
+
+bool proc_read_link(pid_t thread, const char *name, char *target, size_t bytes)
+{
+    char path[PROC_PATH_BYTES];
+    const ssize_t got = prepare_path(path, thread, name) ? readlink(path, target, bytes - 1) : 0;
+    target[got > 0 ? got : 0] = '\0';
     return got > 0;
 }
 

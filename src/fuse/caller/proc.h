@@ -13,6 +13,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "base/array.h"
+
 enum { PROC_PATH_BYTES = 64 };
 
 /* A descriptor of /proc/THREAD/NAME, or a negative errno. */
@@ -20,6 +22,15 @@ int proc_open(pid_t thread, const char *name, int flags);
 
 /* The start of that file, as a string. False, with an empty string, if it cannot be read. */
 bool proc_read(pid_t thread, const char *name, char *text, size_t bytes);
+
+/*
+ * Appends a file that the kernel formats in one piece, such as status, and a NUL. Returns the
+ * negative errno of the open, or 0. The text is empty if the thread has exited since.
+ */
+int proc_read_all(pid_t thread, const char *name, struct array *text);
+
+/* The start of a link's target. False, with an empty string, if it cannot be read. */
+bool proc_read_link(pid_t thread, const char *name, char *target, size_t bytes);
 
 /* Calls `take` with each line, without its newline, until that returns false. False: unreadable. */
 bool proc_read_lines(pid_t thread, const char *name, bool (*take)(void *ctx, const char *line),

@@ -14,10 +14,11 @@ import shutil
 import signal
 import struct
 import subprocess
+import threading
 
 import pytest
 
-from async_io import Aio
+from async_io import Aio, Burst
 from cluster import PATIENCE_S, RAFTFS
 from released import LEVELS, V0_2, released
 from restarts import children, install, proc_text, restart, restart_twice
@@ -31,7 +32,8 @@ CONTAINER = CHOWN | DAC_OVERRIDE | FOWNER | FSETID | SETGID | SETUID
 # To be asynchronous on a file that the daemon opens for direct I/O. It may have ended a little earlier.
 AIO_NEEDS_O_DIRECT = KERNEL < (7, 3)
 LIBC = ctypes.CDLL(None, use_errno=True)
-PR_SET_KEEPCAPS, CAPABILITY_VERSION_3, CLONE_NEWUSER = 8, 0x20080522, 0x10000000
+PR_SET_KEEPCAPS, PR_SET_NAME, CAPABILITY_VERSION_3, CLONE_NEWUSER = 8, 15, 0x20080522, 0x10000000
+CLONE3 = 435  # the same on all architectures
 
 
 def populate(node):
@@ -242,6 +244,81 @@ def test_aio_sees_no_more_events_by_exec(request, programs, taken_over):
                 output = process.communicate(timeout=PATIENCE_S)[0]
             assert "/closed/" not in output and "/group/" not in output
             assert "/public/end/" in output or (program == "setuid" and output == f"{-errno.EPERM}\n")
+
+
+def submit(fd, line):
+    """The queue of a write by AIO."""
+    text = f"{line}\ncommit\n".encode()
+    queue = Burst(1, len(text))
+    queue.buffer[:] = text
+    queue.submit(Aio.WRITE, fd)
+    return queue
+
+
+def fork_with_id(pid):
+    wanted = ctypes.c_int(pid)
+    arguments = struct.pack("11Q", 0, 0, 0, 0, signal.SIGCHLD, 0, 0, 0, ctypes.addressof(wanted), 1, 0)
+    return ctypes.PyDLL(None).syscall(CLONE3, arguments, ctypes.c_size_t(len(arguments)))
+
+
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("line, error",
+                         [("get secret", "EACCES"), ("put group/k v", "EACCES"), ("put public/k v", None)])
+def test_aio_gains_nothing_from_the_next_owner_of_its_thread_id(node, line, error):
+    """That process has the same user and group, but a further group and a capability."""
+    def program(fd):
+        queues = []
+
+        def as_user():
+            LIBC.setfsgid(USER)  # these two change only the calling thread
+            LIBC.setfsuid(USER)
+            queues.append(submit(fd, line))
+
+        thread = threading.Thread(target=as_user)
+        os.kill(node.process.pid, signal.SIGSTOP)
+        try:
+            eventually("the pause", lambda: set(node.thread_states()) == {"T"})
+            thread.start()
+            thread.join()
+            heirs = []
+            eventually("the free id", lambda: heirs.append(fork_with_id(thread.native_id)) or heirs[-1] >= 0)
+            if heirs[-1] == 0:
+                become(USER, [GROUP], DAC_OVERRIDE)
+                os.kill(os.getpid(), signal.SIGSTOP)
+            assert os.WIFSTOPPED(os.waitpid(thread.native_id, os.WUNTRACED)[1])
+        finally:
+            os.kill(node.process.pid, signal.SIGCONT)
+        results = queues[0].reap(1, PATIENCE_S)
+        os.kill(thread.native_id, signal.SIGKILL)
+        os.waitpid(thread.native_id, 0)
+        return errno.errorcode.get(-results[0])
+
+    with opened_by(node, ".raft/txn", os.O_RDWR | os.O_DIRECT, USER) as fd:
+        assert in_child(node, lambda: program(fd)) == error
+
+
+def test_aio_is_answered_while_execve_waits_for_it(node):
+    """On some kernels the process then holds a lock that parts of /proc need (caller.h)."""
+    with opened_by(node, ".raft/txn", os.O_RDWR | os.O_DIRECT, 0) as fd:
+        pid = os.fork()
+        if pid == 0:
+            try:
+                os.dup2(fd, 0)
+                os.kill(os.getpid(), signal.SIGSTOP)
+                queue = submit(0, "put closed/k v")
+                os.execv(shutil.which("true"), ["true", str(queue.context.value)])
+            finally:
+                os._exit(1)
+        os.waitpid(pid, os.WUNTRACED)
+        node.pause()
+        try:
+            os.kill(pid, signal.SIGCONT)
+            eventually("the execve", lambda: proc_text(f"/proc/{pid}/statm").split()[3] == "0"
+                       or proc_text(f"/proc/{pid}/wchan") == "request_wait_answer")
+        finally:
+            node.resume()
+        assert os.waitpid(pid, 0)[1] == 0
+    assert node.read("closed/k") == "v"
 
 
 # ---- io_uring ----
@@ -472,6 +549,55 @@ def test_no_more_than_the_opener_had(node):
         assert read_events(events[0]) == ["/public/end/"]
         assert read_events(events[1])[-2:] == ["/group/b/", "/public/end/"]
         assert in_child(node, lambda: become(USER), lambda: read_events(events[2])) == ["/public/end/"]
+
+
+def test_rights_that_are_dropped_between_open_and_commit_are_gone(node):
+    def program(before, change, line):
+        become(*before)
+        fds = [os.open(".raft/txn", os.O_RDWR) for _ in range(2)]
+        first = write_text(fds[0], f"{line}\ncommit\n")
+        assert write_text(fds[1], f"{line}\n") is None
+        change()
+        return first, write_text(fds[1], "commit\n")
+
+    for case in [((USER, [GROUP], SETGID), lambda: os.setgroups([]), "put group/k v"),
+                 ((USER, [], DAC_OVERRIDE), lambda: set_capabilities(0), "get secret"),
+                 ((0, [], CONTAINER), lambda: set_capabilities(0), "get secret"),
+                 ((0, [], CONTAINER), lambda: LIBC.unshare(CLONE_NEWUSER), "get secret")]:
+        assert in_child(node, lambda: program(*case)) == (None, "EACCES"), case
+
+
+def test_the_umask_is_that_at_commit(node):
+    with opened_by(node, ".raft/txn", os.O_RDWR, 0) as fd:
+        assert in_child(node, lambda: os.umask(0o077), lambda: write_text(fd, "put k v\ncommit\n")) is None
+    assert os.stat(node.path("k")).st_mode & 0o777 == 0o600
+
+
+def test_a_kept_descriptor_lends_nothing(node):
+    """It is passed on with O_PATH; each transaction has the rights of the process that opens it again."""
+    def run(line):
+        return write_text(os.open(f"/proc/self/fd/{kept}", os.O_RDWR), f"{line}\ncommit\n")
+
+    with opened_by(node, ".raft/txn", os.O_PATH, 0) as kept:
+        assert in_child(node, lambda: run("get secret")) is None
+        assert in_child(node, lambda: become(USER),
+                        lambda: (run("get secret"), run("put public/k v"))) == ("EACCES", None)
+    assert os.stat(node.path("public/k")).st_uid == USER
+
+
+def test_the_name_of_a_thread_gives_it_no_group(node):
+    name = f"\nGroups:\t{GROUP}".encode()
+    assert in_child(node, lambda: become(USER), lambda: LIBC.prctl(PR_SET_NAME, name, 0, 0, 0),
+                    lambda: attempt(".", "put group/k v").error) == "EACCES"
+
+
+@pytest.mark.parametrize("count", [600, 5000])
+def test_capabilities_are_found_behind_a_long_list_of_groups(node, count):
+    """They make /proc/TID/status longer than one read."""
+    groups = [GROUP, *range(100000, 100000 + count)]
+    lines = "get secret", "put group/k v", "put secret x"
+    assert in_child(node, lambda: become(USER, groups, DAC_READ_SEARCH),
+                    lambda: [attempt(".", line).error for line in lines]) == [None, None, "EACCES"]
 
 
 def test_root_lends_only_what_it_has(node):

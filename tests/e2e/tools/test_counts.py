@@ -6,6 +6,7 @@ tests/bench/counts.py prints the actual figures. Unit tests bound what depends o
 """
 import os
 import pathlib
+import re
 import statistics
 import subprocess
 
@@ -14,6 +15,7 @@ import pytest
 import costs
 from cluster import PATIENCE_S, PLAIN, Cluster, Node
 from costs import MIB
+from transactions import commit
 from waiting import eventually
 
 pytestmark = pytest.mark.common_paths
@@ -34,6 +36,19 @@ def test_cp_takes_a_command_for_each_mib(node: Node, top: str) -> None:
     subprocess.run(["cp", source, node.path("copy")], check=True)
     assert costs.commands(node) - before <= 30
     assert pathlib.Path(node.path("copy")).read_bytes() == source.read_bytes()
+
+
+def test_a_transaction_of_root_opens_only_its_status_in_proc(node: Node) -> None:
+    """Once for the open, and once for `commit`."""
+    log = pathlib.Path(f"{node.data}.strace")
+    argv = ["strace", "-f", "-e", "trace=openat", "-o", str(log), f"-p{node.process.pid}"]
+    with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True) as strace:
+        try:
+            assert strace.stderr and "attached" in strace.stderr.readline()
+            commit(node.mount, "put key value")
+        finally:
+            strace.terminate()
+    assert re.findall(rf'/proc/{os.getpid()}/(status|.id_map)"', log.read_text()) == ["status"] * 2
 
 
 def test_only_the_writer_of_an_exclusive_file_is_told_to_use_a_large_buffer(node: Node) -> None:
