@@ -108,7 +108,7 @@ static void expect_same_in_pieces(const struct txn_text *whole, const char *inpu
         txn_text_parse(&pieces, input + i, 1);
     bool differs = pieces.committed && !whole->committed;
     if (!differs && (pieces.error != whole->error || pieces.committed != whole->committed ||
-                     pieces.lines != whole->lines))
+                     pieces.lines != whole->lines || pieces.bytes != whole->bytes))
         abort();
     expect_same_steps(whole, &pieces);
     txn_text_free(&pieces);

@@ -348,11 +348,29 @@ static void fail_too_long(struct txn_text *text)
     fail(text, -E2BIG, "a transaction is limited to 1 MiB of text");
 }
 
-static bool continues_escape(const struct txn_text *text, char c)
+static bool is_in_escape(const struct txn_text *text)
 {
     size_t back = text->line.bytes < ESCAPE_BYTES - 1 ? text->line.bytes : ESCAPE_BYTES - 1;
-    return c >= '0' && c <= '7' && back &&
-           memchr(text->line.data + text->line.bytes - back, '\\', back);
+    return back && memchr(text->line.data + text->line.bytes - back, '\\', back);
+}
+
+static bool continues_escape(const struct txn_text *text, char c)
+{
+    return c >= '0' && c <= '7' && is_in_escape(text);
+}
+
+/* Takes at once the next bytes that take_before_commit() would only count and append. */
+static size_t take_plain(struct txn_text *text, const char *data, size_t bytes)
+{
+    if (text->line.bytes <= strlen("commit") || is_in_escape(text))
+        return 0;
+    const size_t room = TXN_TEXT_BYTES - text->bytes, most = bytes < room ? bytes : room;
+    size_t count = 0;
+    while (count < most && data[count] != '\n' && data[count] != '\\')
+        count++;
+    array_append(&text->line, data, count);
+    text->bytes += count;
+    return count;
 }
 
 static void take_before_commit(struct txn_text *text, char c)
@@ -379,10 +397,12 @@ static void take_after_commit(struct txn_text *text, char c)
 int txn_text_parse(struct txn_text *text, const char *data, size_t bytes)
 {
     for (size_t i = 0; i < bytes && text->error == 0; i++) {
-        if (text->committed)
+        if (text->committed) {
             take_after_commit(text, data[i]);
-        else
-            take_before_commit(text, data[i]);
+            continue;
+        }
+        i += take_plain(text, data + i, bytes - i - 1);
+        take_before_commit(text, data[i]);
     }
     if (text->error || text->committed)
         return text->error;
