@@ -870,6 +870,12 @@ SCRIPTS = {
             BLOCK 0
             } | grep -x "absent app/frozen"
             """,
+        "Many transactions at once": IN_MOUNT + """
+            await "feature_level: [2-9]"
+            {
+            BLOCK 0\nBLOCK 1\nBLOCK 2\nBLOCK 3
+            } | grep -x "value counter [0-9]* 100"
+            """,
         "Revisions": IN_MOUNT + """
             await "feature_level: [2-9]"
             mkdir app

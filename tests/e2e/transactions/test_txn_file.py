@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """.raft/txn and user.raftfs.revision, from shells and programs."""
+import errno
 import mmap
 import os
 import struct
@@ -11,6 +12,7 @@ import pytest
 from commands import as_user
 from inotify import Watcher
 from locking import opened
+from restarts import restart
 from transactions import attempt, commit, read_text, revision, write_text
 
 MIB = 1024 * 1024
@@ -58,6 +60,27 @@ def test_from_python_files(one):
     with pytest.raises(FileNotFoundError):
         with open(one.path(".raft/txn"), "a") as f:
             f.write("delete none\ncommit\n")
+
+
+def test_a_kept_descriptor_lasts_as_long_as_the_mount(one):
+    def put(value):
+        with open(f"/proc/self/fd/{kept}", "wb", buffering=0) as f:
+            f.write(f"put k {value}\ncommit\n".encode())
+        return one.read("k")
+
+    kept = os.open(one.path(".raft/txn"), os.O_PATH)
+    try:
+        assert [put(1), put(2)] == ["1", "2"]
+        commit(one.mount, "put k by path")
+        restart(one)
+        assert put(3) == "3"
+        one.kill()
+        one.restart()
+        with pytest.raises(OSError) as raised:
+            put(4)
+        assert raised.value.errno == errno.ENOTCONN and one.read("k") == "3"
+    finally:
+        os.close(kept)
 
 
 def test_text_as_people_type_it(one):
