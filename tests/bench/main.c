@@ -47,6 +47,7 @@ static const char usage_text[] =
     "      --new             a new key for each put\n"
     "      --sync            fsync before close\n"
     "      --local           read the replica of that node, ask nobody\n"
+    "      --kept            cas, txn: reopen a kept descriptor of .raft/txn instead of its path\n"
     "      --kill PID        failover: kill -9\n"
     "      --shell COMMAND   failover: any other way to break something\n"
     "      --read KEY        restart: until this key can be read\n"
@@ -147,6 +148,7 @@ enum {
     NEW,
     SYNC,
     LOCAL,
+    KEPT,
     KILL,
     SHELL,
     READ,
@@ -171,6 +173,7 @@ static const struct option long_options[] = {
     {"new", no_argument, NULL, NEW},
     {"sync", no_argument, NULL, SYNC},
     {"local", no_argument, NULL, LOCAL},
+    {"kept", no_argument, NULL, KEPT},
     {"kill", required_argument, NULL, KILL},
     {"shell", required_argument, NULL, SHELL},
     {"read", required_argument, NULL, READ},
@@ -221,6 +224,9 @@ static void take_option(struct options *o, int option, char *value)
         break;
     case LOCAL:
         o->local = true;
+        break;
+    case KEPT:
+        o->kept = true;
         break;
     case KILL:
         o->kill_pid = (pid_t)number(value, "kill");
@@ -278,6 +284,8 @@ static void check(struct options *o, const struct command *command)
     bool transacts = strcmp(o->command, "cas") == 0 || strcmp(o->command, "txn") == 0;
     if (transacts && (o->value_bytes > BENCH_TXN_VALUE_BYTES || o->keys || o->new_keys || o->local))
         wrong_usage("cas and txn take at most 100 --bytes, and none of --keys, --new and --local");
+    if (o->kept && !transacts)
+        wrong_usage("--kept is for cas and txn");
     if (o->seconds > 0)
         o->ops = 0;
     if (o->seconds > 0 && (strcmp(o->command, "remove") == 0 || strcmp(o->command, "rename") == 0))

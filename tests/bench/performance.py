@@ -283,9 +283,12 @@ of a 16-byte overwrite.
 
 
 def transactions(f, _):
-    rows = [[what, system, *latency(f, f"{system}-{name}"), whole(f.get(f"{system}-{name}-16", "ops_per_s"))]
-            for what, name in (("compare-and-set", "cas"), ("100 keys", "txn")) for system in ("raftfs", "etcd")]
-    return f"""One request to `.raft/txn`, or one Txn of etcd. Times are those of one writer, in milliseconds.
+    ways = {"raftfs": "raftfs, by path", "raftfs-kept": "raftfs, by a kept descriptor", "etcd": "etcd"}
+    rows = [[what, way, *latency(f, f"{system}-{name}"), whole(f.get(f"{system}-{name}-16", "ops_per_s"))]
+            for what, name in (("compare-and-set", "cas"), ("100 keys", "txn")) for system, way in ways.items()]
+    return f"""One request to `.raft/txn`, or one Txn of etcd. A writer opens `.raft/txn` by its path each time, or by a
+[kept descriptor](transactions.md#many-transactions-at-once). Each of etcd's writers keeps its connection. Times are
+those of one writer, in milliseconds.
 
 {table(["", "", "mean", "median", "p99", "16 writers, per second"], rows)}"""
 

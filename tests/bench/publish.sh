@@ -80,7 +80,7 @@ run() {
     changes) tool changes --round-trip-ms 1 --rounds "$(size 5 1)" --count "$(size 100 3)" --json ;;
     locks) tool locks "$(size 2 1)" --round-trip-ms 1 --json ;;
     watching) tool watching "$(size 3 1)" "$(size 3000 30)" ;;
-    transactions) "$here/transactions.sh" "$(size 3 1)" "$stage" ;;
+    transactions) "$here/transactions.sh" "$(size 5 1)" "$stage" ;;
     killed | pulled | ten-thousand | busy) "$here/compare.sh" "$(size 3 1)" "$minutes" "$stage" "$1" ;;
     keys | values | members | writers) "$here/scale.sh" "$stage" "$1" ;;
     snapshots) "$here/snapshots.sh" "$stage" "$(size 1 0.01)" ;;

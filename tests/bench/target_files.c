@@ -29,8 +29,19 @@ static int files_open(struct target *t)
     return 0;
 }
 
+/* As docs/reference/transactions.md shows it, with the second lookup. */
+static int keep_txn_file(struct client *c)
+{
+    char path[512];
+    snprintf(path, sizeof(path), "%s/.raft/txn", c->target->path);
+    c->fd = open(path, O_PATH | O_CLOEXEC);
+    return c->fd < 0 || access(path, F_OK) < 0 ? -errno : 0;
+}
+
 static int files_connect(struct client *c)
 {
+    if (c->target->options->kept)
+        return keep_txn_file(c);
     c->fd = open(c->target->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     return c->fd < 0 ? -errno : 0;
 }
@@ -156,7 +167,11 @@ static int files_txn(struct client *c, const struct transaction *t)
     for (unsigned i = 0; i < t->count; i++)
         end += sprintf(end, "put %s %.*s\n", t->keys[i], (int)t->bytes, t->value);
     end = stpcpy(end, "commit\n");
-    int fd = open(path_of(c, ".raft/txn", path, sizeof(path)), O_WRONLY | O_CLOEXEC);
+    if (c->target->options->kept)
+        snprintf(path, sizeof(path), "/proc/self/fd/%d", c->fd);
+    else
+        path_of(c, ".raft/txn", path, sizeof(path));
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     return close_after(fd, write(fd, text, (size_t)(end - text)) < 0 ? -errno : 0);

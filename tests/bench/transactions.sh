@@ -5,8 +5,9 @@
 #   cas   compare one key's value and set it: one request in both systems
 #   txn   set 100 keys
 #
-# Each is measured with one client and with 16, on the leader, for both systems in turn, ROUNDS
-# times (3). The figures go to OUTDIR/transactions.jsonl (OUTDIR: the current directory).
+# Each is measured with one client and with 16, on the leader, ROUNDS times (3). Three take turns: etcd,
+# raftfs by the path of .raft/txn, and raftfs by a kept descriptor of it (the figures raftfs-kept-*).
+# The figures go to OUTDIR/transactions.jsonl (OUTDIR: the current directory).
 # shellcheck disable=SC1091,SC2034,SC2154,SC2317 # lib.sh sets the variables and calls back
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 rounds=${1:-3}
@@ -14,10 +15,11 @@ rounds=${1:-3}
 out=$(mkdir -p "${2:-.}" && cd "${2:-.}" && pwd)
 need python3:python3 awk:mawk
 
-# both NAME COMMAND ARGUMENT...
-both() {
+# each NAME COMMAND ARGUMENT...
+each() {
     bench "etcd-$1" "$2" "etcd:$etcd_leader" "${@:3}"
     bench "raftfs-$1" "$2" "${node_mount[$leader]}" "${@:3}"
+    bench "raftfs-kept-$1" "$2" "${node_mount[$leader]}" --kept "${@:3}"
 }
 
 has_transactions() { [ "$(status_of t1 feature_level)" -ge 2 ]; }
@@ -32,8 +34,8 @@ for round in $(seq "$rounds"); do
     say "-- round $round of $rounds"
     lead t1 t1 t2 t3
     etcd_roles "$etcd_all"
-    both cas cas -t 1
-    both txn txn -t 1
-    both cas-16 cas -c 16 -w 2 -t 1
-    both txn-16 txn -c 16 -w 2 -t 1
+    each cas cas -t 1
+    each txn txn -t 1
+    each cas-16 cas -c 16 -w 2 -t 1
+    each txn-16 txn -c 16 -w 2 -t 1
 done

@@ -86,10 +86,11 @@ def test_operations_on_files(one, top):
 
 
 @pytest.mark.common_paths
-def test_transactions(one):
+@pytest.mark.parametrize("way", [[], ["--kept"]], ids=["path", "kept"])
+def test_transactions(one, way):
     one.wait_level()
-    check_times(bench("cas", one.mount, "-n", 20, "-c", 2, "-w", 0, "-b", 3), 20)
-    check_times(bench("txn", one.mount, "-n", 5, "-w", 0, "-b", 3), 5)
+    check_times(bench("cas", one.mount, "-n", 20, "-c", 2, "-w", 0, "-b", 3, *way), 20)
+    check_times(bench("txn", one.mount, "-n", 5, "-w", 0, "-b", 3, *way), 5)
     assert [one.read(key) for key in ("own-1", "own-0-0", "own-0-99")] == ["9..", "4..", "4.."]
 
 
@@ -187,6 +188,7 @@ def test_the_page_is_made_of_what_was_measured(top, no_plots):
     assert "multiple of bindfs" not in readme.read_text().split("| memory with")[1].split("\n\n")[0]
 
     write_figures(top, {"raftfs-txn": [measured(us) for us in (9000, 1000, 2000)],  # the median counts
+                        "raftfs-txn-16": [measured(2000)], "raftfs-kept-txn-16": [measured(1250)],
                         "reads, cached": [{"value": 1.25}], "writes, buffered": [{"value": 2.5}],
                         "writes, glusterfs": [{"value": 12}],
                         **{f"writers-{n}-raftfs": [measured(n * 100)] for n in (64, 4, 8)}})
@@ -197,6 +199,8 @@ def test_the_page_is_made_of_what_was_measured(top, no_plots):
     assert "| read, follower | 2 | 0.1 | 0.1 | 0.1 | 1 | 1 | 1 |" in text
     assert "| as a multiple of bindfs | - | - | - | 1.25 |" in text
     assert "| the first seven, as a multiple of bindfs | - | 12.00 | - | 2.50 | - |" in text
+    assert "| 100 keys | raftfs, by path | 2 | 2 | 2 | 500 |" in text
+    assert "| 100 keys | raftfs, by a kept descriptor | - | - | - | 800 |" in text
     assert "| rename | 1.50 | 1.50 | 1.50 |" in text
     rows = [line.split(" | ")[:2] for line in text.split("## Writers")[1].split("##")[0].splitlines()
             if line.startswith("|")][2:]
