@@ -1,15 +1,23 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""What writes cost in commands, requests, SQL statements, system calls and bytes: a column for each PROGRAM.
+"""What writes cost in commands, requests, SQL statements, system calls, bytes and instructions.
 
-Each PROGRAM is a raftfs daemon without sanitizers, and gets a cluster of three nodes. The work is done on the
-leader. Batching depends on timing, so run it on a quiet machine;
-tests/e2e/tools/test_counts.py asserts the bounds that hold under any load. Needs root and strace.
+Each PROGRAM is a raftfs daemon without sanitizers, and gets a column and a cluster of three nodes. The work
+is done on the leader. Batching depends on timing, so run it on a quiet machine;
+tests/e2e/tools/test_counts.py asserts the bounds that hold under any load.
+
+`instructions` instead runs a single node under callgrind, and counts its event loop without timers. A read
+or a write includes its open and close. Runs differ by about 2 %. Compare only release builds.
+
+Needs root, strace and valgrind.
 """
 import argparse
 import contextlib
 import os
 import pathlib
+import re
+import shlex
+import shutil
 import signal
 import statistics
 import subprocess
@@ -20,11 +28,12 @@ from collections.abc import Callable, Iterator
 from three_nodes import BENCH, ThreeNodes
 
 import costs
-from cluster import Node
+from cluster import Cluster, Node
 
 SMALL_WRITES = 4096  # fill one segment of the log, so that its zeroing counts once
 LARGE_WRITES = 16
 FILES = 200
+COUNTED_CALLS = 300
 
 Rows = Iterator[tuple[str, float]]
 
@@ -98,7 +107,44 @@ WORK: dict[str, Callable[[ThreeNodes, Node], Rows]] = {
     work.__name__: work for work in (small, many, listing, large, copy)}
 
 
+def instructions(program: str) -> Rows:
+    def write() -> None:
+        costs.put(node.path("key"), b"value")
+
+    def read() -> None:
+        fd = os.open(node.path("key"), os.O_RDONLY)
+        os.read(fd, 4096)
+        os.close(fd)
+
+    def count(call: Callable[[], None], times: int) -> float:
+        for _ in range(times):
+            call()
+        os.statvfs(node.mount)  # callgrind then writes what it has counted since the last one
+        newest = max(pathlib.Path(top).glob("callgrind.*"), key=lambda path: int(path.suffix[1:]))
+        (total,) = re.findall(r"^totals: (\d+)", newest.read_text(), re.M)
+        return int(total) / times
+
+    with tempfile.TemporaryDirectory(prefix="raftfs-counts-") as top, \
+            contextlib.closing(Cluster(top)) as cluster:
+        node = cluster.add()
+        node.program, *options = shlex.split(program)
+        node.start_argv = [
+            "valgrind", "--tool=callgrind", "--quiet", "--vgdb=no", "--fair-sched=yes",
+            f"--callgrind-out-file={top}/callgrind", "--dump-before=op_statfs", "--toggle-collect=run_loop",
+            "--toggle-collect=on_alarm", *node.argv(options=["-o", "timeout=60", *options])]
+        node.restart()
+        node.wait_feature("rewrites")
+        for call in write, read:
+            count(call, COUNTED_CALLS // 10)  # to warm up
+            yield f"loop's instructions per small {call.__name__}", count(call, COUNTED_CALLS)
+
+
 def measure(program: str, names: list[str]) -> dict[str, float]:
+    rows = on_three_nodes(program, names) if WORK.keys() & names else {}
+    return rows | dict(instructions(program) if "instructions" in names else ())
+
+
+def on_three_nodes(program: str, names: list[str]) -> dict[str, float]:
     with tempfile.TemporaryDirectory(prefix="raftfs-counts-") as top:
         pathlib.Path(top, "statements").write_bytes(bytes(8))
         counting = {"LD_PRELOAD": str(pathlib.Path(BENCH).resolve().with_name("sql_count.so")),
@@ -114,8 +160,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("programs", nargs="+", metavar="PROGRAM")
-    parser.add_argument("--only", nargs="+", choices=WORK, default=list(WORK))
+    parts = [*WORK, "instructions"]
+    parser.add_argument("--only", nargs="+", choices=parts, default=parts)
     args = parser.parse_args()
+    if "instructions" in args.only and not shutil.which("valgrind"):
+        parser.error("valgrind is missing: install it, or leave `instructions` out with --only")
     columns = [measure(program, args.only) for program in args.programs]
     for row in columns[0]:
         print(f"{row:42}" + "".join(f"{column[row]:10.2f}" for column in columns))

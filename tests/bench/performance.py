@@ -57,7 +57,7 @@ builds of the daemon, and measure them in turns:
 
     tests/bench/work.py OLD NEW            # tar, git, ls, cp and others
     tests/bench/writes.py NEW --old OLD    # programs that write; --help has larger and concurrent runs
-    tests/bench/counts.py OLD NEW          # commands, calls and bytes per write
+    tests/bench/counts.py OLD NEW          # commands, calls, bytes and instructions per write
     tests/bench/changes.py OLD NEW         # each kind of small change
     tests/bench/pairs.py OLD NEW           # writes, reads and locks, with their CPU time
     tests/bench/pairs.py etcd NEW          # the same beside etcd
