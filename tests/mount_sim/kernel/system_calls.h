@@ -19,7 +19,7 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-#include "task.h"
+#include "kernel/task.h"
 
 /* ---- Descriptors ---- */
 

@@ -9,7 +9,7 @@
  *         ... sys_open(t, ...) ...
  *     sys_exit(t);
  *
- * IDs are unique across nodes, and above any real one. Tasks stay valid until kernel_boot().
+ * IDs are unique across nodes, and above any real one. Tasks are never freed.
  * Other folders may read these structures, but not change them.
  */
 #ifndef RAFTFS_TESTS_MOUNT_SIM_KERNEL_TASK_H
@@ -20,8 +20,9 @@
 #include <sys/types.h>
 
 #include "base/list.h"
+#include "kernel/rw_lock.h"
 
-enum { TASK_DESCRIPTORS = 32, TASK_CALL_ARGUMENTS = 3 };
+enum { TASK_DESCRIPTORS = 32, TASK_UMASK = 022, TASK_CALL_ARGUMENTS = 3 };
 
 /* What one open(2) has made. Descriptors share it after dup(2), fork(2) or passing. */
 struct open_file {
@@ -31,10 +32,11 @@ struct open_file {
     int flags;           /* as fcntl(F_GETFL) shows them */
     uint32_t fuse_flags; /* FOPEN_ bits */
     uint64_t handle;     /* the daemon's */
-    uint64_t lock_owner; /* of flock(2) and F_OFD_SETLK; unique, so it also identifies this */
+    uint64_t number;     /* unique */
+    uint64_t lock_owner; /* of flock(2) and F_OFD_SETLK */
     uint64_t opened_us;  /* when the daemon answered */
     off_t position;
-    bool is_position_locked;
+    struct rw_lock position_lock;
     bool was_created; /* by CREATE, not OPEN */
     bool has_flocked;
 };
@@ -50,8 +52,9 @@ struct task_group {
     struct dentry *directory; /* NULL: the root of the node's current mount */
     uid_t user;
     gid_t group;
-    int threads;    /* that have not begun to exit */
-    bool is_killed; /* by a signal, not by its own exit_group(2) */
+    int threads;     /* that have not given up the descriptors */
+    bool has_exited; /* all its threads have */
+    bool is_killed;  /* by a signal, not by its own exit_group(2) */
 };
 
 enum task_phase {
@@ -68,6 +71,7 @@ struct task {
     int node; /* counted from 0 */
     struct task_group *process;
     enum task_phase phase;
+    uint64_t gone_us;
     bool must_exit;    /* SIGKILL is pending */
     bool is_signalled; /* a signal with a handler is pending */
     uint64_t alarm_us; /* when one comes; 0: never */
@@ -81,7 +85,7 @@ struct task {
 
 /* ---- From any fiber ---- */
 
-/* A child of init that leads a new session, in the mount's root. Its umask is 022. */
+/* A child of init that leads a new session, in the mount's root. */
 struct task *task_spawn(int node, uid_t user, gid_t group);
 
 /* NULL if there is none. A zombie is found. */
