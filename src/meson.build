@@ -1,6 +1,7 @@
 # What every part may use. Each part adds its own sources.
 daemon_sources = files('base/buf.c', 'base/crc32c.c', 'base/duration.c', 'base/escape.c',
-  'base/inbox.c', 'base/map.c', 'base/memory.c', 'base/overdue.c', 'base/rare.c', 'base/report.c',
+  'base/inbox.c', 'base/map.c', 'base/memory.c', 'base/multimap.c', 'base/overdue.c', 'base/rare.c',
+  'base/report.c',
   'base/report_sink.c', 'base/shrink.c', 'base/spare_blocks.c', 'base/spelling.c', 'base/stretch.c',
   'base/text.c', 'base/thread.c', 'disk/disk_error.c', 'disk/disk_watch.c', 'disk/file.c',
   'disk/pace.c', 'disk/keep_free.c', 'disk/space.c', 'formats/handover.c', 'host/degraded.c',
