@@ -401,7 +401,7 @@ void lapses_note_grant(struct txn *t, const struct lock_row *wanted)
         return;
     while (t->sql->error == 0 && conflicts_find_lapsed(t->sql, wanted, &held))
         succeed(t, held.session, held.ino);
-    if (lock_table_is_full(t->sql, wanted)) /* nor do they exclude by their number */
+    if (lock_table_is_full(t, wanted)) /* nor do they exclude by their number */
         end_those_with(t, wanted->ino, wanted->kind);
 }
 

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "store/tables/lock.h"
 #include "store/tables/tree.h"
 
 enum { BYTES = 12, OWNERS = 4, STEPS = 4000, FILE_INO = 4711 };
@@ -144,6 +145,40 @@ static void test_locks_per_file_and_per_owner_are_limited(void **state)
         assert_int_equal(fill(0, ino), -ENOLCK);
     assert_int_equal(lock(0, 5, 0), -ENOLCK);
     assert_int_equal(lock(1, 5, 0), 0);
+}
+
+/* Locks that many files more, and returns the steps for the last one. */
+static uint64_t lock_further_files(uint64_t *ino, int count)
+{
+    uint64_t before = 0;
+    while (count-- > 0) {
+        before = harness_steps();
+        assert_int_equal(lock(0, ++*ino, 0), 0);
+    }
+    return harness_steps() - before;
+}
+
+static void test_a_lock_does_not_count_its_owners_others(void **state)
+{
+    (void)state;
+    uint64_t ino = FILE_INO;
+    harness_count_steps();
+    const uint64_t beside_few = lock_further_files(&ino, 40);
+    assert_in_range(lock_further_files(&ino, 360), 1, beside_few * 3 / 2);
+}
+
+static void test_an_owners_limit_is_exact_after_unlocks(void **state)
+{
+    (void)state;
+    uint64_t ino = FILE_INO;
+    harness_count_steps(); /* which spares the fingerprints */
+    lock_further_files(&ino, LOCK_TABLE_PER_OWNER);
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(lock(0, ino + 1, 0), -ENOLCK);
+        assert_int_equal(unlock(0, ino, 0), 0);
+        assert_int_equal(unlock(0, ino - 1, 0), 0);
+        lock_further_files(&ino, 2);
+    }
 }
 
 /* ---- Waiting ---- */
@@ -313,6 +348,8 @@ int main(void)
         TEST(test_ranges_are_those_of_a_model),
         TEST(test_an_invalid_range_is_refused),
         TEST(test_locks_per_file_and_per_owner_are_limited),
+        TEST(test_a_lock_does_not_count_its_owners_others),
+        TEST(test_an_owners_limit_is_exact_after_unlocks),
         TEST(test_a_deadlock_is_refused),
         TEST(test_two_flock_upgrades_do_not_deadlock),
         TEST(test_a_change_under_an_ended_lease_is_refused),
