@@ -22,6 +22,7 @@ void lock_waiters_add(struct lock_request *l, uint64_t place)
     l->place = place;
     l->stalled_s = 0;
     list_push_back(&locks->waiting, &l->request.waiter.link);
+    multimap_insert(&locks->waiting_by_file, l->lock.ino, &l->of_file);
     request_wait(&l->request, REQUEST_WAITS);
     locks->stall_timer.expired = on_second;
     if (place && !timer_runs(&locks->stall_timer))
@@ -32,6 +33,7 @@ void lock_waiters_remove(struct lock_request *l)
 {
     assert(l->request.wait == REQUEST_WAITS);
     list_remove(&l->request.waiter.link);
+    multimap_remove(&l->request.mount->locks.waiting_by_file, &l->of_file);
     l->request.wait = REQUEST_RUNS;
 }
 
@@ -50,18 +52,25 @@ static void run(struct list *chosen)
         l->request.then(&l->request);
 }
 
-static bool waits_for(const struct lock_request *l, uint64_t ino)
+/* The waiters for a file, or for STORE_ANY_INO, oldest first. NULL is before and after them. */
+static struct lock_request *next_for(struct mount *m, uint64_t ino, struct lock_request *after)
 {
-    return ino == STORE_ANY_INO || l->lock.ino == ino;
+    const struct held_locks *locks = &m->locks;
+    if (ino == STORE_ANY_INO)
+        return request_of(after ? list_next(&locks->waiting, &after->request.waiter.link)
+                                : list_first(&locks->waiting));
+    return map_entry(after ? multimap_next(&after->of_file)
+                           : multimap_first(&locks->waiting_by_file, ino),
+                     struct lock_request, of_file);
 }
 
 void lock_waiters_turns(struct mount *m, const struct store_turns *turns)
 {
     struct list chosen;
     list_init(&chosen);
-    list_for_each (link, &m->locks.waiting) {
-        struct lock_request *l = request_of(link);
-        if (!waits_for(l, turns->ino) || l->place < turns->first)
+    for (struct lock_request *l = next_for(m, turns->ino, NULL), *next; l; l = next) {
+        next = next_for(m, turns->ino, l);
+        if (l->place < turns->first)
             continue;
         l->stalled_s = 0;
         if (l->place <= turns->last)
@@ -84,9 +93,9 @@ static void resume(struct mount *m, uint64_t ino, bool in_vain_too)
     struct list chosen;
     const struct lock_request *first = NULL;
     list_init(&chosen);
-    list_for_each (link, &m->locks.waiting) {
-        struct lock_request *l = request_of(link);
-        if (l->place || !waits_for(l, ino) || (!in_vain_too && first && is_in_vain(l, first)))
+    for (struct lock_request *l = next_for(m, ino, NULL), *next; l; l = next) {
+        next = next_for(m, ino, l);
+        if (l->place || (!in_vain_too && first && is_in_vain(l, first)))
             continue;
         if (!first || first->lock.ino != l->lock.ino)
             first = l;
