@@ -36,6 +36,7 @@ struct special_file {
     bool has_answer; /* `text` answers the last write, and a read does not renew it */
     uint64_t seen;   /* the state counter at the last read of offset 0; 0: unread or outdated */
     struct fuse_pollhandle *poll;
+    struct list_link of_polled;   /* while it has that */
     struct command_caller opener; /* only its uid, unless the file is txn or has events */
     struct allowance allowance;
     size_t text_bytes;

@@ -6,12 +6,19 @@
 #include "fuse/special/event_file.h"
 #include "fuse/special/special_internal.h"
 
+static struct list *polled(struct mount *m, bool of_events)
+{
+    return of_events ? &m->special.polled_events : &m->special.polled_others;
+}
+
 unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph)
 {
     debug_assert_thread("loop");
     struct special_file *file = handle->special;
     if (ph && file->poll)
         fuse_pollhandle_destroy(file->poll);
+    else if (ph)
+        list_push_back(polled(handle->mount, special_is_events(file->nodeid)), &file->of_polled);
     if (ph)
         file->poll = ph;
     if (handle->events)
@@ -28,14 +35,13 @@ static void wake_poller(struct special_file *file)
     fuse_lowlevel_notify_poll(file->poll);
     fuse_pollhandle_destroy(file->poll);
     file->poll = NULL;
+    list_remove(&file->of_polled);
 }
 
 static void wake_pollers(struct mount *m, bool of_events)
 {
-    list_for_each_entry (struct special_file, file, &m->special.files, link) {
-        if (special_is_events(file->nodeid) == of_events)
-            wake_poller(file);
-    }
+    list_for_each (link, polled(m, of_events))
+        wake_poller(list_entry(link, struct special_file, of_polled));
 }
 
 void mount_health_changed(struct mount *m)

@@ -8,8 +8,10 @@
 #include "fuse/special/txn_executables.h"
 
 struct special_layer {
-    bool hidden;                         /* from listings of the root */
-    struct list files;                   /* that are open */
+    bool hidden;               /* from listings of the root */
+    struct list files;         /* that are open */
+    struct list polled_events; /* those of them that poll(2) waits for */
+    struct list polled_others;
     struct history_name **history_names; /* history_names.c's */
     uint32_t txn_nodeid_uid;             /* for which counters.txn_nodeid was looked up */
     bool txn_nodeid_is_free;
@@ -22,6 +24,8 @@ static inline void special_layer_init(struct special_layer *layer, bool hidden)
 {
     layer->hidden = hidden;
     list_init(&layer->files);
+    list_init(&layer->polled_events);
+    list_init(&layer->polled_others);
     list_init(&layer->executables.in_flight);
     txn_admission_init(&layer->admission);
     event_file_init(&layer->events);
