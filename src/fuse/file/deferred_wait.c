@@ -119,17 +119,41 @@ bool deferred_hold_name(struct request *r, enum deferred_need need, uint64_t par
     return false;
 }
 
-bool deferred_hold_paths(struct request *r, enum deferred_need need, deferred_may_name_fn *may_name,
-                         request_fn *again)
+static struct deferred *find_truncation(const struct request *r, enum deferred_need need,
+                                        const struct deferred_paths *paths)
 {
-    list_for_each_entry (struct deferred, d, &r->mount->files.pending, of_mount) {
-        if (must_wait(d, r, need) &&
-            (d->duty == DUTY_LEAVING || may_name(r, d->is_creation ? d->name : NULL, d->handle))) {
-            hold_for_name(d, r, need, again);
-            return true;
-        }
+    uint64_t ino;
+    for (uint32_t at = 0; paths->files && at < paths->files->bytes; at += sizeof(ino)) {
+        memcpy(&ino, paths->files->data + at, sizeof(ino));
+        const struct inode *inode = inode_find(r->mount, ino);
+        for (struct deferred *d = inode ? inode->pending : NULL; d; d = d->next)
+            if (!d->is_creation && d->handle->id.key <= paths->last_handle && must_wait(d, r, need))
+                return d;
     }
-    return false;
+    return NULL;
+}
+
+static struct deferred *find_by_paths(struct request *r, enum deferred_need need,
+                                      const struct deferred_paths *paths)
+{
+    list_for_each_entry (struct deferred, d, &r->mount->files.leaving, of_leaving)
+        if (must_wait(d, r, need))
+            return d;
+    map_for_each (link, &r->mount->files.creations) {
+        struct deferred *d = map_entry(link, struct deferred, creation);
+        if (must_wait(d, r, need) && paths->may_name(r, d->name, handle_ino(d->handle)))
+            return d;
+    }
+    return find_truncation(r, need, paths);
+}
+
+bool deferred_hold_paths(struct request *r, enum deferred_need need,
+                         const struct deferred_paths *paths, request_fn *again)
+{
+    struct deferred *d = find_by_paths(r, need, paths);
+    if (d)
+        hold_for_name(d, r, need, again);
+    return d != NULL;
 }
 
 struct handle *deferred_next(const struct mount *m, const struct handle *after)

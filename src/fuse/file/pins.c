@@ -19,7 +19,8 @@ void pins_init(struct pins *pins)
 {
     map_init(&pins->map);
     pins->bytes = 0;
-    list_init(&pins->views);
+    multimap_init(&pins->by_thread);
+    multimap_init(&pins->by_process);
     pins->changed = NULL;
 }
 
@@ -27,6 +28,8 @@ void pins_close(struct pins *pins)
 {
     assert(pins->bytes == 0);
     map_close(&pins->map);
+    multimap_close(&pins->by_thread);
+    multimap_close(&pins->by_process);
 }
 
 /* A view reads its pin up to its own size, so that is compared too. */
@@ -81,19 +84,56 @@ void pins_drop(struct pins *pins, struct view *view)
 {
     if (!view->active)
         return;
-    list_remove(&view->link);
+    multimap_remove(&pins->by_thread, &view->of_thread);
+    multimap_remove(&pins->by_process, &view->of_process);
     unref(pins, view->pin);
     *view = (struct view){0};
     announce(pins, view);
 }
 
-void pins_drop_all_of(struct pins *pins, struct process process)
+static uint64_t thread_key(const struct process *process)
 {
-    list_for_each (link, &pins->views) {
-        struct view *view = list_entry(link, struct view, link);
-        if (process_is_same(&view->reader, &process))
+    return process->thread ? (uint64_t)process->thread : process->files;
+}
+
+size_t pins_count_of(const struct pins *pins, struct process *process)
+{
+    process_identify(process);
+    return multimap_count(&pins->by_thread, thread_key(process)) +
+           (process->id > 0 ? multimap_count(&pins->by_process, (uint64_t)process->id) : 0);
+}
+
+/* A thread that has exited has no process, so both indexes are needed. */
+void pins_drop_some_of(struct pins *pins, struct process *process, pins_filter_fn *is_outdated,
+                       const void *ctx)
+{
+    multimap_for_each(link, &pins->by_thread, thread_key(process))
+    {
+        struct view *view = map_entry(link, struct view, of_thread);
+        if (is_outdated(view, process, ctx))
             pins_drop(pins, view);
     }
+    if (!multimap_is_empty(&pins->by_process)) /* it takes a system call */
+        process_identify(process);
+    if (process->id <= 0)
+        return;
+    multimap_for_each(link, &pins->by_process, (uint64_t)process->id)
+    {
+        struct view *view = map_entry(link, struct view, of_process);
+        if (is_outdated(view, process, ctx))
+            pins_drop(pins, view);
+    }
+}
+
+static bool is_read_by(const struct view *view, struct process *process, const void *ctx)
+{
+    (void)ctx;
+    return process_is_same(&view->reader, process);
+}
+
+void pins_drop_all_of(struct pins *pins, struct process process)
+{
+    pins_drop_some_of(pins, &process, is_read_by, NULL);
 }
 
 static void note_read(struct pins *pins, struct view *view, uint64_t offset, size_t bytes)
@@ -115,7 +155,8 @@ bool pins_look_at(struct pins *pins, struct view *view, struct process reader,
                           .pin = share(pins, attr, data)};
     process_identify(&view->reader); /* its thread may exit before the view ends */
     note_read(pins, view, 0, bytes);
-    list_push_front(&pins->views, &view->link);
+    multimap_insert(&pins->by_thread, thread_key(&view->reader), &view->of_thread);
+    multimap_insert(&pins->by_process, (uint64_t)view->reader.id, &view->of_process);
     return view->pin != NULL;
 }
 

@@ -28,8 +28,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/list.h"
 #include "base/map.h"
+#include "base/multimap.h"
 #include "formats/handover.h"
 #include "fuse/caller/process.h"
 #include "store/store.h"
@@ -46,7 +46,7 @@ struct pin;
 /* All zero: the descriptor has none. */
 struct view {
     bool active;
-    struct list_link link; /* in pins->views */
+    struct multimap_link of_thread, of_process;
     struct process reader;
     uint64_t version;
     uint64_t size_bytes;
@@ -58,7 +58,8 @@ struct view {
 struct pins {
     struct map map; /* by inode number */
     size_t bytes;
-    struct list views;
+    struct multimap by_thread;  /* views; by the descriptor table if the thread is unknown */
+    struct multimap by_process; /* the same views */
     void (*changed)(struct view *view); /* or NULL */
 };
 
@@ -86,6 +87,15 @@ void pins_drop(struct pins *pins, struct view *view);
 
 /* Drops the views of a process that has taken a lock. */
 void pins_drop_all_of(struct pins *pins, struct process process);
+
+/*
+ * Drops those that `is_outdated` chooses. It is shown each view of the thread and of its process,
+ * some twice, and few others. pins_count_of() says how many that are.
+ */
+typedef bool pins_filter_fn(const struct view *view, struct process *process, const void *ctx);
+void pins_drop_some_of(struct pins *pins, struct process *process, pins_filter_fn *is_outdated,
+                       const void *ctx);
+size_t pins_count_of(const struct pins *pins, struct process *process);
 
 void pins_save_view(const struct view *view, uint64_t handle, uint64_t ino, struct handover *h);
 void pins_restore_view(struct pins *pins, struct view *view, const struct handover_view *record,

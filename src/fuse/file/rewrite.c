@@ -258,7 +258,7 @@ void rewrite_end_all(struct mount *m)
 {
     bool has_leader = m->backend->has_leader(m->backend->ctx);
     list_for_each_entry (struct handle, handle, &m->files.handles, of_mount) {
-        handle->owes_close = handle->owes_close && has_leader;
+        handle_set_owes_close(handle, handle->owes_close && has_leader);
         if (stream_close(handle))
             rewrite_request_end(handle->inode);
     }
@@ -399,7 +399,8 @@ static void note_claimed(struct handle *handle, int status, const struct store_r
     assert(w->claiming && rewrite_has_turn(w->state));
     w->claiming--;
     if (granted || status == REWRITES_QUEUED || status == -ETIMEDOUT || status == -EINTR) {
-        inode->claimed = handle->owes_close = true;
+        inode->claimed = true;
+        handle_set_owes_close(handle, true);
         rewrite_step(&w->state, REWRITE_ON_CLAIM);
     }
     if (granted && w->displaces)
@@ -706,7 +707,7 @@ void rewrite_restore_all(struct mount *m, const struct handover *h)
                                               .data_bytes = (uint32_t)cursor.data_bytes});
         w->written = record.written;
         w->guessed = record.guessed;
-        handle->owes_close = owes_close(handle, &record);
+        handle_set_owes_close(handle, owes_close(handle, &record));
         restore_state(handle, &record);
         w->base_version = record.base_version;
         w->base_plain_changes = (uint32_t)record.base_plain_changes;

@@ -14,11 +14,13 @@
 struct file_layer {
     struct list handles; /* newest first */
     struct map handle_ids;
-    struct list lost; /* handles whose locks were (fence/fence.h) */
+    struct list lost;     /* handles whose locks were (fence/fence.h) */
+    struct list executed; /* inodes of running programs, newest first */
     struct pins pins;
     struct map creations;    /* pending ones, by parent (deferred.h) */
     uint32_t directory_txns; /* while there are any, none is deferred (txn_directories.h) */
     struct list pending;     /* all deferred changes, oldest first */
+    struct list leaving;     /* those of closed files */
     struct map kept;         /* removed inodes, by number (kept.h) */
     uint32_t kept_releases;  /* of those, that are running */
     struct map listings;     /* of open directories (listings.h) */
@@ -41,9 +43,11 @@ static inline void file_layer_init(struct file_layer *layer)
     list_init(&layer->handles);
     map_init(&layer->handle_ids);
     list_init(&layer->lost);
+    list_init(&layer->executed);
     pins_init(&layer->pins);
     map_init(&layer->creations);
     list_init(&layer->pending);
+    list_init(&layer->leaving);
     map_init(&layer->kept);
     map_init(&layer->listings);
     list_init(&layer->rewriters);

@@ -22,20 +22,12 @@ void stream_flag_change(const struct handle *handle, struct command *command)
         command->flags |= COMMAND_UNCLOSED;
 }
 
-static bool is_still_open(const struct inode *inode)
-{
-    list_for_each_entry (const struct handle, handle, &inode->handles, of_inode)
-        if (handle->owes_close)
-            return true;
-    return false;
-}
-
 uint64_t stream_end_number(struct inode *inode, uint64_t delayed)
 {
     struct mount *m = inode->mount;
     bool closed = inode->has_unreported_close || (delayed && !(delayed & REWRITES_NOT_CLOSED));
     inode->has_unreported_close = false;
-    if (!is_enabled(m) || !is_still_open(inode))
+    if (!is_enabled(m) || inode->closes_owed == 0)
         return m->counters.claim;
     return m->counters.claim | (closed ? REWRITES_STILL_OPEN : REWRITES_EARLY);
 }
@@ -43,7 +35,7 @@ uint64_t stream_end_number(struct inode *inode, uint64_t delayed)
 bool stream_close(struct handle *handle)
 {
     bool reports = handle->owes_close && is_enabled(handle->mount);
-    handle->owes_close = false;
+    handle_set_owes_close(handle, false);
     handle->inode->has_unreported_close |= reports;
     return reports;
 }

@@ -26,10 +26,9 @@ struct txn_flight {
     struct list *queue; /* that it is in */
 };
 
-/* A mount's. All zero is always correct while nothing is in flight. */
+/* A mount's. */
 struct txn_executables {
     struct list in_flight; /* newest first */
-    bool none;             /* no handle is execve(2)'s: saves searching them */
 };
 
 /* Adds the list to the steps of a command with a `put`; txn_executables_answered() follows. */

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What readers see of a value that is overwritten meanwhile, and what they ask of the leader."""
+import contextlib
 import concurrent.futures
 import ctypes
 import mmap
@@ -175,3 +176,18 @@ def test_a_follower_that_reads_on_need_not_ask_the_leader(two):
     # It renews its lease every 8 ms at most, and answers a heartbeat for that (raft/core/grant.c).
     # If each LOOKUP, GETATTR and OPEN asked, the leader would read some 10,000 times.
     assert calls < 200 + 4 * took_s / 0.008, took_s
+
+
+def test_a_reader_sees_its_own_write_to_a_file_that_is_open_many_times(cluster):
+    cluster.start(1)
+    (node,) = cluster.nodes
+    for name in "key", "other":
+        node.write(name, "old value")
+    with contextlib.ExitStack() as end:
+        key, other, *_ = (end.enter_context(open(node.path(name), "rb", buffering=0))
+                          for name in ["key", "other"] + 20 * ["key"])
+        assert key.read(4) == other.read(4) == b"old "
+        node.shell("echo new thing > other").check_returncode()
+        with open(node.path("key"), "r+b", buffering=0) as writer:
+            writer.write(b"new thing")
+        assert (key.read(), other.read()) == (b"thing", b"value")

@@ -88,6 +88,26 @@ static void a_lock_drops_the_views_of_its_process(void **state)
     pins_drop(&pins, &other);
 }
 
+static void a_lock_finds_views_without_a_process_id(void **state)
+{
+    (void)state;
+    const struct process readers_and_lockers[][2] = {
+        {{.thread = 2, .id = 1}, {.thread = 2, .id = -1}},
+        {{.thread = 2, .id = -1}, {.thread = 2, .id = 1}},
+        {{.files = 77}, {.files = 77}},
+    };
+    struct store_attr attr = attr_of(2, 1, 8);
+    for (size_t i = 0; i < sizeof(readers_and_lockers) / sizeof(readers_and_lockers[0]); i++) {
+        struct view own = {0}, other = {0};
+        pins_look_at(&pins, &own, readers_and_lockers[i][0], &attr, 4, NULL);
+        pins_look_at(&pins, &other, (struct process){.files = 2}, &attr, 4, NULL);
+        pins_drop_all_of(&pins, readers_and_lockers[i][1]);
+        assert_false(own.active);
+        assert_true(other.active);
+        pins_drop(&pins, &other);
+    }
+}
+
 static void views_of_one_version_share_it(void **state)
 {
     (void)state;
@@ -137,7 +157,7 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, open_pins, close_pins)
         T(a_view_lasts_until_end_of_file),          T(a_view_serves_only_reads_that_continue),
         T(a_lock_drops_the_views_of_its_process),   T(views_of_one_version_share_it),
-        T(a_version_without_a_copy_is_never_mixed),
+        T(a_version_without_a_copy_is_never_mixed), T(a_lock_finds_views_without_a_process_id),
     };
     return cmocka_run_group_tests_name("pins", tests, NULL, NULL);
 }
