@@ -30,7 +30,7 @@ SHORT_PACKAGES = """gcc libc6-dev meson ninja-build pkg-config python3-pytest py
     prometheus:usr/bin/promtool nginx:usr/sbin/nginx """
 LONG_PACKAGES = SHORT_PACKAGES + """chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy
     shellcheck dnsmasq-base nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86
-    cpio kmod xz-utils python3-yaml make """
+    cpio kmod xz-utils python3-yaml make valgrind """
 
 # ---- Inputs ----
 
