@@ -38,8 +38,8 @@ struct multimap_link *multimap_first(const struct multimap *multimap, uint64_t k
 struct multimap_link *multimap_next(const struct multimap_link *link);
 
 /* Those with that number. The body may remove the current link, but no other. */
-#define multimap_for_each(link, multimap, key)                                   \
-    for (struct multimap_link *link = multimap_first(multimap, key), *following; \
-         link && (following = multimap_next(link), 1); link = following)
+#define multimap_for_each(link, multimap, key)                                      \
+    for (struct multimap_link * (link) = multimap_first(multimap, key), *following; \
+         (link) && (following = multimap_next(link), 1); (link) = following)
 
 #endif
