@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
 """instructions.py - counts a node's instructions by function, with callgrind.
 
-That needs no hardware counters. Only the two threads that all programs share count: the event loop and the one that
-applies the log. The mount's timers do not, because their work follows the clock.
+That needs no hardware counters. Only the two threads that all programs share count: the event loop and the
+one that applies the log. The mount's timers do not, because their work follows the clock.
 """
 import collections
 import os
@@ -15,7 +15,7 @@ Counts = collections.Counter[str]
 
 
 def parse(text: str) -> Counts:
-    """By function, without its callees. A library counts as one, but for the loop that runs SQLite's statements."""
+    """By function, without its callees. A library counts as one, except SQLite's virtual machine."""
     counts: Counts = collections.Counter()
     library, function = "", ""
     for line in re.sub(r"(?m)^calls=.*\n.*\n", "", text).splitlines():
@@ -24,7 +24,8 @@ def parse(text: str) -> Counts:
         elif line.startswith("fn="):
             function = line[3:]
         elif line[:1].isdigit():
-            counts[function if function == "sqlite3VdbeExec" else library or function] += sum(map(int, line.split()[1:]))
+            name = function if function == "sqlite3VdbeExec" else library or function
+            counts[name] += sum(map(int, line.split()[1:]))
     return counts
 
 
@@ -37,9 +38,10 @@ class Counter:
         self.dumps = 0
         node.program = PLAIN
         node.start_argv = [
-            "valgrind", "--tool=callgrind", "--quiet", "--vgdb=no", "--fair-sched=yes",
-            f"--callgrind-out-file={self.prefix}", "--compress-strings=no", "--compress-pos=no", "--dump-line=no", "--separate-recs=1",
-            "--dump-before=op_statfs", *(f"--toggle-collect={name}" for name in ("run_loop", "apply_thread", "on_alarm")),
+            "valgrind", "--tool=callgrind", "--quiet", "--vgdb=no", "--fair-sched=yes", "--separate-recs=1",
+            "--compress-strings=no", "--compress-pos=no", "--dump-line=no",
+            f"--callgrind-out-file={self.prefix}", "--dump-before=op_statfs",
+            *(f"--toggle-collect={name}" for name in ("run_loop", "apply_thread", "on_alarm")),
             *node.argv(options=["-o", "timeout=60"])]
         node.restart()
 

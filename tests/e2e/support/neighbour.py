@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
 """neighbour.py KIND - a program that has many of one thing in a mount, which is its working directory.
 
-Each line of its input is a number. It gets that many things, repeats the line, and keeps them until its input ends.
-The files many/0, many/1 and so on must exist, and a copy of `cat`, and `shared`, which another program uses too.
+Each line of its input is a number. It gets that many things, repeats the line, and keeps them until its
+input ends. The files many/0, many/1 and so on must exist, and a copy of `cat`, and `shared`, which another
+program uses too.
 """
 import fcntl
 import mmap
@@ -45,7 +46,8 @@ class Neighbour:
         if not self.kept:
             self.kept.append(held := os.open("many/0", os.O_RDONLY))
             fcntl.flock(held, fcntl.LOCK_EX)
-        threading.Thread(target=fcntl.flock, args=(os.open("many/0", os.O_RDONLY), fcntl.LOCK_EX), daemon=True).start()
+        fd = os.open("many/0", os.O_RDONLY)
+        threading.Thread(target=fcntl.flock, args=(fd, fcntl.LOCK_EX), daemon=True).start()
 
     def watches(self, _: str) -> None:
         """The daemon's inotify support needs openat2, which valgrind lacks."""

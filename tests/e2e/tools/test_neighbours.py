@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""No program pays for its neighbour's size: ten times the neighbour may cost a call at most 1.5 times the instructions.
+"""Beside a neighbour of ten times the size, a call may take at most 1.5 times the instructions.
 
-A scan of a few hundred things is lost in a call's total. So the bound also holds for each function of the daemon, which
-finds a scan at a small size, and names it.
+A scan of a few hundred things is lost in a call's total. So the bound also holds for each function of the
+daemon, which finds a scan at a small size, and names it.
 
-Periodic work, such as saving the store, lands in any call, and in more of them under load. So the cheapest rounds are
-compared, and a function is allowed a multiple of what it varies between rounds. A scan does not vary.
+Periodic work, such as saving the store, lands in any call, and in more of them under load. So the cheapest
+rounds are compared, and a function is allowed a multiple of what it varies between rounds. A scan does not
+vary.
 """
 import collections
 import fcntl
@@ -24,8 +25,8 @@ from waiting import eventually
 pytestmark = [pytest.mark.long, pytest.mark.common_paths, pytest.mark.slow_creators]
 
 # The last three leave their traces in the mount.
-KINDS = ["descriptors", "partly_read_files", "mappings", "locks", "waiters", "watches", "processes", "deferred_opens",
-         "removed_open_files", "volumes"]
+KINDS = ["descriptors", "partly_read_files", "mappings", "locks", "waiters", "watches", "processes",
+         "deferred_opens", "removed_open_files", "volumes"]
 # An unlock has to ask about each deferred open (src/fuse/lock/release_order.h). Those last for a second.
 KNOWN_TO_GROW = {("deferred_opens", "lock")}
 ROUNDS = 3
@@ -73,7 +74,7 @@ def measure(counter):
 
 
 def growth(small, large, added):
-    """By call, the functions that exceed the bound. A scan takes over two instructions for each added thing."""
+    """The functions that exceed the bound. A scan takes over two instructions for each added thing."""
     def of(function, rounds):
         return [counts.get(function, 0) for counts in rounds]
 
@@ -105,8 +106,8 @@ def measure_beside(counter, kind, size):
             print(count, file=other.stdin, flush=True)
             assert other.stdout.readline() == f"{count}\n"
             if kind == "waiters":
-                eventually("all wait", lambda: node.read(".raft/locks").count("\n"), lambda lines: lines > count,
-                           pause_s=0.2)
+                eventually("all wait", lambda: node.read(".raft/locks").count("\n"),
+                           lambda lines: lines > count, pause_s=0.2)
             yield measure(counter)
     assert other.returncode == 0
 
