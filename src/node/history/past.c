@@ -11,6 +11,7 @@
 #include "formats/consul_files.h"
 #include "node/history/path_tree.h"
 #include "node/history/renames.h"
+#include "node/history/scan.h"
 #include "node/history/timeline.h"
 #include "node/history/traces.h"
 #include "node/history/value_files.h"
@@ -218,21 +219,20 @@ static void add_steps_below(struct past *p, const char *path, size_t rename_step
 {
     struct array records = {0};
     struct record r;
-    sqlite3_stmt *s = archive_list(p->archive, path, SCOPE_TREE);
-    while (archive_step(p->archive, s) && archive_number(s, 1) > p->index &&
-           archive_get(p->archive, archive_number(s, 0), &records)) {
+    struct scan scan = {.archive = p->archive, .path = path, .from_index = p->index + 1};
+    while (scan_next(&scan) && archive_get(p->archive, scan.id, &records)) {
         bool is_first = true;
         record_for_each (&r, &records) {
             if (r.head.index <= p->index)
                 continue;
             if (r.head.flags & RECORD_SUBTREE)
-                note_run(p, rename_steps, &r, archive_number(s, 0));
+                note_run(p, rename_steps, &r, scan.id);
             else if (is_first || p->has_renames) /* else the first one overrides it */
-                add_step(p, &r, archive_number(s, 0));
+                add_step(p, &r, scan.id);
             is_first = false;
         }
     }
-    sqlite3_reset(s);
+    scan_end(&scan);
     array_free(&records);
 }
 
@@ -513,16 +513,15 @@ static struct growth find_growth(struct archive *a, const char *path, uint64_t i
     struct growth all = {.from = revision, .to = revision};
     struct array records = {0}, found = {0};
     struct record r;
-    sqlite3_stmt *s = archive_list(a, path, SCOPE_TREE);
-    while (archive_step(a, s) && archive_number(s, 1) >= revision / STORE_ORDINALS &&
-           archive_get(a, archive_number(s, 0), &records))
+    struct scan scan = {.archive = a, .path = path, .from_index = revision / STORE_ORDINALS};
+    while (scan_next(&scan) && archive_get(a, scan.id, &records))
         record_for_each (&r, &records) {
             const struct record_version *v = &r.head.before;
             const struct growth one = {v->revision, r.head.after.revision, v->size_bytes};
             if (r.head.kind == RECORD_APPEND && v->ino == ino && v->revision >= revision)
                 array_append(&found, &one, sizeof(one));
         }
-    sqlite3_reset(s);
+    scan_end(&scan);
     struct growth *each = (void *)found.data;
     size_t count = found.bytes / sizeof(*each);
     if (count)

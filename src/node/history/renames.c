@@ -124,7 +124,8 @@ size_t renames_read(struct archive *a, uint64_t index, struct array *copies, str
 {
     struct array records = {0};
     struct record r;
-    sqlite3_stmt *s = archive_list(a, "", SCOPE_ALL_SUBTREES);
+    sqlite3_stmt *s =
+        archive_query(a, "SELECT id, last_index FROM item WHERE kind & 4 ORDER BY id DESC", "");
     while (archive_step(a, s) && archive_number(s, 1) > index &&
            archive_get(a, archive_number(s, 0), &records))
         record_for_each (&r, &records)

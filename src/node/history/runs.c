@@ -10,6 +10,7 @@
 #include "node/history/bulk.h"
 #include "node/history/eviction.h"
 #include "node/history/renames.h"
+#include "node/history/scan.h"
 #include "node/history/traces.h"
 
 enum { RUN_BYTES = 32 * 1024, SLICE_BYTES = 4 * 1024 * 1024, MERGE_S = 60 };
@@ -170,7 +171,9 @@ static void reopen(struct writer *w, struct run *run, const struct record_head *
     struct archive *a = w->archive;
     if (!is_partial(next) && !(next->flags & RECORD_CONTINUES) && next->after.mode)
         return;
-    uint64_t id = archive_run(a, archive_list(a, run->path, SCOPE_PATH));
+    struct scan scan = {.archive = a, .path = run->path, .scope = SCAN_PATH};
+    uint64_t id = scan_next(&scan) ? scan.id : 0;
+    scan_end(&scan);
     if (!id || !archive_get(a, id, &run->records))
         return;
     struct record first = record_at(&run->records, 0), last = first;

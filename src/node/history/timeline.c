@@ -11,6 +11,7 @@
 #include "base/number.h"
 #include "base/stretch.h"
 #include "base/text.h"
+#include "node/history/scan.h"
 #include "node/history/traces.h"
 
 enum {
@@ -46,6 +47,8 @@ struct lines {
     struct array array;
     size_t count;
     size_t trimmed_count;
+    struct bookmark bookmark; /* at `newest`, if there is one */
+    struct array seen;        /* struct marked_run, for the next bookmark */
 };
 
 static struct line *line_at(const struct lines *lines, size_t i)
@@ -90,24 +93,64 @@ static void add_line(struct lines *lines, const struct record *r, uint64_t run, 
         trim(lines);
 }
 
-static void add_runs(struct lines *lines, const char *path, enum archive_scope scope)
+/* `records` is a buffer. A bookmark's run may have been removed since. */
+static void add_run(struct lines *lines, struct marked_run run, struct array *records)
 {
-    struct archive *a = lines->archive;
-    struct array records = {0};
     struct record r;
-    bool is_above = scope == SCOPE_PATH_SUBTREES;
-    sqlite3_stmt *s = archive_list(a, path, scope);
-    while (archive_step(a, s)) {
-        uint64_t run = archive_number(s, 0);
-        if (archive_number(s, 1) < lines->oldest || !archive_get(a, run, &records)) {
+    if (!archive_get(lines->archive, run.id, records))
+        return;
+    run.oldest_line = UINT64_MAX;
+    run.next_line = 0;
+    record_for_each (&r, records) {
+        if (r.head.index > lines->newest || (run.is_above && !(r.head.flags & RECORD_SUBTREE)))
+            continue;
+        run.oldest_line = min_of(run.oldest_line, r.head.index);
+        run.next_line = max_of(run.next_line, r.head.index);
+        add_line(lines, &r, run.id, run.is_above);
+    }
+    array_append(&lines->seen, &run, sizeof(run));
+}
+
+static void add_scanned_runs(struct lines *lines, struct scan scan)
+{
+    struct array records = {0};
+    scan.from_index = lines->has_more ? lines->oldest : 0; /* else an older run has to tell */
+    while (scan_next(&scan)) {
+        if (scan.last_index < lines->oldest) {
             lines->has_more = true;
             break;
         }
-        record_for_each (&r, &records)
-            if (r.head.index <= lines->newest && (!is_above || (r.head.flags & RECORD_SUBTREE)))
-                add_line(lines, &r, run, is_above);
+        const struct marked_run run = {.id = scan.id,
+                                       .last_index = scan.last_index,
+                                       .is_above = scan.scope == SCAN_PATH_SUBTREES};
+        add_run(lines, run, &records);
     }
-    sqlite3_reset(s);
+    scan_end(&scan);
+    array_free(&records);
+}
+
+/* Those that the bookmark does not cover: the ones written since, and the older ones. */
+static void add_unmarked_runs(struct lines *lines, const char *path, enum scan_scope scope)
+{
+    struct archive *a = lines->archive;
+    const struct bookmark *mark = &lines->bookmark;
+    if (mark->path)
+        add_scanned_runs(lines, (struct scan){a, path, scope, .from_id = mark->below_id});
+    add_scanned_runs(lines, (struct scan){a, path, scope, .below_id = mark->from_id});
+}
+
+static void add_marked_runs(struct lines *lines)
+{
+    struct array records = {0};
+    const struct marked_run *runs = (const void *)lines->bookmark.runs.data;
+    for (size_t i = 0; i < lines->bookmark.runs.bytes / sizeof(*runs); i++) {
+        if (runs[i].next_line >= lines->oldest) {
+            add_run(lines, runs[i], &records);
+        } else {
+            array_append(&lines->seen, &runs[i], sizeof(*runs));
+            lines->has_more = true;
+        }
+    }
     array_free(&records);
 }
 
@@ -129,15 +172,17 @@ static void add_gaps(struct lines *lines)
     }
 }
 
-static void collect(struct lines *lines, const char *path, enum archive_scope scope)
+/* The path's own runs come last, since the lines of the others may shorten the search for them. */
+static void collect(struct lines *lines, const char *path, enum scan_scope scope)
 {
     char above[PATH_MAX];
-    add_runs(lines, path, scope);
+    add_marked_runs(lines);
     snprintf(above, sizeof(above), "%s", path);
     for (char *slash; (slash = strrchr(above, '/'));) {
         *slash = '\0';
-        add_runs(lines, above, SCOPE_PATH_SUBTREES);
+        add_unmarked_runs(lines, above, SCAN_PATH_SUBTREES);
     }
+    add_unmarked_runs(lines, path, scope);
     trim(lines);
 }
 
@@ -146,6 +191,8 @@ static void free_lines(struct lines *lines)
     for (size_t i = 0; i < lines->count; i++)
         memory_free(line_at(lines, i)->path);
     array_free(&lines->array);
+    array_free(&lines->seen);
+    bookmark_free(&lines->bookmark);
 }
 
 /* ---- Text ---- */
@@ -199,16 +246,20 @@ static void print_line(struct archive *a, struct array *text, const struct line 
     text_append(text, "\n");
 }
 
-void timeline_print(struct archive *a, const struct history_query *query, struct array *text)
+void timeline_print(struct archive *a, struct bookmarks *bookmarks,
+                    const struct history_query *query, struct array *text)
 {
     struct lines lines = {.archive = a, .wanted = query->lines, .newest = query->index};
+    lines.bookmark = bookmarks_take(bookmarks, query->path, query->index);
     add_gaps(&lines);
-    collect(&lines, query->path, SCOPE_TREE);
+    collect(&lines, query->path, SCAN_TREE);
     uint64_t next = lines.oldest - 1;
     for (size_t i = 0; i < lines.count; i++)
         print_line(a, text, line_at(&lines, i));
-    if (lines.has_more)
+    if (lines.has_more) {
         text_append(text, "more %" PRIu64 "\n", next);
+        bookmarks_add(bookmarks, query->path, next, &lines.bookmark, &lines.seen, a->next_seq);
+    }
     free_lines(&lines);
 }
 
@@ -377,7 +428,7 @@ struct last_change timeline_last_change(struct archive *a, const char *path)
 {
     struct lines lines = {.archive = a, .wanted = SAVE_LINES, .newest = INT64_MAX};
     struct last_change last = {0};
-    collect(&lines, path, SCOPE_PATH);
+    collect(&lines, path, SCAN_PATH);
     if (lines.count) {
         const struct line *newest = line_at(&lines, 0),
                           *start = line_at(&lines, find_start(&lines));
@@ -414,7 +465,7 @@ uint64_t timeline_skip_repeats(struct archive *a, const char *path, uint64_t new
     for (uint64_t wanted = 2ULL * SAVE_LINES; goes_on && a->db; wanted *= 2) {
         struct lines lines = {.archive = a, .wanted = wanted, .newest = newest};
         add_gaps(&lines);
-        collect(&lines, path, SCOPE_PATH);
+        collect(&lines, path, SCAN_PATH);
         bool is_full = lines.count >= wanted;
         for (struct lines rest = lines; goes_on && rest.count > (is_full ? SAVE_LINES : 0);) {
             const struct line *start = take_change(&rest, &newest);
@@ -431,7 +482,7 @@ uint64_t timeline_find_before(struct archive *a, const char *path, uint64_t inde
     struct lines lines = {.archive = a, .wanted = 1, .newest = index};
     uint64_t run = 0;
     add_gaps(&lines);
-    collect(&lines, path, SCOPE_PATH);
+    collect(&lines, path, SCAN_PATH);
     const struct line *line = lines.count ? line_at(&lines, 0) : NULL;
     if (line && !line->is_above && line->head.kind < RECORD_FORGET) {
         run = line->run;

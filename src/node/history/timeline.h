@@ -2,8 +2,9 @@
 /*
  * timeline.h - the changes of a path, newest first: the log, and what a moment means as an index.
  *
- * A path's changes include the renames of the directories above it, and all gaps. The cost depends
- * on the lines that are asked for and on the path's own history, not on the rest of the archive.
+ * A path's changes include the renames of the directories above it, and all gaps. The first page
+ * of the log costs its lines and the search for them (scan.h), and so does each page that follows
+ * another (bookmarks.h). Any other page also reads the path's newer changes.
  *
  * Thread: the one that has the archive.
  */
@@ -12,9 +13,11 @@
 
 #include "formats/history_query.h"
 #include "node/history/archive.h"
+#include "node/history/bookmarks.h"
 
 /* The text of HISTORY_LOG; raftfs-files(7) has its format. */
-void timeline_print(struct archive *a, const struct history_query *query, struct array *text);
+void timeline_print(struct archive *a, struct bookmarks *bookmarks,
+                    const struct history_query *query, struct array *text);
 
 /* The last index that is known not to be after that time, or a gap in which that time may lie. */
 uint64_t timeline_index_at(struct archive *a, uint64_t time_ns);

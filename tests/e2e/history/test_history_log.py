@@ -8,6 +8,7 @@ import subprocess
 
 import pytest
 
+import costs
 from commands import CTL, ctl, ctl_json
 from histories import index, kinds, log, shell
 from locking import opened
@@ -183,6 +184,21 @@ def test_the_log_is_read_in_pages_that_split_no_index(pair):
         pages.append(page[:-1])
         name = f"@log.1.{page[-1].split()[1]}"
     assert pages + [page] == [whole[:1], whole[1:2], whole[2:]] and len(whole) == 5
+
+
+@pytest.mark.long
+def test_all_pages_together_read_the_history_once(pair):
+    a, _ = pair
+    os.mkdir(a.path("many"))
+    for batch in range(10):
+        ctl(a, "txn", input="".join(f"put many/{batch}-{i} {i:01000}\n" for i in range(900)) + "commit\n")
+    costs.flush_history(a, "many/0-0")
+    before, lines, name = costs.io(a, "rchar"), 0, "@log.1"
+    while (page := a.read(f".raft/history/many/{name}").splitlines())[-1].startswith("more "):
+        lines += len(page) - 1
+        name = f"@log.1.{page[-1].split()[1]}"
+    assert lines == 9000
+    assert costs.io(a, "rchar") - before < 3 * os.path.getsize(f"{a.data}/history.db")
 
 
 def test_diff(pair):

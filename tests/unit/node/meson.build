@@ -63,3 +63,8 @@ exe = executable('test-node-history-cost', 'test_history_cost.c', link_args: '-W
   include_directories: inc, link_with: [node_lib, store_lib, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-history-cost', exe, suite: 'unit', timeout: 120)
+
+exe = executable('test-node-history-pages', 'test_history_pages.c',
+  include_directories: inc, link_with: [node_lib, store_lib, common],
+  dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
+test('node-history-pages', exe, suite: 'unit', timeout: 120)
