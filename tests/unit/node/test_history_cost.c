@@ -294,6 +294,28 @@ static void other_bulk_changes_cost_a_bounded_amount_each(void **state)
     }
 }
 
+/* Each run fills a page, and what is evicted at once exceeds the cache. */
+static void evicting_the_oldest_reads_each_of_their_pages_once(void **state)
+{
+    enum { RUNS = 2000 };
+    struct record_head write = {.kind = RECORD_WRITE};
+    int pages, unused;
+    (void)state;
+    archive.limit_bytes = UINT64_C(4) * FULL_BYTES;
+    assert_int_equal(sqlite3_exec(archive.db, "PRAGMA cache_size=-512", NULL, NULL, NULL), 0);
+    write.before = write.after = file_of(1024);
+    for (unsigned i = 0; !archive.has_evicted; i++)
+        change(name_of("/old", i), "", write);
+    sqlite3_db_status(archive.db, SQLITE_DBSTATUS_CACHE_MISS, &pages, &unused, true);
+    uint64_t evicted = archive_gap_after(&archive, 0).last;
+    for (unsigned i = 0; i < RUNS; i++)
+        change(name_of("/new", i), "", write);
+    sqlite3_db_status(archive.db, SQLITE_DBSTATUS_CACHE_MISS, &pages, &unused, true);
+    evicted = archive_gap_after(&archive, 0).last - evicted;
+    print_message("%" PRIu64 " runs evicted, %d pages\n", evicted, pages);
+    assert_in_range(pages, RUNS / 2, evicted * 3 / 2);
+}
+
 static int count_survey(unsigned type, void *surveys, void *statement, void *text)
 {
     (void)type, (void)statement;
@@ -381,6 +403,7 @@ int main(void)
         TEST(an_overdue_stop_still_forgets),
         TEST(deleting_a_tree_is_linear),
         TEST(other_bulk_changes_cost_a_bounded_amount_each),
+        TEST(evicting_the_oldest_reads_each_of_their_pages_once),
         TEST(a_large_busy_file_does_not_cause_a_survey_for_each_eviction),
         TEST(forgetting_is_linear_in_the_renames_of_directories),
     };
