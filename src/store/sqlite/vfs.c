@@ -70,9 +70,15 @@ static _Atomic(uint64_t) transfers;
 static _Thread_local bool counts_reads;
 static _Thread_local int write_error; /* an errno; 0: none, or the disk is full */
 
+/* The same hash with the processor's widest vectors. Only some builds of the library have it. */
+__attribute__((weak)) XXH64_hash_t XXH3_64bits_withSeed_dispatch(const void *data, size_t bytes,
+                                                                 XXH64_hash_t seed);
+
 static uint64_t page_checksum(const uint8_t *page, uint64_t number)
 {
-    return XXH3_64bits_withSeed(page, VFS_PAGE_BYTES - VFS_RESERVED_BYTES, number);
+    const size_t bytes = VFS_PAGE_BYTES - VFS_RESERVED_BYTES;
+    return XXH3_64bits_withSeed_dispatch ? XXH3_64bits_withSeed_dispatch(page, bytes, number)
+                                         : XXH3_64bits_withSeed(page, bytes, number);
 }
 
 static uint64_t page_number(sqlite3_int64 offset)
@@ -610,6 +616,9 @@ static void register_once(void)
 {
     /* Its statistics, which are never read, cost a lock for all threads at each allocation. */
     sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
+    /* The library chooses its vectors at the first call, without a lock. */
+    volatile uint64_t first_sum = page_checksum((const uint8_t[VFS_PAGE_BYTES]){0}, 1);
+    (void)first_sum;
     system_vfs = sqlite3_vfs_find(NULL);
     if (!system_vfs || waiting_watch_reads(system_vfs) != SQLITE_OK) {
         register_rc = -EIO;

@@ -24,9 +24,10 @@ static struct sum load_sum(const uint8_t *p)
     return (struct sum){.a = vfs_u32(p), .b = vfs_u32(p + 4)};
 }
 
-/* SQLite's own: of words in the byte order of whoever made the file. */
-static struct sum add(struct sum sum, const uint8_t *data, int bytes, bool swapped)
+/* SQLite's own: of words in the byte order of the machine that made the file. */
+static inline struct sum add(struct sum sum, const uint8_t *data, int bytes, bool swapped)
 {
+#pragma GCC unroll 8
     for (int i = 0; i < bytes; i += 8) {
         uint32_t words[2];
         memcpy(words, data + i, sizeof(words));
@@ -108,17 +109,20 @@ bool wal_is_settled(const struct wal_watch *w, int64_t frame)
     return frame < w->unsettled;
 }
 
-/* `before`: the sum that stands in front of the frame. */
-static bool is_good(const uint8_t *before, const uint8_t *header, const uint8_t *page)
+/* `before`: the sum that stands in front of the frame. Inlined, the loop has no test of `swapped`.
+ */
+static inline bool has_sum(const uint8_t *before, const uint8_t *header, const uint8_t *page,
+                           bool swapped)
 {
     struct sum want = load_sum(header + FRAME_SUM_AT);
-    for (int swapped = 0; swapped < 2; swapped++) {
-        struct sum sum = add(load_sum(before), header, FRAME_SUMMED_BYTES, swapped);
-        sum = add(sum, page, VFS_PAGE_BYTES, swapped);
-        if (sum.a == want.a && sum.b == want.b)
-            return true;
-    }
-    return false;
+    struct sum sum = add(load_sum(before), header, FRAME_SUMMED_BYTES, swapped);
+    sum = add(sum, page, VFS_PAGE_BYTES, swapped);
+    return sum.a == want.a && sum.b == want.b;
+}
+
+static bool is_good(const uint8_t *before, const uint8_t *header, const uint8_t *page)
+{
+    return has_sum(before, header, page, false) || has_sum(before, header, page, true);
 }
 
 /*

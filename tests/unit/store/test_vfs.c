@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "store/sqlite/vfs.h"
 
@@ -87,6 +88,21 @@ static void a_partial_read_verifies_the_whole_page(void **state)
     }
 }
 
+/* The VFS may compute it with other instructions, and other machines must agree. */
+static void a_pages_checksum_is_the_portable_xxh3(void **state)
+{
+    (void)state;
+    uint8_t page[VFS_PAGE_BYTES];
+    for (size_t i = 0; i < sizeof(page); i++)
+        page[i] = (uint8_t)(i * i / 7);
+    for (uint64_t number = 1; number <= UINT32_MAX; number = 3 * number + 1) {
+        uint64_t sum = XXH3_64bits_withSeed(page, sizeof(page) - sizeof(sum), number);
+        memcpy(page + sizeof(page) - sizeof(sum), &sum, sizeof(sum));
+        assert_true(vfs_page_is_good(page, number));
+        assert_false(vfs_page_is_good(page, number + 1));
+    }
+}
+
 /* Before any lock is taken, while a checkpoint may be writing page one. */
 static void the_files_header_can_be_looked_at(void **state)
 {
@@ -127,9 +143,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
-        T(a_partial_read_verifies_the_whole_page),
-        T(the_files_header_can_be_looked_at),
-        T(another_page_size_is_refused),
+        T(a_partial_read_verifies_the_whole_page), T(a_pages_checksum_is_the_portable_xxh3),
+        T(the_files_header_can_be_looked_at),      T(another_page_size_is_refused),
         T(a_value_that_has_changed_is_not_served),
     };
     return cmocka_run_group_tests_name("vfs", tests, NULL, NULL);
