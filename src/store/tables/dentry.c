@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/tables/dentry.h"
 
+#include <errno.h>
+
 #include "store/tables/inode.h"
 #include "store/tables/table.h"
 
@@ -32,9 +34,8 @@ SQL_STATEMENT(SQL_DENTRY_SHM,
               .scans = "dentry");
 SQL_STATEMENT(SQL_DENTRY_OF, "SELECT parent, name FROM dentry WHERE ino=?1 ORDER BY parent, name",
               .scans = "dentry");
-SQL_STATEMENT(SQL_LOOKUP,
-              "SELECT i.ino, " INODE_COLUMNS ", head FROM dentry d JOIN inode i ON i.ino = d.ino "
-              "WHERE d.parent=?1 AND d.name=?2");
+SQL_STATEMENT(SQL_LOOKUP, "SELECT i.ino, " INODE_COLUMNS ", head FROM dentry d "
+                          "LEFT JOIN inode i ON i.ino = d.ino WHERE d.parent=?1 AND d.name=?2");
 SQL_STATEMENT(SQL_SCRUB_DENTRY_NAMES,
               "SELECT parent, name, name, ino, cookie FROM dentry "
               "WHERE (parent, name) >= (?1, ?2) ORDER BY parent, name" TABLE_SKIPPING);
@@ -103,18 +104,20 @@ bool dentry_table_is_empty(struct sql *sql, uint64_t dir)
     return !sql_finds(sql, SQL_BOUND(sql, SQL_DENTRY_ANY, dir));
 }
 
-bool dentry_table_lookup(struct sql *sql, uint64_t parent, const char *name, size_t bytes,
-                         struct inode *inode)
+int dentry_table_lookup(struct sql *sql, uint64_t parent, const char *name, size_t bytes,
+                        struct inode *inode)
 {
     sqlite3_stmt *s = SQL_BOUND(sql, SQL_LOOKUP, parent);
     sql_bind_blob(sql, s, 2, name, bytes);
-    bool found = sql_step(sql, s);
-    if (found) {
-        inode_table_read_columns(s, 1, sql_u64(s, 0), inode);
+    int status = -ENOENT;
+    if (sql_step(sql, s)) {
+        uint64_t ino = sql_u64(s, 0);
+        status = ino ? 0 : -EUCLEAN;
+        inode_table_read_columns(s, 1, ino, inode);
         inode_table_read_head(s, sqlite3_column_count(s) - 1, inode);
     }
     sql_done(s);
-    return found;
+    return status;
 }
 
 uint64_t dentry_table_first_from(struct sql *sql, uint64_t parent, struct name from)

@@ -18,9 +18,12 @@
 bool dentry_table_find(struct sql *sql, uint64_t parent, struct name name, struct dentry *dentry);
 bool dentry_table_is_empty(struct sql *sql, uint64_t dir);
 
-/* The inode that a name stands for, with its head. False says nothing about the parent. */
-bool dentry_table_lookup(struct sql *sql, uint64_t parent, const char *name, size_t bytes,
-                         struct inode *inode);
+/*
+ * The inode that a name stands for, with its head. -ENOENT says nothing about the parent.
+ * -EUCLEAN: the name exists, but its inode does not.
+ */
+int dentry_table_lookup(struct sql *sql, uint64_t parent, const char *name, size_t bytes,
+                        struct inode *inode);
 
 /* The inode of the directory's first name that is not before `from`; 0: there is none. */
 uint64_t dentry_table_first_from(struct sql *sql, uint64_t parent, struct name from);

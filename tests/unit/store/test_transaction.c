@@ -195,6 +195,19 @@ static void each_step_fails_with_its_own_errno(void **state)
     }
 }
 
+static void a_name_without_its_inode_is_not_absent(void **state)
+{
+    (void)state;
+    assert_int_equal(alone(root_user, STEP_PUT, "key", "value"), 0);
+    assert_int_equal(sql_exec(&store->writer, "UPDATE inode SET ino=-ino WHERE size=5"), 0);
+    add(STEP_IF_ABSENT, "key", "");
+    add(STEP_MKDIR, "dir", "");
+    struct command c = transaction(root_user);
+    assert_int_equal(run(&c), -EUCLEAN);
+    assert_int_equal(store_save(store), 0);
+    assert_int_equal(sql_exec(&store->writer, "UPDATE inode SET ino=-ino WHERE ino<0"), 0);
+}
+
 static void malformed_steps_are_refused(void **state)
 {
     (void)state;
@@ -718,6 +731,7 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         T(operations_apply_in_order_after_all_conditions),
         T(each_step_fails_with_its_own_errno),
+        T(a_name_without_its_inode_is_not_absent),
         T(malformed_steps_are_refused),
         T(every_directory_and_file_is_checked),
         T(each_change_has_a_revision_of_its_own),
