@@ -53,6 +53,9 @@ void fault_arm(const struct fault *fault);
 /* Lets no further fault begin, and waits until all have ended. */
 void faults_finish(void);
 
+/* Once they have: forgets them, and lets new ones begin. */
+void faults_forget(void);
+
 /* The faults that have begun, in that order; NULL behind the last. */
 struct fault_record {
     struct fault fault; /* with its node resolved */

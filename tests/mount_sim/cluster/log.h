@@ -2,8 +2,8 @@
 /*
  * log.h - the one ordered log that stands for Raft, as the oracle reads it.
  *
- * What reaches a leader that has a quorum is committed at once. A command that was sent again may
- * have several entries; the store applies only the first.
+ * It has only committed entries. A command that was sent again may have several; the store applies
+ * only the first.
  */
 #ifndef RAFTFS_TESTS_MOUNT_SIM_CLUSTER_LOG_H
 #define RAFTFS_TESTS_MOUNT_SIM_CLUSTER_LOG_H
@@ -17,7 +17,8 @@ struct log_entry {
     int node;               /* that has proposed it; -1: it is no command */
     struct command command; /* decoded */
     uint32_t groups[COMMAND_MAX_GROUPS];
-    uint64_t proposed_us, committed_us;
+    uint64_t proposed_us; /* when this copy left its node */
+    uint64_t committed_us;
     uint64_t applied_us[NODES]; /* when its loop learnt that, also by a snapshot; or NEVER */
 
     /* From the first node that has applied it. */
@@ -34,11 +35,12 @@ const struct log_entry *log_entry(uint64_t index);
 /* Its operation without COMMAND_; for DELEGATE its mode, such as TAKE or RECALL. */
 const char *command_name(const struct command *command);
 
-/* For cluster/ alone. The log takes the payload's reference. */
-struct log_entry *log_append(enum raft_entry_kind kind, uint64_t term, struct buf *payload,
-                             int node);
-struct store_result;
-void log_note_result(uint64_t index, const struct store_result *result);
-void log_note_applied(int node, uint64_t index);
+/* ---- For cluster/ alone ---- */
+
+/* Begins anew, with the configuration of all nodes at this feature level. */
+void log_init(unsigned level);
+
+/* The log takes the payload's reference. `node` is -1 unless it is a command. */
+void log_append(const struct raft_entry *entry, int node, uint64_t proposed_us);
 
 #endif

@@ -23,10 +23,11 @@ struct daemon {
     pid_t pid;
     uint64_t paused_until_us; /* as by SIGSTOP */
     bool has_ended;
-    unsigned threads; /* that it has started */
+    unsigned threads;       /* that it has started */
+    struct daemon *earlier; /* that was started before it */
     void *globals;
     struct descriptors *descriptors;
-    struct loop *loop; /* libuv's, while it has one */
+    void (*on_ended)(struct daemon *daemon); /* within daemon_end(); must not wait; or NULL */
 };
 
 /* `run` is its main thread. The daemon ends when that returns. */
@@ -38,6 +39,9 @@ struct daemon *daemon_start(int node, void *(*run)(void *arg), void *arg);
  * real descriptors are not released.
  */
 void daemon_end(struct daemon *daemon);
+
+/* Likewise for all that have been started. The caller must belong to none. */
+void daemons_end_all(void);
 
 /* That of the calling fiber, or NULL. */
 struct daemon *daemon_current(void);

@@ -10,6 +10,7 @@
 #define RAFTFS_TESTS_MOUNT_SIM_MACHINE_DESCRIPTOR_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/uio.h>
 
 struct daemon;
@@ -22,6 +23,8 @@ struct description_type {
     ssize_t (*write)(struct description *self, const struct iovec *parts, int count);
     int (*poll)(struct description *self);   /* POLLIN and so on, as of now; NULL: always ready */
     void (*close)(struct description *self); /* with the last reference; must not wait; or NULL */
+    /* For a loop's poll: when time alone makes it readable, or NEVER. May be NULL. */
+    uint64_t (*due_us)(struct description *self);
 };
 
 /* An open file description. Its owner embeds it, and sets `type` and `flags`. */
@@ -29,7 +32,7 @@ struct description {
     const struct description_type *type;
     int flags; /* as for F_GETFL */
     unsigned references;
-    struct daemon *poller; /* whose loop polls it; or NULL */
+    const void *poller; /* the loop that has last polled it; or NULL */
 };
 
 /* Takes a reference, and returns the new number. `flags` may have O_CLOEXEC. */

@@ -1,0 +1,16 @@
+cluster_sources = files('catchup.c', 'cluster.c', 'directory.c', 'driver.c', 'driver_status.c',
+  'event.c', 'fault.c', 'fault_types.c', 'host.c', 'link.c', 'log.c', 'mounting.c', 'quorum.c',
+  'stubs.c', 'stubs_restart.c', 'trouble.c', 'unreached.c')
+
+# The node's own wiring. The other files of these two libraries are simulated, or stubs.
+cluster_objects = [
+  node_lib.extract_objects('applier.c', 'backend.c', 'dispatch.c', 'fallback.c', 'loop.c', 'node.c',
+    'node_state.c', 'opening.c', 'reconcile.c', 'restart/node_handover.c', 'status/quorum_watch.c',
+    'requests/ages.c', 'requests/barriers.c', 'requests/disclaiming.c', 'requests/expiring.c',
+    'requests/forfeiting.c', 'requests/freshness.c', 'requests/leader_transfer.c',
+    'requests/leases.c', 'requests/lock_checks.c', 'requests/lock_entries.c',
+    'requests/member_spec.c', 'requests/members.c', 'requests/orders.c', 'requests/overdue.c',
+    'requests/revoking.c'),
+  daemon_lib.extract_objects('changes.c', 'contact.c', 'mount_life.c', 'mount_slot.c', 'outage.c',
+    'stall.c')]
+cluster_libraries = [mount_lib, store_lib, raft_core, common]
