@@ -157,10 +157,10 @@ void links_hold(int node)
 {
     holds[node] = true;
     for (int to = 0; to < NODES; to++) {
-        list_for_each_entry (struct message, m, &queues[to][node], link) {
-            if (m->kind == MESSAGE_FORWARD) {
-                list_remove(&m->link);
-                list_push_back(&held[to][node], &m->link);
+        list_for_each (link, &queues[to][node]) {
+            if (list_entry(link, struct message, link)->kind == MESSAGE_FORWARD) {
+                list_remove(link);
+                list_push_back(&held[to][node], link);
             }
         }
     }
