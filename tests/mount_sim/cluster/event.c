@@ -52,6 +52,14 @@ void event_raise(int node, const char *subject, const char *verb, const char *ob
     }
 }
 
+bool event_is_awaited(const char *verb)
+{
+    list_for_each_entry (const struct watch, watch, &watches, link)
+        if (strcmp(watch->trigger.verb, verb) == 0)
+            return true;
+    return false;
+}
+
 static struct watch *add_watch(const struct trigger *trigger, void (*fire)(void *ctx, int node),
                                void *ctx)
 {

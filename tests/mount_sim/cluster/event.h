@@ -39,6 +39,9 @@ void event_raise(int node, const char *subject, const char *verb, const char *ob
 /* Counts from now on, and calls `fire` once, within event_raise(). It must not wait. */
 void event_watch(const struct trigger *trigger, void (*fire)(void *ctx, int node), void *ctx);
 
+/* Whether a trigger that has not fired names this verb. */
+bool event_is_awaited(const char *verb);
+
 /* Counts from now on, and waits for it. False: `until_us` has come first. */
 bool event_await(const struct trigger *trigger, uint64_t until_us);
 

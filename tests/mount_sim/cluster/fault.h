@@ -23,6 +23,14 @@ enum fault_kind {
     FAULT_FULL,     /* the disks are full: the leader refuses commands that need space */
     FAULT_SLOW,     /* its disk hangs: nothing is applied */
     FAULT_JUMP,     /* a cut, after which it catches up by a snapshot */
+    /* restarts.h */
+    FAULT_RESTART,
+    FAULT_TOGGLE_LINGER,
+    FAULT_PLANNED_STOP,
+    FAULT_STOP,
+    FAULT_CRASH,
+    FAULT_CRASH_ALL,
+    FAULT_CRASH_KEEPER,
     FAULT_KINDS
 };
 

@@ -6,6 +6,7 @@
 #include "cluster/host.h"
 #include "cluster/link.h"
 #include "cluster/quorum.h"
+#include "cluster/restarts.h"
 #include "machine/fiber.h"
 #include "machine/random.h"
 
@@ -128,4 +129,13 @@ const struct fault_type fault_types[FAULT_KINDS] = {
                     .end = count_back},
     [FAULT_SLOW] = {"slow", .has_length = true, .begin = count_up, .end = count_back},
     [FAULT_JUMP] = {"jump", .has_length = true, .begin = begin_cut, .end = end_jump},
+    [FAULT_RESTART] = {"restart", .begin = restarts_begin, .end = restarts_end},
+    [FAULT_TOGGLE_LINGER] = {"toggle-linger", .begin = restarts_begin, .end = restarts_end},
+    [FAULT_PLANNED_STOP] = {"planned-stop", .has_length = true, .begin = restarts_begin,
+                            .end = restarts_end},
+    [FAULT_STOP] = {"stop", .has_length = true, .begin = restarts_begin, .end = restarts_end},
+    [FAULT_CRASH] = {"crash", .has_length = true, .begin = restarts_begin, .end = restarts_end},
+    [FAULT_CRASH_ALL] = {"crash-all", .has_length = true, .begin = restarts_begin,
+                         .end = restarts_end},
+    [FAULT_CRASH_KEEPER] = {"crash-keeper", .begin = restarts_begin, .end = restarts_end},
 };

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "cluster/driver.h"
 #include "cluster/quorum.h"
+#include "cluster/restarts.h"
 #include "machine/fiber.h"
 #include "node/identity/datadir.h"
 #include "node/identity/persisting.h"
@@ -34,6 +35,7 @@ void host_init(int node, const char *dir)
                                       .mountpoint = host->mountpoint,
                                       .fuse_options = "",
                                       .consistency = CONSISTENCY_LINEARIZABLE,
+                                      .linger_ms = LINGER_MS,
                                       .timeout_ms = TIMEOUT_MS,
                                       .lock_lease_ms = LOCK_LEASE_MS}};
     snprintf(host->options.name, sizeof(host->options.name), "n%d", node + 1);
@@ -50,6 +52,7 @@ static void on_serving(void)
 {
     struct host *host = host_current();
     host->is_serving = true;
+    restarts_note_serving(host);
     fiber_wake(host);
 }
 
@@ -60,7 +63,7 @@ static void *run_daemon(void *arg)
     mount_life_init(host->life, &host->options);
     if (node_run(&host->options, host->life, on_serving, why) < 0)
         fail("a daemon gives up: %s", why);
-    mount_life_finish(host->life, 0);
+    restarts_note_ended(host, mount_life_finish(host->life, 0));
     return NULL;
 }
 
@@ -71,6 +74,7 @@ static void on_ended(struct daemon *daemon)
         return; /* its successor has been started */
     host->is_serving = false;
     driver_disconnect(host);
+    restarts_note_ended(host, -1);
 }
 
 struct daemon *host_start_daemon(int node, struct mount_life *life)

@@ -18,6 +18,7 @@
 #include "kernel/inodes.h"
 #include "kernel/proc_text.h"
 #include "machine/fiber.h"
+#include "machine/memory_file.h"
 #include "machine/wrap.h"
 
 enum { NAME_BYTES = 32, DOT_ENTRIES = 2, LISTED_BYTES = 32 };
@@ -123,7 +124,8 @@ WRAP(int, open64, const char *path, int flags, mode_t mode)
     if (strcmp(path, "/proc") == 0)
         return open_file((struct proc_path){.name = ""}, NULL, flags);
     if (!parse_path(path, &parsed))
-        return __real_open64(path, flags, mode);
+        return memory_file_exists(path) ? memory_file_open(path, flags)
+                                        : __real_open64(path, flags, mode);
     struct kernel_inode *inode = flags & O_PATH ? follow_link(parsed) : NULL;
     if (!parsed.task || ((flags & O_PATH) && !inode))
         return fail_with(-ENOENT);
@@ -134,7 +136,8 @@ WRAP(ssize_t, pread64, int fd, void *out, size_t bytes, off_t offset)
 {
     struct proc_file *file = find_file(fd);
     if (!file)
-        return __real_pread64(fd, out, bytes, offset);
+        return memory_file_is_open(fd) ? memory_file_read(fd, out, bytes, offset)
+                                       : __real_pread64(fd, out, bytes, offset);
     const ssize_t got = read_at(file, out, bytes, offset);
     return got < 0 ? fail_with((int)got) : got;
 }

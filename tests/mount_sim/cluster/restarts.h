@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * restarts.h - the faults that replace a daemon, and what the oracle learns of them.
+ *
+ *     restart         in place
+ *     toggle-linger   the same, and it turns -o linger off, or on again
+ *     planned-stop    SIGTERM with -o stop=linger
+ *     stop            SIGTERM without it
+ *     crash           SIGKILL, which crash_points.c can aim between any two updates of the ledger
+ *     crash-all       the same for daemon and keeper, which is like a crash without -o linger
+ *     crash-keeper    the same for the keeper alone
+ *
+ * Every daemon starts with -o linger=LINGER_MS. No next one starts until the fault's length has
+ * passed, and the fault ends once one serves.
+ *
+ * A *gap* lasts from when a serving daemon takes a signal or is killed, until one serves again.
+ * Further faults can strike meanwhile.
+ */
+#ifndef RAFTFS_TESTS_MOUNT_SIM_CLUSTER_RESTARTS_H
+#define RAFTFS_TESTS_MOUNT_SIM_CLUSTER_RESTARTS_H
+
+#include <sys/types.h>
+
+#include "base/list.h"
+#include "cluster/fault.h"
+
+struct host;
+
+enum { LINGER_MS = 30 * 1000 };
+
+enum gap_cause { GAP_RESTART, GAP_PLANNED_STOP, GAP_STOP, GAP_CRASH };
+
+struct gap {
+    struct list_link link;
+    int node;
+    enum gap_cause cause; /* without -o linger, a planned stop is GAP_STOP */
+    uint64_t began_us;
+    uint64_t gone_us;   /* when that daemon ended; NEVER: it has refused to restart */
+    uint64_t served_us; /* NEVER while the gap lasts */
+    unsigned crashes;   /* of that daemon and later ones */
+    bool lacked_keeper; /* at some time, no keeper had the mount */
+    dev_t device;       /* of the mount before it */
+
+    /* What the daemons have made of it. */
+    bool is_continued; /* the session goes on, with its locks */
+    bool keeps_mount;
+    bool has_failed; /* a daemon has exited with an error */
+};
+
+extern struct list gaps; /* by their beginning */
+
+/* Whether the node's locks have ended in a gap that overlaps these times. A stop counts too. */
+bool restarts_crashed_between(int node, uint64_t from_us, uint64_t until_us);
+
+/* The same for its mount, and so for its buffered changes. */
+bool restarts_unmounted_between(int node, uint64_t from_us, uint64_t until_us);
+
+/* The same for any gap. */
+bool restarts_paused_between(int node, uint64_t from_us, uint64_t until_us);
+
+/* ---- For cluster/ ---- */
+
+/* Rows of fault_types. */
+void restarts_begin(const struct fault *fault);
+void restarts_end(const struct fault *fault);
+
+/* host.c tells of a daemon's life. `exit_status` is -1 if it has not exited by itself. */
+void restarts_note_serving(struct host *host);
+void restarts_note_ended(struct host *host, int exit_status);
+
+/* A daemon that a fault has struck within its own fiber ends here, or in a moment. */
+void restarts_die_if_killed(void);
+
+#endif
