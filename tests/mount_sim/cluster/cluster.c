@@ -14,6 +14,7 @@
 #include "cluster/link.h"
 #include "cluster/log.h"
 #include "cluster/quorum.h"
+#include "cluster/statements.h"
 #include "formats/level.h"
 #include "fuse/buffer/state.h"
 #include "fuse/mount_state.h"
@@ -195,10 +196,14 @@ static void start_anew(unsigned level, enum consistency consistency)
     start_nodes(dir, level, consistency);
 }
 
-/* A short write-ahead log is quick to put back. */
+/* The query opens a second reader. A short write-ahead log is quick to put back. */
 static void save_store(struct call *call)
 {
+    struct store_holder holder;
+    uint32_t count;
     store_never_wait(false);
+    store_lock_holders(call->node->store, &holder, 1, &count);
+    statements_prepare_all();
     store_save(call->node->store);
     store_truncate_wal(call->node->store);
     store_save(call->node->store);

@@ -5,6 +5,7 @@
 #include <sqlite3.h>
 #include <stdarg.h>
 #include <sys/random.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include "base/rare.h"
@@ -78,6 +79,13 @@ WRAP(int, fallocate64, int fd, int mode, off_t offset, off_t bytes)
     (void)offset;
     (void)bytes;
     return 0;
+}
+
+/* All is cached, on any file system, unless a rare path says otherwise. */
+WRAP(ssize_t, preadv64v2, int fd, const struct iovec *parts, int count, off_t offset, int flags)
+{
+    (void)flags;
+    return preadv(fd, parts, count, offset);
 }
 
 /* These two are not wrapped but replaced, since SQLite calls them too. */
