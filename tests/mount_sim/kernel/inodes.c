@@ -153,7 +153,7 @@ static int check_mode(struct task *t, struct kernel_inode *inode, int access)
         const int status = ask_absent_xattr(t, inode, "system.posix_acl_access", KERNEL_PAGE_BYTES);
         if (status < 0)
             return status;
-        inode->knows_acl = true;
+        inode->knows_acl = inode->nodeid != FUSE_ROOT_ID; /* that was made before INIT */
     }
     const int shift = attr.uid == process->user    ? OWNER_SHIFT
                       : attr.gid == process->group ? GROUP_SHIFT

@@ -88,12 +88,10 @@ static int add_link(const struct change *c, const struct path_walk *walk,
 {
     if (linked->mount != walk->directory->mount)
         return -EXDEV;
-    if (c->task->process->user != linked->attr.uid) {
-        const bool is_safe =
-            S_ISREG(linked->attr.mode) && kernel_inode_permit(c->task, linked, R_OK | W_OK) == 0;
-        if (!is_safe && c->task->process->user != 0)
-            return -EPERM;
-    }
+    const bool is_safe =
+        S_ISREG(linked->attr.mode) && kernel_inode_permit(c->task, linked, R_OK | W_OK) == 0;
+    if (!is_safe && !kernel_inode_is_owned(c->task, linked))
+        return -EPERM;
     int status = may_create(c->task, walk->directory->inode);
     if (status < 0 || kernel_inode_is_directory(linked))
         return status < 0 ? status : -EPERM;

@@ -14,8 +14,12 @@
 #include "kernel/path_walk.h"
 #include "kernel/signals.h"
 
-/* The kernel's O_LARGEFILE on x86-64, which it adds for every 64-bit program. */
+/* The kernel's O_LARGEFILE, which it adds for every 64-bit program. The C library's is 0. */
+#ifdef __aarch64__
+enum { LARGE_FILE = 0400000 };
+#else
 enum { LARGE_FILE = 0100000 };
+#endif
 
 struct opening {
     struct task *task;

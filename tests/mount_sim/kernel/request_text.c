@@ -58,6 +58,7 @@ static const struct layout layouts[] = {
                                  FIELD("user", fuse_setattr_in, uid, false),
                                  FIELD("group", fuse_setattr_in, gid, false)}},
     [FUSE_READLINK] = {"READLINK"},
+    [FUSE_STATFS] = {"STATFS"},
     [FUSE_SYMLINK] = {"SYMLINK", 0, 2},
     [FUSE_MKDIR] = {"MKDIR",
                     sizeof(struct fuse_mkdir_in),
