@@ -249,6 +249,7 @@ static void on_leader(struct raft_driver *d, raft_id leader, uint64_t term)
     else if (leader && !raft_driver_leads(d))
         link_send(node_of_id(leader), self(d),
                   (struct message){.kind = MESSAGE_COMMITTED, .index = log_last_index()});
+    quorum_review();
     refuse_reads(d);
     d->callbacks.changed(d->callbacks.ctx);
     if (had_leader != (leader != 0))

@@ -55,10 +55,10 @@ static bool runs(int node)
 }
 
 /* A paused node finds the messages in its sockets afterwards. */
-static bool hears(int node, int peer)
+static bool hears(int listener, int sender)
 {
-    const struct host *to = &hosts[node], *from = &hosts[peer];
-    return driver_runs(to) && runs(peer) && !to->cuts && !from->cuts && !to->deafnesses &&
+    const struct host *to = &hosts[listener], *from = &hosts[sender];
+    return driver_runs(to) && runs(sender) && !to->cuts && !from->cuts && !to->deafnesses &&
            !from->mutenesses;
 }
 
@@ -70,9 +70,9 @@ bool quorum_answers(int node)
     return false;
 }
 
-uint64_t quorum_silent_since_us(int node, int peer)
+uint64_t quorum_silent_since_us(int listener, int sender)
 {
-    return quorum.silent_since_us[node][peer];
+    return quorum.silent_since_us[listener][sender];
 }
 
 static void note_silence(int node, int peer)
@@ -176,6 +176,18 @@ static void tell(int node, int leader)
                                        .number = quorum.term});
 }
 
+/* The others learn of a leader from itself, so never before it knows. */
+static bool sees_leader(int node)
+{
+    const int leader = quorum.leader;
+    if (leader < 0)
+        return false;
+    if (node == leader)
+        return quorum_answers(node);
+    return hears(node, leader) && hosts[leader].driver->term == quorum.term &&
+           raft_driver_leads(hosts[leader].driver);
+}
+
 static void review_belief(int node)
 {
     struct belief *belief = &quorum.beliefs[node];
@@ -184,7 +196,7 @@ static void review_belief(int node)
         *belief = (struct belief){-1, 0, NEVER};
     } else if (!runs(node)) {
         belief->doubt_us = NEVER;
-    } else if (leader >= 0 && (node == leader ? quorum_answers(node) : hears(node, leader))) {
+    } else if (sees_leader(node)) {
         belief->doubt_us = NEVER;
         if (belief->leader != leader || belief->term != quorum.term)
             tell(node, leader);

@@ -30,7 +30,7 @@ static inline int node_of_id(raft_id id)
 /* Begins anew, without a leader. */
 void quorum_init(void);
 
-/* A host's faults have changed, or a driver has come or caught up. It does not wait. */
+/* A host's faults have changed, or a driver has come, caught up, or taken a notice. */
 void quorum_review(void);
 
 /* Its driver has gone. It leads no more, even if the next one comes at once. */
@@ -43,8 +43,8 @@ uint64_t quorum_term(void);
 /* Whether messages pass both ways between this node and another that runs. */
 bool quorum_answers(int node);
 
-/* Since when `node` has heard nothing of `peer`; NEVER while it does. */
-uint64_t quorum_silent_since_us(int node, int peer);
+/* Since when `listener` has heard nothing of `sender`; NEVER while it does. */
+uint64_t quorum_silent_since_us(int listener, int sender);
 
 /* Begins a new term with this leader, if it can lead. */
 void quorum_elect(int node);

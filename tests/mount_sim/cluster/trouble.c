@@ -23,7 +23,8 @@ static bool is_isolated(const struct host *host)
 static bool is_troubled(const struct host *host)
 {
     const int leader = quorum_leader();
-    if (is_isolated(host) || host->slow_disks || driver_needs_snapshot(host))
+    const bool has_lost_leader = host->driver && host->driver->term && !host->driver->leader;
+    if (is_isolated(host) || has_lost_leader || host->slow_disks || driver_needs_snapshot(host))
         return true;
     return leader < 0 || is_isolated(&hosts[leader]) || !quorum_answers(leader);
 }

@@ -10,6 +10,7 @@
 
 #ifdef __SANITIZE_ADDRESS__
 #include <sanitizer/asan_interface.h>
+#include <sanitizer/lsan_interface.h>
 enum { STACK_BYTES = 1024 * 1024 };
 #else
 enum { STACK_BYTES = 256 * 1024 };
@@ -69,6 +70,12 @@ static void set_entry(struct stack *stack, void (*begin)(void))
 #endif
 
 #ifdef __SANITIZE_ADDRESS__
+
+/* LSan cannot see the fibers' stacks, and an ended daemon frees nothing. */
+int __lsan_is_turned_off(void)
+{
+    return 1;
+}
 
 static struct stack *left; /* ASan says where it is, which is news for the thread's own */
 
