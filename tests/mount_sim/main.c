@@ -1,251 +1,262 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * main.c - explore FIRST [COUNT [MOST_FAULTS]]: runs these seeds. A single one is traced.
- *
- * The cluster is set up once. Each seed runs in a forked copy of it, after which the stores' files
- * are put back. So a seed needs no other, and a crash ends only its own schedule.
- */
+/* main.c - the command line of the mount's simulator. README.md explains it. */
+#include <ctype.h>
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
-#include <glob.h>
-#include <stdarg.h>
+#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <sys/resource.h>
-#include <sys/wait.h>
 #include <unistd.h>
-#include <xxhash.h>
 
-#include "base/rare.h"
-#include "explore.h"
+#include "base/array_items.h"
+#include "base/text.h"
+#include "oracle/excuses.h"
+#include "schedule/campaign.h"
+#include "schedule/runner.h"
+#include "schedule/steps.h"
 
-struct plan plan = {.link_us = 100};
-struct outcome *outcome;
-bool is_verbose;
-static uint64_t random_state, began_us;
-static char dir[] = "/dev/shm/raftfs-explore-XXXXXX";
-static bool is_child;
+enum { DEFAULT_TIMINGS = 20, MOST_JOBS = 99, MOST_SCRIPT_BYTES = 16 << 20 };
 
-static struct image {
-    int fd;
-    ssize_t bytes;
-    char data[512 * 1024];
-} * images;
+static const char usage[] =
+    "usage: mount_sim [OPTION]... FIRST [COUNT]   runs seeds; one without COUNT is traced\n"
+    "       mount_sim [OPTION]... FILE|FOLDER...  runs scripts, each under many timings\n"
+    "\n"
+    "  --workload NAME   only this one; otherwise the seeds take turns\n"
+    "  --jobs N          so many processes\n"
+    "  --failures N      stops after so many; the default is 1\n"
+    "  --brief           one line for a failure, without shrinking\n"
+    "  --trace LEVEL     traces each run: calls, log or requests\n"
+    "  --counts          prints how often each state was reached\n"
+    "  --reach           fails if a state that the workload lists was not\n"
+    "  --digest          prints one digest of all requests, replies and commands\n"
+    "  --digests         prints one for each run\n"
+    "  --print           only prints the schedules of the seeds\n"
+    "  --timing N        runs scripts under this timing alone\n"
+    "  --timings N       or under so many\n"
+    "  --shrink          shrinks a failing script too\n"
+    "  --list            prints the workloads, faults and steps\n"
+    "  --excuses FOLDER  checks that docs/reference, which is there, has each excuse\n";
 
-uint64_t roll(uint64_t below)
+static const struct option options[] = {
+    {"workload", required_argument, NULL, 'w'},
+    {"jobs", required_argument, NULL, 'j'},
+    {"failures", required_argument, NULL, 'f'},
+    {"brief", no_argument, NULL, 'b'},
+    {"trace", required_argument, NULL, 't'},
+    {"counts", no_argument, NULL, 'c'},
+    {"reach", no_argument, NULL, 'r'},
+    {"digest", no_argument, NULL, 'd'},
+    {"digests", no_argument, NULL, 'D'},
+    {"print", no_argument, NULL, 'p'},
+    {"timing", required_argument, NULL, 'm'},
+    {"timings", required_argument, NULL, 'M'},
+    {"shrink", no_argument, NULL, 's'},
+    {"list", no_argument, NULL, 'l'},
+    {"excuses", required_argument, NULL, 'e'},
+    {"help", no_argument, NULL, 'h'},
+    {0},
+};
+
+static struct campaign campaign = {.jobs = 1, .most_failures = 1};
+static struct array scripts; /* of struct script */
+static uint64_t timing = RUNNER_OWN_TIMING, timings;
+static bool only_prints;
+
+/* Without exit handlers: nothing is freed, which a leak checker would report. */
+static void __attribute__((noreturn)) finish(int status)
 {
-    uint64_t x = random_state += UINT64_C(0x9e3779b97f4a7c15);
-    x = (x ^ x >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
-    x = (x ^ x >> 27) * UINT64_C(0x94d049bb133111eb);
-    return (x ^ x >> 31) % below;
-}
-
-void digest(const void *data, size_t bytes)
-{
-    outcome->digest = XXH3_64bits_withSeed(data, bytes, outcome->digest + clock_us);
-}
-
-void trace_line(const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    printf("%10.3f ", (double)(clock_us - began_us) / MS);
-    vprintf(format, args);
-    putchar('\n');
     fflush(stdout);
-    va_end(args);
+    _Exit(status);
 }
 
-static int remove_entry(const char *path, const struct stat *st, int kind, struct FTW *at)
+static uint64_t number_of(const char *text, const char *what, uint64_t least, uint64_t most)
 {
-    (void)st, (void)kind, (void)at;
-    return remove(path);
+    char *end;
+    errno = 0;
+    const uint64_t number = strtoull(text, &end, 10);
+    if (!isdigit((unsigned char)text[0]) || *end || errno || number < least || number > most)
+        fail("%s must be a number from %ju to %ju, not '%s'", what, (uintmax_t)least,
+             (uintmax_t)most, text);
+    return number;
 }
 
-void fail(const char *format, ...)
+static enum trace_level level_of(const char *name)
 {
-    va_list args;
-    va_start(args, format);
-    vsnprintf(outcome->fault, sizeof(outcome->fault), format, args);
-    va_end(args);
-    if (!is_child) {
-        puts(outcome->fault);
-        fflush(stdout);
-        nftw(dir, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
-    }
-    _exit(1);
+    if (strcmp(name, "calls") == 0)
+        return TRACE_CALLS;
+    if (strcmp(name, "log") == 0)
+        return TRACE_LOG;
+    if (strcmp(name, "requests") != 0)
+        fail("--trace must be calls, log or requests, not '%s'", name);
+    return TRACE_REQUESTS;
 }
 
-/* ---- What src/ says, and where it asks for chance ---- */
-
-WRAP(void, __assert_fail, const char *condition, const char *file, unsigned line, const char *in)
+static void list(void)
 {
-    fail("assertion in %s(), %s:%u: %s", in, strrchr(file, '/') + 1, line, condition);
+    puts("workloads:");
+    for (const struct workload *const *workload = workloads; *workload; workload++)
+        printf("    %s\n", (*workload)->name);
+    puts("faults:");
+    for (const struct fault_type *type = fault_types; type < fault_types + FAULT_KINDS; type++)
+        printf("    %s%s%s\n", type->name, type->strikes_all ? "" : " NODE",
+               type->has_length ? " for DURATION" : "");
+    puts("steps:");
+    step_types_print();
 }
 
-#define WRAP_REPORT(name, is_fault)                                                    \
-    __attribute__((format(printf, 1, 2))) void __wrap_##name(const char *format, ...); \
-    void __wrap_##name(const char *format, ...)                                        \
-    {                                                                                  \
-        char text[1024];                                                               \
-        va_list args;                                                                  \
-        va_start(args, format);                                                        \
-        vsnprintf(text, sizeof(text), format, args);                                   \
-        va_end(args);                                                                  \
-        trace("        said: %s", text);                                               \
-        if (is_fault)                                                                  \
-            fail("the log says: %s", text);                                            \
-    }
-WRAP_REPORT(report_info, false)
-WRAP_REPORT(report_warn, strstr(text, "assertion"))
-WRAP_REPORT(report_error, strstr(text, "assertion") || strstr(text, "predicted"))
-WRAP_REPORT(report_fatal, true)
-
-WRAP(bool, rare, enum rare_path path)
+static void take_option(int option)
 {
-    return chance(plan.rare[path]);
-}
-
-WRAP(ssize_t, getrandom, void *out, size_t bytes, unsigned flags)
-{
-    (void)flags;
-    for (size_t i = 0; i < bytes; i++)
-        ((uint8_t *)out)[i] = (uint8_t)roll(256);
-    return (ssize_t)bytes;
-}
-
-/* ---- One seed ---- */
-
-#define ANY(...) ((const unsigned[]){__VA_ARGS__})[roll(COUNT(((const unsigned[]){__VA_ARGS__})))]
-
-static void run_schedule(void)
-{
-    outcome->counts[SCHEDULES]++;
-    began_us = clock_us;
-    plan.hiccups = ANY(0, 300, 50, 10);
-    plan.preemptions = ANY(0, 30, 5);
-    plan.lease_reads = ANY(0, 1, 1, 2);
-    plan.link_us = ANY(100, 500, 3000, 10000);
-    plan.faults = ANY(0, 1, 2, 3, 5);
-    plan.fault_chance = ANY(30, 80, 200);
-    plan.flush_locks = chance(2);
-    plan.jumps = chance(4);
-    plan.uses_fcntl = chance(3);
-    for (int path = 0; path < RARE_PATHS; path++)
-        plan.rare[path] = path == RARE_PRUNE ? 0 : ANY(0, 0, 10, 2);
-    trace("== schedule %ju, in a %s", outcome->counts[SCHEDULES],
-          plan.is_buffered ? "buffered volume" : "plain directory");
-    cluster_configure();
-    programs_run();
-    oracle_judge();
-}
-
-/* Several schedules in a row share the cost of the fork. */
-static void run_seed(uint64_t seed)
-{
-    is_child = true;
-    random_state = XXH3_64bits(&seed, sizeof(seed));
-    alarm(300);
-    plan.only_locks = seed % 4 == 0;
-    plan.is_buffered = seed % 3;
-    do
-        run_schedule();
-    while (outcome->counts[SCHEDULES] < 10 && programs_clean_up());
-    _exit(0);
-}
-
-static void keep_files(void)
-{
-    char path[128];
-    images = mmap(NULL, 2 * NODES * sizeof(*images), PROT_READ | PROT_WRITE,
-                  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    for (int i = 0; i < 2 * NODES; i++) {
-        snprintf(path, sizeof(path), "%s/%d/store.db%s", dir, i / 2, i % 2 ? "-wal" : "");
-        images[i].fd = open(path, O_RDWR);
-        images[i].bytes = pread(images[i].fd, images[i].data, sizeof(images[i].data), 0);
-        if (images[i].bytes < 0 || images[i].bytes == sizeof(images[i].data))
-            fail("explorer: %s cannot be kept", path);
+    switch (option) {
+    case 'w':
+        campaign.workload = workload_find(optarg);
+        if (!campaign.workload)
+            fail("there is no workload '%s'; --list names them", optarg);
+        break;
+    case 'j':
+        campaign.jobs = (unsigned)number_of(optarg, "--jobs", 1, MOST_JOBS);
+        break;
+    case 'f':
+        campaign.most_failures = number_of(optarg, "--failures", 1, INT64_MAX);
+        break;
+    case 'b':
+        campaign.is_brief = true;
+        break;
+    case 't':
+        campaign.trace = level_of(optarg);
+        break;
+    case 'c':
+        campaign.prints_counts = true;
+        break;
+    case 'r':
+        campaign.checks_reach = true;
+        break;
+    case 'd':
+        campaign.prints_digest = true;
+        break;
+    case 'D':
+        campaign.prints_digests = campaign.prints_digest = true;
+        break;
+    case 'p':
+        only_prints = true;
+        break;
+    case 'm':
+        timing = number_of(optarg, "--timing", 0, INT64_MAX);
+        break;
+    case 'M':
+        timings = number_of(optarg, "--timings", 1, INT64_MAX);
+        break;
+    case 's':
+        campaign.shrinks_scripts = true;
+        break;
+    case 'l':
+        list();
+        finish(EXIT_SUCCESS);
+    case 'e':
+        finish(excuses_check(optarg) ? EXIT_SUCCESS : EXIT_FAILURE);
+    case 'h':
+        fputs(usage, stdout);
+        finish(EXIT_SUCCESS);
+    default:
+        fail("--help lists the options");
     }
 }
 
-static void put_files_back(void)
+/* ---- Scripts ---- */
+
+static void add_script(const char *path, const char *text)
 {
-    char pattern[128];
-    glob_t found;
-    for (const struct image *i = images; i < images + 2 * NODES; i++)
-        if (ftruncate(i->fd, i->bytes) < 0 || pwrite(i->fd, i->data, (size_t)i->bytes, 0) < 0)
-            fail("explorer: a store cannot be put back: %s", strerror(errno));
-    snprintf(pattern, sizeof(pattern), "%s/*/[os][rn]*/*", dir); /* orphans and snapshots */
-    for (size_t i = 0, none = glob(pattern, 0, NULL, &found); !none && i < found.gl_pathc; i++)
-        unlink(found.gl_pathv[i]);
-    globfree(&found);
+    char error[WORDS_ERROR_BYTES];
+    const struct schedule *schedule = schedule_parse(text, error);
+    if (!schedule)
+        fail("%s:%s", path, error);
+    struct script script = {path, text, schedule->timing, timings ? timings : schedule->timings};
+    if (timing != RUNNER_OWN_TIMING)
+        script = (struct script){path, text, timing, 1};
+    if (!script.timings)
+        script.timings = campaign.trace ? 1 : DEFAULT_TIMINGS;
+    *array_add(struct script, &scripts) = script;
 }
 
-static double processor_s(int who)
+/* In a folder, the scripts are the files *.sim, also those of its folders. */
+static void add_folder(const char *path);
+
+static void add_path(const char *path)
 {
-    struct rusage used;
-    getrusage(who, &used);
-    return (double)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) +
-           (double)(used.ru_utime.tv_usec + used.ru_stime.tv_usec) / 1e6;
+    struct array text = {0};
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    const int status = fd < 0 ? -errno : text_read(&text, fd, MOST_SCRIPT_BYTES);
+    if (fd >= 0)
+        close(fd);
+    if (status == -EISDIR)
+        add_folder(path);
+    else if (status < 0)
+        fail("%s: %s", path, strerror(-status));
+    else
+        add_script(path, text.data);
 }
 
-static void *explore(void *arg)
+static int is_script_or_folder(const struct dirent *entry)
 {
-    static const char *const names[] = {"schedules",    "requests", "entries",  "programs",
-                                        "failed calls", "batches",  "losses",   "jumps",
-                                        "EIO",          "kills",    "undecided"};
-    char **argv = arg;
-    const uint64_t first = strtoull(argv[1], NULL, 10),
-                   count = argv[2] ? strtoull(argv[2], NULL, 10) : 1;
-    const uint64_t most_faults = argv[2] && argv[3] ? strtoull(argv[3], NULL, 10) : NEVER;
-    uint64_t totals[COUNT(names)] = {0}, faults = 0, all = 0, seed;
-    cluster_start(dir);
-    programs_prepare();
-    cluster_save();
-    keep_files();
-    is_verbose = !argv[2];
-    for (seed = first; seed < first + count && faults < most_faults; seed++) {
-        int status;
-        *outcome = (struct outcome){0};
-        fflush(stdout);
-        const pid_t child = fork();
-        if (child == 0)
-            run_seed(seed);
-        if (child < 0 || waitpid(child, &status, 0) < 0)
-            fail("explorer: no process: %s", strerror(errno));
-        if (status != 0)
-            printf("seed %ju: %s\n", seed,
-                   outcome->fault[0]     ? outcome->fault
-                   : WIFSIGNALED(status) ? strsignal(WTERMSIG(status))
-                                         : "a sanitizer's report");
-        faults += status != 0;
-        all = XXH3_64bits_withSeed(&outcome->digest, sizeof(all), all);
-        for (size_t i = 0; i < COUNT(names); i++)
-            totals[i] += outcome->counts[i];
-        put_files_back();
+    const char *suffix = strrchr(entry->d_name, '.');
+    return !suffix || strcmp(suffix, ".sim") == 0;
+}
+
+static void add_folder(const char *path)
+{
+    struct dirent **entries;
+    const int count = scandir(path, &entries, is_script_or_folder, alphasort);
+    if (count < 0)
+        fail("%s: %s", path, strerror(errno));
+    for (int i = 0; i < count; i++) {
+        struct array child = {0};
+        text_append(&child, "%s/%s", path, entries[i]->d_name);
+        add_path(child.data);
     }
-    printf("%ju seeds, %ju faults, %.0f schedules a second of processor time, digest %016jx\n",
-           seed - first, faults,
-           (double)totals[SCHEDULES] / (processor_s(RUSAGE_SELF) + processor_s(RUSAGE_CHILDREN)),
-           all);
-    for (size_t i = 0; i < COUNT(names); i++)
-        printf("%ju %s%s", totals[i], names[i], i + 1 < COUNT(names) ? ", " : "\n");
-    fflush(stdout);
-    nftw(dir, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
-    _exit(faults > 0);
+}
+
+/* ---- Seeds ---- */
+
+static void take_seeds(char **words, int count)
+{
+    if (count > 2)
+        fail("give the first seed and a count, or scripts");
+    campaign.first_seed = number_of(words[0], "the first seed", 0, INT64_MAX);
+    campaign.seed_count = count == 2 ? number_of(words[1], "the count", 1, INT64_MAX) : 1;
+    if (count == 1 && !campaign.trace)
+        campaign.trace = TRACE_LOG;
+}
+
+static void print_seeds(void)
+{
+    for (uint64_t i = 0; i < campaign.seed_count; i++) {
+        const uint64_t seed = campaign.first_seed + i;
+        const struct workload *workload = campaign.workload;
+        char *text = workload_generate(workload ? workload : workload_of_seed(seed), seed);
+        fputs(text, stdout);
+        memory_free(text);
+    }
 }
 
 int main(int argc, char **argv)
 {
-    if (argc < 2 || !mkdtemp(dir)) {
-        fputs("usage: explore FIRST [COUNT [MOST_FAULTS]]; it needs /dev/shm\n", stderr);
-        return 2;
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    for (int option; (option = getopt_long(argc, argv, "", options, NULL)) >= 0;)
+        take_option(option);
+    if (optind == argc)
+        fail("give seeds or scripts\n\n%s", usage);
+    if (strspn(argv[optind], "0123456789") == strlen(argv[optind])) {
+        take_seeds(argv + optind, argc - optind);
+    } else {
+        for (int i = optind; i < argc; i++)
+            add_path(argv[i]);
+        campaign.scripts = array_items(struct script, &scripts);
+        campaign.script_count = array_count(struct script, &scripts);
+        if (!campaign.script_count)
+            fail("there is no file *.sim in %s", argv[optind]);
     }
-    outcome =
-        mmap(NULL, sizeof(*outcome), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    fibers_init();
-    explore(argv);
+    if (only_prints)
+        print_seeds();
+    finish(only_prints ? EXIT_SUCCESS : campaign_run(&campaign));
 }

@@ -1,14 +1,35 @@
-# The explorer of the mount (explore.h). It needs no root and no /dev/fuse.
-sources = files('cluster.c', 'fibers.c', 'kernel.c', 'main.c', 'oracle.c', 'proc.c', 'programs.c')
+# The simulator of the mount (README.md). It needs no root and no /dev/fuse.
+subdir('machine')
+subdir('cluster')
+subdir('kernel')
+subdir('schedule')
+subdir('workloads')
+subdir('oracle')
 
+sources = [files('main.c'), machine_sources, cluster_sources, kernel_sources, schedule_sources,
+  workload_sources, oracle_sources]
+
+# The functions that machine/wrap.h replaces. After adding one to a file, run `meson setup --reconfigure`.
 wrap_args = []
-foreach name : run_command('sed', '-nE', 's/^WRAP(_REPORT\\(|\\([^,]*, )(\\w+).*/\\2/p', sources,
+foreach name : run_command('sed', '-nE', 's/^WRAP\\([^,]*, (\\w+).*/\\1/p', sources,
     check: true).stdout().split()
   wrap_args += '-Wl,--wrap=' + name
 endforeach
 
-mount_sim = executable('mount_sim', sources, include_directories: inc,
-  link_with: [node_lib, daemon_lib, mount_lib, store_lib, raft_driver, raft_core, raft_log, raft_net,
-              common],
-  link_args: wrap_args + '-Wl,-z,now', dependencies: daemon_dependencies)
-test('mount_sim', mount_sim, args: ['1', '50'], suite: 'sim', timeout: 600)
+mount_sim = executable('mount_sim', sources, include_directories: [inc, include_directories('.')],
+  objects: cluster_objects, link_with: cluster_libraries, link_depends: machine_link_depends,
+  link_args: wrap_args + machine_link_args, dependencies: machine_dependencies)
+
+test('mount-sim-excuses', mount_sim, args: ['--excuses', meson.project_source_root() / 'docs/reference'],
+  suite: 'mount-sim')
+test('mount-sim-scripts', mount_sim, args: ['--timings', '3', meson.current_source_dir() / 'scripts'],
+  suite: 'mount-sim', timeout: 600)
+test('mount-sim-scripts-long', mount_sim, args: meson.current_source_dir() / 'scripts',
+  suite: 'mount-sim-long', timeout: 600)
+
+foreach name, last : workload_seeds
+  test('mount-sim-' + name, mount_sim, args: ['--workload', name, '1', last[0].to_string()],
+    suite: 'mount-sim', timeout: 600)
+  test('mount-sim-' + name + '-long', mount_sim, suite: 'mount-sim-long', timeout: 600,
+    args: ['--workload', name, '--reach', (last[0] + 1).to_string(), (last[1] - last[0]).to_string()])
+endforeach

@@ -22,6 +22,9 @@ enum trace_level {
 
 extern enum trace_level trace_level;
 
+/* Ends the silence of the preparations. The trace's times count from now. */
+void outcome_start_trace(void);
+
 /* Prints one line, after the simulated time. The arguments are evaluated only if it is printed. */
 #define trace(level, ...) (trace_level >= (level) ? trace_line(level, __VA_ARGS__) : (void)0)
 void trace_line(enum trace_level level, const char *format, ...)
@@ -32,6 +35,9 @@ void trace_line(enum trace_level level, const char *format, ...)
  * limit of the simulator itself is reported with the prefix "simulator: ".
  */
 void fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
+
+/* The oracle has given up on a part of this run. That is no failure as long as it is rare. */
+void outcome_note_undecided(void);
 
 /* Adds the bytes and the simulated time to the digest. They must contain no address or path. */
 void digest(const void *data, size_t bytes);

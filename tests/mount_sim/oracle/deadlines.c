@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: MIT */
+/* deadlines.c - reads from the history what may have ended a rewrite or committed a change. */
+#include "oracle/deadlines.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+
+#include "base/number.h"
+#include "machine/clock.h"
+
+enum {
+    IDLE_US = 200 * MS,
+    LONGEST_REWRITE_US = 1800 * MS,
+    TRUNCATION_US = 700 * MS,
+    CREATION_US = 10 * MS,
+};
+
+/* That of a write, a truncation or an fstat: its last. NULL: the daemon has not answered it. */
+static const struct call_request *main_request(const struct call *call)
+{
+    const struct call_request *last =
+        list_entry(list_last(&call->requests), const struct call_request, link);
+    return last && last->answered_us != NEVER ? last : NULL;
+}
+
+/* ---- Rewrites ---- */
+
+/* Its holder has opened the file for another value. */
+static bool reopens(const struct name_group *group, const struct open_record *file,
+                    const struct call *call)
+{
+    return call->kind == CALL_OPEN && call_may_change(call) && group_name(group, call->path) >= 0 &&
+           history_has_had(call->process, file);
+}
+
+bool deadlines_keep_rewrite(const struct name_group *group, const struct use *use)
+{
+    const struct call *open = use->call;
+    const struct open_record *file = open->file;
+    if (!use->is_rewrite || !use->last_write || value_bytes(use->written) > WHOLE_VALUE_BYTES)
+        return false;
+    const struct moment end = use->last_write->call->end;
+    const bool has_deferred = (open->flags & O_ACCMODE) == O_WRONLY && !(open->flags & O_EXCL);
+    uint64_t active_us = file->opened_us;
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (call == open || !call_overlaps(call, open->begin, end))
+            continue;
+        if (call->file != file) {
+            if (reopens(group, file, call))
+                return false;
+        } else if (call->kind == CALL_FSYNC || call->kind == CALL_LOCK ||
+                   (call->result < 0 && call_may_change(call))) {
+            return false;
+        } else if (call->kind == CALL_WRITE || call->kind == CALL_TRUNCATE) {
+            const struct call_request *request = main_request(call);
+            if (!request || excess_of(request->read_us, active_us) >= IDLE_US)
+                return false;
+            raise_to(&active_us, request->answered_us);
+        }
+    }
+    return end.us - (has_deferred ? file->opened_us : open->begin.us) < LONGEST_REWRITE_US;
+}
+
+/* ---- Deferred changes ---- */
+
+/* The RELEASE of a program that dies is not waited for. */
+static struct moment closed_at(const struct open_record *file)
+{
+    const struct call *close = file->last_close;
+    return close && !close->is_implicit && !close->was_signalled ? close->end : NOT_YET;
+}
+
+static bool may_release_lock(const struct call *call)
+{
+    if (call->kind != CALL_CLOSE)
+        return call->kind == CALL_LOCK;
+    list_for_each_entry (const struct call, lock, &history.calls, link)
+        if (lock->kind == CALL_LOCK && lock->node == call->node)
+            return true;
+    return false;
+}
+
+/* A change of the file or of a new file's directory, an unlock, or its holder's read. */
+static bool may_commit(const struct name_group *group, const struct use *use,
+                       const struct call *call)
+{
+    const struct open_record *file = use->call->file;
+    const struct moment from = use->call->begin, until = closed_at(file);
+    const bool is_same_file = group_name(group, call->path) >= 0;
+    if (call->node != use->call->node || call == use->call)
+        return false;
+    if (call->file == file)
+        return call->kind == CALL_FSYNC || call->kind == CALL_LOCK || call->kind == CALL_TRUNCATE;
+    if (call->kind == CALL_OPEN && call_may_change(call) &&
+        (is_same_file || use->bind->is_deferred))
+        return call->begin.order < until.order && (call->file            ? closed_at(call->file)
+                                                   : call->was_signalled ? NOT_YET
+                                                                         : call->end)
+                                                          .order > from.order;
+    if (!call_overlaps(call, from, until))
+        return false;
+    if (call->kind == CALL_READ)
+        return is_same_file && history_has_had(call->process, file);
+    return may_release_lock(call) ||
+           (call_may_change(call) && (is_same_file || use->bind->is_deferred));
+}
+
+static bool is_quick(const struct use *use, const struct call *write)
+{
+    const struct call_request *request = main_request(write);
+    return request && request->opcode == FUSE_WRITE && !write->was_signalled &&
+           request->read_us - write->file->opened_us <
+               (use->bind->is_deferred ? CREATION_US : TRUNCATION_US);
+}
+
+/* `cat a > b` in an outage: an fstat of b waits and fails, and so does the close. */
+static bool has_only_waited(const struct use *use)
+{
+    const struct open_record *file = use->call->file;
+    if (use->bind->is_deferred || !file->last_close || file->last_close->result != -EROFS)
+        return false;
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (call->file != file || call->kind != CALL_STAT)
+            continue;
+        const struct call_request *request = main_request(call);
+        return call->result == -ETIMEDOUT && request &&
+               request->read_us - file->opened_us < IDLE_US &&
+               excess_of(file->last_close->begin.us, request->answered_us) < IDLE_US;
+    }
+    return false;
+}
+
+bool deadlines_keep_deferred(const struct name_group *group, const struct use *use)
+{
+    const struct call *write = NULL;
+    if (!use->bind->is_deferred && !(use->truncation && use->truncation->is_deferred))
+        return false;
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (may_commit(group, use, call))
+            return false;
+        if (!write && call->file == use->call->file && call->kind == CALL_WRITE)
+            write = call;
+    }
+    return write ? is_quick(use, write) : has_only_waited(use);
+}

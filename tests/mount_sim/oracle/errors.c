@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * errors.c - every error has a cause. The causes here are those of any call: a signal, a node that
+ * cannot count on the cluster, and full disks. Other topics know further ones.
+ */
+#include <errno.h>
+
+#include "base/number.h"
+#include "machine/clock.h"
+#include "oracle/excuses.h"
+#include "oracle/topics.h"
+#include "schedule/outcome.h"
+#include "schedule/schedule.h"
+
+/* A node needs a moment to notice that a fault has ended. */
+enum { RECOVERY_US = 500 * MS };
+
+static bool was_troubled(const struct call *call, int node)
+{
+    return cluster_was_troubled(node, excess_of(call->begin.us, RECOVERY_US), call->end.us);
+}
+
+/* In a buffered volume, a node may have to wait for any other. */
+static bool waits_for_writer(const struct call *call)
+{
+    if (!call->path || !schedule_is_buffered(history.schedule, call->path))
+        return false;
+    for (int node = 0; node < NODES; node++)
+        if (was_troubled(call, node))
+            return excused("writer-unreachable");
+    return false;
+}
+
+/* A close reports a failed commit of its file's deferred change, which may have come earlier. */
+static bool has_met(const struct call *call, enum fault_kind kind)
+{
+    const struct moment from = call->kind == CALL_CLOSE ? call->file->open->begin : call->begin;
+    const struct fault_record *record;
+    for (unsigned k = 0; (record = fault_record(k)); k++)
+        if (record->fault.kind == kind && record->began_us <= call->end.us &&
+            record->ended_us >= excess_of(from.us, RECOVERY_US))
+            return true;
+    return false;
+}
+
+/* Full disks refuse a command that is sent again, while its first copy may still arrive. */
+static bool is_left_in_doubt(const struct call *call)
+{
+    return has_met(call, FAULT_FULL) &&
+           (has_met(call, FAULT_LATE) || has_met(call, FAULT_ELECTION));
+}
+
+static bool explains(const struct call *call)
+{
+    const bool changes = call_may_change(call);
+    switch (-call->result) {
+    case EINTR:
+        return call->was_signalled && excused("killed");
+    case ETIMEDOUT:
+        return was_troubled(call, call->node) || is_left_in_doubt(call)
+                   ? excused(changes ? "change-times-out" : "read-times-out")
+                   : waits_for_writer(call);
+    case EROFS:
+        return changes && (was_troubled(call, call->node) ? excused("change-not-sent")
+                                                          : waits_for_writer(call));
+    case ENOSPC:
+        return changes && has_met(call, FAULT_FULL) && excused("disks-full");
+    default:
+        return false;
+    }
+}
+
+static void judge(void)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->result < 0 && !topics_explain(call))
+            fail("an error has no cause: %s gives %s", call_text(call), result_text(call->result));
+}
+
+const struct topic errors_topic = {.explains = explains, .judge = judge};

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT */
+/* excuses.c - the table of excuses. */
+#include "oracle/excuses.h"
+
+#include <ctype.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "schedule/outcome.h"
+
+enum { MOST_PAGE_BYTES = 1 << 20 };
+
+static const struct excuse {
+    const char *name, *page, *sentence;
+} excuses[] = {
+    /* ---- Errors ---- */
+    {"read-times-out", "consistency.md",
+     "The node has no quorum, or the read waited for a rewrite that did not end"},
+    {"change-times-out", "consistency.md",
+     "No result arrived in time, so the change may or may not take effect."},
+    {"change-not-sent", "consistency.md",
+     "Nothing was changed. The node could not send the change to a leader"},
+    {"disks-full", "consistency.md", "Nothing was changed, because [the disks are full]"},
+    {"killed", "consistency.md", "| EINTR | The calling process was killed."},
+    {"path-changed", "consistency.md", "its path has changed since the kernel looked it up"},
+
+    /* ---- Files ---- */
+    {"change-in-doubt", "consistency.md", "the change may or may not take effect"},
+    {"deferred-truncation", "posix.md",
+     "A truncation by open(2) takes effect at some moment before the last close(2) returns."},
+    {"deferred-creation", "posix.md",
+     "A new file becomes visible on other nodes with its first write, with its last close, or "
+     "after a [short delay]"},
+    {"rewrite-restores", "posix.md",
+     "Two rewrites of one file do not mix: the file ends up with the value of the program that "
+     "wrote last."},
+    {"private-copy", "posix.md",
+     "Programs on that node can read and change the copy as on a local disk, but other nodes do "
+     "not see those changes."},
+
+    /* ---- Locks and fences ---- */
+
+    /* ---- Buffered volumes ---- */
+    {"writer-unreachable", "buffered.md",
+     "Another node's request in the volume waits until the writer has committed its changes."},
+
+    /* ---- Restarts, stops and crashes ---- */
+
+    {0},
+};
+
+bool excused(const char *name)
+{
+    const struct excuse *excuse = excuses;
+    while (excuse->name && strcmp(excuse->name, name) != 0)
+        excuse++;
+    if (!excuse->name)
+        fail("simulator: there is no excuse %s", name);
+    tally("excuse", name);
+    return true;
+}
+
+static void join_lines(char *text)
+{
+    char *to = text;
+    for (const char *from = text; *from; from++) {
+        if (!isspace((unsigned char)*from))
+            *to++ = *from;
+        else if (to > text && to[-1] != ' ')
+            *to++ = ' ';
+    }
+    *to = '\0';
+}
+
+static bool is_in_page(const struct excuse *excuse, const char *directory)
+{
+    struct array path = {0}, page = {0};
+    text_append(&path, "%s/%s", directory, excuse->page);
+    const int fd = open(path.data, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || text_read(&page, fd, MOST_PAGE_BYTES) < 0)
+        fail("%s cannot be read", path.data);
+    close(fd);
+    join_lines(page.data);
+    const bool is_there = strstr(page.data, excuse->sentence) != NULL;
+    array_free(&path);
+    array_free(&page);
+    return is_there;
+}
+
+bool excuses_check(const char *reference_directory)
+{
+    int count = 0, missing = 0;
+    for (const struct excuse *excuse = excuses; excuse->name; excuse++, count++) {
+        if (is_in_page(excuse, reference_directory))
+            continue;
+        printf("FAILED: the excuse %s quotes what %s does not say: %s\n", excuse->name,
+               excuse->page, excuse->sentence);
+        missing++;
+    }
+    printf("%d of %d excuses are in their pages\n", count - missing, count);
+    return !missing;
+}

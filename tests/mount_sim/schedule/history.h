@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * history.h - what the programs of a run have done, and what they were told.
+ *
+ * The interpreter records each system call, process and open file description. The oracle judges
+ * this history, the log and the faults. It never asks a workload what a program was meant to do,
+ * so scripts and shrunk schedules are judged like generated ones.
+ *
+ * Paths start at the mount's root, and have no leading slash. Nodes are counted from 0. Nothing is
+ * freed: a run ends with its process.
+ */
+#ifndef RAFTFS_MOUNT_SIM_HISTORY_H
+#define RAFTFS_MOUNT_SIM_HISTORY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/list.h"
+
+/* Many things happen in one microsecond, so `order` decides. */
+struct moment {
+    uint64_t order, us;
+};
+
+/* What has not happened is later than everything. */
+#define NOT_YET ((struct moment){UINT64_MAX, UINT64_MAX})
+
+struct process_record {
+    struct list_link link;
+    const char *name; /* of its program */
+    int node;
+    pid_t id;
+    const struct process_record *parent;        /* at its birth; NULL: init */
+    const struct process_record *first_session; /* that session's leader */
+    struct moment born, left_session, killed, exiting, ended;
+};
+
+/* An open file description. Each descriptor of it ends with a CALL_CLOSE. */
+struct open_record {
+    struct list_link link;
+    const struct call *open; /* has the path, the flags and the opener */
+    bool was_created;        /* the kernel has sent CREATE, not OPEN */
+    uint64_t opened_us;      /* when the daemon answered that */
+    int descriptors;
+    const struct call *last_close; /* the last to begin; NULL while it is open */
+};
+
+/* A FUSE request for which a call has waited. */
+struct call_request {
+    struct list_link link;
+    uint64_t unique;
+    uint32_t opcode;
+    uint64_t sent_us, read_us, answered_us; /* UINT64_MAX: not so far */
+    int error;                              /* 0, or a negative errno */
+};
+
+enum call_kind {
+    CALL_OPEN,
+    CALL_CLOSE,
+    CALL_READ,
+    CALL_WRITE,
+    CALL_TRUNCATE,
+    CALL_FSYNC,
+    CALL_STAT, /* its result is the size */
+    CALL_RENAME,
+    CALL_UNLINK,
+    CALL_LOCK,         /* flock(2) or fcntl(2), also to test or release a lock */
+    CALL_OTHER_READ,   /* `name` says which */
+    CALL_OTHER_CHANGE, /* likewise */
+};
+
+struct call {
+    struct list_link link;
+    enum call_kind kind;
+    const char *name; /* of the system call */
+    const struct process_record *process;
+    const char *thread; /* the name of its program */
+    int node;
+
+    struct open_record *file; /* that it uses or has opened, or NULL */
+    const char *path;         /* with a file, the one by which that was opened */
+    const char *new_path;
+    int flags;
+    int64_t offset; /* of a transfer or a range; -1: it appends */
+    int64_t length; /* that was asked for; of a truncation, the new size */
+    const char *data;
+    size_t data_bytes; /* offered by a write, or returned by a read */
+
+    struct moment begin, end;
+    int64_t result;       /* or a negative errno */
+    bool is_implicit;     /* a close by exit(2) or execve(2): the program sees no result */
+    bool was_signalled;   /* its thread was killed, or may have been interrupted, by its end */
+    struct list requests; /* those of an exit are with its first close */
+};
+
+struct history {
+    const struct schedule *schedule;
+    struct list processes, files, calls; /* by their beginning */
+    struct moment rested; /* the programs and the faults had ended, and the cluster was at rest */
+};
+
+extern struct history history;
+
+void history_init(const struct schedule *schedule);
+struct moment history_now(void);
+
+static inline bool moment_has_come(struct moment moment)
+{
+    return moment.order != UINT64_MAX;
+}
+
+/* The leader of the session that it was in. */
+const struct process_record *history_session(const struct process_record *process,
+                                             struct moment at);
+
+/* By birth. A process descends from itself. */
+bool history_descends(const struct process_record *process, const struct process_record *ancestor);
+
+/* Whether it has had a descriptor of that file at any time. */
+bool history_has_had(const struct process_record *process, const struct open_record *file);
+
+/* Whether it asks for a change, as an open for writing, an fsync or a close after one does. */
+bool call_may_change(const struct call *call);
+
+/* Whether it was in progress at some time between the two. */
+bool call_overlaps(const struct call *call, struct moment from, struct moment until);
+
+/* "p3's write of a on n2". Valid until the third call from now. */
+const char *call_text(const struct call *call);
+
+/* "EIO", or the number. Likewise. */
+const char *result_text(int64_t result);
+
+#endif

@@ -1,0 +1,17 @@
+schedule_sources = files(
+  'actor.c',
+  'campaign.c',
+  'fault_text.c',
+  'history.c',
+  'interpreter.c',
+  'outcome.c',
+  'runner.c',
+  'schedule.c',
+  'shrink.c',
+  'step_text.c',
+  'steps.c',
+  'steps_files.c',
+  'steps_order.c',
+  'steps_processes.c',
+  'words.c',
+)

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: MIT */
+/* steps_processes.c - the steps that start, signal and end processes and threads. */
+#include <errno.h>
+
+#include "schedule/interpreter.h"
+
+static int64_t step_fork(struct actor *actor, const struct argument *a)
+{
+    interpreter_start(actor_fork(actor, a[0].program->name), a[0].program);
+    return 0;
+}
+
+static int64_t step_thread(struct actor *actor, const struct argument *a)
+{
+    interpreter_start(actor_clone_thread(actor, a[0].program->name), a[0].program);
+    return 0;
+}
+
+static int64_t step_wait(struct actor *actor, const struct argument *a)
+{
+    const struct actor *other = actor_of(a[0].program);
+    if (!other)
+        return -ECHILD;
+    const int status = other->process == actor->process ? sys_join(actor->task, other->task)
+                                                        : sys_wait(actor->task, other->task);
+    return status < 0 ? status : other->status < 0 ? other->status : 0;
+}
+
+static int64_t step_run(struct actor *actor, const struct argument *a)
+{
+    step_fork(actor, a);
+    return step_wait(actor, a);
+}
+
+static int64_t step_exec(struct actor *actor, const struct argument *a)
+{
+    (void)a;
+    actor_exec(actor);
+    return 0;
+}
+
+static int64_t step_setsid(struct actor *actor, const struct argument *a)
+{
+    (void)a;
+    const int status = sys_setsid(actor->task);
+    if (status >= 0)
+        actor->process->record->left_session = history_now();
+    return status < 0 ? status : 0;
+}
+
+static int64_t step_kill(struct actor *actor, const struct argument *a)
+{
+    (void)actor;
+    struct actor *victim = actor_of(a[0].program);
+    if (!victim || victim->task->phase >= TASK_EXITS)
+        return -ESRCH;
+    actor_kill(victim);
+    return 0;
+}
+
+static int64_t step_interrupt(struct actor *actor, const struct argument *a)
+{
+    (void)actor;
+    struct actor *victim = actor_of(a[0].program);
+    if (!victim || victim->task->phase >= TASK_EXITS)
+        return -ESRCH;
+    victim->may_be_interrupted = true;
+    task_interrupt(victim->task);
+    return 0;
+}
+
+static int64_t step_alarm(struct actor *actor, const struct argument *a)
+{
+    actor->may_be_interrupted = a[0].number != 0;
+    sys_alarm(actor->task, (uint64_t)a[0].number);
+    return 0;
+}
+
+static int64_t step_stop_on_error(struct actor *actor, const struct argument *a)
+{
+    (void)a;
+    actor->stops_on_error = true;
+    return 0;
+}
+
+static int64_t step_exit(struct actor *actor, const struct argument *a)
+{
+    (void)a;
+    actor->must_exit = true;
+    return 0;
+}
+
+const struct step_type process_steps[] = {
+    {"fork PROGRAM", step_fork, .arguments = {ARGUMENT_NEW_PROGRAM}, .keeps_status = true},
+    {"thread PROGRAM", step_thread, .arguments = {ARGUMENT_NEW_PROGRAM}, .keeps_status = true},
+    {"wait PROGRAM: for a child or a thread; gives its status", step_wait,
+     .arguments = {ARGUMENT_PROGRAM}},
+    {"run PROGRAM: fork and wait", step_run, .arguments = {ARGUMENT_NEW_PROGRAM}},
+    {"exec", step_exec, .keeps_status = true},
+    {"setsid", step_setsid, .keeps_status = true},
+    {"kill PROGRAM: SIGKILL, also on another node", step_kill, .arguments = {ARGUMENT_PROGRAM},
+     .keeps_status = true},
+    {"interrupt PROGRAM: a signal with a handler", step_interrupt, .arguments = {ARGUMENT_PROGRAM},
+     .keeps_status = true},
+    {"alarm DURATION: such a signal for itself; 0s cancels it", step_alarm,
+     .arguments = {ARGUMENT_DURATION}, .keeps_status = true},
+    {"stop-on-error: as set -e", step_stop_on_error, .keeps_status = true},
+    {"exit", step_exit, .keeps_status = true},
+    {0},
+};

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+/* workloads.c - the table of workloads. */
+#include "workloads/workloads.h"
+
+#include <string.h>
+#include <xxhash.h>
+
+#include "workloads/plan.h"
+
+const struct workload *const workloads[] = {
+    &files_workload,
+    NULL,
+};
+
+const struct workload *workload_find(const char *name)
+{
+    const struct workload *const *workload = workloads;
+    while (*workload && strcmp((*workload)->name, name) != 0)
+        workload++;
+    return *workload;
+}
+
+const struct workload *workload_of_seed(uint64_t seed)
+{
+    size_t count = 1;
+    while (workloads[count])
+        count++;
+    return workloads[seed % count];
+}
+
+char *workload_generate(const struct workload *workload, uint64_t seed)
+{
+    plan_begin(XXH3_64bits_withSeed(workload->name, strlen(workload->name), seed));
+    workload->generate();
+    return plan_finish();
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/* workloads.h - the table of generators of schedules. */
+#ifndef RAFTFS_MOUNT_SIM_WORKLOADS_H
+#define RAFTFS_MOUNT_SIM_WORKLOADS_H
+
+#include <stdint.h>
+
+struct workload {
+    const char *name;
+    void (*generate)(void); /* through plan.h */
+
+    /* The counts, as "GROUP: NAME", that its seeds of the long run must reach. NULL ends it. */
+    const char *const *reaches;
+};
+
+/* Each is also a row in workloads.c and in meson.build. */
+extern const struct workload files_workload;
+
+/* NULL ends it. */
+extern const struct workload *const workloads[];
+
+/* NULL: there is none. */
+const struct workload *workload_find(const char *name);
+
+/* The workloads take turns. */
+const struct workload *workload_of_seed(uint64_t seed);
+
+/* The schedule's text, which begins with its timing. The caller frees it. */
+char *workload_generate(const struct workload *workload, uint64_t seed);
+
+#endif
