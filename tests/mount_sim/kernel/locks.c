@@ -25,7 +25,7 @@ static struct kernel_request *request_for(const struct open_file *file, uint32_t
 
 static int set_lock(struct task *t, const struct open_file *file, struct fuse_lk_in in, bool waits)
 {
-    in.lk.pid = in.lk.type == F_UNLCK ? 0 : (uint32_t)t->process->id;
+    in.lk.pid = in.lk.type == F_UNLCK ? 0 : (uint32_t)task_visible_id(t, t->process->id);
     return kernel_request_call(t, request_for(file, waits ? FUSE_SETLKW : FUSE_SETLK, &in), NULL,
                                0);
 }

@@ -35,8 +35,10 @@ struct proc_file {
 
 /* "/proc/ID/NAME", taken apart. */
 struct proc_path {
-    const struct task *task; /* NULL: there is none */
+    int status; /* 0, or the negative errno that using it gives */
+    const struct task *task;
     const char *name;
+    long link; /* the N of fd/N, or -1 */
 };
 
 static int fail_with(int status)
@@ -45,27 +47,29 @@ static int fail_with(int status)
     return -1;
 }
 
+/* False: it is not below /proc. */
 static bool parse_path(const char *path, struct proc_path *out)
 {
-    static const char prefix[] = "/proc/";
+    static const char prefix[] = "/proc/", links[] = "fd/";
     char *end;
     if (strncmp(path, prefix, strlen(prefix)) != 0)
         return false;
     const long id = strtol(path + strlen(prefix), &end, 10);
     fiber_preempt();
-    *out = (struct proc_path){id > 0 ? proc_find_task((pid_t)id) : NULL, *end ? end + 1 : end};
+    const struct task *t = id > 0 ? proc_find_task((pid_t)id) : NULL;
+    *out = (struct proc_path){.task = t, .name = *end ? end + 1 : end, .link = -1};
+    if (t && strncmp(out->name, links, strlen(links)) == 0) {
+        out->link = strtol(out->name + strlen(links), NULL, 10);
+        proc_await_exec(t);
+    }
+    out->status = !t || !proc_shows(t) ? -ENOENT : proc_is_closed(t, out->name) ? -EACCES : 0;
     return true;
 }
 
-/* The inode behind fd/N, or NULL. */
+/* The inode of a mount behind fd/N, or NULL. */
 static struct kernel_inode *follow_link(struct proc_path path)
 {
-    static const char prefix[] = "fd/";
-    if (!path.task || strncmp(path.name, prefix, strlen(prefix)) != 0)
-        return NULL;
-    proc_await_exec(path.task);
-    const struct open_file *file =
-        proc_file_of(path.task, strtol(path.name + strlen(prefix), NULL, 10));
+    const struct open_file *file = path.link < 0 ? NULL : proc_file_of(path.task, path.link);
     return file ? file->inode : NULL;
 }
 
@@ -126,8 +130,10 @@ WRAP(int, open64, const char *path, int flags, mode_t mode)
     if (!parse_path(path, &parsed))
         return memory_file_exists(path) ? memory_file_open(path, flags)
                                         : __real_open64(path, flags, mode);
-    struct kernel_inode *inode = flags & O_PATH ? follow_link(parsed) : NULL;
-    if (!parsed.task || ((flags & O_PATH) && !inode))
+    if (parsed.status < 0)
+        return fail_with(parsed.status);
+    struct kernel_inode *inode = follow_link(parsed);
+    if (parsed.link >= 0 && !inode)
         return fail_with(-ENOENT);
     return open_file(parsed, inode, flags);
 }
@@ -161,7 +167,7 @@ static long next_task(const struct task *of, long from)
     list_for_each_entry (struct task, t, &kernels[of ? of->node : fiber_node()].tasks, link) {
         const bool is_listed =
             of ? t->process == of->process && t->id != t->process->id : t->id == t->process->id;
-        if (is_listed && t->phase != TASK_GONE && t->id >= from && (next < 0 || t->id < next))
+        if (is_listed && proc_shows(t) && t->id >= from && (next < 0 || t->id < next))
             next = t->id;
     }
     return next;
@@ -169,8 +175,8 @@ static long next_task(const struct task *of, long from)
 
 static long next_descriptor(const struct task *t, long from)
 {
-    for (long fd = from; fd < TASK_DESCRIPTORS; fd++)
-        if (proc_file_of(t, fd))
+    for (long fd = from; fd < proc_descriptors_end(t); fd++)
+        if (proc_file_of(t, fd) || proc_is_padding(t, fd))
             return fd;
     return -1;
 }
@@ -220,6 +226,12 @@ WRAP(int, statx, int fd, const char *path, int flags, unsigned mask, struct stat
     struct proc_path parsed;
     if (!file && !parse_path(path, &parsed))
         return __real_statx(fd, path, flags, mask, out);
+    if (!file && parsed.status < 0)
+        return fail_with(parsed.status);
+    if (!file && proc_is_padding(parsed.task, parsed.link)) {
+        *out = (struct statx){.stx_ino = 1, .stx_mode = S_IFCHR, .stx_dev_minor = PADDING_MINOR};
+        return 0;
+    }
     struct kernel_inode *inode = file ? file->inode : follow_link(parsed);
     if (!inode)
         return fail_with(-ENOENT);
@@ -248,7 +260,7 @@ WRAP(int, stat64, const char *path, struct stat *out)
     }
     if (!parse_path(path, &parsed))
         return __real_stat64(path, out);
-    if (!parsed.task || parsed.name[0])
+    if (parsed.status < 0 || parsed.name[0])
         return fail_with(-ENOENT);
     *out = (struct stat){.st_mode = S_IFDIR,
                          .st_uid = parsed.task->process->user,

@@ -34,17 +34,48 @@ static struct task *stand_in(pid_t id, pid_t process, int node)
 
 struct task *proc_find_task(pid_t id)
 {
+    struct task *t = task_find(id);
     if (id >= KERNEL_FIRST_PID)
-        return task_find(id);
+        return t && task_visible_id(t, id) ? t : NULL;
     if (id == INIT_PID)
         return stand_in(id, id, 0);
     const struct daemon *daemon = daemon_of_thread(id);
     return daemon ? stand_in(id, daemon->pid, daemon->node) : NULL;
 }
 
-struct open_file *proc_file_of(const struct task *t, long fd)
+bool proc_shows(const struct task *t)
 {
-    return t->phase < TASK_EXITS && fd < TASK_DESCRIPTORS ? task_file(t, (int)fd) : NULL;
+    return t->phase != TASK_GONE && t->process->obstacles.visibility < TASK_UNLISTED;
+}
+
+bool proc_is_closed(const struct task *t, const char *name)
+{
+    return t->process->obstacles.visibility != TASK_VISIBLE &&
+           (strncmp(name, "fd", strlen("fd")) == 0 || strcmp(name, "maps") == 0 ||
+            strcmp(name, "syscall") == 0);
+}
+
+long proc_descriptors_end(const struct task *t)
+{
+    return t->phase < TASK_EXITS ? TASK_DESCRIPTORS + 2L * t->process->obstacles.padding : 0;
+}
+
+struct open_file *proc_file_of(const struct task *t, long number)
+{
+    const long fd = number - t->process->obstacles.padding;
+    return number < proc_descriptors_end(t) ? task_file(t, (int)fd) : NULL;
+}
+
+bool proc_is_padding(const struct task *t, long number)
+{
+    const long fd = number - t->process->obstacles.padding;
+    return number >= 0 && number < proc_descriptors_end(t) && (fd < 0 || fd >= TASK_DESCRIPTORS);
+}
+
+void proc_await_unblocked(const struct task *t)
+{
+    if (t->process->obstacles.blocks_until_us > clock_us)
+        fiber_wait(NULL, t->process->obstacles.blocks_until_us);
 }
 
 void proc_await_exec(const struct task *t)
@@ -55,7 +86,10 @@ void proc_await_exec(const struct task *t)
 
 static pid_t parent_of(const struct task *t)
 {
-    return t->process->parent ? t->process->parent->id : t->id == INIT_PID ? 0 : INIT_PID;
+    const struct task_group *parent = t->process->parent;
+    if (!parent)
+        return t->id == INIT_PID ? 0 : INIT_PID;
+    return parent->obstacles.visibility == TASK_FOREIGN ? 0 : parent->id;
 }
 
 static int thread_count(const struct task *t)
@@ -105,17 +139,22 @@ static int print_statm(const struct task *t, char *text)
 /* Between its calls on the mount, a program sleeps in another one. */
 static int print_syscall(const struct task *t, char *text)
 {
+    const long first = t->arguments[0] + (t->arguments[0] < 0 ? 0 : t->process->obstacles.padding);
     if (t->phase >= TASK_ZOMBIE)
         return sprintf(text, "-1 0x0 0x0\n");
     return sprintf(text, "%ld 0x%lx 0x%lx 0x%lx 0x0 0x0 0x0 0x7ffc00000000 0x400000\n",
-                   t->is_in_call ? t->call : SYS_clock_nanosleep, t->arguments[0], t->arguments[1],
+                   t->is_in_call ? t->call : SYS_clock_nanosleep, first, t->arguments[1],
                    t->arguments[2]);
 }
 
 /* A mount's ID is its device's minor number. */
-static int print_fdinfo(const struct task *t, long fd, char *text)
+static int print_fdinfo(const struct task *t, long number, char *text)
 {
-    const struct open_file *file = proc_file_of(t, fd);
+    proc_await_unblocked(t);
+    const struct open_file *file = proc_file_of(t, number);
+    const long fd = number - t->process->obstacles.padding;
+    if (proc_is_padding(t, number))
+        return sprintf(text, "pos:\t0\nflags:\t02\nmnt_id:\t%d\nino:\t1\n", PADDING_MINOR);
     if (!file)
         return -ENOENT;
     return sprintf(text, "pos:\t%jd\nflags:\t0%o\nmnt_id:\t%u\nino:\t%" PRIu64 "\n",
@@ -127,7 +166,11 @@ static int print_fdinfo(const struct task *t, long fd, char *text)
 static int print_mountinfo(const struct task *t, char *text)
 {
     const unsigned id = minor(kernel_device(t->node));
-    return id ? sprintf(text, "%u 1 0:%u / /mnt rw - fuse.raftfs raftfs rw\n", id, id) : 0;
+    int bytes =
+        sprintf(text, "%d 1 0:%d / /dev rw - devtmpfs udev rw\n", PADDING_MINOR, PADDING_MINOR);
+    if (id)
+        bytes += sprintf(text + bytes, "%u 1 0:%u / /mnt rw - fuse.raftfs raftfs rw\n", id, id);
+    return bytes;
 }
 
 int proc_text(const struct task *t, const char *name, char text[PROC_TEXT_BYTES])
@@ -148,6 +191,7 @@ int proc_text(const struct task *t, const char *name, char text[PROC_TEXT_BYTES]
     proc_await_exec(t);
     if (strcmp(name, "stat") == 0)
         return print_stat(t, text);
+    proc_await_unblocked(t);
     if (strcmp(name, "syscall") == 0)
         return print_syscall(t, text);
     if (strcmp(name, "maps") == 0)

@@ -12,12 +12,31 @@
 
 enum { PROC_TEXT_BYTES = 1024, INIT_PID = 1 };
 
-/* The task with this ID, or one that stands for init or a daemon's thread; NULL if there is none.
+/* The device of the files that pad a table of descriptors. */
+enum { PADDING_MINOR = 5 };
+
+/* The task with this ID, or one that stands for init or a daemon's thread; NULL if a daemon sees
+ * none.
  */
 struct task *proc_find_task(pid_t id);
 
-/* The file that /proc/TID/fd/N leads to, or NULL. */
-struct open_file *proc_file_of(const struct task *t, long fd);
+/* Whether /proc has its directory. */
+bool proc_shows(const struct task *t);
+
+/* Whether NAME, or what is in it, gives EACCES. */
+bool proc_is_closed(const struct task *t, const char *name);
+
+/* The file of a mount that /proc/TID/fd/N leads to, or NULL. */
+struct open_file *proc_file_of(const struct task *t, long number);
+
+/* Whether that link leads to a file elsewhere (struct task_obstacles). */
+bool proc_is_padding(const struct task *t, long number);
+
+/* Above its highest descriptor. */
+long proc_descriptors_end(const struct task *t);
+
+/* Waits while the task blocks its readers. Only for reads that the daemon's loop never makes. */
+void proc_await_unblocked(const struct task *t);
 
 /* Waits while the task holds exec_update_lock. */
 void proc_await_exec(const struct task *t);

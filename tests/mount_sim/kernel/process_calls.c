@@ -77,8 +77,12 @@ static long compare_files(pid_t first, pid_t second, int fd_in_first, int fd_in_
     const struct task *a = proc_find_task(first), *b = proc_find_task(second);
     if (!a || !b)
         return fail_with(-ESRCH);
+    proc_await_unblocked(a);
+    proc_await_unblocked(b);
     proc_await_exec(a);
     proc_await_exec(b);
+    if (proc_is_closed(a, "fd") || proc_is_closed(b, "fd"))
+        return fail_with(-EPERM);
     const struct open_file *x = proc_file_of(a, fd_in_first), *y = proc_file_of(b, fd_in_second);
     if (!x || !y)
         return fail_with(-EBADF);

@@ -114,7 +114,7 @@ static void await_answer(struct task *t, struct kernel_request *r)
 int kernel_request_call_for_data(struct task *t, struct kernel_request *r, void *out, size_t bytes)
 {
     struct fuse_in_header *header = kernel_request_header(r);
-    header->pid = (uint32_t)t->id;
+    header->pid = (uint32_t)task_visible_id(t, t->id);
     header->uid = t->process->user;
     header->gid = t->process->group;
     r->sender = t;

@@ -80,6 +80,7 @@ struct task *sys_fork(struct task *t)
     struct task_group *process = child->process;
     process->parent = parent;
     process->session = parent->session;
+    process->obstacles = parent->obstacles;
     process->directory = parent->directory ? dentry_get(parent->directory) : NULL;
     for (int fd = 0; fd < TASK_DESCRIPTORS; fd++) {
         process->files[fd] = open_file_get(t, fd);
@@ -113,6 +114,16 @@ int sys_setuid(struct task *t, uid_t user, gid_t group)
     t->process->user = user;
     t->process->group = group;
     return 0;
+}
+
+void task_set_obstacles(struct task *t, struct task_obstacles obstacles)
+{
+    t->process->obstacles = obstacles;
+}
+
+pid_t task_visible_id(const struct task *t, pid_t id)
+{
+    return t->process->obstacles.visibility == TASK_FOREIGN ? 0 : id;
 }
 
 static void kill_other_threads(const struct task *t)

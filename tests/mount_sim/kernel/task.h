@@ -41,6 +41,23 @@ struct open_file {
     bool has_flocked;
 };
 
+/* How much a daemon can learn about a process. */
+enum task_visibility {
+    TASK_VISIBLE,
+    TASK_CLOSED,   /* as without CAP_SYS_PTRACE: its descriptors, mappings and call give EACCES */
+    TASK_UNLISTED, /* as with hidepid=2: /proc does not have it, but getsid(2) finds it */
+    TASK_FOREIGN,  /* it is outside the daemon's PID namespace, so its requests have the ID 0 */
+};
+
+/* What makes a process hard to examine. A child inherits it. */
+struct task_obstacles {
+    enum task_visibility visibility;
+    /* Until then, kcmp(2) and reading its fdinfo, maps or syscall wait, as for a lock. */
+    uint64_t blocks_until_us;
+    /* /proc shows so many descriptors of other files below its own, and as many above. */
+    int padding;
+};
+
 /* What the threads of a process share. */
 struct task_group {
     pid_t id, session;
@@ -52,6 +69,7 @@ struct task_group {
     struct dentry *directory; /* NULL: the root of the node's current mount */
     uid_t user;
     gid_t group;
+    struct task_obstacles obstacles;
     int threads;     /* that have not given up the descriptors */
     bool has_exited; /* all its threads have */
     bool is_killed;  /* by a signal, not by its own exit_group(2) */
@@ -96,6 +114,11 @@ void task_kill(struct task *t);
 
 /* A signal with a handler, without SA_RESTART. It has no effect between system calls. */
 void task_interrupt(struct task *t);
+
+void task_set_obstacles(struct task *t, struct task_obstacles obstacles);
+
+/* As a daemon sees this thread or process ID of the task's: 0 if that is foreign. */
+pid_t task_visible_id(const struct task *t, pid_t id);
 
 bool task_is_killed(const struct task *t);
 
