@@ -12,6 +12,7 @@
 
 #include "base/array_items.h"
 #include "base/text.h"
+#include "drift/side.h"
 #include "oracle/excuses.h"
 #include "schedule/campaign.h"
 #include "schedule/runner.h"
@@ -37,26 +38,19 @@ static const char usage[] =
     "  --timings N       or under so many\n"
     "  --shrink          shrinks a failing script too\n"
     "  --list            prints the workloads, faults and steps\n"
+    "  --drift           prints the requests of the cases that drift/side.h compares with Linux\n"
     "  --excuses FOLDER  checks that docs/reference, which is there, has each excuse\n";
 
 static const struct option options[] = {
-    {"workload", required_argument, NULL, 'w'},
-    {"jobs", required_argument, NULL, 'j'},
-    {"failures", required_argument, NULL, 'f'},
-    {"brief", no_argument, NULL, 'b'},
-    {"trace", required_argument, NULL, 't'},
-    {"counts", no_argument, NULL, 'c'},
-    {"reach", no_argument, NULL, 'r'},
-    {"digest", no_argument, NULL, 'd'},
-    {"digests", no_argument, NULL, 'D'},
-    {"print", no_argument, NULL, 'p'},
-    {"timing", required_argument, NULL, 'm'},
-    {"timings", required_argument, NULL, 'M'},
-    {"shrink", no_argument, NULL, 's'},
-    {"list", no_argument, NULL, 'l'},
-    {"excuses", required_argument, NULL, 'e'},
-    {"help", no_argument, NULL, 'h'},
-    {0},
+    {"workload", required_argument, NULL, 'w'}, {"jobs", required_argument, NULL, 'j'},
+    {"failures", required_argument, NULL, 'f'}, {"brief", no_argument, NULL, 'b'},
+    {"trace", required_argument, NULL, 't'},    {"counts", no_argument, NULL, 'c'},
+    {"reach", no_argument, NULL, 'r'},          {"digest", no_argument, NULL, 'd'},
+    {"digests", no_argument, NULL, 'D'},        {"print", no_argument, NULL, 'p'},
+    {"timing", required_argument, NULL, 'm'},   {"timings", required_argument, NULL, 'M'},
+    {"shrink", no_argument, NULL, 's'},         {"list", no_argument, NULL, 'l'},
+    {"drift", no_argument, NULL, 'k'},          {"excuses", required_argument, NULL, 'e'},
+    {"help", no_argument, NULL, 'h'},           {0},
 };
 
 static struct campaign campaign = {.jobs = 1, .most_failures = 1};
@@ -153,6 +147,8 @@ static void take_option(int option)
     case 'l':
         list();
         finish(EXIT_SUCCESS);
+    case 'k':
+        finish(campaign_run(&(struct campaign){.jobs = 1, .other_work = simulated_side_run}));
     case 'e':
         finish(excuses_check(optarg) ? EXIT_SUCCESS : EXIT_FAILURE);
     case 'h':

@@ -5,9 +5,10 @@ subdir('kernel')
 subdir('schedule')
 subdir('workloads')
 subdir('oracle')
+subdir('drift')
 
 sources = [files('main.c'), machine_sources, cluster_sources, kernel_sources, schedule_sources,
-  workload_sources, oracle_sources]
+  workload_sources, oracle_sources, drift_sources]
 
 # The functions that machine/wrap.h replaces. After adding one to a file, run `meson setup --reconfigure`.
 wrap_args = []

@@ -37,7 +37,8 @@ LONG_PACKAGES = SHORT_PACKAGES + """chromium chromium-driver mmdebstrap clang-fo
 SOURCE = "src meson.build meson_options.txt "
 HARNESS = "tests/e2e/support "
 SHIPPED = SOURCE + "README.md CONTRIBUTING.md LICENSE debian docs examples packaging "
-E2E = SHIPPED + "tests/e2e tests/bench tests/consul tests/faults tests/model tests/sequences "
+E2E = SHIPPED + ("tests/e2e tests/bench tests/consul tests/faults tests/model tests/sequences "
+                 "tests/mount_sim/drift tests/mount_sim/kernel ")
 UNIT = "tests/meson.build tests/unit tests/fuzz tests/scripts tests/sim "
 EVERYTHING = SHIPPED + "tests .clang-format .clang-tidy .flake8 .github "
 

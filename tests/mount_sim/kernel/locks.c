@@ -46,8 +46,8 @@ int sys_flock(struct task *t, int fd, int operation)
                                                                    : F_UNLCK},
                                   .lk_flags = FUSE_LK_FLOCK};
     signals_enter(t, SYS_flock, fd, operation, 0);
-    file->has_flocked = true;
     const int status = set_lock(t, file, in, !(operation & LOCK_NB));
+    file->has_flocked |= status == 0;
     open_file_put(file);
     return signals_leave(t, status);
 }

@@ -119,6 +119,8 @@ static void work(const struct campaign *c, const char *directory, struct tallies
     if (mkdir(directory, S_IRWXU) < 0)
         fail("%s cannot be made: %s", directory, strerror(errno));
     runner_init(directory);
+    if (c->other_work)
+        c->other_work();
     while (!totals->is_stopped) {
         const uint64_t number = totals->next++;
         struct job job;
@@ -274,7 +276,7 @@ int campaign_run(const struct campaign *c)
     nftw(top, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
     memory_free(top);
     if (has_finished)
-        return summarize(c) ? EXIT_SUCCESS : EXIT_FAILURE;
+        return (c->other_work || summarize(c)) ? EXIT_SUCCESS : EXIT_FAILURE;
     printf("mount_sim: ended early, after %ju runs of which %ju failed\n", (uintmax_t)totals->runs,
            (uintmax_t)totals->failures);
     return EXIT_BROKEN;

@@ -24,6 +24,7 @@ struct campaign {
     size_t script_count;
     const struct workload *workload; /* NULL: all, by turns */
     uint64_t first_seed, seed_count;
+    void (*other_work)(void); /* or this alone, on the started cluster, and without a summary */
 
     unsigned jobs;
     uint64_t most_failures;
