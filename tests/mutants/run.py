@@ -6,6 +6,7 @@ A mutant is a file of src/ with one piece of text replaced, which must occur onc
 
     mutant NAME FILE
     test KIND WORD...
+    simulator KIND WORD...         (optional)
     - old text
     + new text
 
@@ -14,10 +15,21 @@ The kinds of tests:
     test unit MESON-TEST CASE      a cmocka case
     test pytest FILE::TEST         one test, so with its parameter if it has several
     test command PROGRAM WORD...   fails with the status 1 and a line that starts with FAILED
+    test script FOLDER/NAME.sim    a script of tests/mount_sim/scripts
 
 A mutant is caught if its test passes without it, and fails by an assertion with it. A crash of the
 test, a skip and a failed build do not count. Commands search for races, so they get five runs.
 Neither the sources nor BUILD are changed. BUILD must be up to date.
+
+With --simulator, the mount's simulator must catch them instead of their tests. It runs all scripts
+and then seeds, unless the mutant's test is a script or it has one of these lines:
+
+    simulator script FOLDER/NAME.sim
+    simulator workload NAME [SEEDS]    its seeds from 1 on
+    simulator never REASON WORD...     the simulator lacks: page-cache, mappings or real-disks
+
+There a crash counts, but is reported as such. The result is a table of the folders of src/. The
+status is 1 only if a mutant escapes the script or workload that it names.
 """
 import argparse
 import fnmatch
@@ -26,7 +38,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -35,51 +46,11 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from xml.etree import ElementTree
 
-HERE = Path(__file__).resolve().parent
-TOP = HERE.parents[1]
-sys.path.insert(1, str(HERE.parent / "sim"))
-
-from mutate import Mutant, mutate, read_mutants  # noqa: E402
+import simulator
+from planting import TOP, Mutant, NoVerdict, all_mutants, changed_source, link_copy, plant
 
 INSTALLED = "src/raftfs", "src/ctl/raftfsctl", "src/http/raftfs-http", "src/csi/raftfs-csi"
 COMMAND_RUNS = 5
-
-
-class NoVerdict(Exception):
-    """The test has neither passed nor failed by an assertion."""
-
-
-# ---- Building ----
-
-def link_copy(build: Path, copy: Path) -> None:
-    """Tests find the other programs and the fault libraries beside the daemon."""
-    for folder in "src", "tests":
-        shutil.copytree(build / folder, copy / folder, copy_function=os.symlink,
-                        ignore=shutil.ignore_patterns("*.p"))
-
-
-def plant(mutant: Mutant, build: Path, programs: list[str], copy: Path) -> None:
-    """Repeats those of ninja's commands that depend on the file, with their outputs in `copy`."""
-    source = TOP / "src" / mutant.file
-    changed = copy / source.name
-    changed.write_text(mutate(source.read_text(), mutant))
-    replaced = {os.path.relpath(source, build): str(changed)}
-    commands = subprocess.check_output(["ninja", "-t", "commands", *programs], cwd=build, text=True)
-    for line in commands.splitlines():
-        if replaced.keys().isdisjoint(line.split()):
-            continue
-        words = shlex.split(re.sub(r" -MD -MQ \S+ -MF \S+", " -w", line.rpartition(" && ")[2]))
-        if "-o" in words:
-            output = words[words.index("-o") + 1]
-        else:  # an archive, which must not be thin: its other members are elsewhere
-            words[1], output = "csrD", words[2]
-        replaced[output] = str(copy / output)
-        (copy / output).parent.mkdir(exist_ok=True)
-        (copy / output).unlink(missing_ok=True)
-        if subprocess.run([replaced.get(word, word) for word in words], cwd=build).returncode:
-            raise NoVerdict(f"{output} cannot be built")
-    if replaced.keys().isdisjoint(programs):
-        raise NoVerdict(f"the test's programs are not built from {mutant.file}")
 
 
 # ---- Testing. Each kind returns the assertion that failed, or None if the test passed. ----
@@ -134,12 +105,20 @@ def run_command(_: Path, copy: Path, words: list[str]) -> str | None:
     return failure[0] if failure else None
 
 
+def run_script(_: Path, copy: Path, words: list[str]) -> str | None:
+    failure = simulator.first_failure(copy / simulator.PROGRAM, simulator.script_arguments(words[0]))
+    if failure and failure.is_crash:
+        raise NoVerdict(f"the script ends by a crash, and not by a wrong result: {failure.message}")
+    return failure.message if failure else None
+
+
 class Kind(NamedTuple):
     run: Callable[[Path, Path, list[str]], str | None]
     tries: int
 
 
-KINDS = {"unit": Kind(run_unit, 1), "pytest": Kind(run_pytest, 1), "command": Kind(run_command, COMMAND_RUNS)}
+KINDS = {"unit": Kind(run_unit, 1), "pytest": Kind(run_pytest, 1), "command": Kind(run_command, COMMAND_RUNS),
+         "script": Kind(run_script, 1)}
 
 
 @functools.cache  # mutants share the run without any
@@ -151,6 +130,7 @@ def failure_of(test: str, build: Path, mutant: Mutant | None) -> str | None:
         link_copy(build, copy)
         if mutant:
             programs = ([meson_test(build, words[0])["program"]] if kind == "unit" else
+                        [simulator.PROGRAM] if kind == "script" else
                         [program for program in INSTALLED if (build / program).exists()])
             plant(mutant, build, programs, copy)
         runs = (KINDS[kind].run(build, copy, words) for _ in range(KINDS[kind].tries if mutant else 1))
@@ -176,7 +156,7 @@ def check(mutants: list[Mutant]) -> None:
     """Exits if a mutant no longer fits the sources, or names a test that is gone."""
     unit_tests = "".join(path.read_text() for path in TOP.glob("tests/unit/*/test_*.c"))
     for mutant in mutants:
-        mutate((TOP / "src" / mutant.file).read_text(), mutant)
+        changed_source(mutant)
         match re.split(r" |::|\[", mutant.test):
             case ["unit", _, name]:
                 exists = f" {name}(" in unit_tests
@@ -184,37 +164,54 @@ def check(mutants: list[Mutant]) -> None:
                 exists = (TOP / file).is_file() and f"def {name}(" in (TOP / file).read_text()
             case ["command", program, *_]:
                 exists = os.access(TOP / program, os.X_OK)
+            case ["script", path]:
+                exists = (simulator.SCRIPTS / path).is_file()
             case _:
                 exists = False
         if not exists:
             sys.exit(f"mutant {mutant.name}: there is no test '{mutant.test}'")
+        if not simulator.is_valid(mutant.simulator):
+            sys.exit(f"mutant {mutant.name}: no such script, workload or reason: {mutant.simulator}")
         if sum(other.name == mutant.name for other in mutants) > 1:
             sys.exit(f"mutant {mutant.name}: another has the same name")
+
+
+def matches(mutant: Mutant, name: str) -> bool:
+    return fnmatch.fnmatch(mutant.name, name) or fnmatch.fnmatch(mutant.file, name)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("build", nargs="?", type=Path, metavar="BUILD", help="such as build/none")
-    parser.add_argument("names", nargs="*", metavar="NAME", help="only these; * and ? are wildcards")
+    parser.add_argument("names", nargs="*", metavar="NAME",
+                        help="only these, or those in these files of src/; * and ? are wildcards")
     parser.add_argument("--list", action="store_true", help="print the names; needs no BUILD")
     parser.add_argument("--check", action="store_true",
                         help="only check that each mutant's text and test exist; needs no BUILD")
-    args = parser.parse_args()
-    mutants = read_mutants(HERE / "mutants.txt")
+    parser.add_argument("--simulator", action="store_true",
+                        help="plant them in the mount's simulator; without a NAME, those in src/fuse")
+    parser.add_argument("--seeds", type=int, default=simulator.SEEDS, metavar="N",
+                        help="with --simulator: how many to try for a mutant that names no script or "
+                             "workload; 0 leaves those out (default: %(default)s)")
+    args = parser.parse_intermixed_args()
+    mutants = all_mutants()
     if args.check:
         check(mutants)
         return 0
     for name in args.names:
-        if not fnmatch.filter([mutant.name for mutant in mutants], name):
+        if not any(matches(mutant, name) for mutant in mutants):
             parser.error(f"no mutant is named {name}")
-    chosen = [m for m in mutants if any(fnmatch.fnmatch(m.name, name) for name in args.names or ["*"])]
+    names = args.names or ["fuse/*" if args.simulator else "*"]
+    chosen = [mutant for mutant in mutants if any(matches(mutant, name) for name in names)]
     if args.list:
         print(*(mutant.name for mutant in chosen), sep="\n")
         return 0
     if not args.build or not (args.build / "build.ninja").exists():
         parser.error("give a build directory, such as build/none")
     check(chosen)
+    if args.simulator:
+        return simulator.hunt(args.build.resolve(), chosen, args.seeds)
     caught = sum(is_caught(args.build.resolve(), mutant) for mutant in chosen)
     print(f"{caught} of {len(chosen)} mutants were caught")
     return int(caught < len(chosen))

@@ -32,6 +32,7 @@ FIRST_SEEDS = 100  # they catch most mutants, and take less time than the slow w
 class Mutant:
     def __init__(self, name, file):
         self.name, self.file, self.old, self.new, self.test = name, file, [], [], ''
+        self.simulator = ''
 
 
 def read_mutants(path):
@@ -47,6 +48,8 @@ def read_mutants(path):
             mutants[-1].new.append(line[2:])
         elif line.startswith('test '):  # only tests/mutants/run.py uses it
             mutants[-1].test = line[5:]
+        elif line.startswith('simulator '):  # likewise
+            mutants[-1].simulator = line[10:]
         elif line and not line.startswith('#'):
             sys.exit(f'{path}:{number}: not a mutant: {line}')
     return mutants

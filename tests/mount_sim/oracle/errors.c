@@ -50,6 +50,12 @@ static bool is_left_in_doubt(const struct call *call)
            (has_met(call, FAULT_LATE) || has_met(call, FAULT_ELECTION));
 }
 
+static bool is_delayed(const struct call *call, const char *excuse)
+{
+    return was_troubled(call, call->node) || is_left_in_doubt(call) ? excused(excuse)
+                                                                    : waits_for_writer(call);
+}
+
 static bool explains(const struct call *call)
 {
     const bool changes = call_may_change(call);
@@ -57,12 +63,9 @@ static bool explains(const struct call *call)
     case EINTR:
         return call->was_signalled && excused("killed");
     case ETIMEDOUT:
-        return was_troubled(call, call->node) || is_left_in_doubt(call)
-                   ? excused(changes ? "change-times-out" : "read-times-out")
-                   : waits_for_writer(call);
+        return is_delayed(call, changes ? "change-times-out" : "read-times-out");
     case EROFS:
-        return changes && (was_troubled(call, call->node) ? excused("change-not-sent")
-                                                          : waits_for_writer(call));
+        return changes && is_delayed(call, "change-not-sent");
     case ENOSPC:
         return changes && has_met(call, FAULT_FULL) && excused("disks-full");
     default:
