@@ -196,14 +196,11 @@ static void start_anew(unsigned level, enum consistency consistency)
     start_nodes(dir, level, consistency);
 }
 
-/* The query opens a second reader. A short write-ahead log is quick to put back. */
+/* A short write-ahead log is quick to put back. */
 static void save_store(struct call *call)
 {
-    struct store_holder holder;
-    uint32_t count;
     store_never_wait(false);
-    store_lock_holders(call->node->store, &holder, 1, &count);
-    statements_prepare_all();
+    statements_prepare_all(call->node->store);
     store_save(call->node->store);
     store_truncate_wal(call->node->store);
     store_save(call->node->store);

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 #include "cluster/statements.h"
 
+#include <string.h>
+
 #include "machine/daemon.h"
 #include "machine/wrap.h"
-#include "store/sqlite/sql.h"
+#include "schedule/outcome.h"
+#include "store/sqlite/readers.h"
+#include "store/store_state.h"
 
-enum { MOST_CONNECTIONS = 32 }; /* further ones are only slower */
+enum { READERS = 4, MOST_CONNECTIONS = 32 }; /* further ones are only slower */
 
 static struct connection {
     struct sql *sql; /* NULL: the slot is free */
@@ -46,8 +50,20 @@ static void prepare(struct sql *sql)
                                &sql->statements[slot], NULL);
 }
 
-void statements_prepare_all(void)
+static void open_readers(struct readers *readers)
 {
+    struct sql *taken[READERS];
+    int error;
+    for (int i = 0; i < READERS; i++)
+        if (!(taken[i] = readers_take(readers, &error)))
+            fail("simulator: no reader: %s", strerror(-error));
+    for (int i = 0; i < READERS; i++)
+        readers_give(readers, taken[i]);
+}
+
+void statements_prepare_all(struct store *store)
+{
+    open_readers(store->readers);
     for (struct connection *c = connections; c < connections + MOST_CONNECTIONS; c++)
         if (c->sql && c->daemon == daemon_current())
             prepare(c->sql);

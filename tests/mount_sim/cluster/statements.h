@@ -7,7 +7,9 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_CLUSTER_STATEMENTS_H
 #define RAFTFS_TESTS_MOUNT_SIM_CLUSTER_STATEMENTS_H
 
-/* On all connections of the caller's daemon. None may be in use. */
-void statements_prepare_all(void);
+struct store;
+
+/* Opens a few readers, and prepares on all connections of the caller's daemon. None is in use. */
+void statements_prepare_all(struct store *store);
 
 #endif

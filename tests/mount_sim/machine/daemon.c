@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "machine/daemon.h"
 
+#include <string.h>
 #include <unistd.h>
 
 #include "base/memory.h"
@@ -19,6 +20,7 @@ static size_t global_words(void)
     return ((uintptr_t)daemon_globals_end - (uintptr_t)daemon_globals_begin) / sizeof(uint64_t);
 }
 
+#ifdef __SANITIZE_ADDRESS__
 /* Not memcpy(), since ASan's red zones lie between the variables. */
 __attribute__((no_sanitize("address", "undefined"))) static void copy_globals(volatile uint64_t *to,
                                                                               const uint64_t *from)
@@ -26,6 +28,12 @@ __attribute__((no_sanitize("address", "undefined"))) static void copy_globals(vo
     for (size_t i = 0, words = global_words(); i < words; i++)
         to[i] = from[i];
 }
+#else
+static void copy_globals(uint64_t *to, const uint64_t *from)
+{
+    memcpy(to, from, global_words() * sizeof(*to));
+}
+#endif
 
 static uint64_t *duplicate_globals(const uint64_t *from)
 {

@@ -20,7 +20,7 @@ struct descriptors {
     bool closes_on_exec[FDS];
 };
 
-static unsigned pollers; /* in poll(2): any change wakes them */
+static const char pollers; /* what the fibers in poll(2) wait for */
 
 static struct descriptors *table_of(struct daemon *daemon)
 {
@@ -39,12 +39,18 @@ void description_unref(struct description *d)
         d->type->close(d);
 }
 
+static bool is_broken(struct description *d)
+{
+    return description_poll(d) & (POLLERR | POLLHUP);
+}
+
+/* A keeper polls the connection only for its end, and is not woken for each request. */
 void description_changed(struct description *d)
 {
     fiber_wake(d->poller);
     if (!(d->flags & O_NONBLOCK))
         fiber_wake(d);
-    if (pollers)
+    if (d->polled_events & (POLLIN | POLLOUT) || (d->polled_events && is_broken(d)))
         fiber_wake(&pollers);
 }
 
@@ -212,7 +218,9 @@ static int poll_once(struct pollfd *fds, nfds_t count)
     for (struct pollfd *p = fds; p < fds + count; p++) {
         struct description *d = descriptor_find(p->fd, NULL);
         p->revents = (short)(d ? description_poll(d) & (p->events | POLLERR | POLLHUP) : 0);
-        if (!d && p->fd >= 0)
+        if (d)
+            d->polled_events |= p->events | POLLERR;
+        else if (p->fd >= 0)
             __real_poll(p, 1, 0);
         ready += p->revents != 0;
     }
@@ -223,10 +231,7 @@ int __wrap_poll(struct pollfd *fds, nfds_t count, int timeout_ms)
 {
     const uint64_t until_us = timeout_ms < 0 ? NEVER : clock_us + (uint64_t)timeout_ms * MS;
     int ready;
-    while ((ready = poll_once(fds, count)) == 0 && clock_us < until_us) {
-        pollers++;
+    while ((ready = poll_once(fds, count)) == 0 && clock_us < until_us)
         fiber_wait(&pollers, until_us);
-        pollers--;
-    }
     return ready;
 }

@@ -32,6 +32,7 @@ struct description {
     const struct description_type *type;
     int flags; /* as for F_GETFL */
     unsigned references;
+    int polled_events;  /* all that poll(2) has ever asked for */
     const void *poller; /* the loop that has last polled it; or NULL */
 };
 
