@@ -27,6 +27,10 @@ test('mount-sim-scripts', mount_sim, args: ['--timings', '3', meson.current_sour
   suite: 'mount-sim', timeout: 600)
 test('mount-sim-scripts-long', mount_sim, args: meson.current_source_dir() / 'scripts',
   suite: 'mount-sim-long', timeout: 600)
+test('mount-sim-replay', find_program('machine/replay.py'), args: [mount_sim, '21'],
+  suite: 'mount-sim', timeout: 600)
+test('mount-sim-replay-long', find_program('machine/replay.py'), args: [mount_sim, '140'],
+  suite: 'mount-sim-long', timeout: 600)
 
 foreach name, last : workload_seeds
   test('mount-sim-' + name, mount_sim, args: ['--workload', name, '1', last[0].to_string()],

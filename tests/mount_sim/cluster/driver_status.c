@@ -21,12 +21,16 @@ void drivers_choose_leases(void)
     leased_one_in = RANDOM_ONE_OF("read leases", 0, 0, 1, 1, 2);
 }
 
+static bool hear_each_other(int a, int b)
+{
+    return quorum_silent_since_us(a, b) == NEVER && quorum_silent_since_us(b, a) == NEVER;
+}
+
 static bool is_in_touch(const struct raft_driver *d)
 {
     const int node = d->host->node, leader = quorum_leader();
     return leader >= 0 && d->leader == id_of_node(leader) && d->term == quorum_term() &&
-           quorum_answers(leader) && quorum_silent_since_us(node, leader) == NEVER &&
-           quorum_silent_since_us(leader, node) == NEVER;
+           quorum_answers(leader) && hear_each_other(node, leader);
 }
 
 /* Raft commits nothing beyond a lease's index, so the last one is what a lease would say. */

@@ -86,6 +86,10 @@ static bool parse_option(struct schedule *s, struct words *line)
     } else if (words_skip(line, "leader")) {
         is_valid = words_take_node(line, NODES, &leader);
         s->cluster.leader = (unsigned)leader;
+    } else if (words_skip(line, "fallback")) {
+        s->cluster.consistency = CONSISTENCY_FALLBACK;
+    } else if (words_skip(line, "local")) {
+        s->cluster.consistency = CONSISTENCY_LOCAL;
     } else if (words_skip(line, "eager")) {
         s->cluster.is_eager = true;
     } else if (words_skip(line, "flush_locks_inode")) {
@@ -95,8 +99,9 @@ static bool parse_option(struct schedule *s, struct words *line)
     } else if (words_skip(line, "reuses_lock_owners")) {
         s->kernel.reuses_lock_owners = true;
     } else {
-        return words_refuse(line, "the options are timeout, lock_lease, level, leader, eager, "
-                                  "flush_locks_inode, reuses_pids and reuses_lock_owners");
+        return words_refuse(
+            line, "the options are timeout, lock_lease, level, leader, eager, "
+                  "fallback, local, flush_locks_inode, reuses_pids and reuses_lock_owners");
     }
     return is_valid;
 }
