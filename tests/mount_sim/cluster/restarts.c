@@ -31,6 +31,7 @@ static struct service {
     bool toggles_linger;  /* at the next exec */
     bool has_predecessor; /* the daemon has found a handover or a deposit */
     bool is_doomed;       /* SIGKILL is on its way */
+    uint64_t warned_us;
 } services[NODES];
 
 /* ---- Gaps ---- */
@@ -111,6 +112,17 @@ WRAP(void, node_restore_session, struct node *node)
 {
     services[fiber_node()].has_predecessor = mount_life_predecessor(host_current()->life);
     __real_node_restore_session(node);
+}
+
+WRAP(void, mount_report_missing_queue, uint32_t volume)
+{
+    services[fiber_node()].warned_us = clock_us;
+    __real_mount_report_missing_queue(volume);
+}
+
+uint64_t restarts_warned_us(int node)
+{
+    return services[node].warned_us;
 }
 
 void restarts_note_serving(struct host *host)

@@ -58,6 +58,9 @@ bool restarts_unmounted_between(int node, uint64_t from_us, uint64_t until_us);
 /* The same for any gap. */
 bool restarts_paused_between(int node, uint64_t from_us, uint64_t until_us);
 
+/* When a daemon of the node has last warned that an earlier one's queue may be lost; or 0. */
+uint64_t restarts_warned_us(int node);
+
 /* ---- For cluster/ ---- */
 
 /* Rows of fault_types. */

@@ -48,6 +48,26 @@ static const struct excuse {
      "Another node's request in the volume waits until the writer has committed its changes."},
 
     /* ---- Restarts, stops and crashes ---- */
+    {"mount-ended", "nodes.md",
+     "Waiting calls then fail with ECONNABORTED, and later ones with ENOTCONN."},
+    {"no-keeper", "nodes.md", "If both die at once, the mount ends."},
+    {"linger-over", "nodes.md", "The mount also ends if no daemon comes in time."},
+    {"change-at-crash", "nodes.md",
+     "It fails with ETIMEDOUT. It may have taken effect, but never twice."},
+    {"read-at-two-crashes", "nodes.md",
+     "If it is in flight at a second crash too, it fails with ETIMEDOUT or EINTR."},
+    {"value-at-crash", "nodes.md",
+     "Its descriptor gives ESTALE. The file keeps what was written so far"},
+    {"removed-at-crash", "nodes.md", "| a removed file, a special file, or a [truncation"},
+    {"version-at-crash", "nodes.md", "If the file has changed, reading on gives ESTALE."},
+    {"store-behind", "nodes.md",
+     "descriptors from before the crash give ESTALE on reads until the node has caught up"},
+    {"stop-counts-as-crash", "nodes.md",
+     "Requests are still in progress after twice `-o timeout` and 20 seconds"},
+    {"restart-refused", "consistency.md", "it is refused if calls still wait after 30 s"},
+    {"stop-drops-queue", "buffered.md",
+     "if the node stops without a quorum and without `stop=linger`, and then it exits with the "
+     "status 1"},
 
     {0},
 };

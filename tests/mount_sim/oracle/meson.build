@@ -7,6 +7,8 @@ oracle_sources = files(
   'model.c',
   'order_search.c',
   'precedence.c',
+  'restart_errors.c',
+  'restart_gaps.c',
   'topics.c',
   'values.c',
 )

@@ -61,5 +61,7 @@ void topics_judge(void);
 /* Each is also a row in topics.c. */
 extern const struct topic errors_topic;
 extern const struct topic files_topic;
+extern const struct topic restart_errors_topic;
+extern const struct topic restart_gaps_topic;
 
 #endif

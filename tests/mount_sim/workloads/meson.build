@@ -2,6 +2,8 @@ workload_sources = files(
   'file_commands.c',
   'files.c',
   'plan.c',
+  'restart_faults.c',
+  'restarts.c',
   'swarm.c',
   'workloads.c',
 )
@@ -9,4 +11,5 @@ workload_sources = files(
 # The seeds from 1 to the first number are in the short run, and those up to the second in the long one.
 workload_seeds = {
   'files': [200, 1500],
+  'restarts': [100, 1000],
 }

@@ -9,6 +9,7 @@
 
 const struct workload *const workloads[] = {
     &files_workload,
+    &restarts_workload,
     NULL,
 };
 

@@ -15,6 +15,7 @@ struct workload {
 
 /* Each is also a row in workloads.c and in meson.build. */
 extern const struct workload files_workload;
+extern const struct workload restarts_workload;
 
 /* NULL ends it. */
 extern const struct workload *const workloads[];

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * restart_errors.c - the errors that a crash or a stop may cause. A restart in place causes none.
+ *
+ * Whether a gap (cluster/restarts.h) may cost the session or the mount is judged in restart_gaps.c.
+ * The oracles of locks and of buffered volumes know who gets EIO afterwards.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <string.h>
+
+#include "cluster/restarts.h"
+#include "machine/clock.h"
+#include "oracle/excuses.h"
+#include "oracle/topics.h"
+#include "schedule/schedule.h"
+
+/* By then an idle writer's deferred change has been committed, and its rewrite has ended. */
+enum { SETTLED_US = 2 * SECOND };
+
+static bool is_taken_over(const struct gap *gap)
+{
+    return gap->keeps_mount && !gap->is_continued;
+}
+
+/* ---- A mount that has ended ---- */
+
+/* A working directory is inherited. */
+static uint64_t entered_mount_us(const struct call *call)
+{
+    if (call->file)
+        return call->file->open->begin.us;
+    const struct process_record *first = call->process;
+    while (first->parent)
+        first = first->parent;
+    return first->born.us;
+}
+
+static bool has_lost_mount(const struct call *call)
+{
+    return restarts_unmounted_between(call->node, entered_mount_us(call), call->end.us);
+}
+
+/* ---- Requests in flight ---- */
+
+static bool is_change(const struct call *call, const struct call_request *request)
+{
+    switch (request->opcode) {
+    case FUSE_LOOKUP:
+    case FUSE_GETATTR:
+    case FUSE_GETXATTR:
+    case FUSE_READ:
+    case FUSE_GETLK:
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+        return false;
+    case FUSE_OPEN:
+        return (call->flags & O_TRUNC) && (call->flags & O_ACCMODE) != O_WRONLY;
+    default:
+        return call_may_change(call);
+    }
+}
+
+/* A stop that counts as a crash is one too. */
+static unsigned count_crashes(int node, const struct call_request *request)
+{
+    unsigned count = 0;
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == node && is_taken_over(gap) && request->read_us <= gap->served_us &&
+            request->answered_us >= gap->began_us)
+            count += gap->crashes + (gap->cause == GAP_PLANNED_STOP);
+    return count;
+}
+
+static bool was_in_flight(const struct call *call)
+{
+    list_for_each_entry (const struct call_request, request, &call->requests, link) {
+        if (request->error != call->result)
+            continue;
+        const unsigned crashes = count_crashes(call->node, request);
+        if (crashes > 0 && call->result == -ETIMEDOUT && is_change(call, request))
+            return excused("change-at-crash");
+        if (crashes > 1)
+            return excused("read-at-two-crashes");
+    }
+    return false;
+}
+
+/* ---- What only the dead daemon knew ---- */
+
+static bool names(const struct call *call, const char *path)
+{
+    return (call->path && strcmp(call->path, path) == 0) ||
+           (call->new_path && strcmp(call->new_path, path) == 0);
+}
+
+/* A file that was renamed may have been removed under its new name. */
+static bool may_be_removed(const struct open_record *file, const struct gap *gap)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if ((call->kind == CALL_UNLINK || call->kind == CALL_RENAME) &&
+            names(call, file->open->path) && call->begin.us <= gap->served_us)
+            return true;
+    return false;
+}
+
+static bool begins_value(const struct call *call)
+{
+    if (call->kind == CALL_OPEN)
+        return call->file->was_created || (call->flags & O_TRUNC);
+    return call->kind == CALL_TRUNCATE && call->length == 0;
+}
+
+/* Its change was deferred, or its rewrite in progress. */
+static bool may_be_writing_value(const struct open_record *file, const struct gap *gap)
+{
+    bool is_writing = false, has_failed = false;
+    uint64_t active_us = 0;
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (call->file != file || call->begin.us > gap->served_us)
+            continue;
+        const bool has_succeeded = call->result >= 0 && call->end.us < gap->began_us;
+        const bool ends_value = call->kind == CALL_FSYNC ||
+                                (call->kind == CALL_WRITE && (file->open->flags & O_APPEND));
+        is_writing = begins_value(call) || (is_writing && !(ends_value && has_succeeded));
+        has_failed |= call->result < 0 && call->end.us < gap->began_us;
+        if (call->end.us < gap->began_us || call->begin.us < gap->gone_us)
+            active_us = call->end.us > active_us ? call->end.us : active_us;
+    }
+    return is_writing &&
+           (has_failed || active_us + SETTLED_US > gap->began_us ||
+            schedule_is_buffered(history.schedule, file->open->path) || fault_record(1) != NULL);
+}
+
+static bool has_changed(const struct call *read)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call_may_change(call) && names(call, read->path) && call->begin.order < read->end.order)
+            return true;
+    return false;
+}
+
+/* It has waited for a store that is behind, for as long as a new daemon lets it. */
+static bool is_store_behind(const struct call *call, const struct gap *gap)
+{
+    return (call->kind == CALL_READ || call->kind == CALL_STAT || call->kind == CALL_OTHER_READ) &&
+           cluster_was_troubled(call->node, gap->served_us, call->end.us);
+}
+
+static bool is_stale(const struct call *call)
+{
+    const struct open_record *file = call->file;
+    list_for_each_entry (const struct gap, gap, &gaps, link) {
+        if (gap->node != call->node || !is_taken_over(gap) || file->opened_us > gap->served_us ||
+            call->end.us < gap->began_us)
+            continue;
+        if (may_be_writing_value(file, gap))
+            return excused("value-at-crash");
+        if (may_be_removed(file, gap) || file->open->path[0] == '.')
+            return excused("removed-at-crash");
+        if (call->kind == CALL_READ && call->offset > 0 && has_changed(call))
+            return excused("version-at-crash");
+        if (is_store_behind(call, gap))
+            return excused("store-behind");
+    }
+    return false;
+}
+
+/* ---- The topic ---- */
+
+static bool explains(const struct call *call)
+{
+    switch (-call->result) {
+    case ENOTCONN:
+    case ECONNABORTED:
+        return has_lost_mount(call) && excused("mount-ended");
+    case ETIMEDOUT:
+    case EINTR:
+        return was_in_flight(call);
+    case ESTALE:
+        return call->file && is_stale(call);
+    default:
+        return false;
+    }
+}
+
+/* A stop commits the creations that are deferred. */
+static bool disturbs(const struct open_record *file)
+{
+    const uint64_t closed_us = file->last_close ? file->last_close->end.us : NEVER;
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == file->open->node && gap->began_us <= closed_us &&
+            gap->served_us >= file->open->begin.us && file->was_created &&
+            (gap->cause == GAP_PLANNED_STOP || gap->cause == GAP_STOP))
+            return true;
+    return false;
+}
+
+const struct topic restart_errors_topic = {.explains = explains, .disturbs = disturbs};

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * restart_gaps.c - what a gap (cluster/restarts.h) must keep, and what a daemon must tell of it.
+ *
+ * The other topics take from a gap what the daemons have made of it. This one fails the run if that
+ * is less than its cause allows.
+ */
+#include <string.h>
+
+#include "cluster/log.h"
+#include "cluster/restarts.h"
+#include "machine/clock.h"
+#include "oracle/excuses.h"
+#include "oracle/topics.h"
+#include "schedule/outcome.h"
+#include "schedule/schedule.h"
+
+/* A stop gives its requests at least the first, and a restart the second. */
+enum { STOP_PATIENCE_US = 20 * SECOND, RESTART_PATIENCE_US = 30 * SECOND };
+
+/* A call may wait for any node's rewrite or buffered changes. */
+static bool was_any_troubled(const struct gap *gap, uint64_t until_us)
+{
+    for (int node = 0; node < NODES; node++)
+        if (cluster_was_troubled(node, gap->began_us, until_us) ||
+            (node != gap->node && restarts_paused_between(node, gap->began_us, until_us)))
+            return true;
+    return false;
+}
+
+static bool has_outwaited_keeper(const struct gap *gap)
+{
+    return gap->served_us - gap->began_us >= (uint64_t)LINGER_MS * MS;
+}
+
+static void judge_mount(const struct gap *gap)
+{
+    if (gap->keeps_mount || gap->cause == GAP_STOP)
+        return;
+    if (gap->lacked_keeper && (gap->crashes || gap->cause == GAP_PLANNED_STOP))
+        excused("no-keeper");
+    else if (has_outwaited_keeper(gap))
+        excused("linger-over");
+    else
+        fail("the mount of n%d has not outlived its daemon", gap->node + 1);
+}
+
+static void judge_session(const struct gap *gap)
+{
+    if (gap->is_continued || !gap->keeps_mount || gap->crashes)
+        return;
+    if (gap->cause != GAP_PLANNED_STOP || gap->gone_us - gap->began_us < STOP_PATIENCE_US ||
+        !was_any_troubled(gap, gap->gone_us))
+        fail("a restart or a planned stop of n%d counts as a crash", gap->node + 1);
+    excused("stop-counts-as-crash");
+}
+
+static void judge_refusal(const struct gap *gap)
+{
+    if (gap->gone_us != NEVER)
+        return;
+    if (gap->served_us - gap->began_us < RESTART_PATIENCE_US ||
+        !was_any_troubled(gap, gap->served_us))
+        fail("n%d refuses to restart", gap->node + 1);
+    excused("restart-refused");
+}
+
+static void judge_exit(const struct gap *gap)
+{
+    if (gap->has_failed && !was_any_troubled(gap, gap->served_us))
+        fail("a stop of n%d exits with an error, although it had a quorum", gap->node + 1);
+    if (gap->has_failed)
+        excused("stop-drops-queue");
+}
+
+/* A delegation's number is the index of its TAKE. If a mount has ended since, so has its queue. */
+static void judge_warning(const struct log_entry *entry)
+{
+    if (entry->node < 0 || strcmp(command_name(&entry->command), "RETURN") != 0)
+        return;
+    const struct log_entry *take = log_entry(entry->command.ticket);
+    list_for_each_entry (const struct gap, gap, &gaps, link) {
+        if (gap->node != entry->node || gap->keeps_mount || gap->began_us < take->committed_us ||
+            gap->served_us > entry->proposed_us)
+            continue;
+        if (restarts_warned_us(gap->node) < gap->began_us)
+            fail("n%d does not warn that buffered changes may be lost", gap->node + 1);
+        tally("gap", "a later daemon warns");
+    }
+}
+
+static void judge(void)
+{
+    static const char *const causes[] = {[GAP_RESTART] = "restart",
+                                         [GAP_PLANNED_STOP] = "planned stop",
+                                         [GAP_STOP] = "stop",
+                                         [GAP_CRASH] = "crash"};
+    list_for_each_entry (const struct gap, gap, &gaps, link) {
+        tally(gap->crashes > (gap->cause == GAP_CRASH) ? "gap with a further crash" : "gap",
+              causes[gap->cause]);
+        judge_mount(gap);
+        judge_session(gap);
+        judge_refusal(gap);
+        judge_exit(gap);
+    }
+    for (uint64_t index = 1; !list_is_empty(&gaps) && index <= log_last_index(); index++)
+        judge_warning(log_entry(index));
+}
+
+const struct topic restart_gaps_topic = {.judge = judge};
