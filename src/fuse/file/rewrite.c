@@ -574,6 +574,12 @@ static void add_to_copy(struct handle *handle, const struct command *write)
     w->copy_bytes = end > w->copy_bytes ? end : w->copy_bytes;
 }
 
+static bool is_intact(const struct handle *handle)
+{
+    const struct rewriter *w = &handle->rewriter;
+    return w->may_be_intact && handle->inode->emptied_version <= w->base_version;
+}
+
 void rewrite_write(struct request *r, struct command *command)
 {
     struct handle *handle = r->handle;
@@ -602,7 +608,8 @@ void rewrite_write(struct request *r, struct command *command)
     add_to_copy(handle, command);
     if (rewrite_is_displaced(w->state)) /* holding an open might stall a value half way */
         handle->inode->chained_us = 0;
-    if (rewrite_is_displaced(w->state) && !w->copy_lost) {
+    w->may_be_intact = is_intact(handle);
+    if (rewrite_is_displaced(w->state) && !w->copy_lost && !w->may_be_intact) {
         command->flags |= COMMAND_TRUNCATE;
         command->offset = 0;
         command->data = w->copy;
@@ -622,6 +629,7 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
      */
     bool mixed =
         claimed ? w->expects_empty && meets_other_value(handle) : rewrite_is_displaced(w->state);
+    mixed = mixed || (w->may_be_intact && !is_intact(handle));
     bool again = status == 0 && mixed && !w->copy_lost;
     w->writing = false;
     if (status == 0)
@@ -630,6 +638,7 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
         note_claimed(handle, status, result);
     if (status == 0) {
         w->written = true;
+        w->may_be_intact = false;
         rewrite_step(&w->state,
                      again && rewrite_is_active(w->state) ? REWRITE_ON_MIX : REWRITE_ON_INTACT);
         w->idle_ms = 0;
@@ -650,15 +659,17 @@ void rewrite_save_all(struct mount *m, struct handover *h)
 {
     list_for_each_entry (const struct handle, handle, &m->files.handles, of_mount) {
         const struct rewriter *w = &handle->rewriter;
-        /* The leader may end its claim in the gap of a stop, so it has to restore its value. */
-        const bool is_displaced = rewrite_is_displaced(w->state) || is_left_to_successor(m, w);
+        const bool is_left = !rewrite_is_displaced(w->state) && is_left_to_successor(m, w);
+        const bool is_displaced = rewrite_is_displaced(w->state) || is_left;
+        const uint64_t base_version = is_left ? handle->inode->emptied_version : w->base_version;
         const struct handover_rewrite record = {.handle = handle->id.key,
                                                 .is_rewrite = rewrite_is_active(w->state),
                                                 .written = w->written,
                                                 .has_turn = rewrite_has_turn(w->state),
                                                 .has_claim = rewrite_has_claim(w->state),
                                                 .displaced = is_displaced,
-                                                .base_version = w->base_version,
+                                                .may_be_intact = is_left || w->may_be_intact,
+                                                .base_version = base_version,
                                                 .base_plain_changes = w->base_plain_changes,
                                                 .truncated_another = w->truncated_another,
                                                 .copy_lost = w->copy_lost,
@@ -707,6 +718,7 @@ void rewrite_restore_all(struct mount *m, const struct handover *h)
                                               .data_bytes = (uint32_t)cursor.data_bytes});
         w->written = record.written;
         w->guessed = record.guessed;
+        w->may_be_intact = record.may_be_intact;
         handle_set_owes_close(handle, owes_close(handle, &record));
         restore_state(handle, &record);
         w->base_version = record.base_version;

@@ -40,6 +40,9 @@
  * write restores that. So the file always holds the start of one value, and the last writer's value
  * stays. Beyond 128 MiB of copies on a mount, values over 16 KiB get none, and are not restored.
  *
+ * The leader may end a claim in the gap of a planned stop. So an idle rewrite is handed over as
+ * displaced, but restores its value only if the file has been emptied since.
+ *
  * Before feature level 2 there are no turns, and only the first of these rules applies.
  *
  * Thread: the loop's.
@@ -68,6 +71,7 @@ struct rewriter {
     uint64_t base_version;
     uint32_t base_plain_changes;
     bool truncated_another; /* which shares its turn, and goes on writing the rest of its value */
+    bool may_be_intact;     /* it counts as displaced only for the gap of a planned stop */
 
     uint8_t *copy;
     size_t copy_bytes;
