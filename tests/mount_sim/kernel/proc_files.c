@@ -55,7 +55,8 @@ static bool parse_path(const char *path, struct proc_path *out)
     if (strncmp(path, prefix, strlen(prefix)) != 0)
         return false;
     const long id = strtol(path + strlen(prefix), &end, 10);
-    fiber_preempt();
+    if (id >= KERNEL_FIRST_PID) /* a daemon reads its own files within pthread_once() */
+        fiber_preempt();
     const struct task *t = id > 0 ? proc_find_task((pid_t)id) : NULL;
     *out = (struct proc_path){.task = t, .name = *end ? end + 1 : end, .link = -1};
     if (t && strncmp(out->name, links, strlen(links)) == 0) {
@@ -273,5 +274,9 @@ WRAP(ssize_t, readlink, const char *path, char *out, size_t bytes)
     struct proc_path parsed;
     if (strcmp(path, "/proc/self") == 0)
         return snprintf(out, bytes, "%d", getpid());
-    return parse_path(path, &parsed) ? fail_with(-ENOENT) : __real_readlink(path, out, bytes);
+    if (!parse_path(path, &parsed))
+        return __real_readlink(path, out, bytes);
+    if (parsed.status < 0 || strcmp(parsed.name, "ns/user") != 0)
+        return fail_with(parsed.status < 0 ? parsed.status : -ENOENT);
+    return snprintf(out, bytes, "user:[1]");
 }

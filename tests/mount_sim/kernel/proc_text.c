@@ -52,7 +52,7 @@ bool proc_is_closed(const struct task *t, const char *name)
 {
     return t->process->obstacles.visibility != TASK_VISIBLE &&
            (strncmp(name, "fd", strlen("fd")) == 0 || strcmp(name, "maps") == 0 ||
-            strcmp(name, "syscall") == 0);
+            strcmp(name, "syscall") == 0 || strcmp(name, "ns/user") == 0);
 }
 
 long proc_descriptors_end(const struct task *t)
@@ -110,11 +110,12 @@ static int print_status(const struct task *t, char *text)
     const struct task_group *p = t->process;
     return sprintf(text,
                    "Name:\tsh\nUmask:\t%04o\nState:\t%c\nTgid:\t%d\nPid:\t%d\nPPid:\t%d\n"
-                   "Uid:\t%u\t%u\t%u\t%u\nGid:\t%u\t%u\t%u\t%u\nGroups:\t\nThreads:\t%d\n"
+                   "Uid:\t%u\t%u\t%u\t%u\nGid:\t%u\t%u\t%u\t%u\nGroups:\t\n%sThreads:\t%d\n"
                    "SigPnd:\t%016x\nShdPnd:\t%016x\nSigBlk:\t0000000000000000\n"
                    "CapEff:\t%s\nCapAmb:\t0000000000000000\n",
                    TASK_UMASK, state_of(t), p->id, t->id, parent_of(t), p->user, p->user, p->user,
-                   p->user, p->group, p->group, p->group, p->group, thread_count(t),
+                   p->user, p->group, p->group, p->group, p->group,
+                   t->phase == TASK_LIVES ? "VmExe:\t120 kB\n" : "", thread_count(t),
                    t->must_exit ? KILL_BIT : 0, p->is_killed ? KILL_BIT : 0,
                    p->user ? "0000000000000000" : "000001ffffffffff");
 }
