@@ -41,7 +41,9 @@ extern const struct {
 void __gcov_dump(void); /* only GCC has its header */
 void __real___gcov_init(void *object);
 void __wrap___gcov_init(void *object);
-__typeof__(posix_spawn) __real_posix_spawn, __wrap_posix_spawn;
+__typeof__(posix_spawn) __real_posix_spawn;
+__typeof__(posix_spawn) __wrap_posix_spawn __attribute__((weak)); /* mount_sim has its own */
+__typeof__(syscall) __real_syscall __attribute__((weak));         /* only mount_sim wraps it */
 
 void __wrap___gcov_init(void *object)
 {
@@ -76,15 +78,16 @@ int __wrap_posix_spawn(pid_t *child, const char *path, const posix_spawn_file_ac
 static long map_counters(const char *path)
 {
     long size = counters_end - counters_begin, result = -1;
-    long fd = syscall(SYS_openat, AT_FDCWD, path, O_RDWR | O_CREAT | O_NOFOLLOW, 0666);
+    __typeof__(syscall) *call = __real_syscall ? __real_syscall : syscall;
+    long fd = call(SYS_openat, AT_FDCWD, path, O_RDWR | O_CREAT | O_NOFOLLOW, 0666);
 
     if (fd < 0)
         return -1;
-    syscall(SYS_fchmod, fd, 0666); /* for the test's other users; only the first may */
-    if (syscall(SYS_ftruncate, fd, size) == 0)
-        result = syscall(SYS_mmap, counters_begin, size, PROT_READ | PROT_WRITE,
-                         MAP_SHARED | MAP_FIXED, fd, 0L);
-    syscall(SYS_close, fd);
+    call(SYS_fchmod, fd, 0666); /* for the test's other users; only the first may */
+    if (call(SYS_ftruncate, fd, size) == 0)
+        result = call(SYS_mmap, counters_begin, size, PROT_READ | PROT_WRITE,
+                      MAP_SHARED | MAP_FIXED, fd, 0L);
+    call(SYS_close, fd);
     return result;
 }
 

@@ -6,6 +6,7 @@
     unit                runs the unit tests, fuzzers and scripts
     e2e I/N [ARGUMENT]  runs the Ith of N slices of CI's end-to-end test files; pytest gets the arguments
     report N            adds up `unit` and the N slices in build/results/coverage
+    simulator [SEEDS]   builds and runs the mount's simulator; prints its share of each folder of src/fuse
 
 A part fails if one of its tests fails. It replaces only its own result, so parts can run side by side.
 The report demands no percentage. counters.c says how a killed daemon is counted.
@@ -24,12 +25,15 @@ import tempfile
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 HERE = Path(__file__).resolve().parent
 TOP = HERE.parents[1]
 BUILD = TOP / "build/coverage"
 PARTS = BUILD / "parts"
 RESULTS = TOP / "build/results/coverage"
+SIMULATOR = "tests/mount_sim/mount_sim"
+SEEDS = 10000
 WORKERS = 2 * (os.cpu_count() or 1)
 # One forbids the core to import libgcov, and the other links without it. Neither runs this build.
 NOT_WITH_GCOV = {"core-is-pure", "script-mutants"}
@@ -47,7 +51,7 @@ def run(*argv: str | Path) -> str:
 
 # ---- The build ----
 
-def build() -> int:
+def build(*targets: str) -> int:
     """Without optimization, since gcov does not count the calls of a function that is inlined."""
     source, script = HERE / "counters.c", HERE / "counters.ld"
     # Ninja does not know these files, but links again when the object's name changes.
@@ -60,7 +64,7 @@ def build() -> int:
         "-Dtests=enabled", "-Dhooks=true", "-Db_coverage=true", "-Doptimization=0", "-Ddebug=false",
         f"-Dc_args=-fdata-sections -fprofile-update=atomic -fprofile-exclude-files={UNCOUNTED}",
         f"-Dc_link_args={link_args}")
-    run("ninja", "-C", BUILD)
+    run("ninja", "-C", BUILD, *targets)
     return 0
 
 
@@ -162,7 +166,35 @@ def e2e(index: int, count: int, arguments: list[str]) -> int:
                                 "-m", "not release", *files, *arguments], env=environment)
 
 
+def simulator(seeds: int) -> int:
+    build(SIMULATOR)
+    with measured("simulator") as environment:
+        statuses = [subprocess.call([BUILD / SIMULATOR, "--brief", f"--jobs={os.cpu_count() or 1}", *runs],
+                                    cwd=TOP, env=environment)
+                    for runs in (["tests/mount_sim/scripts"], [f"--failures={seeds}", "1", str(seeds)])]
+    print_shares(json.loads((PARTS / "simulator.json").read_text())["files"])
+    return max(statuses)
+
+
 # ---- The report ----
+
+def print_shares(files: list[dict[str, Any]]) -> None:
+    """Of the folders of src/fuse."""
+    counts: dict[str, list[int]] = collections.defaultdict(list)
+    missed = []
+    for file in sorted(files, key=lambda file: os.path.dirname(file["file"])):
+        if file["file"].startswith("src/fuse/"):
+            lines = [line for line in file["lines"] if not line["gcovr/noncode"]]
+            counts[str(Path(file["file"]).parent)] += [line["count"] for line in lines]
+            if numbers := [str(line["line_number"]) for line in lines if not line["count"]]:
+                missed.append(f"{file['file']}: {' '.join(numbers)}\n")
+    counts["src/fuse/**"] = [count for own in counts.values() for count in own]
+    for folder, own in counts.items():
+        reached = len(own) - own.count(0)
+        print(f"{folder:20} {reached:6} of {len(own):6} lines {reached / len(own):5.0%}")
+    (BUILD / "simulator-misses.txt").write_text("".join(missed))
+    print(f"{BUILD.relative_to(TOP)}/simulator-misses.txt has the others.")
+
 
 def write_reach(parts: list[str]) -> None:
     reach: dict[str, list[str]] = {source: [] for source in sorted(sources().values())}
@@ -209,7 +241,11 @@ def main() -> int:
     sliced.add_argument("slice", type=parse_slice, metavar="I/N")
     sliced.add_argument("arguments", nargs=argparse.REMAINDER, help="for pytest, such as --junitxml PATH")
     commands.add_parser("report").add_argument("count", type=int, metavar="N")
+    simulated = commands.add_parser("simulator")
+    simulated.add_argument("seeds", type=int, nargs="?", default=SEEDS, metavar="SEEDS")
     args = parser.parse_args()
+    if args.command == "simulator":
+        return simulator(args.seeds)
     if args.command == "build":
         return build()
     if args.command == "report":

@@ -10,7 +10,7 @@ subdir('drift')
 sources = [files('main.c'), machine_sources, cluster_sources, kernel_sources, schedule_sources,
   workload_sources, oracle_sources, drift_sources]
 
-# The functions that machine/wrap.h replaces. After adding one to a file, run `meson setup --reconfigure`.
+# The functions that machine/wrap.h replaces.
 wrap_args = []
 foreach name : run_command('sed', '-nE', 's/^WRAP\\([^,]*, (\\w+).*/\\1/p', sources,
     check: true).stdout().split()
@@ -23,6 +23,7 @@ mount_sim = executable('mount_sim', sources, include_directories: [inc, include_
 
 test('mount-sim-excuses', mount_sim, args: ['--excuses', meson.project_source_root() / 'docs/reference'],
   suite: 'mount-sim')
+test('mount-sim-itself', find_program('self_test.py'), args: mount_sim, suite: 'mount-sim', timeout: 600)
 test('mount-sim-scripts', mount_sim, args: ['--timings', '3', meson.current_source_dir() / 'scripts'],
   suite: 'mount-sim', timeout: 600)
 test('mount-sim-scripts-long', mount_sim, args: meson.current_source_dir() / 'scripts',

@@ -40,6 +40,7 @@ SHIPPED = SOURCE + "README.md CONTRIBUTING.md LICENSE debian docs examples packa
 E2E = SHIPPED + ("tests/e2e tests/bench tests/consul tests/faults tests/model tests/sequences "
                  "tests/mount_sim/drift tests/mount_sim/kernel ")
 UNIT = "tests/meson.build tests/unit tests/fuzz tests/scripts tests/sim "
+MOUNT_SIM = "tests/meson.build tests/mount_sim docs/reference "
 EVERYTHING = SHIPPED + "tests .clang-format .clang-tidy .flake8 .github "
 
 # ---- Commands ----
@@ -96,6 +97,11 @@ def compute(sanitizer: str, suite: str) -> str:
     wrapper = shlex.quote("""sh -c '{ nice >/proc/self/autogroup; } 2>/dev/null; exec "$0" "$@"' """)
     return "ulimit -t 3600; " + meson_test(
         sanitizer, f"--suite {suite} --timeout-multiplier 0 --num-processes $(nproc) --wrapper {wrapper}")
+
+
+def mount_seeds(sanitizer: str, skipped: int, count: int) -> str:
+    """Fresh ones, for the mount's simulator."""
+    return f"build/{sanitizer}/tests/mount_sim/mount_sim --jobs $(nproc) $((seed + {skipped})) {count}"
 
 
 def daemons(first: str, second: str) -> str:
@@ -173,6 +179,7 @@ CI = [
         e2e(ON_PLAIN, "tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py"),
         "quick", needs=(BUILD,), inputs=E2E),
     Job("sim", compute("none", "sim"), "short sim", COMPUTES, (BUILD,), UNIT),
+    Job("mount-sim", compute("none", "mount-sim"), "short sim", COMPUTES, (BUILD,), MOUNT_SIM),
 
     PACKAGES,
     Job("glibc", f"packaging/check-glibc.sh {PACKAGED} "
@@ -200,6 +207,8 @@ CI = [
         (BUILD_ASAN,), UNIT),
     Job("sim-long", compute("none", "sim-long"), "long sim", COMPUTES, (BUILD,), UNIT),
     Job("sim-asan", compute(ASAN, "sim"), "long sim", COMPUTES, (BUILD_ASAN,), UNIT),
+    Job("mount-sim-long", compute("none", "mount-sim-long"), "long sim", COMPUTES, (BUILD,), MOUNT_SIM),
+    Job("mount-sim-asan", compute(ASAN, "mount-sim"), "long sim", COMPUTES, (BUILD_ASAN,), MOUNT_SIM),
     Job("e2e-linux-6.1", guest_e2e("6.1", OLD_KERNEL), "long kernel", ALONE, (BUILD,),
         E2E + "tests/kernels.sh", mounts=True),
 ]
@@ -222,6 +231,12 @@ CODE = [
         (BUILD,), UNIT),
     Job("sim-fresh-leases", "build/none/tests/sim/raft-sim --leases $seed-$((seed + 1999))", "deep/sim",
         COMPUTES, (BUILD,), UNIT),
+    *slices(6, lambda n, _: Job(f"mount-sim-fresh-{n}", mount_seeds("none", (n - 1) * 50000, 50000),
+                                "deep/mount-sim", COMPUTES, (BUILD,), MOUNT_SIM)),
+    Job("mount-sim-fresh-asan", mount_seeds(ASAN, 300000, 10000), "deep/mount-sim", COMPUTES, (BUILD_ASAN,),
+        MOUNT_SIM),
+    Job("mount-sim-mutants", "tests/mutants/run.py build/none --simulator --seeds 0 '*'", "deep/mount-sim",
+        COMPUTES, (BUILD,), MOUNT_SIM + "tests/mutants"),
     Job("sqlite-debian13", with_report("build/debian13/meson-logs/testlog.json", "tests/debian13.sh"),
         "deep/sqlite", inputs=SOURCE + UNIT + "tests/debian13.sh"),
     # The plans of the store's statements change between SQLite's releases.
@@ -340,8 +355,10 @@ COUNTED = [
 BLIND_SPOTS = [
     *slices(2, lambda n, _: Job(
         f"mutants-{n}", f"tests/mutants/run.py build/none $(tests/mutants/run.py --list | sed -n {n}~2p)",
-        "deep/mutants deep/model", needs=(BUILD,), inputs=E2E + UNIT + "tests/mutants")),
+        "deep/mutants deep/model", needs=(BUILD,), inputs=E2E + UNIT + MOUNT_SIM + "tests/mutants")),
     *COUNTED,
+    Job("coverage-simulator", "tests/coverage/run.py simulator", "deep/coverage", COMPUTES, (BUILD_COVERAGE,),
+        MOUNT_SIM),
     Job("coverage-report", "tests/coverage/run.py report 6", "deep/coverage", COMPUTES, tuple(COUNTED)),
 ]
 
@@ -357,6 +374,8 @@ SAMPLES = [
     Job("sim-sample", """build/none/tests/sim/raft-sim --seeds $((seed + 100000))-$((seed + 100999))
         build/none/tests/sim/raft-sim --leases $((seed + 100000))-$((seed + 100199))""",
         "release/sim", COMPUTES, (BUILD,), UNIT),
+    Job("mount-sim-sample", mount_seeds("none", 400000, 10000), "release/mount-sim", COMPUTES, (BUILD,),
+        MOUNT_SIM),
     sample("lapses", f"tests/model/run.py --phase lapses --count 10 {FRESH}"),
     sample("kills", f"tests/faults/kills.py --kills 3 {FRESH}"),
     sample("soak", f"tests/faults/soak.py --seconds 90 {FRESH}"),
@@ -371,7 +390,7 @@ SAMPLES = [
            (BUILD, BUILD_ASAN), ALONE),
     Job("mutants-sample",
         "tests/mutants/run.py build/none $(tests/mutants/run.py --list | sed -n $((seed % 10 + 1))~10p)",
-        "release/mutants", needs=(BUILD,), inputs=E2E + UNIT + "tests/mutants"),
+        "release/mutants", needs=(BUILD,), inputs=E2E + UNIT + MOUNT_SIM + "tests/mutants"),
 ]
 
 # ---- What users install ----

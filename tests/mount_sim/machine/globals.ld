@@ -1,13 +1,16 @@
-/* The files of src/ whose global variables belong to one process (daemon.h). */
+/*
+ * The files of src/ whose global variables belong to one process (daemon.h). In the coverage build
+ * each variable has its own section, and the counters in .bss.__gcov0.* must stay shared.
+ */
 SECTIONS {
     .daemon_globals : ALIGN(64) {
         daemon_globals_begin = .;
-        *base_thread.c.o(.data .data.rel .data.rel.local .bss)
-        *caller_inquiry.c.o(.data .data.rel .data.rel.local .bss)
-        *disk_disk_watch.c.o(.data .data.rel .data.rel.local) /* only its list of calls */
-        *disk_keep_free.c.o(.data .data.rel .data.rel.local .bss)
-        *keeper_supervisor.c.o(.data .data.rel .data.rel.local .bss)
-        *sqlite_shm.c.o(.data .data.rel .data.rel.local .bss)
+        *base_thread.c.o(.data* .bss .bss.[!_]*)
+        *caller_inquiry.c.o(.data* .bss .bss.[!_]*)
+        *disk_disk_watch.c.o(.data*) /* only its list of calls */
+        *disk_keep_free.c.o(.data* .bss .bss.[!_]*)
+        *keeper_supervisor.c.o(.data* .bss .bss.[!_]*)
+        *sqlite_shm.c.o(.data* .bss .bss.[!_]*)
         . = ALIGN(8);
         daemon_globals_end = .;
     }
