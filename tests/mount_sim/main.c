@@ -18,7 +18,7 @@
 #include "schedule/runner.h"
 #include "schedule/steps.h"
 
-enum { DEFAULT_TIMINGS = 20, MOST_JOBS = 99, MOST_SCRIPT_BYTES = 16 << 20 };
+enum { DEFAULT_TIMINGS = 20, MOST_SCRIPT_BYTES = 16 << 20 };
 
 static const char usage[] =
     "usage: mount_sim [OPTION]... FIRST [COUNT]   runs seeds; one without COUNT is traced\n"
@@ -109,7 +109,7 @@ static void take_option(int option)
             fail("there is no workload '%s'; --list names them", optarg);
         break;
     case 'j':
-        campaign.jobs = (unsigned)number_of(optarg, "--jobs", 1, MOST_JOBS);
+        campaign.jobs = (unsigned)number_of(optarg, "--jobs", 1, CAMPAIGN_MOST_JOBS);
         break;
     case 'f':
         campaign.most_failures = number_of(optarg, "--failures", 1, INT64_MAX);
@@ -218,6 +218,8 @@ static void take_seeds(char **words, int count)
 {
     if (count > 2)
         fail("give the first seed and a count, or scripts");
+    if (timings || timing != RUNNER_OWN_TIMING)
+        fail("a seed has one timing; --print gives its script, which can run under others");
     campaign.first_seed = number_of(words[0], "the first seed", 0, INT64_MAX);
     campaign.seed_count = count == 2 ? number_of(words[1], "the count", 1, INT64_MAX) : 1;
     if (count == 1 && !campaign.trace)
@@ -244,6 +246,8 @@ int main(int argc, char **argv)
         fail("give seeds or scripts\n\n%s", usage);
     if (strspn(argv[optind], "0123456789") == strlen(argv[optind])) {
         take_seeds(argv + optind, argc - optind);
+    } else if (campaign.workload || campaign.checks_reach || only_prints) {
+        fail("--workload, --reach and --print are for seeds, not for scripts");
     } else {
         for (int i = optind; i < argc; i++)
             add_path(argv[i]);

@@ -25,6 +25,53 @@ program reader on n2
     cat a = "new"
 """
 
+PROCESSES = """\
+program shell on n1
+    cat absent = ENOENT
+    && put skipped x
+    || put ran x
+    close 5 = EBADF
+    run strict = ENOENT
+    fork victim
+    after sleeps
+    kill victim
+    wait victim = EINTR
+    run threads = ok
+    stat skipped = ENOENT
+    stat ran = 1
+    cat shared = "ab"
+
+program strict
+    stop-on-error
+    cat absent
+    put skipped x
+
+program victim
+    setsid = ok
+    alarm 1ms
+    sleep 10s = EINTR
+    mark sleeps
+    after nothing
+    put skipped x
+
+program threads
+    open 3 shared O_WRONLY|O_CREAT|O_CLOEXEC
+    dup 3 4
+    thread first
+    wait first = ok
+    thread endless
+    exec
+    write 3 x = EBADF
+    write 4 b = 1
+
+program first
+    write 3 a
+
+program endless
+    await n3 installs
+    put skipped x
+"""
+
 
 class SelfTest(unittest.TestCase):
     def run_with(self, *arguments: str, status: int = 0) -> str:
@@ -53,8 +100,11 @@ class SelfTest(unittest.TestCase):
     def test_a_failure_is_shrunk_and_traced(self) -> None:
         output = self.run_script(FALSE_CLAIM, "--shrink", status=1)
         self.assertIn('line 13: reader\'s `cat a = "new"` gives "old"', output)
-        self.assertIn('\ntiming 0\n\nprogram reader on n2\n    cat a = "new"\n\n', output)
-        self.assertIn("reader's open of a on n2 = ENOENT", output)
+        self.assertIn('\ntiming 0\nfile a old\n\nprogram reader on n2\n    cat a = "new"\n\n', output)
+        self.assertIn('reader\'s read of a on n2: "old" = 3', output)
+
+    def test_programs_behave_as_in_a_shell(self) -> None:
+        self.run_script(PROCESSES, "--timings", "5")
 
     def test_an_error_needs_a_cause(self) -> None:
         output = self.run_script("directory d\nprogram p on n1\n    unlink d\n", "--brief", status=1)

@@ -40,6 +40,7 @@ struct job {
 };
 
 static struct totals *totals;
+static pid_t workers[CAMPAIGN_MOST_JOBS]; /* 0: it has ended */
 
 /* ---- A worker ---- */
 
@@ -228,7 +229,7 @@ static int remove_entry(const char *path, const struct stat *st, int kind, struc
 static void start_worker(const struct campaign *c, const char *top, unsigned number,
                          const sigset_t *signals)
 {
-    const pid_t worker = fork();
+    const pid_t worker = workers[number] = fork();
     if (worker < 0)
         fail("no process for a worker: %s", strerror(errno));
     if (worker > 0)
@@ -239,22 +240,33 @@ static void start_worker(const struct campaign *c, const char *top, unsigned num
     work(c, directory.data, &totals->tallies[number]);
 }
 
-/* False: one has died, or a signal has asked for an end. They die with this process. */
+/* False: one has died, or a signal has asked for an end. */
 static bool await_workers(unsigned count, const sigset_t *signals)
 {
-    while (count > 0) {
-        int status;
-        if (waitpid(-1, &status, WNOHANG) > 0) {
+    for (;;) {
+        bool is_any_left = false;
+        for (pid_t *worker = workers; worker < workers + count; worker++) {
+            int status = 0;
+            if (*worker && waitpid(*worker, &status, WNOHANG) > 0)
+                *worker = 0;
             if (status != 0)
                 return false;
-            count--;
-        } else {
-            const int number = sigwaitinfo(signals, NULL);
-            if (number > 0 && number != SIGCHLD)
-                return false;
+            is_any_left |= *worker != 0;
         }
+        if (!is_any_left)
+            return true;
+        const int number = sigwaitinfo(signals, NULL);
+        if (number > 0 && number != SIGCHLD)
+            return false;
     }
-    return true;
+}
+
+/* Their runs die with them. kill(2) would go to the simulated kernel. */
+static void end_workers(unsigned count)
+{
+    for (const pid_t *worker = workers; worker < workers + count; worker++)
+        if (*worker && sigqueue(*worker, SIGKILL, (union sigval){0}) == 0)
+            waitpid(*worker, NULL, 0);
 }
 
 int campaign_run(const struct campaign *c)
@@ -272,7 +284,7 @@ int campaign_run(const struct campaign *c)
     for (unsigned i = 0; i < c->jobs; i++)
         start_worker(c, top, i, &signals);
     const bool has_finished = await_workers(c->jobs, &signals);
-    totals->is_stopped = true;
+    end_workers(c->jobs);
     nftw(top, remove_entry, OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
     memory_free(top);
     if (has_finished)

@@ -12,6 +12,8 @@
 #include "schedule/outcome.h"
 #include "workloads/workloads.h"
 
+enum { CAMPAIGN_MOST_JOBS = 99 };
+
 struct script {
     const char *path, *text;
     uint64_t timing; /* its own, which comes first */

@@ -48,13 +48,20 @@ void trace_line(enum trace_level level, const char *format, ...)
     errno = saved_errno;
 }
 
+static uint64_t kind_of(const char *format, const char *failure)
+{
+    const char *last_word = strrchr(failure, ' ');
+    const char *error = last_word && last_word[1] == 'E' ? last_word : "";
+    return XXH3_64bits_withSeed(format, strlen(format), XXH3_64bits(error, strlen(error)));
+}
+
 void fail(const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
     if (own_verdict) {
         vsnprintf(own_verdict->failure, sizeof(own_verdict->failure), format, arguments);
-        own_verdict->kind = XXH3_64bits(format, strlen(format));
+        own_verdict->kind = kind_of(format, own_verdict->failure);
     } else {
         fputs("mount_sim: ", stdout);
         vprintf(format, arguments);

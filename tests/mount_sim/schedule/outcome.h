@@ -31,8 +31,8 @@ void trace_line(enum trace_level level, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 /*
- * Ends the run as failed. The format identifies the kind of failure, which shrinking preserves. A
- * limit of the simulator itself is reported with the prefix "simulator: ".
+ * Ends the run as failed. Shrinking preserves the kind of failure: the format, and an errno's name
+ * at the text's end. A limit of the simulator itself is reported with the prefix "simulator: ".
  */
 void fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
 

@@ -2,6 +2,7 @@
 /* shrink.c - works on the text. What no longer parses fails in another way, and is not taken. */
 #include "schedule/shrink.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -11,6 +12,7 @@
 #include "schedule/runner.h"
 
 #define HEADING "program "
+#define BLANKS  " \t"
 
 enum { OTHER_TIMINGS = 4, MOST_RUNS = 3000 };
 
@@ -35,7 +37,7 @@ static bool is_heading(const struct line *line)
 /* What follows its && or ||; NULL if it has none. */
 static const char *after_condition(const struct line *line)
 {
-    const char *step = line->text + strspn(line->text, " ");
+    const char *step = line->text + strspn(line->text, BLANKS);
     return strncmp(step, "&& ", 3) == 0 || strncmp(step, "|| ", 3) == 0 ? step + 3 : NULL;
 }
 
@@ -79,15 +81,16 @@ static bool still_fails(struct shrinker *s)
 
 static bool starts(const struct line *line, const char *program)
 {
-    return !line->is_dropped && line->is_on_trial && text_is_listed(program, line->text, " ") &&
-           (text_is_listed("fork", line->text, " ") || text_is_listed("run", line->text, " ") ||
-            text_is_listed("thread", line->text, " "));
+    return !line->is_dropped && line->is_on_trial && text_is_listed(program, line->text, BLANKS) &&
+           (text_is_listed("fork", line->text, BLANKS) ||
+            text_is_listed("run", line->text, BLANKS) ||
+            text_is_listed("thread", line->text, BLANKS));
 }
 
 static void name_of(const struct line *heading, char name[EVENT_WORD_BYTES])
 {
     const char *text = heading->text + strlen(HEADING);
-    snprintf(name, EVENT_WORD_BYTES, "%.*s", (int)strcspn(text, " "), text);
+    snprintf(name, EVENT_WORD_BYTES, "%.*s", (int)strcspn(text, BLANKS), text);
 }
 
 /* With its steps, and with the lines that name it. */
@@ -96,9 +99,9 @@ static void put_program_on_trial(struct shrinker *s, struct line *heading)
     char name[EVENT_WORD_BYTES];
     name_of(heading, name);
     for (struct line *line = s->lines; line < s->lines + s->count; line++)
-        line->is_on_trial |= text_is_listed(name, line->text, " ");
-    for (struct line *line = heading + 1; line < s->lines + s->count && line->text[0] == ' ';
-         line++)
+        line->is_on_trial |= text_is_listed(name, line->text, BLANKS);
+    for (struct line *line = heading + 1;
+         line < s->lines + s->count && isblank((unsigned char)line->text[0]); line++)
         line->is_on_trial = true;
 }
 
@@ -168,7 +171,7 @@ char *shrink_schedule(const char *text, uint64_t timing, uint64_t kind)
     char *const copy = memory_strdup(text);
     for (char *rest = copy; rest;) {
         const char *line = strsep(&rest, "\n");
-        const char first = line[strspn(line, " ")];
+        const char first = line[strspn(line, BLANKS)];
         if (first && first != '#' && strncmp(line, "timing", strlen("timing")) != 0)
             *array_add(struct line, &lines) = (struct line){.text = line};
     }
