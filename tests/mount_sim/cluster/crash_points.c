@@ -9,11 +9,13 @@
  *     records request, reply         a request is read, or is about to be answered
  *     records handle, progress       an open file; the ledger's head
  *     records spool, landing         a buffered change is added; a batch is removed
+ *     records checksum               once, in the midst of adding that change
  *     records lock, unlock           the record in /dev/shm
  *
  * Those of a daemon's way out and in are raised likewise, also where it does wait:
  *
- *     passes suspension, handover, deposit, withdrawal, takeover, inheritance, keeper, resumption
+ *     passes suspension, handover, deposit, opening, withdrawal, takeover, inheritance, keeper,
+ *            resumption
  *
  * The order of the stores within one call is left to the unit tests of ledger and spool.
  */
@@ -29,6 +31,7 @@
 #include "machine/daemon.h"
 #include "machine/fiber.h"
 #include "machine/wrap.h"
+#include "node/opening.h"
 
 /* They are too many for the trace, so each is raised only if it is awaited. */
 static void pass(const char *verb, const char *object)
@@ -88,9 +91,24 @@ WRAP(void, handle_record, struct handle *handle)
     BETWEEN("records", "handle", __real_handle_record(handle));
 }
 
+static bool is_spooling;
+
 WRAP(void, spool_append, const struct spool *s, uint32_t tag, const void *data, uint32_t bytes)
 {
-    BETWEEN("records", "spool", __real_spool_append(s, tag, data, bytes));
+    BETWEEN("records", "spool", {
+        is_spooling = true;
+        __real_spool_append(s, tag, data, bytes);
+        is_spooling = false;
+    });
+}
+
+WRAP(uint64_t, XXH3_64bits_withSeed, const void *data, size_t bytes, uint64_t seed)
+{
+    if (is_spooling) {
+        is_spooling = false; /* an event may draw a random number */
+        pass("records", "checksum");
+    }
+    return __real_XXH3_64bits_withSeed(data, bytes, seed);
 }
 
 WRAP(void, spool_remove, const struct spool *s, uint64_t count, uint64_t bytes)
@@ -129,6 +147,13 @@ WRAP(bool, planned_stop_make_deposit, const struct mount_options *o, const struc
     bool is_kept;
     BETWEEN("passes", "deposit", is_kept = __real_planned_stop_make_deposit(o, h));
     return is_kept;
+}
+
+WRAP(int, node_open_directory, struct node *node)
+{
+    int status;
+    BETWEEN("passes", "opening", status = __real_node_open_directory(node));
+    return status;
 }
 
 WRAP(void, planned_stop_spend_deposit, struct ledger *ledger)

@@ -20,7 +20,8 @@ struct host {
     struct node_options options;
     bool is_eager; /* as in cluster_options */
     bool has_store;
-    uint64_t boot; /* of the last daemon that has had a leader */
+    const char *mounted_at; /* of its last mount */
+    uint64_t boot;          /* of the last daemon that has had a leader */
 
     struct daemon *daemon;      /* the last one that was started */
     struct mount_life *life;    /* its own */

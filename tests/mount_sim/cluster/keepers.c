@@ -26,6 +26,7 @@ static struct keeper_process {
     struct daemon *daemon;
     char *socket_ino;
     uint64_t missing_until_us;
+    bool has_dropped_queue;
 } keepers[NODES];
 
 static int spawned_input; /* the descriptor that the next child gets as its first */
@@ -62,7 +63,17 @@ static void *run_keeper(void *arg)
     dup2(eventfd(0, 0), STDERR_FILENO);
     const int status = keeper_main_own(host_current()->dir, k->socket_ino, false);
     trace(TRACE_CALLS, "the keeper of n%d exits with %d", fiber_node() + 1, status);
+    if (k->daemon == daemon_current() && (status != 0) != k->has_dropped_queue)
+        fail("a keeper's exit status does not tell whether it has dropped buffered changes");
     return NULL;
+}
+
+WRAP(bool, spool_report_losses, const struct ledger *ledger, const char *why)
+{
+    struct keeper_process *k = &keepers[fiber_node()];
+    const bool has_any = __real_spool_report_losses(ledger, why);
+    k->has_dropped_queue |= has_any && k->daemon == daemon_current();
+    return has_any;
 }
 
 WRAP(int, posix_spawn_file_actions_adddup2, posix_spawn_file_actions_t *actions, int from, int to)
@@ -78,6 +89,7 @@ WRAP(int, posix_spawn, pid_t *child, const char *path, const posix_spawn_file_ac
     struct keeper_process *k = &keepers[fiber_node()];
     if (strcmp(argv[0], KEEPER_NAME) != 0)
         fail("simulator: the child %s is not modelled", argv[0]);
+    k->has_dropped_queue = false;
     k->socket_ino = memory_strdup(argv[2]);
     k->daemon = daemon_start(fiber_node(), run_keeper, k);
     descriptor_install(k->daemon, STDIN_FILENO, descriptor_find(spawned_input, NULL), 0);

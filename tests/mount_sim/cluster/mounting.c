@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /* mounting.c - the mount point is the simulated kernel's, and nothing touches this machine's. */
 #include <fuse_lowlevel.h>
+#include <string.h>
 #include <unistd.h>
 
+#include "base/memory.h"
+#include "cluster/host.h"
 #include "fuse/mountpoint.h"
 #include "kernel/kernel.h"
 #include "machine/fiber.h"
@@ -24,6 +27,7 @@ static ssize_t never_write(int fd, struct iovec *parts, int count, void *ctx)
 WRAP(int, fuse_session_mount, struct fuse_session *session, const char *mountpoint)
 {
     static const struct fuse_custom_io io = {.read = never_read, .writev = never_write};
+    host_current()->mounted_at = memory_strdup(mountpoint);
     return fuse_session_custom_io(session, &io, kernel_mount(fiber_node()));
 }
 
@@ -36,7 +40,8 @@ WRAP(void, fuse_session_destroy, struct fuse_session *session)
 
 WRAP(dev_t, mountpoint_device, const char *mountpoint)
 {
-    return kernel_device(fiber_node());
+    const char *mounted_at = host_current()->mounted_at;
+    return mounted_at && strcmp(mountpoint, mounted_at) == 0 ? kernel_device(fiber_node()) : 0;
 }
 
 WRAP(int, mountpoint_detach, const char *mountpoint)

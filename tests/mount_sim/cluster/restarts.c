@@ -125,6 +125,12 @@ uint64_t restarts_warned_us(int node)
     return services[node].warned_us;
 }
 
+void restarts_note_intervention(int node, bool changes_mount)
+{
+    services[node].gap->has_intervention = true;
+    services[node].gap->has_other_mount |= changes_mount;
+}
+
 void restarts_note_serving(struct host *host)
 {
     if (services[host->node].gap)

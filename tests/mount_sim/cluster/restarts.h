@@ -39,7 +39,8 @@ struct gap {
     uint64_t served_us; /* NEVER while the gap lasts */
     unsigned crashes;   /* of that daemon and later ones */
     bool lacked_keeper; /* at some time, no keeper had the mount */
-    dev_t device;       /* of the mount before it */
+    bool has_intervention, has_other_mount; /* interventions.h */
+    dev_t device;                           /* of the mount before it */
 
     /* What the daemons have made of it. */
     bool is_continued; /* the session goes on, with its locks */
@@ -70,6 +71,8 @@ void restarts_end(const struct fault *fault);
 /* host.c tells of a daemon's life. `exit_status` is -1 if it has not exited by itself. */
 void restarts_note_serving(struct host *host);
 void restarts_note_ended(struct host *host, int exit_status);
+
+void restarts_note_intervention(int node, bool changes_mount);
 
 /* A daemon that a fault has struck within its own fiber ends here, or in a moment. */
 void restarts_die_if_killed(void);

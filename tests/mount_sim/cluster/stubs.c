@@ -127,6 +127,8 @@ bool status_member(const struct raft_driver_status *raft, unsigned k, char *name
 size_t status_leader(const struct raft_driver_status *raft, char *out, size_t out_bytes)
 { return 0; }
 void status_files_pump(struct node *node) {}
+void status_files_start(struct node *node) {}
+void status_files_stop(struct node *node, bool hands_over) {}
 size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size_t out_bytes)
 { return 0; }
 size_t texts_status(void *ctx, char *out, size_t out_bytes) { return 0; }

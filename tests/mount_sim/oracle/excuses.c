@@ -51,6 +51,8 @@ static const struct excuse {
     {"mount-ended", "nodes.md",
      "Waiting calls then fail with ECONNABORTED, and later ones with ENOTCONN."},
     {"no-keeper", "nodes.md", "If both die at once, the mount ends."},
+    {"mount-given-up", "nodes.md",
+     "The next daemon gives the mount up, says why, and mounts afresh"},
     {"linger-over", "nodes.md", "The mount also ends if no daemon comes in time."},
     {"change-at-crash", "nodes.md",
      "It fails with ETIMEDOUT. It may have taken effect, but never twice."},

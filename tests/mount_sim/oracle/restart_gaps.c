@@ -35,9 +35,13 @@ static bool has_outwaited_keeper(const struct gap *gap)
 
 static void judge_mount(const struct gap *gap)
 {
+    if (gap->keeps_mount && gap->has_other_mount && !gap->crashes)
+        fail("n%d has taken over a mount that is not what it would mount", gap->node + 1);
     if (gap->keeps_mount || gap->cause == GAP_STOP)
         return;
-    if (gap->lacked_keeper && (gap->crashes || gap->cause == GAP_PLANNED_STOP))
+    if (gap->has_other_mount)
+        excused("mount-given-up");
+    else if (gap->lacked_keeper && (gap->crashes || gap->cause == GAP_PLANNED_STOP))
         excused("no-keeper");
     else if (has_outwaited_keeper(gap))
         excused("linger-over");
@@ -47,7 +51,10 @@ static void judge_mount(const struct gap *gap)
 
 static void judge_session(const struct gap *gap)
 {
-    if (gap->is_continued || !gap->keeps_mount || gap->crashes)
+    if (gap->is_continued && gap->has_intervention)
+        fail("n%d goes on with a session although its directory or options have changed",
+             gap->node + 1);
+    if (gap->is_continued || !gap->keeps_mount || gap->crashes || gap->has_intervention)
         return;
     if (gap->cause != GAP_PLANNED_STOP || gap->gone_us - gap->began_us < STOP_PATIENCE_US ||
         !was_any_troubled(gap, gap->gone_us))

@@ -10,6 +10,7 @@ schedule_sources = files(
   'shrink.c',
   'step_text.c',
   'steps.c',
+  'steps_daemons.c',
   'steps_files.c',
   'steps_order.c',
   'steps_processes.c',

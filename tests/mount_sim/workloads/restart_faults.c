@@ -16,15 +16,25 @@ static const char *const any[] = {"restart", "toggle-linger", "planned-stop", "s
                                   "crash",   "crash-all",     "crash-keeper", NULL};
 
 static const struct aim updates[] = {
-    {"records entry", 60},   {"records removal", 100}, {"records view", 40},
-    {"records request", 99}, {"records reply", 100},   {"records handle", 60},
-    {"records spool", 10},   {"records landing", 4},   {"records lock", 4},
-    {"records unlock", 4},   {"records *", 600},       {0},
+    {"records entry", 60},
+    {"records removal", 100},
+    {"records view", 40},
+    {"records request", 99},
+    {"records reply", 100},
+    {"records handle", 60},
+    {"records spool", 10},
+    {"records landing", 4},
+    {"records lock", 4},
+    {"records unlock", 4},
+    {"records checksum", 5},
+    {"records *", 600},
+    {0},
 };
 
 /* Each is raised before and after its step. */
-static const char *const passages[] = {"suspension", "handover",    "deposit", "withdrawal",
-                                       "takeover",   "inheritance", "keeper",  "resumption"};
+static const char *const passages[] = {"suspension",  "handover",   "deposit",
+                                       "opening",     "withdrawal", "takeover",
+                                       "inheritance", "keeper",     "resumption"};
 
 /* A further fault while one daemon gives way to the next, or just after that. */
 static void add_aftershock(void)

@@ -147,6 +147,9 @@ static void generate(void)
         file_commands_add_shells("d");
     else
         add_holders();
+    if (plan_chance(8))
+        plan_step(plan_program((int)plan_below(NODES), NULL), "change-before-start %s",
+                  plan_chance(2) ? "store.db" : "options");
     restart_faults_add(PLAN_ONE_OF(1, 1, 2, 3), aims);
     swarm_faults(PLAN_ONE_OF(0, 0, 0, 1, 2), swarm_cluster_faults, aims);
 }
