@@ -162,6 +162,7 @@ static void note_results(const struct store_entry *applied, const struct store_r
         e->has_result = true;
         e->status = results[i].status;
         e->is_replayed = results[i].replayed;
+        e->is_void = !results[i].author;
     }
 }
 

@@ -25,6 +25,7 @@ struct log_entry {
     bool has_result;
     int status;
     bool is_replayed; /* an earlier entry has this command */
+    bool is_void;     /* for that reason, or because its node had given it up */
 };
 
 uint64_t log_last_index(void);

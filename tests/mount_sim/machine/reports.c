@@ -7,6 +7,7 @@
 
 #include "machine/fiber.h"
 #include "machine/wrap.h"
+#include "oracle/buffered_changes.h"
 #include "schedule/outcome.h"
 
 enum { LINE_BYTES = 1024 };
@@ -19,6 +20,7 @@ __attribute__((format(printf, 2, 0))) static void note_line(bool is_fatal, const
     if (is_fatal || strstr(line, "assertion") || strstr(line, "predicted"))
         fail("a daemon reports: %s", line);
     trace(TRACE_CALLS, "n%d reports: %s", fiber_node() + 1, line);
+    buffered_changes_note_report(line);
 }
 
 #define NOTE_LINE(is_fatal, format)        \

@@ -6,11 +6,12 @@
 #include <errno.h>
 
 #include "base/number.h"
+#include "cluster/cluster.h"
+#include "cluster/fault.h"
 #include "machine/clock.h"
 #include "oracle/excuses.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
-#include "schedule/schedule.h"
 
 /* A node needs a moment to notice that a fault has ended. */
 enum { RECOVERY_US = 500 * MS };
@@ -18,17 +19,6 @@ enum { RECOVERY_US = 500 * MS };
 static bool was_troubled(const struct call *call, int node)
 {
     return cluster_was_troubled(node, excess_of(call->begin.us, RECOVERY_US), call->end.us);
-}
-
-/* In a buffered volume, a node may have to wait for any other. */
-static bool waits_for_writer(const struct call *call)
-{
-    if (!call->path || !schedule_is_buffered(history.schedule, call->path))
-        return false;
-    for (int node = 0; node < NODES; node++)
-        if (was_troubled(call, node))
-            return excused("writer-unreachable");
-    return false;
 }
 
 /* A close reports a failed commit of its file's deferred change, which may have come earlier. */
@@ -52,8 +42,7 @@ static bool is_left_in_doubt(const struct call *call)
 
 static bool is_delayed(const struct call *call, const char *excuse)
 {
-    return was_troubled(call, call->node) || is_left_in_doubt(call) ? excused(excuse)
-                                                                    : waits_for_writer(call);
+    return (was_troubled(call, call->node) || is_left_in_doubt(call)) && excused(excuse);
 }
 
 static bool explains(const struct call *call)

@@ -46,6 +46,22 @@ static const struct excuse {
     /* ---- Buffered volumes ---- */
     {"writer-unreachable", "buffered.md",
      "Another node's request in the volume waits until the writer has committed its changes."},
+    {"writer-silent", "buffered.md",
+     "if another node wants the volume, and a leader with a quorum has not heard from the writer"},
+    {"queue-ended", "buffered.md", "at any other crash, and at a power cut;"},
+    {"victim", "buffered.md", "It made a lost change, or had a file there open or mapped"},
+    {"old-descriptor", "buffered.md",
+     "Such a descriptor also gives EIO to a process that inherits"},
+    {"job", "buffered.md", "It belongs to a [job](#jobs) in a session that made a lost change."},
+    {"bystander", "buffered.md", "| Any other that was running. | its next fsync in the volume |"},
+    {"unreported-loss", "buffered.md", "| Any, if no process has got the error yet. |"},
+    {"status-after-loss", "buffered.md", "An fsync of `.status` fails with EIO if any volume"},
+    {"lock-ended-with-loss", "buffered.md",
+     "An unlock outside the volume fails with EIO if the lock has ended with the loss"},
+    {"unlock-overlaps-loss", "buffered.md", "An unlock that is under way at a loss can also fail"},
+    {"creation-lost", "buffered.md", "One of a file whose creation is lost gives ESTALE"},
+    {"name-lost", "buffered.md", "A change that names a lost file can give ENOENT instead."},
+    {"quota", "consistency.md", "Nothing was changed, because the change would exceed the [quota"},
 
     /* ---- Restarts, stops and crashes ---- */
     {"mount-ended", "nodes.md",

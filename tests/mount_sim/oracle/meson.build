@@ -1,5 +1,10 @@
 oracle_sources = files(
   'actions.c',
+  'buffered.c',
+  'buffered_changes.c',
+  'buffered_jobs.c',
+  'buffered_promises.c',
+  'buffered_verdicts.c',
   'deadlines.c',
   'errors.c',
   'excuses.c',

@@ -4,7 +4,7 @@
 
 /* The first failure ends a run, so those with the most specific messages come first. */
 static const struct topic *const topics[] = {
-    &restart_gaps_topic, &restart_errors_topic, &errors_topic, &files_topic, NULL,
+    &restart_gaps_topic, &restart_errors_topic, &buffered_topic, &errors_topic, &files_topic, NULL,
 };
 
 void topics_probe(void)

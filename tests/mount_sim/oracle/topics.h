@@ -59,6 +59,7 @@ bool topics_order(const struct action *first, const struct action *second);
 void topics_judge(void);
 
 /* Each is also a row in topics.c. */
+extern const struct topic buffered_topic;
 extern const struct topic errors_topic;
 extern const struct topic files_topic;
 extern const struct topic restart_errors_topic;

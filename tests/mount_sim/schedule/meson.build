@@ -14,5 +14,6 @@ schedule_sources = files(
   'steps_files.c',
   'steps_order.c',
   'steps_processes.c',
+  'steps_volumes.c',
   'words.c',
 )

@@ -44,6 +44,7 @@ extern const struct step_type file_steps[];
 extern const struct step_type process_steps[];
 extern const struct step_type order_steps[];
 extern const struct step_type daemon_steps[];
+extern const struct step_type volume_steps[];
 
 /* NULL: there is none. */
 const struct step_type *step_type_find(const char *name);

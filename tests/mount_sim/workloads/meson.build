@@ -1,4 +1,7 @@
 workload_sources = files(
+  'buffered_faults.c',
+  'buffered_files.c',
+  'buffered_jobs.c',
   'file_commands.c',
   'files.c',
   'plan.c',
@@ -10,6 +13,8 @@ workload_sources = files(
 
 # The seeds from 1 to the first number are in the short run, and those up to the second in the long one.
 workload_seeds = {
+  'buffered-files': [100, 1000],
+  'buffered-jobs': [100, 1000],
   'files': [200, 1500],
   'restarts': [100, 1000],
 }

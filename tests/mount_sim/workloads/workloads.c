@@ -8,9 +8,7 @@
 #include "workloads/plan.h"
 
 const struct workload *const workloads[] = {
-    &files_workload,
-    &restarts_workload,
-    NULL,
+    &buffered_files_workload, &buffered_jobs_workload, &files_workload, &restarts_workload, NULL,
 };
 
 const struct workload *workload_find(const char *name)

@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: MIT */
+/* buffered_verdicts.c - the rows for victims, old descriptors and bystanders. */
+#include "oracle/buffered_verdicts.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+
+#include "cluster/restarts.h"
+#include "oracle/buffered_promises.h"
+
+enum {
+    TICK_US = 10 * MS,
+    SURVEY_US = 500 * MS, /* a search of /proc, with late wake-ups */
+};
+
+static bool is_there(const struct loss *loss, const char *path)
+{
+    return buffered_volume_of(path) == loss->grant->volume;
+}
+
+/* ---- Processes ---- */
+
+enum truth verdict_was_running(const struct loss *loss, const struct process_record *process)
+{
+    return truth_of(process->born.us < loss->at.us + TICK_US, process->born.order < loss->at.order);
+}
+
+/* A removed file is a private copy, which belongs to no volume. */
+static bool may_be_removed(const struct open_record *file, struct moment at)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call_removes(call) && call->begin.order < at.order &&
+            (call->end.order > file->open->begin.order || call->result < 0) &&
+            (!call->new_path || strcmp(call->new_path, file->open->path) == 0 ||
+             strcmp(call->path, file->open->path) == 0) &&
+            buffered_volume_of(call->path) == buffered_volume_of(file->open->path))
+            return true;
+    return false;
+}
+
+/* Whether it is a file of the volume, and was open at the loss. */
+static enum truth is_old(const struct loss *loss, const struct open_record *file)
+{
+    if (!file || !is_there(loss, file->open->path) || (file->open->flags & O_DIRECTORY))
+        return TRUTH_NO;
+    return truth_of(file->open->begin.order < loss->at.order,
+                    file->open->end.order < loss->at.order && !may_be_removed(file, loss->at));
+}
+
+/* Each descriptor ends with a close. After a crash, the next daemon can only look who is left. */
+static enum truth had_descriptor(const struct loss *loss, const struct call *close)
+{
+    const bool is_surveyed =
+        !restarts_paused_between(loss->node, loss->at.us, loss->at.us + SURVEY_US);
+    return truth_and(is_old(loss, close->file),
+                     truth_of(close->end.order > loss->at.order,
+                              close->begin.order > loss->at.order && is_surveyed));
+}
+
+enum truth verdict_is_victim(const struct loss *loss, const struct process_record *process)
+{
+    enum truth is = TRUTH_NO;
+    list_for_each_entry (const struct accepted_change, change, &accepted_changes, link)
+        if (change->grant == loss->grant && change_is_lost(change) && change->maker == process)
+            is = truth_or(is, truth_of(true, change->is_certain));
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (call->process == process && call->kind == CALL_CLOSE)
+            is = truth_or(is, had_descriptor(loss, call));
+        else if (call->process == process && call->kind == CALL_OPEN && is_there(loss, call->path))
+            is = truth_or(is, truth_of(call_overlaps(call, loss->at, loss->at), false));
+    }
+    return truth_and(is, verdict_was_running(loss, process));
+}
+
+/* ---- Calls ---- */
+
+bool verdict_syncs(const struct loss *loss, const struct call *call)
+{
+    return call->kind == CALL_FSYNC && is_there(loss, call->path);
+}
+
+/* Whether it is "a change, fsync or unlock in the volume, or a removal elsewhere". */
+static enum truth is_exposed(const struct loss *loss, const struct call *call)
+{
+    if (call_removes(call))
+        return TRUTH_YES;
+    if (!is_there(loss, call->path) || !call_may_change(call))
+        return TRUTH_NO;
+    if (call->kind == CALL_OPEN)
+        return truth_of(call->flags & (O_CREAT | O_TRUNC),
+                        (call->flags & O_TRUNC) || (call->file && call->file->was_created));
+    if (call->kind == CALL_LOCK)
+        return truth_of(true, call_unlocks(call));
+    return truth_of(true, call->kind != CALL_CLOSE &&
+                              !(call->file && may_be_removed(call->file, call->end)));
+}
+
+static bool waits_for_lost_change(const struct loss *loss, const struct call *call)
+{
+    list_for_each_entry (const struct accepted_change, change, &accepted_changes, link)
+        if (change->grant == loss->grant && change_is_lost(change) && call_covers(call, change))
+            return true;
+    return false;
+}
+
+/* Whether it is judged after the loss, on the same mount. */
+static enum truth follows(const struct loss *loss, const struct call *call)
+{
+    if (call->node != loss->node || call->end.order < loss->at.order)
+        return TRUTH_NO;
+    if (restarts_unmounted_between(loss->node, loss->at.us, call->end.us))
+        return TRUTH_MAYBE;
+    const bool is_first_report = loss->at.order == loss->grant->undone.order;
+    return truth_of(true, call->begin.order > loss->at.order ||
+                              (is_first_report && waits_for_lost_change(loss, call)));
+}
+
+/* A crash or a signal may have taken the place of the answer. */
+static enum truth has_got_eio(const struct call *call)
+{
+    bool may_have =
+        call->result < 0 &&
+        (call->was_signalled || restarts_paused_between(call->node, call->begin.us, call->end.us));
+    list_for_each_entry (const struct call_request, request, &call->requests, link)
+        may_have |= request->error == -EIO && !call->is_implicit;
+    return truth_of(may_have, call->result == -EIO && !call->was_signalled);
+}
+
+enum truth verdict_has_heard(const struct loss *loss, const struct call *call)
+{
+    const enum truth heard = has_got_eio(call);
+    if (heard == TRUTH_NO)
+        return TRUTH_NO;
+    const enum truth exposed =
+        truth_or(is_exposed(loss, call), truth_of(call_unlocks(call), false));
+    return truth_and(heard, truth_and(follows(loss, call), exposed));
+}
+
+/* ---- The next fsync ---- */
+
+static enum truth fails_bystander(const struct loss *loss, const struct call *sync)
+{
+    enum truth was_told = TRUTH_NO;
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->process == sync->process && verdict_syncs(loss, call))
+            was_told = truth_or(
+                was_told, truth_and(verdict_precedes(call, sync), verdict_has_heard(loss, call)));
+    if (sync->begin.order < loss->at.order &&
+        !restarts_paused_between(sync->node, sync->begin.us, sync->end.us))
+        was_told = TRUTH_NO;
+    return truth_and(verdict_was_running(loss, sync->process), truth_not(was_told));
+}
+
+/* Another EIO may have had another cause, such as a lost lock. */
+static enum truth is_unreported(const struct loss *loss, const struct call *sync)
+{
+    enum truth is_reported = TRUTH_NO;
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        const enum truth heard =
+            truth_and(verdict_precedes(call, sync), verdict_has_heard(loss, call));
+        if (heard == TRUTH_NO)
+            continue;
+        const bool is_its = verdict_syncs(loss, call) ||
+                            verdict_is_victim(loss, call->process) == TRUTH_YES ||
+                            jobs_fail(loss, call) == TRUTH_YES;
+        is_reported = truth_or(is_reported, truth_and(heard, truth_of(true, is_its)));
+    }
+    return truth_not(is_reported);
+}
+
+/* ---- An unlock elsewhere ---- */
+
+/* Whether a victim has lost the lock that the unlock's descriptor had. */
+static enum truth has_lost_lock(const struct loss *loss, const struct call *unlock)
+{
+    enum truth has = TRUTH_NO;
+    const struct call *last = NULL;
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (call->file != unlock->file || call == unlock || call->begin.order > unlock->begin.order)
+            continue;
+        if (call->kind == CALL_LOCK)
+            last = call;
+    }
+    list_for_each_entry (const struct process_record, process, &history.processes, link)
+        if (history_has_had(process, unlock->file) && verdict_is_victim(loss, process) != TRUTH_NO)
+            has = TRUTH_MAYBE;
+    const bool was_held = last && strcmp(last->name, "flock") == 0 && last->result == 0 &&
+                          last->end.order < loss->at.order;
+    if (was_held && verdict_is_victim(loss, unlock->process) == TRUTH_YES)
+        return TRUTH_YES;
+    return truth_and(has, truth_of(unlock->file->open->begin.us < loss->at.us + SURVEY_US, false));
+}
+
+/* ---- All rows ---- */
+
+struct verdict {
+    enum truth fails;
+    const char *row;
+};
+
+static void add_row(struct verdict *verdict, const char *row, enum truth fails)
+{
+    if (fails > verdict->fails)
+        *verdict = (struct verdict){fails, row};
+}
+
+static void judge_unlock_elsewhere(struct verdict *v, const struct loss *loss, enum truth applies,
+                                   const struct call *call)
+{
+    add_row(v, "lock-ended-with-loss", truth_and(applies, has_lost_lock(loss, call)));
+    bool overlaps = false;
+    list_for_each_entry (const struct loss, other, &losses, link)
+        overlaps |= other->node == call->node && call->end.us >= other->at.us &&
+                    call->begin.us <= other->at.us + SURVEY_US;
+    const enum truth is_told =
+        truth_or(verdict_is_victim(loss, call->process), jobs_fail(loss, call));
+    add_row(v, "unlock-overlaps-loss", truth_and(is_told, truth_of(overlaps, false)));
+}
+
+static void judge_by_loss(struct verdict *v, const struct loss *loss, const struct call *call)
+{
+    const enum truth applies = follows(loss, call);
+    if (applies == TRUTH_NO)
+        return;
+    if (call_syncs_status(call)) {
+        const struct call *open = call->file->open;
+        add_row(v, "status-after-loss",
+                truth_and(applies, truth_of(open->begin.order < loss->at.order,
+                                            open->end.order < loss->at.order)));
+    }
+    if (call_unlocks(call) && !is_there(loss, call->path))
+        judge_unlock_elsewhere(v, loss, applies, call);
+    const enum truth exposed = truth_and(applies, is_exposed(loss, call));
+    if (exposed == TRUTH_NO)
+        return;
+    add_row(v, "victim", truth_and(exposed, verdict_is_victim(loss, call->process)));
+    add_row(v, "old-descriptor", truth_and(exposed, is_old(loss, call->file)));
+    add_row(v, "job", truth_and(exposed, jobs_fail(loss, call)));
+    if (verdict_syncs(loss, call)) {
+        add_row(v, "bystander", truth_and(exposed, fails_bystander(loss, call)));
+        add_row(v, "unreported-loss", truth_and(exposed, is_unreported(loss, call)));
+    }
+}
+
+enum truth verdict_of(const struct call *call, const char **row)
+{
+    struct verdict verdict = {TRUTH_NO, NULL};
+    list_for_each_entry (const struct loss, loss, &losses, link)
+        if (loss->grant)
+            judge_by_loss(&verdict, loss, call);
+    *row = verdict.row;
+    return verdict.fails;
+}
