@@ -163,6 +163,7 @@ static void note_results(const struct store_entry *applied, const struct store_r
         e->status = results[i].status;
         e->is_replayed = results[i].replayed;
         e->is_void = !results[i].author;
+        e->ended_lease = results[i].ended_session ? results[i].ended_lease : 0;
     }
 }
 

@@ -24,8 +24,9 @@ struct log_entry {
     /* From the first node that has applied it. */
     bool has_result;
     int status;
-    bool is_replayed; /* an earlier entry has this command */
-    bool is_void;     /* for that reason, or because its node had given it up */
+    bool is_replayed;     /* an earlier entry has this command */
+    bool is_void;         /* for that reason, or because its node had given it up */
+    uint64_t ended_lease; /* of any session: its number, or STORE_LAPSED; 0: none has */
 };
 
 uint64_t log_last_index(void);

@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "fuse/nodeid.h"
+#include "kernel/inodes.h"
 #include "kernel/kernel.h"
 #include "kernel/system_calls.h"
 #include "machine/fiber.h"
@@ -164,7 +166,10 @@ void actor_fill_slot(struct actor *actor, int64_t slot, int fd, struct open_reco
     if (actor->process->slots[slot].file)
         fail("simulator: two threads of %s use the descriptor %jd at once",
              actor->process->record->name, (intmax_t)slot);
-    actor->process->slots[slot] = (struct slot){file, fd};
+    struct descriptor_record *record = memory_alloc(sizeof(*record));
+    *record = (struct descriptor_record){.process = actor->process->record, .since = history_now()};
+    list_push_back(&file->descriptor_records, &record->link);
+    actor->process->slots[slot] = (struct slot){file, fd, record};
     file->descriptors++;
     file->last_close = NULL;
 }
@@ -180,6 +185,8 @@ int64_t actor_open(struct actor *actor, int64_t slot, const char *path, int flag
     call->file = memory_alloc(sizeof(*call->file));
     *call->file = (struct open_record){
         .open = call, .was_created = opened->was_created, .opened_us = opened->opened_us};
+    call->file->ino = nodeid_ino(opened->inode->attr.ino);
+    list_init(&call->file->descriptor_records);
     list_push_back(&history.files, &call->file->link);
     actor_fill_slot(actor, slot, fd, call->file);
     return actor_end(actor, 0);
@@ -187,6 +194,7 @@ int64_t actor_open(struct actor *actor, int64_t slot, const char *path, int flag
 
 static void empty_slot(struct slot *slot, const struct call *close)
 {
+    slot->record->close = close;
     if (--slot->file->descriptors == 0)
         slot->file->last_close = close;
     slot->file = NULL;
@@ -251,6 +259,7 @@ static struct actor *add_process(const char *name, struct task *task,
                                       .killed = NOT_YET,
                                       .exiting = NOT_YET,
                                       .ended = NOT_YET};
+    record->obstacles = task->process->obstacles;
     record->first_session = parent ? history_session(parent, record->born) : record;
     list_push_back(&history.processes, &record->link);
     struct actor_process *process = memory_alloc(sizeof(*process));

@@ -24,6 +24,7 @@ enum { ACTOR_SPARE_SLOT = STEP_DESCRIPTORS, ACTOR_SLOTS };
 struct slot {
     struct open_record *file; /* NULL: it is not open */
     int fd;
+    struct descriptor_record *record;
 };
 
 /* What the threads of a process share. */

@@ -17,6 +17,7 @@
 #include <sys/types.h>
 
 #include "base/list.h"
+#include "kernel/task.h"
 
 /* Many things happen in one microsecond, so `order` decides. */
 struct moment {
@@ -34,6 +35,15 @@ struct process_record {
     const struct process_record *parent;        /* at its birth; NULL: init */
     const struct process_record *first_session; /* that session's leader */
     struct moment born, left_session, killed, exiting, ended;
+    struct task_obstacles obstacles; /* the last that it has had */
+};
+
+/* One descriptor of one process. */
+struct descriptor_record {
+    struct list_link link; /* in its open_record */
+    const struct process_record *process;
+    struct moment since;
+    const struct call *close; /* NULL while it is open */
 };
 
 /* An open file description. Each descriptor of it ends with a CALL_CLOSE. */
@@ -42,7 +52,9 @@ struct open_record {
     const struct call *open; /* has the path, the flags and the opener */
     bool was_created;        /* the kernel has sent CREATE, not OPEN */
     uint64_t opened_us;      /* when the daemon answered that */
-    int descriptors;
+    uint64_t ino;            /* the store's number */
+    int descriptors;         /* also those in a socket */
+    struct list descriptor_records;
     const struct call *last_close; /* the last to begin; NULL while it is open */
 };
 
@@ -85,7 +97,8 @@ struct call {
     int64_t offset; /* of a transfer or a range; -1: it appends */
     int64_t length; /* that was asked for; of a truncation, the new size */
     const char *data;
-    size_t data_bytes; /* offered by a write, or returned by a read */
+    size_t data_bytes;            /* offered by a write, or returned by a read */
+    const struct lock_call *lock; /* of CALL_LOCK (lock_call.h) */
 
     struct moment begin, end;
     int64_t result;       /* or a negative errno */

@@ -211,6 +211,8 @@ static void await_end(const bool *is_probing)
     while (is_any_running() || *is_probing)
         if (!fiber_wait(&actors, until_us))
             fail_as_hung();
+    for (int node = 0; node < NODES; node++)
+        kernel_close_sockets(node);
     cluster_await_rest();
 }
 

@@ -12,6 +12,7 @@ schedule_sources = files(
   'steps.c',
   'steps_daemons.c',
   'steps_files.c',
+  'steps_locks.c',
   'steps_order.c',
   'steps_processes.c',
   'steps_volumes.c',

@@ -6,7 +6,7 @@
 #include <string.h>
 
 static const struct step_type *const parts[] = {
-    file_steps, process_steps, order_steps, daemon_steps, volume_steps, NULL,
+    file_steps, process_steps, order_steps, daemon_steps, volume_steps, lock_steps, NULL,
 };
 
 const struct step_type *step_type_find(const char *name)

@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /* steps_processes.c - the steps that start, signal and end processes and threads. */
 #include <errno.h>
+#include <string.h>
 
+#include "machine/clock.h"
 #include "schedule/interpreter.h"
+#include "schedule/outcome.h"
 
 static int64_t step_fork(struct actor *actor, const struct argument *a)
 {
@@ -90,6 +93,39 @@ static int64_t step_exit(struct actor *actor, const struct argument *a)
     return 0;
 }
 
+/* ---- What makes a process hard to examine. Its later children inherit it. ---- */
+
+static int64_t obstruct(struct actor *actor)
+{
+    task_set_obstacles(actor->task, actor->process->record->obstacles);
+    return 0;
+}
+
+static int64_t step_hide(struct actor *actor, const struct argument *a)
+{
+    static const char *const ways[] = {
+        [TASK_CLOSED] = "closed", [TASK_UNLISTED] = "unlisted", [TASK_FOREIGN] = "foreign"};
+    enum task_visibility way = TASK_CLOSED;
+    while (way <= TASK_FOREIGN && strcmp(ways[way], a[0].text) != 0)
+        way++;
+    if (way > TASK_FOREIGN)
+        fail("a process hides as closed, unlisted or foreign, and not as %s", a[0].text);
+    actor->process->record->obstacles.visibility = way;
+    return obstruct(actor);
+}
+
+static int64_t step_block(struct actor *actor, const struct argument *a)
+{
+    actor->process->record->obstacles.blocks_until_us = clock_us + (uint64_t)a[0].number;
+    return obstruct(actor);
+}
+
+static int64_t step_pad(struct actor *actor, const struct argument *a)
+{
+    actor->process->record->obstacles.padding = (int)a[0].number;
+    return obstruct(actor);
+}
+
 const struct step_type process_steps[] = {
     {"fork PROGRAM", step_fork, .arguments = {ARGUMENT_NEW_PROGRAM}, .keeps_status = true},
     {"thread PROGRAM", step_thread, .arguments = {ARGUMENT_NEW_PROGRAM}, .keeps_status = true},
@@ -104,6 +140,12 @@ const struct step_type process_steps[] = {
      .keeps_status = true},
     {"alarm DURATION: such a signal for itself; 0s cancels it", step_alarm,
      .arguments = {ARGUMENT_DURATION}, .keeps_status = true},
+    {"hide closed|unlisted|foreign: from the daemon (kernel/task.h)", step_hide,
+     .arguments = {ARGUMENT_TEXT}, .keeps_status = true},
+    {"block DURATION: reading its descriptors in /proc waits", step_block,
+     .arguments = {ARGUMENT_DURATION}, .keeps_status = true},
+    {"pad COUNT: it has so many other descriptors below its own, and above", step_pad,
+     .arguments = {ARGUMENT_COUNT}, .keeps_status = true},
     {"stop-on-error: as set -e", step_stop_on_error, .keeps_status = true},
     {"exit", step_exit, .keeps_status = true},
     {0},
