@@ -85,6 +85,19 @@ def test_an_unlock_commits_deferred_changes(pair, release):
     assert (second.read("old"), second.read("new")) == ("a\n", "b\n")
 
 
+def test_a_refused_upgrade_commits_deferred_changes(pair):
+    """flock(2) has released the shared lock by then."""
+    first, second = pair
+    with open(first.path("lock")) as lock, open(second.path("lock")) as next_lock:
+        fcntl.flock(lock, fcntl.LOCK_SH)
+        fcntl.flock(next_lock, fcntl.LOCK_SH)
+        with open(first.path("old"), "w"), open(first.path("new"), "w"):
+            with pytest.raises(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(next_lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            assert second.shell("test ! -s old && test -e new").returncode == 0
+
+
 def test_a_lock_is_free_on_its_node_after_the_close(pair):
     node = pair[0]
     with open(node.path("lock")) as lock, open(node.path("lock")) as next_lock:
