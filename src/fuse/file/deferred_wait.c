@@ -199,14 +199,6 @@ static struct deferred *first_within(const struct mount *m, struct deferred_hori
     return NULL;
 }
 
-bool deferred_hold_all(struct request *r, struct deferred_horizon horizon, request_fn *again)
-{
-    struct deferred *d = first_within(r->mount, horizon);
-    if (d)
-        deferred_park_and_commit(d, r, &d->held, again);
-    return d != NULL;
-}
-
 bool deferred_await_all(struct mount *m, struct deferred_horizon horizon, struct waiter *waiter)
 {
     struct deferred *d = first_within(m, horizon);

@@ -21,13 +21,7 @@ struct delivery {
     struct request *request;
     bool is_release;              /* of a lock that was held */
     struct release_order holders; /* of that; a handover keeps only its session and releaser */
-
-    /* What an UNLOCK waits for. */
-    bool is_marking;
-    struct deferred_horizon horizon;
-    struct waiter behind;
-    uint64_t retained_ino;
-    int lost_status; /* for which retained bytes were dropped, or 0 */
+    struct release_wait behind;   /* of an UNLOCK */
 };
 
 /* ---- Sending ---- */
@@ -38,7 +32,7 @@ static void free_delivery(struct delivery *d)
 {
     list_remove(&d->link);
     timer_stop(&d->again);
-    waiter_remove(&d->behind);
+    waiter_remove(&d->behind.waiter);
     memory_free(d);
 }
 
@@ -68,8 +62,8 @@ static void on_delivered(void *ctx, int status, const struct store_result *resul
     uint64_t ino = d->command.op == COMMAND_END_LEASE ? STORE_ANY_INO : d->command.ino;
     struct request *r = d->request;
     int reply = result ? status : 0;
-    if (r && r->opcode == FUSE_FLUSH && d->lost_status) /* its caller is not fenced */
-        reply = d->lost_status;
+    if (r && r->opcode == FUSE_FLUSH && d->behind.lost_status) /* its caller is not fenced */
+        reply = d->behind.lost_status;
     if (r && reply == 0)
         reply = m->hooks->check_unlock(r, result != NULL);
     d->request = NULL;
@@ -99,38 +93,13 @@ static void on_again(struct timer *timer)
     lock_waiters_resume(m, STORE_ANY_INO);
 }
 
-static void on_retained_settled(struct waiter *waiter, int status)
+static void on_preceded(struct release_wait *wait, int status)
 {
-    struct delivery *d = map_entry(waiter, struct delivery, behind);
-    if (submit_is_outage(status)) {
-        on_delivered(d, status, NULL);
-        return;
-    }
-    if (status < 0) {
-        d->lost_status = status;
-        failed_pages_drop(inode_find(d->mount, d->retained_ino),
-                          "they cannot be written back before an unlock");
-    }
-    send_again(d);
-}
-
-static void send_behind_retained(struct delivery *d)
-{
-    d->behind.resume = on_retained_settled;
-    if (!failed_pages_await(d->mount, &d->command, &d->behind, &d->retained_ino))
-        submit(d->mount, &d->command, on_delivered, d, NULL);
-}
-
-/* Unlocking works on full disks. */
-static void on_deferred_settled(struct waiter *waiter, int status)
-{
-    struct delivery *d = map_entry(waiter, struct delivery, behind);
-    if (status == -ENOSPC)
-        send_behind_retained(d);
-    else if (status < 0)
+    struct delivery *d = map_entry(wait, struct delivery, behind);
+    if (status < 0)
         on_delivered(d, status, NULL);
     else
-        send_again(d);
+        submit(d->mount, &d->command, on_delivered, d, NULL);
 }
 
 static void send_again(struct delivery *d)
@@ -138,11 +107,10 @@ static void send_again(struct delivery *d)
     if (d->mount->intake.is_at_rest)
         return; /* the successor sends it */
     d->failed = false;
-    d->behind.resume = on_deferred_settled;
-    if (d->command.op != COMMAND_UNLOCK)
+    if (d->command.op == COMMAND_UNLOCK)
+        release_wait_start(&d->behind, NULL);
+    else
         submit(d->mount, &d->command, on_delivered, d, NULL);
-    else if (!deferred_await_all(d->mount, d->horizon, &d->behind))
-        send_behind_retained(d);
 }
 
 static struct delivery *new_delivery(struct mount *m, const struct command *command,
@@ -155,7 +123,7 @@ static struct delivery *new_delivery(struct mount *m, const struct command *comm
     d->lost_leases = m->locks.lost_leases;
     d->since_us = m->requests.op_stats.woken_us;
     d->request = r;
-    d->horizon = deferred_horizon(m);
+    release_wait_init(&d->behind, m, &d->command, on_preceded);
     list_push_back(&m->locks.sent, &d->link);
     return d;
 }
@@ -199,27 +167,16 @@ void command_delivery_note_releases(struct mount *m)
             note_release(d);
 }
 
-static void on_marked(void *ctx)
-{
-    struct delivery *d = ctx;
-    d->is_marking = false;
-    send_again(d);
-}
-
 void command_delivery_send_unlock(struct mount *m, const struct command *command,
                                   const struct lock_owner *o, struct request *r)
 {
     struct delivery *d = new_delivery(m, command, r);
-    d->is_marking = o && lock_owner_holds(o);
     d->is_release = o && o->replicated && o->holders.locker;
     if (d->is_release)
         d->holders = o->holders;
     if (d->is_release && m->locks.in_doubt)
         note_release(d);
-    if (d->is_marking)
-        release_order_mark_changes(&o->holders, o->handle, o->whole, on_marked, d);
-    else
-        send_again(d);
+    release_wait_start(&d->behind, o && lock_owner_holds(o) ? o : NULL);
 }
 
 /* ---- Requests that must not overtake them ---- */
@@ -233,7 +190,7 @@ static bool could_end(const struct delivery *d, const struct command *lock)
     const struct command *c = &d->command;
     return c->op == COMMAND_END_LEASE ||
            (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino &&
-            (c->owner == lock->owner || d->is_marking || list_is_linked(&d->behind.link)) &&
+            (c->owner == lock->owner || release_wait_is_pending(&d->behind)) &&
             !(c->mode & COMMAND_LOCK_WAITS));
 }
 

@@ -7,8 +7,7 @@
  * then its owner gets no new lock on that file, because the old UNLOCK could release it. The end of
  * the lock lease replaces no UNLOCK: a LOCK that has timed out can land afterwards, in a new lease.
  *
- * An UNLOCK follows the deferred changes of its holders (release_order.h), and their retained bytes
- * (writeback/failed_pages.h).
+ * Each try of an UNLOCK first waits for its holders' changes (release_wait.h).
  *
  * Thread: the loop's.
  */

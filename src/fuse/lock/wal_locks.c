@@ -225,19 +225,10 @@ bool wal_locks_move(struct lock_request *l, wal_moved_fn *done)
 
 /* ---- Unlocking ---- */
 
-/* A failure does not stop an unlock. The change stays marked, and the next release commits it. */
-static void on_deferred_settled(struct waiter *waiter, int status)
+bool wal_locks_unlock_follows_changes(const struct lock_request *l)
 {
-    struct lock_request *l = map_entry(waiter, struct lock_request, request.waiter);
-    if (status < 0 || !deferred_await_all(l->request.mount, l->horizon, waiter))
-        l->wal.again(&l->request);
-}
-
-static void on_marked(void *ctx)
-{
-    struct lock_request *l = ctx;
-    l->request.waiter.resume = on_deferred_settled;
-    on_deferred_settled(&l->request.waiter, 0);
+    const struct lock_owner *o = *lock_owner_of(l);
+    return o && wal_sets_unlock_is_local(o, &l->lock) && deferred_next(l->request.mount, NULL);
 }
 
 static void on_moved_for_unlock(struct lock_request *l, int status)
@@ -253,12 +244,6 @@ bool wal_locks_hold_unlock(struct lock_request *l, request_fn *again)
     struct mount *m = l->request.mount;
     struct lock_owner *o = *lock_owner_of(l);
     l->wal.again = again;
-    if (wal_sets_unlock_is_local(o, &l->lock) && l->wal.step == WAL_STEP_NONE &&
-        deferred_next(m, NULL)) {
-        l->wal.step = WAL_STEP_MARKED;
-        held_locks_mark_changes(l, on_marked);
-        return true;
-    }
     const uint8_t kept = wal_set_local(o) & (uint8_t)~wal_set_of_lock(&l->lock);
     if (!kept || !wal_users_byte_is_in(l->lock.offset, l->lock.size))
         return false;

@@ -19,7 +19,7 @@
  * has heard of every earlier lapse. It follows a probe (held_locks.h) instead if the mount is in
  * doubt, or if a change with an unknown outcome could still land under the new holder's lock.
  *
- * A local unlock follows its holder's deferred changes (release_order.h), but makes nothing
+ * A local unlock follows its holder's deferred changes (release_wait.h), but makes nothing
  * durable.
  *
  * Thread: the loop's.
@@ -61,7 +61,10 @@ void wal_locks_note_grant(const struct lock_request *l, const struct store_resul
 
 /* ---- Unlocking ---- */
 
-/* True: the unlock waits for deferred changes or a move, and then fails or resumes at `again`. */
+/* Whether the unlock is local, and deferred changes may have to precede it (release_wait.h). */
+bool wal_locks_unlock_follows_changes(const struct lock_request *l);
+
+/* True: the unlock waits for a move, and then fails or resumes at `again`. */
 bool wal_locks_hold_unlock(struct lock_request *l, request_fn *again);
 
 /* ---- Listing ---- */

@@ -583,28 +583,13 @@ static struct list *queue_of_release(struct mount *m, const struct command *lock
     return NULL;
 }
 
-bool failed_pages_await(struct mount *m, const struct command *unlock, struct waiter *waiter,
+bool failed_pages_await(struct mount *m, const struct command *lock, struct waiter *waiter,
                         uint64_t *ino)
 {
-    struct list *queue = queue_of_release(m, unlock, ino);
+    struct list *queue = queue_of_release(m, lock, ino);
     if (queue)
         waiters_add(queue, waiter);
     return queue != NULL;
-}
-
-static bool hold_in(struct list *queue, struct request *r, request_fn *again)
-{
-    if (!queue)
-        return false;
-    request_park(r, queue, again);
-    r->fails_with_wait = true;
-    return true;
-}
-
-bool failed_pages_hold_lock(struct request *r, const struct command *lock, request_fn *again)
-{
-    uint64_t ino;
-    return hold_in(queue_of_release(r->mount, lock, &ino), r, again);
 }
 
 bool failed_pages_hold(struct request *r, request_fn *again)
@@ -612,7 +597,9 @@ bool failed_pages_hold(struct request *r, request_fn *again)
     if (!failed_pages_concerns(r))
         return false;
     make_due(r->handle->inode->retained);
-    return hold_in(&r->handle->inode->retained->waiters, r, again);
+    request_park(r, &r->handle->inode->retained->waiters, again);
+    r->fails_with_wait = true;
+    return true;
 }
 
 void failed_pages_note_unlock(struct handle *handle)

@@ -118,15 +118,13 @@ void failed_pages_supersede(struct mount *m, const struct buf *command,
 /* ---- Rules 3 and 4 ---- */
 
 /*
- * True: retained bytes of the file *ino may have to precede this UNLOCK. `waiter` is resumed later,
- * with 0 to ask again or with the error of their commit.
+ * True: retained bytes of the file *ino may have to precede this UNLOCK or LOCK. `waiter` is
+ * resumed later, with 0 to ask again or with the error of their commit.
  */
-bool failed_pages_await(struct mount *m, const struct command *unlock, struct waiter *waiter,
+bool failed_pages_await(struct mount *m, const struct command *lock, struct waiter *waiter,
                         uint64_t *ino);
 
-/* The same for a LOCK and for FSYNC. The request resumes at `again` or fails with that error. */
-bool failed_pages_hold_lock(struct request *r, const struct command *lock,
-                            void (*again)(struct request *r));
+/* The same for FSYNC. The request resumes at `again` or fails with that error. */
 bool failed_pages_hold(struct request *r, void (*again)(struct request *r));
 
 /* The handle releases a lock and stays open. It is fenced if the bytes of now are dropped. */
