@@ -39,6 +39,16 @@ static bool is_held_by_fenced(const struct handle_users *u, const struct lock_ow
             handle_users_worst(u, o->handle, false) == FENCED);
 }
 
+void fenced_handles_lose_file(struct inode *inode)
+{
+    list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
+        if (!h->lost && (h->doubted || lock_owner_through(h))) {
+            fence_lose(h);
+            lock_owner_record(h);
+        }
+    }
+}
+
 /* Whether there were any. Processes in other PID namespaces count as one. */
 static bool lose_other_locks(struct mount *m, const struct handle_users *u)
 {
@@ -48,7 +58,7 @@ static bool lose_other_locks(struct mount *m, const struct handle_users *u)
         for (const struct lock_owner *o = h->inode->locks; o; o = o->next)
             if (o->handle == h && o->replicated && !h->lost &&
                 ((has_foreign_holder && !h->opener) || is_held_by_fenced(u, o))) {
-                held_locks_lose_file(h->inode);
+                fenced_handles_lose_file(h->inode);
                 any = true;
             }
     return any;

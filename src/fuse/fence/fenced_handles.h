@@ -17,7 +17,11 @@
 #ifndef RAFTFS_FUSE_FENCE_FENCED_HANDLES_H
 #define RAFTFS_FUSE_FENCE_FENCED_HANDLES_H
 
+struct inode;
 struct mount;
+
+/* Loses the handles that have a lock on the file, or are doubted. */
+void fenced_handles_lose_file(struct inode *inode);
 
 /* After the last fence_lose() of a loss. All changes wait until the scan has ended. */
 void fenced_handles_find(struct mount *m);
