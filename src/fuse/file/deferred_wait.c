@@ -34,19 +34,20 @@ static bool precedes(const struct deferred *d, uint64_t asked_us)
     return d->refused_us == 0 || d->refused_us < asked_us;
 }
 
-/* Another node may have set some, unless this replica's answer suffices. */
-static bool may_have_xattrs(const struct deferred *d, const struct mount *m)
+/* Another node may have changed the new file, unless this replica's answer suffices. */
+static bool may_have_changed(const struct deferred *d, const struct mount *m)
 {
-    return d->attr.has_xattrs || (deferred_is_committing(state_of(d)) &&
-                                  !m->cache.notifier.caches_names && !fallback_is_active(m));
+    return deferred_is_committing(state_of(d)) && !m->cache.notifier.caches_names &&
+           !fallback_is_active(m);
 }
 
 static bool must_wait(const struct deferred *d, const struct request *r, enum deferred_need need)
 {
     if (need == DEFERRED_CHANGE)
         return precedes(d, r->since_us);
-    const bool needs_file =
-        need == DEFERRED_LOOK || (need == DEFERRED_XATTRS && may_have_xattrs(d, r->mount));
+    const bool needs_file = need == DEFERRED_LOOK ||
+                            (need == DEFERRED_XATTRS && d->attr.has_xattrs) ||
+                            may_have_changed(d, r->mount);
     return d->duty == DUTY_LEAVING ||
            (needs_file && d->is_creation && !deferred_has_failed(state_of(d)));
 }

@@ -28,6 +28,8 @@ bool deferred_hold_write(struct request *r, const struct command *command, reque
 {
     struct handle *handle = r->handle;
     struct deferred *own = handle->deferred;
+    if (own && !deferred_is_waiting(state_of(own))) /* the write may fail before it carries it */
+        own->duty = DUTY_REPORTED;
     if (own && deferred_is_in_doubt(state_of(own))) {
         deferred_park_and_commit(own, r, &own->held, again);
         return true;

@@ -21,6 +21,7 @@ void readers_enter(struct request *r, struct reader *reader)
     if (reader->counted || !may_wait(r))
         return;
     reader->counted = true;
+    reader->tree_replacements = r->mount->files.tree_replacements;
     r->handle->inode->reader_count++;
 }
 
@@ -70,12 +71,15 @@ enum reader_verdict readers_await(struct request *r, struct reader *reader, requ
     struct inode *inode = r->handle->inode;
     const struct store_rewrite_end *end = &inode->end;
     uint64_t version = r->result.attr.version;
+    const uint32_t tree_replacements = r->mount->files.tree_replacements;
     bool polled = reader->parked && r->wait_status == -ETIME, own = inode->marked;
     reader->parked = false;
     if (r->status < 0 || !reader->counted)
         return READER_DONE;
-    if (end->is_premature && reader->premature_version != end->attr.version) {
+    if ((end->is_premature && reader->premature_version != end->attr.version) ||
+        reader->tree_replacements != tree_replacements) {
         reader->premature_version = end->attr.version;
+        reader->tree_replacements = tree_replacements;
         return recall_afresh(r, READER_ASK_AGAIN);
     }
     if (!r->result.attr.rewriting)

@@ -10,7 +10,8 @@
  *
  * In a buffered volume, the writer may take a delegation while the reader waits, finish its value
  * in the queue, and fall silent. The leader or the writer's next daemon then ends the rewrite on a
- * part. So after such a *premature* end, and whenever it polls, the reader recalls like a new one.
+ * part. So the reader recalls like a new one after such a *premature* end, after a snapshot that
+ * may have skipped one, and whenever it polls.
  *
  * These do not wait: processes that have the rewrite's descriptor (descriptor_search.h); readers in
  * .raft/local; and readers of a value that this node has just finished, whose end is still on its
@@ -31,6 +32,7 @@ struct reader {
     bool parked;
     uint8_t large_ends;         /* of values that were too large to be copied */
     uint64_t premature_version; /* of the last such end, for which it has asked again */
+    uint32_t tree_replacements; /* the mount's, when it last recalled */
 };
 
 enum reader_verdict {

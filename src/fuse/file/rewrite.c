@@ -182,6 +182,8 @@ bool rewrite_hold_chain(struct request *r, request_fn *again)
 
 void rewrite_begin(struct handle *handle)
 {
+    if (!rewrite_is_active(handle->rewriter.state)) /* a creation may never note its base */
+        handle->rewriter.base_tree_replacements = handle->mount->files.tree_replacements;
     rewrite_step(&handle->rewriter.state, REWRITE_ON_BEGIN);
     handle->rewriter.thread = handle->opener;
     if (rewrite_is_enabled(handle->mount))
@@ -383,7 +385,7 @@ static void displace_others(struct handle *handle)
     }
 }
 
-static bool has_other_value(const struct handle *handle)
+static bool has_other_writer(const struct handle *handle)
 {
     list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
         if (h != handle && h->rewriter.written && !is_same_writer(&h->rewriter, &handle->rewriter))
@@ -459,7 +461,13 @@ void rewrite_note_base(struct handle *handle, uint64_t version)
 {
     handle->rewriter.base_version = version;
     handle->rewriter.base_plain_changes = handle->inode->plain_changes;
+    handle->rewriter.base_tree_replacements = handle->mount->files.tree_replacements;
     handle->rewriter.copy_lost = false;
+}
+
+static bool has_skipped_changes(const struct handle *handle)
+{
+    return handle->rewriter.base_tree_replacements != handle->mount->files.tree_replacements;
 }
 
 /* A replayed or buffered result has another change's version, and the last one's is outdated. */
@@ -480,7 +488,8 @@ void rewrite_emptied(struct handle *handle, bool claimed, int status,
 {
     if (status == 0 && result) {
         rewrite_note_base(handle, result->attr.version);
-        handle->rewriter.truncated_another = has_other_value(handle);
+        /* A replayed result shows the file as it is now. */
+        handle->rewriter.has_other_value = has_other_writer(handle) || result->attr.size_bytes > 0;
         note_version(handle, result);
     }
     if (claimed)
@@ -530,7 +539,7 @@ static bool meets_other_value(const struct handle *handle)
 {
     const struct rewriter *w = &handle->rewriter;
     return may_replace(handle) &&
-           (w->truncated_another || handle->inode->emptied_version > w->base_version);
+           (w->has_other_value || handle->inode->emptied_version > w->base_version);
 }
 
 static bool replaces(const struct handle *handle)
@@ -627,8 +636,10 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
      * Another value may have landed while it was in flight: a sharer's, or after the leader has
      * ended the claim. The mark still hides the mixture, and restoring removes it.
      */
-    bool mixed =
-        claimed ? w->expects_empty && meets_other_value(handle) : rewrite_is_displaced(w->state);
+    const bool has_tail = status == 0 && result->attr.size_bytes > w->copy_bytes &&
+                          may_replace(handle) && has_skipped_changes(handle);
+    bool mixed = claimed ? w->expects_empty && (meets_other_value(handle) || has_tail)
+                         : rewrite_is_displaced(w->state);
     mixed = mixed || (w->may_be_intact && !is_intact(handle));
     bool again = status == 0 && mixed && !w->copy_lost;
     w->writing = false;
@@ -671,7 +682,8 @@ void rewrite_save_all(struct mount *m, struct handover *h)
                                                 .may_be_intact = is_left || w->may_be_intact,
                                                 .base_version = base_version,
                                                 .base_plain_changes = w->base_plain_changes,
-                                                .truncated_another = w->truncated_another,
+                                                .truncated_another = w->has_other_value ||
+                                                                     has_skipped_changes(handle),
                                                 .copy_lost = w->copy_lost,
                                                 .thread = (uint32_t)w->thread,
                                                 .files = w->files,
@@ -723,7 +735,7 @@ void rewrite_restore_all(struct mount *m, const struct handover *h)
         restore_state(handle, &record);
         w->base_version = record.base_version;
         w->base_plain_changes = (uint32_t)record.base_plain_changes;
-        w->truncated_another = record.truncated_another;
+        w->has_other_value = record.truncated_another;
         w->copy_lost = w->copy_lost || record.copy_lost;
         w->thread = (pid_t)record.thread;
         w->files = record.files;

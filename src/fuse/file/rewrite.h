@@ -33,7 +33,8 @@
  *
  * - *Replacing.* If a rewrite has emptied the file, lost its turn, and another has put a value
  * there, its first write at offset 0 empties the file again. It does not if the others have only
- * written parts, or if this node has: then the file is shared by ranges.
+ * written parts, or if this node has: then the file is shared by ranges. A snapshot does not tell
+ * what others have written, so that counts as a value.
  * - *Restoring.* A rewrite that cannot wait shares this node's turn: one that starts with
  * ftruncate, with a late first write, or in a process that holds the running one. Its truncation
  * and its first write *displace* the others. Each keeps a copy of what it has written, and its next
@@ -70,8 +71,9 @@ struct rewriter {
     /* When the handle emptied the file. */
     uint64_t base_version;
     uint32_t base_plain_changes;
-    bool truncated_another; /* which shares its turn, and goes on writing the rest of its value */
-    bool may_be_intact;     /* it counts as displaced only for the gap of a planned stop */
+    uint32_t base_tree_replacements;
+    bool has_other_value; /* came before the result, or a rewrite that shares the turn writes on */
+    bool may_be_intact;   /* it counts as displaced only for the gap of a planned stop */
 
     uint8_t *copy;
     size_t copy_bytes;

@@ -4,6 +4,7 @@
 #define RAFTFS_FUSE_FILE_STATE_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "base/map.h"
 #include "fuse/file/ending.h"
@@ -32,6 +33,8 @@ struct file_layer {
     enum submit_fault next_fault;
     struct submit_pause pause;
     struct writeback_errors writeback_errors;
+
+    atomic_uint tree_replacements; /* as by a snapshot, which tells of no change and no end */
 
     pthread_mutex_t open_lock; /* for other threads; held for microseconds (inode.h) */
     struct map inodes;         /* in use, by number */
