@@ -313,8 +313,7 @@ def test_aio_is_answered_while_execve_waits_for_it(node):
         node.pause()
         try:
             os.kill(pid, signal.SIGCONT)
-            eventually("the execve", lambda: proc_text(f"/proc/{pid}/statm").split()[3] == "0"
-                       or proc_text(f"/proc/{pid}/wchan") == "request_wait_answer")
+            eventually("the execve", lambda: proc_text(f"/proc/{pid}/statm").split()[3] == "0")
         finally:
             node.resume()
         assert os.waitpid(pid, 0)[1] == 0
