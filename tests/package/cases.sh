@@ -209,10 +209,11 @@ the_status_page_follows_its_mount() {
     await_healthy
 }
 
-# The drop-in is the one in the manual.
+# The drop-in is the reference's. Setup's differs only by Wants=, which start_holder uses.
 a_service_follows_its_mount() {
     mkdir /etc/systemd/system/app.service.d
-    sed -n '/^## Starting at boot/,/^## /s/^    //p' /usr/share/doc/raftfs/docs/setup.md |
+    sed -n '/^## A service that stops with its node/,/^## /s/^    //p' \
+        /usr/share/doc/raftfs/docs/reference/nodes.md |
         sed 's,node1,node3,; s,/mnt/raft,/mnt/node3,' >/etc/systemd/system/app.service.d/raftfs.conf
     cat >/etc/systemd/system/app.service <<'UNIT'
 [Service]

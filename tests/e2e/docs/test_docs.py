@@ -63,7 +63,7 @@ await "health: ok"
 UNITS = NETWORK + """
 raftfs --new-key >/etc/raftfs/key
 for k in 1 2; do
-    options="-key /etc/raftfs/key -addr 10.0.0.$k:8001"
+    options="-key /etc/raftfs/key -addr 10.0.0.$k:8001 -o linger=15min"
     [ $k = 1 ] || options+=" -join 10.0.0.1:8001"
     printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=%s\\n' "$options" >/etc/raftfs/node$k.conf
     systemctl start raftfs@node$k
@@ -95,9 +95,10 @@ systemctl() {
 await_all() { until raftfsctl status | grep "quorum: yes 3/3"; do sleep 0.1; done; }
 raftfs --new-key >/etc/raftfs/key
 key=${key--key /etc/raftfs/key}
-printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=%s\\n' "$key -addr 10.0.0.1:8001" >/etc/raftfs/node1.conf
+options="$key -o linger=15min"
+printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=%s\\n' "$options -addr 10.0.0.1:8001" >/etc/raftfs/node1.conf
 for k in 2 3; do
-    echo "OPTIONS=$key -addr 10.0.0.$k:8001 -join 10.0.0.1:8001 -nomount" >/etc/raftfs/node$k.conf
+    echo "OPTIONS=$options -addr 10.0.0.$k:8001 -join 10.0.0.1:8001 -nomount" >/etc/raftfs/node$k.conf
 done
 for k in 1 2 3; do systemctl start raftfs@node$k; done
 await_all
@@ -190,6 +191,18 @@ SCRIPTS = {
             await "quorum: yes 2/2"
             await "health: ok"
             await "access: nodes with a key"
+            # An open file outlives a crash.
+            await "keeper: standalone"
+            echo value >/mnt/raft/key
+            mkfifo opened continue
+            (: 3>opened; : 3<continue; grep -x value) </mnt/raft/key &
+            : <opened
+            daemon=$(cat /run/raftfs-test/node1.pid)
+            kill -9 "$daemon"
+            while kill -0 "$daemon"; do sleep 0.1; done
+            systemctl start raftfs@node1
+            : >continue
+            wait $!
             """,
         "The same options on every node": NETWORK + """
             raftfs --new-key >/etc/raftfs/key
@@ -223,7 +236,8 @@ SCRIPTS = {
     "docs/services.md": {
         # The service writes its file once before a crash and a restart of its node, and once after.
         "Keeping the mount": NETWORK + """
-            printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=-addr 10.0.0.1:8001\\n' >/etc/raftfs/node1.conf
+            printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=-addr 10.0.0.1:8001 -o linger=15min\\n' \\
+                >/etc/raftfs/node1.conf
             systemctl start raftfs@node1
             BLOCK 0
             await "keeper: standalone"
@@ -239,6 +253,11 @@ SCRIPTS = {
             : >continue
             wait $!
             test "$(xargs </mnt/raft/log)" = "before after"
+            # Uninstalling says that the mount point needs this.
+            systemctl stop raftfs@node1
+            if ls /mnt/raft; then false; fi
+            umount /mnt/raft
+            ls /mnt/raft
             """,
         "Moving a directory in": ONE + """
             systemctl() { :; }
@@ -910,7 +929,8 @@ SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "
          "docs/installing.md": ["The tarball", "Downloads"],  # tests/run.sh deep runs these and the next
          "docs/reference/building.md": ["Building from source"],
          "docs/containers.md": ["The image", "A cluster with compose", "Running a node in a container"],
-         "docs/reference/nodes.md": ["Named volumes"],  # tests/tarball/containers.sh runs these two pages
+         "docs/reference/nodes.md": ["Named volumes",  # tests/tarball/containers.sh runs it and that page
+                                     "A service that stops with its node"],  # tests/package/cases.sh uses it
          "docs/kubernetes.md": ["The image and the chart",  # tests/tarball/image.sh runs it
                                 "Installing", "A claim", "Backup", "Replacing hosts", "Upgrading",
                                 "Without disks", "Uninstalling"],  # tests/kubernetes runs these two pages
@@ -920,7 +940,7 @@ SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "
                                      "Swarm"],
          "docs/consul.md": ["Moving keys from Consul"],  # tests/consul/programs.py exports and imports
          "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
-         "docs/setup.md": ["Starting at boot"],  # tests/package/cases.sh uses that drop-in, also with Wants=
+         "docs/setup.md": ["Starting at boot"],  # tests/package/cases.sh uses that drop-in too
          "docs/services.md": ["Starting after the node"]}
 
 
@@ -1036,7 +1056,9 @@ def test_what_is_run_elsewhere_is_there():
 
 @pytest.mark.needs_no_mount
 def test_the_drop_in_for_services_is_the_one_that_runs_under_systemd():
-    tested = [block.replace("Requires=", "Wants=") for block in sections("docs/setup.md")["Starting at boot"]]
+    blocks = sections("docs/reference/nodes.md")["A service that stops with its node"]
+    tested = [block.replace("Requires=", "Wants=") for block in blocks]
+    assert sections("docs/setup.md")["Starting at boot"] == tested
     assert sections("docs/services.md")["Starting after the node"] == tested
 
 
