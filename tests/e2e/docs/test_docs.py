@@ -409,14 +409,19 @@ SCRIPTS = {
             """,
     },
     "docs/disks.md": {
-        "Getting space back": THREE_UNITS + """
+        "Full disks": THREE_UNITS + """
             snapshots_kib() { du -sk /var/lib/raftfs/node1/snapshots | cut -f 1; }
             head -c 4M /dev/urandom >/mnt/raft/large
             raftfsctl snapshot
             test "$(snapshots_kib)" -gt 4096
             rm /mnt/raft/large
             until test "$(df -k --output=used /mnt/raft | tail -n 1)" -lt 1024; do sleep 0.1; done
+            {
             BLOCK 0
+            } >said
+            for part in store.db snapshots log history.db store.db-wal ballast; do
+                grep "node1/$part$" said
+            done
             BLOCK 1
             until test "$(snapshots_kib)" -lt 4096; do sleep 0.1; done
             """ + ALL_WELL,
