@@ -19,7 +19,7 @@ After the last round the node's daemon gets kill -9. Each service must then go o
 as fenced. Started again, on that node and then on another, it must find all that it acknowledged.
 
 With --upgrade the nodes start on an earlier release. Before the first round they are upgraded, with
--o max_level if its level is lower. They go back to it, and are upgraded for good, as docs/upgrading.md says.
+-o max_level if its level is lower. They go back to it, and are upgraded for good, as the manual says.
 
 With --buffered each service has a buffered volume to itself, which is delegated at every change.
 

@@ -521,6 +521,13 @@ SCRIPTS = {
             echo value >&3
             grep -x "restarts: 1" /mnt/raft/.status
             """,
+        "Going back": THREE + """
+            apt-get() { :; } # tests/faults/services.py goes back to the last release itself
+            exec 3>/mnt/raft/key
+            BLOCK 0
+            echo value >&3
+            grep -x "restarts: 1" /mnt/raft/.status
+            """,
     },
     "docs/http.md": {
         "Start it": ONE + """
