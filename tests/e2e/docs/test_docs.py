@@ -470,6 +470,28 @@ SCRIPTS = {
             } 2>said
             grep "backup.db is sound" said
             """,
+        "After rm -rf": ONE + """
+            await "feature_level: [3-9]"
+            mkdir -p /mnt/raft/app/conf
+            echo old >/mnt/raft/app/conf/key
+            rm -rf /mnt/raft/app
+            undo() {
+            BLOCK 0
+            }
+            undo
+            grep -x old /mnt/raft/app/conf/key
+            head -c 2M /dev/urandom | tee large >/mnt/raft/app/large
+            test -z "$(ls /mnt/raft/.raft/snapshots)" # a quiet node has none
+            raftfsctl backup backup.db
+            echo new >/mnt/raft/app/conf/key
+            rm -rf /mnt/raft/app
+            if undo 2>said; then false; fi
+            grep "/app/large: its content was not kept" said
+            test ! -e /mnt/raft/app
+            BLOCK 1
+            grep -x new /mnt/raft/app/conf/key
+            cmp large /mnt/raft/app/large
+            """,
         "Restoring one directory": ONE + """
             await "feature_level: [3-9]"
             mkdir /mnt/raft/app
