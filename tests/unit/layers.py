@@ -25,7 +25,7 @@ LAYERS = {
              "epoch_change suspension keeper/keeper", "channel", "ops", "special inotify", "buffer",
              "lock fence writeback", "file cache", "request", "keeper/ledger_updates keeper/spool",
              "epoch guard keeper/ledger",
-             "caller request/timer mountpoint nodeid lifeline keeper/protocol"],
+             "caller request/timer mountpoint nodeid opcodes lifeline keeper/protocol"],
     "node": ["node", "dispatch", "opening advertising backend node_backend", "loop", "status restart",
              "fallback", "repair", "clients snapshot identity", "applier reconcile requests history",
              "node_state alarm identity/datadir"],

@@ -10,6 +10,7 @@
 #include "fuse/buffer/buffer.h"
 #include "fuse/buffer/delegation.h"
 #include "fuse/caller/process.h"
+#include "fuse/opcodes.h"
 #include "store/buffering/buffering.h"
 #include "store/tables/tree.h"
 
@@ -40,14 +41,12 @@ static void note_cause(struct buffer *b, const struct request *r, const struct b
 
 static void report_cause(const struct cause *cause)
 {
-    const char *operation =
-        op_stats_operation_name(cause->opcode == FUSE_RENAME2 ? FUSE_RENAME : cause->opcode);
     char name[PROCESS_NAME_BYTES * ESCAPE_BYTES];
     *escape_encode(name, cause->name, strlen(cause->name)) = '\0';
     report_warn("the delegation of the volume with id=%" PRIu32 " in .raft/volumes was revoked. "
                 "This node had recalled it for the request %s of process %d (%s). The writer's log "
                 "will say whether it has lost changes",
-                cause->volume, operation ? operation : "other", (int)cause->process,
+                cause->volume, opcode_name(cause->opcode), (int)cause->process,
                 name[0] ? name : "unknown");
 }
 

@@ -18,6 +18,7 @@
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/protocol.h"
 #include "fuse/keeper/spool.h"
+#include "fuse/opcodes.h"
 
 enum {
     TICK_MS = 1000,
@@ -86,18 +87,8 @@ static bool may_hold_lock(const struct ledger_request *r)
         return !(((const struct fuse_read_in *)(&r->in + 1))->read_flags & FUSE_READ_LOCKOWNER);
     case FUSE_OPEN:
         return ((const struct fuse_open_in *)(&r->in + 1))->flags & O_TRUNC;
-    case FUSE_OPENDIR:
-    case FUSE_RELEASEDIR:
-    case FUSE_RELEASE:
-    case FUSE_FLUSH:
-    case FUSE_STATFS:
-    case FUSE_POLL:
-    case FUSE_GETLK:
-    case FUSE_SETLK:
-    case FUSE_SETLKW:
-        return false;
     default:
-        return true;
+        return !opcode_of(r->in.opcode)->holds_no_lock;
     }
 }
 
@@ -129,7 +120,7 @@ static bool answer_failure(int fuse_fd, struct ledger *ledger, const struct ledg
 static bool fail_request(int fuse_fd, struct ledger *ledger, struct ledger_request *r,
                          bool may_be_served, bool spares_reads)
 {
-    const bool stays = may_be_served && ledger_removes_name(r);
+    const bool stays = may_be_served && opcode_of(r->in.opcode)->removes_name;
     if (!ledger_needs_reply(r) || !is_in_the_way(ledger->head, r, spares_reads))
         return false;
     ledger_note_failure(ledger, r);

@@ -12,6 +12,7 @@
 #include "fuse/epoch_change.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/writeback_errors.h"
+#include "fuse/opcodes.h"
 #include "fuse/special/special.h"
 
 enum { BACKGROUND_WAIT_US = 10 * 1000 * 1000 };
@@ -60,30 +61,11 @@ bool takeover_admission_holds(struct mount *m, const struct fuse_in_header *in)
 
 uint64_t takeover_admission_handle_of(const struct fuse_in_header *in)
 {
-    const void *body = in + 1;
-    switch (in->opcode) {
-    case FUSE_GETATTR:
-        return ((const struct fuse_getattr_in *)body)->fh;
-    case FUSE_SETATTR:
-        return ((const struct fuse_setattr_in *)body)->fh;
-    case FUSE_IOCTL: /* others may be on a directory, which has no handle */
-        return special_is_txn(in->nodeid) ? ((const struct fuse_ioctl_in *)body)->fh : 0;
-    case FUSE_READ:
-    case FUSE_WRITE:
-    case FUSE_COPY_FILE_RANGE:
-    case FUSE_FALLOCATE:
-    case FUSE_LSEEK:
-    case FUSE_POLL:
-    case FUSE_FLUSH:
-    case FUSE_FSYNC:
-    case FUSE_RELEASE:
-    case FUSE_GETLK:
-    case FUSE_SETLK:
-    case FUSE_SETLKW:
-        return *(const uint64_t *)body;
-    default:
+    const size_t at = opcode_of(in->opcode)->handle_at;
+    /* Another IOCTL may be on a directory, which has no handle. */
+    if (!at || (in->opcode == FUSE_IOCTL && !special_is_txn(in->nodeid)))
         return 0;
-    }
+    return *(const uint64_t *)(const void *)((const char *)in + at);
 }
 
 static bool is_inherited(const struct mount *m, uint64_t handle)

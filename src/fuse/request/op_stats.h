@@ -12,8 +12,7 @@
 #define RAFTFS_FUSE_OP_STATS_H
 
 #include "base/histogram.h"
-
-enum { OP_STATS_OPCODES = 64 }; /* FUSE's own numbers, with some to come */
+#include "fuse/opcodes.h"
 
 /* Errors that a valid request can get. */
 enum op_stats_failure {
@@ -38,7 +37,7 @@ enum op_stats_unbuffered {
 struct op_stats {
     uint64_t woken_us;
     uint32_t opcode; /* of the request that is being read */
-    struct histogram took[OP_STATS_OPCODES];
+    struct histogram took[OPCODE_COUNT];
     uint64_t failures[OP_STATS_FAILURES];
     /* Written by the relay's thread (inotify/relay.h). */
     _Atomic(uint64_t) inotify_watches;
@@ -62,9 +61,6 @@ void op_stats_add(struct op_stats *op_stats, uint32_t opcode, uint64_t since_us)
 
 /* A reply with this status, 0 or a negative errno. */
 void op_stats_status(struct op_stats *op_stats, int status);
-
-/* "lookup"; NULL: nothing that is counted has this number. */
-const char *op_stats_operation_name(uint32_t opcode);
 
 /* "EIO" */
 const char *op_stats_failure_name(enum op_stats_failure failure);

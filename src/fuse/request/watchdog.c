@@ -7,6 +7,7 @@
 #include "base/number.h"
 #include "base/timeout_cap.h"
 #include "fuse/caller/inquiry.h"
+#include "fuse/opcodes.h"
 #include "fuse/request/request.h"
 
 enum {
@@ -81,12 +82,6 @@ static bool has_no_deadline(const struct request *r)
            (r->wait == REQUEST_ORDERS && r->order->kind == BACKEND_ORDER_SNAPSHOT);
 }
 
-static const char *operation_name(uint32_t opcode)
-{
-    const char *name = op_stats_operation_name(opcode == FUSE_RENAME2 ? FUSE_RENAME : opcode);
-    return name ? name : "other";
-}
-
 static uint64_t age_ms_of(uint64_t since_us, uint64_t now_us)
 {
     return since_us && now_us > since_us ? (now_us - since_us) / 1000 : 0;
@@ -113,7 +108,7 @@ static void count(struct mount_stuck *stuck, uint32_t opcode, uint64_t age_ms)
     stuck->requests++;
     if (age_ms <= stuck->request_ms)
         return;
-    stuck->operation = operation_name(opcode);
+    stuck->operation = opcode_name(opcode);
     stuck->request_ms = age_ms;
 }
 

@@ -213,11 +213,11 @@ static void add_histograms(struct metrics_page *p, const struct metrics_source *
     add_histogram(p, "log_sync_duration_seconds", "", s->log_took);
     metric_begin(p, "fuse_duration_seconds", "histogram",
                  "Latency of file operations on this mount.");
-    for (uint32_t opcode = 0; opcode < OP_STATS_OPCODES; opcode++) {
+    for (uint32_t opcode = 0; opcode < OPCODE_COUNT; opcode++) {
         char label[64];
         if (is_empty(&s->fuse->took[opcode]))
             continue;
-        snprintf(label, sizeof(label), ",operation=\"%s\"", op_stats_operation_name(opcode));
+        snprintf(label, sizeof(label), ",operation=\"%s\"", opcode_name(opcode));
         add_histogram(p, "fuse_duration_seconds", label, &s->fuse->took[opcode]);
     }
 }
