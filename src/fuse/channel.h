@@ -26,9 +26,8 @@ struct mount;
 struct channel {
     uv_poll_t poll;
     struct fuse_buf buf;
-    uint32_t read_since_due;      /* requests read since a timer became due */
-    struct timer held_reads_poll; /* runs while connection_hold() has requests */
-    atomic_bool gone;             /* the mount was taken away, or is being so; any thread */
+    uint32_t read_since_due; /* requests read since a timer became due */
+    atomic_bool gone;        /* the mount was taken away, or is being so; any thread */
     void (*on_unmounted)(void *ctx);
     void *ctx;
 };

@@ -10,17 +10,16 @@
 
 #include <semaphore.h>
 
-#include "formats/handover.h"
+#include "base/array.h"
 #include "fuse/mount.h"
 
 struct connection {
-    struct array init_request;  /* the kernel's, for a successor */
-    struct handover held_reads; /* of request/reply_threads.h and keeper/takeover_admission.h */
-    unsigned max_read;          /* 0: as much as the kernel likes */
-    bool mutes_replies;         /* while INIT is replayed */
-    bool ready;                 /* INIT is being answered */
-    bool answered;              /* INIT was answered */
-    sem_t begun;                /* posted at INIT */
+    struct array init_request; /* the kernel's, for a successor */
+    unsigned max_read;         /* 0: as much as the kernel likes */
+    bool mutes_replies;        /* while INIT is replayed */
+    bool ready;                /* INIT is being answered */
+    bool answered;             /* INIT was answered */
+    sem_t begun;               /* posted at INIT */
 };
 
 /* Sets m->session and mounts it. 0, or a negative errno with a line in `why`. */
@@ -32,9 +31,9 @@ int connection_mount(struct mount *m, const char *user_options, char why[MOUNT_W
  */
 int connection_resume(struct mount *m, const char *user_options, int fd, const void *init);
 
-/* Admits a copy of this request shortly, as if it were read then. The loop, or before it runs. */
+/* Each request passes this, on the loop. False: it was answered or held instead. */
 struct fuse_in_header;
-void connection_hold(struct mount *m, const struct fuse_in_header *in);
+bool connection_admit(struct mount *m, struct fuse_in_header *in);
 
 /* Files that are still open give ENOTCONN from now on. */
 void connection_close(struct mount *m);

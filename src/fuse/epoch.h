@@ -57,7 +57,6 @@ struct epoch {
     struct map carried;      /* by nodeid */
     struct map carried_ids;  /* the same, by kernel ID */
     struct map caches;       /* the cache numbers other than 0, by nodeid */
-    struct handover held;    /* as the kernel sent them, oldest first */
     struct map *directories; /* epoch_change.c's, like the rest */
     _Atomic(enum epoch_state) state;
     struct inbox_item item;

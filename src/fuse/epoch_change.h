@@ -25,7 +25,10 @@ struct mount;
 /* Whether a request must not run while the epoch changes. Those that lead to .status may. */
 bool epoch_change_concerns_tree(const struct fuse_in_header *in);
 
-/* Replaces the request's kernel IDs with nodeids. False: it was answered or held instead. */
+/* Whether it has to wait for the next epoch (held_requests.h). */
+bool epoch_change_holds(const struct mount *m, const struct fuse_in_header *in);
+
+/* For one that need not: replaces its kernel IDs with nodeids. False: it was answered instead. */
 bool epoch_change_admit(struct mount *m, struct fuse_in_header *in);
 
 #endif
