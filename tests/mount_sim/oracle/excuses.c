@@ -42,6 +42,27 @@ static const struct excuse {
      "not see those changes."},
 
     /* ---- Locks and fences ---- */
+    {"lock-is-held", "locks.md",
+     "A non-blocking call fails only if it conflicts with a holder, or with a waiting process "
+     "whose turn has already come."},
+    {"deadlock", "locks.md", "a deadlock among fcntl(2) locks gives EDEADLK"},
+    {"holder-goes-ahead", "locks.md", "goes ahead of the processes waiting for it"},
+    {"waiter-overtakes", "locks.md",
+     "If the queue has not moved for 5 s, waiting processes that conflict with no holder go "
+     "ahead."},
+    {"fenced", "locks.md", "every change that the process or its descendants make fails with EIO"},
+    {"check-fails", "locks.md",
+     "The call fails with EIO if the lock is lost or the daemon is stopping."},
+    {"lookalike", "locks.md",
+     "Another descriptor of the same file, opened in the same mode, may also count as lost."},
+    {"waiting-in-session", "locks.md",
+     "If a holder has closed or released a taken lock during the silence, or has died, they fail "
+     "in its session"},
+    {"waiting-below-opener", "locks.md",
+     "The same goes for a process that has opened the locked file and left it to another one"},
+    {"waiting-unseen", "locks.md", "They may fail for a process that the daemon [cannot see]"},
+
+    {"search-blocked", "locks.md", "its changes and those of its descendants fail with EIO"},
 
     /* ---- Buffered volumes ---- */
     {"writer-unreachable", "buffered.md",

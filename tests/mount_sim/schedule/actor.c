@@ -286,6 +286,7 @@ struct actor *actor_fork(struct actor *parent, const char *name)
 
 struct actor *actor_clone_thread(struct actor *parent, const char *name)
 {
+    parent->process->other_threads++;
     return add_actor(name, sys_clone_thread(parent->task), parent->process);
 }
 
@@ -318,7 +319,7 @@ void actor_exec(struct actor *actor)
 void actor_exit(struct actor *actor, bool ends_process)
 {
     struct process_record *record = actor->process->record;
-    const bool is_last = actor->task->process->threads == 1;
+    const bool is_last = actor->process->other_threads-- == 0;
     if (task_is_killed(actor->task))
         actor->status = -EINTR;
     if (is_last) {
@@ -331,6 +332,8 @@ void actor_exit(struct actor *actor, bool ends_process)
         sys_exit_group(actor->task);
     else
         sys_exit(actor->task);
+    while (is_last && !actor->task->process->has_exited) /* a slower thread closes them */
+        fiber_wait(&actors, NEVER);
     if (is_last) {
         end_implicit_closes(actor, "exit", moment_has_come(record->killed));
         record->ended = history_now();

@@ -32,6 +32,7 @@ struct actor_process {
     struct process_record *record;
     struct slot slots[ACTOR_SLOTS];
     const char *directory; /* "" is the root */
+    int other_threads;     /* that have not begun to exit, but one */
 };
 
 struct actor {

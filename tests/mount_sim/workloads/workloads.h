@@ -15,6 +15,9 @@ struct workload {
 
 /* Each is also a row in workloads.c and in meson.build. */
 extern const struct workload buffered_files_workload;
+extern const struct workload locks_workload;
+extern const struct workload fences_workload;
+extern const struct workload databases_workload;
 extern const struct workload buffered_jobs_workload;
 extern const struct workload files_workload;
 extern const struct workload restarts_workload;

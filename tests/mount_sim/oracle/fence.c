@@ -1,0 +1,393 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * fence.c - who gets EIO after a lock was lost: each call must, must not, or may.
+ *
+ * A change must fail, and leave nothing behind,
+ *
+ *   - if its process is fenced throughout the call (lost_locks.h);
+ *   - if it was still waiting when the node returned, and a holder of its session had let go of the
+ *     taken lock. It must have begun under that lock, unless the holder kept that until the node
+ *     could no longer trust it.
+ *
+ * A call may fail if its process was fenced at some instant of it, or if it may have been waiting
+ * and one of the reference's exceptions applies. No other call may, which errors.c enforces.
+ */
+#include <errno.h>
+#include <fcntl.h>
+
+#include "base/number.h"
+#include "cluster/restarts.h"
+#include "oracle/calm.h"
+#include "oracle/excuses.h"
+#include "oracle/lost_locks.h"
+#include "oracle/process_tree.h"
+#include "oracle/topics.h"
+#include "schedule/outcome.h"
+#include "schedule/schedule.h"
+
+enum { MOST_BLOCKING = 4 };
+
+static bool takes_lock(const struct call *call)
+{
+    return call->kind == CALL_LOCK && call->lock->action == LOCK_TAKES;
+}
+
+static bool may_defer(const struct open_record *file)
+{
+    return file && ((file->open->flags & O_TRUNC) || file->was_created);
+}
+
+/* ---- Who must get it ---- */
+
+static const struct call_request *last_request(const struct call *call)
+{
+    return list_entry(list_last(&call->requests), const struct call_request, link);
+}
+
+/* A buffered change returns before its node knows of the loss. */
+static bool is_plain_change(const struct call *call)
+{
+    const bool changes = call->kind == CALL_WRITE || call->kind == CALL_TRUNCATE ||
+                         call->kind == CALL_RENAME || call->kind == CALL_UNLINK;
+    return changes && last_request(call) && !schedule_is_buffered(history.schedule, call->path);
+}
+
+static bool is_change(const struct log_entry *e)
+{
+    const enum command_op op = e->command.op;
+    return e->has_result && e->status == 0 && !lock_entry_asks(e) && op != COMMAND_UNLOCK &&
+           op != COMMAND_CANCEL_WAIT && op != COMMAND_END_REWRITE;
+}
+
+/* What entered the log before the lapse was made under a valid lock. */
+static bool may_precede(const struct call *call, uint64_t since_us, const struct lapse *lapse)
+{
+    for (uint64_t i = 1; i < lapse->index; i++) {
+        const struct log_entry *e = log_entry(i);
+        if (e->node == call->node && is_change(e) && e->committed_us >= since_us &&
+            (!call->file || e->command.op != COMMAND_WRITE || e->command.ino == call->file->ino))
+            return true;
+    }
+    return false;
+}
+
+static bool is_fenced_throughout(const struct call *call, struct span span)
+{
+    lost_files_for_each (lost) {
+        const struct lapse *lapse = lost->lapse;
+        if (lost->certain_us == NEVER || lapse->node != call->node)
+            continue;
+        const bool is_late = span.from_us > lost->certain_us;
+        const bool was_waiting = lapse->index && lost->certain_us == lapse->lapsed_us &&
+                                 span.from_us > lapse->must_doubt_us &&
+                                 !may_precede(call, span.from_us, lapse);
+        if ((is_late && call->file == lost->file) ||
+            ((is_late || was_waiting) &&
+             process_works_under(call->process, lost->file, span, CERTAINLY)))
+            return true;
+    }
+    return false;
+}
+
+static bool was_released_before(const struct hold *hold, uint64_t us)
+{
+    const struct call *release = hold->release;
+    if (!release || release->begin.order < hold->take->end.order ||
+        (release->kind == CALL_LOCK && release->lock->action != LOCK_RELEASES))
+        return false;
+    if (release->kind == CALL_CLOSE && hold->take->lock->family != LOCK_OF_PROCESS)
+        return us_after(file_closed_us(release->file), CALM_MOMENT_US) < us;
+    return (last_request(release) ? last_request(release)->read_us : release->end.us) < us;
+}
+
+/* `span` begins when the change was sent, and ends when it had failed or been judged. */
+static bool has_waited_under(const struct call *call, struct span span, const struct hold *hold,
+                             const struct lapse *lapse)
+{
+    const struct call *take = hold->take;
+    const struct process_record *leader = history_session(take->process, take->begin);
+    const struct span until_judged = {span.from_us, min_of(span.until_us, lapse->known_us)};
+    if (span.from_us <= take->end.us || !lapse_finds_hold(lapse, hold) ||
+        file_is_lost(take->file, span_at(lapse->lapsed_us - 1), POSSIBLY) ||
+        !tree_is_visible(take->process) || !lapse_takes(lapse, take->file, CERTAINLY))
+        return false;
+    const bool is_under_lock = span.from_us < hold->certain.until_us;
+    if (!was_released_before(hold, lapse->returned_us))
+        return is_under_lock && hold->certain.until_us > until_judged.until_us &&
+               process_works_under(call->process, take->file, until_judged, CERTAINLY) &&
+               until_judged.until_us > lapse->lapsed_us;
+    return (is_under_lock || hold->certain.until_us > lapse->must_doubt_us) &&
+           tree_is_in_session(take->process, leader, span_of(take), CERTAINLY) &&
+           tree_is_in_session(call->process, leader, until_judged, CERTAINLY);
+}
+
+static bool has_waited_under_lost_lock(const struct call *call, struct span span, uint64_t read_us)
+{
+    lapses_for_each (lapse) {
+        if (lapse->node != call->node || !lapse->index || read_us >= lapse->returned_us ||
+            may_precede(call, span.from_us, lapse))
+            continue;
+        holds_for_each (hold)
+            if (has_waited_under(call, span, hold, lapse))
+                return true;
+    }
+    return false;
+}
+
+static bool must_be_refused(const struct call *call)
+{
+    if (!lost_files.bytes || !is_plain_change(call))
+        return false;
+    const struct call_request *request = last_request(call);
+    const struct span span = {request->sent_us, call->end.us};
+    return is_fenced_throughout(call, span) ||
+           has_waited_under_lost_lock(call, span, request->read_us);
+}
+
+/* "It never succeeds while the lock has lapsed." */
+static bool must_fail_check(const struct call *call)
+{
+    const struct span span = span_of(call);
+    holds_for_each (hold)
+        if (hold->take->file == call->file && hold->granted_index &&
+            span_covers(hold->certain, span) && hold_has_one_descriptor(hold) &&
+            (lapses_include(call->node, span, CERTAINLY) ||
+             file_is_lost(call->file, span, CERTAINLY)))
+            return true;
+    lost_files_for_each (lost)
+        if (lost->file == call->file && lost->certain_us != NEVER &&
+            lost->lapse->known_us < span.from_us)
+            return true;
+    return false;
+}
+
+static bool must_fail(const struct call *call)
+{
+    if (takes_lock(call))
+        return file_is_lost(call->file, span_of(call), CERTAINLY) ||
+               process_has_lost(call->process, span_of(call), CERTAINLY);
+    if (call->kind == CALL_LOCK)
+        return call->lock->action == LOCK_TESTS && must_fail_check(call);
+    return must_be_refused(call);
+}
+
+/* ---- Its deferred truncations ---- */
+
+static bool is_only_user(const struct open_record *file)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->file && call->file->ino == file->ino && call_may_change(call) &&
+            (call->file != file ||
+             (call->kind != CALL_OPEN && call->kind != CALL_CLOSE && !must_be_refused(call))))
+            return false;
+    return true;
+}
+
+/* A fenced process has had it from the lapse until the node knew, and nothing was written. */
+static bool is_abandoned_by_fence(const struct open_record *file, const struct lost_file *lost)
+{
+    const struct lapse *lapse = lost->lapse;
+    const struct span span = {file->open->end.us, max_of(lapse->known_us, file->open->end.us)};
+    if (lost->certain_us != lapse->lapsed_us || !lapse->index || lapse->node != file->open->node ||
+        lost->file->ino == file->ino || !is_only_user(file))
+        return false;
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link) {
+        const struct span had = {max_of(span.from_us, lapse->lapsed_us), span.until_us};
+        if (file->open->end.us < lapse->lapsed_us &&
+            tree_has_file(d->process, file, had, CERTAINLY) &&
+            process_works_under(d->process, lost->file, had, CERTAINLY))
+            return true;
+    }
+    return false;
+}
+
+static void judge_truncation(const struct open_record *file)
+{
+    lost_files_for_each (lost) {
+        if (!is_abandoned_by_fence(file, lost))
+            continue;
+        bool was_committed = false;
+        for (uint64_t i = 1; i <= log_last_index() && !was_committed; i++) {
+            const struct log_entry *e = log_entry(i);
+            was_committed = e->committed_us >= file->open->begin.us && is_change(e) &&
+                            e->command.ino == file->ino;
+            if (was_committed && i > lost->lapse->index && !e->is_replayed)
+                fail("a fenced process has emptied a file: %s", call_text(file->open));
+        }
+        if (!was_committed)
+            tally("fence", "drops a truncation");
+    }
+}
+
+/* ---- Who may get it ---- */
+
+/* "A holder has closed or released a taken lock during the silence, or has died." */
+static bool may_have_let_go(const struct call *call, const struct lost_file *lost)
+{
+    const struct lapse *lapse = lost->lapse;
+    const bool lets_go = call->kind == CALL_CLOSE ||
+                         (call->kind == CALL_LOCK && call->lock->action == LOCK_RELEASES);
+    return lets_go && call->node == lapse->node && call->file->ino == lost->file->ino &&
+           (call->file == lost->file || history_has_had(call->process, lost->file)) &&
+           span_overlaps((struct span){call->begin.us, us_after(call->end.us, CALM_MOMENT_US)},
+                         (struct span){lapse->silent_us, lapse->known_us});
+}
+
+static bool is_below_session(const struct process_record *p, const struct process_record *member,
+                             struct span span)
+{
+    for (; p; p = tree_parent(p, span, POSSIBLY))
+        if (tree_is_in_session(p, member->first_session, span, POSSIBLY) ||
+            (moment_has_come(member->left_session) &&
+             tree_is_in_session(p, member, span, POSSIBLY)))
+            return true;
+    return false;
+}
+
+static bool is_in_closed_session(const struct process_record *p, const struct lost_file *lost,
+                                 struct span span)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (!may_have_let_go(call, lost))
+            continue;
+        if (is_below_session(p, call->process, span))
+            return true;
+        holds_for_each (hold)
+            if (hold->take->file == lost->file && is_below_session(p, hold->take->process, span))
+                return true;
+    }
+    return false;
+}
+
+/* The excuse for a waiting change of that process; or NULL. */
+static const char *find_suspicion(const struct process_record *p, const struct lapse *lapse)
+{
+    const struct span span = {lapse->lapsed_us, lapse->known_us};
+    int blocking = 0;
+    list_for_each_entry (const struct process_record, other, &history.processes, link)
+        blocking += other->node == p->node && other->obstacles.blocks_until_us > span.from_us;
+    if (process_is_fenced(p, span, POSSIBLY))
+        return "fenced";
+    if (!tree_is_visible(p) && lapse_takes_any(lapse))
+        return "waiting-unseen";
+    lost_files_for_each (lost) {
+        const struct process_record *opener = lost->file->open->process;
+        if (lost->lapse->node != p->node || lost->lapse->lapsed_us > span.until_us)
+            continue;
+        if (opener->obstacles.visibility == TASK_UNLISTED || blocking > MOST_BLOCKING)
+            return "waiting-unseen";
+        if (is_in_closed_session(p, lost, span))
+            return "waiting-in-session";
+        if (us_after(file_closed_us(lost->file), CALM_MOMENT_US) >= lapse->silent_us &&
+            (tree_descends(p, opener, span, POSSIBLY) ||
+             tree_is_in_session(p, opener, span, POSSIBLY)))
+            return "waiting-below-opener";
+    }
+    return NULL;
+}
+
+static bool may_block_search(const struct process_record *p, struct span span)
+{
+    bool has_loss = false;
+    lost_files_for_each (lost)
+        has_loss |= lost->lapse->node == p->node && lost->lapse->lapsed_us <= span.until_us;
+    for (; p && has_loss; p = tree_parent(p, span, POSSIBLY))
+        if (max_of(p->obstacles.blocks_until_us, p->first_session->obstacles.blocks_until_us) >
+            span.from_us)
+            return true;
+    return false;
+}
+
+static const char *find_excuse_of(const struct process_record *p, struct span span)
+{
+    const char *excuse = NULL;
+    if (process_is_fenced(p, span, POSSIBLY))
+        return "fenced";
+    if (may_block_search(p, span))
+        return "search-blocked";
+    lapses_for_each (lapse)
+        if (!excuse && lapse->node == p->node &&
+            span_overlaps((struct span){lapse->lapsed_us, lapse->known_us}, span))
+            excuse = find_suspicion(p, lapse);
+    return excuse;
+}
+
+/* A deferred change is that of all who have had its descriptor. */
+static const char *find_excuse_of_deferred(const struct open_record *file, uint64_t until_us)
+{
+    const char *excuse = NULL;
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+        if (!excuse)
+            excuse = find_excuse_of(d->process, (struct span){file->open->begin.us, until_us});
+    return excuse;
+}
+
+static const char *find_excuse(const struct call *call)
+{
+    const struct span span = span_of(call);
+    if (call->kind == CALL_LOCK && call->lock->action == LOCK_TESTS)
+        return file_is_lost(call->file, span, POSSIBLY) ||
+                       restarts_paused_between(call->node, span.from_us, span.until_us)
+                   ? "check-fails"
+                   : NULL;
+    if (!call_may_change(call))
+        return NULL;
+    if (call->file && file_is_lost(call->file, span, POSSIBLY) && call->kind != CALL_CLOSE &&
+        (call->kind != CALL_LOCK || takes_lock(call)))
+        return "fenced";
+    const char *excuse =
+        may_defer(call->file) ? find_excuse_of_deferred(call->file, span.until_us) : NULL;
+    if (excuse || call->kind == CALL_CLOSE || call->kind == CALL_FSYNC)
+        return excuse;
+    if (call->kind != CALL_LOCK)
+        return find_excuse_of(call->process, span);
+    if (takes_lock(call) && process_has_lost(call->process, span, POSSIBLY))
+        return "fenced";
+    if (takes_lock(call) && may_block_search(call->process, span))
+        return "search-blocked";
+    return takes_lock(call) && process_has_lookalike(call->process, span) ? "lookalike" : NULL;
+}
+
+/* ---- The topic ---- */
+
+/* A killed program sees no result. */
+static bool explains(const struct call *call)
+{
+    if (call->result != -EIO)
+        return false;
+    if (call->process->killed.us <= call->end.us &&
+        lapses_include(call->node, span_of(call), POSSIBLY))
+        return true;
+    const char *excuse = find_excuse(call);
+    return excuse && excused(excuse);
+}
+
+static enum fate fate(const struct call *call)
+{
+    if (must_be_refused(call))
+        return FATE_ABSENT;
+    const bool may_be_dropped =
+        lost_files.bytes && call->kind == CALL_OPEN && may_defer(call->file) &&
+        find_excuse_of_deferred(call->file,
+                                calm_settled_us(call->node, file_closed_us(call->file)));
+    return may_be_dropped ? FATE_UNKNOWN : FATE_AS_RETURNED;
+}
+
+static void judge(void)
+{
+    if (!lapses.bytes)
+        return;
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (!must_fail(call))
+            continue;
+        if (call->result >= 0)
+            fail("a call succeeds after its lock was lost: %s", call_text(call));
+        tally("fence refuses", call->name);
+    }
+    list_for_each_entry (const struct open_record, file, &history.files, link)
+        if ((file->open->flags & O_TRUNC) &&
+            !schedule_is_buffered(history.schedule, file->open->path))
+            judge_truncation(file);
+}
+
+const struct topic fence_topic = {.explains = explains, .fate = fate, .judge = judge};

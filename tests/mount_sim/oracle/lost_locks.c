@@ -1,0 +1,364 @@
+/* SPDX-License-Identifier: MIT */
+#include "oracle/lost_locks.h"
+
+#include <fcntl.h>
+
+#include "base/number.h"
+#include "cluster/restarts.h"
+#include "oracle/calm.h"
+#include "oracle/process_tree.h"
+#include "schedule/outcome.h"
+
+enum { CHECKED_DESCRIPTORS = 256, RECEIVER_US = SECOND + CALM_MOMENT_US };
+
+struct array lost_files;
+
+static bool is_lost_during(const struct lost_file *lost, struct span span, enum certainty how)
+{
+    return how == POSSIBLY ? lost->lapse->lapsed_us <= span.until_us
+                           : lost->certain_us < span.from_us;
+}
+
+bool file_is_lost(const struct open_record *file, struct span span, enum certainty how)
+{
+    lost_files_for_each (lost)
+        if (lost->file == file && is_lost_during(lost, span, how))
+            return true;
+    return false;
+}
+
+bool hold_excludes(const struct hold *hold, struct span span)
+{
+    return hold->is_granted && span_covers(hold->certain, span) &&
+           !file_is_lost(hold->take->file, span, POSSIBLY) &&
+           !lapses_include(hold->take->node, span, POSSIBLY);
+}
+
+bool hold_may_exclude(const struct hold *hold, int node, struct span span)
+{
+    lost_files_for_each (lost)
+        if (lost->file == hold->take->file && lost->certain_us != NEVER &&
+            us_after(lost->lapse->known_us, CALM_MOMENT_US) < span.from_us &&
+            hold->take->end.us < lost->lapse->lapsed_us && calm_during(lost->lapse->node, span))
+            return false;
+    return hold_is_possible(hold, node, span) &&
+           (node == hold->take->node || !lapses_include(hold->take->node, span, CERTAINLY));
+}
+
+/* ---- One process ---- */
+
+/* "Limits of fencing": where /proc does not show all descriptors, or not at once. */
+static bool counts_as_having(const struct process_record *p, const struct open_record *file,
+                             struct span span, enum certainty how)
+{
+    const bool is_opener = p == file->open->process;
+    if (how == POSSIBLY)
+        return tree_has_file(p, file, span, how) ||
+               (is_opener && !tree_is_visible(p) &&
+                calm_settled_us(p->node, file_closed_us(file)) >= span.from_us);
+    if (!tree_is_visible(p) &&
+        !(is_opener && p->obstacles.visibility == TASK_CLOSED &&
+          !restarts_unmounted_between(p->node, file->opened_us, span.until_us)))
+        return false;
+    if (p->obstacles.padding + TASK_DESCRIPTORS > CHECKED_DESCRIPTORS && !is_opener)
+        span.from_us = us_before(span.from_us, RECEIVER_US);
+    return tree_has_file(p, file, span, how);
+}
+
+bool process_has_lost(const struct process_record *p, struct span span, enum certainty how)
+{
+    lost_files_for_each (lost)
+        if (is_lost_during(lost, span, how) && counts_as_having(p, lost->file, span, how))
+            return true;
+    return false;
+}
+
+static bool holds_through(const struct open_record *file, struct span span, enum certainty how)
+{
+    holds_for_each (hold)
+        if (hold->take->file == file &&
+            (how == POSSIBLY ? span_overlaps(hold->possible, span)
+                             : hold->is_granted && span_covers(hold->certain, span)))
+            return true;
+    return false;
+}
+
+/* A process that was fenced has to take the lock again. */
+static bool may_have_had_lost(const struct process_record *p)
+{
+    lost_files_for_each (lost)
+        list_for_each_entry (const struct open_record, file, &history.files, link)
+            if (file->ino == lost->file->ino && (file == lost->file || file->open->process != p) &&
+                history_has_had(p, file))
+                return true;
+    return false;
+}
+
+/* It has opened the file itself, or has it from the opener by a line of parents that all keep it.
+ */
+static bool is_traceable(const struct process_record *p, const struct open_record *file,
+                         struct span span)
+{
+    const struct process_record *opener = file->open->process;
+    while (p != opener) {
+        p = tree_parent(p, span, CERTAINLY);
+        if (!p || !tree_has_file(p, file, span, CERTAINLY))
+            return false;
+    }
+    return !may_have_had_lost(opener) || holds_through(file, span, CERTAINLY);
+}
+
+/* The next daemon does not know a dead mount's other open files, or who has opened them. */
+static bool looks_lost(const struct process_record *p, const struct open_record *file,
+                       const struct open_record *lost, struct span span)
+{
+    if (restarts_unmounted_between(p->node, lost->opened_us, span.until_us))
+        return restarts_unmounted_between(p->node, file->opened_us, span.until_us) &&
+               (history_has_had(lost->open->process, file) ||
+                !tree_is_visible(lost->open->process) ||
+                !tree_has_file(lost->open->process, lost, span, CERTAINLY));
+    return calm_settled_us(p->node, file_closed_us(lost)) >= span.from_us &&
+           !is_traceable(p, file, span);
+}
+
+static bool has_lookalike_of(const struct process_record *p, const struct lost_file *lost,
+                             struct span span)
+{
+    const struct call *open = lost->file->open;
+    list_for_each_entry (const struct open_record, file, &history.files, link)
+        if (file != lost->file && file->ino == lost->file->ino && p->node == open->node &&
+            !((file->open->flags ^ open->flags) & O_ACCMODE) &&
+            tree_has_file(p, file, span, POSSIBLY) && looks_lost(p, file, lost->file, span))
+            return true;
+    return false;
+}
+
+bool process_has_lookalike(const struct process_record *p, struct span span)
+{
+    lost_files_for_each (lost)
+        if (is_lost_during(lost, span, POSSIBLY) && has_lookalike_of(p, lost, span))
+            return true;
+    return false;
+}
+
+/* ---- Its ancestors ---- */
+
+static enum certainty opposite(enum certainty how)
+{
+    return how == POSSIBLY ? CERTAINLY : POSSIBLY;
+}
+
+/* "A descendant that did not inherit the lost descriptor can write again once it has taken the lock
+ * itself." */
+static bool has_locked_again(const struct process_record *p, const struct open_record *lost,
+                             struct span span, enum certainty how)
+{
+    list_for_each_entry (const struct open_record, file, &history.files, link)
+        if (file != lost && file->ino == lost->ino && holds_through(file, span, how) &&
+            (how == POSSIBLY ? history_has_had(p, file)
+                             : file->open->process == p && !file_is_lost(file, span, POSSIBLY)))
+            return true;
+    return false;
+}
+
+/* What makes one process a holder. */
+struct cause {
+    const struct open_record *file;
+    const struct lost_file *lost; /* whose lookalikes count too; or NULL */
+};
+
+static bool is_holder(const struct process_record *p, struct cause cause, struct span span,
+                      enum certainty how)
+{
+    return counts_as_having(p, cause.file, span, how) ||
+           (cause.lost && has_lookalike_of(p, cause.lost, span));
+}
+
+static bool has_holder_as_leader(const struct process_record *p, struct cause cause,
+                                 struct span span, enum certainty how)
+{
+    const struct process_record *leader = p->first_session;
+    const struct process_record *parent = tree_parent(p, span, CERTAINLY);
+    if (leader == p || (parent && tree_is_in_session(parent, leader, span, CERTAINLY)))
+        return false; /* the line of parents decides */
+    for (const struct process_record *q = p; how == CERTAINLY && q;
+         q = tree_parent(q, span, POSSIBLY))
+        if (q != leader && has_locked_again(q, cause.file, span, POSSIBLY))
+            return false;
+    return tree_is_in_session(p, leader, span, how) && is_holder(leader, cause, span, how);
+}
+
+static bool descends_from_holder(const struct process_record *p, struct cause cause,
+                                 struct span span, enum certainty how)
+{
+    for (; p; p = tree_parent(p, span, how)) {
+        if (how == CERTAINLY && p->obstacles.visibility >= TASK_UNLISTED)
+            return false;
+        if (is_holder(p, cause, span, how))
+            return true;
+        if (has_locked_again(p, cause.file, span, opposite(how)))
+            return false;
+        if (has_holder_as_leader(p, cause, span, how))
+            return true;
+    }
+    return false;
+}
+
+bool process_is_fenced(const struct process_record *p, struct span span, enum certainty how)
+{
+    lost_files_for_each (lost)
+        if (lost->lapse->node == p->node && is_lost_during(lost, span, how) &&
+            descends_from_holder(p, (struct cause){lost->file, how == POSSIBLY ? lost : NULL}, span,
+                                 how))
+            return true;
+    return false;
+}
+
+bool process_works_under(const struct process_record *p, const struct open_record *file,
+                         struct span span, enum certainty how)
+{
+    return descends_from_holder(p, (struct cause){file, NULL}, span, how);
+}
+
+/* ---- Lost descriptors ---- */
+
+/* Whether that is news. */
+static bool add_lost(const struct open_record *file, const struct lapse *lapse, uint64_t certain_us)
+{
+    array_for_each (struct lost_file, lost, &lost_files) {
+        if (lost->file != file || lost->lapse != lapse)
+            continue;
+        const bool is_earlier = certain_us < lost->certain_us;
+        lost->certain_us = min_of(lost->certain_us, certain_us);
+        return is_earlier;
+    }
+    *array_add(struct lost_file, &lost_files) = (struct lost_file){file, lapse, certain_us};
+    return true;
+}
+
+static bool may_be_holder(const struct lapse *lapse, const struct hold *hold)
+{
+    const struct call *take = hold->take;
+    const bool is_at_crash =
+        lapse->kind == LAPSE_CRASH &&
+        span_overlaps(span_of(take), (struct span){lapse->lapsed_us, lapse->returned_us});
+    uint64_t until_us = hold->possible.until_us;
+    if (take->node != lapse->node || take->begin.us > lapse->known_us ||
+        (!hold->is_granted && !take->was_signalled && !is_at_crash))
+        return false;
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call == hold->release && call->kind == CALL_LOCK && call->result == 0 &&
+            call->lock->action == LOCK_RELEASES && call->begin.order > take->end.order &&
+            !list_is_empty(&call->requests))
+            until_us = min_of(until_us, call->end.us);
+    return until_us >= lapse->may_doubt_us;
+}
+
+static bool lose_holders(const struct lapse *lapse, uint64_t ino)
+{
+    bool is_news = false;
+    holds_for_each (hold)
+        if (hold->take->file->ino == ino && may_be_holder(lapse, hold))
+            is_news |= add_lost(hold->take->file, lapse, NEVER);
+    return is_news;
+}
+
+static void lose_taken_files(const struct lapse *lapse)
+{
+    holds_for_each (hold) {
+        const struct open_record *file = hold->take->file;
+        if (may_be_holder(lapse, hold) && lapse_takes(lapse, file, POSSIBLY))
+            add_lost(file, lapse, NEVER);
+        if (lapse_finds_hold(lapse, hold) && hold->certain.until_us > lapse->must_doubt_us &&
+            hold_has_one_descriptor(hold) && lapse_takes(lapse, file, CERTAINLY))
+            add_lost(file, lapse,
+                     lapse->kind == LAPSE_CRASH ? lapse->returned_us : lapse->lapsed_us);
+    }
+}
+
+/* An opener counts as a holder at first, since it may just be closing its descriptor. */
+static bool may_count_as_fenced(const struct process_record *p, const struct lapse *lapse)
+{
+    const struct span span = {lapse->lapsed_us, lapse->known_us};
+    lost_files_for_each (lost)
+        if (lost->lapse->node == p->node && p->obstacles.visibility == TASK_FOREIGN &&
+            lost->file->open->process->obstacles.visibility == TASK_FOREIGN)
+            return true; /* "Such processes count as one." */
+    lost_files_for_each (lost)
+        if (is_lost_during(lost, span, POSSIBLY) && lost->lapse->node == p->node &&
+            file_closed_us(lost->file) >= lapse->silent_us &&
+            (tree_descends(p, lost->file->open->process, span, POSSIBLY) ||
+             tree_is_in_session(p, lost->file->open->process, span, POSSIBLY)))
+            return true;
+    return process_is_fenced(p, span, POSSIBLY);
+}
+
+static bool may_have_fenced_holder(const struct lapse *lapse, const struct hold *hold)
+{
+    const struct call *take = hold->take;
+    list_for_each_entry (const struct descriptor_record, d, &take->file->descriptor_records, link)
+        if ((d->process == take->process || take->lock->family != LOCK_OF_PROCESS) &&
+            may_count_as_fenced(d->process, lapse))
+            return true;
+    return false;
+}
+
+static bool is_held_throughout(const struct lapse *lapse, const struct hold *hold)
+{
+    return lapse_finds_hold(lapse, hold) && hold->certain.until_us > lapse->known_us &&
+           hold->certain.from_us < lapse->returned_us && hold_has_one_descriptor(hold);
+}
+
+/* The owner of a lock of fcntl(2) is its process, and that of flock(2) all that have the file. */
+static bool has_fenced_holder(const struct lapse *lapse, const struct hold *hold)
+{
+    const struct span span = {lapse->lapsed_us + 1, lapse->known_us};
+    const struct call *take = hold->take;
+    if (!is_held_throughout(lapse, hold))
+        return false;
+    list_for_each_entry (const struct descriptor_record, d, &take->file->descriptor_records, link) {
+        if ((d->process != take->process && take->lock->family != LOCK_FLOCK) ||
+            !tree_has_file(d->process, take->file, span, CERTAINLY))
+            continue;
+        lost_files_for_each (lost)
+            if (lost->lapse == lapse && lost->certain_us != NEVER && lost->file != take->file &&
+                process_works_under(d->process, lost->file, span, CERTAINLY))
+                return true;
+    }
+    return false;
+}
+
+/* "A fenced process loses its other locks too, and so do the node's other holders of those files."
+ */
+static bool spread(const struct lapse *lapse)
+{
+    bool is_news = false;
+    holds_for_each (hold) {
+        const uint64_t ino = hold->take->file->ino;
+        if (may_be_holder(lapse, hold) && may_have_fenced_holder(lapse, hold))
+            is_news |= lose_holders(lapse, ino);
+        if (!has_fenced_holder(lapse, hold))
+            continue;
+        holds_for_each (other)
+            if (other->take->file->ino == ino && is_held_throughout(lapse, other))
+                is_news |= add_lost(other->take->file, lapse, lapse->known_us);
+    }
+    return is_news;
+}
+
+void lost_locks_derive(void)
+{
+    lapses_for_each (lapse)
+        lose_taken_files(lapse);
+    for (bool is_news = true; is_news;) {
+        is_news = false;
+        lapses_for_each (lapse)
+            is_news |= lapse->kind == LAPSE_BY_FILE && lapse_takes_any(lapse) && spread(lapse);
+    }
+    lost_files_for_each (lost) {
+        const struct lapse *lapse = lost->lapse;
+        tally("lost lock", lost->certain_us == NEVER             ? "possibly"
+                           : lost->certain_us == lapse->known_us ? "with another"
+                                                                 : "taken");
+    }
+}
