@@ -586,7 +586,8 @@ static void add_to_copy(struct handle *handle, const struct command *write)
 static bool is_intact(const struct handle *handle)
 {
     const struct rewriter *w = &handle->rewriter;
-    return w->may_be_intact && handle->inode->emptied_version <= w->base_version;
+    return w->may_be_intact && handle->inode->emptied_version <= w->base_version &&
+           !has_skipped_changes(handle);
 }
 
 void rewrite_write(struct request *r, struct command *command)
@@ -679,7 +680,7 @@ void rewrite_save_all(struct mount *m, struct handover *h)
                                                 .has_turn = rewrite_has_turn(w->state),
                                                 .has_claim = rewrite_has_claim(w->state),
                                                 .displaced = is_displaced,
-                                                .may_be_intact = is_left || w->may_be_intact,
+                                                .may_be_intact = is_left || is_intact(handle),
                                                 .base_version = base_version,
                                                 .base_plain_changes = w->base_plain_changes,
                                                 .truncated_another = w->has_other_value ||

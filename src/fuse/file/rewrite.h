@@ -42,7 +42,8 @@
  * stays. Beyond 128 MiB of copies on a mount, values over 16 KiB get none, and are not restored.
  *
  * The leader may end a claim in the gap of a planned stop. So an idle rewrite is handed over as
- * displaced, but restores its value only if the file has been emptied since.
+ * displaced, but restores its value only if the file has been emptied since, or a snapshot may
+ * have skipped that.
  *
  * Before feature level 2 there are no turns, and only the first of these rules applies.
  *
