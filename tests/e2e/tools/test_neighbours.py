@@ -6,12 +6,14 @@ daemon, which finds a scan at a small size, and names it.
 
 Periodic work, such as saving the store, lands in any call, and in more of them under load. So the cheapest
 rounds are compared, and a function is allowed a multiple of what it varies between rounds. A scan does not
-vary.
+vary. Such work may by chance be the same in all rounds beside one neighbour, so what the function usually
+varies beside the others counts too.
 """
 import collections
 import fcntl
 import os
 import shutil
+import statistics
 import subprocess
 import sys
 
@@ -73,16 +75,22 @@ def measure(counter):
     return rounds
 
 
-def growth(small, large, added):
-    """The functions that exceed the bound. A scan takes over two instructions for each added thing."""
-    def of(function, rounds):
-        return [counts.get(function, 0) for counts in rounds]
+def of(function, rounds):
+    return [counts.get(function, 0) for counts in rounds]
 
+
+def variation(function, measurement):
+    return max(max(sample := of(function, rounds)) - min(sample) for rounds in measurement.values())
+
+
+def growth(small, large, added, measurements):
+    """The functions that exceed the bound. A scan takes over two instructions for each added thing."""
     for call, rounds in large.items():
         for function in rounds[0]:
             before, after = min(of(function, small[call])), min(of(function, rounds))
-            samples = [of(function, other) for other in (*small.values(), *large.values())]
-            noise = max(max(sample) - min(sample) for sample in samples)
+            varied = [amount for other in measurements if (amount := variation(function, other))]
+            usual = statistics.median_low(varied or [0])
+            noise = max(variation(function, small), variation(function, large), usual)
             if after > 1.5 * before + 3 * noise + 2 * added:
                 yield call, f"{function} grows from {before} to {after}"
 
@@ -117,7 +125,9 @@ def measure_beside(counter, kind, size):
     *(pytest.param([kind], 400, id=kind, marks=pytest.mark.release) for kind in KINDS)])
 def test_calls_cost_the_same_beside_a_larger_neighbour(cluster, kinds, size):
     counter = start(cluster, 10 * size)
-    found = [f"{kind}, {call}: {what}" for kind in kinds
-             for call, what in growth(*measure_beside(counter, kind, size), 9 * size)
+    pairs = {kind: list(measure_beside(counter, kind, size)) for kind in kinds}
+    measurements = sum(pairs.values(), [])
+    found = [f"{kind}, {call}: {what}" for kind, pair in pairs.items()
+             for call, what in growth(*pair, 9 * size, measurements)
              if (kind, call) not in KNOWN_TO_GROW]
     assert not found, "\n".join(found)
