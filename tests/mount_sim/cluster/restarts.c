@@ -140,11 +140,14 @@ void restarts_note_serving(struct host *host)
 void restarts_note_ended(struct host *host, int exit_status)
 {
     struct gap *gap = services[host->node].gap;
-    if (gap && gap->gone_us == NEVER)
-        gap->gone_us = clock_us;
-    if (gap)
-        gap->has_failed |= exit_status > 0;
     fiber_wake(host);
+    if (!gap)
+        return;
+    gap->has_failed |= exit_status > 0;
+    if (gap->gone_us == NEVER) {
+        gap->gone_us = clock_us;
+        event_raise(host->node, NULL, "loses", "daemon");
+    }
 }
 
 /* A planned stop ends so. The simulator's own processes call _Exit(). */

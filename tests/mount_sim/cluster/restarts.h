@@ -14,7 +14,7 @@
  * passed, and the fault ends once one serves.
  *
  * A *gap* lasts from when a serving daemon takes a signal or is killed, until one serves again.
- * Further faults can strike meanwhile.
+ * Further faults can strike meanwhile. The event `loses daemon` comes when the first has ended.
  */
 #ifndef RAFTFS_TESTS_MOUNT_SIM_CLUSTER_RESTARTS_H
 #define RAFTFS_TESTS_MOUNT_SIM_CLUSTER_RESTARTS_H

@@ -14,10 +14,14 @@
 #include "machine/clock.h"
 #include "oracle/excuses.h"
 #include "oracle/topics.h"
+#include "schedule/outcome.h"
 #include "schedule/schedule.h"
 
 /* By then an idle writer's deferred change has been committed, and its rewrite has ended. */
 enum { SETTLED_US = 2 * SECOND };
+
+/* By then the loop knows of a stop. */
+enum { NOTICE_US = 100 * MS };
 
 static bool is_taken_over(const struct gap *gap)
 {
@@ -197,4 +201,26 @@ static bool disturbs(const struct open_record *file)
     return false;
 }
 
-const struct topic restart_errors_topic = {.explains = explains, .disturbs = disturbs};
+/* Only a change that was sent may fail. */
+static void judge_stop(const struct gap *gap, const struct call *call)
+{
+    list_for_each_entry (const struct call_request, request, &call->requests, link) {
+        const bool is_void = request->error == -EROFS ||
+                             (request->error == -ETIMEDOUT && !call_may_change(call));
+        if (is_void && call->kind != CALL_LOCK && request->error == call->result &&
+            request->answered_us > gap->began_us + NOTICE_US && request->answered_us < gap->gone_us)
+            fail("a planned stop does not leave a call to the next daemon: %s gives %s",
+                 call_text(call), result_text(call->result));
+    }
+}
+
+static void judge(void)
+{
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        list_for_each_entry (const struct call, call, &history.calls, link)
+            if (gap->cause == GAP_PLANNED_STOP && gap->is_continued && call->node == gap->node)
+                judge_stop(gap, call);
+}
+
+const struct topic restart_errors_topic = {
+    .explains = explains, .disturbs = disturbs, .judge = judge};

@@ -2,6 +2,7 @@
 /* restart_faults.c - chooses a seed's kinds of gaps, and what strikes within them. */
 #include "workloads/restart_faults.h"
 
+#include "base/text.h"
 #include "cluster/restarts.h"
 #include "machine/clock.h"
 #include "machine/daemon.h"
@@ -58,12 +59,48 @@ static void add_trouble(void)
               plan_chance(2) ? "suspension" : "*");
 }
 
+/* Within the next few requests at a weak spot. False: none is left. */
+static bool add_crash_point(void)
+{
+    int node;
+    struct array line = {0};
+    char **spot = plan_take_weak_spot(&node);
+    if (!spot)
+        return false;
+    text_append(&line, "fault crash n%d for %ums", node + 1,
+                plan_chance(2) ? 10 : swarm_length_ms());
+    text_append(&line, " when n%d records * #%u", node + 1, 1 + plan_below(plan_chance(2) ? 20 : 80));
+    *spot = line.data;
+    return true;
+}
+
+/* A restart or a planned stop while calls wait in vain, or have just failed. */
+static void add_outage(void)
+{
+    int node;
+    struct array line = {0};
+    char **spot = plan_take_weak_spot(&node);
+    if (!spot)
+        return;
+    const char *trouble = plan_chance(3) ? "deaf" : "cut";
+    text_append(&line, "fault %s n%d for %ums\n", trouble, node + 1, 2500 + swarm_length_ms());
+    if (plan_chance(3))
+        text_append(&line, "    fault restart n%d", node + 1);
+    else
+        text_append(&line, "    fault planned-stop n%d for %ums", node + 1, swarm_length_ms());
+    text_append(&line, " delayed %ums", plan_below(3000));
+    *spot = line.data;
+}
+
 void restart_faults_add(unsigned count, const struct aim *aims)
 {
     const char *const *const choices[] = {gentle, kept, any};
     for (unsigned i = 0; i < count; i++) {
         const char *const *kinds = choices[plan_below(COUNT(choices))];
-        swarm_faults(1, kinds, kinds == kept && plan_chance(2) ? updates : aims);
+        if (kinds == gentle && plan_chance(3))
+            add_outage();
+        else if (kinds != kept || plan_chance(2) || !add_crash_point())
+            swarm_faults(1, kinds, kinds == kept && plan_chance(2) ? updates : aims);
     }
     while (count && plan_chance(3))
         add_aftershock();

@@ -71,8 +71,9 @@ static void read_slowly(struct plan_program *p)
 
 static void rewrite_slowly(struct plan_program *p)
 {
+    static const char *const modes[] = {"O_WRONLY", "O_RDWR", "O_WRONLY|O_APPEND"};
     const char *name = plan_chance(3) ? "c" : any_name();
-    plan_step(p, "open 3 %s %s|O_CREAT|O_TRUNC", name, plan_chance(4) ? "O_RDWR" : "O_WRONLY");
+    plan_step(p, "open 3 %s %s|O_CREAT|O_TRUNC", name, modes[PLAN_ONE_OF(0, 0, 1, 2)]);
     for (unsigned parts = plan_below(4); parts > 0; parts--) {
         linger(p);
         plan_step(p, "write 3 %s", plan_token());
@@ -123,7 +124,10 @@ static void add_rival(int node)
 {
     struct plan_program *p = plan_program(node, "d");
     for (unsigned count = 1 + plan_below(3); count > 0; count--) {
-        plan_step(p, "sleep %uus", plan_any_us(plan_chance(3) ? 5 * SECOND : 50 * MS));
+        if (plan_chance(2))
+            plan_step(p, "await-at-most 3s * loses daemon");
+        else
+            plan_step(p, "sleep %uus", plan_any_us(plan_chance(3) ? 5 * SECOND : 50 * MS));
         file_commands_add(plan_child(p, "run"));
     }
 }
