@@ -265,5 +265,6 @@ void cluster_begin(const struct cluster_options *options, uint64_t timing)
     fibers_choose_pace();
     links_choose_speed();
     drivers_choose_leases();
-    system_choose_rare_paths();
+    if (!options->has_common_paths)
+        system_choose_rare_paths();
 }

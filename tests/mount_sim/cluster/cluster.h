@@ -22,9 +22,10 @@ struct cluster_options {
     uint32_t timeout_ms;
     uint32_t lock_lease_ms;
     enum consistency consistency;
-    unsigned level;  /* the feature level; a lower one makes the schedule start a new cluster */
-    bool is_eager;   /* a node takes a delegation at every change, as with RAFTFS_DELEGATE */
-    unsigned leader; /* at the start */
+    unsigned level; /* the feature level; a lower one makes the schedule start a new cluster */
+    bool is_eager;  /* a node takes a delegation at every change, as with RAFTFS_DELEGATE */
+    bool has_common_paths; /* no path of base/rare.h is forced */
+    unsigned leader;       /* at the start */
 };
 
 /* Starts the nodes in this empty directory, and waits until their mounts serve. */

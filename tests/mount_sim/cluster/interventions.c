@@ -12,6 +12,7 @@
 #include "cluster/restarts.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/protocol.h"
+#include "fuse/keeper/spool.h"
 #include "machine/wrap.h"
 #include "schedule/outcome.h"
 
@@ -49,6 +50,29 @@ static void add_to_folder(struct host *host, const char *name)
 
 /* ---- The ledger ---- */
 
+struct spool_copy {
+    struct spool spool;
+    unsigned records;
+};
+
+static bool copy_all_but_second(void *ctx, uint32_t tag, const void *data, uint32_t bytes)
+{
+    struct spool_copy *copy = ctx;
+    if (++copy->records != 2)
+        spool_append(&copy->spool, tag, data, bytes);
+    return true;
+}
+
+/* The copy begins in the same block, and never overtakes the reading. */
+static void drop_second_record(struct ledger *ledger)
+{
+    const struct ledger_spool entry = ledger->head->spools[0];
+    struct spool_copy copy = {.spool = {ledger, 0, (uint32_t)entry.volume, entry.delegation}};
+    ledger->head->spools[0].volume = 0;
+    if (entry.volume)
+        spool_read(ledger, &entry, copy_all_but_second, &copy);
+}
+
 static void edit_ledger(struct host *host, const char *name)
 {
     struct keeper_parcel kept;
@@ -57,6 +81,10 @@ static void edit_ledger(struct host *host, const char *name)
     struct ledger *ledger = ledger_open(kept.fds[KEEPER_LEDGER]);
     if (strcmp(name, "key") == 0)
         ledger->head->key = 1;
+    else if (strcmp(name, "spool-bit") == 0)
+        ledger->tables[LEDGER_CARRIED][ledger->head->spools[0].start] ^= 1;
+    else if (strcmp(name, "spool-record") == 0)
+        drop_second_record(ledger);
     else
         ledger->head->deposit_version = HANDOVER_VERSION + 1;
     ledger_close(ledger);
@@ -81,14 +109,22 @@ static void change_option(struct host *host, const char *name)
 static const struct intervention {
     const char *name;
     void (*apply)(struct host *host, const char *name);
-    bool changes_mount;
+    unsigned ends;
 } interventions[] = {
-    {"identity", touch, false},       {"client", touch, false},
-    {"log", add_to_folder, false},    {"store.db", touch, false},
-    {"store.db-wal", touch, false},   {"orphans", add_to_folder, false},
-    {"release", edit_ledger, false},  {"key", edit_ledger, true},
-    {"options", change_option, true}, {"mountpoint", change_option, true},
-    {"nomount", change_option, true}, {0},
+    {"identity", touch, ENDS_SESSION},
+    {"client", touch, ENDS_SESSION},
+    {"log", add_to_folder, ENDS_SESSION},
+    {"store.db", touch, ENDS_SESSION},
+    {"store.db-wal", touch, ENDS_SESSION},
+    {"orphans", add_to_folder, ENDS_SESSION},
+    {"release", edit_ledger, ENDS_SESSION},
+    {"key", edit_ledger, ENDS_SESSION | ENDS_MOUNT},
+    {"options", change_option, ENDS_SESSION | ENDS_MOUNT},
+    {"mountpoint", change_option, ENDS_SESSION | ENDS_MOUNT},
+    {"nomount", change_option, ENDS_SESSION | ENDS_MOUNT},
+    {"spool-bit", edit_ledger, ENDS_QUEUE},
+    {"spool-record", edit_ledger, ENDS_QUEUE},
+    {0},
 };
 
 static const struct intervention *planned[NODES];
@@ -111,7 +147,7 @@ WRAP(void, mount_life_withdraw, struct mount_life *life, uint64_t key)
     if (row) {
         trace(TRACE_CALLS, "n%d starts with a change of: %s", host->node + 1, row->name);
         tally("intervention", row->name);
-        restarts_note_intervention(host->node, row->changes_mount);
+        restarts_note_intervention(host->node, row->ends);
         row->apply(host, row->name);
     }
     __real_mount_life_withdraw(life, key);

@@ -9,13 +9,16 @@
  *     options      the FUSE options change, or change back
  *     mountpoint   likewise; programs that start later follow it
  *     nomount      likewise: the node runs without a mount
- *
- * Each makes a planned stop count as a crash. After the last four, the mount is given up.
+ *     spool-bit    a fault of memory, not an operator: a bit of the first queue is flipped,
+ *     spool-record or it lacks its second change
  */
 #ifndef RAFTFS_TESTS_MOUNT_SIM_CLUSTER_INTERVENTIONS_H
 #define RAFTFS_TESTS_MOUNT_SIM_CLUSTER_INTERVENTIONS_H
 
 #include <stdbool.h>
+
+/* What one must cost. */
+enum { ENDS_SESSION = 1 << 0, ENDS_MOUNT = 1 << 1, ENDS_QUEUE = 1 << 2 };
 
 /* For the next start that is no restart in place, in place of any other. False: it is unknown. */
 bool interventions_plan(int node, const char *name);

@@ -31,10 +31,14 @@ static struct keeper_process {
 
 static int spawned_input; /* the descriptor that the next child gets as its first */
 
+bool keepers_run(int node)
+{
+    return keepers[node].daemon && !keepers[node].daemon->has_ended;
+}
+
 bool keepers_hold(int node)
 {
-    const struct keeper_process *k = &keepers[node];
-    return k->daemon && !k->daemon->has_ended && clock_us >= k->missing_until_us;
+    return keepers_run(node) && clock_us >= keepers[node].missing_until_us;
 }
 
 static void *end_keeper(void *daemon)

@@ -11,6 +11,8 @@
 
 #include <stdbool.h>
 
+bool keepers_run(int node);
+
 /* False from a keeper's kill until its daemon has had time to replace it. */
 bool keepers_hold(int node);
 

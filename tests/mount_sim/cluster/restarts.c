@@ -92,6 +92,14 @@ bool restarts_paused_between(int node, uint64_t from_us, uint64_t until_us)
     return false;
 }
 
+bool restarts_damaged_queue(int node)
+{
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == node && (gap->interventions & ENDS_QUEUE))
+            return true;
+    return false;
+}
+
 /* ---- What a daemon does ---- */
 
 WRAP(void, node_prepare_restart, struct node *node, bool rereads)
@@ -125,10 +133,9 @@ uint64_t restarts_warned_us(int node)
     return services[node].warned_us;
 }
 
-void restarts_note_intervention(int node, bool changes_mount)
+void restarts_note_intervention(int node, unsigned ends)
 {
-    services[node].gap->has_intervention = true;
-    services[node].gap->has_other_mount |= changes_mount;
+    services[node].gap->interventions |= ends;
 }
 
 void restarts_note_serving(struct host *host)
@@ -146,6 +153,7 @@ void restarts_note_ended(struct host *host, int exit_status)
     gap->has_failed |= exit_status > 0;
     if (gap->gone_us == NEVER) {
         gap->gone_us = clock_us;
+        gap->was_left_to_keeper = keepers_run(host->node);
         event_raise(host->node, NULL, "loses", "daemon");
     }
 }
@@ -182,6 +190,15 @@ int successor_ask(struct handover *h, const struct handover_reread *reread,
     return 0;
 }
 
+/* A release without local WAL locks would ignore them, so it must refuse the handover. */
+static void check_version(const struct handover *h)
+{
+    struct handover_lock_owner owner;
+    handover_for_each (cursor, h, HANDOVER_LOCK_OWNER, owner)
+        if (owner.wal_claim && h->version < HANDOVER_VERSION_WAL_LOCKS)
+            fail("an earlier release would accept a handover that it cannot continue");
+}
+
 /* Only the mount's descriptor and a pending signal outlast it. */
 void successor_exec(struct handover *h)
 {
@@ -190,6 +207,7 @@ void successor_exec(struct handover *h)
     const enum signals_event pending = host->signal;
     struct mount_life *life = memory_zalloc(sizeof(*life));
     struct handover_mount mount;
+    check_version(h);
     life->predecessor = *h;
     handover_get(h, HANDOVER_MOUNT, mount);
     if (s->toggles_linger) {

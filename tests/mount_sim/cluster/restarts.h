@@ -23,6 +23,7 @@
 
 #include "base/list.h"
 #include "cluster/fault.h"
+#include "cluster/interventions.h"
 
 struct host;
 
@@ -35,17 +36,18 @@ struct gap {
     int node;
     enum gap_cause cause; /* without -o linger, a planned stop is GAP_STOP */
     uint64_t began_us;
-    uint64_t gone_us;   /* when that daemon ended; NEVER: it has refused to restart */
-    uint64_t served_us; /* NEVER while the gap lasts */
-    unsigned crashes;   /* of that daemon and later ones */
-    bool lacked_keeper; /* at some time, no keeper had the mount */
-    bool has_intervention, has_other_mount; /* interventions.h */
-    dev_t device;                           /* of the mount before it */
+    uint64_t gone_us;       /* when that daemon ended; NEVER: it has refused to restart */
+    uint64_t served_us;     /* NEVER while the gap lasts */
+    unsigned crashes;       /* of that daemon and later ones */
+    bool lacked_keeper;     /* at some time, no keeper had the mount */
+    unsigned interventions; /* their ENDS_ bits (interventions.h) */
+    dev_t device;           /* of the mount before it */
 
     /* What the daemons have made of it. */
     bool is_continued; /* the session goes on, with its locks */
     bool keeps_mount;
-    bool has_failed; /* a daemon has exited with an error */
+    bool was_left_to_keeper; /* one was running when the first daemon ended */
+    bool has_failed;         /* a daemon has exited with an error */
 };
 
 extern struct list gaps; /* by their beginning */
@@ -58,6 +60,9 @@ bool restarts_unmounted_between(int node, uint64_t from_us, uint64_t until_us);
 
 /* The same for any gap. */
 bool restarts_paused_between(int node, uint64_t from_us, uint64_t until_us);
+
+/* Whether an intervention has ever damaged a queue of the node. */
+bool restarts_damaged_queue(int node);
 
 /* When a daemon of the node has last warned that an earlier one's queue may be lost; or 0. */
 uint64_t restarts_warned_us(int node);
@@ -72,7 +77,7 @@ void restarts_end(const struct fault *fault);
 void restarts_note_serving(struct host *host);
 void restarts_note_ended(struct host *host, int exit_status);
 
-void restarts_note_intervention(int node, bool changes_mount);
+void restarts_note_intervention(int node, unsigned ends);
 
 /* A daemon that a fault has struck within its own fiber ends here, or in a moment. */
 void restarts_die_if_killed(void);

@@ -236,6 +236,8 @@ static void check_lost(const struct grant *grant)
     if (restarts_unmounted_between(grant->node, first->at.us, grant->undone.us) &&
         excused("queue-ended"))
         return;
+    if (restarts_damaged_queue(grant->node) && excused("queue-damaged"))
+        return;
     if (!grant->end || grant->end->command.mode != COMMAND_DELEGATE_REVOKE || !was_silent(grant))
         fail("n%d has lost buffered changes, although it was not silent", grant->node + 1);
     excused("writer-silent");

@@ -90,6 +90,7 @@ static const struct excuse {
     {"no-keeper", "nodes.md", "If both die at once, the mount ends."},
     {"mount-given-up", "nodes.md",
      "The next daemon gives the mount up, says why, and mounts afresh"},
+    {"queue-damaged", "buffered.md", "their copy in the keeper's memory is damaged"},
     {"linger-over", "nodes.md", "The mount also ends if no daemon comes in time."},
     {"change-at-crash", "nodes.md",
      "It fails with ETIMEDOUT. It may have taken effect, but never twice."},

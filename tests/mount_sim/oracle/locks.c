@@ -11,6 +11,7 @@
 
 #include "base/number.h"
 #include "cluster/fault.h"
+#include "cluster/restarts.h"
 #include "oracle/actions.h"
 #include "oracle/buffered_changes.h"
 #include "oracle/calm.h"
@@ -161,13 +162,15 @@ static bool orders(const struct action *first, const struct action *second)
     return false;
 }
 
-/* Only giving up the users' byte of a -shm file can fail as a lock does. */
+/* Only giving up the users' byte of a -shm file can fail as a lock does. restart_errors.c judges
+ * crashes. */
 static void judge_unlock(const struct call *call)
 {
     const bool has_failed =
         call->result == -EROFS || call->result == -ENOSPC || call->result == -ETIMEDOUT;
     if (has_failed && !strstr(call->path, "-shm") &&
-        !(call->file->open->flags & (O_CREAT | O_TRUNC)) && !buffered_volume_of(call->path))
+        !(call->file->open->flags & (O_CREAT | O_TRUNC)) && !buffered_volume_of(call->path) &&
+        !restarts_crashed_between(call->node, call->begin.us, call->end.us))
         fail("an unlock fails: %s gives %s", call_text(call), result_text(call->result));
 }
 

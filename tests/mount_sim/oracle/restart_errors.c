@@ -171,6 +171,13 @@ static bool is_stale(const struct call *call)
     return false;
 }
 
+/* Such a step records its open, read and close as one call without a path. */
+static bool had_special_file_open(const struct call *call)
+{
+    return !call->path && restarts_crashed_between(call->node, call->begin.us, call->end.us) &&
+           excused("removed-at-crash");
+}
+
 /* ---- The topic ---- */
 
 static bool explains(const struct call *call)
@@ -183,7 +190,7 @@ static bool explains(const struct call *call)
     case EINTR:
         return was_in_flight(call);
     case ESTALE:
-        return call->file && is_stale(call);
+        return call->file ? is_stale(call) : had_special_file_open(call);
     default:
         return false;
     }
@@ -205,8 +212,8 @@ static bool disturbs(const struct open_record *file)
 static void judge_stop(const struct gap *gap, const struct call *call)
 {
     list_for_each_entry (const struct call_request, request, &call->requests, link) {
-        const bool is_void = request->error == -EROFS ||
-                             (request->error == -ETIMEDOUT && !call_may_change(call));
+        const bool is_void =
+            request->error == -EROFS || (request->error == -ETIMEDOUT && !call_may_change(call));
         if (is_void && call->kind != CALL_LOCK && request->error == call->result &&
             request->answered_us > gap->began_us + NOTICE_US && request->answered_us < gap->gone_us)
             fail("a planned stop does not leave a call to the next daemon: %s gives %s",

@@ -10,6 +10,7 @@
 #include "cluster/log.h"
 #include "cluster/restarts.h"
 #include "machine/clock.h"
+#include "oracle/buffered_changes.h"
 #include "oracle/excuses.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
@@ -35,11 +36,11 @@ static bool has_outwaited_keeper(const struct gap *gap)
 
 static void judge_mount(const struct gap *gap)
 {
-    if (gap->keeps_mount && gap->has_other_mount && !gap->crashes)
+    if (gap->keeps_mount && (gap->interventions & ENDS_MOUNT) && !gap->crashes)
         fail("n%d has taken over a mount that is not what it would mount", gap->node + 1);
     if (gap->keeps_mount || gap->cause == GAP_STOP)
         return;
-    if (gap->has_other_mount)
+    if (gap->interventions & ENDS_MOUNT)
         excused("mount-given-up");
     else if (gap->lacked_keeper && (gap->crashes || gap->cause == GAP_PLANNED_STOP))
         excused("no-keeper");
@@ -51,10 +52,11 @@ static void judge_mount(const struct gap *gap)
 
 static void judge_session(const struct gap *gap)
 {
-    if (gap->is_continued && gap->has_intervention)
+    if (gap->is_continued && (gap->interventions & ENDS_SESSION))
         fail("n%d goes on with a session although its directory or options have changed",
              gap->node + 1);
-    if (gap->is_continued || !gap->keeps_mount || gap->crashes || gap->has_intervention)
+    if (gap->is_continued || !gap->keeps_mount || gap->crashes ||
+        (gap->interventions & ENDS_SESSION))
         return;
     if (gap->cause != GAP_PLANNED_STOP || gap->gone_us - gap->began_us < STOP_PATIENCE_US ||
         !was_any_troubled(gap, gap->gone_us))
@@ -72,8 +74,21 @@ static void judge_refusal(const struct gap *gap)
     excused("restart-refused");
 }
 
+static bool has_dropped_queue(const struct gap *gap)
+{
+    list_for_each_entry (const struct grant, grant, &grants, link)
+        if (grant->node == gap->node && grant->first_lost && grant->first_lost->is_certain &&
+            grant->undone.us == gap->served_us)
+            return true;
+    return false;
+}
+
 static void judge_exit(const struct gap *gap)
 {
+    const bool knows =
+        gap->cause == GAP_STOP || (gap->cause == GAP_PLANNED_STOP && !gap->was_left_to_keeper);
+    if (knows && !gap->crashes && !gap->has_failed && has_dropped_queue(gap))
+        fail("a stop of n%d drops buffered changes, and exits with 0", gap->node + 1);
     if (gap->has_failed && !was_any_troubled(gap, gap->served_us))
         fail("a stop of n%d exits with an error, although it had a quorum", gap->node + 1);
     if (gap->has_failed)
@@ -87,8 +102,8 @@ static void judge_warning(const struct log_entry *entry)
         return;
     const struct log_entry *take = log_entry(entry->command.ticket);
     list_for_each_entry (const struct gap, gap, &gaps, link) {
-        if (gap->node != entry->node || gap->keeps_mount || gap->began_us < take->committed_us ||
-            gap->served_us > entry->proposed_us)
+        if (gap->node != entry->node || gap->keeps_mount || (gap->interventions & ENDS_MOUNT) ||
+            gap->began_us < take->committed_us || gap->served_us > entry->proposed_us)
             continue;
         if (restarts_warned_us(gap->node) < gap->began_us)
             fail("n%d does not warn that buffered changes may be lost", gap->node + 1);

@@ -92,6 +92,8 @@ static bool parse_option(struct schedule *s, struct words *line)
         s->cluster.consistency = CONSISTENCY_LOCAL;
     } else if (words_skip(line, "eager")) {
         s->cluster.is_eager = true;
+    } else if (words_skip(line, "common_paths")) {
+        s->cluster.has_common_paths = true;
     } else if (words_skip(line, "flush_locks_inode")) {
         s->kernel.flush_locks_inode = true;
     } else if (words_skip(line, "reuses_pids")) {
