@@ -69,7 +69,8 @@ static bool add_crash_point(void)
         return false;
     text_append(&line, "fault crash n%d for %ums", node + 1,
                 plan_chance(2) ? 10 : swarm_length_ms());
-    text_append(&line, " when n%d records * #%u", node + 1, 1 + plan_below(plan_chance(2) ? 20 : 80));
+    text_append(&line, " when n%d records * #%u", node + 1,
+                1 + plan_below(plan_chance(2) ? 20 : 80));
     *spot = line.data;
     return true;
 }
