@@ -135,6 +135,8 @@ const struct fault_type fault_types[FAULT_KINDS] = {
                             .end = restarts_end},
     [FAULT_STOP] = {"stop", .has_length = true, .begin = restarts_begin, .end = restarts_end},
     [FAULT_CRASH] = {"crash", .has_length = true, .begin = restarts_begin, .end = restarts_end},
+    [FAULT_CRASH_STUCK] = {"crash-stuck", .has_length = true, .begin = restarts_begin,
+                           .end = restarts_end},
     [FAULT_CRASH_ALL] = {"crash-all", .has_length = true, .begin = restarts_begin,
                          .end = restarts_end},
     [FAULT_CRASH_KEEPER] = {"crash-keeper", .begin = restarts_begin, .end = restarts_end},

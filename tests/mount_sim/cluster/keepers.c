@@ -27,6 +27,7 @@ static struct keeper_process {
     char *socket_ino;
     uint64_t missing_until_us;
     bool has_dropped_queue;
+    int lifeline; /* in its daemon */
 } keepers[NODES];
 
 static int spawned_input; /* the descriptor that the next child gets as its first */
@@ -96,6 +97,7 @@ WRAP(int, posix_spawn, pid_t *child, const char *path, const posix_spawn_file_ac
     k->has_dropped_queue = false;
     k->socket_ino = memory_strdup(argv[2]);
     k->daemon = daemon_start(fiber_node(), run_keeper, k);
+    k->daemon->is_keeper = true;
     descriptor_install(k->daemon, STDIN_FILENO, descriptor_find(spawned_input, NULL), 0);
     *child = k->daemon->pid;
     return 0;
@@ -151,8 +153,25 @@ WRAP(void, report_start_writer, void)
 
 WRAP(int, lifeline_hold, struct lifeline *lifeline, const char *thread_name, int fd)
 {
-    lifeline->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    lifeline->fd = keepers[fiber_node()].lifeline = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     return 0;
+}
+
+static void *stay_stuck(void *until_us)
+{
+    close(keepers[fiber_node()].lifeline);
+    fiber_wait(NULL, *(uint64_t *)until_us);
+    memory_free(until_us);
+    return NULL;
+}
+
+void keepers_delay_exit(const struct daemon *daemon, uint64_t until_us)
+{
+    if (!keepers_hold(daemon->node))
+        return;
+    uint64_t *copy = memory_alloc(sizeof(*copy));
+    *copy = until_us;
+    descriptors_copy(daemon_start(daemon->node, stay_stuck, copy), daemon);
 }
 
 WRAP(void, lifeline_release, struct lifeline *lifeline)

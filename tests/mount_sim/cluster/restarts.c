@@ -25,12 +25,13 @@ struct list gaps = {{&gaps.head, &gaps.head}};
 
 /* What a service manager knows of a node. */
 static struct service {
-    struct gap *gap;      /* that lasts; or NULL */
-    unsigned holds;       /* faults that keep the next daemon from starting */
-    bool is_stopping;     /* the daemon has been sent SIGTERM */
-    bool toggles_linger;  /* at the next exec */
-    bool has_predecessor; /* the daemon has found a handover or a deposit */
-    bool is_doomed;       /* SIGKILL is on its way */
+    struct gap *gap;         /* that lasts; or NULL */
+    unsigned holds;          /* faults that keep the next daemon from starting */
+    bool is_stopping;        /* the daemon has been sent SIGTERM */
+    bool toggles_linger;     /* at the next exec */
+    bool has_predecessor;    /* the daemon has found a handover or a deposit */
+    bool is_doomed;          /* SIGKILL is on its way */
+    uint64_t stuck_until_us; /* it cannot exit until then */
     uint64_t warned_us;
 } services[NODES];
 
@@ -247,6 +248,10 @@ static void *carry_out_kill(void *arg)
     fiber_wake(host);
     if (kills) {
         open_gap(host->node, GAP_CRASH)->crashes++;
+        if (s->stuck_until_us > clock_us) {
+            s->gap->stuck_until_us = s->stuck_until_us;
+            keepers_delay_exit(host->daemon, s->stuck_until_us);
+        }
         daemon_end(host->daemon);
     }
     return NULL;
@@ -292,7 +297,9 @@ void restarts_begin(const struct fault *f)
     services[f->node].holds++;
     if (f->kind == FAULT_CRASH_ALL || f->kind == FAULT_CRASH_KEEPER)
         kill_keeper(f->node);
-    if (f->kind == FAULT_CRASH_ALL || f->kind == FAULT_CRASH)
+    if (f->kind == FAULT_CRASH_STUCK)
+        services[f->node].stuck_until_us = clock_us + (uint64_t)f->length_ms * MS;
+    if (f->kind == FAULT_CRASH_ALL || f->kind == FAULT_CRASH || f->kind == FAULT_CRASH_STUCK)
         kill_daemon(f->node);
     if (f->kind == FAULT_STOP || f->kind == FAULT_PLANNED_STOP)
         signal_daemon(f, SIGNALS_STOP);

@@ -7,6 +7,7 @@
  *     planned-stop    SIGTERM with -o stop=linger
  *     stop            SIGTERM without it
  *     crash           SIGKILL, which crash_points.c can aim between any two updates of the ledger
+ *     crash-stuck     the same, but the process cannot exit meanwhile, so the keeper fails requests
  *     crash-all       the same for daemon and keeper, which is like a crash without -o linger
  *     crash-keeper    the same for the keeper alone
  *
@@ -36,12 +37,13 @@ struct gap {
     int node;
     enum gap_cause cause; /* without -o linger, a planned stop is GAP_STOP */
     uint64_t began_us;
-    uint64_t gone_us;       /* when that daemon ended; NEVER: it has refused to restart */
-    uint64_t served_us;     /* NEVER while the gap lasts */
-    unsigned crashes;       /* of that daemon and later ones */
-    bool lacked_keeper;     /* at some time, no keeper had the mount */
-    unsigned interventions; /* their ENDS_ bits (interventions.h) */
-    dev_t device;           /* of the mount before it */
+    uint64_t gone_us;        /* when that daemon ended; NEVER: it has refused to restart */
+    uint64_t served_us;      /* NEVER while the gap lasts */
+    unsigned crashes;        /* of that daemon and later ones */
+    uint64_t stuck_until_us; /* or 0 */
+    bool lacked_keeper;      /* at some time, no keeper had the mount */
+    unsigned interventions;  /* their ENDS_ bits (interventions.h) */
+    dev_t device;            /* of the mount before it */
 
     /* What the daemons have made of it. */
     bool is_continued; /* the session goes on, with its locks */

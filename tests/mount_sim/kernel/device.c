@@ -9,6 +9,7 @@
 #include "kernel/notifications.h"
 #include "kernel/requests.h"
 #include "kernel/watchers.h"
+#include "machine/daemon.h"
 #include "machine/fiber.h"
 #include "schedule/outcome.h"
 
@@ -147,7 +148,8 @@ static int take_answer(struct kernel_mount *mount, struct array *message)
 {
     const struct fuse_out_header *out = (const void *)message->data;
     struct kernel_request *r = find_in_flight(mount, out->unique & ~(uint64_t)INTERRUPT_BIT);
-    if (!r && !mount->is_aborted && !(out->unique & INTERRUPT_BIT))
+    const bool may_not_know = daemon_current()->is_keeper || (out->unique & INTERRUPT_BIT);
+    if (!r && !mount->is_aborted && !may_not_know)
         fail("a request is answered twice");
     if (!r)
         return -ENOENT;

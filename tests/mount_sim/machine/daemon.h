@@ -23,6 +23,7 @@ struct daemon {
     pid_t pid;
     uint64_t paused_until_us; /* as by SIGSTOP */
     bool has_ended;
+    bool is_keeper;
     unsigned threads;       /* that it has started */
     struct daemon *earlier; /* that was started before it */
     void *globals;

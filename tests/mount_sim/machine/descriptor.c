@@ -96,11 +96,11 @@ struct description *descriptor_find(int fd, const struct description_type *type)
     return d && (!type || d->type == type) ? d : NULL;
 }
 
-void descriptors_inherit(struct daemon *to, const struct daemon *from)
+void descriptors_copy(struct daemon *to, const struct daemon *from)
 {
     const struct descriptors *table = from->descriptors;
     for (int fd = 0; table && fd < FDS; fd++)
-        if (table->open[fd] && !table->closes_on_exec[fd])
+        if (table->open[fd])
             descriptor_install(to, fd, table->open[fd], 0);
 }
 

@@ -45,8 +45,8 @@ void descriptor_install(struct daemon *daemon, int fd, struct description *descr
 /* NULL: it is not simulated or, unless `type` is NULL, of another type. */
 struct description *descriptor_find(int fd, const struct description_type *type);
 
-/* Gives `to` the descriptors of `from` that lack FD_CLOEXEC, as exec does. */
-void descriptors_inherit(struct daemon *to, const struct daemon *from);
+/* Gives `to` all descriptors of `from`. */
+void descriptors_copy(struct daemon *to, const struct daemon *from);
 
 /* daemon_end() calls this. */
 void descriptors_close_all(struct daemon *daemon);

@@ -91,6 +91,8 @@ static const struct excuse {
     {"mount-given-up", "nodes.md",
      "The next daemon gives the mount up, says why, and mounts afresh"},
     {"queue-damaged", "buffered.md", "their copy in the keeper's memory is damaged"},
+    {"daemon-stuck", "nodes.md",
+     "After a second, the keeper fails the requests that may be in its way"},
     {"linger-over", "nodes.md", "The mount also ends if no daemon comes in time."},
     {"change-at-crash", "nodes.md",
      "It fails with ETIMEDOUT. It may have taken effect, but never twice."},

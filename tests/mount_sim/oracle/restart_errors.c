@@ -20,7 +20,7 @@
 /* By then an idle writer's deferred change has been committed, and its rewrite has ended. */
 enum { SETTLED_US = 2 * SECOND };
 
-/* By then the loop knows of a stop. */
+/* By then the loop knows of a stop, and a keeper of an exit. */
 enum { NOTICE_US = 100 * MS };
 
 static bool is_taken_over(const struct gap *gap)
@@ -77,11 +77,23 @@ static unsigned count_crashes(int node, const struct call_request *request)
     return count;
 }
 
+/* The keeper begins a second after the kill. */
+static bool is_failed_by_keeper(int node, const struct call_request *request)
+{
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == node && request->answered_us >= gap->began_us + SECOND &&
+            request->answered_us <= gap->stuck_until_us + NOTICE_US)
+            return true;
+    return false;
+}
+
 static bool was_in_flight(const struct call *call)
 {
     list_for_each_entry (const struct call_request, request, &call->requests, link) {
         if (request->error != call->result)
             continue;
+        if (is_failed_by_keeper(call->node, request))
+            return excused("daemon-stuck");
         const unsigned crashes = count_crashes(call->node, request);
         if (crashes > 0 && call->result == -ETIMEDOUT && is_change(call, request))
             return excused("change-at-crash");

@@ -13,8 +13,8 @@
 /* Those that end the mount are rarer, since its programs then test nothing more. */
 static const char *const gentle[] = {"restart", "planned-stop", NULL};
 static const char *const kept[] = {"crash", NULL};
-static const char *const any[] = {"restart", "toggle-linger", "planned-stop", "stop",
-                                  "crash",   "crash-all",     "crash-keeper", NULL};
+static const char *const any[] = {"restart",     "toggle-linger", "planned-stop", "stop", "crash",
+                                  "crash-stuck", "crash-all",     "crash-keeper", NULL};
 
 static const struct aim updates[] = {
     {"records entry", 60},

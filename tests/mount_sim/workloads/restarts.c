@@ -172,6 +172,7 @@ static const char *const reaches[] = {
     "excuse: version-at-crash",
     "excuse: mount-ended",
     "excuse: no-keeper",
+    "excuse: daemon-stuck",
     NULL,
 };
 
