@@ -93,6 +93,7 @@ static const struct excuse {
     {"queue-damaged", "buffered.md", "their copy in the keeper's memory is damaged"},
     {"daemon-stuck", "nodes.md",
      "After a second, the keeper fails the requests that may be in its way"},
+    {"write-at-stop", "nodes.md", "A write that was in flight may have taken effect."},
     {"linger-over", "nodes.md", "The mount also ends if no daemon comes in time."},
     {"change-at-crash", "nodes.md",
      "It fails with ETIMEDOUT. It may have taken effect, but never twice."},

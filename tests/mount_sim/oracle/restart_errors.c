@@ -208,6 +208,16 @@ static bool explains(const struct call *call)
     }
 }
 
+/* A stopping daemon cannot drop the file's cached pages any more, and then says so. */
+static enum fate fate(const struct call *call)
+{
+    const struct call_request *last =
+        list_entry(list_last(&call->requests), const struct call_request, link);
+    const bool is_refused = call->result == -ENOTCONN && last && last->error == -ENOTCONN;
+    return is_refused && call->kind == CALL_WRITE && excused("write-at-stop") ? FATE_UNKNOWN
+                                                                              : FATE_AS_RETURNED;
+}
+
 /* A stop commits the creations that are deferred. */
 static bool disturbs(const struct open_record *file)
 {
@@ -242,4 +252,4 @@ static void judge(void)
 }
 
 const struct topic restart_errors_topic = {
-    .explains = explains, .disturbs = disturbs, .judge = judge};
+    .explains = explains, .fate = fate, .disturbs = disturbs, .judge = judge};
