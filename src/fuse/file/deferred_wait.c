@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "fuse/file/deferred_change.h"
+#include "fuse/file/descriptor_match.h"
 #include "fuse/file/descriptor_search.h"
 #include "fuse/request/fallback.h"
 
@@ -166,7 +167,18 @@ struct handle *deferred_next(const struct mount *m, const struct handle *after)
 
 void deferred_precede_unlocks(struct handle *handle)
 {
-    handle->deferred->precedes_unlocks = true;
+    deferred_index_mark(handle->deferred);
+}
+
+void deferred_precede_unlocks_by(struct mount *m, const struct descriptor *descriptor,
+                                 uint64_t last_handle)
+{
+    const struct inode *inode = inode_find(m, inode_resolve(m, descriptor->file.ino));
+    for (struct deferred *d = inode ? inode->pending : NULL; d; d = d->next) {
+        const struct shared_handle handle = descriptor_search_describe(d->handle);
+        if (d->handle->id.key <= last_handle && descriptor_match_is_possible(&handle, descriptor))
+            deferred_precede_unlocks(d->handle);
+    }
 }
 
 struct deferred_horizon deferred_horizon(const struct mount *m)
@@ -194,8 +206,9 @@ bool deferred_hold_creations(struct request *r, struct deferred_horizon horizon,
 
 static struct deferred *first_within(const struct mount *m, struct deferred_horizon horizon)
 {
-    list_for_each_entry (struct deferred, d, &m->files.pending, of_mount)
-        if ((d->precedes_unlocks || d->duty == DUTY_LEAVING) && is_within(d, horizon))
+    list_for_each_entry (struct deferred, d, &m->files.deferred_index.before_unlocks,
+                         before_unlocks)
+        if (is_within(d, horizon))
             return d;
     return NULL;
 }

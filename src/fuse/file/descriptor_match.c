@@ -25,7 +25,7 @@ enum answer descriptor_match_is_mapped(struct process_table *t, const struct sha
     return maps->is_known ? ANSWER_NO : ANSWER_UNKNOWN;
 }
 
-static bool is_possible(const struct shared_handle *handle, const struct descriptor *d)
+bool descriptor_match_is_possible(const struct shared_handle *handle, const struct descriptor *d)
 {
     return descriptor_match_is_file(handle, d->file) &&
            ((d->flags ^ handle->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
@@ -40,7 +40,7 @@ static enum answer is_shared_with(struct process_table *t, const struct shared_h
         return ANSWER_YES;
     const struct descriptors *other = process_table_descriptors(t, opener, DESCRIPTORS_ALL);
     for (int i = 0, at; i < other->count; i++)
-        if (is_possible(handle, &other->items[i]))
+        if (descriptor_match_is_possible(handle, &other->items[i]))
             return process_table_shares(own, k, other, &at);
     return ANSWER_UNKNOWN;
 }
@@ -71,7 +71,7 @@ enum answer descriptor_match_find(struct process_table *t, const struct shared_h
     bool found = false;
     bool *used = memory_zalloc(handle->lookalike_count + 1);
     for (int k = 0; !found && k < own->count; k++)
-        found = is_possible(handle, &own->items[k]) &&
+        found = descriptor_match_is_possible(handle, &own->items[k]) &&
                 (handle->lookalike_count == 0 ||
                  (!process_table_is_duplicate(own, k) && is_handles(t, handle, own, k, used)));
     memory_free(used);

@@ -39,6 +39,9 @@ static inline bool descriptor_match_is_file(const struct shared_handle *handle, 
            file_id_may_be_on(file, handle->device);
 }
 
+/* Whether it has the handle's file and mode. Lookalikes are not considered. */
+bool descriptor_match_is_possible(const struct shared_handle *handle, const struct descriptor *d);
+
 /* A table that wants only the handle's file. The caller frees it. */
 struct process_table *descriptor_match_table(const struct shared_handle *handle);
 

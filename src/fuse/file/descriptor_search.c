@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
+#include "fuse/file/deferred_index.h"
 #include "fuse/file/descriptor_match.h"
 #include "fuse/file/handle.h"
 
@@ -198,10 +199,8 @@ void descriptor_search_note_close(struct handle *handle, pid_t caller)
 {
     bool matters = handle->deferred || rewrite_is_active(handle->rewriter.state);
     handle->flushed = true;
-    if (handle->deferred) {
-        handle->closer = caller;
-        handle->closed_us = clock_boot_us();
-    }
+    if (handle->deferred)
+        deferred_index_note_close(handle, caller);
     handle->closed_by_opener =
         handle->closed_by_opener || !matters || descriptor_search_may_be_opener(handle, caller);
 }

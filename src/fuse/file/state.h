@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 
 #include "base/map.h"
+#include "fuse/file/deferred_index.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/pins.h"
 #include "fuse/file/submit.h"
@@ -22,10 +23,11 @@ struct file_layer {
     uint32_t directory_txns; /* while there are any, none is deferred (txn_directories.h) */
     struct list pending;     /* all deferred changes, oldest first */
     struct list leaving;     /* those of closed files */
-    struct map kept;         /* removed inodes, by number (kept.h) */
-    uint32_t kept_releases;  /* of those, that are running */
-    struct map listings;     /* of open directories (listings.h) */
-    struct list rewriters;   /* that have a turn (rewrite.h) */
+    struct deferred_index deferred_index;
+    struct map kept;        /* removed inodes, by number (kept.h) */
+    uint32_t kept_releases; /* of those, that are running */
+    struct map listings;    /* of open directories (listings.h) */
+    struct list rewriters;  /* that have a turn (rewrite.h) */
     size_t rewrite_copy_bytes;
     struct endings endings;
     uint32_t changing;        /* requests that wait for the result of their change */
@@ -51,6 +53,7 @@ static inline void file_layer_init(struct file_layer *layer)
     map_init(&layer->creations);
     list_init(&layer->pending);
     list_init(&layer->leaving);
+    deferred_index_init(&layer->deferred_index);
     map_init(&layer->kept);
     map_init(&layer->listings);
     list_init(&layer->rewriters);

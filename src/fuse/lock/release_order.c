@@ -10,22 +10,26 @@
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/file/deferred.h"
+#include "fuse/file/deferred_index.h"
 #include "fuse/file/descriptor_search.h"
 
-/* A deferred change that no known holder has opened. */
-struct candidate {
-    uint64_t handle_id;
-    struct shared_handle handle;
-    bool is_under_lock; /* it was opened while the lock was held */
-    enum answer precedes;
+/* One that has deferred changes, and is no known holder. */
+struct opener {
+    pid_t id;                /* of its group (file/deferred_index.h) */
+    pid_t process;           /* 0: unknown */
+    bool has_opened_under;   /* the lock */
+    enum answer before_lock; /* whether what it has opened then precedes the release */
+    enum answer under_lock;
 };
 
 struct search {
     struct inquiry inquiry;
     struct mount *mount;
     struct released_lock lock;
-    struct candidate *candidates; /* owned */
+    uint64_t last_handle;   /* later ones do not concern this release */
+    struct opener *openers; /* owned */
     size_t count;
+    struct descriptors descriptors; /* the releaser's, in this mount; owned */
     void (*done)(void *ctx);
     void *ctx;
 };
@@ -88,93 +92,102 @@ static enum answer descends_from_holder(struct process_table *t, const struct re
     return ANSWER_UNKNOWN;
 }
 
-static bool has_descriptor(struct process_table *t, pid_t process,
-                           const struct shared_handle *handle)
-{
-    return descriptor_match_find(t, handle, process, DESCRIPTORS_ENDS) == ANSWER_YES;
-}
-
 enum answer release_order_precedes(struct process_table *t, const struct released_lock *lock,
-                                   const struct shared_handle *changed, bool is_under_lock)
+                                   pid_t opener, bool is_under_lock)
 {
-    if (has_descriptor(t, lock->holders.releaser, changed))
-        return ANSWER_YES;
     if (!is_under_lock && !lock->is_flock)
         return ANSWER_NO;
-    const enum answer descends = descends_from_holder(t, lock, changed->opener);
+    const enum answer descends = descends_from_holder(t, lock, opener);
     if (is_under_lock && descends == ANSWER_YES)
         return ANSWER_YES;
     if (!is_under_lock && descends == ANSWER_NO)
         return ANSWER_NO;
-    if (has_descriptor(t, changed->opener, &lock->handle))
+    if (descriptor_match_find(t, &lock->handle, opener, DESCRIPTORS_ENDS) == ANSWER_YES)
         return ANSWER_YES;
     return is_under_lock ? descends : ANSWER_NO;
 }
 
 /* ---- The inquiry ---- */
 
-static bool is_wanted(const void *search, struct file_id file)
+static bool is_in_mount(const void *locked, struct file_id file)
 {
-    const struct search *s = search;
-    for (const struct candidate *c = s->candidates; c < s->candidates + s->count; c++)
-        if (descriptor_match_is_file(&c->handle, file))
-            return true;
-    return descriptor_match_is_file(&s->lock.handle, file);
+    return file_id_may_be_on(file, ((const struct shared_handle *)locked)->device);
 }
 
 static void ask(struct inquiry *inquiry)
 {
     struct search *s = (struct search *)inquiry;
-    struct process_table *t = process_table_new((struct file_filter){is_wanted, s});
-    for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++)
-        c->precedes = release_order_precedes(t, &s->lock, &c->handle, c->is_under_lock);
+    if (s->lock.holders.releaser)
+        s->descriptors = descriptors_find(s->lock.holders.releaser, DESCRIPTORS_ENDS,
+                                          (struct file_filter){is_in_mount, &s->lock.handle});
+    struct process_table *t = descriptor_match_table(&s->lock.handle);
+    for (struct opener *o = s->openers; o < s->openers + s->count; o++) {
+        o->before_lock = release_order_precedes(t, &s->lock, o->process, false);
+        if (o->has_opened_under)
+            o->under_lock = release_order_precedes(t, &s->lock, o->process, true);
+    }
     process_table_free(t);
 }
 
 /* ---- The loop ---- */
 
+static void mark_opened(const struct search *s, const struct opener *o, bool known)
+{
+    const struct deferred_group *group =
+        deferred_index_find(&s->mount->files.deferred_index.openers, o->id);
+    const uint64_t since = s->lock.holders.since_handle;
+    if (group && known && o->before_lock == ANSWER_YES)
+        deferred_index_mark_group(group, 0, since);
+    if (group && o->has_opened_under && (!known || o->under_lock != ANSWER_NO))
+        deferred_index_mark_group(group, since + 1, s->last_handle);
+}
+
 static void on_answered(struct inquiry *inquiry, bool known)
 {
     const struct search *s = (struct search *)inquiry;
-    for (const struct candidate *c = s->candidates; c < s->candidates + s->count; c++) {
-        struct handle *handle = handle_find(s->mount, c->handle_id);
-        const enum answer precedes = known ? c->precedes : ANSWER_UNKNOWN;
-        if (handle && handle->deferred &&
-            (precedes == ANSWER_YES || (precedes == ANSWER_UNKNOWN && c->is_under_lock)))
-            deferred_precede_unlocks(handle);
-    }
+    for (const struct opener *o = s->openers; o < s->openers + s->count; o++)
+        mark_opened(s, o, known);
+    for (int i = 0; known && i < s->descriptors.count; i++)
+        deferred_precede_unlocks_by(s->mount, &s->descriptors.items[i], s->last_handle);
     s->done(s->ctx);
     mount_ran(s->mount);
 }
 
 static void destroy(struct inquiry *inquiry)
 {
-    memory_free(((struct search *)inquiry)->candidates);
+    struct search *s = (struct search *)inquiry;
+    memory_free(s->openers);
+    descriptors_free(&s->descriptors);
 }
 
 /* A process that releases the lock by exiting has no descriptors left for /proc to show. */
-static bool is_closed_by_holder(const struct search *s, const struct handle *h)
+static void mark_closed(const struct search *s)
 {
-    return h->closed_us > s->lock.holders.since_us &&
-           is_known_holder(&s->lock, process_of(h->closer));
+    const struct list *closers = &s->mount->files.deferred_index.closers.all;
+    const uint64_t since_us = s->lock.holders.since_us;
+    list_for_each_entry (const struct deferred_group, group, closers, of_groups)
+        if (group->highest_stamp > since_us &&
+            is_known_holder(&s->lock, process_of((pid_t)group->link.key)))
+            deferred_index_mark_group(group, since_us + 1, UINT64_MAX);
 }
 
-/* Marks what the known holders have opened or closed, and lists the rest. */
-static void list_candidates(struct search *s)
+/* Marks what the known holders have opened, and lists the other openers. */
+static void list_openers(struct search *s)
 {
-    struct array all = {0};
-    for (struct handle *h = NULL; (h = deferred_next(s->mount, h));) {
-        if (is_known_holder(&s->lock, handle_opener(h)) || is_closed_by_holder(s, h)) {
-            deferred_precede_unlocks(h);
-            continue;
-        }
-        const struct candidate c = {.handle_id = h->id.key,
-                                    .handle = descriptor_search_describe(h),
-                                    .is_under_lock = h->id.key > s->lock.holders.since_handle};
-        array_append(&all, &c, sizeof(c));
+    const struct list *openers = &s->mount->files.deferred_index.openers.all;
+    struct array others = {0};
+    list_for_each_entry (const struct deferred_group, group, openers, of_groups) {
+        const struct opener o = {.id = (pid_t)group->link.key,
+                                 .process = deferred_index_example(group)->opening_process,
+                                 .has_opened_under =
+                                     group->highest_stamp > s->lock.holders.since_handle};
+        if (is_known_holder(&s->lock, o.id))
+            deferred_index_mark_group(group, 0, UINT64_MAX);
+        else
+            array_append(&others, &o, sizeof(o));
     }
-    s->candidates = (struct candidate *)(void *)all.data;
-    s->count = all.bytes / sizeof(struct candidate);
+    s->openers = (struct opener *)(void *)others.data;
+    s->count = others.bytes / sizeof(struct opener);
 }
 
 void release_order_mark_changes(const struct release_order *holders, const struct handle *locked,
@@ -191,9 +204,11 @@ void release_order_mark_changes(const struct release_order *holders, const struc
                                 .opener = process_of(handle_opener(locked)),
                                 .handle = descriptor_search_describe(locked),
                                 .is_flock = is_flock},
+                       .last_handle = m->counters.handle,
                        .done = done,
                        .ctx = ctx};
-    list_candidates(&s);
+    mark_closed(&s);
+    list_openers(&s);
     if (s.count == 0) {
         done(ctx);
         return;

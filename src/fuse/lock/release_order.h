@@ -14,6 +14,9 @@
  * process of which /proc shows that it descends from no holder, and has no descriptor of the locked
  * file. Processes outside the daemon's PID namespace cannot be told apart, and count as one.
  *
+ * Only /proc tells what an opener is to the lock. So the work grows with the processes that have
+ * deferred changes, but not with how many changes they have (file/deferred_index.h).
+ *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_LOCK_RELEASE_ORDER_H
@@ -61,10 +64,10 @@ struct released_lock {
 };
 
 /*
- * Whether a handle's deferred change precedes the release. `is_under_lock`: it was opened while the
- * lock was held. Unknown if its opener's ancestors are. Descriptors count only if they are seen.
+ * Whether what a process has opened precedes the release. `is_under_lock`: while the lock was held,
+ * and not before. Unknown if its ancestors are. Descriptors count only if they are seen.
  */
 enum answer release_order_precedes(struct process_table *t, const struct released_lock *lock,
-                                   const struct shared_handle *changed, bool is_under_lock);
+                                   pid_t opener, bool is_under_lock);
 
 #endif

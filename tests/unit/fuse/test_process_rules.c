@@ -314,10 +314,7 @@ static struct released_lock take_lock(pid_t holder)
 
 static enum answer precedes(const struct released_lock *lock, pid_t opener, bool is_under_lock)
 {
-    const struct shared_handle changed = describe(world_open(opener, DATA, O_WRONLY));
-    const enum answer answer = release_order_precedes(inquire(), lock, &changed, is_under_lock);
-    world_close(opener, world.file_count - 1);
-    return answer;
+    return release_order_precedes(inquire(), lock, opener, is_under_lock);
 }
 
 static enum answer works_under(const struct released_lock *lock, pid_t process)
