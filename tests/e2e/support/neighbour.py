@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""neighbour.py KIND - a program that has many of one thing in a mount, which is its working directory.
+"""neighbour.py KIND COUNT - a program that has many of one thing in a mount, its working directory.
 
-Each line of its input is a number. It gets that many things, repeats the line, and keeps them until its
-input ends. The files many/0, many/1 and so on must exist, and a copy of `cat`, and `shared`, which another
-program uses too.
+It prints a line once it has them, and keeps them until its input ends. The files many/0, many/1 and so on
+must exist, and a copy of `cat`, and `shared`, which another program uses too.
 """
 import fcntl
 import mmap
@@ -74,12 +73,11 @@ def main() -> None:
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     threading.stack_size(1 << 18)
-    neighbour, count = Neighbour(), 0
-    for line in sys.stdin:
-        for number in range(count, int(line)):
-            getattr(neighbour, sys.argv[1])(f"many/{number}")
-        count = int(line)
-        print(count, flush=True)
+    neighbour = Neighbour()
+    for number in range(int(sys.argv[2])):
+        getattr(neighbour, sys.argv[1])(f"many/{number}")
+    print("ready", flush=True)
+    sys.stdin.read()
     neighbour.end_children()
 
 

@@ -4,16 +4,17 @@
 A scan of a few hundred things is lost in a call's total. So the bound also holds for each function of the
 daemon, which finds a scan at a small size, and names it.
 
-Periodic work, such as saving the store, lands in any call, and in more of them under load. So the cheapest
-rounds are compared, and a function is allowed a multiple of what it varies between rounds. A scan does not
-vary. Such work may by chance be the same in all rounds beside one neighbour, so what the function usually
-varies beside the others counts too.
+Periodic work, such as saving the store, lands in any call, and in more of them under load. It also decides
+which pages are read from the WAL. So two nodes take turns, one beside each neighbour, and chance is as
+likely to burden the one as the other. A scan exceeds the bound in every round, and chance in at most half
+of them. Rounds are added until that tells them apart.
 """
 import collections
+import contextlib
 import fcntl
+import itertools
 import os
 import shutil
-import statistics
 import subprocess
 import sys
 
@@ -21,6 +22,7 @@ import pytest
 
 import instructions
 import neighbour
+from cluster import Cluster
 from transactions import commit
 from waiting import eventually
 
@@ -29,9 +31,8 @@ pytestmark = [pytest.mark.long, pytest.mark.common_paths, pytest.mark.slow_creat
 # The last three leave their traces in the mount.
 KINDS = ["descriptors", "partly_read_files", "mappings", "locks", "waiters", "watches", "processes",
          "deferred_opens", "removed_open_files", "volumes"]
-# An unlock has to ask about each deferred open (src/fuse/lock/release_order.h). Those last for a second.
-KNOWN_TO_GROW = {("deferred_opens", "lock")}
-ROUNDS = 3
+# A function passes or fails once it has kept or exceeded the bound in so many rounds.
+ROUNDS_TO_PASS, ROUNDS_TO_FAIL = 3, 32
 
 
 def small_program(node):
@@ -63,36 +64,31 @@ def small_program(node):
 
 
 def measure(counter):
-    """By call, the counts of each round. A first round pays for what is done once."""
-    list(small_program(counter.node))
+    """One round's instructions, by call and function."""
     counter.take()
-    rounds = collections.defaultdict(list)
-    for _ in range(ROUNDS):
-        for call in small_program(counter.node):
-            counts = counter.take()
-            assert counts["libfuse3"], f"callgrind does not count the loop: {counts}"
-            rounds[call].append({**counts, "total": counts.total()})
-    return rounds
+    measured = collections.Counter()
+    for call in small_program(counter.node):
+        counts = counter.take()
+        measured.update({(call, function): count for function, count in counts.items()})
+        measured[call, "total"] = counts.total()
+    assert any(function == "libfuse3" for _, function in measured), "callgrind does not count the loop"
+    return measured
 
 
-def of(function, rounds):
-    return [counts.get(function, 0) for counts in rounds]
-
-
-def variation(function, measurement):
-    return max(max(sample := of(function, rounds)) - min(sample) for rounds in measurement.values())
-
-
-def growth(small, large, added, measurements):
+def growth(small, large, added):
     """The functions that exceed the bound. A scan takes over two instructions for each added thing."""
-    for call, rounds in large.items():
-        for function in rounds[0]:
-            before, after = min(of(function, small[call])), min(of(function, rounds))
-            varied = [amount for other in measurements if (amount := variation(function, other))]
-            usual = statistics.median_low(varied or [0])
-            noise = max(variation(function, small), variation(function, large), usual)
-            if after > 1.5 * before + 3 * noise + 2 * added:
-                yield call, f"{function} grows from {before} to {after}"
+    for counter in small, large:
+        list(small_program(counter.node))  # pays for what is done once
+    exceeded, figures = collections.Counter(), {}
+    for rounds in itertools.count(1):
+        before, after = measure(small), measure(large)
+        for key in after:
+            if after[key] > 1.5 * before[key] + 2 * added:
+                exceeded[key] += 1
+                figures[key] = f"{key[0]}: {key[1]} grows from {before[key]} to {after[key]}"
+        suspects = [key for key, times in exceeded.items() if rounds - times < ROUNDS_TO_PASS]
+        if rounds >= ROUNDS_TO_PASS and all(exceeded[key] >= ROUNDS_TO_FAIL for key in suspects):
+            return [figures[key] for key in suspects]
 
 
 def start(cluster, files):
@@ -105,29 +101,31 @@ def start(cluster, files):
     return counter
 
 
-def measure_beside(counter, kind, size):
-    """Beside a neighbour of that size, and beside one ten times as large."""
-    node = counter.node
-    with subprocess.Popen([sys.executable, neighbour.__file__, kind], cwd=node.mount, text=True,
+@contextlib.contextmanager
+def beside(node, kind, count):
+    with subprocess.Popen([sys.executable, neighbour.__file__, kind, str(count)], cwd=node.mount, text=True,
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
-        for count in size, 10 * size:
-            print(count, file=other.stdin, flush=True)
-            assert other.stdout.readline() == f"{count}\n"
-            if kind == "waiters":
-                eventually("all wait", lambda: node.read(".raft/locks").count("\n"),
-                           lambda lines: lines > count, pause_s=0.2)
-            yield measure(counter)
+        assert other.stdout.readline() == "ready\n"
+        if kind == "waiters":
+            eventually("all wait", lambda: node.read(".raft/locks").count("\n"),
+                       lambda lines: lines > count, pause_s=0.2)
+        yield
     assert other.returncode == 0
+
+
+@pytest.fixture
+def other_cluster(top):
+    os.mkdir(path := f"{top}/other")
+    with contextlib.closing(Cluster(path)) as cluster:
+        yield cluster
 
 
 @pytest.mark.parametrize("kinds, size", [
     pytest.param(KINDS, 20, id="small"),
     *(pytest.param([kind], 400, id=kind, marks=pytest.mark.release) for kind in KINDS)])
-def test_calls_cost_the_same_beside_a_larger_neighbour(cluster, kinds, size):
-    counter = start(cluster, 10 * size)
-    pairs = {kind: list(measure_beside(counter, kind, size)) for kind in kinds}
-    measurements = sum(pairs.values(), [])
-    found = [f"{kind}, {call}: {what}" for kind, pair in pairs.items()
-             for call, what in growth(*pair, 9 * size, measurements)
-             if (kind, call) not in KNOWN_TO_GROW]
-    assert not found, "\n".join(found)
+def test_calls_cost_the_same_beside_a_larger_neighbour(cluster, other_cluster, kinds, size):
+    small, large = start(other_cluster, 10 * size), start(cluster, 10 * size)
+    for kind in kinds:
+        with beside(small.node, kind, size), beside(large.node, kind, 10 * size):
+            found = growth(small, large, 9 * size)
+        assert not found, "\n".join([f"beside {kind}:", *found])
