@@ -64,10 +64,14 @@ void walk_note(struct walk *walk, uint64_t walker, uint64_t value)
     if (walker == 0)
         return;
     (void)walk_take(walk, walker);
-    if (set[WALK_WAYS - 1].walker && set[WALK_WAYS - 1].walker <= INT_MAX)
-        spill(walk, set[WALK_WAYS - 1]);
-    memmove(set + 1, set, (WALK_WAYS - 1) * sizeof(*set));
-    set[0] = (struct walk_record){walker, value};
+    struct walk_record moved = {walker, value};
+    for (unsigned i = 0; i < WALK_WAYS && moved.walker; i++) {
+        const struct walk_record older = set[i];
+        set[i] = moved;
+        moved = older;
+    }
+    if (moved.walker && moved.walker <= INT_MAX)
+        spill(walk, moved);
 }
 
 uint64_t walk_peek(const struct walk *walk, uint64_t walker)
@@ -87,8 +91,9 @@ uint64_t walk_take(struct walk *walk, uint64_t walker)
         if (set[i].walker != walker)
             continue;
         uint64_t value = set[i].value;
-        memmove(set + i, set + i + 1, (WALK_WAYS - 1 - i) * sizeof(*set));
-        set[WALK_WAYS - 1] = (struct walk_record){0};
+        for (; i + 1 < WALK_WAYS && set[i + 1].walker; i++)
+            set[i] = set[i + 1];
+        set[i] = (struct walk_record){0};
         return value;
     }
     return remove_spilled(walk, find_spilled(walk, walker));
