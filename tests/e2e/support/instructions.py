@@ -2,7 +2,8 @@
 """instructions.py - counts a node's instructions by function, with callgrind.
 
 That needs no hardware counters. Only the two threads that all programs share count: the event loop and the
-one that applies the log. The mount's timers do not, because their work follows the clock.
+one that applies the log. The mount's timers and the node's search for stalls do not, because their work
+follows the clock.
 """
 import collections
 import os
@@ -12,6 +13,8 @@ import re
 from cluster import PLAIN, Node
 
 Counts = collections.Counter[str]
+THREADS = ["run_loop", "apply_thread"]
+PERIODIC = ["on_alarm", "progress_watch_pump"]
 
 
 def parse(text: str) -> Counts:
@@ -41,7 +44,7 @@ class Counter:
             "valgrind", "--tool=callgrind", "--quiet", "--vgdb=no", "--fair-sched=yes", "--separate-recs=1",
             "--compress-strings=no", "--compress-pos=no", "--dump-line=no",
             f"--callgrind-out-file={self.prefix}", "--dump-before=op_statfs",
-            *(f"--toggle-collect={name}" for name in ("run_loop", "apply_thread", "on_alarm")),
+            *(f"--toggle-collect={name}" for name in THREADS + PERIODIC),
             *node.argv(options=["-o", "timeout=60"])]
         node.restart()
 
