@@ -39,6 +39,11 @@ void links_choose_speed(void)
     delay_us = RANDOM_ONE_OF("speed of links", 0, FAST_US, 500, 2000, 6000);
 }
 
+uint64_t links_longest_us(void)
+{
+    return delay_us * SLOW_FACTOR;
+}
+
 /* ---- Sending ---- */
 
 void message_free(struct message *m)

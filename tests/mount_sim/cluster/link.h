@@ -47,6 +47,9 @@ void links_init(void);
 /* After random_begin(). */
 void links_choose_speed(void);
 
+/* The most that one message takes. */
+uint64_t links_longest_us(void);
+
 /* It takes the payloads' references, and their array. A node without a driver loses it. */
 void link_send(int from, int to, struct message message);
 

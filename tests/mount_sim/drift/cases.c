@@ -106,6 +106,18 @@ static void content(struct task *t)
     CALL(sys_read(t, in, buffer, sizeof(buffer)));
 }
 
+static void ranges(struct task *t)
+{
+    make_file(t, "a");
+    const int in = CALL(sys_open(t, "a", O_RDONLY, 0));
+    const int out = CALL(sys_open(t, "b", CREATES, 0644));
+    CALL(sys_copy_file_range(t, in, out, 4));
+    CALL(sys_copy_file_range(t, in, out, 100));
+    CALL(sys_copy_file_range(t, in, out, 100));
+    CALL(sys_fallocate(t, out, 2, 20));
+    CALL(sys_fallocate(t, in, 0, 20));
+}
+
 static void attributes(struct task *t)
 {
     make_file(t, "a");
@@ -328,10 +340,10 @@ static void another_user(struct task *t)
 static const struct drift_case {
     const char *name;
     side_program *program;
-} cases[] = {CASE(opening),    CASE(content),     CASE(attributes), CASE(directories),
-             CASE(links),      CASE(renaming),    CASE(listing),    CASE(special_files),
-             CASE(file_locks), CASE(range_locks), CASE(killing),    CASE(descriptors),
-             CASE(processes),  CASE(another_user)};
+} cases[] = {CASE(opening),       CASE(content),    CASE(ranges),      CASE(attributes),
+             CASE(directories),   CASE(links),      CASE(renaming),    CASE(listing),
+             CASE(special_files), CASE(file_locks), CASE(range_locks), CASE(killing),
+             CASE(descriptors),   CASE(processes),  CASE(another_user)};
 
 static const struct drift_case *current;
 

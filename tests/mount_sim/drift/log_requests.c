@@ -19,6 +19,9 @@
 /* The last is enough for any request's arguments and names. */
 enum { MISC_MAJOR = 10, FUSE_MINOR = 229, KEPT_BYTES = 8192 };
 
+/* Newer kernels try it once, and libfuse refuses it. */
+enum { COPY_FILE_RANGE_64 = 53 };
+
 static void log_request(int fd, const struct iovec *parts, int count, ssize_t got)
 {
     _Alignas(uint64_t) char request[KEPT_BYTES];
@@ -35,6 +38,8 @@ static void log_request(int fd, const struct iovec *parts, int count, ssize_t go
         done += bytes;
     }
     const struct fuse_in_header *in = (const void *)request;
+    if (in->opcode == COPY_FILE_RANGE_64)
+        return;
     const char *path = getenv("REQUEST_LOG");
     const int log = path ? open(path, O_WRONLY | O_APPEND | O_CLOEXEC) : -1;
     if (log < 0 || dprintf(log, "%" PRIu64 " %s\n", in->unique, request_text(in, text)) < 0)

@@ -177,6 +177,9 @@ REAL(ssize_t, sys_pwrite, pwrite(fd, data, bytes, offset),
 REAL(off_t, sys_lseek, lseek(fd, offset, whence), int fd, off_t offset, int whence)
 REAL(int, sys_fsync, fsync(fd), int fd)
 REAL(int, sys_fdatasync, fdatasync(fd), int fd)
+REAL(int, sys_fallocate, fallocate(fd, 0, offset, bytes), int fd, off_t offset, off_t bytes)
+REAL(ssize_t, sys_copy_file_range, copy_file_range(from_fd, NULL, to_fd, NULL, bytes, 0),
+     int from_fd, int to_fd, size_t bytes)
 REAL(int, sys_stat, stat(real(path), out), const char *path, struct stat *out)
 REAL(int, sys_lstat, lstat(real(path), out), const char *path, struct stat *out)
 REAL(int, sys_fstat, fstat(fd, out), int fd, struct stat *out)

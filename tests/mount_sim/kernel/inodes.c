@@ -79,6 +79,7 @@ void kernel_inode_take_attr(struct kernel_inode *inode, const struct fuse_attr_o
     inode->attr_version = ++inode->mount->attr_version;
     inode->valid_until_us = kernel_timeout_us(out->attr_valid, out->attr_valid_nsec);
     inode->stale = 0;
+    inode->lacks_privileges = false;
 }
 
 void kernel_inode_note_change(struct kernel_inode *inode, unsigned stale)

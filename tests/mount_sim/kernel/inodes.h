@@ -19,9 +19,10 @@ struct kernel_inode {
     struct rw_lock lock; /* i_rwsem */
     struct fuse_attr attr;
     uint64_t attr_version, valid_until_us;
-    unsigned stale;     /* STATX_ bits */
-    bool knows_acl;     /* that it has none */
-    bool is_truncating; /* it takes no attributes meanwhile */
+    unsigned stale;        /* STATX_ bits */
+    bool knows_acl;        /* that it has none */
+    bool lacks_privileges; /* S_NOSEC, until it takes attributes */
+    bool is_truncating;    /* it takes no attributes meanwhile */
 
     struct dentry *alias; /* a directory's only dentry, or NULL */
     bool is_removed;      /* a directory, through this mount */

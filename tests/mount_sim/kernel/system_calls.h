@@ -47,6 +47,9 @@ ssize_t sys_pwrite(struct task *t, int fd, const void *data, size_t bytes, off_t
 off_t sys_lseek(struct task *t, int fd, off_t offset, int whence); /* SEEK_SET, _CUR or _END */
 int sys_fsync(struct task *t, int fd);                             /* also of a directory */
 int sys_fdatasync(struct task *t, int fd);
+int sys_fallocate(struct task *t, int fd, off_t offset, off_t bytes); /* with mode 0 */
+ssize_t sys_copy_file_range(struct task *t, int from_fd, int to_fd,
+                            size_t bytes); /* at positions */
 
 /* ---- Attributes ---- */
 

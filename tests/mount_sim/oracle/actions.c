@@ -1,52 +1,14 @@
 /* SPDX-License-Identifier: MIT */
-/* actions.c - translates calls into actions. */
+/* actions.c - translates calls into actions: opens and changes here, and the rest elsewhere. */
 #include "oracle/actions.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 
 #include "oracle/deadlines.h"
-
-enum { MOST_ACTIONS_OF_A_CALL = 2 };
-
-/* ---- Names ---- */
-
-int group_name(const struct name_group *group, const char *path)
-{
-    for (int i = 0; path && i < group->name_count; i++)
-        if (strcmp(group->paths[i], path) == 0)
-            return i;
-    return -1;
-}
-
-static void add_name(struct name_group *group, const char *path)
-{
-    if (group_name(group, path) >= 0)
-        return;
-    if (group->name_count == GROUP_NAMES)
-        group->is_too_large = true;
-    else
-        group->paths[group->name_count++] = path;
-}
-
-void group_gather(struct name_group *group, const char *path)
-{
-    group->name_count = group->use_count = group->action_count = 0;
-    group->moves_names = group->is_too_large = false;
-    add_name(group, path);
-    for (int known = 0; known < group->name_count;) {
-        known = group->name_count;
-        list_for_each_entry (const struct call, call, &history.calls, link) {
-            if ((call->kind != CALL_RENAME && call->kind != CALL_UNLINK) ||
-                (group_name(group, call->path) < 0 && group_name(group, call->new_path) < 0))
-                continue;
-            group->moves_names = true;
-            add_name(group, call->path);
-            add_name(group, call->new_path ? call->new_path : call->path);
-        }
-    }
-}
+#include "oracle/delays.h"
+#include "oracle/holders.h"
+#include "oracle/translation.h"
 
 /* ---- Any call ---- */
 
@@ -55,34 +17,44 @@ static bool is_in_doubt(const struct call *call)
     return call->result == -ETIMEDOUT || call->result == -EINTR || call->result == -ECONNABORTED;
 }
 
+/* Whether the error tells something about the files, which the model then checks. */
 static bool is_answer(const struct call *call, unsigned does)
 {
-    if (call->result == -EEXIST)
-        return does == DOES_BIND;
-    return call->result == -ENOENT && (does & (DOES_BIND | DOES_RENAME | DOES_UNLINK));
+    switch (-call->result) {
+    case ENOENT:
+    case EEXIST:
+        return does & (DOES_BIND | USES_NAMES);
+    case ENOTEMPTY:
+    case ECANCELED:
+        return does & USES_NAMES;
+    case ENODATA:
+        return does == DOES_GET;
+    default:
+        return false;
+    }
 }
 
-/* What is still open then has happened by the time of rest, or never does. */
-static void leave_open(struct action *action)
+void leave_open(struct action *action)
 {
     action->is_optional = true;
     action->latest = action->earliest < history.rested.order ? history.rested.order : UINT64_MAX;
 }
 
-/* NULL: it is void. */
-static struct action *add_action(struct name_group *group, struct use *use, const struct call *call,
-                                 unsigned does)
+struct action *add_action(struct name_group *group, struct use *use, const struct call *call,
+                          unsigned does)
 {
     const enum fate fate = topics_fate(call);
     const bool answers = is_answer(call, does);
     const bool has_failed = call->result < 0 && !answers;
-    const bool only_looks = answers || (does & (DOES_READ | DOES_SIZE));
+    const bool only_looks = answers || (does & (EXAMINES_FILE | DOES_LOOK)) ||
+                            (does == DOES_TRANSACT && !call_may_change(call));
     use->is_certain &= fate == FATE_AS_RETURNED;
     if (only_looks && (has_failed || fate != FATE_AS_RETURNED))
         return NULL;
     if (has_failed && !(call_may_change(call) && (is_in_doubt(call) || fate == FATE_UNKNOWN)))
         return NULL;
-    struct action *action = &group->actions[group->action_count++];
+    group->is_too_large |= group->action_count == GROUP_ACTIONS;
+    struct action *action = &group->actions[group->is_too_large ? 0 : group->action_count++];
     *action = (struct action){.does = does,
                               .use = use,
                               .call = call,
@@ -91,15 +63,18 @@ static struct action *add_action(struct name_group *group, struct use *use, cons
                               .is_optional = fate != FATE_AS_RETURNED,
                               .is_in_doubt = has_failed,
                               .is_forbidden = fate == FATE_ABSENT,
-                              .error = answers ? (int)-call->result : 0};
+                              .error = answers ? (int)-call->result : 0,
+                              .name = use->name,
+                              .new_name = group_name(group, call->new_path)};
     if (has_failed)
         leave_open(action);
     return action;
 }
 
-static struct use *add_use(struct name_group *group, const struct call *call)
+struct use *add_use(struct name_group *group, const struct call *call)
 {
-    struct use *use = &group->uses[group->use_count++];
+    group->is_too_large |= group->use_count == GROUP_USES;
+    struct use *use = &group->uses[group->is_too_large ? 0 : group->use_count++];
     *use = (struct use){.call = call, .name = group_name(group, call->path), .is_certain = true};
     return use;
 }
@@ -112,40 +87,14 @@ static struct use *use_of(struct name_group *group, const struct open_record *fi
     return use;
 }
 
-/* ---- Deferred changes ---- */
+/* ---- Opens and changes ---- */
 
 static void defer(struct action *action)
 {
     action->is_deferred = true;
+    action->excuse = action->does == DOES_BIND ? "deferred-creation" : "deferred-truncation";
     leave_open(action);
 }
-
-static void confirm_deferred(struct use *use, const struct call *call)
-{
-    struct action *const changes[] = {use->bind, use->truncation};
-    if (call->result < 0 || !use->is_certain || topics_fate(call) != FATE_AS_RETURNED)
-        return;
-    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
-        if (changes[i] && changes[i]->is_deferred && changes[i]->is_optional) {
-            changes[i]->is_optional = false;
-            changes[i]->latest = call->end.order;
-        }
-    }
-}
-
-/* The daemon can recognize it as the last, and the program has seen its result. */
-static bool is_plain_last_close(const struct call *close)
-{
-    if (close != close->file->last_close || close->is_implicit || close->was_signalled)
-        return false;
-    list_for_each_entry (const struct call, call, &history.calls, link)
-        if (call->file == close->file && call != close &&
-            call_overlaps(call, close->begin, close->end))
-            return false;
-    return true;
-}
-
-/* ---- Each kind of call ---- */
 
 static void translate_open(struct name_group *group, const struct call *call)
 {
@@ -186,119 +135,150 @@ static void translate_write(struct name_group *group, struct use *use, const str
     confirm_deferred(use, call);
 }
 
-static void translate_truncation(struct name_group *group, struct use *use, const struct call *call)
+static void translate_resizing(struct name_group *group, struct use *use, const struct call *call)
 {
-    struct action *action = add_action(group, use, call, call->length ? DOES_RESIZE : DOES_EMPTY);
+    const bool allocates = call->kind == CALL_ALLOCATE;
+    const unsigned does = allocates ? DOES_ALLOCATE : call->length ? DOES_RESIZE : DOES_EMPTY;
+    struct action *action = add_action(group, use, call, does);
     if (!action)
         return;
     action->offset = call->length;
-    use->written = value_resized(use->written, (size_t)call->length);
-    use->is_rewrite |=
-        call->file && !call->length && !use->first_write && !(use->call->flags & O_APPEND);
+    if (!allocates)
+        use->written = value_resized(use->written, (size_t)call->length);
+    use->is_rewrite |= call->file && does == DOES_EMPTY && !(use->call->flags & O_APPEND) &&
+                       (!use->first_write || !use->written);
     confirm_deferred(use, call);
 }
 
-/* A lock on its node, or its own process's change, lets a reader see the current content. */
-static bool ends_version(const struct call *first, const struct call *next)
+static void translate_with_file(struct name_group *group, struct use *use, const struct call *call)
 {
-    list_for_each_entry (const struct call, call, &history.calls, link)
-        if (call->node == next->node && call_overlaps(call, first->begin, next->end) &&
-            (call->kind == CALL_LOCK || (call->process == next->process && call_may_change(call))))
-            return true;
-    return false;
-}
-
-static bool continues_version(const struct action *version, const struct call *call)
-{
-    return version && call->result >= 0 && call->offset == (int64_t)value_bytes(version->data) &&
-           call->process == version->call->process && topics_fate(call) == FATE_AS_RETURNED &&
-           value_bytes(version->data) + call->data_bytes <= WHOLE_VALUE_BYTES &&
-           !ends_version(version->call, call);
-}
-
-/* The process has had a descriptor that writes to this name. */
-static bool is_writer(const struct name_group *group, const struct process_record *process)
-{
-    list_for_each_entry (const struct open_record, file, &history.files, link)
-        if (call_may_change(file->open) && group_name(group, file->open->path) >= 0 &&
-            history_has_had(process, file))
-            return true;
-    return false;
-}
-
-/* It sees this node's replica, which has at least what its open has seen. */
-static void translate_read(struct name_group *group, struct use *use, const struct call *call)
-{
-    const value_id data = value_of(call->data, call->data_bytes);
-    struct action *action = use->version;
-    if (continues_version(action, call)) {
-        action->data = value_written(action->data, (size_t)call->offset, data);
-    } else if ((action = add_action(group, use, call, DOES_READ))) {
-        action->earliest = use->call->begin.order;
-        action->offset = call->offset;
-        action->data = data;
-        action->sees_parts = call->offset > 0 || is_writer(group, call->process);
-    }
-    const bool is_read_only = (use->call->flags & O_ACCMODE) == O_RDONLY;
-    use->version = action && is_read_only && action->offset == 0 && data ? action : NULL;
-    if (action)
-        action->reaches_end = call->result < call->length;
-}
-
-static void translate_on_file(struct name_group *group, const struct call *call)
-{
-    struct use *use = use_of(group, call->file);
-    if (call->kind == CALL_WRITE)
+    struct action *action;
+    switch (call->kind) {
+    case CALL_WRITE:
         translate_write(group, use, call);
-    else if (call->kind == CALL_TRUNCATE)
-        translate_truncation(group, use, call);
-    else if (call->kind == CALL_READ)
+        break;
+    case CALL_TRUNCATE:
+    case CALL_ALLOCATE:
+        translate_resizing(group, use, call);
+        break;
+    case CALL_SET_ATTRIBUTE:
+        if ((action = add_action(group, use, call, DOES_SET)))
+            action->data = value_of(call->data, call->data_bytes);
+        break;
+    case CALL_LINK:
+        add_action(group, use, call, DOES_LINK);
+        break;
+    case CALL_READ:
         translate_read(group, use, call);
-    else if (!use->has_failed &&
-             (call->kind == CALL_FSYNC || (call->kind == CALL_CLOSE && is_plain_last_close(call))))
-        confirm_deferred(use, call);
+        break;
+    case CALL_STAT:
+        translate_stat(group, use, call);
+        break;
+    case CALL_OTHER_READ:
+        translate_getxattr(group, use, call);
+        break;
+    case CALL_FSYNC:
+    case CALL_CLOSE:
+        translate_ending(use, call);
+        break;
+    default:
+        break;
+    }
     use->has_failed |= call->result < 0 && call_may_change(call);
 }
 
-static void translate_by_path(struct name_group *group, const struct call *call)
+static void translate_call(struct name_group *group, const struct call *call)
 {
-    struct action *action;
-    struct use *use = add_use(group, call);
-    if (call->kind == CALL_RENAME || call->kind == CALL_UNLINK) {
-        action = add_action(group, use, call, call->new_path ? DOES_RENAME : DOES_UNLINK);
-        if (action)
-            action->new_name = group_name(group, call->new_path);
-        return;
+    if (call->kind == CALL_OPEN) {
+        translate_open(group, call);
+    } else if (call->file) {
+        translate_with_file(group, use_of(group, call->file), call);
+    } else if (call->kind != CALL_OTHER_READ && call->kind != CALL_OTHER_CHANGE &&
+               !translate_names(group, call)) {
+        struct use *use = add_use(group, call);
+        use->bind = add_action(group, use, call, DOES_BIND);
+        if (use->bind && !use->bind->error)
+            translate_with_file(group, use, call);
     }
-    use->bind = add_action(group, use, call, DOES_BIND);
-    if (!use->bind || use->bind->error)
-        return;
-    if (call->kind == CALL_TRUNCATE)
-        translate_truncation(group, use, call);
-    else if ((action = add_action(group, use, call, DOES_SIZE)))
-        action->offset = call->result;
+}
+
+/* ---- What follows from all calls together ---- */
+
+static bool has_rewrite(const struct name_group *group, const struct call *call)
+{
+    for (const struct use *use = group->uses; use < group->uses + group->use_count; use++)
+        if (use->is_rewrite && use->call->file && holder_may_be(call, use->call->file))
+            return true;
+    return false;
+}
+
+/* It is no part of a whole value. */
+static bool is_plain_change(const struct action *action)
+{
+    const struct use *use = action->use;
+    if (action->does & DOES_WRITE)
+        return !use->is_whole || value_data(use->written)[0] == '\0';
+    if (action->does & DOES_EMPTY)
+        return !use->is_rewrite || (use->first_write && use->first_write < action);
+    return (action->does & CHANGES_CONTENT) ||
+           (action->does == DOES_TRANSACT && action->sees_parts);
+}
+
+static bool is_shared(const struct name_group *group, const struct use *use)
+{
+    for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
+        if (is_plain_change(a) && a->earliest < use->last_write->latest &&
+            a->latest > use->call->begin.order)
+            return true;
+    return false;
+}
+
+/* Its node has not seen, or cannot tell, what another has done since its truncation. */
+static bool may_erase(const struct name_group *group, const struct action *write)
+{
+    const struct call *call = write->call;
+    if (write->use->has_failed ||
+        delays_include_snapshot(call->node, write->use->call->begin.us, call->end.us))
+        return true;
+    for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
+        if ((a->does & CHANGES_CONTENT) && a->call->node != call->node &&
+            a->earliest < write->latest && a->latest > write->earliest)
+            return true;
+    return false;
+}
+
+static void complete_action(const struct name_group *group, struct action *action)
+{
+    const struct use *use = action->use;
+    if (action->does & (DOES_READ | DOES_TRANSACT))
+        action->sees_parts |= has_rewrite(group, action->call);
+    if (action->does == DOES_WRITE && use->is_rewrite && action->offset == 0 &&
+        (action == use->first_write || use->first_write->is_in_doubt))
+        action->may_empty_again = may_erase(group, action);
 }
 
 void group_translate(struct name_group *group)
 {
     list_for_each_entry (const struct call, call, &history.calls, link) {
-        if (group_name(group, call->path) < 0)
-            continue;
-        group->is_too_large |= group->use_count == GROUP_USES ||
-                               group->action_count + MOST_ACTIONS_OF_A_CALL > GROUP_ACTIONS;
+        if (call->kind == CALL_LIST)
+            translate_listing(group, call);
+        else if (group_name(group, call->path) >= 0)
+            translate_call(group, call);
         if (group->is_too_large)
             return;
-        if (call->kind == CALL_OPEN)
-            translate_open(group, call);
-        else if (call->file)
-            translate_on_file(group, call);
-        else if (call->kind != CALL_OTHER_READ && call->kind != CALL_OTHER_CHANGE)
-            translate_by_path(group, call);
     }
-    for (struct use *use = group->uses; use < group->uses + group->use_count; use++) {
-        if (!use->call->file || !use->is_certain || topics_disturb(use->call->file))
+    for (int i = 0; i < group->action_count; i++)
+        complete_action(group, &group->actions[i]);
+    uses_for_each (use, group) {
+        if (!use->call->file || use->call->kind != CALL_OPEN)
             continue;
-        use->is_whole = deadlines_keep_rewrite(group, use);
+        complete_deferred(group, use);
+        if (!use->is_certain || topics_disturb(use->call->file))
+            continue;
+        use->is_whole = deadlines_keep_rewrite(group, use, use->first_write);
+        use->is_prompt = deadlines_keep_rewrite(group, use, NULL);
         use->is_inseparable = deadlines_keep_deferred(group, use);
     }
+    uses_for_each (use, group)
+        use->is_shared = use->is_whole && is_shared(group, use);
 }

@@ -8,6 +8,8 @@
 
 #include "base/number.h"
 #include "machine/clock.h"
+#include "oracle/excuses.h"
+#include "oracle/holders.h"
 
 enum {
     IDLE_US = 200 * MS,
@@ -26,23 +28,34 @@ static const struct call_request *main_request(const struct call *call)
 
 /* ---- Rewrites ---- */
 
-/* Its holder has opened the file for another value. */
+/* Its holder begins another value. */
 static bool reopens(const struct name_group *group, const struct open_record *file,
                     const struct call *call)
 {
-    return call->kind == CALL_OPEN && call_may_change(call) && group_name(group, call->path) >= 0 &&
+    const bool begins_value = call->kind == CALL_OPEN || call->kind == CALL_TRUNCATE;
+    return begins_value && call_may_change(call) && group_name(group, call->path) >= 0 &&
            history_has_had(call->process, file);
 }
 
-bool deadlines_keep_rewrite(const struct name_group *group, const struct use *use)
+/* The daemon's clock for it starts no earlier. */
+static uint64_t beginning_us(const struct use *use, const struct action *since)
+{
+    const struct call *open = use->call;
+    const bool has_deferred = (open->flags & O_ACCMODE) == O_WRONLY && !(open->flags & O_EXCL);
+    if (since)
+        return since->call->begin.us;
+    return has_deferred ? open->file->opened_us : open->begin.us;
+}
+
+bool deadlines_keep_rewrite(const struct name_group *group, const struct use *use,
+                            const struct action *since)
 {
     const struct call *open = use->call;
     const struct open_record *file = open->file;
-    if (!use->is_rewrite || !use->last_write || value_bytes(use->written) > WHOLE_VALUE_BYTES)
+    if (!use->is_rewrite || !use->last_write || group->has_large_values)
         return false;
     const struct moment end = use->last_write->call->end;
-    const bool has_deferred = (open->flags & O_ACCMODE) == O_WRONLY && !(open->flags & O_EXCL);
-    uint64_t active_us = file->opened_us;
+    uint64_t active_us = since ? since->call->end.us : file->opened_us;
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (call == open || !call_overlaps(call, open->begin, end))
             continue;
@@ -59,7 +72,7 @@ bool deadlines_keep_rewrite(const struct name_group *group, const struct use *us
             raise_to(&active_us, request->answered_us);
         }
     }
-    return end.us - (has_deferred ? file->opened_us : open->begin.us) < LONGEST_REWRITE_US;
+    return end.us - beginning_us(use, since) < LONGEST_REWRITE_US;
 }
 
 /* ---- Deferred changes ---- */
@@ -81,27 +94,44 @@ static bool may_release_lock(const struct call *call)
     return false;
 }
 
-/* A change of the file or of a new file's directory, an unlock, or its holder's read. */
+/* The daemon searches only the closing process and the opener for further descriptors. */
+static bool may_count_as_last(const struct call *close)
+{
+    const struct open_record *file = close->file;
+    return close != file->last_close &&
+           !holder_keeps(close->process, file, close->begin, close->end) &&
+           !holder_keeps(file->open->process, file, close->begin, close->end);
+}
+
+static struct moment given_up_at(const struct call *open)
+{
+    if (open->file)
+        return closed_at(open->file);
+    return open->was_signalled ? NOT_YET : open->end;
+}
+
+/* A change of the file or of a new file's directory, an unlock, or its holder's read or fsync. */
 static bool may_commit(const struct name_group *group, const struct use *use,
                        const struct call *call)
 {
     const struct open_record *file = use->call->file;
-    const struct moment from = use->call->begin, until = closed_at(file);
+    const struct action *write = use->first_write;
+    const struct moment from = use->call->begin;
+    const struct moment until = write && !use->has_failed ? write->call->end : closed_at(file);
     const bool is_same_file = group_name(group, call->path) >= 0;
-    if (call->node != use->call->node || call == use->call)
+    if (call->node != use->call->node || call == use->call || call->begin.order > until.order)
         return false;
+    if (call->file == file && call->kind == CALL_CLOSE)
+        return may_count_as_last(call) && excused("opener-closes-first");
     if (call->file == file)
-        return call->kind == CALL_FSYNC || call->kind == CALL_LOCK || call->kind == CALL_TRUNCATE;
+        return call->kind != CALL_WRITE && call_may_change(call);
     if (call->kind == CALL_OPEN && call_may_change(call) &&
         (is_same_file || use->bind->is_deferred))
-        return call->begin.order < until.order && (call->file            ? closed_at(call->file)
-                                                   : call->was_signalled ? NOT_YET
-                                                                         : call->end)
-                                                          .order > from.order;
+        return given_up_at(call).order > from.order;
     if (!call_overlaps(call, from, until))
         return false;
     if (call->kind == CALL_READ)
-        return is_same_file && history_has_had(call->process, file);
+        return is_same_file && holder_may_be(call, file);
     return may_release_lock(call) ||
            (call_may_change(call) && (is_same_file || use->bind->is_deferred));
 }
@@ -109,7 +139,7 @@ static bool may_commit(const struct name_group *group, const struct use *use,
 static bool is_quick(const struct use *use, const struct call *write)
 {
     const struct call_request *request = main_request(write);
-    return request && request->opcode == FUSE_WRITE && !write->was_signalled &&
+    return request && request->opcode != FUSE_GETXATTR && !write->was_signalled &&
            request->read_us - write->file->opened_us <
                (use->bind->is_deferred ? CREATION_US : TRUNCATION_US);
 }

@@ -13,8 +13,9 @@
 
 enum { WHOLE_VALUE_BYTES = 1 << 20 };
 
-/* Nothing allowed its rewrite to end before its last write. */
-bool deadlines_keep_rewrite(const struct name_group *group, const struct use *use);
+/* Nothing allowed its rewrite to end between that write, or with NULL its open, and its last. */
+bool deadlines_keep_rewrite(const struct name_group *group, const struct use *use,
+                            const struct action *since);
 
 /* Nothing allowed its truncation or creation to be committed without a write. */
 bool deadlines_keep_deferred(const struct name_group *group, const struct use *use);

@@ -12,22 +12,33 @@
 #include "oracle/excuses.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
+#include "schedule/schedule.h"
 
 /* A node needs a moment to notice that a fault has ended. */
 enum { RECOVERY_US = 500 * MS };
+enum { DEFAULT_TIMEOUT_US = 5 * SECOND, STEP_US = 50 * MS };
 
-static bool was_troubled(const struct call *call, int node)
+/* Requests fail only once their node has been without the cluster for its timeout. */
+static bool was_troubled(const struct call *call)
 {
-    return cluster_was_troubled(node, excess_of(call->begin.us, RECOVERY_US), call->end.us);
+    const uint32_t timeout_ms = history.schedule->cluster.timeout_ms;
+    const uint64_t timeout_us = timeout_ms ? (uint64_t)timeout_ms * MS : DEFAULT_TIMEOUT_US;
+    const struct call *first = call->kind == CALL_CLOSE ? call->file->open : call;
+    uint64_t troubled_us = 0;
+    for (uint64_t at_us = excess_of(first->begin.us, timeout_us + SECOND); at_us <= call->end.us;
+         at_us += STEP_US)
+        troubled_us += cluster_was_troubled(call->node, at_us, at_us + STEP_US) ? STEP_US : 0;
+    return troubled_us + RECOVERY_US >= timeout_us &&
+           cluster_was_troubled(call->node, excess_of(call->begin.us, RECOVERY_US), call->end.us);
 }
 
 /* A close reports a failed commit of its file's deferred change, which may have come earlier. */
-static bool has_met(const struct call *call, enum fault_kind kind)
+static bool has_met_full_disks(const struct call *call)
 {
     const struct moment from = call->kind == CALL_CLOSE ? call->file->open->begin : call->begin;
     const struct fault_record *record;
     for (unsigned k = 0; (record = fault_record(k)); k++)
-        if (record->fault.kind == kind && record->began_us <= call->end.us &&
+        if (record->fault.kind == FAULT_FULL && record->began_us <= call->end.us &&
             record->ended_us >= excess_of(from.us, RECOVERY_US))
             return true;
     return false;
@@ -36,13 +47,18 @@ static bool has_met(const struct call *call, enum fault_kind kind)
 /* Full disks refuse a command that is sent again, while its first copy may still arrive. */
 static bool is_left_in_doubt(const struct call *call)
 {
-    return has_met(call, FAULT_FULL) &&
-           (has_met(call, FAULT_LATE) || has_met(call, FAULT_ELECTION));
+    const struct moment from = call->file ? call->file->open->begin : call->begin;
+    bool was_resent = false;
+    const struct fault_record *record;
+    for (unsigned k = 0; (record = fault_record(k)); k++)
+        was_resent |= record->fault.kind != FAULT_FULL && record->began_us <= call->end.us &&
+                      record->ended_us >= excess_of(from.us, RECOVERY_US);
+    return was_resent && has_met_full_disks(call);
 }
 
 static bool is_delayed(const struct call *call, const char *excuse)
 {
-    return (was_troubled(call, call->node) || is_left_in_doubt(call)) && excused(excuse);
+    return (was_troubled(call) || is_left_in_doubt(call)) && excused(excuse);
 }
 
 static bool explains(const struct call *call)
@@ -56,7 +72,7 @@ static bool explains(const struct call *call)
     case EROFS:
         return changes && is_delayed(call, "change-not-sent");
     case ENOSPC:
-        return changes && has_met(call, FAULT_FULL) && excused("disks-full");
+        return changes && has_met_full_disks(call) && excused("disks-full");
     default:
         return false;
     }

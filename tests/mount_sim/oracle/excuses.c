@@ -37,6 +37,31 @@ static const struct excuse {
     {"rewrite-restores", "posix.md",
      "Two rewrites of one file do not mix: the file ends up with the value of the program that "
      "wrote last."},
+    {"first-write-erases", "posix.md",
+     "Otherwise one program's first write can erase what the others have written."},
+    {"truncation-repeated", "posix.md", "After a timeout, it can take effect a second time."},
+    {"truncation-dropped", "posix.md",
+     "It is dropped if a rewrite or a transaction has replaced the content since the open"},
+    {"version-outlives-transaction", "consistency.md",
+     "A transaction may not count as such a change, if its node has skipped it by a snapshot, "
+     "or another program has replaced the content at the same moment."},
+    {"copy-refused", "posix.md",
+     "can fail with EINVAL if its source has changed since it was opened, or the daemon has "
+     "crashed"},
+    {"opener-closes-first", "posix.md",
+     "The opener's close(2) or exit can count as the last close, although a child still has the "
+     "descriptor."},
+    {"directory-changed", "posix.md",
+     "If another node removes or write-protects the directory before then, the write or the close "
+     "fails."},
+    {"name-was-taken", "posix.md",
+     "If another node creates the same name before then, the open(2) acts on that file."},
+    {"creation-in-doubt", "posix.md",
+     "If its commit has timed out, they need a quorum, and can fail with ESTALE when it is "
+     "repeated."},
+    {"removed-in-snapshot", "posix.md",
+     "If one snapshot has both the creation and the deletion of a file, the node keeps nothing, "
+     "and the descriptor gives ESTALE."},
     {"private-copy", "posix.md",
      "Programs on that node can read and change the copy as on a local disk, but other nodes do "
      "not see those changes."},

@@ -11,7 +11,9 @@
 
 #include "base/array_items.h"
 #include "base/text.h"
+#include "cluster/restarts.h"
 #include "machine/random.h"
+#include "oracle/delays.h"
 #include "oracle/excuses.h"
 #include "oracle/order_search.h"
 #include "schedule/interpreter.h"
@@ -28,7 +30,8 @@ static bool is_judged(const char *path)
     if (!path || !*path || is_special(path))
         return false;
     const struct initial_name *name = schedule_name(history.schedule, path);
-    return (!name || name->kind == INITIAL_FILE) && !topics_own(path);
+    return (!name || name->kind == INITIAL_FILE || path_is_changing_directory(path)) &&
+           !topics_own(path);
 }
 
 static bool has_path(const struct array *paths, const char *path)
@@ -51,15 +54,16 @@ static void probe(void)
 {
     struct array paths = {0};
     list_for_each_entry (const struct call, call, &history.calls, link) {
-        if (call_may_change(call) && call->kind != CALL_LOCK) {
-            add_path(&paths, call->path);
-            add_path(&paths, call->new_path);
-        }
+        const bool changes = call_may_change(call) && call->kind != CALL_LOCK;
+        for (int i = 0; changes && call_path(call, i); i++)
+            add_path(&paths, call_path(call, i));
     }
     struct actor *reader = actor_spawn("reader", (int)random_below("reader", 0, NODES));
     for (size_t i = 0; i < array_count(const char *, &paths); i++) {
         const char *path = array_items(const char *, &paths)[i];
-        const int64_t result = interpreter_do(reader, "cat %s", words_quote(path, strlen(path)));
+        const int64_t result =
+            interpreter_do(reader, "%s %s", path_is_changing_directory(path) ? "stat" : "cat",
+                           words_quote(path, strlen(path)));
         if (result < 0 && result != -ENOENT)
             fail("at rest, reading %s gives %s", path, result_text(result));
     }
@@ -69,38 +73,78 @@ static void probe(void)
 
 /* ---- Errors ---- */
 
-static bool has_moved(const struct call *call)
+/* Between that moment and the call's end. */
+static bool may_be_removed(const struct call *call, struct moment since)
 {
-    list_for_each_entry (const struct call, move, &history.calls, link) {
-        if ((move->kind != CALL_RENAME && move->kind != CALL_UNLINK) || move == call ||
-            move->begin.order > call->end.order)
-            continue;
-        const char *const moved[] = {move->path, move->new_path, NULL};
-        if (text_is_one_of(call->path, moved) ||
-            (call->new_path && text_is_one_of(call->new_path, moved)))
+    list_for_each_entry (const struct call, removal, &history.calls, link)
+        if (removal != call && call_may_remove(removal) &&
+            (removal->result < 0 || removal->end.order > since.order) &&
+            removal->begin.order < call->end.order &&
+            paths_are_connected(call->path, removal->path))
             return true;
-    }
     return false;
 }
 
 static bool is_by_path(const struct call *call)
 {
-    return !call->file && call->kind != CALL_OTHER_READ && call->kind != CALL_OTHER_CHANGE &&
-           is_judged(call->path);
+    return !call->file && call->kind != CALL_OTHER_READ && call->kind != CALL_OTHER_CHANGE;
 }
 
-/* The search judges whether a name existed. No step sets an attribute. */
+/* It may have had to commit the creation of its file. */
+static bool may_create(const struct call *call)
+{
+    return call->file && call->file->was_created && call_may_change(call);
+}
+
+static bool has_lost_directory(const struct call *call)
+{
+    const struct call *open = call->file->open;
+    const bool is_in_order = delays_are_ordinary(open->begin.us, call->end.us);
+    list_for_each_entry (const struct call, removal, &history.calls, link)
+        if (call_may_remove(removal) && (removal->node != call->node || !is_in_order) &&
+            removal->begin.order < call->end.order &&
+            path_within(removal->new_path ? removal->new_path : removal->path, open->path))
+            return true;
+    return false;
+}
+
+static bool explains_stale(const struct call *call)
+{
+    if (is_by_path(call))
+        return may_be_removed(call, call->begin) && excused("path-changed");
+    if (!call->file || !call->file->was_created)
+        return false;
+    if (may_create(call) && has_lost_directory(call))
+        return excused("directory-changed");
+    const uint64_t from_us = call->file->open->begin.us;
+    if (delays_include_snapshot(call->node, from_us, call->end.us) &&
+        may_be_removed(call, call->file->open->begin))
+        return excused("removed-in-snapshot");
+    return (call->kind == CALL_STAT || call->attribute) &&
+           !delays_are_ordinary(from_us, call->end.us) && excused("creation-in-doubt");
+}
+
+/* The search judges the errors that say something about names or attributes. */
 static bool explains(const struct call *call)
 {
+    if (!is_judged(call->path))
+        return false;
     switch (-call->result) {
     case ENOENT:
-        return is_by_path(call);
     case EEXIST:
-        return is_by_path(call) && call->kind == CALL_OPEN;
+    case ENOTEMPTY:
+    case ECANCELED:
+        return is_by_path(call);
+    case EACCES:
+        return call->user &&
+               (call->kind == CALL_OPEN || (may_create(call) && excused("name-was-taken")));
     case ESTALE:
-        return is_by_path(call) && has_moved(call) && excused("path-changed");
+        return explains_stale(call);
+    case EINVAL:
+        return strcmp(call->name, "copy") == 0 &&
+               restarts_crashed_between(call->node, 0, call->end.us) && excused("copy-refused");
     case ENODATA:
-        return strcmp(call->name, "fgetxattr") == 0;
+        return call->attribute != NULL;
     default:
         return false;
     }
@@ -118,12 +162,14 @@ static void fail_by_broken_rule(const struct name_group *group)
     const char *path = group->paths[0];
     if (is_possible(group, RULE_OVERTAKEN))
         fail("%s: a write at an offset has emptied a finished value", path);
+    if (is_possible(group, RULE_PERMITTED))
+        fail("%s: an open has got what the mode refuses", path);
     if (is_possible(group, RULE_TOPIC_ABSENT))
         fail("%s: a change that must be absent has taken effect", path);
     if (is_possible(group, RULE_TOPIC_ORDER))
         fail("%s: a change has taken effect too late", path);
     if (is_possible(group, RULE_NOT_EMPTY))
-        fail("%s: a failed write has left an empty value", path);
+        fail("%s: a deferred open has shown an empty value", path);
     if (is_possible(group, RULE_WHOLE))
         fail("%s: a value is not whole", path);
     fail("%s: no order of the calls explains their results", path);
@@ -142,18 +188,25 @@ static void judge_group(struct name_group *group)
         outcome_note_undecided();
 }
 
-static void judge(void)
+static void judge_path(struct array *judged, const char *path)
 {
     static struct name_group group;
+    if (!is_judged(path) || has_path(judged, path))
+        return;
+    group_gather(&group, path);
+    for (int i = 0; i < group.name_count; i++)
+        add_path(judged, group.paths[i]);
+    judge_group(&group);
+}
+
+/* An initial name may be seen only by listings. */
+static void judge(void)
+{
     struct array judged = {0};
-    list_for_each_entry (const struct call, call, &history.calls, link) {
-        if (!is_judged(call->path) || has_path(&judged, call->path))
-            continue;
-        group_gather(&group, call->path);
-        for (int i = 0; i < group.name_count; i++)
-            add_path(&judged, group.paths[i]);
-        judge_group(&group);
-    }
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        judge_path(&judged, call->path);
+    list_for_each_entry (const struct initial_name, name, &history.schedule->names, link)
+        judge_path(&judged, name->path);
     array_free(&judged);
 }
 

@@ -1,26 +1,23 @@
 /* SPDX-License-Identifier: MIT */
-/* model.c - the effect of each action. */
+/* model.c - the effect of each action on a file. model_names.c has those on names. */
 #include "oracle/model.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/number.h"
+#include "oracle/delays.h"
 #include "oracle/excuses.h"
 #include "schedule/schedule.h"
 
-static int index_of(const struct model *model, const struct use *use)
-{
-    return (int)(use - model->group->uses);
-}
+enum { FILE_MODE = S_IFREG | 0644, DIRECTORY_MODE = S_IFDIR | 0755 };
 
-static bool is_plain_change(const struct action *action)
+static int most_created(const struct call *call)
 {
-    const struct use *use = action->use;
-    if (action->does & DOES_WRITE)
-        return !use->is_whole || value_data(use->written)[0] == '\0';
-    return (action->does & DOES_RESIZE) || ((action->does & DOES_EMPTY) && !use->is_rewrite);
+    if (call->transaction)
+        return call->transaction->line_count;
+    return call->kind == CALL_MKDIR || (call->kind == CALL_OPEN && (call->flags & O_CREAT));
 }
 
 bool model_init(struct model *model, struct model_state *first, const struct name_group *group,
@@ -34,133 +31,168 @@ bool model_init(struct model *model, struct model_state *first, const struct nam
         if (!name)
             continue;
         first->names[i] = (uint8_t)model->file_count++;
-        first->files[first->names[i]].value = value_of(name->content.text, name->content.bytes);
+        first->files[first->names[i]] =
+            (struct model_file){.value = value_of(name->content.text, name->content.bytes),
+                                .mode = name->kind == INITIAL_FILE ? FILE_MODE : DIRECTORY_MODE,
+                                .links = 1,
+                                .is_roots = true};
     }
-    for (int i = 0; i < group->use_count; i++)
-        if (group->uses[i].call->flags & O_CREAT)
-            model->created[i] = (uint8_t)model->file_count++;
-    for (int i = 0; i < group->action_count; i++)
-        model->has_plain_changes |= is_plain_change(&group->actions[i]);
+    for (int i = 0; i < group->use_count && model->file_count <= MODEL_FILES; i++) {
+        model->created[i] = (uint8_t)model->file_count;
+        model->file_count += most_created(group->uses[i].call);
+    }
     return model->file_count <= MODEL_FILES;
 }
 
-static bool is_whole(const struct model *model, const struct use *use)
+static uint8_t number_of(const struct model *model, const struct use *use)
 {
-    return (model->rules & RULE_WHOLE) && use->is_whole;
+    return (uint8_t)(1 + model_use(model, use));
 }
 
-static void empty(const struct model *model, struct model_file *file, const struct use *use)
+/* ---- Changes ---- */
+
+void model_empty(const struct model *model, struct model_file *file, const struct use *use)
 {
     file->value = 0;
-    file->emptier = (uint8_t)(1 + index_of(model, use));
-    file->is_partial = is_whole(model, use);
-    file->is_unknown = file->is_removed;
-}
-
-static bool bind_name(const struct model *model, struct model_state *state,
-                      const struct action *action)
-{
-    const struct use *use = action->use;
-    const int flags = use->call->flags;
-    const bool creates = flags & O_CREAT, is_exclusive = creates && (flags & O_EXCL);
-    uint8_t *name = &state->names[use->name];
-    const int error = *name ? (is_exclusive ? EEXIST : 0) : (creates ? 0 : ENOENT);
-    if (error || action->error)
-        return error == action->error;
-    if (!*name) {
-        *name = model->created[index_of(model, use)];
-        empty(model, &state->files[*name], use);
-        state->files[*name].is_partial &= (flags & (O_TRUNC | O_EXCL)) != 0;
-    }
-    state->bound[index_of(model, use)] = *name;
-    return true;
-}
-
-static bool move_name(struct model_state *state, const struct action *action)
-{
-    uint8_t *from = &state->names[action->use->name];
-    uint8_t *to = action->does & DOES_RENAME ? &state->names[action->new_name] : from;
-    if (!*from || action->error)
-        return !*from && action->error;
-    if (to == from && (action->does & DOES_RENAME))
-        return true;
-    state->files[*to].is_removed = *to != 0;
-    *to = *from;
-    *from = 0;
-    return true;
+    file->emptier = number_of(model, use);
+    file->rewriter = (model->rules & RULE_WHOLE) && use->is_prompt ? file->emptier : 0;
+    file->is_bare = (model->rules & RULE_NOT_EMPTY) && use->is_inseparable;
 }
 
 static bool write_to(const struct model *model, struct model_file *file,
                      const struct action *action, bool restores)
 {
     const struct use *use = action->use;
-    const int emptier = 1 + index_of(model, use);
-    const bool is_displaced = use->is_rewrite && file->emptier != emptier;
-    const bool may_restore = is_displaced && !(action == use->first_write && action->offset > 0);
-    const bool must_restore = is_displaced && is_whole(model, use) && !model->has_plain_changes;
-    if (restores ? !may_restore : must_restore)
+    const uint8_t number = number_of(model, use);
+    const bool is_whole = (model->rules & RULE_WHOLE) && use->is_whole;
+    const bool is_displaced = use->is_rewrite && file->emptier != number;
+    const bool may_restore = action->may_empty_again ||
+                             (is_displaced && !(action == use->first_write && action->offset > 0));
+    if (restores ? !may_restore : is_displaced && is_whole && !use->is_shared)
         return false;
     if (restores) {
-        empty(model, file, use);
+        model_empty(model, file, use);
         file->value = action->written;
     }
     const size_t offset = action->offset < 0 ? value_bytes(file->value) : (size_t)action->offset;
-    file->is_unknown |= file->is_removed;
-    file->value = file->is_unknown ? 0 : value_written(file->value, offset, action->data);
-    if (action == use->last_write && file->emptier == emptier)
-        file->is_partial = false;
+    file->value = value_written(file->value, offset, action->data);
+    file->is_bare = false;
+    if (is_whole && action != use->last_write)
+        file->rewriter = number;
+    else if (file->rewriter == number)
+        file->rewriter = 0;
     return true;
+}
+
+/* The truncation then counts as earlier than the `put`, though not than the lines before that. */
+static bool is_replaced_by_transaction(const struct model *model, const struct model_file *file,
+                                       const struct action *truncation)
+{
+    const struct call *call = file->emptier ? model->group->uses[file->emptier - 1].call : NULL;
+    return call && call->transaction &&
+           (call->result < 0 || call->end.order > truncation->call->begin.order);
+}
+
+static bool change(const struct model *model, struct model_file *file, const struct action *action,
+                   unsigned does, bool restores)
+{
+    const uint8_t node = (uint8_t)(1 + action->call->node);
+    if (file->links == 0)
+        file->changer = file->changer && file->changer != node ? MODEL_SEVERAL_NODES : node;
+    if (does == DOES_EMPTY && restores)
+        return is_replaced_by_transaction(model, file, action);
+    /* A truncation that its write carries is dropped if another has overtaken it. */
+    const bool carries = (does & DOES_EMPTY) && (does & DOES_WRITE);
+    if ((does & DOES_EMPTY) && !(carries && restores))
+        model_empty(model, file, action->use);
+    if (does & DOES_WRITE)
+        return write_to(model, file, action, restores && !carries);
+    if ((does & DOES_RESIZE) ||
+        ((does & DOES_ALLOCATE) && (size_t)action->offset > value_bytes(file->value)))
+        file->value = value_resized(file->value, (size_t)action->offset);
+    if ((does & DOES_SET) && action->call->attribute)
+        file->xattr = action->data;
+    else if (does & DOES_SET)
+        file->mode = (uint16_t)((file->mode & S_IFMT) | action->call->mode);
+    return true;
+}
+
+/* ---- Examining ---- */
+
+/*
+ * A node that skips a removal by a snapshot keeps the file as it had it before. One whose creation
+ * has found the file may keep an empty one.
+ */
+static bool is_private(const struct model *model, const struct model_file *file,
+                       const struct action *action)
+{
+    const uint8_t number = number_of(model, action->use);
+    const struct call *call = action->call;
+    return file->links == 0 &&
+           ((file->changer && file->changer != 1 + call->node) ||
+            (action->use->bind->is_deferred && file->emptier != number) ||
+            delays_include_snapshot(call->node, action->use->call->begin.us, call->end.us));
 }
 
 static bool is_read_from(const struct model_file *file, const struct action *read)
 {
     const size_t offset = (size_t)read->offset, bytes = value_bytes(read->data);
     const size_t left = excess_of(value_bytes(file->value), offset);
-    if (file->is_partial && !read->sees_parts)
+    if ((file->rewriter || file->is_bare) && !read->sees_parts)
         return false;
     return (read->reaches_end ? left == bytes : left >= bytes) &&
            (!bytes || memcmp(value_data(file->value) + offset, value_data(read->data), bytes) == 0);
 }
 
+static bool is_stat_of(const struct model_file *file, const struct action *stat)
+{
+    const struct call *call = stat->call;
+    if (S_ISDIR(file->mode))
+        return S_ISDIR(call->mode);
+    return (!file->is_bare || stat->sees_parts) &&
+           (int64_t)value_bytes(file->value) == stat->offset && file->mode == call->mode &&
+           file->links == call->links;
+}
+
+static bool examine(const struct model *model, const struct model_file *file,
+                    const struct action *action)
+{
+    if (is_private(model, file, action))
+        return true;
+    if (action->does == DOES_GET)
+        return file->xattr == action->data;
+    return action->does == DOES_READ ? is_read_from(file, action) : is_stat_of(file, action);
+}
+
+/* ---- Any action ---- */
+
 bool model_apply(const struct model *model, struct model_state *state, const struct action *action,
                  unsigned does, bool restores)
 {
-    if (does & (DOES_RENAME | DOES_UNLINK))
-        return move_name(state, action);
-    if ((does & DOES_BIND) && !bind_name(model, state, action))
+    const unsigned on_names = does & (DOES_BIND | DOES_LINK | USES_NAMES);
+    if (on_names && !model_apply_to_names(model, state, action, on_names))
         return false;
-    if (does == DOES_BIND)
+    if (does == on_names)
         return true;
-    const uint8_t bound = state->bound[index_of(model, action->use)];
-    struct model_file *file = &state->files[bound];
+    const uint8_t bound = state->bound[model_use(model, action->use)];
     if (!bound)
         return false;
-    /* A truncation that its write carries is dropped if another has overtaken it. */
-    const bool carries = (does & DOES_EMPTY) && (does & DOES_WRITE);
-    if ((does & DOES_EMPTY) && !(carries && restores))
-        empty(model, file, action->use);
-    if (does & DOES_WRITE)
-        return write_to(model, file, action, restores && !carries);
-    if (does & DOES_RESIZE) {
-        file->value = value_resized(file->value, (size_t)action->offset);
-        file->is_unknown |= file->is_removed;
-    }
-    if (file->is_unknown || !(does & (DOES_READ | DOES_SIZE)))
-        return true;
-    return does & DOES_READ ? is_read_from(file, action)
-                            : (int64_t)value_bytes(file->value) == action->offset;
+    return does & EXAMINES_FILE ? examine(model, &state->files[bound], action)
+                                : change(model, &state->files[bound], action, does, restores);
 }
 
 void model_count_excuses(const struct model *model, const struct model_state *state,
                          const struct action *action, bool restores)
 {
-    const struct model_file *file = &state->files[state->bound[index_of(model, action->use)]];
+    const uint8_t bound = state->bound[model_use(model, action->use)];
     if (action->is_in_doubt)
         excused("change-in-doubt");
-    if (action->is_deferred)
-        excused(action->does & DOES_BIND ? "deferred-creation" : "deferred-truncation");
-    if (restores)
-        excused("rewrite-restores");
-    if (file->is_unknown && (action->does & (DOES_READ | DOES_SIZE)))
+    if (action->excuse)
+        excused(action->excuse);
+    if (restores && action->does == DOES_EMPTY)
+        excused("truncation-dropped");
+    else if (restores)
+        excused(action->may_empty_again ? "first-write-erases" : "rewrite-restores");
+    if (bound && (action->does & EXAMINES_FILE) && is_private(model, &state->files[bound], action))
         excused("private-copy");
 }

@@ -18,9 +18,10 @@ struct search {
     struct model model;
     const struct action *actions;
     int count;
-    unsigned does[GROUP_ACTIONS];       /* under the rules; 0: it is left out */
-    action_set needs[GROUP_ACTIONS];    /* must have happened before it */
-    action_set ended_by[GROUP_ACTIONS]; /* it cannot happen after one of these */
+    unsigned does[GROUP_ACTIONS];            /* under the rules; 0: it is left out */
+    action_set needs[GROUP_ACTIONS];         /* must have happened before it */
+    action_set needs_in_file[GROUP_ACTIONS]; /* likewise, if they concern the same file */
+    action_set ended_by[GROUP_ACTIONS];      /* it cannot happen after one of these */
     action_set required, deepest;
     action_set looks; /* change nothing and end nothing, so the first chance is as good as any */
     uint64_t *seen;   /* a hash table of hashes */
@@ -65,7 +66,7 @@ static void apply_rules(struct search *s)
 /* Nothing happens through a descriptor before its open has. */
 static bool depends_on(const struct action *action, const struct action *other)
 {
-    return other == action->use->bind ||
+    return (other == action->use->bind && !action->foreseen) ||
            (other == action->use->truncation && (action->does & DOES_WRITE));
 }
 
@@ -73,8 +74,9 @@ static bool only_looks(const struct search *s, const struct action *action)
 {
     const bool binds_for_good =
         action->does == DOES_BIND && !s->model.group->moves_names && !call_may_change(action->call);
+    const bool only_reads = action->does == DOES_TRANSACT && !call_may_change(action->call);
     return !action->is_optional &&
-           (action->error || (action->does & (DOES_READ | DOES_SIZE)) || binds_for_good);
+           (action->error || (action->does & EXAMINES_FILE) || only_reads || binds_for_good);
 }
 
 static void relate(struct search *s)
@@ -93,6 +95,8 @@ static void relate(struct search *s)
                 s->needs[k] |= bit(i);
             else if (is_before)
                 s->ended_by[i] |= bit(k);
+            else if (!first->is_optional && precedes_in_one_file(&s->model, first, second))
+                s->needs_in_file[k] |= bit(i);
         }
         enders |= s->ended_by[i];
         s->required |= first->is_optional ? 0 : bit(i);
@@ -137,14 +141,30 @@ static bool is_new(struct search *s, const struct model_state *state, action_set
     return was_new;
 }
 
-static bool may_be_next(const struct search *s, int i, action_set done)
+static uint8_t file_of(const struct search *s, const struct model_state *state, int i)
 {
-    return s->does[i] && !(done & bit(i)) && !(s->needs[i] & ~done) && !(s->ended_by[i] & done);
+    return state->bound[model_use(&s->model, s->actions[i].use)];
 }
 
-static bool apply(const struct search *s, struct model_state *state, int i, bool restores)
+static bool may_be_next(const struct search *s, const struct model_state *state, int i,
+                        action_set done)
 {
-    return model_apply(&s->model, state, &s->actions[i], s->does[i], restores);
+    if (!s->does[i] || (done & bit(i)) || (s->needs[i] & ~done) || (s->ended_by[i] & done))
+        return false;
+    const action_set pending = s->needs_in_file[i] & ~done;
+    for (int k = 0; pending && k < s->count; k++)
+        if ((pending & bit(k)) && file_of(s, state, k) == file_of(s, state, i))
+            return false;
+    return true;
+}
+
+static bool apply(const struct search *s, struct model_state *state, action_set done, int i,
+                  bool restores)
+{
+    const struct action *action = &s->actions[i];
+    if (action->foreseen && !(done & bit((int)(action->foreseen - s->actions))))
+        return true;
+    return model_apply(&s->model, state, action, s->does[i], restores);
 }
 
 static bool completes(struct search *s, const struct model_state *state, action_set done);
@@ -163,11 +183,13 @@ static bool completes_by_one_of(struct search *s, const struct model_state *stat
                                 action_set choices)
 {
     for (int i = 0; i < s->count; i++) {
-        if (!(choices & bit(i)) || !may_be_next(s, i, done))
+        if (!(choices & bit(i)) || !may_be_next(s, state, i, done))
             continue;
-        for (int restores = 0; restores <= ((s->does[i] & DOES_WRITE) != 0); restores++) {
+        const bool has_choice =
+            (s->does[i] & DOES_WRITE) || (s->does[i] == DOES_EMPTY && s->actions[i].is_deferred);
+        for (int restores = 0; restores <= has_choice; restores++) {
             struct model_state next = *state;
-            if (apply(s, &next, i, restores) && completes_after(s, &next, done, i, restores))
+            if (apply(s, &next, done, i, restores) && completes_after(s, &next, done, i, restores))
                 return true;
         }
     }
@@ -183,30 +205,37 @@ static bool completes(struct search *s, const struct model_state *state, action_
     if (size_of(done & s->required) > size_of(s->deepest & s->required))
         s->deepest = done;
     for (int i = 0; i < s->count; i++) {
-        if (!(s->looks & bit(i)) || !may_be_next(s, i, done))
+        if (!(s->looks & bit(i)) || !may_be_next(s, state, i, done))
             continue;
         struct model_state next = *state;
-        if (apply(s, &next, i, false))
+        if (apply(s, &next, done, i, false))
             return completes_after(s, &next, done, i, false);
     }
     return completes_by_one_of(s, state, done, s->required & ~s->looks) ||
            completes_by_one_of(s, state, done, ~s->required);
 }
 
+static const char *detail_of(const struct search *s, const struct action *a)
+{
+    if (a->does == DOES_LOOK)
+        return s->model.group->paths[a->name];
+    return a->does & (DOES_READ | DOES_WRITE)
+               ? words_quote(value_data(a->data), value_bytes(a->data))
+               : result_text(a->call->result);
+}
+
 static void trace_actions(const struct search *s)
 {
-    static const char *const names[] = {"bind", "empty", "resize", "write",
-                                        "read", "size",  "rename", "unlink"};
+    static const char *const names[] = {"bind",   "empty",  "resize", "write", "extend",
+                                        "set",    "read",   "size",   "get",   "link",
+                                        "rename", "unlink", "mkdir",  "look",  "txn"};
     trace(TRACE_CALLS, "no order has all of these; the longest lacks those with a question mark:");
     for (int i = 0; i < s->count; i++) {
         const struct action *a = &s->actions[i];
         if (!s->does[i])
             continue;
         trace(TRACE_CALLS, "  %c %-6s %s %s%s%s%s%s", s->deepest & bit(i) ? ' ' : '?',
-              names[__builtin_ctz(a->does)], call_text(a->call),
-              a->does & (DOES_READ | DOES_WRITE)
-                  ? words_quote(value_data(a->data), value_bytes(a->data))
-                  : result_text(a->call->result),
+              names[__builtin_ctz(a->does)], call_text(a->call), detail_of(s, a),
               a->is_optional ? ", optional" : "", a->is_deferred ? ", deferred" : "",
               s->does[i] != a->does ? ", with its deferred change" : "",
               a->use->is_whole ? ", whole" : "");

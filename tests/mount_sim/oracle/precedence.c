@@ -2,47 +2,60 @@
 /* precedence.c - real time, and what a node promises beyond it. */
 #include "oracle/precedence.h"
 
-#include "cluster/fault.h"
+#include <string.h>
 
-/* Without moves, one name is one file. */
-static bool is_same_file(const struct model *model, const struct action *a, const struct action *b)
-{
-    return !model->group->moves_names && a->use != b->use;
-}
+#include "oracle/delays.h"
+#include "oracle/holders.h"
 
 /* A read sees its node's replica, which has each change that has returned there. */
 static bool has_returned_before(const struct action *a, const struct action *b)
 {
     const bool is_in_replica = a->call->node == b->call->node && !a->is_deferred &&
-                               (a->does & (DOES_EMPTY | DOES_RESIZE | DOES_WRITE));
+                               (a->does & (CHANGES_CONTENT | DOES_TRANSACT)) &&
+                               call_may_change(a->call) && !a->error && !b->may_be_old;
     return a->latest < (is_in_replica ? b->call->begin.order : b->earliest);
 }
 
 /* What has timed out never lands after a later change of its node. */
 static bool ends_doubt(const struct model *model, const struct action *a, const struct action *b)
 {
-    const bool is_replicated = (b->does & DOES_WRITE) ? !model->group->moves_names
-                                                      : (b->does & (DOES_RENAME | DOES_UNLINK));
+    const bool is_replicated = (b->does & DOES_WRITE)
+                                   ? !model->group->moves_names
+                                   : (b->does & USES_NAMES) && call_may_change(b->call);
     return a->is_in_doubt && is_replicated && !b->is_optional && !b->error &&
            a->call->node == b->call->node && a->call->end.order < b->call->begin.order &&
            a->use != b->use;
 }
 
-/* On its own node, a deferred change has happened when its open has returned. */
+/* ---- On its own node, a deferred change has happened when its open has returned ---- */
+
 static bool is_local_and_earlier(const struct action *deferred, const struct action *b)
 {
-    if (deferred->call->node != b->call->node || deferred->call->end.order > b->earliest)
-        return false;
-    return deferred->does & DOES_BIND ? !fault_record(0) : (b->does & DOES_WRITE) != 0;
+    return deferred->is_deferred && !deferred->is_optional && !b->is_optional &&
+           deferred->use != b->use && deferred->call->node == b->call->node &&
+           deferred->call->end.order < b->call->begin.order;
 }
 
-/* Another node has emptied the file between the open and a first write at an offset. */
-static bool is_overtaken(const struct action *deferred, const struct action *b)
+static bool meets_creation(const struct model *model, const struct action *creation,
+                           const struct action *b)
 {
-    const struct use *use = deferred->use;
-    return (deferred->does & b->does & DOES_EMPTY) && use->is_inseparable && use->first_write &&
-           use->first_write->offset > 0 && value_data(use->written)[0] == '\0' &&
-           b->earliest > use->call->end.order && b->latest < use->first_write->earliest;
+    const struct name_group *group = model->group;
+    const bool names_it = b->does == DOES_LOOK ? b->name == creation->name
+                                               : call_names(b->call, creation->call->path) ||
+                                                     (b->does == DOES_UNLINK &&
+                                                      b->name == group->parents[creation->name]);
+    return names_it && (b->does & (DOES_BIND | DOES_LINK | USES_NAMES)) &&
+           delays_are_ordinary(creation->call->begin.us, b->call->end.us);
+}
+
+static bool puts_file(const struct model *model, const struct action *b, const char *path)
+{
+    if (b->does != DOES_TRANSACT || b->error || model->group->moves_names)
+        return false;
+    transaction_for_each (line, b->call->transaction)
+        if (line->kind == LINE_PUT && strcmp(line->path, path) == 0)
+            return true;
+    return false;
 }
 
 bool precedes(const struct model *model, const struct action *first, const struct action *second)
@@ -50,9 +63,41 @@ bool precedes(const struct model *model, const struct action *first, const struc
     if (has_returned_before(first, second) || ends_doubt(model, first, second) ||
         ((model->rules & RULE_TOPIC_ORDER) && topics_order(first, second)))
         return true;
-    if (!first->is_deferred || first->is_optional || second->is_optional ||
-        !is_same_file(model, first, second))
+    return is_local_and_earlier(first, second) &&
+           (first->does == DOES_BIND ? meets_creation(model, first, second)
+                                     : puts_file(model, second, first->call->path));
+}
+
+/* ---- Truncations of the same file ---- */
+
+static bool is_seen_by_holder(const struct action *truncation, const struct action *b)
+{
+    return (b->does & (DOES_READ | DOES_SIZE)) && !b->may_be_old && !b->foreseen &&
+           holder_surely_is(b->call, truncation->call->file) &&
+           delays_are_ordinary(truncation->call->begin.us, b->call->end.us);
+}
+
+/* Another node has emptied the file between the open and a first write at an offset. */
+static bool is_overtaken(const struct action *deferred, const struct action *b)
+{
+    const struct use *use = deferred->use;
+    const struct action *write = use->first_write;
+    return b->does == DOES_EMPTY && !b->is_optional && use->is_inseparable &&
+           !use->bind->is_deferred && write && write->offset > 0 &&
+           value_data(use->written)[0] == '\0' && b->earliest > use->call->end.order &&
+           b->latest < write->earliest &&
+           !delays_include_snapshot(use->call->node, use->call->begin.us,
+                                    use->last_write->call->end.us);
+}
+
+bool precedes_in_one_file(const struct model *model, const struct action *first,
+                          const struct action *second)
+{
+    if (first->does != DOES_EMPTY || !first->is_deferred)
         return false;
-    return is_local_and_earlier(first, second) ||
-           ((model->rules & RULE_OVERTAKEN) && is_overtaken(first, second));
+    if ((model->rules & RULE_OVERTAKEN) && is_overtaken(first, second))
+        return true;
+    return is_local_and_earlier(first, second) &&
+           ((second->does & (DOES_WRITE | DOES_RESIZE | DOES_ALLOCATE)) ||
+            is_seen_by_holder(first, second));
 }

@@ -8,4 +8,8 @@
 /* Whether `first`, if it happens at all, does so before `second`. */
 bool precedes(const struct model *model, const struct action *first, const struct action *second);
 
+/* The same, provided that their uses have bound the same file. `first` is not optional. */
+bool precedes_in_one_file(const struct model *model, const struct action *first,
+                          const struct action *second);
+
 #endif

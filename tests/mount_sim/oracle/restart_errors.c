@@ -12,6 +12,7 @@
 
 #include "cluster/restarts.h"
 #include "machine/clock.h"
+#include "oracle/actions.h"
 #include "oracle/excuses.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
@@ -105,18 +106,12 @@ static bool was_in_flight(const struct call *call)
 
 /* ---- What only the dead daemon knew ---- */
 
-static bool names(const struct call *call, const char *path)
-{
-    return (call->path && strcmp(call->path, path) == 0) ||
-           (call->new_path && strcmp(call->new_path, path) == 0);
-}
-
 /* A file that was renamed may have been removed under its new name. */
 static bool may_be_removed(const struct open_record *file, const struct gap *gap)
 {
     list_for_each_entry (const struct call, call, &history.calls, link)
-        if ((call->kind == CALL_UNLINK || call->kind == CALL_RENAME) &&
-            names(call, file->open->path) && call->begin.us <= gap->served_us)
+        if (call_may_remove(call) && call_names(call, file->open->path) &&
+            call->begin.us <= gap->served_us)
             return true;
     return false;
 }
@@ -152,7 +147,8 @@ static bool may_be_writing_value(const struct open_record *file, const struct ga
 static bool has_changed(const struct call *read)
 {
     list_for_each_entry (const struct call, call, &history.calls, link)
-        if (call_may_change(call) && names(call, read->path) && call->begin.order < read->end.order)
+        if (call_may_change(call) && call->path && paths_are_connected(read->path, call->path) &&
+            call->begin.order < read->end.order)
             return true;
     return false;
 }

@@ -4,17 +4,13 @@
 
 /* The first failure ends a run, so those with the most specific messages come first. */
 static const struct topic *const topics[] = {
-    &restart_gaps_topic,
-    &restart_errors_topic,
-    &buffered_topic,
-    &locks_topic,
-    &fence_topic,
-    &lock_truncations_topic,
-    &lock_listing_topic,
-    &ephemeral_files_topic,
-    &errors_topic,
-    &files_topic,
-    NULL,
+    &restart_gaps_topic, &restart_errors_topic,
+    &buffered_topic,     &locks_topic,
+    &fence_topic,        &lock_truncations_topic,
+    &lock_listing_topic, &ephemeral_files_topic,
+    &errors_topic,       &listings_topic,
+    &files_topic,        &waits_topic,
+    &leftovers_topic,    NULL,
 };
 
 void topics_probe(void)

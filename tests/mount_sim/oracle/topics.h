@@ -62,11 +62,14 @@ void topics_judge(void);
 extern const struct topic buffered_topic;
 extern const struct topic errors_topic;
 extern const struct topic files_topic;
-extern const struct topic locks_topic;
-extern const struct topic fence_topic;
-extern const struct topic lock_truncations_topic;
-extern const struct topic lock_listing_topic;
 extern const struct topic ephemeral_files_topic;
+extern const struct topic fence_topic;
+extern const struct topic leftovers_topic;
+extern const struct topic listings_topic;
+extern const struct topic lock_listing_topic;
+extern const struct topic lock_truncations_topic;
+extern const struct topic locks_topic;
+extern const struct topic waits_topic;
 extern const struct topic restart_errors_topic;
 extern const struct topic restart_gaps_topic;
 

@@ -99,6 +99,7 @@ static struct call *add_call(const struct actor *actor, enum call_kind kind, con
                           .process = actor->process->record,
                           .thread = actor->name,
                           .node = actor->task->node,
+                          .user = actor->task->process->user,
                           .begin = history_now(),
                           .end = NOT_YET};
     list_init(&call->requests);

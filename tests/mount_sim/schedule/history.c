@@ -46,6 +46,43 @@ bool history_has_had(const struct process_record *process, const struct open_rec
     return false;
 }
 
+const char *call_path(const struct call *call, int index)
+{
+    if (!call->transaction)
+        return index == 0 ? call->path : index == 1 ? call->new_path : NULL;
+    transaction_for_each (line, call->transaction) {
+        if (index-- == 0)
+            return line->path;
+        if (line->new_path && index-- == 0)
+            return line->new_path;
+    }
+    return NULL;
+}
+
+bool call_names(const struct call *call, const char *path)
+{
+    const char *named;
+    for (int i = 0; (named = call_path(call, i)); i++)
+        if (strcmp(named, path) == 0)
+            return true;
+    return false;
+}
+
+static bool has_line_from(const struct transaction_call *transaction, enum line_kind first)
+{
+    transaction_for_each (line, transaction)
+        if (line->kind >= first)
+            return true;
+    return false;
+}
+
+bool call_may_remove(const struct call *call)
+{
+    if (call->transaction)
+        return has_line_from(call->transaction, LINE_DELETE);
+    return call->kind == CALL_RENAME || call->kind == CALL_UNLINK || call->kind == CALL_RMDIR;
+}
+
 static bool opens_to_change(const struct call *open)
 {
     return (open->flags & O_ACCMODE) != O_RDONLY || (open->flags & (O_CREAT | O_TRUNC));
@@ -58,7 +95,10 @@ bool call_may_change(const struct call *call)
         return opens_to_change(call);
     case CALL_CLOSE:
         return opens_to_change(call->file->open);
+    case CALL_TRANSACTION:
+        return has_line_from(call->transaction, LINE_PUT);
     case CALL_READ:
+    case CALL_LIST:
     case CALL_STAT:
     case CALL_OTHER_READ:
         return false;
@@ -67,6 +107,11 @@ bool call_may_change(const struct call *call)
     case CALL_FSYNC:
     case CALL_RENAME:
     case CALL_UNLINK:
+    case CALL_LINK:
+    case CALL_MKDIR:
+    case CALL_RMDIR:
+    case CALL_ALLOCATE:
+    case CALL_SET_ATTRIBUTE:
     case CALL_LOCK:
     case CALL_OTHER_CHANGE:
         break;

@@ -18,6 +18,10 @@
 
 #include "base/list.h"
 #include "kernel/task.h"
+#include "schedule/transaction_call.h"
+
+/* The one extended attribute that programs set. */
+#define HISTORY_XATTR "user.x"
 
 /* Many things happen in one microsecond, so `order` decides. */
 struct moment {
@@ -77,6 +81,13 @@ enum call_kind {
     CALL_STAT, /* its result is the size */
     CALL_RENAME,
     CALL_UNLINK,
+    CALL_LINK,
+    CALL_MKDIR,
+    CALL_RMDIR,
+    CALL_LIST,     /* a whole listing; its data is as in "/a/b/" */
+    CALL_ALLOCATE, /* fallocate(2) */
+    CALL_SET_ATTRIBUTE,
+    CALL_TRANSACTION,  /* from its open to its close; its path is the first that it names */
     CALL_LOCK,         /* flock(2) or fcntl(2), also to test or release a lock */
     CALL_OTHER_READ,   /* `name` says which */
     CALL_OTHER_CHANGE, /* likewise */
@@ -89,6 +100,7 @@ struct call {
     const struct process_record *process;
     const char *thread; /* the name of its program */
     int node;
+    uid_t user;
 
     struct open_record *file; /* that it uses or has opened, or NULL */
     const char *path;         /* with a file, the one by which that was opened */
@@ -99,6 +111,11 @@ struct call {
     const char *data;
     size_t data_bytes;            /* offered by a write, or returned by a read */
     const struct lock_call *lock; /* of CALL_LOCK (lock_call.h) */
+    const struct transaction_call *transaction;
+    const char *attribute; /* the extended one that it reads or sets */
+    mode_t mode;           /* that it has set, or seen */
+    nlink_t links;         /* that it has seen */
+    struct moment started; /* a listing's first getdents(2) has returned */
 
     struct moment begin, end;
     int64_t result;       /* or a negative errno */
@@ -132,6 +149,13 @@ bool history_descends(const struct process_record *process, const struct process
 
 /* Whether it has had a descriptor of that file at any time. */
 bool history_has_had(const struct process_record *process, const struct open_record *file);
+
+/* The paths that it names, from 0; NULL follows the last. */
+const char *call_path(const struct call *call, int index);
+bool call_names(const struct call *call, const char *path);
+
+/* Whether it may take a name from a file: it removes, renames or replaces one. */
+bool call_may_remove(const struct call *call);
 
 /* Whether it asks for a change, as an open for writing, an fsync or a close after one does. */
 bool call_may_change(const struct call *call);

@@ -133,6 +133,8 @@ static void make_name(struct task *task, const struct initial_name *name)
     } else {
         must(sys_mkdir(task, name->path, DIRECTORY_MODE), "mkdir", name->path);
     }
+    if (name->is_shared)
+        must(sys_chmod(task, name->path, DIRECTORY_MODE), "chmod", name->path);
     if (name->kind == INITIAL_BUFFERED_VOLUME) {
         struct stat st;
         must(sys_stat(task, name->path, &st), "stat", name->path);

@@ -13,8 +13,10 @@ schedule_sources = files(
   'steps_daemons.c',
   'steps_files.c',
   'steps_locks.c',
+  'steps_names.c',
   'steps_order.c',
   'steps_processes.c',
+  'steps_transactions.c',
   'steps_volumes.c',
   'words.c',
 )

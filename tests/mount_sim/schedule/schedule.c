@@ -172,12 +172,16 @@ static bool parse_statement(struct parser *p)
         return parse_name(s, line, (struct initial_name){.kind = INITIAL_FILE});
     if (words_skip(line, "directory"))
         return parse_name(s, line, (struct initial_name){.kind = INITIAL_DIRECTORY});
+    if (words_skip(line, "shared-directory"))
+        return parse_name(s, line,
+                          (struct initial_name){.kind = INITIAL_DIRECTORY, .is_shared = true});
     if (words_skip(line, "buffered-volume"))
         return parse_name(s, line, (struct initial_name){.kind = INITIAL_BUFFERED_VOLUME});
     if (words_skip(line, "fault"))
         return parse_fault(s, line);
     return words_refuse(line, "a line must be an indented step, or begin with program, timing, "
-                              "timings, option, file, directory, buffered-volume or fault");
+                              "timings, option, file, directory, shared-directory, "
+                              "buffered-volume or fault");
 }
 
 static bool parse_line(struct parser *p)

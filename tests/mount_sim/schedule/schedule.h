@@ -62,6 +62,7 @@ struct initial_name {
     enum { INITIAL_FILE, INITIAL_DIRECTORY, INITIAL_BUFFERED_VOLUME } kind;
     const char *path;
     struct word content;
+    bool is_shared; /* a directory that every user may change */
 };
 
 /* Is armed when the programs start. */

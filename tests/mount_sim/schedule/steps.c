@@ -6,7 +6,8 @@
 #include <string.h>
 
 static const struct step_type *const parts[] = {
-    file_steps, process_steps, order_steps, daemon_steps, volume_steps, lock_steps, NULL,
+    file_steps,   name_steps,   transaction_steps, process_steps, order_steps,
+    daemon_steps, volume_steps, lock_steps,        NULL,
 };
 
 const struct step_type *step_type_find(const char *name)

@@ -41,6 +41,8 @@ struct step_type {
 
 /* The parts of the table, each in its file and listed in steps.c. An empty row ends one. */
 extern const struct step_type file_steps[];
+extern const struct step_type name_steps[];
+extern const struct step_type transaction_steps[];
 extern const struct step_type process_steps[];
 extern const struct step_type order_steps[];
 extern const struct step_type daemon_steps[];

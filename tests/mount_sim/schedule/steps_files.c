@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/* steps_files.c - the steps on descriptors, content and names. */
+/* steps_files.c - the steps on descriptors and content. */
 #include <errno.h>
 #include <unistd.h>
 
+#include "base/number.h"
 #include "kernel/system_calls.h"
 #include "schedule/actor.h"
 
@@ -104,6 +105,31 @@ static int64_t step_write_data(struct actor *actor, const struct argument *a)
     return copy.bytes ? write_once(actor, a[0].number, copy.data, copy.bytes) : 0;
 }
 
+/* The history has it as a write. No program sees its data, so its source must never change. */
+static int64_t step_copy(struct actor *actor, const struct argument *a)
+{
+    const int from = actor_fd(actor, a[0].number);
+    const int to = actor_fd(actor, a[1].number);
+    const char *path = actor->process->slots[a[0].number].file->open->path;
+    const struct initial_name *source = schedule_name(history.schedule, path);
+    const size_t offset = (size_t)task_file(actor->task, from)->position;
+    if (!source || offset >= source->content.bytes)
+        return 0;
+    struct call *call = actor_begin_on_slot(actor, CALL_WRITE, "copy", a[1].number);
+    call->offset = task_file(actor->task, to)->position;
+    call->data = source->content.text + offset;
+    call->data_bytes = min_of((size_t)a[2].number, source->content.bytes - offset);
+    call->length = (int64_t)call->data_bytes;
+    return actor_end(actor, sys_copy_file_range(actor->task, from, to, call->data_bytes));
+}
+
+static int64_t step_fallocate(struct actor *actor, const struct argument *a)
+{
+    actor_begin_on_slot(actor, CALL_ALLOCATE, "fallocate", a[0].number)->length = a[1].number;
+    return actor_end(actor,
+                     sys_fallocate(actor->task, actor_fd(actor, a[0].number), 0, a[1].number));
+}
+
 static int64_t step_ftruncate(struct actor *actor, const struct argument *a)
 {
     actor_begin_on_slot(actor, CALL_TRUNCATE, "ftruncate", a[0].number)->length = a[1].number;
@@ -164,55 +190,38 @@ static int64_t step_append(struct actor *actor, const struct argument *a)
 
 /* ---- Attributes ---- */
 
+static int64_t end_stat(struct actor *actor, int status, const struct stat *st)
+{
+    if (status < 0)
+        return actor_end(actor, status);
+    actor->call->mode = st->st_mode;
+    actor->call->links = st->st_nlink;
+    return actor_end(actor, st->st_size);
+}
+
 static int64_t step_stat(struct actor *actor, const struct argument *a)
 {
     struct stat st;
     actor_begin_on_path(actor, CALL_STAT, "stat", a[0].text);
-    const int status = sys_stat(actor->task, a[0].text, &st);
-    return actor_end(actor, status < 0 ? status : st.st_size);
+    return end_stat(actor, sys_stat(actor->task, a[0].text, &st), &st);
 }
 
 static int64_t step_fstat(struct actor *actor, const struct argument *a)
 {
     struct stat st;
     actor_begin_on_slot(actor, CALL_STAT, "fstat", a[0].number);
-    const int status = sys_fstat(actor->task, actor_fd(actor, a[0].number), &st);
-    return actor_end(actor, status < 0 ? status : st.st_size);
+    return end_stat(actor, sys_fstat(actor->task, actor_fd(actor, a[0].number), &st), &st);
 }
 
 static int64_t step_fgetxattr(struct actor *actor, const struct argument *a)
 {
     char value[XATTR_BYTES];
     actor->data.bytes = 0;
-    actor_begin_on_slot(actor, CALL_OTHER_READ, "fgetxattr", a[0].number);
+    actor_begin_on_slot(actor, CALL_OTHER_READ, "fgetxattr", a[0].number)->attribute = a[1].text;
     const ssize_t result =
         sys_fgetxattr(actor->task, actor_fd(actor, a[0].number), a[1].text, value, sizeof(value));
     actor_note_data(actor, value, result);
     return actor_end(actor, result);
-}
-
-/* ---- Names ---- */
-
-static int64_t step_rename(struct actor *actor, const struct argument *a)
-{
-    actor_begin_on_path(actor, CALL_RENAME, "rename", a[0].text)->new_path =
-        actor_path(actor, a[1].text);
-    return actor_end(actor, sys_rename(actor->task, a[0].text, a[1].text, 0));
-}
-
-static int64_t step_unlink(struct actor *actor, const struct argument *a)
-{
-    actor_begin_on_path(actor, CALL_UNLINK, "unlink", a[0].text);
-    return actor_end(actor, sys_unlink(actor->task, a[0].text));
-}
-
-static int64_t step_chdir(struct actor *actor, const struct argument *a)
-{
-    const struct call *call = actor_begin_on_path(actor, CALL_OTHER_READ, "chdir", a[0].text);
-    const int status = sys_chdir(actor->task, a[0].text);
-    if (status == 0)
-        actor->process->directory = call->path;
-    return actor_end(actor, status);
 }
 
 const struct step_type file_steps[] = {
@@ -228,6 +237,9 @@ const struct step_type file_steps[] = {
     {"write FD DATA", step_write, .arguments = {ARGUMENT_FD, ARGUMENT_TEXT}},
     {"write-data FD: writes what the program has read last", step_write_data,
      .arguments = {ARGUMENT_FD}},
+    {"copy FROM_FD TO_FD BYTES: copy_file_range, from an initial file that never changes",
+     step_copy, .arguments = {ARGUMENT_FD, ARGUMENT_FD, ARGUMENT_COUNT}},
+    {"fallocate FD SIZE", step_fallocate, .arguments = {ARGUMENT_FD, ARGUMENT_COUNT}},
     {"ftruncate FD SIZE", step_ftruncate, .arguments = {ARGUMENT_FD, ARGUMENT_NUMBER}},
     {"truncate PATH SIZE", step_truncate, .arguments = {ARGUMENT_PATH, ARGUMENT_NUMBER}},
     {"fsync FD", step_fsync, .arguments = {ARGUMENT_FD}},
@@ -239,8 +251,5 @@ const struct step_type file_steps[] = {
     {"stat PATH: gives the size", step_stat, .arguments = {ARGUMENT_PATH}},
     {"fstat FD: gives the size", step_fstat, .arguments = {ARGUMENT_FD}},
     {"fgetxattr FD NAME", step_fgetxattr, .arguments = {ARGUMENT_FD, ARGUMENT_TEXT}},
-    {"rename FROM TO", step_rename, .arguments = {ARGUMENT_PATH, ARGUMENT_PATH}},
-    {"unlink PATH", step_unlink, .arguments = {ARGUMENT_PATH}},
-    {"chdir PATH", step_chdir, .arguments = {ARGUMENT_PATH}},
     {0},
 };

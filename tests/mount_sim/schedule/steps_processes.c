@@ -7,6 +7,8 @@
 #include "schedule/interpreter.h"
 #include "schedule/outcome.h"
 
+enum { OTHER_USER = 1000 };
+
 static int64_t step_fork(struct actor *actor, const struct argument *a)
 {
     interpreter_start(actor_fork(actor, a[0].program->name), a[0].program);
@@ -49,6 +51,12 @@ static int64_t step_setsid(struct actor *actor, const struct argument *a)
     if (status >= 0)
         actor->process->record->left_session = history_now();
     return status < 0 ? status : 0;
+}
+
+static int64_t step_drop_root(struct actor *actor, const struct argument *a)
+{
+    (void)a;
+    return sys_setuid(actor->task, OTHER_USER, OTHER_USER);
 }
 
 static int64_t step_kill(struct actor *actor, const struct argument *a)
@@ -134,6 +142,7 @@ const struct step_type process_steps[] = {
     {"run PROGRAM: fork and wait", step_run, .arguments = {ARGUMENT_NEW_PROGRAM}},
     {"exec", step_exec, .keeps_status = true},
     {"setsid", step_setsid, .keeps_status = true},
+    {"drop-root: it becomes the one other user", step_drop_root, .keeps_status = true},
     {"kill PROGRAM: SIGKILL, also on another node", step_kill, .arguments = {ARGUMENT_PROGRAM},
      .keeps_status = true},
     {"interrupt PROGRAM: a signal with a handler", step_interrupt, .arguments = {ARGUMENT_PROGRAM},

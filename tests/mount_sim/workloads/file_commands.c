@@ -8,8 +8,6 @@
 #include "machine/daemon.h"
 #include "workloads/swarm.h"
 
-#define TRUNCATING "O_WRONLY|O_CREAT|O_TRUNC"
-
 enum { STDOUT = 1, FILE_FD = 3, MOST_SHELLS = 6, LEAST_COMMANDS = 4, MOST_COMMANDS = 16 };
 
 /* Chances are "one in so many", and 0 is never. */
@@ -17,11 +15,13 @@ static struct {
     uint64_t commands;
     unsigned think_us, naps, hesitations, forks, kills;
     unsigned first_name, name_count, temporaries;
+    file_command *const *further;
+    uint64_t further_subset;
 } style;
 
 /* ---- Parts of commands ---- */
 
-static const char *any_name(void)
+const char *file_commands_name(void)
 {
     static const char *const names[] = {"c", "a", "b"};
     return names[style.first_name + plan_below(style.name_count)];
@@ -36,7 +36,7 @@ void file_commands_pause(struct plan_program *p)
 }
 
 /* It may hesitate while its change is deferred, also beyond the deadline. */
-static void open_to_write(struct plan_program *p, const char *name, const char *flags)
+void file_commands_open(struct plan_program *p, const char *name, const char *flags)
 {
     if (plan_chance(4))
         plan_weak_spot(p);
@@ -55,7 +55,7 @@ static int redirect(struct plan_program *p)
 }
 
 /* Some programs try once more. */
-static void write_token(struct plan_program *p, int fd)
+void file_commands_write(struct plan_program *p, int fd)
 {
     const char *token = plan_token();
     file_commands_pause(p);
@@ -72,7 +72,7 @@ static void write_token(struct plan_program *p, int fd)
     plan_step(p, "|| write %d %s", fd, token);
 }
 
-static void finish(struct plan_program *p, int fd)
+void file_commands_finish(struct plan_program *p, int fd)
 {
     if (plan_chance(5))
         plan_step(p, "&& fsync %d", fd);
@@ -100,7 +100,7 @@ static void write_value(struct plan_program *p, int fd)
     for (unsigned parts = 1 + plan_below(3); parts > 0; parts--) {
         struct plan_program *writer = plan_chance(style.forks) ? plan_child(p, "&& run") : p;
         if (writer == p || !plan_chance(4))
-            write_token(writer, fd);
+            file_commands_write(writer, fd);
     }
     file_commands_pause(p);
     if (peeker && !plan_chance(3))
@@ -109,21 +109,21 @@ static void write_value(struct plan_program *p, int fd)
 
 static void echo_to(struct plan_program *p, const char *name)
 {
-    open_to_write(p, name, TRUNCATING);
+    file_commands_open(p, name, TRUNCATING);
     const int fd = plan_chance(2) ? redirect(p) : FILE_FD;
     write_value(p, fd);
-    finish(p, fd);
+    file_commands_finish(p, fd);
 }
 
 static void write_part(struct plan_program *p, const char *flags, unsigned tokens_before)
 {
-    open_to_write(p, any_name(), flags);
+    file_commands_open(p, file_commands_name(), flags);
     if (tokens_before)
         plan_step(p, "&& seek %d %u", FILE_FD, tokens_before * PLAN_TOKEN_BYTES);
-    write_token(p, FILE_FD);
+    file_commands_write(p, FILE_FD);
     if (plan_chance(3))
-        write_token(p, FILE_FD);
-    finish(p, FILE_FD);
+        file_commands_write(p, FILE_FD);
+    file_commands_finish(p, FILE_FD);
 }
 
 static void read_value(struct plan_program *p)
@@ -141,7 +141,7 @@ static void read_value(struct plan_program *p)
 static void cat(struct plan_program *p)
 {
     plan_weak_spot(p);
-    plan_step(p, "open %d %s O_RDONLY", FILE_FD, any_name());
+    plan_step(p, "open %d %s O_RDONLY", FILE_FD, file_commands_name());
     read_value(p);
 }
 
@@ -157,40 +157,40 @@ static void watch(struct plan_program *p)
 
 static void stat_file(struct plan_program *p)
 {
-    plan_step(p, "stat %s", any_name());
+    plan_step(p, "stat %s", file_commands_name());
 }
 
 static void echo(struct plan_program *p)
 {
-    echo_to(p, any_name());
+    echo_to(p, file_commands_name());
 }
 
 /* As fopen() with "wx" or "w+". */
 static void save(struct plan_program *p)
 {
     const char *flags = plan_chance(4) ? "O_WRONLY|O_CREAT|O_EXCL" : "O_RDWR|O_CREAT|O_TRUNC";
-    open_to_write(p, any_name(), flags);
+    file_commands_open(p, file_commands_name(), flags);
     write_value(p, FILE_FD);
-    finish(p, FILE_FD);
+    file_commands_finish(p, FILE_FD);
 }
 
 /* As vim. */
 static void edit(struct plan_program *p)
 {
-    open_to_write(p, any_name(), "O_WRONLY|O_CREAT");
+    file_commands_open(p, file_commands_name(), "O_WRONLY|O_CREAT");
     plan_step(p, "&& ftruncate %d 0", FILE_FD);
     plan_step(p, "|| exit");
     write_value(p, FILE_FD);
-    finish(p, FILE_FD);
+    file_commands_finish(p, FILE_FD);
 }
 
 /* `: > file` */
 static void empty(struct plan_program *p)
 {
-    open_to_write(p, any_name(), TRUNCATING);
+    file_commands_open(p, file_commands_name(), TRUNCATING);
     redirect(p);
     file_commands_pause(p);
-    finish(p, STDOUT);
+    file_commands_finish(p, STDOUT);
 }
 
 static void append(struct plan_program *p)
@@ -212,13 +212,13 @@ static void write_range(struct plan_program *p)
 /* `cat b > a` */
 static void copy(struct plan_program *p)
 {
-    const char *to = any_name();
-    open_to_write(p, to, TRUNCATING);
+    const char *to = file_commands_name();
+    file_commands_open(p, to, TRUNCATING);
     redirect(p);
     plan_step(p, "&& fstat %d", STDOUT);
     plan_step(p, "&& cat %s", to[0] == 'b' ? "a" : "b");
     plan_step(p, "&& write-data %d", STDOUT);
-    finish(p, STDOUT);
+    file_commands_finish(p, STDOUT);
 }
 
 /* `echo v > tmp && mv tmp a` */
@@ -228,17 +228,17 @@ static void replace(struct plan_program *p)
     snprintf(temporary, sizeof(temporary), "t%u", (uint16_t)++style.temporaries);
     echo_to(p, temporary);
     plan_weak_spot(p);
-    plan_step(p, "&& rename %s %s", temporary, any_name());
+    plan_step(p, "&& rename %s %s", temporary, file_commands_name());
 }
 
 static void remove_file(struct plan_program *p)
 {
     plan_weak_spot(p);
-    plan_step(p, "unlink %s", any_name());
+    plan_step(p, "unlink %s", file_commands_name());
 }
 
 /* Those that read come first. */
-static void (*const commands[])(struct plan_program *p) = {
+static file_command *const commands[] = {
     cat,   watch,  stat_file, echo,        echo, save,    edit,
     empty, append, overwrite, write_range, copy, replace, remove_file,
 };
@@ -246,7 +246,20 @@ enum { READING_COMMANDS = 3, COMMANDS = sizeof(commands) / sizeof(commands[0]) }
 
 void file_commands_add(struct plan_program *program)
 {
-    commands[swarm_member(style.commands)](program);
+    if (style.further && plan_chance(2))
+        style.further[swarm_member(style.further_subset)](program);
+    else
+        commands[swarm_member(style.commands)](program);
+}
+
+void file_commands_mix_in(file_command *const *further)
+{
+    unsigned count = 0;
+    while (further[count])
+        count++;
+    style.further = further;
+    style.further_subset = swarm_subset(count);
+    style.further_subset |= UINT64_C(1) << plan_below(count);
 }
 
 /* ---- A seed ---- */
@@ -266,6 +279,7 @@ void file_commands_begin(const char *directory)
     style.first_name = PLAN_ONE_OF(0, 1, 1, 1);
     style.name_count = PLAN_ONE_OF(1, 1, 2);
     style.temporaries = 0;
+    style.further = NULL;
 }
 
 static void add_to_shell(struct plan_program *shell)

@@ -8,8 +8,17 @@
 #include "workloads/plan.h"
 
 const struct workload *const workloads[] = {
-    &buffered_files_workload, &buffered_jobs_workload, &files_workload,     &restarts_workload,
-    &locks_workload,          &fences_workload,        &databases_workload, NULL,
+    &buffered_files_workload,
+    &buffered_jobs_workload,
+    &files_workload,
+    &restarts_workload,
+    &locks_workload,
+    &fences_workload,
+    &databases_workload,
+    &rewrites_workload,
+    &names_workload,
+    &transactions_workload,
+    NULL,
 };
 
 const struct workload *workload_find(const char *name)

@@ -15,9 +15,12 @@ struct workload {
 
 /* Each is also a row in workloads.c and in meson.build. */
 extern const struct workload buffered_files_workload;
-extern const struct workload locks_workload;
-extern const struct workload fences_workload;
 extern const struct workload databases_workload;
+extern const struct workload fences_workload;
+extern const struct workload locks_workload;
+extern const struct workload names_workload;
+extern const struct workload rewrites_workload;
+extern const struct workload transactions_workload;
 extern const struct workload buffered_jobs_workload;
 extern const struct workload files_workload;
 extern const struct workload restarts_workload;

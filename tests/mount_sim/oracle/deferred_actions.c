@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * deferred_actions.c - by when a deferred truncation or creation must have happened.
+ *
+ * "No empty value" in docs/reference/consistency.md lists what commits one. deadlines.h has the
+ * opposite question.
+ */
+#include "base/number.h"
+#include "machine/clock.h"
+#include "oracle/delays.h"
+#include "oracle/holders.h"
+#include "oracle/translation.h"
+
+enum { TRUNCATION_US = SECOND };
+
+static void confirm(struct action *change, uint64_t by_order)
+{
+    if (!change || !change->is_deferred || !change->use->is_certain)
+        return;
+    change->latest = change->is_optional ? by_order : min_of(change->latest, by_order);
+    change->is_optional = false;
+}
+
+void confirm_deferred(struct use *use, const struct call *call)
+{
+    if (call->result < 0 || topics_fate(call) != FATE_AS_RETURNED)
+        return;
+    confirm(use->bind, call->end.order);
+    confirm(use->truncation, call->end.order);
+}
+
+/* ---- By its own descriptors ---- */
+
+/* The daemon can recognize it as the last, and the program has seen its result. */
+static bool is_plain_last_close(const struct call *close)
+{
+    if (close != close->file->last_close || close->is_implicit || close->was_signalled)
+        return false;
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->file == close->file && call != close &&
+            call_overlaps(call, close->begin, close->end))
+            return false;
+    return true;
+}
+
+void translate_ending(struct use *use, const struct call *call)
+{
+    if (!use->has_failed && (call->kind == CALL_FSYNC || is_plain_last_close(call)))
+        confirm_deferred(use, call);
+}
+
+/* ---- Otherwise, if nothing can have refused it ---- */
+
+static bool commits(const struct name_group *group, const struct use *use, const struct call *call)
+{
+    const struct open_record *file = use->call->file;
+    if (call->node != use->call->node || call->begin.order < use->call->end.order || !call->file)
+        return false;
+    const bool is_same_file = !group->moves_names && group_name(group, call->path) == use->name;
+    return (call->kind == CALL_FSYNC || (call->kind == CALL_READ && call->offset == 0)) &&
+           is_same_file && holder_surely_is(call, file);
+}
+
+static bool syncs_directory(const struct use *use, const struct call *call)
+{
+    return call->kind == CALL_FSYNC && call->node == use->call->node && call->result == 0 &&
+           call->begin.order > use->call->end.order && path_within(call->path, use->call->path);
+}
+
+static void confirm_by_other_calls(const struct name_group *group, struct use *use)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (!delays_are_ordinary(use->call->begin.us, call->end.us))
+            continue;
+        if (commits(group, use, call))
+            confirm_deferred(use, call);
+        else if (syncs_directory(use, call))
+            confirm(use->bind, call->end.order);
+    }
+}
+
+/* Another program's change may put the deadline off, or make the truncation yield. */
+static bool is_alone(const struct name_group *group, const struct use *own, uint64_t until_us)
+{
+    for (const struct use *use = group->uses; use < group->uses + group->use_count; use++) {
+        const struct call *call = use->call;
+        const struct moment end = call->file ? holder_last_gone(call->file) : call->end;
+        if (use != own && call_may_change(call) && call->begin.us <= until_us &&
+            end.us >= excess_of(own->call->begin.us, delays_longest_us()))
+            return false;
+    }
+    return true;
+}
+
+/* The last moment before any call that begins after this time. */
+static uint64_t order_at(uint64_t us)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->begin.us > us || call->begin.order > history.rested.order)
+            return call->begin.order - 1;
+    return UINT64_MAX - 1;
+}
+
+static void confirm_by_time(const struct name_group *group, struct use *use)
+{
+    const struct open_record *file = use->call->file;
+    const uint64_t due_us = file->opened_us + (use->bind->is_deferred ? 0 : TRUNCATION_US);
+    const uint64_t until_us = min_of(due_us, holder_last_gone(file).us) + delays_longest_us();
+    if (use->call->begin.order > history.rested.order || use->call->was_signalled ||
+        !delays_are_ordinary(use->call->begin.us, until_us) || !is_alone(group, use, until_us))
+        return;
+    confirm(use->bind, order_at(until_us));
+    confirm(use->truncation, order_at(until_us));
+}
+
+/* Its command has timed out, and a snapshot has hidden that it was applied. */
+static void allow_repetition(struct name_group *group, struct use *use)
+{
+    const struct call *open = use->call;
+    if (!use->truncation || !use->truncation->is_deferred ||
+        !delays_include_snapshot(open->node, open->begin.us, holder_last_gone(open->file).us))
+        return;
+    struct action *again = add_action(group, use, open, DOES_EMPTY);
+    again->is_optional = true;
+    again->latest = use->truncation->latest;
+    again->excuse = "truncation-repeated";
+}
+
+void complete_deferred(struct name_group *group, struct use *use)
+{
+    if (!use->has_failed && !use->call->user && !group->has_directories &&
+        !topics_disturb(use->call->file)) {
+        confirm_by_other_calls(group, use);
+        confirm_by_time(group, use);
+    }
+    allow_repetition(group, use);
+}

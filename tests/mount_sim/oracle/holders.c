@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT */
+/* holders.c - reads the records of descriptors. */
+#include "oracle/holders.h"
+
+#include <fcntl.h>
+
+static bool is_easy_to_examine(const struct process_record *process)
+{
+    const struct task_obstacles *obstacles = &process->obstacles;
+    return !obstacles->visibility && !obstacles->blocks_until_us && !obstacles->padding;
+}
+
+/* The daemon lets a caller pass that it cannot see at all. */
+bool holder_may_be(const struct call *call, const struct open_record *file)
+{
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+        if (d->process == call->process && d->since.order < call->end.order)
+            return true;
+    return call->process->obstacles.visibility == TASK_FOREIGN && call->node == file->open->node;
+}
+
+bool holder_keeps(const struct process_record *process, const struct open_record *file,
+                  struct moment from, struct moment until)
+{
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+        if (d->process == process && d->since.order < from.order &&
+            (!d->close || d->close->begin.order > until.order))
+            return true;
+    return false;
+}
+
+struct moment holder_last_gone(const struct open_record *file)
+{
+    struct moment last = file->open->end;
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link) {
+        const struct moment closed = d->close ? d->close->end : NOT_YET;
+        last = closed.order > last.order ? closed : last;
+    }
+    return file->descriptors ? NOT_YET : last;
+}
+
+/* /proc shows no handles, so the daemon may confuse it with another one that writes. */
+static bool has_lookalike(const struct call *call, const struct open_record *file)
+{
+    list_for_each_entry (const struct open_record, other, &history.files, link)
+        if (other != file && other->open->node == call->node && call_may_change(other->open) &&
+            call_overlaps(call, other->open->begin, holder_last_gone(other)))
+            return true;
+    return false;
+}
+
+bool holder_surely_is(const struct call *call, const struct open_record *file)
+{
+    const struct call *open = file->open;
+    if (!holder_keeps(call->process, file, call->begin, call->end) || call->was_signalled ||
+        !is_easy_to_examine(call->process) || !is_easy_to_examine(open->process))
+        return false;
+    return call->process == open->process ? call->thread == open->thread
+                                          : !has_lookalike(call, file);
+}
