@@ -141,11 +141,12 @@ def test_a_lone_node_stops_serving_and_discards_nothing(cluster):
     lost = lose_a_write(node, "k")
     node.restart()
     snapshots = os.listdir(f"{node.data}/snapshots")
-    with open(node.path("other"), "r+b", buffering=0) as held:
+    with open(node.path("other"), "r+b", buffering=0) as held, open(node.path("k"), "rb") as source:
         fails([CTL, "-m", node.mount, "verify", "--deep"], 5, "corruption on node1")
         node.wait("the verdict", lambda s: "no other member" in s["health"])
         fails_with(errno.EUCLEAN, held.read)
         fails_with(errno.EROFS, held.write, b"x")
+        fails_with(errno.EUCLEAN, os.copy_file_range, source.fileno(), held.fileno(), 1, 1, 0)
     for _ in "before a restart", "after it":
         fails_with(errno.EUCLEAN, node.read, "k")
         fails_with(errno.EUCLEAN, os.listdir, node.mount)
