@@ -251,9 +251,14 @@ static void set_options(struct host *host, const struct cluster_options *options
     node_wake(n);
 }
 
+unsigned cluster_level(const struct cluster_options *options)
+{
+    return options->level || options->is_at_level_0 ? options->level : LEVEL_HIGHEST;
+}
+
 void cluster_begin(const struct cluster_options *options, uint64_t timing)
 {
-    const unsigned level = options->level ? options->level : LEVEL_HIGHEST;
+    const unsigned level = cluster_level(options);
     if (level != LEVEL_HIGHEST || options->consistency == CONSISTENCY_LOCAL)
         start_anew(level, options->consistency);
     random_begin(timing);

@@ -26,7 +26,11 @@ struct cluster_options {
     bool is_eager;  /* a node takes a delegation at every change, as with RAFTFS_DELEGATE */
     bool has_common_paths; /* no path of base/rare.h is forced */
     unsigned leader;       /* at the start */
+    bool is_at_level_0;
 };
+
+/* At the start. */
+unsigned cluster_level(const struct cluster_options *options);
 
 /* Starts the nodes in this empty directory, and waits until their mounts serve. */
 void cluster_start(const char *dir);

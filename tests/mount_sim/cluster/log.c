@@ -124,7 +124,7 @@ void log_append(const struct raft_entry *entry, int node, uint64_t proposed_us)
         note_command(e);
 }
 
-void log_init(unsigned level)
+void log_append_config(unsigned level, uint64_t term)
 {
     uint8_t bytes[CONFIG_BYTES];
     struct raft_config *config = memory_zalloc(sizeof(*config));
@@ -138,11 +138,16 @@ void log_init(unsigned level)
     }
     const size_t used = raft_config_encode(config, bytes, sizeof(bytes));
     memory_free(config);
-    last_index = 0;
-    log_append(&(struct raft_entry){.term = 1,
+    log_append(&(struct raft_entry){.term = term,
                                     .kind = RAFT_ENTRY_CONFIG,
                                     .payload = buf_copy(bytes, (uint32_t)used)},
                -1, clock_us);
+}
+
+void log_init(unsigned level)
+{
+    last_index = 0;
+    log_append_config(level, 1);
 }
 
 /* ---- What the nodes make of it ---- */

@@ -41,6 +41,7 @@ const char *command_name(const struct command *command);
 
 /* Begins anew, with the configuration of all nodes at this feature level. */
 void log_init(unsigned level);
+void log_append_config(unsigned level, uint64_t term);
 
 /* The log takes the payload's reference. `node` is -1 unless it is a command. */
 void log_append(const struct raft_entry *entry, int node, uint64_t proposed_us);

@@ -137,6 +137,15 @@ void quorum_elect(int node)
     event_raise(node, NULL, "leads", NULL);
 }
 
+bool quorum_raise_level(unsigned level)
+{
+    if (quorum.leader < 0 || !can_lead(quorum.leader) || quorum.tail_count)
+        return false;
+    log_append_config(level, quorum.term);
+    quorum_elect(quorum.leader); /* so its driver learns of the entry */
+    return true;
+}
+
 static void hold_election(void)
 {
     const int first = (int)random_below("election", 0, NODES);

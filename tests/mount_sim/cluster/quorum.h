@@ -49,6 +49,9 @@ uint64_t quorum_silent_since_us(int listener, int sender);
 /* Begins a new term with this leader, if it can lead. */
 void quorum_elect(int node);
 
+/* False: the leader cannot commit that at once. */
+bool quorum_raise_level(unsigned level);
+
 /* Adds a command to the tail, which takes its reference. */
 void quorum_append(struct buf *payload, int proposer, uint64_t proposed_us);
 

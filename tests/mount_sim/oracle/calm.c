@@ -4,6 +4,9 @@
 #include "base/number.h"
 #include "cluster/cluster.h"
 #include "cluster/fault.h"
+#include "cluster/log.h"
+#include "formats/level.h"
+#include "schedule/schedule.h"
 
 enum { STEP_US = 100 * MS };
 
@@ -17,6 +20,12 @@ static bool concerns_only_its_node(enum fault_kind kind)
 static bool is_disturbed(int node, struct span span)
 {
     const struct fault_record *r;
+    for (uint64_t i = 2;
+         cluster_level(&history.schedule->cluster) < LEVEL_HIGHEST && i <= log_last_index();
+         i++) /* an upgrade has an election */
+        if (log_entry(i)->raft.kind == RAFT_ENTRY_CONFIG &&
+            span_overlaps(span_at(log_entry(i)->committed_us), span))
+            return true;
     /* The cluster's own start has settled by then. */
     raise_to(&span.from_us,
              list_entry(list_first(&history.processes), struct process_record, link)->born.us);

@@ -87,6 +87,12 @@ static const struct excuse {
      "The same goes for a process that has opened the locked file and left it to another one"},
     {"waiting-unseen", "locks.md", "They may fail for a process that the daemon [cannot see]"},
 
+    {"opener-closes-last", "posix.md", "The opener's close(2) or exit can count as the last close"},
+    {"search-waits", "locks.md", "A process that blocks this search adds a few seconds"},
+    {"deferred-across-restart", "locks.md",
+     "A deferred truncation or creation from before the loss may fail if the daemon is restarted "
+     "in place before its commit."},
+    {"check-times-out", "locks.md", "It fails with ETIMEDOUT if the node has no quorum"},
     {"search-blocked", "locks.md", "its changes and those of its descendants fail with EIO"},
 
     /* ---- Buffered volumes ---- */

@@ -56,7 +56,7 @@ static bool is_change(const struct log_entry *e)
 {
     const enum command_op op = e->command.op;
     return e->has_result && e->status == 0 && !lock_entry_asks(e) && op != COMMAND_UNLOCK &&
-           op != COMMAND_CANCEL_WAIT && op != COMMAND_END_REWRITE;
+           op != COMMAND_CANCEL_WAIT && op != COMMAND_END_REWRITE && !entry_does_nothing(e);
 }
 
 /* What entered the log before the lapse was made under a valid lock. */
@@ -194,6 +194,7 @@ static bool is_abandoned_by_fence(const struct open_record *file, const struct l
     list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link) {
         const struct span had = {max_of(span.from_us, lapse->lapsed_us), span.until_us};
         if (file->open->end.us < lapse->lapsed_us &&
+            (tree_is_visible(d->process) || d->process == file->open->process) &&
             tree_has_file(d->process, file, had, CERTAINLY) &&
             process_works_under(d->process, lost->file, had, CERTAINLY))
             return true;
@@ -316,6 +317,12 @@ static const char *find_excuse_of(const struct process_record *p, struct span sp
 static const char *find_excuse_of_deferred(const struct open_record *file, uint64_t until_us)
 {
     const char *excuse = NULL;
+    lapses_for_each (lapse)
+        if (lapse->node == file->open->node && lapse->index && file->opened_us <= lapse->known_us &&
+            lapse->lapsed_us <= until_us && lapse_takes_any(lapse) &&
+            restarts_paused_between(lapse->node, max_of(lapse->returned_us, file->opened_us),
+                                    until_us))
+            excuse = "deferred-across-restart";
     list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
         if (!excuse)
             excuse = find_excuse_of(d->process, (struct span){file->open->begin.us, until_us});

@@ -54,6 +54,18 @@ bool lock_call_may_release(const struct call *call, const struct call *take);
 bool lock_calls_conflict(const struct call *take, struct lock_range range, const struct call *call,
                          enum certainty how);
 
+/* Whether its node may have decided it alone: on a special file, or below feature level 1. */
+bool lock_call_may_be_local(const struct call *call);
+
+/* The feature level at that index. */
+unsigned lock_level_at(uint64_t index);
+
+/* A node sends such a change to learn the outcome of one that has timed out. */
+static inline bool entry_does_nothing(const struct log_entry *e)
+{
+    return e->is_void || e->command.if_version == UINT64_MAX;
+}
+
 /* Whether the entry was applied, and asks for a lock. */
 bool lock_entry_asks(const struct log_entry *e);
 

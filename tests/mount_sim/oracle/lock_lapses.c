@@ -7,6 +7,7 @@
 #include "base/number.h"
 #include "cluster/restarts.h"
 #include "formats/level.h"
+#include "fuse/nodeid.h"
 #include "oracle/buffered_changes.h"
 #include "oracle/calm.h"
 #include "raft/driver/timing.h"
@@ -97,13 +98,13 @@ static int node_of_session(uint64_t session)
 
 static void add_lapse(const struct log_entry *e)
 {
-    const unsigned level = history.schedule->cluster.level;
+    const unsigned level = lock_level_at(e->raft.index);
     struct lapse lapse = {.kind = LAPSE_ENDED,
                           .node = node_of_session(e->command.owner),
                           .index = e->raft.index,
                           .lapsed_us = e->committed_us};
     if (e->ended_lease == STORE_LAPSED)
-        lapse.kind = level && level < LEVEL_TAKEN_FILES ? LAPSE_WHOLE : LAPSE_BY_FILE;
+        lapse.kind = level < LEVEL_TAKEN_FILES ? LAPSE_WHOLE : LAPSE_BY_FILE;
     find_doubt(&lapse);
     lapse.returned_index = find_return(&lapse, POSSIBLY);
     lapse.returned_us = committed_us(lapse.returned_index);
@@ -173,7 +174,8 @@ bool lapses_include(int node, struct span span, enum certainty how)
 
 bool lapse_finds_hold(const struct lapse *lapse, const struct hold *hold)
 {
-    if (!hold->is_granted || hold->take->node != lapse->node)
+    if (!hold->is_granted || hold->take->node != lapse->node ||
+        nodeid_is_own(hold->take->file->ino))
         return false;
     if (lapse->kind == LAPSE_CRASH)
         return span_covers(hold->certain, (struct span){lapse->lapsed_us - 1, lapse->returned_us});

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /* lock_listing.c - .raft/locks names the holders and the fenced processes, and at rest nothing. */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "cluster/cluster.h"
 #include "cluster/restarts.h"
+#include "formats/level.h"
 #include "fuse/mount_state.h"
 #include "oracle/calm.h"
+#include "oracle/excuses.h"
 #include "oracle/lost_locks.h"
 #include "oracle/process_tree.h"
 #include "oracle/topics.h"
@@ -131,6 +134,17 @@ static void judge(void)
     }
 }
 
+static bool explains(const struct call *call)
+{
+    if (strcmp(call->name, "list-locks") != 0)
+        return false;
+    if (call->result == -EOPNOTSUPP)
+        return lock_level_at(0) < LEVEL_LOCK_QUEUES;
+    return call->result == -ESTALE &&
+           restarts_crashed_between(call->node, call->begin.us, call->end.us) &&
+           excused("removed-at-crash");
+}
+
 /* ---- At rest ---- */
 
 static const char *find_remnant(int node)
@@ -163,6 +177,10 @@ static void probe(void)
     if (!has_locks())
         return;
     struct actor *lister = actor_spawn("lister", 0);
+    if (lock_level_at(UINT64_MAX) < LEVEL_LOCK_QUEUES) { /* for the listing */
+        interpreter_do(lister, "upgrade");
+        interpreter_do(lister, "sleep 1s");
+    }
     const uint64_t until_us = clock_us + HEIR_US;
     for (int node = 0; node < NODES; node++) {
         while (find_remnant(node) && clock_us < until_us)
@@ -175,4 +193,4 @@ static void probe(void)
     actor_exit(lister, true);
 }
 
-const struct topic lock_listing_topic = {.probe = probe, .judge = judge};
+const struct topic lock_listing_topic = {.probe = probe, .explains = explains, .judge = judge};

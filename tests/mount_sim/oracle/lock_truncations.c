@@ -9,6 +9,7 @@
 
 #include "base/number.h"
 #include "oracle/calm.h"
+#include "oracle/excuses.h"
 #include "oracle/lost_locks.h"
 #include "oracle/process_tree.h"
 #include "oracle/topics.h"
@@ -38,7 +39,8 @@ static const struct log_entry *find_commit(const struct open_record *file)
     for (uint64_t i = 1; i <= log_last_index(); i++) {
         const struct log_entry *e = log_entry(i);
         if (e->proposed_us >= file->open->begin.us && e->command.ino == file->ino &&
-            e->status == 0 && (e->command.op == COMMAND_SETATTR || e->command.op == COMMAND_WRITE))
+            e->status == 0 && !entry_does_nothing(e) &&
+            (e->command.op == COMMAND_SETATTR || e->command.op == COMMAND_WRITE))
             return e;
     }
     return NULL;
@@ -88,7 +90,8 @@ static bool has_failed(const struct open_record *file)
 
 static void judge_release(const struct open_record *file, const struct hold *hold)
 {
-    if (!hold->is_granted || !hold->release || hold->take->node != file->open->node ||
+    if (!hold->is_granted || lock_call_may_be_local(hold->take) || !hold->release ||
+        hold->take->node != file->open->node ||
         file->open->end.order > hold->release->begin.order ||
         hold->certain.from_us >= hold->certain.until_us || !is_of_holder(file, hold) ||
         has_failed(file))
@@ -169,4 +172,26 @@ static void judge(void)
     }
 }
 
-const struct topic lock_truncations_topic = {.judge = judge};
+static uint64_t find_first_write(const struct open_record *file)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->file == file && call->kind == CALL_WRITE && call->result > 0)
+            return call->end.order;
+    return UINT64_MAX;
+}
+
+/* A daemon's parent leaves it a descriptor. The failure of the commit is then reported to no
+ * program. */
+static enum fate fate(const struct call *open)
+{
+    if (open->kind != CALL_OPEN || !open->file || !(open->flags & (O_TRUNC | O_CREAT)))
+        return FATE_AS_RETURNED;
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->file == open->file && call->is_implicit && call != open->file->last_close &&
+            call->process == open->process && !calm_during(call->node, span_of(call)) &&
+            find_first_write(open->file) > call->begin.order && excused("opener-closes-last"))
+            return FATE_UNKNOWN;
+    return FATE_AS_RETURNED;
+}
+
+const struct topic lock_truncations_topic = {.fate = fate, .judge = judge};

@@ -26,7 +26,7 @@ static bool is_wait(const struct call *call)
 
 static bool has_level(unsigned level)
 {
-    return !history.schedule->cluster.level || history.schedule->cluster.level >= level;
+    return cluster_level(&history.schedule->cluster) >= level;
 }
 
 bool lock_waits_may_have_turn(const struct hold *hold, struct span span)
@@ -162,6 +162,16 @@ static bool may_be_excluded(const struct call *wait, struct span span)
     return false;
 }
 
+/* After a loss, a lock call searches /proc too. */
+static bool may_await_search(int node, struct span span)
+{
+    list_for_each_entry (const struct process_record, p, &history.processes, link)
+        if (p->node == node && p->obstacles.blocks_until_us > span.from_us &&
+            lapses_include(node, (struct span){0, span.until_us}, POSSIBLY))
+            return excused("search-waits");
+    return false;
+}
+
 /* The timer for overtaking would hide a wake-up that was lost. */
 static void judge_promptness(const struct call *wait)
 {
@@ -169,7 +179,8 @@ static void judge_promptness(const struct call *wait)
         return;
     for (uint64_t us = wait->begin.us; us + PROMPT_US < wait->end.us; us += CALM_MOMENT_US) {
         const struct span span = {us, us + PROMPT_US};
-        if (!may_be_excluded(wait, span) && calm_everywhere(span))
+        if (!may_be_excluded(wait, span) && calm_everywhere(span) &&
+            !may_await_search(wait->node, span))
             fail("a waiter is not served although its lock is free: %s", call_text(wait));
     }
 }

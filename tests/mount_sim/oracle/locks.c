@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/number.h"
+#include "cluster/cluster.h"
 #include "cluster/fault.h"
 #include "cluster/restarts.h"
 #include "oracle/actions.h"
@@ -58,8 +59,20 @@ static bool has_cause(const struct call *call)
     return false;
 }
 
+/* A holder's F_GETLK does not wait for the whole timeout. */
+static bool may_expire(const struct call *test)
+{
+    holds_for_each (hold)
+        if (hold->take->file == test->file && hold_is_possible(hold, -1, span_of(test)))
+            return cluster_was_troubled(test->node, us_before(test->end.us, CALM_SETTLE_US),
+                                        test->end.us);
+    return false;
+}
+
 static bool explains(const struct call *call)
 {
+    if (call->kind == CALL_LOCK && call->lock->action == LOCK_TESTS)
+        return call->result == -ETIMEDOUT && may_expire(call) && excused("check-times-out");
     if (call->kind != CALL_LOCK || call->lock->action != LOCK_TAKES)
         return false;
     if (call->result == -EAGAIN)
@@ -122,7 +135,7 @@ static bool holds_flock(const struct call *test)
 static void judge_without_quorum(const struct call *call)
 {
     const struct fault_record *cut = find_cut(call);
-    if (!cut || fault_record(1))
+    if (!cut || fault_record(1) || lock_call_may_be_local(call))
         return;
     if (call->lock->action != LOCK_RELEASES && call->result >= 0 && call->end.us < cut->ended_us &&
         call->begin.us > cut->began_us + RAFT_DRIVER_ELECTION_US)

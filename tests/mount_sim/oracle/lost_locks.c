@@ -276,7 +276,20 @@ static void lose_taken_files(const struct lapse *lapse)
     }
 }
 
-/* An opener counts as a holder at first, since it may just be closing its descriptor. */
+static bool has_left_to_descendant(const struct open_record *file, struct span span)
+{
+    const struct process_record *opener = file->open->process;
+    bool has_heir = false;
+    list_for_each_entry (const struct process_record, p, &history.processes, link) {
+        if (p->node == opener->node && !tree_is_visible(p))
+            return false;
+        has_heir |=
+            tree_has_file(p, file, span, CERTAINLY) && tree_descends(p, opener, span, CERTAINLY);
+    }
+    return has_heir && !tree_has_file(opener, file, span, POSSIBLY);
+}
+
+/* An opener counts as a holder, since it may just be closing its descriptor. */
 static bool may_count_as_fenced(const struct process_record *p, const struct lapse *lapse)
 {
     const struct span span = {lapse->lapsed_us, lapse->known_us};
@@ -287,6 +300,7 @@ static bool may_count_as_fenced(const struct process_record *p, const struct lap
     lost_files_for_each (lost)
         if (is_lost_during(lost, span, POSSIBLY) && lost->lapse->node == p->node &&
             file_closed_us(lost->file) >= lapse->silent_us &&
+            !has_left_to_descendant(lost->file, span) &&
             (tree_descends(p, lost->file->open->process, span, POSSIBLY) ||
              tree_is_in_session(p, lost->file->open->process, span, POSSIBLY)))
             return true;

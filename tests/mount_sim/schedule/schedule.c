@@ -83,6 +83,7 @@ static bool parse_option(struct schedule *s, struct words *line)
     } else if (words_skip(line, "level")) {
         is_valid = take_count(line, "the level", &level);
         s->cluster.level = (unsigned)level;
+        s->cluster.is_at_level_0 = level == 0;
     } else if (words_skip(line, "leader")) {
         is_valid = words_take_node(line, NODES, &leader);
         s->cluster.leader = (unsigned)leader;

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/number.h"
 #include "machine/clock.h"
 #include "schedule/interpreter.h"
 #include "schedule/outcome.h"
@@ -124,8 +125,12 @@ static int64_t step_hide(struct actor *actor, const struct argument *a)
 
 static int64_t step_block(struct actor *actor, const struct argument *a)
 {
-    actor->process->record->obstacles.blocks_until_us = clock_us + (uint64_t)a[0].number;
-    return obstruct(actor);
+    struct task_obstacles obstacles = actor->process->record->obstacles;
+    raise_to(&obstacles.blocks_until_us, clock_us + (uint64_t)a[0].number);
+    if (a[0].number >= SECOND / 2) /* a shorter wait must make no difference */
+        actor->process->record->obstacles = obstacles;
+    task_set_obstacles(actor->task, obstacles);
+    return 0;
 }
 
 static int64_t step_pad(struct actor *actor, const struct argument *a)

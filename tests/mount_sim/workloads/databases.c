@@ -21,7 +21,7 @@ enum { WRITER_BYTE = WAL_FIRST_BYTE, FIRST_READER_BYTE = WAL_FIRST_BYTE + 3, REA
 static struct seed_choices {
     uint64_t acts;
     unsigned pause_us;
-    bool falls_back;
+    bool falls_back, lapses;
 } seed;
 
 static struct planned_lock bytes(unsigned fd, bool is_exclusive, unsigned start, unsigned length)
@@ -187,8 +187,13 @@ static void add_connection(int node, bool is_wal, unsigned delay_us)
             add_wal_transaction(p);
         else
             add_journal_transaction(p);
-        if (plan_chance(6))
+        if (seed.lapses && count == 2) {
+            plan_step(p, "await-at-most 8s n%d %s", node + 1,
+                      plan_chance(2) ? "recovers" : "applies LAPSE");
+            plan_step(p, "sleep %uus", plan_any_us(SECOND));
+        } else if (plan_chance(6)) {
             plan_step(p, "sleep %ums", swarm_length_ms());
+        }
         if (is_wal && plan_chance(10))
             connect(p);
     }
@@ -198,6 +203,23 @@ static void add_connection(int node, bool is_wal, unsigned delay_us)
     plan_step(killer, "await-at-most 5s %s begins write", p->name);
     plan_step(killer, "sleep %uus", plan_any_us(SECOND));
     plan_step(killer, "kill %s", p->name);
+}
+
+/* Another node takes the database over, while the connections at home are idle or waiting. */
+static void add_takeover(int home)
+{
+    struct plan_program *p = plan_program((home + 1) % NODES, NULL);
+    const char *kind = plan_chance(2) ? "cut" : "mute";
+    plan_line("option lock_lease 2s");
+    plan_line("fault %s n%d for 5s delayed %uus when n%d commits LOCK #4", kind, home + 1,
+              plan_any_us(SECOND), home + 1);
+    plan_step(p, "open %u data O_RDWR", DATA_FD);
+    plan_step(p, "open %u db O_RDWR", DATABASE_FD);
+    plan_step(p, "await-at-most 7s n%d suffers LAPSE", home + 1);
+    if (plan_chance(4))
+        return;
+    connect(p);
+    insert(p);
 }
 
 static void generate(void)
@@ -211,6 +233,9 @@ static void generate(void)
     const int home = seed.falls_back ? 0 : (int)plan_below(NODES);
     if (seed.falls_back)
         plan_line("option fallback");
+    seed.lapses = is_wal && !seed.falls_back && plan_chance(4);
+    if (seed.lapses)
+        add_takeover(home);
     plan_line("file db \"\"");
     plan_line("file db-shm \"\"");
     plan_line("file data %s", plan_token());

@@ -74,8 +74,8 @@ static struct planned_lock any_lock(const struct act *a)
 
 static void open_lock(struct act *a, unsigned index, unsigned file, bool is_exclusive)
 {
-    const struct planned_lock lock = {a->cast->family, ACT_FIRST_LOCK_FD + index,
-                                      .is_exclusive = is_exclusive};
+    const struct planned_lock lock = {a->cast->family, ACT_FIRST_LOCK_FD + index, is_exclusive,
+                                      .length = PLAN_ONE_OF(0, 0, 2, 4)};
     const bool may_be_read_only = !is_exclusive || lock.family == FAMILY_FLOCK;
     plan_step(a->program, "open %u %s %s", lock.fd, fence_lock_paths[file],
               may_be_read_only && plan_chance(3) ? "O_RDONLY"
@@ -111,6 +111,16 @@ static void close_lock(struct act *a)
 static void unlock(struct act *a)
 {
     lock_commands_release(a->program, any_lock(a));
+}
+
+/* It still holds the rest, and can lose that. */
+static void unlock_part(struct act *a)
+{
+    struct planned_lock lock = any_lock(a);
+    lock.start = plan_below(3);
+    lock.length = plan_below(3);
+    if (lock.family != FAMILY_FLOCK)
+        lock_commands_release(a->program, lock);
 }
 
 static void use_lock(struct act *a)
@@ -153,6 +163,13 @@ static void poll_beside_writes(struct act *a)
         poll_lock(a, thread, MOST_POLLS);
 }
 
+/* Others act while the search for this write waits. */
+static void write_slowly(struct act *a)
+{
+    plan_step(a->program, "block %ums", PLAN_ONE_OF(5, 40));
+    fence_acts_write(a->program);
+}
+
 /* The write may still wait when its lock is let go. */
 static void write_in_thread(struct act *a)
 {
@@ -176,6 +193,9 @@ static struct player *fork_player(struct act *a, struct player *parent)
                              .file = parent->file};
     if (plan_chance(3))
         plan_step(child->program, "setsid");
+    if (a->phase == PHASE_SETUP &&
+        plan_chance(2)) /* or one file has too many writers for the oracle */
+        open_log(child->program);
     for (unsigned i = 0; i < LOCK_FDS && parent->lock_fds; i++) {
         if (!(child->lock_fds >> i & 1) || plan_chance(2))
             continue;
@@ -228,29 +248,53 @@ static void kill_other(struct act *a)
         plan_step(a->program, "kill %s", victim->program->name);
 }
 
-static void pass_descriptor(struct act *a)
+static void pass(struct plan_program *sender, unsigned fd, struct plan_program *receiver,
+                 unsigned new_fd)
+{
+    const unsigned socket = plan_below(KERNEL_SOCKETS);
+    plan_step(sender, "send %u %u", socket, fd);
+    plan_step(receiver, "alarm 12s");
+    plan_step(receiver, "receive %u %u", socket, new_fd);
+    plan_step(receiver, "alarm 0s");
+}
+
+/* The receiver may have been searched before. */
+static void pass_lock(struct act *a)
 {
     struct player *receiver = find_other(a);
-    const unsigned socket = plan_below(KERNEL_SOCKETS);
     if (!receiver)
         return;
     if (plan_chance(2))
         fence_acts_write(receiver->program);
-    plan_step(a->program, "send %u %u", socket, plan_chance(5) ? TRUNCATED_FD : any_lock(a).fd);
-    plan_step(receiver->program, "alarm 12s");
-    plan_step(receiver->program, "receive %u %u", socket, ACT_FIRST_LOCK_FD + 1);
-    plan_step(receiver->program, "alarm 0s");
+    pass(a->program, any_lock(a).fd, receiver->program, ACT_FIRST_LOCK_FD + 1);
     fence_acts_write(receiver->program);
     receiver->lock_fds |= 1u << 1;
+}
+
+void fence_acts_finish(struct plan_program *p)
+{
+    fence_acts_write(p);
+    plan_step(p, "close %u", TRUNCATED_FD);
+}
+
+void fence_acts_truncate(struct cast *cast, struct player *player)
+{
+    struct act a = {cast, player, player->program, PHASE_BEFORE};
+    const struct player *receiver = plan_chance(4) ? find_other(&a) : NULL;
+    open_truncated(&a);
+    if (receiver)
+        pass(a.program, TRUNCATED_FD, receiver->program, TRUNCATED_FD);
+    else if (plan_chance(3))
+        player->has_ended = fork_player(&a, player) != NULL;
 }
 
 /* ---- The table ---- */
 
 static void (*const acts[])(struct act *a) = {
-    change_by_path, open_truncated,  finish_truncated,   lock_again,         lock_other_file,
-    close_lock,     unlock,          use_lock,           poll_beside_writes, write_in_thread,
-    fork_child,     fork_orphan,     go_into_background, exit_now,           execute,
-    kill_other,     pass_descriptor,
+    change_by_path, open_truncated, finish_truncated,   lock_again,         lock_other_file,
+    close_lock,     unlock,         use_lock,           poll_beside_writes, write_in_thread,
+    fork_child,     fork_orphan,    go_into_background, exit_now,           execute,
+    kill_other,     pass_lock,      pass_lock,          unlock_part,        write_slowly,
 };
 
 /* The families are mostly founded at the start, and their locks kept until the silence. */
@@ -270,12 +314,8 @@ void fence_acts_add(struct cast *cast, struct player *player, enum phase phase)
     act(&(struct act){cast, player, player->program, phase});
 }
 
-static void add_obstacle(struct plan_program *p)
-{
-    static const char *const obstacles[] = {"hide closed", "hide unlisted", "hide foreign",
-                                            "pad 100",     "pad 300",       "block 9s"};
-    plan_step(p, "%s", obstacles[plan_below(sizeof(obstacles) / sizeof(obstacles[0]))]);
-}
+static const char *const obstacles[] = {"hide closed", "hide unlisted", "hide foreign",
+                                        "pad 100",     "pad 300",       "block 9s"};
 
 void fence_acts_begin(struct cast *cast)
 {
@@ -283,7 +323,8 @@ void fence_acts_begin(struct cast *cast)
     cast->family = plan_below(FAMILIES);
     cast->idle_one_in = PLAN_ONE_OF(2, 2, 4);
     cast->acts = swarm_subset(sizeof(acts) / sizeof(acts[0]));
-    const unsigned obstacle_one_in = PLAN_ONE_OF(0, 0, 0, 2);
+    const unsigned obstacle_one_in = PLAN_ONE_OF(0, 0, 2);
+    const unsigned obstacle = plan_below(sizeof(obstacles) / sizeof(obstacles[0]));
     const bool shares_lock = plan_chance(4);
     for (unsigned i = 0; i < ACT_LOCK_FILES; i++)
         plan_line("file %s \"\"", fence_lock_paths[i]);
@@ -298,7 +339,7 @@ void fence_acts_begin(struct cast *cast)
         }
         *player = (struct player){p, .file = cast->count && plan_chance(2) ? 1 : 0};
         if (plan_chance(obstacle_one_in))
-            add_obstacle(p);
+            plan_step(p, "%s", obstacles[obstacle]);
         open_log(p);
         if (cast->count == 0 || player->file || (shares_lock && plan_chance(2)))
             open_lock(&(struct act){cast, player, p, PHASE_SETUP}, 0, player->file,

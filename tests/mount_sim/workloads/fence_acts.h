@@ -43,6 +43,12 @@ void fence_acts_begin(struct cast *cast);
 /* It may add a player. */
 void fence_acts_add(struct cast *cast, struct player *player, enum phase phase);
 
+/* Opens a file with O_TRUNC, and may leave that to another player. */
+void fence_acts_truncate(struct cast *cast, struct player *player);
+
+/* A player's last changes. */
+void fence_acts_finish(struct plan_program *p);
+
 /* Through a descriptor that every player has from its start. */
 void fence_acts_write(struct plan_program *p);
 

@@ -12,7 +12,7 @@
 #include "workloads/fence_acts.h"
 #include "workloads/workloads.h"
 
-enum { SETUP_MS = 300, MOST_ACTS = 2 };
+enum { SETUP_MS = 300, EARLY_MS = 100, MOST_ACTS = 2 };
 
 static const char *const phase_marks[PHASES] = {
     [PHASE_BEFORE] = "before", [PHASE_SILENT] = "silent",   [PHASE_DOUBT] = "doubt",
@@ -27,9 +27,9 @@ static int other_node(const struct cast *cast)
 
 static const char *any_silence(void)
 {
-    static const char *const kinds[] = {"cut",   "cut",       "cut",   "delay",
-                                        "jump",  "mute",      "pause", "planned-stop",
-                                        "crash", "crash-all", "stop"};
+    static const char *const kinds[] = {
+        "cut",   "cut",       "cut",  "delay", "jump",  "mute", "pause", "planned-stop",
+        "crash", "crash-all", "stop", "cut",   "delay", "cut",  "mute",  "pause"};
     return kinds[plan_below(sizeof(kinds) / sizeof(kinds[0]))];
 }
 
@@ -39,6 +39,8 @@ static void add_director(const struct cast *cast, unsigned lease_ms)
     const unsigned length_ms = lease_ms + PLAN_ONE_OF(1200, 2600, 2600, 3000);
     const unsigned doubt_ms = length_ms - 1 - plan_below(600);
     plan_step(p, "sleep %ums", SETUP_MS);
+    plan_step(p, "mark early");
+    plan_step(p, "sleep %ums", EARLY_MS);
     plan_step(p, "mark before");
     plan_step(p, "sleep %uus", plan_any_us(60 * MS));
     plan_step(p, "fault %s n%d for %ums", any_silence(), cast->node + 1, length_ms);
@@ -53,7 +55,7 @@ static void add_director(const struct cast *cast, unsigned lease_ms)
     plan_step(p, "sleep %ums", PLAN_ONE_OF(500, 2700, 2700, 2700));
     plan_weak_spot(p);
     plan_step(p, "mark settled");
-    plan_step(p, "sleep %ums", PLAN_ONE_OF(300, 1700, 3200));
+    plan_step(p, "sleep %ums", PLAN_ONE_OF(300, 1700, 3200, 3200));
     plan_step(p, "mark late");
 }
 
@@ -132,6 +134,28 @@ static void play_phase(struct cast *cast, enum phase phase)
     }
 }
 
+/* Their commits then wait for the node's return. */
+static void defer_truncations(struct cast *cast)
+{
+    for (unsigned i = 0, count = cast->count; i < count; i++) {
+        if (cast->players[i].has_ended || plan_chance(3))
+            continue;
+        plan_step(cast->players[i].program, "after early");
+        fence_acts_truncate(cast, &cast->players[i]);
+    }
+}
+
+static void add_waiting_writes(const struct cast *cast)
+{
+    for (const struct player *player = cast->players; player < cast->players + cast->count;
+         player++) {
+        if (player->has_ended || plan_chance(4))
+            continue;
+        plan_step(player->program, "after %s", phase_marks[PHASE_DOUBT]);
+        fence_acts_write(player->program);
+    }
+}
+
 static void add_ending(const struct cast *cast)
 {
     struct plan_program *lister = plan_program(cast->node, NULL);
@@ -143,7 +167,7 @@ static void add_ending(const struct cast *cast)
         if (player->has_ended)
             continue;
         plan_step(player->program, "after %s", phase_marks[PHASE_LATE]);
-        fence_acts_write(player->program);
+        fence_acts_finish(player->program);
         plan_step(player->program, "after end");
         plan_step(player->program, "sleep 100ms");
     }
@@ -163,8 +187,13 @@ static void generate(void)
     fence_acts_begin(&cast);
     add_director(&cast, lease_ms);
     add_successors(&cast);
-    for (enum phase phase = PHASE_SETUP; phase < PHASES; phase++)
+    for (enum phase phase = PHASE_SETUP; phase < PHASES; phase++) {
+        if (phase == PHASE_BEFORE && plan_chance(3))
+            defer_truncations(&cast);
         play_phase(&cast, phase);
+        if (phase == PHASE_DOUBT && plan_chance(2))
+            add_waiting_writes(&cast);
+    }
     add_ending(&cast);
     lock_commands_faults(PLAN_ONE_OF(0, 0, 0, 1, 1, 2));
 }

@@ -15,6 +15,8 @@ enum { LOCK_FD = 3, SECOND_FD, COUNTER_FD, TRUNCATED_FD, THREADS_FD, MOST_FILES 
 static struct seed_choices {
     uint64_t families, takings, works, endings, nodes;
     unsigned files, shared_one_in, range_one_in, pause_us;
+    bool is_special; /* the locks are on .leader, which is read-only */
+    bool has_whole_values;
 } seed;
 
 struct turn {
@@ -36,6 +38,14 @@ static struct planned_lock any_lock(enum lock_family family, unsigned fd)
         lock.length = plan_below(BYTES);
     }
     return lock;
+}
+
+static void open_lock_file(struct plan_program *p, unsigned fd, unsigned file)
+{
+    if (seed.is_special)
+        plan_step(p, "open %u .leader O_RDONLY", fd);
+    else
+        plan_step(p, "open %u l%u O_RDWR", fd, file);
 }
 
 /* ---- Taking ---- */
@@ -96,7 +106,8 @@ static void take_more(const struct turn *t, struct planned_lock lock)
 static void count_by_path(struct turn *t)
 {
     plan_step(t->program, "&& cat c%u", t->file);
-    plan_step(t->program, "&& put c%u %s", t->file, plan_token());
+    plan_step(t->program, "&& %s c%u %s", seed.has_whole_values ? "put" : "append", t->file,
+              plan_token());
 }
 
 /* The descriptor has read a version before the lock was taken. */
@@ -132,7 +143,7 @@ static void change_lock(struct turn *t)
 
 static void lock_second_file(struct turn *t)
 {
-    plan_step(t->program, "open %u l%u O_RDWR", SECOND_FD, plan_below(seed.files));
+    open_lock_file(t->program, SECOND_FD, plan_below(seed.files));
     take_more(t, any_lock(t->lock.family, SECOND_FD));
 }
 
@@ -179,9 +190,17 @@ static void start_thread(struct turn *t)
         plan_step(t->program, "wait %s", thread->name);
 }
 
+/* A cycle of waits needs two holders that each want the other's bytes. */
+static void lock_crosswise(struct turn *t)
+{
+    struct planned_lock lock = {t->lock.family, LOCK_FD, .is_exclusive = true};
+    hold_on(t);
+    take_more(t, lock);
+}
+
 static void (*const works[])(struct turn *t) = {
-    count_by_path, count_by_descriptor, hold_on,       hold_on,     check,
-    change_lock,   lock_second_file,    truncate_file, start_thread};
+    lock_crosswise, count_by_path, count_by_descriptor, hold_on,       hold_on,
+    check,          change_lock,   lock_second_file,    truncate_file, start_thread};
 
 /* ---- Letting go ---- */
 
@@ -233,7 +252,7 @@ static void add_turn(struct plan_program *shell)
         plan_step(t.program, "open %u c%u O_RDONLY", COUNTER_FD, t.file);
         plan_step(t.program, "read %u 1", COUNTER_FD);
     }
-    plan_step(t.program, "open %u l%u O_RDWR", LOCK_FD, t.file);
+    open_lock_file(t.program, LOCK_FD, t.file);
     plan_weak_spot(t.program);
     takings[swarm_member(seed.takings)](&t);
     plan_step(t.program, "|| exit");
@@ -264,12 +283,27 @@ static void add_nested_readers(void)
     struct planned_lock lock = {swarm_member(seed.families), LOCK_FD, .is_exclusive = false};
     struct plan_program *p = plan_program((int)swarm_member(seed.nodes), NULL);
     for (int depth = 0; depth < 2; depth++) {
-        plan_step(p, "open %u l0 O_RDWR", lock.fd);
+        open_lock_file(p, lock.fd, 0);
         lock_commands_take(p, "&& ", lock, true);
         plan_step(p, "sleep 100ms");
         p = plan_child(p, "&& run");
         lock.fd++;
     }
+}
+
+/* Level 0 replicates no lock, level 1 has no queues, and level 2 keeps no place. */
+static void add_low_level(void)
+{
+    const unsigned level = PLAN_ONE_OF(0, 0, 1, 1, 2);
+    plan_line("option level %u", level);
+    seed.has_whole_values = false;
+    if (level > 0 && plan_chance(2))
+        return;
+    struct plan_program *p = plan_program(0, NULL);
+    plan_step(p, "await-at-most 1s * ends %s #%u",
+              seed.families & 1 << FAMILY_FLOCK ? "flock" : "setlk", 1 + plan_below(3));
+    plan_weak_spot(p);
+    plan_step(p, "upgrade");
 }
 
 static void generate(void)
@@ -286,6 +320,10 @@ static void generate(void)
     seed.shared_one_in = PLAN_ONE_OF(0, 2, 4);
     seed.range_one_in = PLAN_ONE_OF(0, 1, 2);
     seed.pause_us = PLAN_ONE_OF(10, 100, 100, 1500) * MS;
+    seed.is_special = seed.families == 1 << FAMILY_FLOCK && plan_chance(6);
+    seed.has_whole_values = true;
+    if (plan_chance(12))
+        add_low_level();
     for (unsigned i = 0; i < seed.files; i++) {
         plan_line("file l%u \"\"", i);
         plan_line("file c%u %s", i, plan_token());
