@@ -3,8 +3,9 @@
  * open.c - open(2).
  *
  * With O_CREAT, a name that the kernel does not have is looked up and created under the directory's
- * exclusive lock. Otherwise OPEN is sent without a lock, and carries O_TRUNC. After either, Linux
- * can still fail the call: the daemon then gets a RELEASE without a FLUSH.
+ * exclusive lock. Before Linux 6.12, a name that it has is revalidated under that lock too; each
+ * call takes one of the two ways by chance. OPEN is sent without a lock, and carries O_TRUNC. After
+ * OPEN or CREATE, Linux can still fail the call: the daemon then gets a RELEASE without a FLUSH.
  */
 #include <errno.h>
 #include <sys/syscall.h>
@@ -13,6 +14,7 @@
 #include "kernel/open_files.h"
 #include "kernel/path_walk.h"
 #include "kernel/signals.h"
+#include "machine/random.h"
 
 /* The kernel's O_LARGEFILE, which it adds for every 64-bit program. The C library's is 0. */
 #ifdef __aarch64__
@@ -89,7 +91,7 @@ static int find_last(struct opening *o)
     int status = 0;
     if (!(o->flags & O_CREAT) || !path_walk_has_plain_name(walk))
         return path_walk_step(o->task, walk, &o->dentry);
-    if (!is_exclusive(o))
+    if (!is_exclusive(o) && random_chance("open without a lock", (uint64_t)o->task->id, 2))
         status =
             dentry_revalidate(o->task, walk->directory, walk->name, walk->must_ask, &o->dentry);
     if (status < 0 || o->dentry)

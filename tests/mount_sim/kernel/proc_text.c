@@ -116,7 +116,7 @@ static int print_status(const struct task *t, char *text)
                    TASK_UMASK, state_of(t), p->id, t->id, parent_of(t), p->user, p->user, p->user,
                    p->user, p->group, p->group, p->group, p->group,
                    t->phase == TASK_LIVES ? "VmExe:\t120 kB\n" : "", thread_count(t),
-                   t->must_exit ? KILL_BIT : 0, p->is_killed ? KILL_BIT : 0,
+                   t->must_exit ? KILL_BIT : 0, p->fatal_signal ? 1 << (p->fatal_signal - 1) : 0,
                    p->user ? "0000000000000000" : "000001ffffffffff");
 }
 

@@ -2,10 +2,12 @@
 #include "kernel/signals.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <sys/syscall.h>
 
 #include "kernel/state.h"
 #include "machine/fiber.h"
+#include "machine/random.h"
 
 static bool alarm_is_due(const struct task *t)
 {
@@ -37,10 +39,10 @@ int signals_leave(struct task *t, long result)
     return (int)result;
 }
 
-/* The SIGKILL that was sent to a process stays pending during its exit. */
+/* The fatal signal that was sent to a process stays pending during its exit. */
 bool signals_are_pending(const struct task *t)
 {
-    return t->must_exit || t->process->is_killed || t->is_signalled || alarm_is_due(t);
+    return t->must_exit || t->process->fatal_signal || t->is_signalled || alarm_is_due(t);
 }
 
 bool signals_are_fatal(const struct task *t)
@@ -53,12 +55,15 @@ void signals_wait(struct task *t, uint64_t until_us)
     fiber_wait(t, t->alarm_us > clock_us && t->alarm_us < until_us ? t->alarm_us : until_us);
 }
 
+/* Either signal gives each thread a SIGKILL, but that is gone once the thread begins to exit. */
 void task_kill(struct task *t)
 {
     struct task_group *process = t->process;
     if (process->threads == 0)
         return;
-    process->is_killed = true;
+    if (!process->fatal_signal)
+        process->fatal_signal =
+            (int)RANDOM_ONE_OF("fatal signal", (uint64_t)process->id, SIGKILL, SIGTERM);
     list_for_each_entry (struct task, thread, &kernels[t->node].tasks, link) {
         if (thread->process != process || thread->phase >= TASK_EXITS)
             continue;

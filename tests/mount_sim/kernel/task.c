@@ -8,6 +8,7 @@
 #include "kernel/open_files.h"
 #include "kernel/signals.h"
 #include "machine/fiber.h"
+#include "machine/random.h"
 #include "schedule/outcome.h"
 
 enum {
@@ -136,6 +137,7 @@ static void kill_other_threads(const struct task *t)
     }
 }
 
+/* Later point releases of 6.1 and 6.12 close the descriptors before they lock /proc out. */
 int sys_exec(struct task *t)
 {
     if (t->id != t->process->id)
@@ -146,8 +148,11 @@ int sys_exec(struct task *t)
         signals_wait(t, NEVER);
     if (signals_are_fatal(t))
         return signals_leave(t, -EINTR);
+    if (random_chance("exec closes first", (uint64_t)t->id, 2))
+        open_files_close(t, true);
     t->phase = TASK_EXECUTES;
     open_files_close(t, true);
+    fiber_preempt();
     t->phase = TASK_LIVES;
     fiber_wake(&t->phase);
     return signals_leave(t, 0);

@@ -70,9 +70,9 @@ struct task_group {
     uid_t user;
     gid_t group;
     struct task_obstacles obstacles;
-    int threads;     /* that have not given up the descriptors */
-    bool has_exited; /* all its threads have */
-    bool is_killed;  /* by a signal, not by its own exit_group(2) */
+    int threads;      /* that have not given up the descriptors */
+    bool has_exited;  /* all its threads have */
+    int fatal_signal; /* that has killed it, or 0 */
 };
 
 enum task_phase {
@@ -109,7 +109,10 @@ struct task *task_spawn(int node, uid_t user, gid_t group);
 /* NULL if there is none. A zombie is found. */
 struct task *task_find(pid_t id);
 
-/* SIGKILL for its whole process. A request that the daemon has read is still waited for. */
+/*
+ * SIGKILL or an unhandled SIGTERM, by chance, for its whole process. A request that the daemon has
+ * read is still waited for.
+ */
 void task_kill(struct task *t);
 
 /* A signal with a handler, without SA_RESTART. It has no effect between system calls. */
