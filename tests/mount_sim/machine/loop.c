@@ -3,6 +3,7 @@
  * loop.c - the part of libuv that the node's loop and the mount use, on fibers and simulated time.
  *
  * An iteration has libuv's phases: timers, idle and prepare handles, the poll, and closed handles.
+ * libuv counts whole milliseconds, so a timer may expire up to one early.
  * The poll serves what is ready in a random order. Work runs on a fiber of its own.
  *
  * The program is not linked with libuv, so a function that is missing here is an error of the link.
@@ -105,7 +106,8 @@ int uv_timer_start(uv_timer_t *timer, uv_timer_cb run, uint64_t ms, uint64_t rep
 {
     set_active(timer, true);
     timer->timer_cb = run;
-    watcher_of(timer)->due_us = clock_us + ms * MS + 1; /* never within the present phase */
+    /* Never within the present phase. */
+    watcher_of(timer)->due_us = max_of((clock_us / MS + ms) * MS, clock_us + 1);
     watcher_of(timer)->repeat_us = repeat_ms * MS;
     return 0;
 }
@@ -117,7 +119,7 @@ int uv_timer_stop(uv_timer_t *timer)
 
 uint64_t uv_timer_get_due_in(const uv_timer_t *timer)
 {
-    return excess_of(watcher_of(timer)->due_us, clock_us) / MS;
+    return excess_of(watcher_of(timer)->due_us / MS, clock_us / MS);
 }
 
 int uv_idle_init(uv_loop_t *uv, uv_idle_t *idle)
@@ -305,13 +307,21 @@ static void await_events(struct loop *loop)
         fiber_sleep(0);
 }
 
+/* An error stops the handle, so it is reported only once. */
+static void serve_poll(struct watcher *w)
+{
+    uv_poll_t *poll = (uv_poll_t *)w->handle;
+    w->is_active = !(description_poll(w->polled) & POLLERR);
+    poll->poll_cb(poll, w->is_active ? 0 : UV_EBADF, w->is_active ? UV_READABLE : 0);
+}
+
 /* NULL stands for the finished work. */
 static void serve(struct loop *loop, struct watcher *w)
 {
     if (!w) {
         finish_work(loop);
     } else if (w->is_active && w->handle->type == UV_POLL) {
-        ((uv_poll_t *)w->handle)->poll_cb((uv_poll_t *)w->handle, 0, UV_READABLE);
+        serve_poll(w);
     } else if (w->is_active) {
         w->is_sent = false;
         ((uv_async_t *)w->handle)->async_cb((uv_async_t *)w->handle);

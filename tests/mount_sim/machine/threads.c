@@ -2,14 +2,13 @@
 /*
  * threads.c - POSIX threads, mutexes, condition variables and semaphores, on fibers.
  *
- * A mutex keeps its owner where glibc does, since thread_holds() reads that. Every thread but the
- * loop's can be preempted when it unlocks one.
+ * A mutex keeps its owner where glibc does, since thread_holds() reads that. Every thread with a
+ * name can be preempted when it unlocks one.
  */
 #include <errno.h>
 #include <limits.h>
 #include <pthread.h>
 #include <semaphore.h>
-#include <string.h>
 
 #include "machine/fiber_state.h"
 #include "machine/random.h"
@@ -46,7 +45,7 @@ WRAP(int, pthread_setname_np, pthread_t thread, const char *name)
 {
     struct fiber *fiber = fiber_of(thread);
     fiber->who = random_key(name, (uint64_t)fiber->daemon->node);
-    fiber->is_preemptible = strcmp(name, "loop") != 0;
+    fiber->is_preemptible = true;
     return 0;
 }
 
