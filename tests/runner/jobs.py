@@ -60,6 +60,7 @@ fi\n"""
 OLD_KERNEL = "-m old_kernel $(grep -rl --include 'test_*.py' old_kernel tests/e2e)"
 FILE_TESTS = """tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix,special_reads}.py \\
     tests/e2e/consistency/test_{barriers,coherence,reading}.py tests/e2e/locks/test_{locks,callers}.py \\
+    tests/e2e/tools/test_simulated_kernel.py \\
     tests/e2e/storage/test_stalls.py::test_the_event_loop_runs_while_a_real_disk_is_stopped \\
     tests/e2e/locks/test_fencing.py::test_a_job_that_outlives_its_daemon_changes_nothing"""
 
