@@ -5,8 +5,10 @@
 #include <errno.h>
 #include <fcntl.h>
 
+#include "cluster/restarts.h"
 #include "oracle/deadlines.h"
 #include "oracle/delays.h"
+#include "oracle/excuses.h"
 #include "oracle/holders.h"
 #include "oracle/translation.h"
 
@@ -233,6 +235,13 @@ static bool is_shared(const struct name_group *group, const struct use *use)
     return false;
 }
 
+static bool has_forgotten_its_base(const struct use *use)
+{
+    return restarts_crashed_between(use->call->node, use->call->file->opened_us,
+                                    use->first_write->call->end.us) &&
+           excused("idle-rewrite-at-crash");
+}
+
 /* Its node has not seen, or cannot tell, what another has done since its truncation. */
 static bool may_erase(const struct name_group *group, const struct action *write)
 {
@@ -280,5 +289,5 @@ void group_translate(struct name_group *group)
         use->is_inseparable = deadlines_keep_deferred(group, use);
     }
     uses_for_each (use, group)
-        use->is_shared = use->is_whole && is_shared(group, use);
+        use->is_shared = use->is_whole && (is_shared(group, use) || has_forgotten_its_base(use));
 }

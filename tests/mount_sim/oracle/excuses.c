@@ -48,6 +48,8 @@ static const struct excuse {
     {"copy-refused", "posix.md",
      "can fail with EINVAL if its source has changed since it was opened, or the daemon has "
      "crashed"},
+    {"idle-rewrite-at-crash", "nodes.md",
+     "It goes on, but overwrites instead of replacing what others have written since."},
     {"opener-closes-first", "posix.md",
      "The opener's close(2) or exit can count as the last close, although a child still has the "
      "descriptor."},

@@ -60,6 +60,8 @@ static bool is_change(const struct call *call, const struct call_request *reques
     case FUSE_SETLK:
     case FUSE_SETLKW:
         return false;
+    case FUSE_WRITE: /* also that of a transaction which only reads */
+        return true;
     case FUSE_OPEN:
         return (call->flags & O_TRUNC) && (call->flags & O_ACCMODE) != O_WRONLY;
     default:

@@ -203,8 +203,7 @@ static void generate(void)
 }
 
 static const char *const reaches[] = {
-    "excuse: private-copy",
-    NULL,
+    "excuse: private-copy", "rmdir: ENOTEMPTY", "rename: EEXIST", "open: EACCES", NULL,
 };
 
 const struct workload names_workload = {"names", generate, reaches};

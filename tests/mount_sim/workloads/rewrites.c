@@ -269,6 +269,9 @@ static void generate(void)
 
 static const char *const reaches[] = {
     "excuse: rewrite-restores",
+    "excuse: first-write-erases",
+    "excuse: value-at-crash",
+    "copy: ETIMEDOUT",
     NULL,
 };
 

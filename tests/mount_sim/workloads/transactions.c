@@ -90,6 +90,7 @@ static void generate(void)
 static const char *const reaches[] = {
     "txn: ECANCELED",
     "txn: ETIMEDOUT",
+    "excuse: truncation-dropped",
     NULL,
 };
 
