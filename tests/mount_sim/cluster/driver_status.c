@@ -11,7 +11,7 @@
 #include "machine/random.h"
 #include "node/status/texts.h"
 
-enum { LEASE_PERIOD_US = 16 * MS, FREE_BYTES = 1 << 30 };
+enum { LEASE_PERIOD_US = 16 * MS, FREE_BYTES = 1 << 30, LITTLE_FREE_BYTES = 60 << 20 };
 
 /* A node has a read lease in one of so many periods; 0: in none. */
 static unsigned leased_one_in;
@@ -97,7 +97,7 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
 uint64_t texts_free_bytes(void *ctx)
 {
     (void)ctx;
-    return full_disks ? 0 : FREE_BYTES;
+    return full_disks ? 0 : host_current()->is_disk_nearly_full ? LITTLE_FREE_BYTES : FREE_BYTES;
 }
 
 /* ---- raft/net/net.h: the driver is its own net ---- */

@@ -19,6 +19,7 @@ struct host {
     char mountpoint[HOST_MOUNTPOINT_BYTES];
     struct node_options options;
     bool is_eager; /* as in cluster_options */
+    bool is_disk_nearly_full;
     bool has_store;
     const char *mounted_at; /* of its last mount */
     uint64_t boot;          /* of the last daemon that has had a leader */

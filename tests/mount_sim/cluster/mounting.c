@@ -5,7 +5,9 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "cluster/event.h"
 #include "cluster/host.h"
+#include "fuse/inotify/relay.h"
 #include "fuse/mountpoint.h"
 #include "kernel/kernel.h"
 #include "machine/fiber.h"
@@ -69,4 +71,10 @@ WRAP(int, guard_open_fusectl, void)
 /* The kernel's model has no inotify. */
 WRAP(void, relay_start, struct mount *mount, bool read_only, bool is_private)
 {
+}
+
+WRAP(void, relay_note_snapshot, struct relay *relay, bool any_version)
+{
+    event_raise(fiber_node(), NULL, "alerts", "watchers");
+    __real_relay_note_snapshot(relay, any_version);
 }

@@ -123,6 +123,7 @@ static void attributes(struct task *t)
     make_file(t, "a");
     const int fd = CALL(sys_open(t, "a", O_WRONLY, 0));
     CALL(sys_stat(t, "absent", &st));
+    CALL(sys_statfs(t, "a"));
     CALL(sys_truncate(t, "a", 5));
     CALL(sys_stat(t, "a", &st) + st.st_size);
     CALL(sys_ftruncate(t, fd, 2));

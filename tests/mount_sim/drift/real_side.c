@@ -183,6 +183,7 @@ REAL(ssize_t, sys_copy_file_range, copy_file_range(from_fd, NULL, to_fd, NULL, b
 REAL(int, sys_stat, stat(real(path), out), const char *path, struct stat *out)
 REAL(int, sys_lstat, lstat(real(path), out), const char *path, struct stat *out)
 REAL(int, sys_fstat, fstat(fd, out), int fd, struct stat *out)
+REAL(int, sys_statfs, statfs(real(path), &(struct statfs){0}), const char *path)
 REAL(int, sys_truncate, truncate(real(path), size), const char *path, off_t size)
 REAL(int, sys_ftruncate, ftruncate(fd, size), int fd, off_t size)
 REAL(int, sys_chmod, chmod(real(path), mode), const char *path, mode_t mode)

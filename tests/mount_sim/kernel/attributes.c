@@ -70,6 +70,19 @@ int sys_fstat(struct task *t, int fd, struct stat *out)
     return act_on_descriptor(t, SYS_fstat, fd, get_attributes, out);
 }
 
+static int ask_for_space(struct task *t, struct dentry *dentry, void *ctx)
+{
+    (void)ctx;
+    struct fuse_statfs_out out;
+    struct kernel_request *r = kernel_inode_request(dentry->inode, FUSE_STATFS, NULL, 0);
+    return kernel_request_call(t, r, &out, sizeof(out));
+}
+
+int sys_statfs(struct task *t, const char *path)
+{
+    return act_on_path(t, SYS_statfs, path, ask_for_space, NULL);
+}
+
 /* ---- SETATTR ---- */
 
 /* By the attributes that the kernel has. */

@@ -56,6 +56,7 @@ ssize_t sys_copy_file_range(struct task *t, int from_fd, int to_fd,
 int sys_stat(struct task *t, const char *path, struct stat *out);
 int sys_lstat(struct task *t, const char *path, struct stat *out);
 int sys_fstat(struct task *t, int fd, struct stat *out);
+int sys_statfs(struct task *t, const char *path); /* without its answer */
 int sys_truncate(struct task *t, const char *path, off_t size);
 int sys_ftruncate(struct task *t, int fd, off_t size);
 int sys_chmod(struct task *t, const char *path, mode_t mode);

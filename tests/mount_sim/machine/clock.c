@@ -3,6 +3,7 @@
 
 #include <unistd.h>
 
+#include "machine/daemon.h"
 #include "machine/fiber.h"
 #include "machine/wrap.h"
 #include "schedule/outcome.h"
@@ -12,6 +13,7 @@ enum { MOST_READS = 10 * 1000 * 1000 }; /* at one instant */
 #define EPOCH_US (UINT64_C(1800000000) * SECOND) /* of CLOCK_REALTIME */
 
 uint64_t clock_us = UINT64_C(1000) * SECOND;
+uint64_t clock_ahead_us[NODES];
 
 static uint64_t us_of(const struct timespec *time)
 {
@@ -37,6 +39,8 @@ WRAP(int, clock_gettime, clockid_t clock, struct timespec *out)
 {
     check_for_spinning();
     uint64_t us = clock == CLOCK_REALTIME ? EPOCH_US + clock_us : clock_us;
+    if (clock == CLOCK_REALTIME && daemon_current())
+        us += clock_ahead_us[fiber_node()];
     if (clock == CLOCK_THREAD_CPUTIME_ID || clock == CLOCK_PROCESS_CPUTIME_ID)
         us = 0;
     *out =

@@ -134,6 +134,7 @@ static void translate_write(struct name_group *group, struct use *use, const str
     if (!use->first_write)
         use->first_write = action;
     use->last_write = action;
+    use->ends_emptied = false;
     confirm_deferred(use, call);
 }
 
@@ -145,10 +146,11 @@ static void translate_resizing(struct name_group *group, struct use *use, const 
     if (!action)
         return;
     action->offset = call->length;
+    use->ends_emptied = does == DOES_EMPTY;
+    use->is_rewrite |= call->file && does == DOES_EMPTY && !(use->call->flags & O_APPEND) &&
+                       (!use->first_write || use->first_write->is_in_doubt);
     if (!allocates)
         use->written = value_resized(use->written, (size_t)call->length);
-    use->is_rewrite |= call->file && does == DOES_EMPTY && !(use->call->flags & O_APPEND) &&
-                       (!use->first_write || !use->written);
     confirm_deferred(use, call);
 }
 
@@ -284,8 +286,8 @@ void group_translate(struct name_group *group)
         complete_deferred(group, use);
         if (!use->is_certain || topics_disturb(use->call->file))
             continue;
-        use->is_whole = deadlines_keep_rewrite(group, use, use->first_write);
-        use->is_prompt = deadlines_keep_rewrite(group, use, NULL);
+        use->is_whole = !use->ends_emptied && deadlines_keep_rewrite(group, use, use->first_write);
+        use->is_prompt = !use->ends_emptied && deadlines_keep_rewrite(group, use, NULL);
         use->is_inseparable = deadlines_keep_deferred(group, use);
     }
     uses_for_each (use, group)

@@ -56,6 +56,7 @@ struct use {
     const struct call *call; /* the open, or that call */
     int name;                /* in the group */
     bool is_rewrite;
+    bool ends_emptied; /* by ftruncate(2), so no write completes its value */
     bool is_whole;  /* a rewrite without an error that has kept its limits since its first write */
     bool is_prompt; /* and since its open */
     bool is_shared; /* meanwhile, something has changed the file that is no whole rewrite */

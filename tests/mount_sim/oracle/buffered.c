@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/number.h"
+#include "cluster/host.h"
 #include "cluster/restarts.h"
 #include "oracle/buffered_promises.h"
 #include "oracle/buffered_verdicts.h"
@@ -22,7 +23,7 @@
 #include "schedule/schedule.h"
 
 /* A node needs a moment to notice that a fault has ended. */
-enum { RECOVERY_US = 500 * MS };
+enum { RECOVERY_US = 500 * MS, STEP_US = 50 * MS };
 
 /* ---- What a loss takes away ---- */
 
@@ -56,6 +57,23 @@ static enum fate fate(const struct call *call)
 
 /* ---- Errors ---- */
 
+/* A wait for a writer fails only after a whole timeout, to which any node's faults can add. */
+static bool has_waited_long(const struct call *call)
+{
+    const uint64_t timeout_us = (uint64_t)hosts[call->node].options.timeout_ms * MS;
+    const struct call *first = call->kind == CALL_CLOSE ? call->file->open : call;
+    uint64_t troubled_us = RECOVERY_US;
+    for (uint64_t us = excess_of(first->begin.us, timeout_us + SECOND); us <= call->end.us;
+         us += STEP_US) {
+        bool is_troubled = false;
+        for (int node = 0; node < NODES; node++)
+            is_troubled |= cluster_was_troubled(node, us, us + STEP_US) ||
+                           restarts_paused_between(node, us, us + STEP_US);
+        troubled_us += is_troubled ? STEP_US : 0;
+    }
+    return troubled_us >= timeout_us;
+}
+
 static bool waits_for_writer(const struct call *call)
 {
     const uint64_t from_us = excess_of(call->begin.us, RECOVERY_US);
@@ -66,7 +84,7 @@ static bool waits_for_writer(const struct call *call)
             continue;
         if (cluster_was_troubled(grant->node, from_us, call->end.us) ||
             restarts_paused_between(grant->node, from_us, call->end.us))
-            return true;
+            return has_waited_long(call);
     }
     return false;
 }
@@ -91,9 +109,38 @@ static bool may_use_lost_name(const struct call *call)
 static bool has_quota(const struct call *change)
 {
     list_for_each_entry (const struct call, call, &history.calls, link)
-        if (strcmp(call->name, "set-volume") == 0 && call->begin.order < change->end.order &&
+        if (strcmp(call->name, "set-volume") == 0 && !strstr(call->data, "buffered=") &&
+            call->begin.order < change->end.order &&
             buffered_volume_of(call->path) == buffered_volume_of(change->path))
             return true;
+    return false;
+}
+
+/* A fence reaches no further than the processes that have this first ancestor in common. */
+static bool are_related(const struct process_record *a, const struct process_record *b)
+{
+    while (a->parent)
+        a = a->parent;
+    return history_descends(b, a);
+}
+
+/* Whether a relative has locked; with `is_rival`, any process of another node. */
+static bool has_locked(const struct call *call, bool is_rival)
+{
+    list_for_each_entry (const struct call, lock, &history.calls, link)
+        if (lock->kind == CALL_LOCK && lock->begin.order < call->end.order &&
+            (is_rival ? lock->node != call->node : are_related(lock->process, call->process)))
+            return true;
+    return false;
+}
+
+static bool is_fenced_by_loss(const struct call *call)
+{
+    list_for_each_entry (const struct loss, loss, &losses, link)
+        list_for_each_entry (const struct process_record, process, &history.processes, link)
+            if (loss->grant && loss->node == call->node && loss->at.order < call->end.order &&
+                are_related(process, call->process) && verdict_is_victim(loss, process) != TRUTH_NO)
+                return has_locked(call, false);
     return false;
 }
 
@@ -102,7 +149,9 @@ static bool explains(const struct call *call)
     const char *row;
     switch (-call->result) {
     case EIO:
-        return verdict_of(call, &row) != TRUTH_NO && excused(row);
+        if (verdict_of(call, &row) != TRUTH_NO)
+            return excused(row);
+        return call_may_change(call) && is_fenced_by_loss(call) && excused("victim-loses-locks");
     case EROFS:
         return call_may_change(call) && waits_for_writer(call) && excused("writer-unreachable");
     case ETIMEDOUT:
@@ -120,28 +169,12 @@ static bool explains(const struct call *call)
 
 /* ---- Who is told ---- */
 
-static bool may_lose_locks(const struct process_record *session, const struct call *call)
-{
-    list_for_each_entry (const struct loss, loss, &losses, link)
-        list_for_each_entry (const struct process_record, process, &history.processes, link)
-            if (loss->node == call->node && history_session(process, loss->at) == session &&
-                verdict_is_victim(loss, process) != TRUTH_NO)
-                return true;
-    return restarts_crashed_between(call->node, 0, call->end.us);
-}
-
 /* The fence's errors are another topic's. */
 static bool may_be_fenced(const struct call *call)
 {
-    const struct process_record *session = history_session(call->process, call->begin);
-    bool has_locked = false, has_rival = false;
-    list_for_each_entry (const struct call, lock, &history.calls, link) {
-        if (lock->kind != CALL_LOCK || lock->begin.order > call->end.order)
-            continue;
-        has_locked |= history_session(lock->process, lock->begin) == session;
-        has_rival |= lock->node != call->node;
-    }
-    return has_locked && (has_rival || may_lose_locks(session, call));
+    const bool has_cause =
+        has_locked(call, true) || restarts_crashed_between(call->node, 0, call->end.us);
+    return is_fenced_by_loss(call) || (has_cause && has_locked(call, false));
 }
 
 static void check_verdict(const struct call *call)

@@ -73,7 +73,8 @@ void buffered_changes_note_report(const char *line)
     struct loss *loss = memory_alloc(sizeof(*loss));
     *loss = (struct loss){.node = fiber_node(),
                           .volume_id = (uint32_t)strtoul(line + strlen(start), NULL, 10),
-                          .at = history_now()};
+                          .at = history_now(),
+                          .is_by_damage = strstr(line, "is damaged") != NULL};
     list_push_back(&losses, &loss->link);
     event_raise(loss->node, NULL, "reports", "loss");
 }
@@ -84,6 +85,15 @@ struct moment losses_began_on(int node)
         if (loss->node == node)
             return loss->at;
     return NOT_YET;
+}
+
+bool call_meets_queue(const struct call *call)
+{
+    list_for_each_entry (const struct accepted_change, change, &accepted_changes, link)
+        if (change->grant->node == call->node && change->at.order < call->end.order &&
+            change->shown_us >= call->begin.us)
+            return true;
+    return false;
 }
 
 /* ---- Volumes ---- */
@@ -129,8 +139,10 @@ static void note_batch(struct grant *grant, const struct log_entry *batch)
     raise_to(&grant->landed, batch->command.size);
     list_for_each_entry (struct accepted_change, change, &accepted_changes, link)
         if (change->delegation == batch->command.ticket && change->seq <= batch->command.size &&
-            change_is_lost(change))
+            change_is_lost(change)) {
             change->committed_us = batch->committed_us;
+            change->shown_us = batch->applied_us[grant->node];
+        }
 }
 
 static bool ends(const struct command *c, const struct grant *grant)
@@ -186,13 +198,24 @@ static void match_report(struct loss *loss)
         if (change->grant->node == loss->node && change->at.order < loss->at.order &&
             change->grant->take->command.uid == loss->volume_id)
             last = grant_of(change->delegation);
-    if (restarts_unmounted_between(loss->node, loss->at.us, loss->at.us)) {
-        list_remove(&loss->link);
-    } else if (last && last->first_lost) {
+    if (last && last->first_lost) {
         loss->grant = last;
         if (!moment_has_come(last->undone))
             last->undone = loss->at;
+    } else if (restarts_unmounted_between(loss->node, loss->at.us, loss->at.us)) {
+        list_remove(&loss->link); /* a stop has given up on a batch that has landed */
     }
+}
+
+/* Without a report, a queue has ended with its mount, or has never had that change. */
+static void settle(struct grant *grant)
+{
+    const struct accepted_change *first = grant->first_lost;
+    grant->unmounted_us = first ? unmounted_us(grant->node, first->at.us) : NEVER;
+    if (first && !first->is_certain && !moment_has_come(grant->undone))
+        grant->first_lost = NULL;
+    else if (grant->unmounted_us < grant->undone.us)
+        grant->undone = moment_at(grant->unmounted_us);
 }
 
 void buffered_changes_prepare(void)
@@ -210,10 +233,9 @@ void buffered_changes_prepare(void)
     }
     list_for_each (link, &losses)
         match_report(list_entry(link, struct loss, link));
-    list_for_each_entry (struct grant, grant, &grants, link) {
-        const uint64_t us =
-            grant->first_lost ? unmounted_us(grant->node, grant->first_lost->at.us) : NEVER;
-        if (us < grant->undone.us)
-            grant->undone = moment_at(us);
-    }
+    list_for_each_entry (struct grant, grant, &grants, link)
+        settle(grant);
+    list_for_each_entry (struct accepted_change, change, &accepted_changes, link)
+        if (change_is_lost(change))
+            change->shown_us = change->grant->undone.us;
 }

@@ -28,6 +28,7 @@ struct grant {
     /* NULL: none is lost. Until `undone`, the writer shows them, and nothing later lands. */
     const struct accepted_change *first_lost;
     struct moment undone;
+    uint64_t unmounted_us; /* when the next mount has taken the place of theirs; or NEVER */
 };
 
 struct accepted_change {
@@ -40,15 +41,17 @@ struct accepted_change {
     struct moment at;
     bool is_certain;       /* false: its daemon was killed in the midst of accepting it */
     uint64_t committed_us; /* NEVER: it is lost */
+    uint64_t shown_us;     /* when its node's store has shown that commit, or the loss */
 };
 
-/* One that a mount has survived. If the daemon crashes then, the next one may report it again. */
+/* One that a daemon has reported. If the daemon crashes then, the next one may report it again. */
 struct loss {
     struct list_link link;
     int node;
     uint32_t volume_id;
     const struct grant *grant; /* NULL: nothing is lost */
     struct moment at;
+    bool is_by_damage; /* of a spool, so that its makers are unknown */
 };
 
 /* Each list is in the order of time. */
@@ -64,6 +67,9 @@ static inline bool change_is_lost(const struct accepted_change *change)
 {
     return change->committed_us == NEVER;
 }
+
+/* Whether its node has had a queue at some time during the call. */
+bool call_meets_queue(const struct call *call);
 
 /* The path of the volume that is buffered at the start and has this path, also as its root. */
 const char *buffered_volume_of(const char *path);

@@ -120,8 +120,7 @@ static struct telling look_back(const struct loss *loss, const struct call *next
             t.earliest_us = min_of(t.earliest_us, max_of(call->begin.us, loss->at.us));
         if (heard == TRUTH_YES)
             t.latest_us = min_of(t.latest_us, call->end.us);
-        if (verdict_syncs(loss, call))
-            t.has_synced = truth_or(t.has_synced, heard);
+        t.has_synced = truth_or(t.has_synced, truth_and(heard, verdict_syncs(loss, call)));
     }
     return t;
 }
@@ -131,9 +130,9 @@ static enum truth job_fails(const struct loss *loss, const struct call *call,
 {
     const struct telling t = look_back(loss, call, job, sole);
     enum truth is_over = t.has_synced, is_spared = job == sole ? TRUTH_NO : t.is_sole_maker_told;
-    if (!verdict_syncs(loss, call))
-        is_over = truth_or(is_over, truth_of(excess_of(call->end.us, t.earliest_us) >= FAILING_US,
-                                             excess_of(call->begin.us, t.latest_us) > FAILING_US));
+    const enum truth is_late = truth_of(excess_of(call->end.us, t.earliest_us) >= FAILING_US,
+                                        excess_of(call->begin.us, t.latest_us) > FAILING_US);
+    is_over = truth_or(is_over, truth_and(is_late, truth_not(verdict_syncs(loss, call))));
     if (job != session_of(call) && job->exiting.order < call->end.order) /* and is forgotten */
         is_over = truth_and(is_over, TRUTH_MAYBE);
     if (is_hit_again(loss, session_of(call), 0, loss->at.order)) /* by further makers */
@@ -145,8 +144,8 @@ enum truth jobs_fail(const struct loss *loss, const struct call *call)
 {
     const struct process_record *sole;
     const enum truth hit = is_hit(loss, session_of(call), &sole);
-    if (hit != TRUTH_YES)
-        return hit;
+    if (hit != TRUTH_YES || loss->is_by_damage)
+        return loss->is_by_damage ? TRUTH_MAYBE : hit;
     const struct jobs jobs = jobs_of(loss, call);
     enum truth least = TRUTH_YES, most = TRUTH_NO;
     for (int i = 0; i < jobs.count; i++) {

@@ -73,7 +73,9 @@ bool call_may_recall(const struct call *call, const char *volume)
         return !call->path;
     if (is_named(call, "statfs") && schedule_name(history.schedule, call->path))
         return false;
-    return !is_exempt(call, volume) && (is_linearizable(call) || has_locked(call->node, call->end));
+    const bool is_local = history.schedule->cluster.consistency == CONSISTENCY_LOCAL;
+    return !is_exempt(call, volume) &&
+           (!is_local || call_may_change(call) || has_locked(call->node, call->end));
 }
 
 /* ---- Durability ---- */
@@ -188,7 +190,10 @@ static uint64_t silence_us(int writer, int leader, uint64_t from_us)
     return until_us - from_us;
 }
 
-/* 0: a forced election may have come between the decision and its entry. */
+/*
+ * A leader that is deposed and soon elected again may not be told of it. 0: a forced election may
+ * have come between the decision and its entry.
+ */
 static uint64_t elected_us(const struct log_entry *entry)
 {
     const struct fault_record *record;
@@ -198,7 +203,7 @@ static uint64_t elected_us(const struct log_entry *entry)
     uint64_t index = entry->raft.index;
     while (log_entry(index - 1)->raft.term == entry->raft.term)
         index--;
-    return log_entry(index)->committed_us;
+    return log_entry(index)->committed_us - 2 * RAFT_DRIVER_ELECTION_US;
 }
 
 /* The last heartbeat has come a little before the fault. */
@@ -229,7 +234,7 @@ static bool was_wanted(const struct grant *grant, int node, uint64_t until_us)
 static void check_lost(const struct grant *grant)
 {
     const struct accepted_change *first = grant->first_lost;
-    if (!first || !first->is_certain)
+    if (!first)
         return;
     if (!moment_has_come(grant->undone))
         fail("n%d has lost buffered changes, and does not report it", grant->node + 1);

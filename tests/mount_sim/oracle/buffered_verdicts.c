@@ -8,6 +8,7 @@
 
 #include "cluster/restarts.h"
 #include "oracle/buffered_promises.h"
+#include "schedule/schedule.h"
 
 enum {
     TICK_US = 10 * MS,
@@ -29,12 +30,12 @@ enum truth verdict_was_running(const struct loss *loss, const struct process_rec
 /* A removed file is a private copy, which belongs to no volume. */
 static bool may_be_removed(const struct open_record *file, struct moment at)
 {
+    const char *path = file->open->path;
     list_for_each_entry (const struct call, call, &history.calls, link)
         if (call_removes(call) && call->begin.order < at.order &&
             (call->end.order > file->open->begin.order || call->result < 0) &&
-            (!call->new_path || strcmp(call->new_path, file->open->path) == 0 ||
-             strcmp(call->path, file->open->path) == 0) &&
-            buffered_volume_of(call->path) == buffered_volume_of(file->open->path))
+            (strcmp(call->path, path) == 0 ||
+             (call->new_path && strcmp(call->new_path, path) == 0)))
             return true;
     return false;
 }
@@ -58,9 +59,19 @@ static enum truth had_descriptor(const struct loss *loss, const struct call *clo
                               close->begin.order > loss->at.order && is_surveyed));
 }
 
+/* Where descriptors cannot be read, a file counts as open in its opener. */
+static bool may_count_as_open(const struct loss *loss, const struct call *open)
+{
+    const bool is_hidden = open->process->obstacles.visibility != TASK_VISIBLE;
+    return call_overlaps(open, loss->at, loss->at) ||
+           (is_hidden && is_old(loss, open->file) != TRUTH_NO);
+}
+
 enum truth verdict_is_victim(const struct loss *loss, const struct process_record *process)
 {
-    enum truth is = TRUTH_NO;
+    enum truth is = truth_of(loss->is_by_damage, true);
+    if (process->obstacles.visibility == TASK_FOREIGN) /* it counts as "one other process" */
+        return TRUTH_NO;
     list_for_each_entry (const struct accepted_change, change, &accepted_changes, link)
         if (change->grant == loss->grant && change_is_lost(change) && change->maker == process)
             is = truth_or(is, truth_of(true, change->is_certain));
@@ -68,16 +79,30 @@ enum truth verdict_is_victim(const struct loss *loss, const struct process_recor
         if (call->process == process && call->kind == CALL_CLOSE)
             is = truth_or(is, had_descriptor(loss, call));
         else if (call->process == process && call->kind == CALL_OPEN && is_there(loss, call->path))
-            is = truth_or(is, truth_of(call_overlaps(call, loss->at, loss->at), false));
+            is = truth_or(is, truth_of(may_count_as_open(loss, call), false));
     }
     return truth_and(is, verdict_was_running(loss, process));
 }
 
 /* ---- Calls ---- */
 
-bool verdict_syncs(const struct loss *loss, const struct call *call)
+/* Whether the file or directory was open at the loss, and may no longer exist. */
+static bool may_be_gone(const struct loss *loss, const struct call *call)
 {
-    return call->kind == CALL_FSYNC && is_there(loss, call->path);
+    const struct call *open = call->file->open;
+    return open->begin.order < loss->at.order &&
+           (may_be_removed(call->file, call->end) ||
+            (is_there(loss, open->path) && !schedule_name(history.schedule, open->path)));
+}
+
+enum truth verdict_syncs(const struct loss *loss, const struct call *call)
+{
+    if (call->kind != CALL_FSYNC || !is_there(loss, call->path))
+        return TRUTH_NO;
+    bool is_gone = may_be_removed(call->file, call->end);
+    list_for_each_entry (const struct loss, any, &losses, link)
+        is_gone |= any->grant && may_be_gone(any, call);
+    return truth_of(true, !is_gone);
 }
 
 /* Whether it is "a change, fsync or unlock in the volume, or a removal elsewhere". */
@@ -85,6 +110,8 @@ static enum truth is_exposed(const struct loss *loss, const struct call *call)
 {
     if (call_removes(call))
         return TRUTH_YES;
+    if (call->kind == CALL_FSYNC && may_be_removed(call->file, call->end))
+        return TRUTH_MAYBE; /* its volume may be unknown */
     if (!is_there(loss, call->path) || !call_may_change(call))
         return TRUTH_NO;
     if (call->kind == CALL_OPEN)
@@ -110,7 +137,8 @@ static enum truth follows(const struct loss *loss, const struct call *call)
     if (call->node != loss->node || call->end.order < loss->at.order)
         return TRUTH_NO;
     if (restarts_unmounted_between(loss->node, loss->at.us, call->end.us))
-        return TRUTH_MAYBE;
+        return truth_of(restarts_unmounted_between(loss->node, call->begin.us, call->end.us),
+                        false);
     const bool is_first_report = loss->at.order == loss->grant->undone.order;
     return truth_of(true, call->begin.order > loss->at.order ||
                               (is_first_report && waits_for_lost_change(loss, call)));
@@ -143,9 +171,10 @@ static enum truth fails_bystander(const struct loss *loss, const struct call *sy
 {
     enum truth was_told = TRUTH_NO;
     list_for_each_entry (const struct call, call, &history.calls, link)
-        if (call->process == sync->process && verdict_syncs(loss, call))
-            was_told = truth_or(
-                was_told, truth_and(verdict_precedes(call, sync), verdict_has_heard(loss, call)));
+        if (call->process == sync->process && verdict_precedes(call, sync) != TRUTH_NO)
+            was_told = truth_or(was_told, truth_and(truth_and(verdict_precedes(call, sync),
+                                                              verdict_syncs(loss, call)),
+                                                    verdict_has_heard(loss, call)));
     if (sync->begin.order < loss->at.order &&
         !restarts_paused_between(sync->node, sync->begin.us, sync->end.us))
         was_told = TRUTH_NO;
@@ -161,7 +190,7 @@ static enum truth is_unreported(const struct loss *loss, const struct call *sync
             truth_and(verdict_precedes(call, sync), verdict_has_heard(loss, call));
         if (heard == TRUTH_NO)
             continue;
-        const bool is_its = verdict_syncs(loss, call) ||
+        const bool is_its = verdict_syncs(loss, call) == TRUTH_YES ||
                             verdict_is_victim(loss, call->process) == TRUTH_YES ||
                             jobs_fail(loss, call) == TRUTH_YES;
         is_reported = truth_or(is_reported, truth_and(heard, truth_of(true, is_its)));
@@ -174,7 +203,8 @@ static enum truth is_unreported(const struct loss *loss, const struct call *sync
 /* Whether a victim has lost the lock that the unlock's descriptor had. */
 static enum truth has_lost_lock(const struct loss *loss, const struct call *unlock)
 {
-    enum truth has = TRUTH_NO;
+    enum truth has = truth_of(
+        restarts_crashed_between(loss->node, unlock->file->opened_us, unlock->end.us), false);
     const struct call *last = NULL;
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (call->file != unlock->file || call == unlock || call->begin.order > unlock->begin.order)
@@ -229,6 +259,8 @@ static void judge_by_loss(struct verdict *v, const struct loss *loss, const stru
                 truth_and(applies, truth_of(open->begin.order < loss->at.order,
                                             open->end.order < loss->at.order)));
     }
+    if (call->kind == CALL_FSYNC && may_be_gone(loss, call))
+        add_row(v, "no-longer-exists", TRUTH_MAYBE);
     if (call_unlocks(call) && !is_there(loss, call->path))
         judge_unlock_elsewhere(v, loss, applies, call);
     const enum truth exposed = truth_and(applies, is_exposed(loss, call));
@@ -237,9 +269,10 @@ static void judge_by_loss(struct verdict *v, const struct loss *loss, const stru
     add_row(v, "victim", truth_and(exposed, verdict_is_victim(loss, call->process)));
     add_row(v, "old-descriptor", truth_and(exposed, is_old(loss, call->file)));
     add_row(v, "job", truth_and(exposed, jobs_fail(loss, call)));
-    if (verdict_syncs(loss, call)) {
-        add_row(v, "bystander", truth_and(exposed, fails_bystander(loss, call)));
-        add_row(v, "unreported-loss", truth_and(exposed, is_unreported(loss, call)));
+    const enum truth syncs = truth_and(exposed, verdict_syncs(loss, call));
+    if (syncs != TRUTH_NO) {
+        add_row(v, "bystander", truth_and(syncs, fails_bystander(loss, call)));
+        add_row(v, "unreported-loss", truth_and(syncs, is_unreported(loss, call)));
     }
 }
 

@@ -59,7 +59,8 @@ static inline enum truth verdict_precedes(const struct call *first, const struct
                     first->end.order < second->begin.order);
 }
 
-bool verdict_syncs(const struct loss *loss, const struct call *call);
+/* Whether it counts as an fsync in the volume. */
+enum truth verdict_syncs(const struct loss *loss, const struct call *call);
 
 /* Whether the call, if it is of such a kind, fails because of its job. */
 enum truth jobs_fail(const struct loss *loss, const struct call *call);

@@ -175,14 +175,17 @@ static bool orders(const struct action *first, const struct action *second)
     return false;
 }
 
-/* Only giving up the users' byte of a -shm file can fail as a lock does. restart_errors.c judges
- * crashes. */
+/*
+ * Only giving up the users' byte of a -shm file, or a wait for buffered changes, can fail as a lock
+ * does. restart_errors.c judges crashes.
+ */
 static void judge_unlock(const struct call *call)
 {
     const bool has_failed =
         call->result == -EROFS || call->result == -ENOSPC || call->result == -ETIMEDOUT;
     if (has_failed && !strstr(call->path, "-shm") &&
         !(call->file->open->flags & (O_CREAT | O_TRUNC)) && !buffered_volume_of(call->path) &&
+        !call_meets_queue(call) &&
         !restarts_crashed_between(call->node, call->begin.us, call->end.us))
         fail("an unlock fails: %s gives %s", call_text(call), result_text(call->result));
 }

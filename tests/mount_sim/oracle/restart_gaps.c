@@ -78,7 +78,17 @@ static bool has_dropped_queue(const struct gap *gap)
 {
     list_for_each_entry (const struct grant, grant, &grants, link)
         if (grant->node == gap->node && grant->first_lost && grant->first_lost->is_certain &&
-            grant->undone.us == gap->served_us)
+            grant->unmounted_us == gap->served_us && grant->undone.us > gap->began_us)
+            return true;
+    return false;
+}
+
+/* The queue that it had to send was lost already. */
+static bool has_found_loss(const struct gap *gap)
+{
+    list_for_each_entry (const struct loss, loss, &losses, link)
+        if (loss->node == gap->node && loss->at.us >= gap->began_us &&
+            loss->at.us <= gap->served_us)
             return true;
     return false;
 }
@@ -89,7 +99,7 @@ static void judge_exit(const struct gap *gap)
         gap->cause == GAP_STOP || (gap->cause == GAP_PLANNED_STOP && !gap->was_left_to_keeper);
     if (knows && !gap->crashes && !gap->has_failed && has_dropped_queue(gap))
         fail("a stop of n%d drops buffered changes, and exits with 0", gap->node + 1);
-    if (gap->has_failed && !was_any_troubled(gap, gap->served_us))
+    if (gap->has_failed && !was_any_troubled(gap, gap->served_us) && !has_found_loss(gap))
         fail("a stop of n%d exits with an error, although it had a quorum", gap->node + 1);
     if (gap->has_failed)
         excused("stop-drops-queue");

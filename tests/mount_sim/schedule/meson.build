@@ -18,5 +18,6 @@ schedule_sources = files(
   'steps_processes.c',
   'steps_transactions.c',
   'steps_volumes.c',
+  'steps_writers.c',
   'words.c',
 )

@@ -7,7 +7,7 @@
 
 static const struct step_type *const parts[] = {
     file_steps,   name_steps,   transaction_steps, process_steps, order_steps,
-    daemon_steps, volume_steps, lock_steps,        NULL,
+    daemon_steps, volume_steps, writer_steps,      lock_steps,    NULL,
 };
 
 const struct step_type *step_type_find(const char *name)

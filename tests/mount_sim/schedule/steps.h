@@ -47,6 +47,7 @@ extern const struct step_type process_steps[];
 extern const struct step_type order_steps[];
 extern const struct step_type daemon_steps[];
 extern const struct step_type volume_steps[];
+extern const struct step_type writer_steps[];
 extern const struct step_type lock_steps[];
 
 /* NULL: there is none. */

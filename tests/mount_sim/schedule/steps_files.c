@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* steps_files.c - the steps on descriptors and content. */
 #include <errno.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/number.h"
@@ -96,6 +97,12 @@ static int64_t write_once(struct actor *actor, int64_t slot, const char *data, s
 static int64_t step_write(struct actor *actor, const struct argument *a)
 {
     return write_once(actor, a[0].number, a[1].text, a[1].bytes);
+}
+
+static int64_t step_fill(struct actor *actor, const struct argument *a)
+{
+    const size_t bytes = (size_t)a[1].number;
+    return write_once(actor, a[0].number, memset(memory_alloc(bytes), 'x', bytes), bytes);
 }
 
 static int64_t step_write_data(struct actor *actor, const struct argument *a)
@@ -235,6 +242,7 @@ const struct step_type file_steps[] = {
     {"read-all FD [BYTES [PAUSE]]: reads until the end of the file", step_read_all,
      .arguments = {ARGUMENT_FD, ARGUMENT_COUNT, ARGUMENT_DURATION}, .optional_from = 1},
     {"write FD DATA", step_write, .arguments = {ARGUMENT_FD, ARGUMENT_TEXT}},
+    {"fill FD BYTES: writes so many", step_fill, .arguments = {ARGUMENT_FD, ARGUMENT_COUNT}},
     {"write-data FD: writes what the program has read last", step_write_data,
      .arguments = {ARGUMENT_FD}},
     {"copy FROM_FD TO_FD BYTES: copy_file_range, from an initial file that never changes",

@@ -4,10 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/text.h"
-#include "cluster/cluster.h"
-#include "fuse/mount.h"
+#include "kernel/path_walk.h"
 #include "kernel/system_calls.h"
+#include "machine/clock.h"
 #include "schedule/actor.h"
 
 enum { LINE_BYTES = 512 };
@@ -40,7 +39,9 @@ static int64_t step_set_volume(struct actor *actor, const struct argument *a)
 {
     struct stat st;
     char line[LINE_BYTES];
-    actor_begin_on_path(actor, CALL_OTHER_CHANGE, "set-volume", a[0].text);
+    struct call *call = actor_begin_on_path(actor, CALL_OTHER_CHANGE, "set-volume", a[0].text);
+    call->data = a[1].text;
+    call->data_bytes = a[1].bytes;
     const int status = sys_stat(actor->task, a[0].text, &st);
     if (status < 0)
         return actor_end(actor, status);
@@ -48,20 +49,51 @@ static int64_t step_set_volume(struct actor *actor, const struct argument *a)
     return actor_end(actor, write_request(actor->task, line));
 }
 
-/* It makes no call, since the simulated .status is empty. */
-static int64_t step_health(struct actor *actor, const struct argument *a)
+static int64_t step_statfs(struct actor *actor, const struct argument *a)
 {
-    char line[LINE_BYTES] = "";
-    struct text text = {line, sizeof(line), 0};
-    const bool has_losses = mount_describe_losses(cluster_mount(actor->task->node), &text);
-    return has_losses && strstr(line, a[0].text);
+    actor_begin_on_path(actor, CALL_OTHER_READ, "statfs", a[0].text);
+    return actor_end(actor, sys_statfs(actor->task, a[0].text));
+}
+
+/* The request with which open_by_handle_at(2) begins, if the kernel does not know the inode. */
+static int64_t step_find_handle(struct actor *actor, const struct argument *a)
+{
+    struct fuse_entry_out entry;
+    struct dentry *root;
+    uint64_t ino = 0;
+    list_for_each_entry (const struct open_record, file, &history.files, link)
+        if (strcmp(file->open->path, actor_path(actor, a[0].text)) == 0)
+            ino = file->ino;
+    if (!ino || path_walk_resolve(actor->task, "/", 0, &root) < 0)
+        return -EBADF;
+    actor_begin_on_path(actor, CALL_OTHER_READ, "find-handle", a[0].text);
+    struct kernel_request *r = kernel_request_new(root->mount, FUSE_LOOKUP, ino);
+    kernel_request_add_name(r, ".");
+    const int status = kernel_request_call(actor->task, r, &entry, sizeof(entry));
+    if (status == 0)
+        kernel_request_forget(root->mount, entry.nodeid, 1);
+    dentry_put(root);
+    return actor_end(actor, status);
+}
+
+static int64_t step_mtime_ahead(struct actor *actor, const struct argument *a)
+{
+    struct stat st;
+    actor_begin_on_path(actor, CALL_OTHER_READ, "mtime", a[0].text);
+    const int status = sys_stat(actor->task, a[0].text, &st);
+    if (status < 0)
+        return actor_end(actor, status);
+    return actor_end(actor, clock_us_at(CLOCK_REALTIME, &st.st_mtim) > clock_us + SECOND);
 }
 
 const struct step_type volume_steps[] = {
     {"sync DIRECTORY: open, fsync and close", step_sync, .arguments = {ARGUMENT_PATH}},
     {"set-volume PATH SETTINGS: as in .raft/volumes", step_set_volume,
      .arguments = {ARGUMENT_PATH, ARGUMENT_TEXT}},
-    {"health-has TEXT: gives 1 if health: tells of a loss, with that text", step_health,
-     .arguments = {ARGUMENT_TEXT}},
+    {"statfs PATH", step_statfs, .arguments = {ARGUMENT_PATH}},
+    {"find-handle PATH: of the file that any node has last opened there", step_find_handle,
+     .arguments = {ARGUMENT_PATH}},
+    {"mtime-is-ahead PATH: gives 1 if it is in the future", step_mtime_ahead,
+     .arguments = {ARGUMENT_PATH}},
     {0},
 };

@@ -5,7 +5,7 @@
 #include "machine/clock.h"
 #include "machine/daemon.h"
 #include "workloads/plan.h"
-#include "workloads/swarm.h"
+#include "workloads/restart_faults.h"
 
 static const struct aim aims[] = {
     {"proposes TAKE", 2},   {"commits TAKE", 2},
@@ -24,11 +24,14 @@ static const struct aim aims[] = {
 void buffered_faults_add(unsigned count)
 {
     swarm_faults(count, swarm_cluster_faults, aims);
+    if (plan_chance(4))
+        restart_faults_add(PLAN_ONE_OF(1, 1, 2), aims);
 }
 
 static void silence(struct plan_program *visitor, int node)
 {
-    static const char *const kinds[] = {"cut", "cut", "cut", "delay", "mute", "pause", "jump"};
+    static const char *const kinds[] = {"cut",  "cut",   "cut",  "delay",
+                                        "mute", "pause", "jump", "crash"};
     const char *kind = kinds[plan_below(sizeof(kinds) / sizeof(*kinds))];
     plan_step(visitor, "fault %s n%d for %ums", kind, node + 1,
               PLAN_ONE_OF(3900, 4500, 6500, 6500, 6500, 9000));

@@ -3,7 +3,7 @@
 #ifndef RAFTFS_MOUNT_SIM_BUFFERED_FAULTS_H
 #define RAFTFS_MOUNT_SIM_BUFFERED_FAULTS_H
 
-/* Adds so many faults of any kind and length. */
+/* Adds so many faults of any kind and length, and sometimes restarts, stops and crashes. */
 void buffered_faults_add(unsigned count);
 
 /*

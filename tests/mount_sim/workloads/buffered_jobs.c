@@ -2,9 +2,10 @@
 /*
  * buffered_jobs.c - sessions of scripts, services and strangers on a writer that loses changes.
  *
- * The volumes are v and w, and d is a plain directory. Each session writes at the start, so that
- * some of its changes are lost, and goes on before, at and long after the loss. Most names are
- * new, so the order of calls is quick to find.
+ * The volumes are v and w, and d is a plain directory. Programs work in v, since a path through the
+ * mount's root needs a quorum. Each session writes at the start, so that some of its changes are
+ * lost, and goes on before, at and long after the loss. Most names are new, so the order of calls
+ * is quick to find.
  */
 #include <stdio.h>
 
@@ -28,24 +29,24 @@ static struct {
     unsigned names, think_us;
 } style;
 
-/* ---- Parts ---- */
+/* ---- Parts. A directory is the beginning of a path: "", "/w/" or "/d/". ---- */
 
 static const char *any_volume(void)
 {
-    return style.has_two_volumes && plan_chance(3) ? "w" : "v";
+    return style.has_two_volumes && plan_chance(3) ? "/w/" : "";
 }
 
 static struct path new_path(const char *directory)
 {
     struct path path;
-    snprintf(path.text, sizeof(path.text), "%s/f%u", directory, (uint16_t)++style.names);
+    snprintf(path.text, sizeof(path.text), "%sf%u", directory, (uint16_t)++style.names);
     return path;
 }
 
 static struct path old_file(const char *directory)
 {
     const struct path path = new_path(directory);
-    plan_line("file %s %s", path.text, plan_token());
+    plan_line("file %s%s %s", *directory ? "" : "v/", path.text + (*directory != 0), plan_token());
     return path;
 }
 
@@ -78,7 +79,7 @@ static void create(struct plan_program *p)
 static void append_to_log(struct plan_program *p)
 {
     const char *volume = any_volume();
-    plan_step(p, "append %s/log %s", volume, plan_token());
+    plan_step(p, "append %slog %s", volume, plan_token());
 }
 
 static void save_and_sync(struct plan_program *p)
@@ -104,12 +105,12 @@ static void write_then_move(struct plan_program *p)
 /* The copy is made by this process, or by a child. */
 static void copy_then_remove(struct plan_program *p)
 {
-    const struct path source = old_file("d");
+    const struct path source = old_file("/d/");
     create(plan_chance(2) ? p : plan_child(p, "run"));
     plan_weak_spot(p);
     if (plan_chance(3))
         plan_step(p, "&& rename %s %s", source.text,
-                  plan_chance(2) ? old_file("d").text : new_path("d").text);
+                  plan_chance(2) ? old_file("/d/").text : new_path("/d/").text);
     else
         plan_step(p, "&& unlink %s", source.text);
 }
@@ -121,12 +122,12 @@ static void remove_there(struct plan_program *p)
 
 static void remove_elsewhere(struct plan_program *p)
 {
-    plan_step(p, "unlink %s", old_file("d").text);
+    plan_step(p, "unlink %s", old_file("/d/").text);
 }
 
 static void write_elsewhere(struct plan_program *p)
 {
-    plan_step(p, "put %s %s", new_path("d").text, plan_token());
+    plan_step(p, "put %s %s", new_path("/d/").text, plan_token());
 }
 
 static void truncate_there(struct plan_program *p)
@@ -137,12 +138,12 @@ static void truncate_there(struct plan_program *p)
 static void sync_volume(struct plan_program *p)
 {
     plan_weak_spot(p);
-    plan_step(p, "sync %s", any_volume());
+    plan_step(p, "sync %s", *any_volume() ? "/w" : ".");
 }
 
 static void sync_node(struct plan_program *p)
 {
-    plan_step(p, "open %d .status O_RDONLY", FILE_FD);
+    plan_step(p, "open %d /.status O_RDONLY", FILE_FD);
     if (plan_chance(3))
         linger(p);
     plan_step(p, "&& fsync %d", FILE_FD);
@@ -150,7 +151,7 @@ static void sync_node(struct plan_program *p)
 
 static void read_log(struct plan_program *p)
 {
-    plan_step(p, "cat %s/log", any_volume());
+    plan_step(p, "cat %slog", any_volume());
 }
 
 /* Those that are buffered come first. */
@@ -171,12 +172,17 @@ static void buffered_command(struct plan_program *p)
     commands[swarm_member(style.commands & ((1 << BUFFERED_COMMANDS) - 1))](p);
 }
 
-/* As a builtin, a command, a command of a subshell, an orphan, or in a session of its own. */
+/* As a builtin, a command, a command of a subshell, an orphan, a thread, or in its own session. */
 static void run(struct plan_program *shell, void (*command)(struct plan_program *p))
 {
     think(shell);
     const unsigned way = plan_below(12);
     struct plan_program *p = way < 2 ? shell : plan_child(shell, "run");
+    if (way == 5) {
+        struct plan_program *process = p;
+        p = plan_child(process, "thread");
+        plan_step(process, "wait %s", p->name);
+    }
     if (way == 2 || way == 3)
         p = plan_child(p, way == 2 ? "run" : "fork");
     if (way == 3)
@@ -266,12 +272,35 @@ static void holder(struct plan_program *p)
     }
 }
 
+/*
+ * It holds a lock in the volume or elsewhere while it or its commands write. A helper may take and
+ * release that, as flock(1) does for a shell.
+ */
+static void locker(struct plan_program *shell)
+{
+    const struct path path = old_file(plan_chance(3) ? any_volume() : "/d/");
+    const bool has_helpers = plan_chance(2);
+    plan_step(shell, "open %d %s O_RDWR", LOCK_FD, path.text);
+    if (!plan_chance(6))
+        plan_step(has_helpers ? plan_child(shell, "run") : shell, "flock %d LOCK_EX", LOCK_FD);
+    plan_step(shell, "sleep 50ms");
+    if (plan_chance(2))
+        buffered_command(shell);
+    else if (plan_chance(2))
+        run_some(shell, buffered_command);
+    if (plan_chance(2))
+        linger(shell);
+    plan_weak_spot(shell);
+    plan_step(has_helpers ? plan_child(shell, "run") : shell, "flock %d LOCK_UN", LOCK_FD);
+    run(shell, any_command);
+}
+
 /* It only asks whether all is durable, perhaps in two threads. */
 static void bystander(struct plan_program *p)
 {
     struct plan_program *thread = plan_chance(2) ? plan_child(p, "thread") : NULL;
     if (thread) {
-        plan_step(thread, "open %d v O_RDONLY|O_DIRECTORY", KEPT_FD);
+        plan_step(thread, "open %d . O_RDONLY|O_DIRECTORY", KEPT_FD);
         linger(thread);
         plan_step(thread, "fsync %d", KEPT_FD);
     }
@@ -293,7 +322,7 @@ static void stranger(struct plan_program *shell)
 }
 
 static void (*const sessions[])(struct plan_program *p) = {
-    script, parallel_scripts, supervisor, service, holder, bystander, stranger,
+    script, parallel_scripts, supervisor, service, holder, locker, bystander, stranger,
 };
 enum { WRITING_SESSIONS = 4, SESSIONS = sizeof(sessions) / sizeof(sessions[0]) };
 
@@ -302,7 +331,7 @@ enum { WRITING_SESSIONS = 4, SESSIONS = sizeof(sessions) / sizeof(sessions[0]) }
 /* The others get their files and locks before the first change is accepted. */
 static void add_session(unsigned kind)
 {
-    struct plan_program *leader = plan_program(style.node, NULL);
+    struct plan_program *leader = plan_program(style.node, "v");
     if (kind < WRITING_SESSIONS)
         plan_step(leader, "sleep 60ms");
     sessions[kind](leader);
@@ -346,6 +375,7 @@ static const char *const reaches[] = {
     "must fail: bystander",
     "must fail: unreported-loss",
     "must fail: status-after-loss",
+    "must fail: lock-ended-with-loss",
     "excuse: creation-lost",
     NULL,
 };

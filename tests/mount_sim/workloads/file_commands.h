@@ -35,4 +35,8 @@ void file_commands_open(struct plan_program *p, const char *name, const char *fl
 void file_commands_write(struct plan_program *p, int fd);  /* if the last step has succeeded */
 void file_commands_finish(struct plan_program *p, int fd); /* perhaps fsync, then close */
 
+/* file_commands_mix_in() with the commands of names.c, or of transactions.c. */
+void names_mix_in(const char *directory);
+void transactions_mix_in(void);
+
 #endif

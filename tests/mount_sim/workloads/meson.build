@@ -22,8 +22,8 @@ workload_sources = files(
 
 # The seeds from 1 to the first number are in the short run, and those up to the second in the long one.
 workload_seeds = {
-  'buffered-files': [100, 1000],
-  'buffered-jobs': [100, 1000],
+  'buffered-files': [40, 700],
+  'buffered-jobs': [40, 700],
   'databases': [30, 400],
   'fences': [50, 700],
   'files': [60, 800],

@@ -191,6 +191,12 @@ static file_command *const on_attributes[] = {
     change_mode, set_attribute, examine, act_as_user, act_as_user, create_as_root, NULL,
 };
 
+void names_mix_in(const char *directory)
+{
+    plan_line("file %s/z z1", directory);
+    file_commands_mix_in(on_names);
+}
+
 static void generate(void)
 {
     swarm_options();

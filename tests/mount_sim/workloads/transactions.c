@@ -77,12 +77,17 @@ static file_command *const commands[] = {
     get, put, put_if, move, transact_within_rewrite, transact_while_reading, NULL,
 };
 
+void transactions_mix_in(void)
+{
+    file_commands_mix_in(commands);
+}
+
 static void generate(void)
 {
     swarm_options();
     plan_line("directory d");
     file_commands_begin("d");
-    file_commands_mix_in(commands);
+    transactions_mix_in();
     file_commands_add_shells("d");
     file_faults_add();
 }
