@@ -159,7 +159,8 @@ static void check_change(const struct accepted_change *change)
 {
     const struct grant *grant = change->grant;
     const uint64_t due_us = change->at.us + LATEST_LANDING_US;
-    if (grant->end && grant->end->committed_us < change->at.us)
+    /* A pause can come between the check of its trust and the acceptance. */
+    if (grant->end && change->call && grant->end->committed_us < change->call->begin.us)
         fail("n%d accepts a change after the end of its delegation", grant->node + 1);
     if (is_synchronous(change))
         fail("%s is buffered in spite of O_DSYNC", call_text(change->call));
