@@ -10,6 +10,7 @@
 #include <linux/fuse.h>
 #include <string.h>
 
+#include "cluster/host.h"
 #include "cluster/restarts.h"
 #include "machine/clock.h"
 #include "oracle/actions.h"
@@ -108,12 +109,19 @@ static bool was_in_flight(const struct call *call)
 
 /* ---- What only the dead daemon knew ---- */
 
+/* False: its effect was complete before the file was opened. That of a descriptor may come late. */
+static bool may_follow_open(const struct call *call, const struct open_record *file)
+{
+    return call->file || call->result < 0 || call->end.order > file->open->begin.order ||
+           schedule_is_buffered(history.schedule, file->open->path);
+}
+
 /* A file that was renamed may have been removed under its new name. */
 static bool may_be_removed(const struct open_record *file, const struct gap *gap)
 {
     list_for_each_entry (const struct call, call, &history.calls, link)
         if (call_may_remove(call) && call_names(call, file->open->path) &&
-            call->begin.us <= gap->served_us)
+            call->begin.us <= gap->served_us && may_follow_open(call, file))
             return true;
     return false;
 }
@@ -150,16 +158,19 @@ static bool has_changed(const struct call *read)
 {
     list_for_each_entry (const struct call, call, &history.calls, link)
         if (call_may_change(call) && call->path && paths_are_connected(read->path, call->path) &&
-            call->begin.order < read->end.order)
+            call->begin.order < read->end.order && may_follow_open(call, read->file))
             return true;
     return false;
 }
 
-/* It has waited for a store that is behind, for as long as a new daemon lets it. */
+/* Calls wait for a store that is behind for twice the timeout, or until the next gap. */
 static bool is_store_behind(const struct call *call, const struct gap *gap)
 {
+    const uint64_t wait_us = 2 * (uint64_t)hosts[call->node].options.timeout_ms * MS;
+    const bool has_waited = call->end.us + NOTICE_US >= gap->served_us + wait_us ||
+                            restarts_paused_between(call->node, gap->served_us + 1, call->end.us);
     return (call->kind == CALL_READ || call->kind == CALL_STAT || call->kind == CALL_OTHER_READ) &&
-           cluster_was_troubled(call->node, gap->served_us, call->end.us);
+           has_waited && cluster_was_troubled(call->node, gap->served_us, call->end.us);
 }
 
 static bool is_stale(const struct call *call)

@@ -93,14 +93,23 @@ static bool has_found_loss(const struct gap *gap)
     return false;
 }
 
+static bool has_buffered(const struct gap *gap)
+{
+    list_for_each_entry (const struct accepted_change, change, &accepted_changes, link)
+        if (change->grant->node == gap->node && change->at.us <= gap->served_us)
+            return true;
+    return false;
+}
+
 static void judge_exit(const struct gap *gap)
 {
     const bool knows =
         gap->cause == GAP_STOP || (gap->cause == GAP_PLANNED_STOP && !gap->was_left_to_keeper);
     if (knows && !gap->crashes && !gap->has_failed && has_dropped_queue(gap))
         fail("a stop of n%d drops buffered changes, and exits with 0", gap->node + 1);
-    if (gap->has_failed && !was_any_troubled(gap, gap->served_us) && !has_found_loss(gap))
-        fail("a stop of n%d exits with an error, although it had a quorum", gap->node + 1);
+    if (gap->has_failed && !has_found_loss(gap) &&
+        (gap->keeps_mount || !has_buffered(gap) || !was_any_troubled(gap, gap->served_us)))
+        fail("a stop of n%d exits with an error, although it drops nothing", gap->node + 1);
     if (gap->has_failed)
         excused("stop-drops-queue");
 }

@@ -31,5 +31,5 @@ workload_seeds = {
   'names': [50, 500],
   'rewrites': [50, 700],
   'transactions': [40, 400],
-  'restarts': [100, 1000],
+  'restarts': [60, 1000],
 }
