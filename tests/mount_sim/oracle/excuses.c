@@ -95,6 +95,7 @@ static const struct excuse {
      "A deferred truncation or creation from before the loss may fail if the daemon is restarted "
      "in place before its commit."},
     {"check-times-out", "locks.md", "It fails with ETIMEDOUT if the node has no quorum"},
+    {"listing-at-stop", "nodes.md", "`raftfsctl locks` fails too."},
     {"search-blocked", "locks.md", "its changes and those of its descendants fail with EIO"},
 
     /* ---- Buffered volumes ---- */

@@ -88,6 +88,16 @@ static uint64_t committed_us(uint64_t index)
     return index == UINT64_MAX ? NEVER : log_entry(index)->committed_us;
 }
 
+/* The search for the holders waits for processes that block /proc. */
+static uint64_t find_known_us(int node, uint64_t us)
+{
+    uint64_t known_us = calm_settled_us(node, us);
+    list_for_each_entry (const struct process_record, p, &history.processes, link)
+        if (p->node == node && p->obstacles.blocks_until_us > us)
+            raise_to(&known_us, calm_settled_us(node, p->obstacles.blocks_until_us));
+    return known_us;
+}
+
 static int node_of_session(uint64_t session)
 {
     for (uint64_t i = 1; i <= log_last_index(); i++)
@@ -108,9 +118,11 @@ static void add_lapse(const struct log_entry *e)
     find_doubt(&lapse);
     lapse.returned_index = find_return(&lapse, POSSIBLY);
     lapse.returned_us = committed_us(lapse.returned_index);
-    if (lapse.kind == LAPSE_ENDED)
-        lapse.returned_us = min_of(lapse.returned_us, e->applied_us[lapse.node]);
-    lapse.known_us = calm_settled_us(lapse.node, lapse.lapsed_us);
+    /* A node that only listens learns of the end of its whole lease too. */
+    for (uint64_t i = lapse.index; lapse.kind != LAPSE_BY_FILE && i <= log_last_index(); i++)
+        if (log_entry(i)->ended_lease && log_entry(i)->ended_lease != STORE_LAPSED)
+            lapse.returned_us = min_of(lapse.returned_us, log_entry(i)->applied_us[lapse.node]);
+    lapse.known_us = find_known_us(lapse.node, lapse.lapsed_us);
     *array_add(struct lapse, &lapses) = lapse;
     tally("lapse", lapse.kind == LAPSE_ENDED ? "ended" : "lapsed");
 }
@@ -118,7 +130,7 @@ static void add_lapse(const struct log_entry *e)
 /* A stop may end the lease in the log too, which adds nothing. */
 static void add_crash(const struct gap *gap)
 {
-    const uint64_t known_us = calm_settled_us(gap->node, gap->served_us);
+    const uint64_t known_us = find_known_us(gap->node, gap->served_us);
     *array_add(struct lapse, &lapses) = (struct lapse){
         .kind = LAPSE_CRASH,
         .node = gap->node,

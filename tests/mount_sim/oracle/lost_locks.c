@@ -331,7 +331,8 @@ static bool has_fenced_holder(const struct lapse *lapse, const struct hold *hold
     if (!is_held_throughout(lapse, hold))
         return false;
     list_for_each_entry (const struct descriptor_record, d, &take->file->descriptor_records, link) {
-        if ((d->process != take->process && take->lock->family != LOCK_FLOCK) ||
+        if ((d->process != take->process &&
+             (take->lock->family != LOCK_FLOCK || !tree_is_visible(d->process))) ||
             !tree_has_file(d->process, take->file, span, CERTAINLY))
             continue;
         lost_files_for_each (lost)

@@ -245,6 +245,8 @@ static void judge_stop(const struct gap *gap, const struct call *call)
     list_for_each_entry (const struct call_request, request, &call->requests, link) {
         const bool is_void =
             request->error == -EROFS || (request->error == -ETIMEDOUT && !call_may_change(call));
+        if (is_void && strcmp(call->name, "list-locks") == 0 && excused("listing-at-stop"))
+            continue;
         if (is_void && call->kind != CALL_LOCK && request->error == call->result &&
             request->answered_us > gap->began_us + NOTICE_US && request->answered_us < gap->gone_us)
             fail("a planned stop does not leave a call to the next daemon: %s gives %s",

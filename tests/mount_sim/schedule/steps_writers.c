@@ -70,9 +70,10 @@ static int64_t step_count_entries(struct actor *actor, const struct argument *a)
 /* The simulated .status is empty. */
 static int64_t step_health_has(struct actor *actor, const struct argument *a)
 {
+    struct mount *m = cluster_mount(actor->task->node);
     char line[HEALTH_TEXT_BYTES] = "";
     struct text text = {line, sizeof(line), 0};
-    return mount_describe_losses(cluster_mount(actor->task->node), &text) &&
+    return (mount_describe_losses(m, &text) || mount_describe_fenced(m, &text)) &&
            strstr(line, a[0].text);
 }
 
@@ -85,7 +86,7 @@ const struct step_type writer_steps[] = {
      .arguments = {ARGUMENT_NONE}},
     {"count-entries OP: gives how many the node has committed", step_count_entries,
      .arguments = {ARGUMENT_TEXT}},
-    {"health-has TEXT: gives 1 if health: tells of a loss, with that text", step_health_has,
-     .arguments = {ARGUMENT_TEXT}},
+    {"health-has TEXT: gives 1 if health: tells of lost changes or locks, with that text",
+     step_health_has, .arguments = {ARGUMENT_TEXT}},
     {0},
 };
