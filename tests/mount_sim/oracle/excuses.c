@@ -96,6 +96,11 @@ static const struct excuse {
      "in place before its commit."},
     {"check-times-out", "locks.md", "It fails with ETIMEDOUT if the node has no quorum"},
     {"listing-at-stop", "nodes.md", "`raftfsctl locks` fails too."},
+    {"second-thread-waits", "locks.md", "the second may get it only after those 5 s"},
+    {"waiting-at-stop", "locks.md", "They fail for all processes if the daemon is stopping."},
+    {"shared-memory-at-restart", "locks.md",
+     "An open of such a file that overlaps a crash or a restart of the daemon can fail with "
+     "ESTALE."},
     {"search-blocked", "locks.md", "its changes and those of its descendants fail with EIO"},
 
     /* ---- Buffered volumes ---- */

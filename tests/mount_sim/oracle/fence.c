@@ -14,6 +14,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 
 #include "base/number.h"
 #include "cluster/restarts.h"
@@ -269,6 +270,11 @@ static const char *find_suspicion(const struct process_record *p, const struct l
         blocking += other->node == p->node && other->obstacles.blocks_until_us > span.from_us;
     if (process_is_fenced(p, span, POSSIBLY))
         return "fenced";
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == p->node && gap->cause == GAP_STOP && lapse->index &&
+            lapse_takes_any(lapse) && gap->began_us <= lapse->known_us &&
+            gap->gone_us >= lapse->returned_us)
+            return "waiting-at-stop";
     if (!tree_is_visible(p) && lapse_takes_any(lapse))
         return "waiting-unseen";
     lost_files_for_each (lost) {
@@ -360,6 +366,10 @@ static const char *find_excuse(const struct call *call)
 /* A killed program sees no result. */
 static bool explains(const struct call *call)
 {
+    if (call->result == -ESTALE)
+        return call->kind == CALL_OPEN && strstr(call->path, "-shm") && lost_files.bytes &&
+               restarts_paused_between(call->node, call->begin.us, call->end.us) &&
+               excused("shared-memory-at-restart");
     if (call->result != -EIO)
         return false;
     if (call->process->killed.us <= call->end.us &&

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/number.h"
+#include "cluster/restarts.h"
 #include "formats/level.h"
 #include "fuse/nodeid.h"
 #include "oracle/calm.h"
@@ -292,11 +293,18 @@ static void add_hold(const struct call *take, struct lock_range range)
     *array_add(struct hold, &holds) = hold;
 }
 
+/* A call that is repeated after a crash may have got its lock the first time. */
+static bool is_plainly_refused(const struct call *take)
+{
+    return take->result == -EAGAIN && !take->lock->waits &&
+           !restarts_crashed_between(take->node, take->begin.us, take->end.us);
+}
+
 void holds_derive(void)
 {
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (call->kind != CALL_LOCK || call->lock->action != LOCK_TAKES ||
-            (call->result == -EAGAIN && !call->lock->waits) || list_is_empty(&call->requests))
+            is_plainly_refused(call) || list_is_empty(&call->requests))
             continue;
         struct lock_range piece = call->lock->range;
         for (;; piece.first = piece.last + 1) {

@@ -71,9 +71,22 @@ static void judge_holders(const struct call *listing, const struct array *lines)
 
 /* ---- Fenced processes ---- */
 
+/* A scan takes an opener's other descriptors of lost files for lost ones. */
+static bool is_opener_with_lookalike(const struct process_record *p, struct span span)
+{
+    bool is_opener = false, has_lookalike = false;
+    lost_files_for_each (lost) {
+        is_opener |= lost->file->open->process == p && file_closed_us(lost->file) >= span.from_us;
+        list_for_each_entry (const struct open_record, file, &history.files, link)
+            has_lookalike |= file->ino == lost->file->ino && tree_has_file(p, file, span, POSSIBLY);
+    }
+    return is_opener && has_lookalike;
+}
+
 static bool may_be_named(const struct process_record *p, struct span span)
 {
-    return process_has_lost(p, span, POSSIBLY) || process_has_lookalike(p, span);
+    return process_has_lost(p, span, POSSIBLY) || process_has_lookalike(p, span) ||
+           is_opener_with_lookalike(p, span);
 }
 
 static bool lists_lost(const struct array *lines, pid_t pid)

@@ -172,6 +172,15 @@ static bool may_await_search(int node, struct span span)
     return false;
 }
 
+static bool follows_own_thread(const struct call *wait)
+{
+    holds_for_each (hold)
+        if (hold->take != wait && is_wait(hold->take) && lock_calls_share_owner(hold->take, wait) &&
+            span_overlaps(span_of(hold->take), span_of(wait)))
+            return excused("second-thread-waits");
+    return false;
+}
+
 /* The timer for overtaking would hide a wake-up that was lost. */
 static void judge_promptness(const struct call *wait)
 {
@@ -180,7 +189,7 @@ static void judge_promptness(const struct call *wait)
     for (uint64_t us = wait->begin.us; us + PROMPT_US < wait->end.us; us += CALM_MOMENT_US) {
         const struct span span = {us, us + PROMPT_US};
         if (!may_be_excluded(wait, span) && calm_everywhere(span) &&
-            !may_await_search(wait->node, span))
+            !may_await_search(wait->node, span) && !follows_own_thread(wait))
             fail("a waiter is not served although its lock is free: %s", call_text(wait));
     }
 }
