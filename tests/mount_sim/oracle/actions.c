@@ -146,7 +146,7 @@ static void translate_resizing(struct name_group *group, struct use *use, const 
     if (!action)
         return;
     action->offset = call->length;
-    use->ends_emptied = does == DOES_EMPTY;
+    use->ends_emptied |= does == DOES_EMPTY;
     use->is_rewrite |= call->file && does == DOES_EMPTY && !(use->call->flags & O_APPEND) &&
                        (!use->first_write || use->first_write->is_in_doubt);
     if (!allocates)
