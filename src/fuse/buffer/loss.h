@@ -44,7 +44,10 @@ bool loss_awaits_verdict(struct buffer *b, uint32_t volume, pid_t caller);
 int loss_check_change(struct buffer *b, uint32_t volume, pid_t caller, const struct handle *handle);
 int loss_check_removal(struct buffer *b, pid_t caller);
 int loss_check_sync(const struct request *r, uint32_t volume);
-int loss_check_unlock(const struct request *r, uint32_t volume, const struct handle *handle);
+
+/* `has_ended`: the lock did not last until this unlock. */
+int loss_check_unlock(const struct request *r, uint32_t volume, const struct handle *handle,
+                      bool has_ended);
 
 /* Whether any volume has had a loss since the handle was opened, under whichever daemon. */
 bool loss_follows_open(const struct handle *handle);
