@@ -25,6 +25,16 @@
 /* A node needs a moment to notice that a fault has ended. */
 enum { RECOVERY_US = 500 * MS, STEP_US = 50 * MS };
 
+static bool has_quota(const struct call *change)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (strcmp(call->name, "set-volume") == 0 && !strstr(call->data, "buffered=") &&
+            call->begin.order < change->end.order &&
+            buffered_volume_of(call->path) == buffered_volume_of(change->path))
+            return true;
+    return false;
+}
+
 /* ---- What a loss takes away ---- */
 
 static enum fate fate_by_grant(const struct grant *grant, const struct call *call)
@@ -47,7 +57,11 @@ static enum fate fate_by_grant(const struct grant *grant, const struct call *cal
 
 static enum fate fate(const struct call *call)
 {
-    enum fate fate = FATE_AS_RETURNED;
+    /* A quota may refuse a deferred creation at first, and let a later attempt pass. */
+    const bool creates = call->kind == CALL_OPEN && call->file && call->file->was_created;
+    enum fate fate = creates && call->file->last_close && has_quota(call->file->last_close)
+                         ? FATE_UNKNOWN
+                         : FATE_AS_RETURNED;
     list_for_each_entry (const struct grant, grant, &grants, link)
         if (grant->first_lost && grant->node == call->node &&
             grant->volume == buffered_volume_of(call->path))
@@ -106,41 +120,14 @@ static bool may_use_lost_name(const struct call *call)
     return false;
 }
 
-static bool has_quota(const struct call *change)
-{
-    list_for_each_entry (const struct call, call, &history.calls, link)
-        if (strcmp(call->name, "set-volume") == 0 && !strstr(call->data, "buffered=") &&
-            call->begin.order < change->end.order &&
-            buffered_volume_of(call->path) == buffered_volume_of(change->path))
-            return true;
-    return false;
-}
-
-/* A fence reaches no further than the processes that have this first ancestor in common. */
-static bool are_related(const struct process_record *a, const struct process_record *b)
-{
-    while (a->parent)
-        a = a->parent;
-    return history_descends(b, a);
-}
-
-/* Whether a relative has locked; with `is_rival`, any process of another node. */
-static bool has_locked(const struct call *call, bool is_rival)
-{
-    list_for_each_entry (const struct call, lock, &history.calls, link)
-        if (lock->kind == CALL_LOCK && lock->begin.order < call->end.order &&
-            (is_rival ? lock->node != call->node : are_related(lock->process, call->process)))
-            return true;
-    return false;
-}
-
 static bool is_fenced_by_loss(const struct call *call)
 {
     list_for_each_entry (const struct loss, loss, &losses, link)
         list_for_each_entry (const struct process_record, process, &history.processes, link)
             if (loss->grant && loss->node == call->node && loss->at.order < call->end.order &&
-                are_related(process, call->process) && verdict_is_victim(loss, process) != TRUTH_NO)
-                return has_locked(call, false);
+                verdict_are_related(process, call->process) &&
+                verdict_is_victim(loss, process) != TRUTH_NO)
+                return verdict_has_locked(call, false);
     return false;
 }
 
@@ -173,8 +160,8 @@ static bool explains(const struct call *call)
 static bool may_be_fenced(const struct call *call)
 {
     const bool has_cause =
-        has_locked(call, true) || restarts_crashed_between(call->node, 0, call->end.us);
-    return is_fenced_by_loss(call) || (has_cause && has_locked(call, false));
+        verdict_has_locked(call, true) || restarts_crashed_between(call->node, 0, call->end.us);
+    return is_fenced_by_loss(call) || (has_cause && verdict_has_locked(call, false));
 }
 
 static void check_verdict(const struct call *call)

@@ -84,6 +84,23 @@ enum truth verdict_is_victim(const struct loss *loss, const struct process_recor
     return truth_and(is, verdict_was_running(loss, process));
 }
 
+bool verdict_are_related(const struct process_record *a, const struct process_record *b)
+{
+    while (a->parent)
+        a = a->parent;
+    return history_descends(b, a);
+}
+
+bool verdict_has_locked(const struct call *call, bool is_rival)
+{
+    list_for_each_entry (const struct call, lock, &history.calls, link)
+        if (lock->kind == CALL_LOCK && lock->begin.order < call->end.order &&
+            (is_rival ? lock->node != call->node
+                      : verdict_are_related(lock->process, call->process)))
+            return true;
+    return false;
+}
+
 /* ---- Calls ---- */
 
 /* Whether the file or directory was open at the loss, and may no longer exist. */
@@ -144,7 +161,7 @@ static enum truth follows(const struct loss *loss, const struct call *call)
                               (is_first_report && waits_for_lost_change(loss, call)));
 }
 
-/* A crash or a signal may have taken the place of the answer. */
+/* A crash or a signal may have taken the place of the answer, and a fence may be its cause. */
 static enum truth has_got_eio(const struct call *call)
 {
     bool may_have =
@@ -152,7 +169,9 @@ static enum truth has_got_eio(const struct call *call)
         (call->was_signalled || restarts_paused_between(call->node, call->begin.us, call->end.us));
     list_for_each_entry (const struct call_request, request, &call->requests, link)
         may_have |= request->error == -EIO && !call->is_implicit;
-    return truth_of(may_have, call->result == -EIO && !call->was_signalled);
+    return truth_of(may_have,
+                    call->result == -EIO && !call->was_signalled &&
+                        !(may_have && call->kind != CALL_FSYNC && verdict_has_locked(call, false)));
 }
 
 enum truth verdict_has_heard(const struct loss *loss, const struct call *call)
@@ -175,7 +194,10 @@ static enum truth fails_bystander(const struct loss *loss, const struct call *sy
             was_told = truth_or(was_told, truth_and(truth_and(verdict_precedes(call, sync),
                                                               verdict_syncs(loss, call)),
                                                     verdict_has_heard(loss, call)));
-    if (sync->begin.order < loss->at.order &&
+    /* A call may also have waited in the kernel, behind the one that was told. */
+    const struct call_request *request =
+        list_entry(list_last(&sync->requests), const struct call_request, link);
+    if (request && request->read_us < loss->at.us &&
         !restarts_paused_between(sync->node, sync->begin.us, sync->end.us))
         was_told = TRUTH_NO;
     return truth_and(verdict_was_running(loss, sync->process), truth_not(was_told));

@@ -44,6 +44,12 @@ enum truth verdict_of(const struct call *call, const char **row);
 /* Whether it has made a lost change, or had a file there open. */
 enum truth verdict_is_victim(const struct loss *loss, const struct process_record *process);
 
+/* A fence reaches no further than the processes that have this first ancestor in common. */
+bool verdict_are_related(const struct process_record *a, const struct process_record *b);
+
+/* Whether a relative has locked; with `is_rival`, any process of another node. */
+bool verdict_has_locked(const struct call *call, bool is_rival);
+
 /* ---- For buffered_jobs.c ---- */
 
 /* Whether the process was running at the loss. /proc has start times in ticks. */

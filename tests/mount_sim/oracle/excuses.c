@@ -110,6 +110,8 @@ static const struct excuse {
      "if another node wants the volume, and a leader with a quorum has not heard from the writer"},
     {"queue-ended", "buffered.md", "at any other crash, and at a power cut;"},
     {"no-longer-exists", "buffered.md", "was open at a loss and no longer exists belongs to no"},
+    {"queue-at-stop", "nodes.md",
+     "One that waits for a [buffered volume](buffered.md#what-waits) can"},
     {"victim", "buffered.md", "It made a lost change, or had a file there open or mapped"},
     {"victim-loses-locks", "buffered.md", "It also loses its locks."},
     {"old-descriptor", "buffered.md",

@@ -14,6 +14,7 @@
 #include "cluster/restarts.h"
 #include "machine/clock.h"
 #include "oracle/actions.h"
+#include "oracle/buffered_changes.h"
 #include "oracle/excuses.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
@@ -192,10 +193,12 @@ static bool is_stale(const struct call *call)
     return false;
 }
 
-/* Such a step records its open, read and close as one call without a path. */
+/* Such a step records its open, read and close as one call. */
 static bool had_special_file_open(const struct call *call)
 {
-    return !call->path && restarts_crashed_between(call->node, call->begin.us, call->end.us) &&
+    const bool uses_one =
+        !call->path || strcmp(call->name, "txn") == 0 || strcmp(call->name, "set-volume") == 0;
+    return uses_one && restarts_crashed_between(call->node, call->begin.us, call->end.us) &&
            excused("removed-at-crash");
 }
 
@@ -246,6 +249,9 @@ static void judge_stop(const struct gap *gap, const struct call *call)
         const bool is_void =
             request->error == -EROFS || (request->error == -ETIMEDOUT && !call_may_change(call));
         if (is_void && strcmp(call->name, "list-locks") == 0 && excused("listing-at-stop"))
+            continue;
+        if (request->error == -EROFS &&
+            (call_meets_queue(call) || buffered_volume_of(call->path)) && excused("queue-at-stop"))
             continue;
         if (is_void && call->kind != CALL_LOCK && request->error == call->result &&
             request->answered_us > gap->began_us + NOTICE_US && request->answered_us < gap->gone_us)

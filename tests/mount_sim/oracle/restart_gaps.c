@@ -74,11 +74,13 @@ static void judge_refusal(const struct gap *gap)
     excused("restart-refused");
 }
 
+/* One whose delegation is revoked was lost by the silence. */
 static bool has_dropped_queue(const struct gap *gap)
 {
     list_for_each_entry (const struct grant, grant, &grants, link)
         if (grant->node == gap->node && grant->first_lost && grant->first_lost->is_certain &&
-            grant->unmounted_us == gap->served_us && grant->undone.us > gap->began_us)
+            grant->unmounted_us == gap->served_us && grant->undone.us > gap->began_us &&
+            !(grant->end && grant->end->committed_us < gap->gone_us))
             return true;
     return false;
 }
