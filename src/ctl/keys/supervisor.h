@@ -2,7 +2,7 @@
 /*
  * supervisor.h - runs a command for no longer than a lock is certain to be held.
  *
- * A thread checks the lock ten times a second (fuse/ops/ops_lock.c); a check may block for as long
+ * A thread checks the lock ten times a second (fuse/ops/ops_getlk.c); a check may block for as long
  * as the daemon is stopped. The main thread keeps the time. The leader cannot end the lock lease
  * until a whole lease after the start of the last check that passed, so the command's process group
  * gets SIGTERM after two thirds of that, and SIGKILL after three quarters. If a check finds the

@@ -70,7 +70,7 @@ static void await_writers(struct request *r)
     if (waits)
         request_park(r, &b->waiters, await_writers);
     else
-        r->buffering.then(r);
+        flow_resume(r);
 }
 
 static void on_current(struct request *r)
@@ -80,20 +80,20 @@ static void on_current(struct request *r)
     await_writers(r);
 }
 
-void buffer_recall_cached(struct request *r, request_fn *then)
+void buffer_recall_cached(struct request *r)
 {
     size_t count, at = 0;
     const struct cached_look *looks = looks_of(r->mount->buffer, &count);
-    r->buffering = (struct buffer_wait){.then = then};
+    r->buffering = (struct buffer_wait){0};
     if (count) /* if the loop cannot tell, no volume is left out */
         buffer_find_volume(r->mount->store, inode_resolve(r->mount, r->nodeid),
                            &r->buffering.volume);
     while (at < count && !is_doubtful(r, &looks[at]))
         at++;
     if (at == count) {
-        then(r);
+        flow_resume(r);
         return;
     }
-    r->unreached = then; /* which can say that nothing happened */
+    r->unreached = flow_resume; /* which can say that nothing happened */
     request_barrier(r, (struct backend_barrier){0}, on_current);
 }

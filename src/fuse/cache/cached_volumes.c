@@ -214,19 +214,19 @@ static void poll_names(struct waiter *waiter, int status)
     const bool is_done = n->names.batches >= r->name_wait.batch || now_us >= r->name_wait.until_us;
     pthread_mutex_unlock(&n->lock);
     if (is_done)
-        r->then(r);
+        flow_resume(r);
     else
         waiter_poll(waiter, &r->mount->timers,
                     now_us < r->since_us + POLL_FAST_US ? TIMER_150_US : TIMER_10_MS);
 }
 
 /* After a restart or a snapshot, any name may be outdated. */
-static void await_names(struct request *r, bool of_all_volumes, request_fn *then)
+static void await_names(struct request *r, bool of_all_volumes)
 {
     debug_assert_thread("loop");
     struct notifier *n = &r->mount->cache.notifier;
     if (!n->cache.had_volumes || r->replays) {
-        then(r);
+        flow_resume(r);
         return;
     }
     pthread_mutex_lock(&n->lock);
@@ -237,19 +237,18 @@ static void await_names(struct request *r, bool of_all_volumes, request_fn *then
     if (wait && clock_mono_us() < replaced_until_us)
         prolong(&r->name_wait, n, replaced_until_us);
     pthread_mutex_unlock(&n->lock);
-    r->then = then;
     r->waiter.resume = poll_names;
     poll_names(&r->waiter, 0);
 }
 
-void cached_await_names(struct request *r, request_fn *then)
+void cached_await_names(struct request *r)
 {
-    await_names(r, false, then);
+    await_names(r, false);
 }
 
-void cached_await_all_names(struct request *r, request_fn *then)
+void cached_await_all_names(struct request *r)
 {
-    await_names(r, true, then);
+    await_names(r, true);
 }
 
 bool cached_awaits_names(const struct request *r)
@@ -326,7 +325,7 @@ static void repeat_only_this(struct request *r)
                   n->applying_us ? n->applying_us : clock_mono_us());
     pthread_mutex_unlock(&n->lock);
     r->is_misled = true;
-    cached_await_names(r, r->then);
+    cached_await_names(r);
 }
 
 static void on_call(void *ctx, struct system_call call)
@@ -342,15 +341,14 @@ static void on_call(void *ctx, struct system_call call)
     } else {
         r->is_misled = call.may_open && !may_copy_up;
     }
-    r->then(r);
+    flow_resume(r);
 }
 
-void cached_check_open(struct request *r, request_fn *then)
+void cached_check_open(struct request *r)
 {
     r->is_misled = false;
-    r->then = then;
     if (r->status < 0 || !cached_may_mislead(r))
-        then(r);
+        flow_resume(r);
     else if (r->caller)
         system_call_ask(r->mount->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, on_call, r);
     else

@@ -53,8 +53,8 @@ static inline bool coherence_is_page_io(const struct request *r)
     return r->fi.writepage || (r->opcode == FUSE_READ && r->fi.lock_owner == 0);
 }
 
-/* Rule 1. True: the request is parked, and resumes at `again`. */
-bool coherence_hold(struct request *r, struct extent extent, request_fn *again);
+/* A gate, for rule 1. */
+bool coherence_hold(struct request *r, struct extent extent);
 
 /* A READ for the page cache has passed coherence_hold(), and is about to ask the store. */
 void coherence_note_read(const struct request *r);
@@ -73,10 +73,10 @@ struct extent_io *coherence_begin(struct request *r, struct extent extent);
 struct extent_io *coherence_end(struct extent_io *io, struct extent changed);
 
 /*
- * Rule 2: `then` runs once no page is stale. `io` is the result of coherence_end(). A mount that is
- * stopping invalidates nothing, so there the request fails with ENOTCONN instead.
+ * Rule 2: the flow resumes once no page is stale. `io` is the result of coherence_end(). A mount
+ * that is stopping invalidates nothing, so there the request fails with ENOTCONN instead.
  */
-void coherence_await(struct extent_io *io, struct request *r, request_fn *then);
+void coherence_await(struct extent_io *io, struct request *r);
 
 /* Whether the rules cover a change by this node. Under mount->files.open_lock, any thread. */
 bool coherence_take_credit(struct inode *inode);
@@ -84,8 +84,8 @@ bool coherence_take_credit(struct inode *inode);
 /* Whether a direct read of this file may miss stores to a mapping. `inode` may be NULL. */
 bool coherence_hides_stores(const struct inode *inode, uint64_t nodeid);
 
-/* Before a direct read: `then` runs once the store has all stores to the extent. */
-void coherence_write_back(struct request *r, struct extent extent, request_fn *then);
+/* Before a direct read: the flow resumes once the store has all stores to the extent. */
+void coherence_write_back(struct request *r, struct extent extent);
 
 /* Whether an invalidation is in progress, for which requests must be read. */
 bool coherence_is_invalidating(const struct mount *m);

@@ -68,8 +68,8 @@ struct flusher_wait {
     bool was_full;     /* so many that others may have had no slot */
 };
 
-/* A WRITE of dirty pages has arrived. `then` runs, now or later. */
-void flusher_admit(struct request *r, void (*then)(struct request *r));
+/* A WRITE of dirty pages has arrived. The flow resumes, now or later. */
+void flusher_admit(struct request *r);
 void flusher_note_answered(struct request *r);
 
 /* An FSYNC ends the run: msync(2) has asked for its pages. */

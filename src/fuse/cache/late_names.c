@@ -204,10 +204,10 @@ static void on_call(void *ctx, struct system_call call)
     else if (call.may_open && !request_is_repeated(r))
         repeat_open(r);
     else
-        r->then(r);
+        flow_retry(r);
 }
 
-bool late_names_hold(struct request *r, request_fn *again)
+bool late_names_hold(struct request *r)
 {
     debug_assert_thread("loop");
     if (r->just_looked != r->nodeid || r->replays ||
@@ -215,7 +215,6 @@ bool late_names_hold(struct request *r, request_fn *again)
         !exposure_of(r, false).is_exposed)
         return false;
     r->just_looked = 0;
-    r->then = again;
     system_call_ask(r->mount->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, on_call, r);
     return true;
 }

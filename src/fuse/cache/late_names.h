@@ -37,7 +37,7 @@ uint64_t late_names_sent_us(struct mount *m, uint64_t dir);
 /* Under the notifier's lock, as the kernel is given a name. True: it must not cache it. */
 bool late_names_note_entry(struct notifier *n, struct kernel_name name, bool is_dir);
 
-/* Before a GETATTR. True: it is answered here, or goes on at `again`. The loop's thread. */
-bool late_names_hold(struct request *r, request_fn *again);
+/* A gate before a GETATTR, which may be answered here. The loop's thread. */
+bool late_names_hold(struct request *r);
 
 #endif

@@ -21,14 +21,16 @@
 #include "fuse/request/request.h"
 
 /*
- * The caller may be about to release a lock of r->handle: `then` runs once its pages are written
- * back. A failure is for msync(2) or close(2) to report. In the last moments of a stop none can be
- * written back, and the request fails with ENOTCONN.
+ * The caller may be about to release a lock of r->handle: the flow resumes once its pages are
+ * written back. A failure is for msync(2) or close(2) to report. In the last moments of a stop none
+ * can be written back, and the request fails with ENOTCONN.
  */
-void mappings_write_back(struct request *r, request_fn *then);
+void mappings_write_back(struct request *r);
 
-/* r->handle has got a lock: `then` runs once no page is stale. `attr`, which has no number if
- * unknown, is in r->result by then. */
-void mappings_refresh(struct request *r, const struct store_attr *attr, request_fn *then);
+/*
+ * r->handle has got a lock: the flow resumes once no page is stale. r->result.attr is the file's,
+ * and has no number if that is unknown.
+ */
+void mappings_refresh(struct request *r);
 
 #endif

@@ -127,19 +127,17 @@ static void await_invalidation(struct request *r)
         r->move.busy_us = now_us;
     if (is_done || now_us > r->move.busy_us + stretched(QUIET_US) ||
         now_us > r->since_us + stretched(WAIT_US)) {
-        r->move.then(r);
+        flow_retry(r);
         return;
     }
     request_park(r, NULL, await_invalidation);
     waiter_poll(&r->waiter, &r->mount->timers, TIMER_10_MS);
 }
 
-static bool hold(struct request *r, bool waits, request_fn *again)
+static bool hold(struct request *r, bool waits)
 {
-    if (waits) {
-        r->move.then = again;
+    if (waits)
         await_invalidation(r);
-    }
     return waits;
 }
 
@@ -159,7 +157,7 @@ static bool may_be_last_try(const struct request *r, uint64_t nodeid, bool was_g
            request_is_repeated(r);
 }
 
-bool moved_directories_hold_lookup(struct request *r, request_fn *again)
+bool moved_directories_hold_lookup(struct request *r)
 {
     debug_assert_thread("loop");
     struct notifier *n = &r->mount->cache.notifier;
@@ -175,10 +173,10 @@ bool moved_directories_hold_lookup(struct request *r, request_fn *again)
     pthread_mutex_unlock(&n->lock);
     if (move && !waits)
         walk_note(&r->mount->requests.moved, walker_of(r), nodeid);
-    return hold(r, waits, again);
+    return hold(r, waits);
 }
 
-bool moved_directories_hold_getattr(struct request *r, request_fn *again)
+bool moved_directories_hold_getattr(struct request *r)
 {
     debug_assert_thread("loop");
     struct notifier *n = &r->mount->cache.notifier;
@@ -188,5 +186,5 @@ bool moved_directories_hold_getattr(struct request *r, request_fn *again)
         forget_move(n, r->nodeid);
     const bool waits = nodeid && begin_wait(r, nodeid);
     pthread_mutex_unlock(&n->lock);
-    return hold(r, waits, again);
+    return hold(r, waits);
 }

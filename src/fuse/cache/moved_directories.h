@@ -30,8 +30,8 @@
 /* Before the kernel is given a name for the directory in `parent`. */
 void moved_directories_note(struct mount *m, uint64_t nodeid, uint64_t parent);
 
-/* A LOOKUP has found r->result.attr; a GETATTR begins. True: it goes on at `again`. */
-bool moved_directories_hold_lookup(struct request *r, request_fn *again);
-bool moved_directories_hold_getattr(struct request *r, request_fn *again);
+/* Gates: a LOOKUP has found r->result.attr; a GETATTR begins. */
+bool moved_directories_hold_lookup(struct request *r);
+bool moved_directories_hold_getattr(struct request *r);
 
 #endif

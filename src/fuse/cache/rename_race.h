@@ -65,8 +65,8 @@
 
 #include "fuse/request/request.h"
 
-/* A LOOKUP has the store's answer. `then` runs with it, unless the request is answered here. */
-void rename_race_check(struct request *r, request_fn *then);
+/* A LOOKUP has the store's answer. The flow resumes with it, unless it is answered here. */
+void rename_race_check(struct request *r);
 
 /* The change is about to be visible. The applying thread, under the notifier's lock. */
 void rename_race_note_change(struct kernel_cache *cache, const struct store_change *change);
@@ -77,8 +77,8 @@ void rename_race_note_visible(struct kernel_cache *cache, const struct store_cha
 /* Under that lock: whether another node may be taking the name away, or has done so since then. */
 bool rename_race_is_taken(struct kernel_cache *cache, struct kernel_name name, uint64_t since_us);
 
-/* Before a GETATTR, as when a walk checks a directory. True: it goes on at `again`. */
-bool rename_race_hold_getattr(struct request *r, request_fn *again);
+/* A gate before a GETATTR, as when a walk checks a directory. */
+bool rename_race_hold_getattr(struct request *r);
 
 /* True: the kernel asks for a decoy's ACL, and the request now has its original's nodeid. */
 bool rename_race_translate(struct mount *m, struct fuse_in_header *in);

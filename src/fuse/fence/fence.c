@@ -301,17 +301,16 @@ static void on_request_checked(void *ctx, int status)
     struct request *r = ctx;
     watchdog_wait_end(&r->own_wait);
     r->status = status;
-    r->then(r);
+    flow_resume(r);
 }
 
-void fence_check_request(struct request *r, request_fn *then)
+void fence_check_request(struct request *r)
 {
     const struct fence_origin origin = {.handle = r->handle,
                                         .caller = r->fi.writepage || r->replays ? 0 : r->caller,
                                         .writeback = r->fi.writepage,
                                         .locks =
                                             r->opcode == FUSE_SETLK || r->opcode == FUSE_SETLKW};
-    r->then = then;
     request_mark_wait(r, WATCHDOG_FENCE);
     fence_check(r->mount, origin, on_request_checked, r);
 }

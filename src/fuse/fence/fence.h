@@ -57,8 +57,8 @@ bool fence_has_foreign_holder(const struct mount *m);
 void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),
                  void *ctx);
 
-/* The same for a request: `then` runs with r->status set. */
-void fence_check_request(struct request *r, void (*then)(struct request *r));
+/* The same for a request: its flow resumes with r->status set. */
+void fence_check_request(struct request *r);
 
 /* The handle's lock is lost. After the last one, call fenced_handles_find(). */
 void fence_lose(struct handle *handle);

@@ -13,18 +13,17 @@
 #include "fuse/file/descriptor_search.h"
 #include "fuse/request/fallback.h"
 
-void deferred_park(struct deferred *d, struct request *r, struct list *queue, request_fn *again)
+void deferred_park(struct deferred *d, struct request *r, struct list *queue)
 {
     if (d->is_creation)
-        request_park(r, queue, again);
+        request_park(r, queue, flow_retry);
     else /* a truncation may be queued behind other nodes' rewrites */
-        request_park_in_line(r, queue, &d->handle->inode->progress, again);
+        request_park_in_line(r, queue, &d->handle->inode->progress, flow_retry);
 }
 
-void deferred_park_and_commit(struct deferred *d, struct request *r, struct list *queue,
-                              request_fn *again)
+void deferred_park_and_commit(struct deferred *d, struct request *r, struct list *queue)
 {
-    deferred_park(d, r, queue, again);
+    deferred_park(d, r, queue);
     r->fails_with_wait = true;
     deferred_commit_alone(d);
 }
@@ -53,54 +52,53 @@ static bool must_wait(const struct deferred *d, const struct request *r, enum de
            (needs_file && d->is_creation && !deferred_has_failed(state_of(d)));
 }
 
-bool deferred_hold_change(struct deferred *d, struct request *r, request_fn *again)
+bool deferred_hold_change(struct deferred *d, struct request *r)
 {
     if (!d->is_creation && !precedes(d, r->since_us))
         return false;
-    deferred_park_and_commit(d, r, d->is_creation ? &d->needing : &d->held, again);
+    deferred_park_and_commit(d, r, d->is_creation ? &d->needing : &d->held);
     return true;
 }
 
 /* A creation is left to its first write, if that can still come: its deadline is short. */
-static void hold_for_name(struct deferred *d, struct request *r, enum deferred_need need,
-                          request_fn *again)
+static void hold_for_name(struct deferred *d, struct request *r, enum deferred_need need)
 {
     if (need == DEFERRED_CHANGE && !(d->is_creation && deferred_is_waiting(state_of(d))))
-        deferred_park_and_commit(d, r, &d->held, again);
+        deferred_park_and_commit(d, r, &d->held);
     else
-        deferred_park(d, r, &d->held, again);
+        deferred_park(d, r, &d->held);
 }
 
 /* The opener's other threads race with it like other processes: they must see no empty value. */
-static bool hold_own_read(struct request *r, const struct inode *inode, request_fn *again)
+static bool hold_own_read(struct request *r, const struct inode *inode)
 {
     struct deferred *d = inode->pending;
     while (d && deferred_has_failed(state_of(d)))
         d = d->next;
     if (!d)
         return false;
-    if (descriptor_search_start(r, inode, again))
+    if (descriptor_search_hold(r, inode))
         return true;
     if (r->holder != HOLDER_YES)
         return false;
-    deferred_park(d, r, &d->held, again);
+    deferred_park(d, r, &d->held);
     deferred_commit_alone(d);
     return true;
 }
 
-bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, request_fn *again)
+bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino)
 {
     const struct inode *inode = r->replays ? NULL : inode_find(r->mount, ino);
     if (!inode) /* as for every directory */
-        return need == DEFERRED_CHANGE && deferred_hold_name(r, need, ino, "", again);
+        return need == DEFERRED_CHANGE && deferred_hold_name(r, need, ino, "");
     bool reads_own = r->opcode == FUSE_READ && r->handle->deferred; /* also for the page cache */
-    if ((need == DEFERRED_CONTENT || reads_own) && hold_own_read(r, inode, again))
+    if ((need == DEFERRED_CONTENT || reads_own) && hold_own_read(r, inode))
         return true;
     for (struct deferred *d = inode->pending; d; d = d->next) {
-        if (need == DEFERRED_CHANGE && deferred_hold_change(d, r, again))
+        if (need == DEFERRED_CHANGE && deferred_hold_change(d, r))
             return true;
         if (must_wait(d, r, need)) {
-            deferred_park(d, r, &d->held, again);
+            deferred_park(d, r, &d->held);
             return true;
         }
     }
@@ -108,13 +106,13 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
 }
 
 bool deferred_hold_name(struct request *r, enum deferred_need need, uint64_t parent,
-                        const char *name, request_fn *again)
+                        const char *name)
 {
     struct map_link *link = r->replays ? NULL : map_find(&r->mount->files.creations, parent);
     for (; link; link = map_next(link)) {
         struct deferred *d = map_entry(link, struct deferred, creation);
         if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, r, need)) {
-            hold_for_name(d, r, need, again);
+            hold_for_name(d, r, need);
             return true;
         }
     }
@@ -150,11 +148,11 @@ static struct deferred *find_by_paths(struct request *r, enum deferred_need need
 }
 
 bool deferred_hold_paths(struct request *r, enum deferred_need need,
-                         const struct deferred_paths *paths, request_fn *again)
+                         const struct deferred_paths *paths)
 {
     struct deferred *d = find_by_paths(r, need, paths);
     if (d)
-        hold_for_name(d, r, need, again);
+        hold_for_name(d, r, need);
     return d != NULL;
 }
 
@@ -191,13 +189,13 @@ static bool is_within(const struct deferred *d, struct deferred_horizon horizon)
     return d->handle->id.key <= horizon.handle_id && precedes(d, horizon.asked_us);
 }
 
-bool deferred_hold_creations(struct request *r, struct deferred_horizon horizon, request_fn *again)
+bool deferred_hold_creations(struct request *r, struct deferred_horizon horizon)
 {
     struct map_link *link = map_find(&r->mount->files.creations, r->nodeid);
     for (; link; link = map_next(link)) {
         struct deferred *d = map_entry(link, struct deferred, creation);
         if (is_within(d, horizon)) {
-            hold_for_name(d, r, DEFERRED_CHANGE, again);
+            hold_for_name(d, r, DEFERRED_CHANGE);
             return true;
         }
     }
@@ -223,25 +221,25 @@ bool deferred_await_all(struct mount *m, struct deferred_horizon horizon, struct
     return true;
 }
 
-bool deferred_hold_commit(struct request *r, request_fn *again)
+bool deferred_hold_commit(struct request *r)
 {
     struct deferred *d = r->handle->deferred;
     if (d)
-        deferred_park_and_commit(d, r, &d->needing, again);
+        deferred_park_and_commit(d, r, &d->needing);
     return d != NULL;
 }
 
 /* Any other process has not seen the truncation, so its fsync(2) leaves that to the first write. */
-bool deferred_hold_fsync(struct request *r, request_fn *again)
+bool deferred_hold_fsync(struct request *r)
 {
     const struct inode *inode = r->handle->inode;
-    if (deferred_hold_commit(r, again))
+    if (deferred_hold_commit(r))
         return true;
     if (!inode->pending)
         return false;
-    if (descriptor_search_start(r, inode, again))
+    if (descriptor_search_hold(r, inode))
         return true;
     return deferred_hold(r,
                          descriptor_search_found_caller(r) ? DEFERRED_CHANGE : DEFERRED_ATTRIBUTES,
-                         inode->link.key, again);
+                         inode->link.key);
 }

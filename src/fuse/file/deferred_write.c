@@ -24,26 +24,25 @@ static void carry(struct deferred *d, struct command *command)
     command->data_bytes = write.data_bytes;
 }
 
-bool deferred_hold_write(struct request *r, const struct command *command, request_fn *again)
+bool deferred_hold_write(struct request *r, const struct command *command)
 {
     struct handle *handle = r->handle;
     struct deferred *own = handle->deferred;
     if (own && !deferred_is_waiting(state_of(own))) /* the write may fail before it carries it */
         own->duty = DUTY_REPORTED;
     if (own && deferred_is_in_doubt(state_of(own))) {
-        deferred_park_and_commit(own, r, &own->held, again);
+        deferred_park_and_commit(own, r, &own->held);
         return true;
     }
     if (own && deferred_is_committing(state_of(own))) {
-        deferred_park(own, r, &own->held, again); /* if that fails, the write carries it */
+        deferred_park(own, r, &own->held); /* if that fails, the write carries it */
         return true;
     }
     if (own && deferred_is_overtaken(own))
         deferred_drop(own);
     bool empties = handle->deferred || rewrite_write_empties(handle, command);
     for (struct deferred *d = handle->inode->pending; d; d = d->next)
-        if (d->handle != handle && (d->is_creation || !empties) &&
-            deferred_hold_change(d, r, again))
+        if (d->handle != handle && (d->is_creation || !empties) && deferred_hold_change(d, r))
             return true;
     return false;
 }
@@ -54,10 +53,10 @@ void deferred_note_paged(const struct inode *inode)
         d->is_paged = true;
 }
 
-bool deferred_hold_writeback(struct request *r, request_fn *again)
+bool deferred_hold_writeback(struct request *r)
 {
     for (struct deferred *d = r->handle->inode->pending; d; d = d->next)
-        if (d->is_paged && deferred_hold_change(d, r, again))
+        if (d->is_paged && deferred_hold_change(d, r))
             return true;
     return false;
 }

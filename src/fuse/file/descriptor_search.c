@@ -152,7 +152,7 @@ static void add_lookalikes(struct shared_handle *shared, const struct request *r
     shared->lookalike_count = all.bytes / sizeof(struct lookalike);
 }
 
-bool descriptor_search_start(struct request *r, const struct inode *inode, request_fn *again)
+bool descriptor_search_hold(struct request *r, const struct inode *inode)
 {
     const struct handle *held = NULL;
     bool opener = false;
@@ -181,7 +181,7 @@ bool descriptor_search_start(struct request *r, const struct inode *inode, reque
         r->holder = HOLDER_SIBLING;
         return false;
     }
-    struct search *s = new_search(r, held, again, search_caller);
+    struct search *s = new_search(r, held, flow_retry, search_caller);
     s->is_sibling = is_sibling;
     add_lookalikes(&s->handle, r, held);
     start_search(s);
@@ -255,16 +255,16 @@ static enum request_holder decide_after_close(const struct request *r)
  * To search all descriptors would make close(2) cost what is open. That is needless for a creation,
  * which has no value to lose, and for a rewrite, whose mark hides a truncation that came too early.
  */
-void descriptor_search_after_close(struct request *r, bool creates, request_fn *then)
+void descriptor_search_after_close(struct request *r, bool creates)
 {
     const struct handle *handle = r->handle;
     r->holder = decide_after_close(r);
     if (r->holder != HOLDER_UNKNOWN || !r->caller) {
-        then(r);
+        flow_resume(r);
         return;
     }
     bool is_marked = rewrite_is_active(handle->rewriter.state) && rewrite_is_enabled(r->mount);
-    struct search *s = new_search(r, handle, then, search_remaining);
+    struct search *s = new_search(r, handle, flow_resume, search_remaining);
     s->handle.doubts = true;
     add_lookalikes(&s->handle, r, handle);
     s->handle.at_start = s->handle.lookalike_count == 0; /* else each must find its own */

@@ -27,9 +27,9 @@ static inline bool descriptor_search_found_caller(const struct request *r)
 }
 
 /*
- * Determines r->holder. True: that takes a while, and the request resumes at `again`.
+ * A gate: determines r->holder, which may take a while.
  */
-bool descriptor_search_start(struct request *r, const struct inode *inode, request_fn *again);
+bool descriptor_search_hold(struct request *r, const struct inode *inode);
 
 /* For a search of descriptors, without lookalikes. */
 struct shared_handle descriptor_search_describe(const struct handle *h);
@@ -41,10 +41,10 @@ bool descriptor_search_may_be_opener(const struct handle *handle, pid_t caller);
 void descriptor_search_note_close(struct handle *handle, pid_t caller);
 
 /*
- * FLUSH of a handle that was never written: `then` runs with r->holder saying whether the caller,
- * or the process that opened the file, still has a descriptor of it. It may stay unknown.
+ * FLUSH of a handle that was never written: the flow resumes with r->holder saying whether the
+ * caller, or the process that opened the file, still has a descriptor of it. It may stay unknown.
  * `creates`: its deferred change is a creation.
  */
-void descriptor_search_after_close(struct request *r, bool creates, request_fn *then);
+void descriptor_search_after_close(struct request *r, bool creates);
 
 #endif

@@ -17,9 +17,9 @@ void entry_reply(struct request *r, const struct store_attr *attr);
 
 /*
  * The same for LOOKUP and r->result.attr. If the store is just removing that inode and has decided
- * not to keep it, the request resumes at `again` instead, a moment later.
+ * not to keep it, the flow is retried instead, a moment later.
  */
-void entry_reply_lookup(struct request *r, request_fn *again);
+void entry_reply_lookup(struct request *r);
 
 /* The same for CREATE. False if the caller is gone: then no RELEASE will come. */
 bool entry_reply_create(struct request *r, const struct store_attr *attr);

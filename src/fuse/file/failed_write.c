@@ -40,20 +40,19 @@ static void on_system_call(void *ctx, struct system_call call)
     else
         r->handle->inode->write_error = 0;
     if (call.kind == SYSTEM_CALL_UNKNOWN || call.kind == SYSTEM_CALL_FTRUNCATE)
-        r->then(r);
+        flow_resume(r);
     else
         request_reply(r, doubt->write_error);
 }
 
-void failed_write_check(struct request *r, struct truncation_doubt *doubt, request_fn *then)
+void failed_write_check(struct request *r, struct truncation_doubt *doubt)
 {
     struct inode *inode = r->handle->inode;
     if (inode->write_error == 0 || r->replays) {
-        then(r);
+        flow_resume(r);
         return;
     }
     *doubt = (struct truncation_doubt){.request = r, .write_error = inode->write_error};
-    r->then = then;
     system_call_ask(r->mount->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, on_system_call, doubt);
 }
 

@@ -30,8 +30,8 @@ struct truncation_doubt {
 /* A WRITE through r->handle has arrived. Takes r->cleanup. */
 void failed_write_watch(struct request *r);
 
-/* A SETATTR of the size through r->handle has arrived. `then` runs unless it is refused. */
-void failed_write_check(struct request *r, struct truncation_doubt *doubt, request_fn *then);
+/* A SETATTR of the size through r->handle has arrived. The flow resumes unless it is refused. */
+void failed_write_check(struct request *r, struct truncation_doubt *doubt);
 
 /* The outcome of the truncation, given the result of its command, which was to set this size. */
 int failed_write_settle(const struct truncation_doubt *doubt, uint64_t size_bytes, int status,

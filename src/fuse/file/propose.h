@@ -12,20 +12,18 @@
 #include "fuse/file/submit.h"
 #include "fuse/request/request.h"
 
-/* `changed` gets what the command came to, as submit_fn does. */
-void propose(struct request *r, const struct command *command, enum submit_target target,
-             request_changed_fn *changed);
+/* Resumes the flow with what the command came to (flow_resume_changed()). */
+void propose(struct request *r, const struct command *command, enum submit_target target);
 
 /* The same after filling the caller's credentials in. */
-void propose_as_caller(struct request *r, struct command *command, enum submit_target target,
-                       request_changed_fn *changed);
+void propose_as_caller(struct request *r, struct command *command, enum submit_target target);
 
-/* The options of those two, and the same with others. */
+/* The options of those two; and the same with others, for `changed`, as for a submit_fn. */
 struct submit_options propose_options(struct request *r);
 void propose_with(struct request *r, const struct command *command,
                   const struct submit_options *options, request_changed_fn *changed);
 
-/* After REWRITES_QUEUED: the request resumes at `again` when its handle may have its turn. */
-void propose_later(struct request *r, request_fn *again);
+/* After REWRITES_QUEUED: the flow is retried when the handle may have its turn. */
+void propose_later(struct request *r);
 
 #endif

@@ -66,7 +66,7 @@ static enum reader_verdict recall_afresh(struct request *r, enum reader_verdict 
     return verdict;
 }
 
-enum reader_verdict readers_await(struct request *r, struct reader *reader, request_fn *again)
+enum reader_verdict readers_hold_value(struct request *r, struct reader *reader)
 {
     struct inode *inode = r->handle->inode;
     const struct store_rewrite_end *end = &inode->end;
@@ -100,12 +100,12 @@ enum reader_verdict readers_await(struct request *r, struct reader *reader, requ
         return READER_DONE;
     if (ended || (end->removed && !inode->orphan_marked) || inode->whole_version > version)
         return READER_ASK_AGAIN;
-    if (own && descriptor_search_start(r, inode, again))
+    if (own && descriptor_search_hold(r, inode))
         return READER_WAITS;
     if ((own && descriptor_search_found_caller(r)) || local_read_gives_up(r))
         return READER_DONE;
     reader->parked = true;
-    request_park(r, &inode->readers, again);
+    request_park(r, &inode->readers, flow_retry);
     waiter_poll(&r->waiter, &r->mount->timers, TIMER_250_MS);
     return READER_WAITS;
 }

@@ -36,7 +36,7 @@ struct reader {
 };
 
 enum reader_verdict {
-    READER_WAITS,     /* the request resumes at `again`, which asks again; or it has failed */
+    READER_WAITS,     /* the flow is retried, and asks again; or the request has failed */
     READER_DONE,      /* r->result is a whole value, or r->status an error */
     READER_ASK_AGAIN, /* the query is to be repeated, */
     READER_BARRIER    /* after a barrier: that fails without a quorum, when no end can come */
@@ -50,7 +50,7 @@ void readers_leave(struct request *r, struct reader *reader);
  * A query has filled r->result.attr in. That may be replaced by the attributes of an end, whose
  * content a READ finds in r->result.value.
  */
-enum reader_verdict readers_await(struct request *r, struct reader *reader, request_fn *again);
+enum reader_verdict readers_hold_value(struct request *r, struct reader *reader);
 
 /* Something has changed that the inode's readers may be waiting for. */
 void readers_wake(struct inode *inode);

@@ -167,16 +167,16 @@ static bool may_prolong_chain(const struct request *r)
     return false;
 }
 
-bool rewrite_hold_chain(struct request *r, request_fn *again)
+bool rewrite_hold_chain(struct request *r)
 {
     struct inode *inode = r->handle->inode;
     if (!inode->chained_us || clock_mono_us() < inode->chained_us + stretched(CHAIN_MS) * 1000 ||
         !may_prolong_chain(r))
         return false;
     if (rewrite_by_flags(r->handle->flags, false))
-        request_park_in_line(r, &inode->openers, &inode->progress, again);
+        request_park_in_line(r, &inode->openers, &inode->progress, flow_retry);
     else /* it needs no turn, and the end of the claim wakes readers */
-        request_park(r, &inode->readers, again);
+        request_park(r, &inode->readers, flow_retry);
     return true;
 }
 
@@ -191,7 +191,7 @@ void rewrite_begin(struct handle *handle)
     states_check(handle);
 }
 
-bool rewrite_hold_open(struct request *r, request_fn *again)
+bool rewrite_hold_open(struct request *r)
 {
     struct inode *inode = r->handle->inode;
     if (r->mount->leaving) {
@@ -202,10 +202,10 @@ bool rewrite_hold_open(struct request *r, request_fn *again)
         return false;
     rewrite_yield_previous(inode, r->handle->opener);
     if (!list_is_empty(&inode->rewriters)) {
-        if (descriptor_search_start(r, inode, again))
+        if (descriptor_search_hold(r, inode))
             return true;
         if (r->holder == HOLDER_NO) {
-            request_park_in_line(r, &inode->openers, &inode->progress, again);
+            request_park_in_line(r, &inode->openers, &inode->progress, flow_retry);
             return true;
         }
     }

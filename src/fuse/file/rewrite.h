@@ -98,14 +98,14 @@ struct rewriter {
 bool rewrite_by_flags(int flags, bool created);
 
 /*
- * OPEN of a rewrite. True: it waits for this node's turn, and resumes at `again`; or it has failed
+ * OPEN of a rewrite. True: it waits for this node's turn, and its flow is retried; or it has failed
  * because the mount goes. No write could follow then, and transactions that all got the turn at
  * once would keep each other's claim, and the mark that blocks them, for ever.
  */
-bool rewrite_hold_open(struct request *r, request_fn *again);
+bool rewrite_hold_open(struct request *r);
 
-/* Any OPEN, before that. True: it waits for the end of a chain, and resumes at `again`. */
-bool rewrite_hold_chain(struct request *r, request_fn *again);
+/* A gate for any OPEN, before that: it waits for the end of a chain. */
+bool rewrite_hold_chain(struct request *r);
 
 /* Whether another rewrite with this node's turn has written, so that its value is in progress. */
 bool rewrite_overlaps_value(const struct handle *handle);

@@ -20,8 +20,8 @@ bool answers_scratch(fuse_req_t req, uint64_t parent, const char *name);
  */
 bool answers_is_in_use(struct mount *m, const struct store_attr *attr, uint64_t index);
 
-/* LOOKUP of r->name: answers if it is a name of the change, or continues at `otherwise`. */
-void answers_lookup(struct request *r, request_fn *otherwise);
+/* LOOKUP of r->name: answers if it is a name of the change, or resumes its flow. */
+void answers_lookup(struct request *r);
 
 /* Any GETATTR that has found r->result.attr. True: its mode is widened, and must not be cached. */
 bool answers_widen_mode(struct request *r);

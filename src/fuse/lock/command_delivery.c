@@ -217,13 +217,13 @@ void command_delivery_retry_unlock(const struct lock_request *l)
     }
 }
 
-bool command_delivery_hold_test(struct request *r, void (*again)(struct request *r))
+bool command_delivery_hold_test(struct request *r)
 {
     list_for_each_entry (const struct delivery, d, &r->mount->locks.sent, link) {
         const struct command *c = &d->command;
         if (c->op == COMMAND_UNLOCK && c->ino == r->handle->inode->link.key && !d->request &&
             !d->failed && d->since_us <= r->since_us) {
-            request_park(r, &r->mount->locks.tests, again);
+            request_park(r, &r->mount->locks.tests, flow_retry);
             return true;
         }
     }

@@ -39,11 +39,8 @@ enum unlock_state command_delivery_last_unlock(const struct lock_request *l);
 /* Resends a failed UNLOCK now, since the quorum may be back. */
 void command_delivery_retry_unlock(const struct lock_request *l);
 
-/*
- * GETLK. True: it waits for an earlier UNLOCK of the file that close(2) has not waited for, and
- * resumes at `again`.
- */
-bool command_delivery_hold_test(struct request *r, void (*again)(struct request *r));
+/* A gate: GETLK waits for an earlier UNLOCK of the file that close(2) has not waited for. */
+bool command_delivery_hold_test(struct request *r);
 
 /* Those that a successor has to send. A LOCK is not among them: it begins that afresh. */
 void command_delivery_list(const struct mount *m,

@@ -15,17 +15,16 @@ static struct lock_request *request_of(struct list_link *link)
     return list_entry(link, struct lock_request, request.waiter.link);
 }
 
-void lock_waiters_add(struct lock_request *l, uint64_t place)
+void lock_waiters_add(struct lock_request *l)
 {
     struct held_locks *locks = &l->request.mount->locks;
-    assert(l->request.wait == REQUEST_RUNS && (!place || l->lock.ticket));
-    l->place = place;
+    assert(l->request.wait == REQUEST_RUNS && (!l->place || l->lock.ticket));
     l->stalled_s = 0;
     list_push_back(&locks->waiting, &l->request.waiter.link);
     multimap_insert(&locks->waiting_by_file, l->lock.ino, &l->of_file);
     request_wait(&l->request, REQUEST_WAITS);
     locks->stall_timer.expired = on_second;
-    if (place && !timer_runs(&locks->stall_timer))
+    if (l->place && !timer_runs(&locks->stall_timer))
         timer_start(&l->request.mount->timers, &locks->stall_timer, TIMER_1_S);
 }
 
@@ -49,7 +48,7 @@ static void choose(struct lock_request *l, struct list *chosen)
 static void run(struct list *chosen)
 {
     for (struct lock_request *l; (l = request_of(list_pop_front(chosen)));)
-        l->request.then(&l->request);
+        flow_retry(&l->request);
 }
 
 /* The waiters for a file, or for STORE_ANY_INO, oldest first. NULL is before and after them. */

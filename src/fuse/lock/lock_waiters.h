@@ -17,8 +17,8 @@
 
 #include "fuse/lock/lock_request.h"
 
-/* The request resumes at its `then`, or its `on_signal`. `place` is 0 unless it is queued. */
-void lock_waiters_add(struct lock_request *l, uint64_t place);
+/* Its flow is retried, or its `on_signal` runs. l->place is 0 unless it is queued. */
+void lock_waiters_add(struct lock_request *l);
 void lock_waiters_remove(struct lock_request *l);
 
 /* These queued waiters may have their turn. */

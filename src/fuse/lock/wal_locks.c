@@ -66,7 +66,7 @@ static void on_probed(struct request *r, int status, const struct store_result *
         raise_to(&locks->settled_changes, l->wal.unknown_changes);
     }
     if (status == 0 || status == -EOWNERDEAD)
-        l->wal.again(r);
+        flow_retry(r);
     else
         request_reply(r, status);
 }
@@ -93,13 +93,12 @@ static void await_barrier(struct lock_request *l)
         .need_quorum = true, .need_revealed = true, .takes_read_lease = true};
     l->wal.step = WAL_STEP_BARRIER;
     l->request.unreached = refuse_without_quorum;
-    request_barrier(&l->request, barrier, l->wal.again);
+    request_barrier(&l->request, barrier, flow_retry);
 }
 
-bool wal_locks_hold_grant(struct lock_request *l, request_fn *again)
+bool wal_locks_hold_grant(struct lock_request *l)
 {
     const struct held_locks *locks = &l->request.mount->locks;
-    l->wal.again = again;
     if (locks->settled_changes < l->request.mount->files.unknown_changes ||
         (locks->in_doubt && l->wal.step != WAL_STEP_PROBED))
         probe(l);
@@ -142,6 +141,9 @@ void wal_locks_note_grant(const struct lock_request *l, const struct store_resul
     if (result->output && !result->replayed && command_delivery_last_unlock(l) == UNLOCK_LANDED)
         lock_owner_set_claim(l->request.mount, *lock_owner_of(l), true);
 }
+
+/* With 0 to ask again, or an error. */
+typedef void wal_moved_fn(struct lock_request *l, int status);
 
 /* A LOCK on behalf of a local lock's owner, which counts it as a request of its own. */
 struct move {
@@ -211,12 +213,17 @@ bool wal_locks_are_moving(const struct lock_request *l)
     return false;
 }
 
-bool wal_locks_move(struct lock_request *l, wal_moved_fn *done)
+static void on_moved_for_lock(struct lock_request *l, int status)
+{
+    flow_resume_changed(&l->request, status, NULL);
+}
+
+bool wal_locks_move(struct lock_request *l)
 {
     const uint8_t wanted = wal_set_of_lock(&l->lock);
     for (struct lock_owner *o = l->request.handle->inode->locks; o; o = o->next) {
         if (wal_set_local(o) & wanted) {
-            begin_move(l, o, wal_set_first_byte(wal_set_local(o) & wanted), done);
+            begin_move(l, o, wal_set_first_byte(wal_set_local(o) & wanted), on_moved_for_lock);
             return true;
         }
     }
@@ -234,22 +241,21 @@ bool wal_locks_unlock_follows_changes(const struct lock_request *l)
 static void on_moved_for_unlock(struct lock_request *l, int status)
 {
     if (status == 0)
-        l->wal.again(&l->request);
+        flow_retry(&l->request);
     else
         request_reply(&l->request, status == -EAGAIN ? -ENOLCK : status);
 }
 
-bool wal_locks_hold_unlock(struct lock_request *l, request_fn *again)
+bool wal_locks_hold_unlock(struct lock_request *l)
 {
     struct mount *m = l->request.mount;
     struct lock_owner *o = *lock_owner_of(l);
-    l->wal.again = again;
     const uint8_t kept = wal_set_local(o) & (uint8_t)~wal_set_of_lock(&l->lock);
     if (!kept || !wal_users_byte_is_in(l->lock.offset, l->lock.size))
         return false;
     lock_owner_set_claim(m, o, false); /* so its other threads add no local lock */
     if (kept & o->wal.moving)
-        request_park(&l->request, &m->locks.tests, again);
+        request_park(&l->request, &m->locks.tests, flow_retry);
     else
         begin_move(l, o, wal_set_first_byte(kept), on_moved_for_unlock);
     return true;

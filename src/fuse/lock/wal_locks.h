@@ -35,8 +35,8 @@
 /* Whether this node can decide l->lock. */
 bool wal_locks_are_local(const struct lock_request *l);
 
-/* True: the request waits for a barrier or a probe, and then fails or resumes at `again`. */
-bool wal_locks_hold_grant(struct lock_request *l, request_fn *again);
+/* A gate: waits for a barrier or a probe, and may fail the request. */
+bool wal_locks_hold_grant(struct lock_request *l);
 
 /* Records that l->lock is held. No local lock may conflict with it. */
 void wal_locks_grant(struct lock_request *l);
@@ -49,9 +49,8 @@ bool wal_locks_find(const struct lock_request *l, struct store_lock *found);
 /* Whether a byte of l->lock is moving. The file's waiters are resumed when that ends. */
 bool wal_locks_are_moving(const struct lock_request *l);
 
-/* True: one local lock of that range moves, and `done` gets 0 to ask again, or an error. */
-typedef void wal_moved_fn(struct lock_request *l, int status);
-bool wal_locks_move(struct lock_request *l, wal_moved_fn *done);
+/* True: one local lock of that range moves. The flow resumes with 0 to ask again, or an error. */
+bool wal_locks_move(struct lock_request *l);
 
 /* COMMAND_LOCK_CLAIMS if l->lock is one of SQLite's, or 0. */
 uint32_t wal_locks_claim_mode(const struct lock_request *l);
@@ -64,8 +63,8 @@ void wal_locks_note_grant(const struct lock_request *l, const struct store_resul
 /* Whether the unlock is local, and deferred changes may have to precede it (release_wait.h). */
 bool wal_locks_unlock_follows_changes(const struct lock_request *l);
 
-/* True: the unlock waits for a move, and then fails or resumes at `again`. */
-bool wal_locks_hold_unlock(struct lock_request *l, request_fn *again);
+/* A gate: waits for a move, and may fail the request. */
+bool wal_locks_hold_unlock(struct lock_request *l);
 
 /* ---- Listing ---- */
 

@@ -30,35 +30,65 @@
 #include "fuse/writeback/dying_callers.h"
 #include "fuse/writeback/failed_pages.h"
 
-static void reply_flush(struct request *r)
-{
-    if (!held_locks_flush(r))
-        request_reply(r, 0);
-}
+/* ---- FLUSH ---- */
 
-/* Those of the handle end with RELEASE, which close(2) does not wait for: write back now. */
-static void end_locks(struct request *r)
-{
-    if (r->handle->inode->locks)
-        mappings_write_back(r, reply_flush);
-    else
-        reply_flush(r);
-}
+enum flush_step { FLUSH_SEARCH, FLUSH_COMMIT, FLUSH_PACING, FLUSH_WRITEBACK, FLUSH_UNLOCK };
+
+static const char *const flush_steps[] = {
+    [FLUSH_SEARCH] = "search for descriptors",
+    [FLUSH_COMMIT] = "own deferred change",
+    [FLUSH_PACING] = "pacing",
+    [FLUSH_WRITEBACK] = "dirty pages",
+    [FLUSH_UNLOCK] = "unlock",
+};
+
+struct flush_request {
+    struct request request;
+    bool pauses; /* for the large writes of its rewrite (request/pacing.h) */
+};
 
 /*
  * If /proc does not tell, a rewrite is committed: its mark hides the empty file from readers until
  * the first write. Any other change is left to RELEASE.
  */
-static void commit_if_closed(struct request *r)
+static bool hold_for_commit(struct request *r)
 {
     struct handle *handle = r->handle;
     bool guesses = r->holder == HOLDER_UNKNOWN && rewrite_is_active(handle->rewriter.state) &&
                    rewrite_is_enabled(r->mount);
     bool closed = r->holder == HOLDER_NO || guesses;
     handle->rewriter.guessed = handle->rewriter.guessed || guesses;
-    if (!closed || !deferred_concerns_close(handle) || !deferred_hold_commit(r, commit_if_closed))
-        end_locks(r);
+    return closed && deferred_concerns_close(handle) && deferred_hold_commit(r);
 }
+
+static int run_flush(struct request *r, int step)
+{
+    const struct flush_request *op = request_state(r, struct flush_request);
+    struct handle *handle = r->handle;
+    switch ((enum flush_step)step) {
+    case FLUSH_SEARCH:
+        if (!deferred_concerns_close(handle))
+            return FLUSH_PACING;
+        descriptor_search_after_close(r, deferred_attributes(r->mount, handle_ino(handle), NULL));
+        return FLOW_WAITS;
+    case FLUSH_COMMIT:
+        flow_retry_at(r, FLUSH_COMMIT);
+        return hold_for_commit(r) ? FLOW_WAITS : FLUSH_WRITEBACK;
+    case FLUSH_PACING:
+        pacing_await(r, op->pauses ? rewrite_spare_ms(handle) : 0);
+        return FLOW_WAITS;
+    case FLUSH_WRITEBACK: /* also for the locks that end with RELEASE, for which nothing waits */
+        if (!handle->inode->locks)
+            return FLOW_NEXT;
+        mappings_write_back(r);
+        return FLOW_WAITS;
+    case FLUSH_UNLOCK:
+        break;
+    }
+    return held_locks_flush(r) ? FLOW_WAITS : flow_reply(r, 0);
+}
+
+static const struct flow flush_flow = {"flush", flush_steps, run_flush};
 
 /*
  * The last close(2) commits what is pending, so that an empty file is there on every node when it
@@ -81,17 +111,24 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         fuse_reply_err(req, -writeback_errors_flush(handle));
         return;
     }
-    struct request *r = request_new(req, nodeid);
+    struct flush_request *op = request_new_with(struct flush_request, req, nodeid);
+    struct request *r = &op->request;
+    op->pauses = pauses;
     r->handle = handle;
     r->fi = *fi;
     writeback_errors_watch(r);
     dying_callers_watch(r);
-    if (deferred_concerns_close(handle))
-        descriptor_search_after_close(r, deferred_attributes(r->mount, handle_ino(handle), NULL),
-                                      commit_if_closed);
-    else
-        pacing_hold(r, pauses ? rewrite_spare_ms(handle) : 0, end_locks);
+    flow_start(r, &flush_flow, FLUSH_SEARCH);
 }
+
+/* ---- RELEASE ---- */
+
+enum release_step { RELEASE_KILLED, RELEASE_HANDLE };
+
+static const char *const release_steps[] = {
+    [RELEASE_KILLED] = "killed callers",
+    [RELEASE_HANDLE] = "end of handle",
+};
 
 static void release(struct handle *handle, uint64_t nodeid)
 {
@@ -115,6 +152,21 @@ static void release_after_exit(struct request *r)
     mount_ran(m);
 }
 
+static int run_release(struct request *r, int step)
+{
+    switch ((enum release_step)step) {
+    case RELEASE_KILLED:
+        dying_callers_delay_release(r);
+        return FLOW_WAITS;
+    case RELEASE_HANDLE:
+        break;
+    }
+    release_after_exit(r);
+    return FLOW_ENDED;
+}
+
+static const struct flow release_flow = {"release", release_steps, run_release};
+
 void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     debug_assert_thread("loop");
@@ -122,27 +174,46 @@ void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     if (dying_callers_awaits_handle(handle)) {
         struct request *r = request_new(req, nodeid);
         r->handle = handle;
-        dying_callers_hold_release(r, release_after_exit);
+        flow_start(r, &release_flow, RELEASE_KILLED);
         return;
     }
     release(handle, nodeid);
     fuse_reply_err(req, 0);
 }
 
+/* ---- FSYNC ---- */
+
+enum fsync_step { FSYNC_DEFERRED, FSYNC_RETAINED, FSYNC_BUFFERED };
+
+static const char *const fsync_steps[] = {
+    [FSYNC_DEFERRED] = "deferred changes",
+    [FSYNC_RETAINED] = "retained bytes",
+    [FSYNC_BUFFERED] = "buffered changes",
+};
+
 /* Whatever was acknowledged is durable on a majority; only what is pending or buffered remains. */
-static void fsync_start(struct request *r)
+static int run_fsync(struct request *r, int step)
 {
-    if (deferred_hold_fsync(r, fsync_start) || failed_pages_hold(r, fsync_start))
-        return;
+    switch ((enum fsync_step)step) {
+    case FSYNC_DEFERRED:
+        return flow_wait_if(deferred_hold_fsync(r));
+    case FSYNC_RETAINED:
+        return flow_wait_if(failed_pages_hold(r));
+    case FSYNC_BUFFERED:
+        break;
+    }
     rewrite_end(r->handle);
     /* Acknowledged stores may have been dropped (writeback/failed_pages.h). */
     if (r->handle->lost && r->handle->inode->paged)
-        request_reply(r, -EIO);
-    else if (r->handle->special && !handle_writes(r->handle)) /* access/durability.h */
+        return flow_reply(r, -EIO);
+    if (r->handle->special && !handle_writes(r->handle)) /* access/durability.h */
         buffer_sync_all(r);
     else
         buffer_sync(r);
+    return FLOW_WAITS;
 }
+
+static const struct flow fsync_flow = {"fsync", fsync_steps, run_fsync};
 
 void op_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi)
 {
@@ -153,5 +224,5 @@ void op_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_
         return;
     struct request *r = request_new(req, nodeid);
     r->handle = handle;
-    fsync_start(r);
+    flow_start(r, &fsync_flow, FSYNC_DEFERRED);
 }

@@ -24,37 +24,20 @@ static bool is_refusal(const struct request *r, int status)
     return status == -EPERM && r->mount->backend->is_client;
 }
 
-void refused_link_reply_new(struct request *r, int status)
+int refused_link_reply_new(struct request *r, int status)
 {
     if (is_refusal(r, status) && target_leads_outside(r->data, r->bytes))
         report_refusal();
-    request_reply(r, status);
+    return flow_reply(r, status);
 }
 
-static void reply_with_target(struct request *r)
-{
-    const struct buf *target = r->result.value;
-    if (r->status == 0 && target_leads_outside((const char *)target->data, target->bytes))
-        report_refusal();
-    request_reply(r, -EPERM);
-}
+enum refusal_step { REFUSAL_QUERY, REFUSAL_REPLY };
 
-static void ask_target(struct request *r, int status, query_fn *query)
-{
-    if (is_refusal(r, status))
-        request_ask(r, query, reply_with_target);
-    else
-        request_reply(r, status);
-}
+static const char *const refusal_steps[] = {[REFUSAL_QUERY] = "query", [REFUSAL_REPLY] = "reply"};
 
 static int linked_query(const struct request *r, struct query_result *result)
 {
     return store_readlink(r->store, r->ino, &result->value);
-}
-
-void refused_link_reply_linked(struct request *r, int status)
-{
-    ask_target(r, status, linked_query);
 }
 
 static int renamed_query(const struct request *r, struct query_result *result)
@@ -63,7 +46,27 @@ static int renamed_query(const struct request *r, struct query_result *result)
     return status < 0 ? status : store_readlink(r->store, result->attr.ino, &result->value);
 }
 
-void refused_link_reply_renamed(struct request *r, int status)
+static int run_refusal(struct request *r, int step)
 {
-    ask_target(r, status, renamed_query);
+    switch ((enum refusal_step)step) {
+    case REFUSAL_QUERY:
+        request_ask(r, r->raw->opcode == FUSE_LINK ? linked_query : renamed_query, flow_resume);
+        return FLOW_WAITS;
+    case REFUSAL_REPLY:
+        break;
+    }
+    const struct buf *target = r->result.value;
+    if (r->status == 0 && target_leads_outside((const char *)target->data, target->bytes))
+        report_refusal();
+    return flow_reply(r, -EPERM);
+}
+
+static const struct flow refusal_flow = {"refused link", refusal_steps, run_refusal};
+
+int refused_link_reply(struct request *r, int status)
+{
+    if (!is_refusal(r, status))
+        return flow_reply(r, status);
+    flow_start(r, &refusal_flow, REFUSAL_QUERY);
+    return FLOW_ENDED;
 }

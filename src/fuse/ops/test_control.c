@@ -22,10 +22,31 @@ static void reply_state(struct request *r)
     request_reply_attribute(r);
 }
 
-static void drain_invalidations(struct request *r)
+enum current_step { CURRENT_BARRIER, CURRENT_INVALIDATIONS, CURRENT_REPLY };
+
+static const char *const current_steps[] = {
+    [CURRENT_BARRIER] = "barrier",
+    [CURRENT_INVALIDATIONS] = "invalidations",
+    [CURRENT_REPLY] = "reply",
+};
+
+static int run_current(struct request *r, int step)
 {
-    notify_drain(r, reply_state);
+    switch ((enum current_step)step) {
+    case CURRENT_BARRIER:
+        request_confirm(r, flow_resume);
+        return FLOW_WAITS;
+    case CURRENT_INVALIDATIONS:
+        notify_drain(r, flow_resume);
+        return FLOW_WAITS;
+    case CURRENT_REPLY:
+        break;
+    }
+    reply_state(r);
+    return FLOW_ENDED;
 }
+
+static const struct flow current_flow = {"test control", current_steps, run_current};
 
 static void pass_deadlines(struct mount *m, bool of_truncations)
 {
@@ -64,7 +85,7 @@ bool test_control(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t by
     struct request *r = request_new(req, nodeid);
     r->bytes = bytes;
     if (strcmp(word, "current") == 0) {
-        request_confirm(r, drain_invalidations);
+        flow_start(r, &current_flow, CURRENT_BARRIER);
         return true;
     }
     r->status = obey(r->mount, word);

@@ -21,23 +21,17 @@ static void read_replica(struct request *r)
 {
     r->mount->requests.op_stats.fallback_reads++;
     r->unreached = NULL;
-    r->after_fallback(r);
+    flow_resume(r);
 }
 
-void fallback_read(struct request *r, request_fn *then)
+void fallback_read(struct request *r)
 {
-    r->after_fallback = then;
     if (!request_needs_barrier(r))
-        then(r);
+        flow_resume(r);
     else if (fallback_is_active(r->mount))
         read_replica(r);
     else
-        request_barrier(r, (struct backend_barrier){.may_fall_back = true}, then);
-}
-
-static void ask_again(struct request *r)
-{
-    fallback_read(r, r->after_fallback);
+        request_barrier(r, (struct backend_barrier){.may_fall_back = true}, flow_resume);
 }
 
 bool fallback_continue(struct request *r)
@@ -51,7 +45,7 @@ bool fallback_continue(struct request *r)
     }
     if (state == BACKEND_FALLBACK_NEVER || m->leaving || clock_mono_us() >= until_us)
         return false;
-    request_park(r, NULL, ask_again);
+    request_park(r, NULL, fallback_read);
     waiter_poll(&r->waiter, &r->mount->timers, TIMER_20_MS);
     return true;
 }

@@ -21,8 +21,8 @@
 
 #include "fuse/request/request.h"
 
-/* As request_look(), but `then` may also run without a quorum. */
-void fallback_read(struct request *r, request_fn *then);
+/* As request_look(), but it resumes the flow, perhaps without a quorum. */
+void fallback_read(struct request *r);
 
 /* The barrier of such a read has timed out. False: the read is to fail. */
 bool fallback_continue(struct request *r);

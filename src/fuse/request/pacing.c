@@ -15,7 +15,6 @@ enum {
 struct held_reply {
     struct timer poll;
     struct request *request;
-    request_fn *reply;
     uint64_t until_us;
 };
 
@@ -53,9 +52,8 @@ static void on_poll(struct timer *timer)
         timer_start(&r->mount->timers, timer, TIMER_10_MS);
         return;
     }
-    request_fn *reply = held->reply;
     memory_free(held);
-    reply(r);
+    flow_resume(r);
 }
 
 /* The flight itself pays one half of its price. */
@@ -67,15 +65,14 @@ void pacing_add_debt(struct pacing *pacing, uint64_t charge_us)
     pacing->paid_us = paid_us < most_us ? paid_us : most_us;
 }
 
-void pacing_hold(struct request *r, uint64_t most_ms, void (*reply)(struct request *r))
+void pacing_await(struct request *r, uint64_t most_ms)
 {
     uint64_t until_us = clock_mono_us() + most_ms * 1000ull;
     if (!must_wait(r, until_us)) {
-        reply(r);
+        flow_resume(r);
         return;
     }
     struct held_reply *held = memory_alloc(sizeof(*held));
-    *held = (struct held_reply){
-        .poll.expired = on_poll, .request = r, .reply = reply, .until_us = until_us};
+    *held = (struct held_reply){.poll.expired = on_poll, .request = r, .until_us = until_us};
     timer_start(&r->mount->timers, &held->poll, TIMER_10_MS);
 }

@@ -36,7 +36,7 @@ uint64_t pacing_charge(struct mount *m, uint64_t sent_us);
 
 void pacing_add_debt(struct pacing *pacing, uint64_t charge_us);
 
-/* Calls `reply` once the debt is paid, or after most_ms. */
-void pacing_hold(struct request *r, uint64_t most_ms, void (*reply)(struct request *r));
+/* Resumes the flow once the debt is paid, or after most_ms. */
+void pacing_await(struct request *r, uint64_t most_ms);
 
 #endif

@@ -110,7 +110,7 @@ static void examine(struct sender *s)
 }
 
 /*
- * On a descriptor that uses the page cache (ops/ops_open.c), the kernel sends all parts of a
+ * On a descriptor that uses the page cache (ops/new_handle.c), the kernel sends all parts of a
  * blocking call with O_DIRECT at once, like those of an asynchronous one.
  */
 static bool may_be_sent_in_parallel(const struct request *r)

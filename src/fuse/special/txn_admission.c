@@ -34,7 +34,7 @@ void txn_admission_init(struct txn_admission *all)
 }
 
 void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, uint64_t weight,
-                       enum txn_kind kind, request_fn *then)
+                       enum txn_kind kind)
 {
     debug_assert_thread("loop");
     struct mount *m = r->mount;
@@ -47,10 +47,10 @@ void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, ui
     t->sender = sender;
     r->wait_status = 0;
     if (admission_ask(&m->special.admission.accounts, &t->ticket, t->sender, clock_mono_us())) {
-        then(r);
+        flow_resume(r);
         return;
     }
-    request_park_in_line(r, NULL, &m->special.admission.admitted, then);
+    request_park_in_line(r, NULL, &m->special.admission.admitted, flow_resume);
     timer_start(&m->timers, &m->special.admission.poll, TIMER_NOW);
 }
 

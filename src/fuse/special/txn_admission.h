@@ -38,9 +38,9 @@ enum txn_kind { TXN_CHANGE, TXN_LARGE_CHANGE, TXN_QUERY };
 
 void txn_admission_init(struct txn_admission *all);
 
-/* `then` runs once it is admitted, perhaps at once; or with r->wait_status < 0 at unmount. */
+/* The flow resumes once it is admitted; or with r->wait_status < 0 at unmount. */
 void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, uint64_t weight,
-                       enum txn_kind kind, void (*then)(struct request *r));
+                       enum txn_kind kind);
 
 /* With the outcome of its command, if it has sent one. Accepts a ticket in any state. */
 void txn_admission_end(struct txn_ticket *t, int status, const struct store_result *result);

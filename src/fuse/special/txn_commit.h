@@ -2,10 +2,8 @@
 /*
  * txn_commit.h - runs a transaction whose text is complete, for the request that has completed it.
  *
- *     the feature level -> the caller's rights -> deferred creations that it may concern
- *                       -> admission (txn_admission.h) -> one command
- *
- * The last two are repeated while rewrites block it (txn_rewrite_wait.h).
+ * run_commit() lists what it waits for. Admission (txn_admission.h) and the command are repeated
+ * while rewrites block it (txn_rewrite_wait.h).
  *
  * Most subtrees are small, but admission must assume the largest. So a transaction that walks one
  * is first sent as *short* (STEP_SHORT), which makes it light. If it has too many names for that,

@@ -35,7 +35,7 @@ struct txn_executables {
 void txn_executables_add(struct mount *m, struct txn_flight *flight, struct array *steps);
 void txn_executables_answered(struct txn_flight *flight);
 
-/* The OPEN of an execve(2), whose handle exists: `then` runs at once or later. */
-void txn_executables_open(struct request *r, void (*then)(struct request *r));
+/* The OPEN of an execve(2), whose handle exists: its flow resumes at once or later. */
+void txn_executables_open(struct request *r);
 
 #endif

@@ -53,18 +53,18 @@ void txn_rewrite_wait_take(struct txn_rewrite_wait *turns, struct request *r, ui
     r->holder = HOLDER_UNKNOWN;
 }
 
-bool txn_rewrite_wait_hold(struct txn_rewrite_wait *turns, struct request *r, request_fn *again)
+bool txn_rewrite_wait_hold(struct txn_rewrite_wait *turns, struct request *r)
 {
-    if (rewrite_hold_open(r, again))
+    if (rewrite_hold_open(r))
         return true;
     last_taken(turns)->caller_holds = descriptor_search_found_caller(r);
     return false;
 }
 
-void txn_rewrite_wait_await(struct txn_rewrite_wait *turns, struct request *r, request_fn *again)
+void txn_rewrite_wait_await(struct txn_rewrite_wait *turns, struct request *r)
 {
     struct handle *handle = last_taken(turns)->handle;
-    request_park_in_line(r, NULL, &handle->inode->progress, again);
+    request_park_in_line(r, NULL, &handle->inode->progress, flow_retry);
     rewrite_await_turn(handle, &r->waiter);
 }
 

@@ -30,11 +30,12 @@ struct txn_rewrite_wait {
 /* `ino` has blocked r's transaction. r->handle is replaced, and is for the caller to restore. */
 void txn_rewrite_wait_take(struct txn_rewrite_wait *turns, struct request *r, uint64_t ino);
 
-/* Follows that. True: the request waits for this node's turn, and asks again at `again`. */
-bool txn_rewrite_wait_hold(struct txn_rewrite_wait *turns, struct request *r, request_fn *again);
+/* Follows that. A gate: the request waits for this node's turn. */
+bool txn_rewrite_wait_hold(struct txn_rewrite_wait *turns, struct request *r);
 
-/* The attempt's claim was queued (REWRITES_QUEUED). */
-void txn_rewrite_wait_await(struct txn_rewrite_wait *turns, struct request *r, request_fn *again);
+/* The attempt's claim was queued (REWRITES_QUEUED). The flow is retried when its turn may have
+ * come. */
+void txn_rewrite_wait_await(struct txn_rewrite_wait *turns, struct request *r);
 
 /* Adds the caller's own rewrites to the steps. */
 void txn_rewrite_wait_add_held(const struct txn_rewrite_wait *turns, struct array *steps);

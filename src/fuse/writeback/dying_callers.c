@@ -64,7 +64,7 @@ static void detach(struct request *r, int status)
     request_detach(r, status);
 }
 
-bool dying_callers_hold_lock(struct request *r, request_fn *again)
+bool dying_callers_hold_lock(struct request *r)
 {
     struct mount *m = r->mount;
     if (m->writeback.dying_callers.detached == 0)
@@ -73,7 +73,7 @@ bool dying_callers_hold_lock(struct request *r, request_fn *again)
         if (earlier == r)
             break;
         if (request_is_detached(earlier) && earlier->handle->inode == r->handle->inode) {
-            request_park(r, &m->writeback.dying_callers.behind, again);
+            request_park(r, &m->writeback.dying_callers.behind, flow_retry);
             return true;
         }
     }
@@ -98,16 +98,15 @@ static void resume_release(struct waiter *waiter, int status)
     if (dying_callers_awaits_handle(r->handle))
         waiters_add(&r->mount->writeback.dying_callers.behind, waiter);
     else
-        r->then(r);
+        flow_resume(r);
 }
 
 /* It is not parked, since it must not time out. Unanswered, it would take a slot from writeback. */
-void dying_callers_hold_release(struct request *r, request_fn *then)
+void dying_callers_delay_release(struct request *r)
 {
     r->handle->released = true;
     handle_record(r->handle);
     detach(r, 0);
-    r->then = then;
     r->waiter.resume = resume_release;
     waiters_add(&r->mount->writeback.dying_callers.behind, &r->waiter);
 }

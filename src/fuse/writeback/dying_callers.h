@@ -51,12 +51,12 @@ struct dying_callers {
 /* A FLUSH, a lock call or a WRITE has arrived. */
 void dying_callers_watch(struct request *r);
 
-/* A lock call. True: it waits for a detached request, and resumes at `again`. */
-bool dying_callers_hold_lock(struct request *r, void (*again)(struct request *r));
+/* A gate: a lock call waits for the detached requests of its file. */
+bool dying_callers_hold_lock(struct request *r);
 
-/* Whether a detached request uses it. Its RELEASE must then be held; `then` runs later. */
+/* Whether a detached request uses it. Its RELEASE is then delayed, and resumed later. */
 bool dying_callers_awaits_handle(const struct handle *handle);
-void dying_callers_hold_release(struct request *r, void (*then)(struct request *r));
+void dying_callers_delay_release(struct request *r);
 
 /*
  * For an inquiry: whether the process or an ancestor may work under a lock, which is held through

@@ -592,12 +592,12 @@ bool failed_pages_await(struct mount *m, const struct command *lock, struct wait
     return queue != NULL;
 }
 
-bool failed_pages_hold(struct request *r, request_fn *again)
+bool failed_pages_hold(struct request *r)
 {
     if (!failed_pages_concerns(r))
         return false;
     make_due(r->handle->inode->retained);
-    request_park(r, &r->handle->inode->retained->waiters, again);
+    request_park(r, &r->handle->inode->retained->waiters, flow_retry);
     r->fails_with_wait = true;
     return true;
 }

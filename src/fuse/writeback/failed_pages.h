@@ -124,8 +124,8 @@ void failed_pages_supersede(struct mount *m, const struct buf *command,
 bool failed_pages_await(struct mount *m, const struct command *lock, struct waiter *waiter,
                         uint64_t *ino);
 
-/* The same for FSYNC. The request resumes at `again` or fails with that error. */
-bool failed_pages_hold(struct request *r, void (*again)(struct request *r));
+/* The same as a gate for FSYNC, which fails with that error. */
+bool failed_pages_hold(struct request *r);
 
 /* The handle releases a lock and stays open. It is fenced if the bytes of now are dropped. */
 void failed_pages_note_unlock(struct handle *handle);

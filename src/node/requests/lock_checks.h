@@ -2,7 +2,7 @@
 /*
  * lock_checks.h - barriers for holders of locks, which do not wait for the apply backlog.
  *
- * A holder checks its lock with F_GETLK (fuse/ops/ops_lock.c), and must stop working if that takes
+ * A holder checks its lock with F_GETLK (fuse/ops/ops_getlk.c), and must stop working if that takes
  * too long. A check begins as an ordinary barrier. If its read index is not applied yet, the leader
  * is asked as well, in a note, for the last entry of its log that could change the result
  * (lock_entries.h). The check passes once either index is applied here.

@@ -80,7 +80,8 @@ test('fuse-said', exe, suite: 'unit')
 
 exe = executable('test-fuse-mappings', 'test_mappings.c', include_directories: inc,
   link_with: [mount_lib, store_lib, common],
-  link_args: ['-Wl,--wrap=notify_drop_pages', '-Wl,--wrap=request_reply'],
+  link_args: ['-Wl,--wrap=notify_drop_pages', '-Wl,--wrap=request_reply',
+    '-Wl,--wrap=flow_resume'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-mappings', exe, suite: 'unit')
 

@@ -36,8 +36,8 @@ void __real_mount_changes_pending(struct mount *m, const struct store_change *it
 void __wrap_mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t n);
 uint64_t __real_stretched(uint64_t duration);
 uint64_t __wrap_stretched(uint64_t duration);
-void __real_rename_race_check(struct request *r, request_fn *then);
-void __wrap_rename_race_check(struct request *r, request_fn *then);
+void __real_rename_race_check(struct request *r);
+void __wrap_rename_race_check(struct request *r);
 struct fuse_ctx *__real_fuse_req_ctx(fuse_req_t req);
 struct fuse_ctx *__wrap_fuse_req_ctx(fuse_req_t req);
 double __wrap_cached_name_timeout(const struct request *r, struct kernel_name name, uint32_t mode);
@@ -57,7 +57,7 @@ static void look_on(const struct request *r)
     pthread_mutex_unlock(&n->lock);
 }
 
-void __wrap_rename_race_check(struct request *r, request_fn *then)
+void __wrap_rename_race_check(struct request *r)
 {
     struct solo *s = atomic_exchange(&stops_lookups, NULL);
     if (s)
@@ -66,7 +66,7 @@ void __wrap_rename_race_check(struct request *r, request_fn *then)
         look_on(r);
     if (has_old_keys && r->just_found)
         r->just_found = ((uint32_t)XXH3_64bits_withSeed("f", 1, STORE_ROOT_INO) | 2) & ~1u;
-    __real_rename_race_check(r, then);
+    __real_rename_race_check(r);
 }
 
 struct fuse_ctx *__wrap_fuse_req_ctx(fuse_req_t req)

@@ -39,8 +39,8 @@ bool __real_leaving_inodes_has(struct leaving_inodes *leaving, struct store *sto
                                uint64_t now_us);
 bool __wrap_leaving_inodes_has(struct leaving_inodes *leaving, struct store *store, uint64_t ino,
                                uint64_t now_us);
-void __real_request_delay(struct request *r, request_fn *then);
-void __wrap_request_delay(struct request *r, request_fn *then);
+void __real_request_delay(struct request *r);
+void __wrap_request_delay(struct request *r);
 bool __real_request_reply_open(struct request *r);
 bool __wrap_request_reply_open(struct request *r);
 
@@ -71,10 +71,10 @@ static void note_open(void)
         sem_post(&opened);
 }
 
-void __wrap_request_delay(struct request *r, request_fn *then)
+void __wrap_request_delay(struct request *r)
 {
     note_open();
-    __real_request_delay(r, then);
+    __real_request_delay(r);
 }
 
 bool __wrap_request_reply_open(struct request *r)

@@ -31,6 +31,7 @@ static unsigned reads;
 void __wrap_notify_drop_pages(struct mount *mount, uint64_t nodeid, void (*done)(void *ctx),
                               void *ctx);
 void __wrap_request_reply(struct request *r, int status);
+void __wrap_flow_resume(struct request *r);
 
 void __wrap_notify_drop_pages(struct mount *mount, uint64_t nodeid, void (*done)(void *ctx),
                               void *ctx)
@@ -50,6 +51,17 @@ static void begin_write(struct request *r)
     unanswered++;
 }
 
+/* A lock request's status is 1 until it goes on, or is refused. */
+void __wrap_flow_resume(struct request *r)
+{
+    if (r->fi.writepage) {
+        begin_write(r);
+        return;
+    }
+    assert_int_equal(unsent + unanswered, 0);
+    r->status = 0;
+}
+
 static void read_requests(void *ctx)
 {
     (void)ctx;
@@ -58,7 +70,7 @@ static void read_requests(void *ctx)
         *r = (struct request){.mount = m, .nodeid = handle.nodeid, .since_us = clock_mono_us()};
         r->fi.writepage = true;
         m->intake.count++;
-        flusher_admit(r, begin_write);
+        flusher_admit(r);
     }
     reads++;
     timers_all_read(&m->timers);
@@ -79,20 +91,13 @@ static void turn(void)
         uv_run(&loop, UV_RUN_ONCE);
 }
 
-/* A request's status is 1 until it goes on, or is refused. */
-static void go_on(struct request *r)
-{
-    assert_int_equal(unsent + unanswered, 0);
-    r->status = 0;
-}
-
 static void unlock(struct request *r, unsigned dirty)
 {
     *r = (struct request){.mount = m, .nodeid = handle.nodeid, .status = 1};
     unsent += dirty;
     if (dirty)
         list_push_back(&m->cache.newly_paged, &inode.of_paged);
-    mappings_write_back(r, go_on);
+    mappings_write_back(r);
 }
 
 static int settle(const struct request *r)

@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * ops_write.c - WRITE.
+ *
+ * One WRITE is one command, with whatever its handle has pending. It returns when that is applied
+ * here, because write(2) is the call whose error a shell reports. The writeback of dirty pages may
+ * take several commands (cache/coherence.h). A file that has left the tree is written to its
+ * private copy.
+ */
+#include <errno.h>
+#include <fcntl.h>
+
+#include "base/thread.h"
+#include "fuse/caller/caller.h"
+#include "fuse/file/failed_write.h"
+#include "fuse/file/propose.h"
+#include "fuse/file/writeback_errors.h"
+#include "fuse/ops/data_request.h"
+#include "fuse/ops/ops.h"
+#include "fuse/request/share.h"
+#include "fuse/special/special.h"
+
+enum write_step {
+    WRITE_ADMISSION,
+    WRITE_OVERLAP,
+    WRITE_BARRIER,
+    WRITE_RECALL,
+    WRITE_DEFERRED,
+    WRITE_COMMAND,
+    WRITE_RESULT,
+    WRITE_TURN,
+    WRITE_PAGES,
+    WRITE_PACING,
+    WRITE_REPLY,
+};
+
+static const char *const write_steps[] = {
+    [WRITE_ADMISSION] = "admission",
+    [WRITE_OVERLAP] = "overlapping write",
+    [WRITE_BARRIER] = "barrier",
+    [WRITE_RECALL] = "recall",
+    [WRITE_DEFERRED] = "deferred changes",
+    [WRITE_COMMAND] = "command",
+    [WRITE_RESULT] = "result",
+    [WRITE_TURN] = "cluster's turn",
+    [WRITE_PAGES] = "stale pages",
+    [WRITE_PACING] = "pacing",
+    [WRITE_REPLY] = "reply",
+};
+
+static struct write_state *state_of(struct request *r)
+{
+    return &request_state(r, struct data_request)->write;
+}
+
+/* ---- The command ---- */
+
+/* An append lands at the size that the kernel knows, or later. A truncation changes every byte. */
+static struct extent extent_at_most(const struct request *r, uint16_t flags)
+{
+    if (flags & COMMAND_TRUNCATE)
+        return (struct extent){0, UINT64_MAX};
+    return flags & COMMAND_APPEND ? (struct extent){r->offset, UINT64_MAX} : data_request_extent(r);
+}
+
+static struct command write_command(struct request *r)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(r->fuse);
+    return (struct command){.op = COMMAND_WRITE,
+                            .flags = state_of(r)->flags,
+                            .caller = {.uid = ctx->uid, .gid = ctx->gid},
+                            .ino = handle_ino(r->handle),
+                            .offset = r->offset,
+                            .data = r->data,
+                            .data_bytes = (uint32_t)r->bytes};
+}
+
+static bool needs_barrier(struct request *r)
+{
+    return !r->fi.writepage && !state_of(r)->looked && !deferred_creates(r->handle) &&
+           rewrite_needs_barrier(r->handle, r->offset);
+}
+
+static bool hold_behind_deferred(struct request *r)
+{
+    if (r->fi.writepage)
+        return deferred_hold_writeback(r);
+    const struct command command = write_command(r);
+    return deferred_hold_write(r, &command);
+}
+
+/* Narrows the command to the next part of the writeback. False: none is left. */
+static bool take_next_part(struct request *r, struct command *command)
+{
+    struct write_state *op = state_of(r);
+    struct extent part =
+        coherence_next_part(r, (struct extent){op->unwritten, data_request_extent(r).end});
+    if (part.end < data_request_extent(r).end)
+        request_keep_data(r);
+    command->offset = part.start;
+    command->data = (const char *)r->data + (part.start - r->offset);
+    command->data_bytes = (uint32_t)(part.end - part.start);
+    op->unwritten = part.end;
+    return part.start < part.end;
+}
+
+static int send_write(struct request *r)
+{
+    struct write_state *op = state_of(r);
+    struct command command = write_command(r);
+    if (!r->fi.writepage) {
+        deferred_begin_write(r, &command, &op->sent);
+    } else if (take_next_part(r, &command)) {
+        command.caller.uid = COMMAND_NO_USER;
+        rewrite_note_plain_change(r->mount, command.ino, r->handle);
+    } else {
+        return WRITE_REPLY;
+    }
+    /* An earlier truncation that is still in the log would reach the orphan after this write. */
+    const bool skips_log = r->handle->inode->orphan && !deferred_commits_other(r->handle);
+    op->io = coherence_begin(r, extent_at_most(r, command.flags));
+    if (op->looked && r->is_unreached) /* it might destroy a value that it has not seen */
+        flow_resume_changed(r, -EROFS, NULL);
+    else
+        propose(r, &command, skips_log ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN);
+    return FLOW_WAITS;
+}
+
+/* ---- Its result ---- */
+
+static struct extent extent_written(struct request *r, const struct store_result *result)
+{
+    const struct write_state *op = state_of(r);
+    if (op->flags & COMMAND_APPEND && !op->sent.emptied)
+        return (struct extent){result->attr.size_bytes - r->bytes, result->attr.size_bytes};
+    return extent_at_most(r, op->sent.emptied ? COMMAND_TRUNCATE : 0);
+}
+
+static void end_extent(struct request *r, int status, const struct store_result *result)
+{
+    struct write_state *op = state_of(r);
+    op->io = coherence_end(op->io, status == 0 ? extent_written(r, result) : (struct extent){0});
+    if (status == 0 && op->flags & COMMAND_APPEND && !op->sent.emptied &&
+        extent_written(r, result).start != r->offset)
+        sizes_note_moved_append(r);
+}
+
+static int take_result(struct request *r, int status, const struct store_result *result)
+{
+    struct write_state *op = state_of(r);
+    struct handle *handle = r->handle;
+    end_extent(r, status, result);
+    if (status == 0 && r->fi.writepage && op->unwritten < data_request_extent(r).end)
+        return WRITE_OVERLAP;
+    const bool rewrite = rewrite_is_active(handle->rewriter.state) ||
+                         (handle->flags & (O_TRUNC | O_APPEND)) == O_TRUNC;
+    const bool again = !r->fi.writepage && deferred_end_write(handle, &op->sent, status, result);
+    if (status == 0 && !r->fi.writepage)
+        handle_note_change(r->mount, handle_ino(handle), data_request_process(r), rewrite);
+    op->is_repeated |= again;
+    if (status == REWRITES_QUEUED)
+        return WRITE_TURN;
+    if (again)
+        return WRITE_OVERLAP;
+    if (status < 0) /* other errors would say that nothing has changed */
+        return flow_reply(r, op->is_repeated ? -ETIMEDOUT : status);
+    return WRITE_PAGES;
+}
+
+static void pace(struct request *r)
+{
+    struct handle *handle = r->handle;
+    pacing_add_debt(&r->mount->requests.pacing, r->flight_charge_us);
+    handle->owes_pause = rewrite_is_active(handle->rewriter.state);
+    pacing_await(r, handle->owes_pause ? 0 : rewrite_spare_ms(handle));
+}
+
+/* ---- The steps ---- */
+
+static int run_write(struct request *r, int step)
+{
+    struct write_state *op = state_of(r);
+    switch ((enum write_step)step) {
+    case WRITE_ADMISSION:
+        if (r->fi.writepage)
+            flusher_admit(r);
+        else if (r->fi.lock_owner)
+            share_admit(r, ALLOWANCE_TRANSFERS, flow_resume);
+        else
+            return FLOW_NEXT; /* through the page cache, which blocks */
+        return FLOW_WAITS;
+    case WRITE_OVERLAP:
+        flow_retry_at(r, WRITE_OVERLAP);
+        return flow_wait_if(coherence_hold(r, extent_at_most(r, op->flags)));
+    case WRITE_BARRIER:
+        if (!needs_barrier(r))
+            return WRITE_DEFERRED;
+        op->looked = true;
+        flow_if_unreached(r, WRITE_OVERLAP);
+        request_look(r, flow_resume);
+        return FLOW_WAITS;
+    case WRITE_RECALL: /* what another node has buffered counts as written too */
+        r->buffering = (struct buffer_wait){.is_write = true};
+        return r->mount->hooks->hold_query(r, flow_retry) ? FLOW_WAITS : WRITE_OVERLAP;
+    case WRITE_DEFERRED:
+        return flow_wait_if(hold_behind_deferred(r));
+    case WRITE_COMMAND:
+        return send_write(r);
+    case WRITE_RESULT:
+        return take_result(r, r->flow.status, r->flow.result);
+    case WRITE_TURN:
+        propose_later(r);
+        return FLOW_WAITS;
+    case WRITE_PAGES:
+        coherence_await(op->io, r);
+        return FLOW_WAITS;
+    case WRITE_PACING: /* not of writeback, for which unlocks wait */
+        if (r->fi.writepage || !pacing_is_large(r->mount, r->bytes))
+            return FLOW_NEXT;
+        pace(r);
+        return FLOW_WAITS;
+    case WRITE_REPLY:
+        break;
+    }
+    request_reply_written(r);
+    return FLOW_ENDED;
+}
+
+static const struct flow write_flow = {"write", write_steps, run_write};
+
+/* ---- Requests ---- */
+
+void data_request_write_copy(struct request *r)
+{
+    state_of(r)->flags = caller_suid_flag(r->fuse, handle_ino(r->handle));
+    flow_start(r, &write_flow, r->bytes ? WRITE_OVERLAP : WRITE_REPLY);
+}
+
+/* It may also fail while it is parked. */
+static void end_writeback(struct request *r)
+{
+    debug_assert_thread("loop");
+    if (r->status < 0)
+        failed_pages_retain(r);
+    flusher_note_answered(r);
+}
+
+static void watch_writeback(struct request *r)
+{
+    r->cleanup = end_writeback;
+    writeback_errors_watch(r);
+    failed_pages_watch(r);
+}
+
+void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes, off_t offset,
+              struct fuse_file_info *fi)
+{
+    debug_assert_thread("loop");
+    if (bytes > COMMAND_DATA_BYTES) { /* more than INIT agreed on */
+        fuse_reply_err(req, EINVAL);
+        return;
+    }
+    const struct handle *handle = handle_of(req, fi);
+    if (handle->special) {
+        special_write(req, nodeid, data, bytes, fi);
+        return;
+    }
+    struct request *r = data_request_new(req, nodeid, fi, offset, bytes);
+    r->fi = *fi; /* its flags are the descriptor's of now: fcntl(2) may have set O_APPEND */
+    state_of(r)->flags = caller_write_suid_flag(req) | (fi->flags & O_APPEND ? COMMAND_APPEND : 0);
+    state_of(r)->unwritten = r->offset;
+    r->data = data;
+    if (!fi->writepage && fi->lock_owner == 0 && handle->inode->paged) {
+        inode_note_paged(handle->inode); /* it came through the page cache, and has filled pages */
+        handle->inode->last_paged_handle = r->mount->counters.handle;
+    }
+    /* A rewrite's write may wait or be sent again, and ftruncate(2) may start one beside AIO. */
+    if (rewrite_is_active(handle->rewriter.state) || !handle->rewriter.written)
+        request_keep_data(r);
+    if (!r->mount->backend->has_leader(r->mount->backend->ctx)) /* for a successor (suspension.h) */
+        request_keep_data(r);
+    failed_write_watch(r);
+    if (fi->writepage || (fi->flags & O_DIRECT))
+        dying_callers_watch(r);
+    if (fi->writepage)
+        watch_writeback(r);
+    flow_start(r, &write_flow, WRITE_ADMISSION);
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/request/flow.h"
+
+#include "base/thread.h"
+#include "fuse/request/request.h"
+
+void (*flow_observer)(const struct request *r);
+
+static void run(struct request *r, int step)
+{
+    debug_assert_thread("loop");
+    const struct flow *flow = r->flow.flow;
+    for (;;) {
+        r->flow.step = step;
+        if (flow_observer)
+            flow_observer(r);
+        const int next = flow->run_step(r, step);
+        if (next == FLOW_WAITS || next == FLOW_ENDED)
+            return;
+        step = next == FLOW_NEXT ? step + 1 : next;
+    }
+}
+
+void flow_start(struct request *r, const struct flow *flow, int step)
+{
+    r->flow = (struct flow_state){.flow = flow, .retry_step = step};
+    run(r, step);
+}
+
+void flow_resume(struct request *r)
+{
+    r->flow.result = NULL;
+    run(r, r->flow.step + 1);
+}
+
+void flow_resume_changed(struct request *r, int status, const struct store_result *result)
+{
+    r->flow.status = status;
+    r->flow.result = result;
+    run(r, r->flow.step + 1);
+}
+
+void flow_retry(struct request *r)
+{
+    r->flow.result = NULL;
+    run(r, r->flow.retry_step);
+}
+
+void flow_retry_at(struct request *r, int step)
+{
+    r->flow.retry_step = step;
+}
+
+static void on_unreached(struct request *r)
+{
+    r->flow.result = NULL;
+    run(r, r->flow.unreached_step);
+}
+
+void flow_if_unreached(struct request *r, int step)
+{
+    r->flow.unreached_step = step;
+    r->unreached = on_unreached;
+}
+
+int flow_reply(struct request *r, int status)
+{
+    request_reply(r, status);
+    return FLOW_ENDED;
+}
+
+const char *flow_step_name(const struct request *r)
+{
+    return r->flow.flow ? r->flow.flow->step_names[r->flow.step] : NULL;
+}

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * flow.h - runs an operation that may wait as a list of named steps.
+ *
+ * A *flow* is an enum of steps and one function with a switch, which reads from top to bottom:
+ *
+ *     switch ((enum example_step)step) {
+ *     case EXAMPLE_FENCE:
+ *         fence_check_request(r);
+ *         return FLOW_WAITS;
+ *     case EXAMPLE_DEFERRED:
+ *         flow_retry_at(r, EXAMPLE_DEFERRED);
+ *         return flow_wait_if(deferred_hold(r, DEFERRED_CHANGE, r->ino));
+ *     case EXAMPLE_WRITEBACK:
+ *         return flow_wait_if(coherence_hold(r, extent));
+ *     ...
+ *
+ * There are two kinds of wait, and either may fail the request instead:
+ *
+ * - Most end in flow_resume(), and the flow goes on with the next step.
+ * - A *gate* is a function with `hold` in its name, which returns true if the request has to wait.
+ *   That ends in flow_retry(), and the flow goes back to the step that flow_retry_at() has named
+ *   last, or to the one at which it has started. So all gates from there on are asked again, and
+ *   the request passes only when none of them holds it.
+ *
+ * A wait may end, and so may the request, before the call that begins it returns. So that call is
+ * the last thing that a step does with the request. What later steps need is in the request.
+ *
+ * The waits that other code uses too, such as request_ask(), are told where to go on. A flow passes
+ * them flow_resume or flow_retry.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_REQUEST_FLOW_H
+#define RAFTFS_FUSE_REQUEST_FLOW_H
+
+#include <stdbool.h>
+
+struct request;
+struct store_result;
+
+/* What a step returns, unless that is the step to run next. */
+enum {
+    FLOW_NEXT = -1,  /* the following one */
+    FLOW_WAITS = -2, /* it has begun a wait, so the request may be gone */
+    FLOW_ENDED = -3, /* the request is answered, or belongs to another flow */
+};
+
+struct flow {
+    const char *name;
+    const char *const *step_names; /* for `health:`, as what a request in that step waits for */
+    int (*run_step)(struct request *r, int step);
+};
+
+/* A request's. */
+struct flow_state {
+    const struct flow *flow; /* NULL: it has none */
+    int step;
+    int retry_step;
+    int unreached_step;
+
+    /* What the awaited command came to, as submit_fn has it. The result lasts until a wait. */
+    int status;
+    const struct store_result *result;
+};
+
+/* Each of these runs steps until the request waits or has ended. */
+void flow_start(struct request *r, const struct flow *flow, int step);
+void flow_resume(struct request *r);
+void flow_resume_changed(struct request *r, int status, const struct store_result *result);
+void flow_retry(struct request *r);
+
+void flow_retry_at(struct request *r, int step);
+
+/* If no quorum answers the request's next barrier, it goes on at `step` instead of failing. */
+void flow_if_unreached(struct request *r, int step);
+
+static inline int flow_wait_if(bool is_held)
+{
+    return is_held ? FLOW_WAITS : FLOW_NEXT;
+}
+
+/* Calls request_reply(), and returns FLOW_ENDED. */
+int flow_reply(struct request *r, int status);
+
+/* NULL: it has no flow. */
+const char *flow_step_name(const struct request *r);
+
+/* The simulator's, to count and trace; otherwise NULL. It is called before each step. */
+extern void (*flow_observer)(const struct request *r);
+
+#endif
