@@ -9,7 +9,7 @@
 static void go_on(struct request *r, bool is_exempt)
 {
     if (is_exempt)
-        r->cached_at = 0;
+        r->caching.cached_at = 0;
     (is_exempt ? r->buffering.then : r->then)(r);
 }
 

@@ -47,8 +47,9 @@ void cached_begin(struct request *r)
         return;
     pthread_mutex_lock(&n->lock);
     const struct kernel_volume *v = kernel_cache_volume(&n->cache, r->nodeid);
-    r->lacks_volume = v && v->version != version;
-    r->cached_at = v && v->is_cached && !r->lacks_volume ? store_applied_index(r->mount->store) : 0;
+    r->caching.lacks_volume = v && v->version != version;
+    r->caching.cached_at =
+        v && v->is_cached && !r->caching.lacks_volume ? store_applied_index(r->mount->store) : 0;
     /* A walk that has waited for the node to catch up may outlast the second after a change. */
     struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
     if (paths && clock_mono_us() > r->since_us + SLOW_US &&
@@ -61,7 +62,7 @@ void cached_begin(struct request *r)
 int cached_find_volume(const struct request *r, struct query_result *result)
 {
     struct store_volume volume = {0};
-    if (!r->lacks_volume || !S_ISDIR(result->attr.mode))
+    if (!r->caching.lacks_volume || !S_ISDIR(result->attr.mode))
         return 0;
     struct kernel_volume found = {.version = store_cached_version(r->store)};
     const int status = store_volume_of(r->store, r->ino, &volume);
@@ -92,7 +93,7 @@ void cached_inherit(const struct request *r, uint64_t nodeid, uint32_t mode)
     struct notifier *n = &r->mount->cache.notifier;
     pthread_mutex_lock(&n->lock);
     const struct kernel_volume *v = kernel_cache_volume(&n->cache, r->nodeid);
-    if (v && (v->is_cached ? r->cached_at != 0 : !S_ISDIR(mode) || r->opcode == FUSE_MKDIR))
+    if (v && (v->is_cached ? r->caching.cached_at != 0 : !S_ISDIR(mode) || r->opcode == FUSE_MKDIR))
         kernel_cache_set_volume(&n->cache, nodeid, *v);
     struct kernel_paths *paths = S_ISLNK(mode) ? kernel_cache_paths(&n->cache, r->nodeid) : NULL;
     if (paths)
@@ -113,7 +114,7 @@ static double rest_of_second(const struct request *r)
 
 double cached_timeout(const struct request *r)
 {
-    return r->cached_at && notify_is_cached(r->mount, r->nodeid) ? rest_of_second(r) : 0;
+    return r->caching.cached_at && notify_is_cached(r->mount, r->nodeid) ? rest_of_second(r) : 0;
 }
 
 /* Files share their directory's. Other names lead on, and would uncache too much with them. */
@@ -140,7 +141,7 @@ double cached_name_timeout(const struct request *r, struct kernel_name name, uin
     const struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
     const uint64_t restless_us = *restless_us_of(&n->cache, name, mode);
     const bool is_restless = restless_us && clock_mono_us() < restless_us + RESTLESS_US;
-    const bool lasts = paths && paths->unnamed_index <= r->cached_at;
+    const bool lasts = paths && paths->unnamed_index <= r->caching.cached_at;
     return lasts && !is_restless && !is_stuck(r->mount, paths) ? rest_of_second(r) : 0;
 }
 
@@ -211,7 +212,8 @@ static void poll_names(struct waiter *waiter, int status)
     struct notifier *n = &r->mount->cache.notifier;
     const uint64_t now_us = clock_mono_us();
     pthread_mutex_lock(&n->lock);
-    const bool is_done = n->names.batches >= r->name_wait.batch || now_us >= r->name_wait.until_us;
+    const bool is_done =
+        n->names.batches >= r->caching.name_wait.batch || now_us >= r->caching.name_wait.until_us;
     pthread_mutex_unlock(&n->lock);
     if (is_done)
         flow_resume(r);
@@ -233,9 +235,9 @@ static void await_names(struct request *r, bool of_all_volumes)
     const struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
     const struct name_wait *wait = of_all_volumes ? &n->outdated : paths ? &paths->outdated : NULL;
     const uint64_t replaced_until_us = n->revocations.replaced_us + CACHED_LATEST_US;
-    r->name_wait = wait ? *wait : (struct name_wait){0};
+    r->caching.name_wait = wait ? *wait : (struct name_wait){0};
     if (wait && clock_mono_us() < replaced_until_us)
-        prolong(&r->name_wait, n, replaced_until_us);
+        prolong(&r->caching.name_wait, n, replaced_until_us);
     pthread_mutex_unlock(&n->lock);
     r->waiter.resume = poll_names;
     poll_names(&r->waiter, 0);
@@ -324,7 +326,7 @@ static void repeat_only_this(struct request *r)
         walk_note(&r->mount->requests.rewalks, walker_in(r, paths),
                   n->applying_us ? n->applying_us : clock_mono_us());
     pthread_mutex_unlock(&n->lock);
-    r->is_misled = true;
+    r->caching.is_misled = true;
     cached_await_names(r);
 }
 
@@ -334,19 +336,19 @@ static void on_call(void *ctx, struct system_call call)
     const bool may_copy_up = call.may_open && is_copy_up(r, call.open_flags);
     r->is_submitted = call.submits;
     if (call.is_hidden) {
-        r->is_misled = may_have_trespassed(r);
+        r->caching.is_misled = may_have_trespassed(r);
     } else if (may_copy_up && call.open_flags == OPEN_FLAGS_UNKNOWN) {
         repeat_only_this(r);
         return;
     } else {
-        r->is_misled = call.may_open && !may_copy_up;
+        r->caching.is_misled = call.may_open && !may_copy_up;
     }
     flow_resume(r);
 }
 
 void cached_check_open(struct request *r)
 {
-    r->is_misled = false;
+    r->caching.is_misled = false;
     if (r->status < 0 || !cached_may_mislead(r))
         flow_resume(r);
     else if (r->caller)

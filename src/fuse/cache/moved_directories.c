@@ -83,14 +83,14 @@ static bool begin_wait(struct request *r, uint64_t nodeid)
 {
     struct notifier *n = &r->mount->cache.notifier;
     struct kernel_move *move = move_of(n, nodeid);
-    if (!move || r->move.old_parent)
+    if (!move || r->caching.move.old_parent)
         return false;
     invalidate(n, move);
     if (n->names.batches >= move->batch)
         return false;
-    r->move.old_parent = move->dir;
-    r->move.batch = move->batch;
-    r->move.busy_us = clock_mono_us();
+    r->caching.move.old_parent = move->dir;
+    r->caching.move.batch = move->batch;
+    r->caching.move.busy_us = clock_mono_us();
     return true;
 }
 
@@ -121,11 +121,11 @@ static void await_invalidation(struct request *r)
     struct notifier *n = &r->mount->cache.notifier;
     const uint64_t now_us = clock_mono_us();
     pthread_mutex_lock(&n->lock);
-    const bool is_done = n->names.batches >= r->move.batch;
+    const bool is_done = n->names.batches >= r->caching.move.batch;
     pthread_mutex_unlock(&n->lock);
-    if (has_change_in_flight(r->mount, r->move.old_parent))
-        r->move.busy_us = now_us;
-    if (is_done || now_us > r->move.busy_us + stretched(QUIET_US) ||
+    if (has_change_in_flight(r->mount, r->caching.move.old_parent))
+        r->caching.move.busy_us = now_us;
+    if (is_done || now_us > r->caching.move.busy_us + stretched(QUIET_US) ||
         now_us > r->since_us + stretched(WAIT_US)) {
         flow_retry(r);
         return;

@@ -1,11 +1,28 @@
 /* SPDX-License-Identifier: MIT */
-/* state.h - this folder's part of a mount (mount_state.h). */
+/* state.h - this folder's part of a mount (mount_state.h) and of a request (request/request.h). */
 #ifndef RAFTFS_FUSE_CACHE_STATE_H
 #define RAFTFS_FUSE_CACHE_STATE_H
 
 #include "fuse/cache/flusher.h"
 #include "fuse/cache/notify.h"
 #include "fuse/cache/sizes.h"
+
+struct request_caching {
+    bool rechecks;        /* its query tests the caller's permission (recheck.h) */
+    uint64_t rewalked_at; /* the index since which its user has walked to it again, if known */
+
+    /* cached_volumes.h */
+    uint64_t cached_at; /* the applied index before its query; 0: it is not in a cached volume */
+    bool lacks_volume;
+    bool is_misled;             /* this open may have come by an outdated name */
+    struct name_wait name_wait; /* of a creation, a lock, or a LOOKUP's probe (rename_race.h) */
+
+    struct {
+        uint64_t old_parent; /* 0: it has not waited */
+        uint64_t batch;
+        uint64_t busy_us;
+    } move; /* moved_directories.h */
+};
 
 struct cache_layer {
     struct notifier notifier; /* has a lock of its own, for other threads */

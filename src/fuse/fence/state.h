@@ -1,11 +1,17 @@
 /* SPDX-License-Identifier: MIT */
-/* state.h - this folder's part of struct mount (mount_state.h). */
+/* state.h - this folder's part of a mount (mount_state.h) and of a request (request/request.h). */
 #ifndef RAFTFS_FUSE_FENCE_STATE_H
 #define RAFTFS_FUSE_FENCE_STATE_H
 
 #include "fuse/fence/fence.h"
 #include "fuse/fence/fenced_processes.h"
 #include "fuse/fence/resend_rules.h"
+
+/* As they were when the request arrived. */
+struct request_fencing {
+    uint64_t lease;     /* of this node's locks (lock/held_locks.h) */
+    uint64_t loss_mark; /* resend_rules.h */
+};
 
 struct fence_layer {
     struct fence fence;

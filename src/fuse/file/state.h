@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* state.h - this folder's part of a mount (mount_state.h). */
+/* state.h - this folder's part of a mount (mount_state.h) and of a request (request/request.h). */
 #ifndef RAFTFS_FUSE_FILE_STATE_H
 #define RAFTFS_FUSE_FILE_STATE_H
 
@@ -12,6 +12,17 @@
 #include "fuse/file/pins.h"
 #include "fuse/file/submit.h"
 #include "fuse/file/writeback_errors.h"
+
+/*
+ * A request's: whether its caller has the descriptor of a deferred change or a rewrite
+ * (descriptor_search.h).
+ */
+enum request_holder {
+    HOLDER_UNKNOWN,
+    HOLDER_NO,
+    HOLDER_YES,
+    HOLDER_SIBLING, /* yes, but another thread of its process has opened it */
+};
 
 struct file_layer {
     struct list handles; /* newest first */

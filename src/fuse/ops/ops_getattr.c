@@ -102,8 +102,7 @@ static int reply_attributes(struct request *r)
         r->result.attr.size_bytes = 0;
     else if (hidden)
         sizes_note_hidden(inode, r->result.attr.size_bytes);
-    r->block_bytes = writer_block_bytes(inode, &r->result.attr);
-    request_reply_attr(r, getattr_of(r)->timeout_s);
+    request_reply_attr(r, getattr_of(r)->timeout_s, writer_block_bytes(inode, &r->result.attr));
     return FLOW_ENDED;
 }
 
@@ -118,7 +117,7 @@ static int reply_last_root(struct request *r)
     r->status = 0;
     r->result.attr = r->mount->requests.root_attr.ino ? r->mount->requests.root_attr : unknown;
     own_new_root(r->mount, &r->result.attr);
-    request_reply_attr(r, 0);
+    request_reply_attr(r, 0, 0);
     return FLOW_ENDED;
 }
 
@@ -127,7 +126,7 @@ static int reply_uncreated(struct request *r)
 {
     r->status = 0;
     r->result.attr = *deferred_attributes(r->mount, r->ino, NULL);
-    request_reply_attr(r, 0);
+    request_reply_attr(r, 0, 0);
     return FLOW_ENDED;
 }
 

@@ -65,7 +65,7 @@ static void begin_check(struct lock_request *l)
     r->mount->locks.checked_us = clock_mono_us();
     for (const struct lock_owner *o = r->handle->inode->locks; o; o = o->next)
         l->checks_flock = l->checks_flock || (o->whole && o->handle == r->handle);
-    l->lock.lease = r->lease;
+    l->lock.lease = r->fencing.lease;
     l->lock.ino = r->handle->inode->link.key;
     l->lock.session = backend->session(backend->ctx);
     request_barrier(r, (struct backend_barrier){.need_quorum = true, .held_lock = &l->lock},

@@ -123,7 +123,8 @@ static int run_lookup(struct request *r, int step)
         fallback_read(r);
         return FLOW_WAITS;
     case LOOKUP_QUERY:
-        r->rechecks = !name_is_dots(r->name) && recheck_is_due(r, r->nodeid, PERMIT_EXECUTE);
+        r->caching.rechecks =
+            !name_is_dots(r->name) && recheck_is_due(r, r->nodeid, PERMIT_EXECUTE);
         cached_begin(r);
         request_ask(r, lookup_query, flow_resume);
         return FLOW_WAITS;

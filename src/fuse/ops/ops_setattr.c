@@ -135,7 +135,7 @@ static int reply_setattr(struct request *r, int status, const struct store_resul
                            op->stat.st_size == 0);
     recheck_note_setattr(r->mount, r->nodeid, status == 0 ? &result->attr : NULL,
                          to_set_bits(op->to_set));
-    request_reply_attr(r, 0);
+    request_reply_attr(r, 0, 0);
     return FLOW_ENDED;
 }
 

@@ -365,7 +365,7 @@ static bool has_ending_caller(const struct request *r)
 /* A request that a signal could end now may need this timer at its next step. */
 static bool is_watched(const struct request *r)
 {
-    return r->is_watched_for_exit && !request_is_detached(r) && r->wait != REQUEST_WAITS;
+    return r->writeback.is_watched_for_exit && !request_is_detached(r) && r->wait != REQUEST_WAITS;
 }
 
 static void on_poll(struct timer *timer)
@@ -394,7 +394,7 @@ static void on_poll(struct timer *timer)
 
 void dying_callers_watch(struct request *r)
 {
-    r->is_watched_for_exit = true;
+    r->writeback.is_watched_for_exit = true;
     if (!timer_runs(&r->mount->writeback.dying_callers.poll))
         poll_in(r->mount, TIMER_250_MS);
 }

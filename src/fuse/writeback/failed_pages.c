@@ -285,14 +285,15 @@ void failed_pages_retain(struct request *r)
         return;
     }
     const struct retained_file *earlier = find(inode);
-    const uint64_t mark = earlier && earlier->mark < r->loss_mark ? earlier->mark : r->loss_mark;
+    const uint64_t mark =
+        earlier && earlier->mark < r->fencing.loss_mark ? earlier->mark : r->fencing.loss_mark;
     /* Their holder may have gone, while its UNLOCK waits. */
     const bool keeps_lease =
         earlier && earlier->has_lease && (earlier->is_acknowledged || request_is_detached(r));
     m->writeback.failed_pages.error = request_is_detached(r) ? -ETIMEDOUT : r->status;
     struct retained_file *f = inode->retained ? inode->retained : add_file(inode);
     f->mark = mark;
-    f->has_lease = r->lease || held_locks_lease(&m->locks) || keeps_lease;
+    f->has_lease = r->fencing.lease || held_locks_lease(&m->locks) || keeps_lease;
     put_bytes(f, r);
     f->is_acknowledged |= request_is_detached(r);
     const char *obstacle = find_obstacle(f);

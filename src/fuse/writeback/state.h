@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: MIT */
-/* state.h - this folder's part of struct mount (mount_state.h). */
+/* state.h - this folder's part of a mount (mount_state.h) and of a request (request/request.h). */
 #ifndef RAFTFS_FUSE_WRITEBACK_STATE_H
 #define RAFTFS_FUSE_WRITEBACK_STATE_H
 
 #include "fuse/writeback/dying_callers.h"
 #include "fuse/writeback/failed_pages.h"
+
+struct request_writeback {
+    bool is_watched_for_exit; /* dying_callers.h */
+};
 
 struct writeback_layer {
     struct failed_pages failed_pages;

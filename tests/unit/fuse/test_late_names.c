@@ -374,7 +374,7 @@ static void count_end_or_wait(struct solo *s)
     struct mount *m = s->fs;
     counted = solo_has_said(program);
     list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog)
-        counted |= r->name_wait.batch != 0;
+        counted |= r->caching.name_wait.batch != 0;
 }
 
 /* The lock is in another directory, or the invalidation would wait for the call that takes it. */
