@@ -132,6 +132,18 @@ static bool add_feed_problem(const struct client *c, struct text *t)
     return true;
 }
 
+static void add_stuck_requests(const struct client *c, const struct mount_stuck *stuck,
+                               struct text *t)
+{
+    if (stuck->cause)
+        text_add(t, "requests stuck. %s", stuck->cause);
+    else
+        text_add(t, "requests stuck. Check the disk of %s; if it responds, restart this client",
+                 c->options->data_dir);
+    if (stuck->step)
+        text_add(t, ". The oldest (%s) is at the step \"%s\"", stuck->operation, stuck->step);
+}
+
 static void add_problem(const struct client *c, struct text *t)
 {
     char degraded[DEGRADED_BYTES];
@@ -140,11 +152,8 @@ static void add_problem(const struct client *c, struct text *t)
         stuck = mount_stuck(c->mount, clock_mono_us());
     if (add_feed_problem(c, t))
         return;
-    if (stuck.requests && stuck.cause)
-        text_add(t, "requests stuck. %s", stuck.cause);
-    else if (stuck.requests)
-        text_add(t, "requests stuck. Check the disk of %s; if it responds, restart this client",
-                 c->options->data_dir);
+    if (stuck.requests)
+        add_stuck_requests(c, &stuck, t);
     else if (stuck.notifier_ms)
         text_add(t, "cache invalidation stuck. Look for processes in state D on this mount; if it "
                     "lasts, restart this client");

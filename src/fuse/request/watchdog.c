@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/number.h"
+#include "base/report.h"
 #include "base/timeout_cap.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/opcodes.h"
@@ -43,10 +44,11 @@ void watchdog_remove(struct request *r)
 }
 
 void watchdog_wait_begin(struct watchdog *w, struct watchdog_wait *wait, enum watchdog_place place,
-                         uint32_t opcode)
+                         uint32_t opcode, const struct request *r)
 {
     watchdog_wait_end(wait);
-    *wait = (struct watchdog_wait){.place = place, .opcode = opcode, .since_us = clock_mono_us()};
+    *wait = (struct watchdog_wait){
+        .place = place, .opcode = opcode, .request = r, .since_us = clock_mono_us()};
     list_push_back(&w->waits, &wait->link);
 }
 
@@ -103,12 +105,14 @@ static uint64_t stuck_ms(const struct mount *m, uint64_t since_us, uint64_t now_
 
 /* ---- What is stuck, by place ---- */
 
-static void count(struct mount_stuck *stuck, uint32_t opcode, uint64_t age_ms)
+static void count(struct mount_stuck *stuck, uint32_t opcode, const struct request *r,
+                  uint64_t age_ms)
 {
     stuck->requests++;
     if (age_ms <= stuck->request_ms)
         return;
     stuck->operation = opcode_name(opcode);
+    stuck->step = r ? flow_step_name(r) : NULL;
     stuck->request_ms = age_ms;
 }
 
@@ -133,7 +137,8 @@ static void count_marked(const struct watchdog *w, uint64_t now_us, struct mount
         const uint64_t since_us =
             wait->place == WATCHDOG_KERNEL ? max_of(wait->since_us, excused_us) : wait->since_us;
         if (age_ms_of(since_us, now_us) >= STUCK_LEAST_MS)
-            count(&places[wait->place], wait->opcode, age_ms_of(wait->since_us, now_us));
+            count(&places[wait->place], wait->opcode, wait->request,
+                  age_ms_of(wait->since_us, now_us));
     }
 }
 
@@ -147,7 +152,7 @@ static void count_inquiring(const struct watchdog *w, uint64_t now_us, struct mo
         const bool has_reason = r->query.may_wait || r->wait == REQUEST_LOOKS ||
                                 r->wait == REQUEST_ORDERS || r->wait == REQUEST_WAITS;
         if (age_ms >= STUCK_LEAST_MS && !has_reason)
-            count(stuck, r->opcode, age_ms);
+            count(stuck, r->opcode, r, age_ms);
     }
 }
 
@@ -161,8 +166,17 @@ static void count_overdue(const struct mount *m, uint64_t now_us, struct mount_s
             r->query.may_wait && !stuck_ms(m, query_lanes_still_since_us(&r->query.job), now_us);
         bool may_wait = r->wait != REQUEST_RUNS && !outlasts(age_ms, m->backend->timeout_ms);
         if (!has_no_deadline(r) && !advances && !may_wait)
-            count(&places[r->query.may_wait ? WATCHDOG_DISK : WATCHDOG_UNKNOWN], r->opcode, age_ms);
+            count(&places[r->query.may_wait ? WATCHDOG_DISK : WATCHDOG_UNKNOWN], r->opcode, r,
+                  age_ms);
     }
+}
+
+static void report_once(struct watchdog *w, const struct mount_stuck *stuck)
+{
+    if (stuck->requests && !w->has_reported)
+        report_warn("requests stuck: the oldest (%s) is at the step \"%s\"; see health: in .status",
+                    stuck->operation, stuck->step ? stuck->step : "unknown");
+    w->has_reported = stuck->requests > 0;
 }
 
 struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
@@ -180,6 +194,7 @@ struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
     struct mount_stuck stuck = places[place];
     stuck.cause = causes[place];
     stuck.notifier_ms = stuck_ms(m, watchdog_notify_since_us(w), now_us);
+    report_once(w, &stuck);
     return stuck;
 }
 

@@ -16,6 +16,8 @@
  * stalled reads (mount_oldest_query()). The kernel may in turn wait for the cluster, so a wait for
  * it is excused while a request has long waited for that, and while pages are being written back.
  *
+ * `health:` also names the step (flow.h) of the oldest stuck request. The log does so once.
+ *
  * There is no timer: live requests are listed in arrival order, and examined on demand.
  *
  * Thread: the loop's, except watchdog_notify_begin() and watchdog_notify_end(): the queue's.
@@ -46,25 +48,27 @@ enum watchdog_place {
 struct watchdog_wait {
     struct list_link link;
     enum watchdog_place place;
-    uint32_t opcode; /* of its request; or 0 */
+    uint32_t opcode;               /* of its request; or 0 */
+    const struct request *request; /* or NULL */
     uint64_t since_us;
 };
 
 struct watchdog {
     struct list live; /* linked by request.in_watchdog, oldest first */
     uint32_t live_count;
-    struct list waits;                                 /* oldest first */
-    uint64_t writeback_us;                             /* when a WRITE of dirty pages last ended */
-    uint64_t leaderless_us;                            /* when mount_stuck() last found no leader */
+    struct list waits;      /* oldest first */
+    uint64_t writeback_us;  /* when a WRITE of dirty pages last ended */
+    uint64_t leaderless_us; /* when mount_stuck() last found no leader */
+    bool has_reported;      /* the requests that are stuck now, in the log */
     _Atomic uint64_t notify_since_us[WATCHDOG_QUEUES]; /* 0: no invalidation is in progress */
 };
 
 void watchdog_add(struct watchdog *watchdog, struct request *r);
 void watchdog_remove(struct request *r);
 
-/* A second beginning replaces the first, and an end without one does nothing. */
+/* A second beginning replaces the first, and an end without one does nothing. `r` may be NULL. */
 void watchdog_wait_begin(struct watchdog *watchdog, struct watchdog_wait *wait,
-                         enum watchdog_place place, uint32_t opcode);
+                         enum watchdog_place place, uint32_t opcode, const struct request *r);
 
 static inline void watchdog_wait_end(struct watchdog_wait *wait)
 {

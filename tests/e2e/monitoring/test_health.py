@@ -122,7 +122,8 @@ def test_a_stuck_request_is_reported_but_no_waiter(cluster):
                 cold = pool.submit(node.read, "cold")
                 disk.wait_stalled()
                 node.wait("the stall", lambda s: "reads" in s["stalled"] and s["health"] != "ok")
-                wait_health(node, "requests stuck: ", " s. Check the disk")
+                wait_health(node, "requests stuck: ", " s. Check the disk", 'is at the step "query"')
+                node.hear('is at the step "query"; see health: in .status')
             assert cold.result() == value
             node.wait("health: ok", lambda s: s["health"] == "ok")
             assert [waiter.poll() for waiter in waiters] == [None, None]

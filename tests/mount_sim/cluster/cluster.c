@@ -14,6 +14,7 @@
 #include "cluster/link.h"
 #include "cluster/log.h"
 #include "cluster/quorum.h"
+#include "cluster/request_steps.h"
 #include "cluster/statements.h"
 #include "formats/level.h"
 #include "fuse/buffer/state.h"
@@ -182,6 +183,7 @@ void cluster_start(const char *dir)
     if (snprintf(root, sizeof(root), "%s", dir) >= (int)sizeof(root))
         fail("simulator: the path %s is too long", dir);
     system_init();
+    request_steps_watch();
     start_nodes(root, LEVEL_HIGHEST, CONSISTENCY_LINEARIZABLE);
 }
 

@@ -1,6 +1,6 @@
 cluster_sources = files('catchup.c', 'cluster.c', 'directory.c', 'driver.c', 'driver_status.c',
   'event.c', 'fault.c', 'fault_types.c', 'host.c', 'link.c', 'log.c', 'mounting.c', 'quorum.c',
-  'statements.c', 'stubs.c', 'trouble.c', 'unreached.c')
+  'request_steps.c', 'statements.c', 'stubs.c', 'trouble.c', 'unreached.c')
 cluster_sources += files('crash_points.c', 'interventions.c', 'keepers.c', 'restarts.c', 'store_files.c')
 
 # The node's own wiring. The other files of these two libraries are simulated, or stubs.

@@ -40,6 +40,9 @@ static void a_cause_is_named_instead_of_the_disk(void **state)
     (void)state;
     expect((struct mount_stuck){.requests = 1, .cause = "They wait for the kernel"},
            "requests stuck. They wait for the kernel");
+    expect(
+        (struct mount_stuck){.requests = 1, .operation = "read", .step = "query", .cause = "Why"},
+        "requests stuck. Why. The oldest (read) is at the step \"query\"");
 }
 
 static void the_disk_is_named_with_its_directory(void **state)

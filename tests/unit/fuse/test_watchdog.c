@@ -53,6 +53,7 @@ static void the_oldest_unanswered_request_is_reported(void **state)
     assert_int_equal(solo_wait(second), 0);
     assert_int_equal(stuck.requests, 2);
     assert_string_equal(stuck.operation, "mkdir");
+    assert_string_equal(stuck.step, "command");
     assert_true(stuck.request_ms >= HOUR_S * 1000ull);
     assert_non_null(strstr(stuck.cause, "unknown"));
     assert_int_equal(stuck_in(s, HOUR_S).requests, 0);
@@ -404,6 +405,7 @@ static void a_wait_for_the_kernels_size_is_named_with_the_reads_behind_it(void *
     assert_int_equal(alone, 1);
     assert_int_equal(stuck.requests, 2);
     assert_string_equal(stuck.operation, "getattr");
+    assert_string_equal(stuck.step, "cached size");
     assert_non_null(strstr(stuck.cause, "kernel"));
 }
 
