@@ -88,7 +88,12 @@ static int run_flush(struct request *r, int step)
     return held_locks_flush(r) ? FLOW_WAITS : flow_reply(r, 0);
 }
 
-static const struct flow flush_flow = {"flush", flush_steps, run_flush};
+static void loop_flush(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_flush);
+}
+
+static const struct flow flush_flow = {"flush", flush_steps, loop_flush};
 
 /*
  * The last close(2) commits what is pending, so that an empty file is there on every node when it
@@ -165,7 +170,12 @@ static int run_release(struct request *r, int step)
     return FLOW_ENDED;
 }
 
-static const struct flow release_flow = {"release", release_steps, run_release};
+static void loop_release(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_release);
+}
+
+static const struct flow release_flow = {"release", release_steps, loop_release};
 
 void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
@@ -213,7 +223,12 @@ static int run_fsync(struct request *r, int step)
     return FLOW_WAITS;
 }
 
-static const struct flow fsync_flow = {"fsync", fsync_steps, run_fsync};
+static void loop_fsync(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_fsync);
+}
+
+static const struct flow fsync_flow = {"fsync", fsync_steps, loop_fsync};
 
 void op_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi)
 {

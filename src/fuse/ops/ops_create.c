@@ -257,7 +257,12 @@ static int run_create(struct request *r, int step)
     return reply_create(r, &r->result.attr);
 }
 
-static const struct flow create_flow = {"create", create_steps, run_create};
+static void loop_create(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_create);
+}
+
+static const struct flow create_flow = {"create", create_steps, loop_create};
 
 /* ---- Requests ---- */
 

@@ -232,7 +232,12 @@ static int run_getattr(struct request *r, int step)
     return getattr_of(r)->precedes_read ? GETATTR_QUERY : flow_reply(r, -ETIMEDOUT);
 }
 
-static const struct flow getattr_flow = {"getattr", getattr_steps, run_getattr};
+static void loop_getattr(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_getattr);
+}
+
+static const struct flow getattr_flow = {"getattr", getattr_steps, loop_getattr};
 
 void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {

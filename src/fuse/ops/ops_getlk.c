@@ -156,7 +156,12 @@ static int run_getlk(struct request *r, int step)
     return FLOW_WAITS;
 }
 
-static const struct flow getlk_flow = {"getlk", getlk_steps, run_getlk};
+static void loop_getlk(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_getlk);
+}
+
+static const struct flow getlk_flow = {"getlk", getlk_steps, loop_getlk};
 
 void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock)
 {

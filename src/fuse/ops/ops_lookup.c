@@ -155,7 +155,12 @@ static int run_lookup(struct request *r, int step)
     return reply_unconfirmed(r);
 }
 
-static const struct flow lookup_flow = {"lookup", lookup_steps, run_lookup};
+static void loop_lookup(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_lookup);
+}
+
+static const struct flow lookup_flow = {"lookup", lookup_steps, loop_lookup};
 
 /* What is known of .raft/snapshots/TIME is in that snapshot. */
 static void lookup_snapshot(fuse_req_t req, const char *name)
@@ -229,7 +234,12 @@ static int run_readlink(struct request *r, int step)
     return FLOW_ENDED;
 }
 
-static const struct flow readlink_flow = {"readlink", readlink_steps, run_readlink};
+static void loop_readlink(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_readlink);
+}
+
+static const struct flow readlink_flow = {"readlink", readlink_steps, loop_readlink};
 
 void op_readlink(fuse_req_t req, fuse_ino_t nodeid)
 {

@@ -94,7 +94,12 @@ static int run_fallocate(struct request *r, int step)
     return flow_reply(r, r->status);
 }
 
-static const struct flow fallocate_flow = {"fallocate", fallocate_steps, run_fallocate};
+static void loop_fallocate(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_fallocate);
+}
+
+static const struct flow fallocate_flow = {"fallocate", fallocate_steps, loop_fallocate};
 
 void op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off_t bytes,
                   struct fuse_file_info *fi)
@@ -152,7 +157,12 @@ static int run_seek(struct request *r, int step)
     return FLOW_ENDED;
 }
 
-static const struct flow seek_flow = {"lseek", seek_steps, run_seek};
+static void loop_seek(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_seek);
+}
+
+static const struct flow seek_flow = {"lseek", seek_steps, loop_seek};
 
 /* The kernel asks for SEEK_DATA and SEEK_HOLE alone. */
 void op_lseek(fuse_req_t req, fuse_ino_t nodeid, off_t offset, int whence,

@@ -299,7 +299,12 @@ static int run_read(struct request *r, int step)
     return FLOW_ENDED;
 }
 
-static const struct flow read_flow = {"read", read_steps, run_read};
+static void loop_read(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_read);
+}
+
+static const struct flow read_flow = {"read", read_steps, loop_read};
 
 /* ---- Requests ---- */
 

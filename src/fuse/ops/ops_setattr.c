@@ -219,7 +219,12 @@ static int run_setattr(struct request *r, int step)
     return reply_setattr(r, r->flow.status, r->flow.result);
 }
 
-static const struct flow setattr_flow = {"setattr", setattr_steps, run_setattr};
+static void loop_setattr(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_setattr);
+}
+
+static const struct flow setattr_flow = {"setattr", setattr_steps, loop_setattr};
 
 /* ---- Requests ---- */
 

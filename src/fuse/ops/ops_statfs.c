@@ -82,7 +82,12 @@ static int run_statfs(struct request *r, int step)
     return FLOW_ENDED;
 }
 
-static const struct flow statfs_flow = {"statfs", statfs_steps, run_statfs};
+static void loop_statfs(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_statfs);
+}
+
+static const struct flow statfs_flow = {"statfs", statfs_steps, loop_statfs};
 
 /* A member's mount point answers without the store: that is how a live mount is recognized. */
 void op_statfs(fuse_req_t req, fuse_ino_t nodeid)

@@ -62,7 +62,12 @@ static int run_unlock(struct request *r, int step)
     return FLOW_WAITS;
 }
 
-static const struct flow unlock_flow = {"unlock", unlock_steps, run_unlock};
+static void loop_unlock(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_unlock);
+}
+
+static const struct flow unlock_flow = {"unlock", unlock_steps, loop_unlock};
 
 void lock_call_unlock(struct lock_request *l)
 {

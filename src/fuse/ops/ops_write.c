@@ -226,7 +226,12 @@ static int run_write(struct request *r, int step)
     return FLOW_ENDED;
 }
 
-static const struct flow write_flow = {"write", write_steps, run_write};
+static void loop_write(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_write);
+}
+
+static const struct flow write_flow = {"write", write_steps, loop_write};
 
 /* ---- Requests ---- */
 

@@ -61,7 +61,12 @@ static int run_refusal(struct request *r, int step)
     return flow_reply(r, -EPERM);
 }
 
-static const struct flow refusal_flow = {"refused link", refusal_steps, run_refusal};
+static void loop_refusal(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_refusal);
+}
+
+static const struct flow refusal_flow = {"refused link", refusal_steps, loop_refusal};
 
 int refused_link_reply(struct request *r, int status)
 {

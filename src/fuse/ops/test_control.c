@@ -46,7 +46,12 @@ static int run_current(struct request *r, int step)
     return FLOW_ENDED;
 }
 
-static const struct flow current_flow = {"test control", current_steps, run_current};
+static void loop_current(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_current);
+}
+
+static const struct flow current_flow = {"test control", current_steps, loop_current};
 
 static void pass_deadlines(struct mount *m, bool of_truncations)
 {

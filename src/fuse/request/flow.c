@@ -9,16 +9,7 @@ void (*flow_observer)(const struct request *r);
 static void run(struct request *r, int step)
 {
     debug_assert_thread("loop");
-    const struct flow *flow = r->flow.flow;
-    for (;;) {
-        r->flow.step = step;
-        if (flow_observer)
-            flow_observer(r);
-        const int next = flow->run_step(r, step);
-        if (next == FLOW_WAITS || next == FLOW_ENDED)
-            return;
-        step = next == FLOW_NEXT ? step + 1 : next;
-    }
+    r->flow.flow->loop(r, step);
 }
 
 void flow_start(struct request *r, const struct flow *flow, int step)

@@ -49,7 +49,7 @@ enum {
 struct flow {
     const char *name;
     const char *const *step_names; /* for `health:`, as what a request in that step waits for */
-    int (*run_step)(struct request *r, int step);
+    void (*loop)(struct request *r, int step); /* calls flow_loop() */
 };
 
 /* A request's. */
@@ -86,7 +86,28 @@ int flow_reply(struct request *r, int status);
 /* NULL: it has no flow. */
 const char *flow_step_name(const struct request *r);
 
-/* The simulator's, to count and trace; otherwise NULL. It is called before each step. */
+/* The simulator's, to count and trace; otherwise NULL. A test build calls it before each step. */
 extern void (*flow_observer)(const struct request *r);
+
+/*
+ * Runs steps from this one on; `state` is the request's. Each flow has its own copy of this loop,
+ * so that going from one step to the next costs a jump and not a call.
+ */
+__attribute__((always_inline)) static inline void
+flow_loop(struct request *r, struct flow_state *state, int step,
+          int (*run_step)(struct request *r, int step))
+{
+    for (;;) {
+        state->step = step;
+#ifdef RAFTFS_HOOKS
+        if (flow_observer)
+            flow_observer(r);
+#endif
+        const int next = run_step(r, step);
+        if (next == FLOW_WAITS || next == FLOW_ENDED)
+            return;
+        step = next == FLOW_NEXT ? step + 1 : next;
+    }
+}
 
 #endif
