@@ -3,7 +3,7 @@
  * ops_unlock.c - releases fcntl(2) and flock(2) locks. close(2) does so too (ops_close.c).
  *
  * An UNLOCK outlives its request, since it is sent until it lands (lock/command_delivery.h). So it
- * is the delivery that waits for the holder's changes, unless the lock is local and has none.
+ * is the delivery that waits for the holder's changes, unless the lock is local and needs none.
  */
 #include "fuse/buffer/buffer.h"
 #include "fuse/lock/wal_locks.h"

@@ -18,7 +18,7 @@
  * There are two kinds of wait, and either may fail the request instead:
  *
  * - Most end in flow_resume(), and the flow goes on with the next step.
- * - A *gate* is a function with `hold` in its name, which returns true if the request has to wait.
+ * - A *gate* takes no callback, has `hold` in its name, and returns true if the request must wait.
  *   That ends in flow_retry(), and the flow goes back to the step that flow_retry_at() has named
  *   last, or to the one at which it has started. So all gates from there on are asked again, and
  *   the request passes only when none of them holds it.
@@ -72,7 +72,10 @@ void flow_retry(struct request *r);
 
 void flow_retry_at(struct request *r, int step);
 
-/* If no quorum answers the request's next barrier, it goes on at `step` instead of failing. */
+/*
+ * If no quorum answers the request's next barrier, it goes on at `step` instead of failing. That
+ * may be a later step's barrier, if this one needs none.
+ */
 void flow_if_unreached(struct request *r, int step);
 
 static inline int flow_wait_if(bool is_held)
