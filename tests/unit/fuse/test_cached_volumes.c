@@ -66,7 +66,7 @@ static struct request arrive(uint32_t opcode, uint64_t nodeid)
                             .nodeid = nodeid,
                             .caller = 1,
                             .since_us = now_ms * 1000,
-                            .cached_at = INDEX,
+                            .caching.cached_at = INDEX,
                             .result.attr = {.ino = file, .mode = S_IFREG | 0644, .nlink = 1}};
 }
 
