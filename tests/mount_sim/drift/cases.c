@@ -87,6 +87,7 @@ static void content(struct task *t)
     CALL(sys_write(t, out, "", 0));
     CALL(sys_pwrite(t, out, "de", 2, 8));
     CALL(sys_write(t, out, "f", 1));
+    CALL(sys_write_dsync(t, out, "f", 1));
     CALL(sys_read(t, out, buffer, 1));
     CALL(sys_fsync(t, out));
     CALL(sys_fdatasync(t, out));
@@ -155,7 +156,9 @@ static void directories(struct task *t)
     CALL(sys_unlink(t, "d/a"));
     CALL(sys_unlink(t, "d/a"));
     CALL(sys_chdir(t, "d/e"));
+    CALL(sys_getcwd(t));
     CALL(sys_rmdir(t, "../e"));
+    CALL(sys_getcwd(t));
 }
 
 static void links(struct task *t)

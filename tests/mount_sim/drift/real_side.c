@@ -17,6 +17,7 @@
 #include <sys/socket.h>
 #include <sys/statfs.h>
 #include <sys/time.h>
+#include <sys/uio.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -172,6 +173,8 @@ REAL(ssize_t, sys_read, read(fd, out, bytes), int fd, void *out, size_t bytes)
 REAL(ssize_t, sys_pread, pread(fd, out, bytes, offset),
      int fd, void *out, size_t bytes, off_t offset)
 REAL(ssize_t, sys_write, write(fd, data, bytes), int fd, const void *data, size_t bytes)
+REAL(ssize_t, sys_write_dsync, pwritev2(fd, &(struct iovec){(void *)data, bytes}, 1, -1, RWF_DSYNC),
+     int fd, const void *data, size_t bytes)
 REAL(ssize_t, sys_pwrite, pwrite(fd, data, bytes, offset),
      int fd, const void *data, size_t bytes, off_t offset)
 REAL(off_t, sys_lseek, lseek(fd, offset, whence), int fd, off_t offset, int whence)
@@ -200,6 +203,7 @@ REAL(int, sys_fsetxattr, fsetxattr(fd, name, value, bytes, flags),
      int fd, const char *name, const void *value, size_t bytes, int flags)
 REAL(int, sys_removexattr, removexattr(real(path), name), const char *path, const char *name)
 REAL(int, sys_chdir, chdir(real(path)), const char *path)
+REAL(int, sys_getcwd, getcwd((char[PATH_MAX]){0}, PATH_MAX) ? 0 : -1)
 REAL(int, sys_mkdir, mkdir(real(path), mode), const char *path, mode_t mode)
 REAL(int, sys_rmdir, rmdir(real(path)), const char *path)
 REAL(int, sys_unlink, unlink(real(path)), const char *path)

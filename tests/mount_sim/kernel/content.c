@@ -19,6 +19,7 @@ struct transfer {
     char *out;        /* for a read */
     const char *data; /* for a write */
     bool writes;
+    int flags; /* that the call adds to the file's */
     size_t bytes;
     off_t offset;
 };
@@ -44,7 +45,7 @@ static int write_piece(const struct transfer *x, size_t done, uint32_t bytes)
                                      .write_flags = FUSE_WRITE_LOCKOWNER |
                                                     (process->user ? FUSE_WRITE_KILL_SUIDGID : 0),
                                      .lock_owner = process->lock_owner,
-                                     .flags = (uint32_t)x->file->flags};
+                                     .flags = (uint32_t)(x->file->flags | x->flags)};
     struct fuse_write_out out;
     struct kernel_request *r = kernel_inode_request(x->file->inode, FUSE_WRITE, &in, sizeof(in));
     kernel_request_add(r, x->data + done, bytes);
@@ -138,6 +139,13 @@ ssize_t sys_write(struct task *t, int fd, const void *data, size_t bytes)
 {
     const struct transfer x = {.task = t, .data = data, .writes = true, .bytes = bytes};
     return transfer_at_position(x, SYS_write, fd);
+}
+
+ssize_t sys_write_dsync(struct task *t, int fd, const void *data, size_t bytes)
+{
+    const struct transfer x = {
+        .task = t, .data = data, .writes = true, .flags = O_DSYNC, .bytes = bytes};
+    return transfer_at_position(x, SYS_pwritev2, fd);
 }
 
 ssize_t sys_pwrite(struct task *t, int fd, const void *data, size_t bytes, off_t offset)

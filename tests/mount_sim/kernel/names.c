@@ -394,6 +394,11 @@ int sys_chdir(struct task *t, const char *path)
     return signals_leave(t, path_walk_and_act(t, path, WALK_FOLLOW, enter_directory, NULL));
 }
 
+int sys_getcwd(struct task *t)
+{
+    return t->process->directory->is_hashed ? 0 : -ENOENT;
+}
+
 static int read_target(struct task *t, struct dentry *dentry, void *ctx)
 {
     const struct iovec *out = ctx;

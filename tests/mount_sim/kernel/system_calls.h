@@ -43,6 +43,7 @@ int sys_receive_descriptor(struct task *t, int socket); /* waits for one, or for
 ssize_t sys_read(struct task *t, int fd, void *out, size_t bytes);
 ssize_t sys_pread(struct task *t, int fd, void *out, size_t bytes, off_t offset);
 ssize_t sys_write(struct task *t, int fd, const void *data, size_t bytes);
+ssize_t sys_write_dsync(struct task *t, int fd, const void *data, size_t bytes); /* RWF_DSYNC */
 ssize_t sys_pwrite(struct task *t, int fd, const void *data, size_t bytes, off_t offset);
 off_t sys_lseek(struct task *t, int fd, off_t offset, int whence); /* SEEK_SET, _CUR or _END */
 int sys_fsync(struct task *t, int fd);                             /* also of a directory */
@@ -76,6 +77,7 @@ int sys_removexattr(struct task *t, const char *path, const char *name);
 /* ---- Names ---- */
 
 int sys_chdir(struct task *t, const char *path);
+int sys_getcwd(struct task *t); /* without its answer */
 int sys_mkdir(struct task *t, const char *path, mode_t mode);
 int sys_rmdir(struct task *t, const char *path);
 int sys_unlink(struct task *t, const char *path);

@@ -142,8 +142,8 @@ static void check_covered(const struct call *call)
 static bool is_synchronous(const struct accepted_change *change)
 {
     const struct call *call = change->call;
-    return call && call->kind == CALL_WRITE && (call->file->open->flags & O_DSYNC) &&
-           change->op == COMMAND_WRITE;
+    return call && call->kind == CALL_WRITE && change->op == COMMAND_WRITE &&
+           ((call->file->open->flags | call->flags) & O_DSYNC);
 }
 
 static bool was_undisturbed(int node, uint64_t from_us, uint64_t until_us)

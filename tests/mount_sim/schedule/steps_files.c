@@ -82,21 +82,33 @@ static int64_t step_read_all(struct actor *actor, const struct argument *a)
 }
 
 /* `data` must last. */
-static int64_t write_once(struct actor *actor, int64_t slot, const char *data, size_t bytes)
+static struct call *begin_write(struct actor *actor, int64_t slot, const char *data, size_t bytes)
 {
-    const int fd = actor_fd(actor, slot);
     struct call *call = actor_begin_on_slot(actor, CALL_WRITE, "write", slot);
-    const struct open_file *file = task_file(actor->task, fd);
+    const struct open_file *file = task_file(actor->task, actor_fd(actor, slot));
     call->offset = file->flags & O_APPEND ? -1 : file->position;
     call->length = (int64_t)bytes;
     call->data = data;
     call->data_bytes = bytes;
-    return actor_end(actor, sys_write(actor->task, fd, data, bytes));
+    return call;
+}
+
+static int64_t write_once(struct actor *actor, int64_t slot, const char *data, size_t bytes)
+{
+    begin_write(actor, slot, data, bytes);
+    return actor_end(actor, sys_write(actor->task, actor_fd(actor, slot), data, bytes));
 }
 
 static int64_t step_write(struct actor *actor, const struct argument *a)
 {
     return write_once(actor, a[0].number, a[1].text, a[1].bytes);
+}
+
+static int64_t step_write_dsync(struct actor *actor, const struct argument *a)
+{
+    const int fd = actor_fd(actor, a[0].number);
+    begin_write(actor, a[0].number, a[1].text, a[1].bytes)->flags = O_DSYNC;
+    return actor_end(actor, sys_write_dsync(actor->task, fd, a[1].text, a[1].bytes));
 }
 
 static int64_t step_fill(struct actor *actor, const struct argument *a)
@@ -242,6 +254,8 @@ const struct step_type file_steps[] = {
     {"read-all FD [BYTES [PAUSE]]: reads until the end of the file", step_read_all,
      .arguments = {ARGUMENT_FD, ARGUMENT_COUNT, ARGUMENT_DURATION}, .optional_from = 1},
     {"write FD DATA", step_write, .arguments = {ARGUMENT_FD, ARGUMENT_TEXT}},
+    {"write-dsync FD DATA: with RWF_DSYNC", step_write_dsync,
+     .arguments = {ARGUMENT_FD, ARGUMENT_TEXT}},
     {"fill FD BYTES: writes so many", step_fill, .arguments = {ARGUMENT_FD, ARGUMENT_COUNT}},
     {"write-data FD: writes what the program has read last", step_write_data,
      .arguments = {ARGUMENT_FD}},

@@ -49,6 +49,12 @@ static int64_t step_rmdir(struct actor *actor, const struct argument *a)
     return actor_end(actor, sys_rmdir(actor->task, a[0].text));
 }
 
+static int64_t step_getcwd(struct actor *actor, const struct argument *a)
+{
+    (void)a;
+    return sys_getcwd(actor->task);
+}
+
 static int64_t step_chdir(struct actor *actor, const struct argument *a)
 {
     const struct call *call = actor_begin_on_path(actor, CALL_OTHER_READ, "chdir", a[0].text);
@@ -118,6 +124,7 @@ const struct step_type name_steps[] = {
     {"mkdir PATH", step_mkdir, .arguments = {ARGUMENT_PATH}},
     {"rmdir PATH", step_rmdir, .arguments = {ARGUMENT_PATH}},
     {"chdir PATH", step_chdir, .arguments = {ARGUMENT_PATH}},
+    {"getcwd: fails if the kernel has dropped the name", step_getcwd, .arguments = {ARGUMENT_NONE}},
     {"list FD [NAMES [PAUSE]]: rewinds, and reads so many at a time; gives \"/a/b/\"", step_list,
      .arguments = {ARGUMENT_FD, ARGUMENT_COUNT, ARGUMENT_DURATION}, .optional_from = 1},
     {"chmod PATH MODE", step_chmod, .arguments = {ARGUMENT_PATH, ARGUMENT_NUMBER}},

@@ -73,6 +73,9 @@ static int64_t step_health_has(struct actor *actor, const struct argument *a)
     struct mount *m = cluster_mount(actor->task->node);
     char line[HEALTH_TEXT_BYTES] = "";
     struct text text = {line, sizeof(line), 0};
+    const struct mount_stuck stuck = mount_stuck(m, clock_us);
+    if (stuck.requests)
+        return stuck.cause && strstr(stuck.cause, a[0].text);
     return (mount_describe_losses(m, &text) || mount_describe_fenced(m, &text)) &&
            strstr(line, a[0].text);
 }
@@ -86,7 +89,7 @@ const struct step_type writer_steps[] = {
      .arguments = {ARGUMENT_NONE}},
     {"count-entries OP: gives how many the node has committed", step_count_entries,
      .arguments = {ARGUMENT_TEXT}},
-    {"health-has TEXT: gives 1 if health: tells of lost changes or locks, with that text",
+    {"health-has TEXT: gives 1 if health: has that text on stuck requests, or on a loss",
      step_health_has, .arguments = {ARGUMENT_TEXT}},
     {0},
 };
