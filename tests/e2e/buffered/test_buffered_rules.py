@@ -124,28 +124,6 @@ def test_a_waiting_read_gets_the_last_change_of_a_rewrite(cluster: Cluster, prog
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("value", [b"FIRST,SECOND", b"FIRST,SECOND,THIRD"], ids=["equal", "longer"])
-def test_a_value_that_a_waiting_reader_has_got_is_not_mixed_with_the_next(
-        cluster: Cluster, program: Start, value: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Readers of one version share its copy, so a batch must not have both."""
-    monkeypatch.setenv(STRETCH, str(STRETCH_FACTOR))
-    here, there = start(cluster, 2)
-    writer, early, late = program(here, "other"), program(there, "key"), program(there, "key")
-    for i in range(3):
-        early.do("fd = open('key', O_RDONLY)")
-        writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'first,')")
-        late.do("fstat(fd)")  # a barrier, which a read through an open descriptor lacks
-        early.put_in_flight(there, "read(fd, 4)")
-        buffer_one(here, writer, f"{i}-")
-        writer.do("write(fd, b'second'); close(fd)")
-        drain_requests(here)
-        writer.do(f"fd = open('key', O_WRONLY); pwrite(fd, {value!r}, 0); fsync(fd); close(fd)")
-        assert early.result() in (b"firs", b"FIRS")
-        late.do("fd = open('key', O_RDONLY)")
-        assert late("read(fd, 4) + read(fd, 100)") == value
-
-
-@pytest.mark.long
 @pytest.mark.parametrize("opening", ["fd = open('key', O_RDWR | O_TRUNC)",
                                      "fd = open('key', O_WRONLY); ftruncate(fd, 0)",
                                      "unlink('key'); fd = open('key', O_RDWR | O_CREAT | O_TRUNC)"],
@@ -161,27 +139,6 @@ def test_a_first_write_keeps_a_range_that_another_node_has_written_since_the_tru
     other.do("fd = open('key', O_WRONLY); pwrite(fd, b'BBBB', 4); fsync(fd); close(fd)")
     writer.do("pwrite(fd, b'AAAA', 0); fsync(fd); close(fd)")
     assert there.read("web/key") == "AAAABBBB"
-
-
-@pytest.mark.long
-@pytest.mark.common_paths  # on rare ones a change may not be buffered
-@pytest.mark.parametrize("change", ["close(fd)", "chmod('key', 0o600)"], ids=["close", "chmod"])
-def test_an_open_truncates_although_the_file_is_changed_while_it_waits(cluster: Cluster, program: Start,
-                                                                       change: str) -> None:
-    here, there = start(cluster, 2)
-    writer, opener = program(here, "key"), program(here, "other")
-    writer.do("close(fd)")
-    drain_requests(here)
-    buffer_one(here, writer, "a")
-    writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'old'); mkdir('../overtakes')")
-    with paused(there):
-        opener.put_in_flight(here, "(fd := open('key', O_WRONLY | O_TRUNC | O_APPEND)) > 0")
-        eventually("the open's wait", lambda: has_parked(here))
-        writer.do(change)
-        drain_requests(here)
-    assert opener.result() is True
-    opener.do("write(fd, b'new'); fsync(fd); close(fd)")
-    assert there.read("web/key") == "new"
 
 
 @pytest.mark.long

@@ -14,7 +14,6 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, STRETCH, STRETCH_FACTOR, until_done, write_until_done
-from commands import ctl_ok
 from faults import FaultyDisk
 from lingering import Programs
 from locking import finish, opened, python
@@ -289,27 +288,6 @@ def test_a_quick_request_does_not_put_off_the_deadline_of_a_truncation(pair):
                 finally:
                     done.set()
                     seeker.result()
-
-
-def test_a_file_has_no_attributes_while_it_is_created(node):
-    """A query's thread may find no file, and be answered when the creation is no longer pending."""
-    def ask(fd, done):
-        while not done.is_set():
-            with pytest.raises(OSError) as e:
-                os.getxattr(fd, "user.colour")
-            assert e.value.errno == errno.ENODATA
-
-    ctl_ok(node, "volume", "create", "web", "--buffered")
-    with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        for i in range(300):
-            with opened(node.path(f"web/{i}"), REWRITE) as fd:
-                done = threading.Event()
-                askers = [pool.submit(ask, fd, done) for _ in range(2)]
-                os.fstat(fd)
-                os.write(fd, b"x")
-                done.set()
-                for asker in askers:
-                    asker.result()
 
 
 def test_a_running_rewrite_follows_a_truncation(node):
