@@ -114,6 +114,18 @@ class SelfTest(unittest.TestCase):
         output = self.run_script("program p on n1\n    await n2 installs\n", "--brief", status=1)
         self.assertIn("a program waits in vain: p in `await n2 installs`", output)
 
+    def test_a_fault_that_never_begins_is_noted(self) -> None:
+        text = "fault slow n1 for 1s when n1 {} CREATE\nprogram p on n1\n    put a x\n"
+        note = "before one of its faults began"
+        self.assertIn(note, self.run_script(text.format("propose"), "--timings", "2"))
+        self.assertNotIn(note, self.run_script(text.format("receives"), "--timings", "2"))
+
+    def test_line_ends_do_not_matter(self) -> None:
+        text = '# A comment.\noption timeout 2s\n\nprogram p on n1\n    put a x\n    cat a = "x"\n'
+        digests = {self.run_script(variant, "--digest", "--timings", "1")
+                   for variant in (text, text.replace("\n", "\r\n"), text.rstrip())}
+        self.assertEqual(len(digests), 1)
+
     def test_a_run_that_is_undecided_does_not_pass(self) -> None:
         text = "file a x\nprogram p on n1\n" + "    stat a\n" * 200
         self.assertIn("too many runs are undecided", self.run_script(text, "--timings", "1", status=1))

@@ -26,6 +26,7 @@ static void begin(struct armed *a)
     a->record = &records[begun_count++];
     *a->record = (struct fault_record){*fault, clock_us, NEVER};
     lasting_count++;
+    outcome_note_waiting_faults(armed_count - begun_count);
     tally("fault", type->name);
     trace(TRACE_CALLS, "fault begins: %s n%d, %u ms", type->name, fault->node + 1,
           type->has_length ? fault->length_ms : 0);
@@ -77,6 +78,7 @@ void fault_arm(const struct fault *fault)
 {
     if (armed_count++ == MOST_FAULTS)
         fail("simulator: more than %d faults", MOST_FAULTS);
+    outcome_note_waiting_faults(armed_count - begun_count);
     struct armed *a = memory_alloc(sizeof(*a));
     *a = (struct armed){.fault = *fault};
     event_watch(&fault->when, fire, a);

@@ -28,6 +28,7 @@ enum { RUNS_FOR_ONE_UNDECIDED = 500 };
 /* Shared by all workers. */
 struct totals {
     atomic_uint_fast64_t next, runs, failures, undecided, digest;
+    atomic_uint_fast64_t unstruck; /* runs that have ended before one of their faults began */
     atomic_bool is_stopped;
     atomic_flag is_printing;
     struct tallies tallies[]; /* of each worker */
@@ -99,6 +100,7 @@ static void run_job(const struct campaign *c, uint64_t number, const struct job 
     const struct verdict verdict = runner_run(job->text, job->timing, c->trace, tallies);
     totals->runs++;
     totals->undecided += verdict.is_undecided;
+    totals->unstruck += verdict.waiting_faults > 0;
     totals->digest += XXH3_64bits_withSeed(&verdict.digest, sizeof(verdict.digest), number);
     if (c->prints_digests)
         printf("%016jx %s\n", (uintmax_t)verdict.digest, job->label);
@@ -193,6 +195,10 @@ static bool summarize(const struct campaign *c)
         puts("FAILED: too many runs are undecided; give each file fewer calls");
         has_passed = false;
     }
+    /* Any word can name an event, so the parser cannot refuse a mistyped one. */
+    if (c->script_count && totals->unstruck == totals->runs && !c->prints_digest)
+        puts("note: each run has ended before one of its faults began; --trace requests shows the "
+             "events");
     if (c->prints_digest)
         printf("%016jx\n", (uintmax_t)totals->digest);
     else

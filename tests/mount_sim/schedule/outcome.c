@@ -78,6 +78,11 @@ void outcome_note_undecided(void)
     own_verdict->is_undecided = true;
 }
 
+void outcome_note_waiting_faults(unsigned count)
+{
+    own_verdict->waiting_faults = count;
+}
+
 void digest(const void *data, size_t bytes)
 {
     if (own_verdict)

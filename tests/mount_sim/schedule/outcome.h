@@ -39,6 +39,9 @@ void fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn
 /* The oracle has given up on a part of this run. That is no failure as long as it is rare. */
 void outcome_note_undecided(void);
 
+/* So many faults wait for their event or their delay. */
+void outcome_note_waiting_faults(unsigned count);
+
 /* Adds the bytes and the simulated time to the digest. They must contain no address or path. */
 void digest(const void *data, size_t bytes);
 

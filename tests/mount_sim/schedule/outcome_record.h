@@ -11,6 +11,7 @@ struct verdict {
     char failure[FAILURE_BYTES]; /* empty: it has passed */
     uint64_t kind;               /* of the failure */
     uint64_t digest;
+    unsigned waiting_faults; /* that have not begun */
     bool is_undecided;
 };
 

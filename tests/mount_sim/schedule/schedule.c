@@ -103,8 +103,9 @@ static bool parse_option(struct schedule *s, struct words *line)
         s->kernel.reuses_lock_owners = true;
     } else {
         return words_refuse(
-            line, "the options are timeout, lock_lease, level, leader, eager, "
-                  "fallback, local, flush_locks_inode, reuses_pids and reuses_lock_owners");
+            line,
+            "the options are timeout, lock_lease, level, leader, eager, "
+            "common_paths, fallback, local, flush_locks_inode, reuses_pids and reuses_lock_owners");
     }
     return is_valid;
 }
@@ -229,6 +230,16 @@ static bool check_programs(struct parser *p)
     return !list_is_empty(&p->schedule->programs) || words_refuse(&p->line, "it has no program");
 }
 
+/* It may end in CRLF. */
+static char *take_line(char **rest)
+{
+    char *line = strsep(rest, "\n");
+    const size_t length = strlen(line);
+    if (length && line[length - 1] == '\r')
+        line[length - 1] = '\0';
+    return line;
+}
+
 struct schedule *schedule_parse(const char *text, char error[WORDS_ERROR_BYTES])
 {
     struct parser p = {.schedule = memory_zalloc(sizeof(*p.schedule))};
@@ -237,7 +248,7 @@ struct schedule *schedule_parse(const char *text, char error[WORDS_ERROR_BYTES])
     list_init(&p.schedule->programs);
     bool is_valid = true;
     for (char *rest = memory_strdup(text); rest && is_valid;) {
-        p.line.rest = strsep(&rest, "\n");
+        p.line.rest = take_line(&rest);
         p.number++;
         is_valid = parse_line(&p);
     }
