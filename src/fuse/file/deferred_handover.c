@@ -16,6 +16,7 @@ static void save(const struct deferred *d, struct handover *h)
                                        .unreported =
                                            deferred_has_failed(state_of(d)) && d->duty == DUTY_OWED,
                                        .never_applied = state_of(d) == DEFERRED_FAILED,
+                                       .failed_close = d->duty == DUTY_CLOSING,
                                        .lease = d->lease,
                                        .follows_losses = d->loss_mark == m->hooks->loss_mark(m),
                                        .version = d->version,
@@ -70,7 +71,7 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
         step(d, record->never_applied ? DEFERRED_ON_FAILURE : DEFERRED_ON_TIMEOUT);
     }
     if (record->failed && !record->unreported) {
-        d->duty = DUTY_REPORTED;
+        d->duty = record->failed_close ? DUTY_CLOSING : DUTY_REPORTED;
         timer_stop(&d->deadline);
     }
 }

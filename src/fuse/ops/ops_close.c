@@ -58,7 +58,8 @@ static bool hold_for_commit(struct request *r)
                    rewrite_is_enabled(r->mount);
     bool closed = r->holder == HOLDER_NO || guesses;
     handle->rewriter.guessed = handle->rewriter.guessed || guesses;
-    return closed && deferred_concerns_close(handle) && deferred_hold_commit(r);
+    bool commits = deferred_has_failed_close(handle) || (closed && deferred_concerns_close(handle));
+    return commits && deferred_hold_commit(r);
 }
 
 static int run_flush(struct request *r, int step)
@@ -67,6 +68,8 @@ static int run_flush(struct request *r, int step)
     struct handle *handle = r->handle;
     switch ((enum flush_step)step) {
     case FLUSH_SEARCH:
+        if (deferred_has_failed_close(handle))
+            return FLUSH_COMMIT;
         if (!deferred_concerns_close(handle))
             return FLUSH_PACING;
         descriptor_search_after_close(r, deferred_attributes(r->mount, handle_ino(handle), NULL));

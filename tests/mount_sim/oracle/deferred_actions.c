@@ -43,9 +43,19 @@ static bool is_plain_last_close(const struct call *close)
     return true;
 }
 
+/* An earlier close that has failed does not excuse a later one. */
+static bool was_told_of_failure(const struct call *ending)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->file == ending->file && call->kind != CALL_CLOSE && call->result < 0 &&
+            call_may_change(call) && call->begin.order < ending->begin.order)
+            return true;
+    return false;
+}
+
 void translate_ending(struct use *use, const struct call *call)
 {
-    if (!use->has_failed && (call->kind == CALL_FSYNC || is_plain_last_close(call)))
+    if (!was_told_of_failure(call) && (call->kind == CALL_FSYNC || is_plain_last_close(call)))
         confirm_deferred(use, call);
 }
 

@@ -89,7 +89,6 @@ static const struct excuse {
      "The same goes for a process that has opened the locked file and left it to another one"},
     {"waiting-unseen", "locks.md", "They may fail for a process that the daemon [cannot see]"},
 
-    {"opener-closes-last", "posix.md", "The opener's close(2) or exit can count as the last close"},
     {"search-waits", "locks.md", "A process that blocks this search adds a few seconds"},
     {"deferred-across-restart", "locks.md",
      "A deferred truncation or creation from before the loss may fail if the daemon is restarted "

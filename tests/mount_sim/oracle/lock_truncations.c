@@ -172,26 +172,4 @@ static void judge(void)
     }
 }
 
-static uint64_t find_first_write(const struct open_record *file)
-{
-    list_for_each_entry (const struct call, call, &history.calls, link)
-        if (call->file == file && call->kind == CALL_WRITE && call->result > 0)
-            return call->end.order;
-    return UINT64_MAX;
-}
-
-/* A daemon's parent leaves it a descriptor. The failure of the commit is then reported to no
- * program. */
-static enum fate fate(const struct call *open)
-{
-    if (open->kind != CALL_OPEN || !open->file || !(open->flags & (O_TRUNC | O_CREAT)))
-        return FATE_AS_RETURNED;
-    list_for_each_entry (const struct call, call, &history.calls, link)
-        if (call->file == open->file && call->is_implicit && call != open->file->last_close &&
-            call->process == open->process && !calm_during(call->node, span_of(call)) &&
-            find_first_write(open->file) > call->begin.order && excused("opener-closes-last"))
-            return FATE_UNKNOWN;
-    return FATE_AS_RETURNED;
-}
-
-const struct topic lock_truncations_topic = {.fate = fate, .judge = judge};
+const struct topic lock_truncations_topic = {.judge = judge};
