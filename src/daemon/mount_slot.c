@@ -12,6 +12,12 @@ static bool is_open(void *slot, uint64_t ino)
     return mount && mount_is_open(mount, ino);
 }
 
+static bool may_open(void *slot, uint64_t ino)
+{
+    struct mount *mount = mount_in(slot);
+    return mount && mount_may_open(mount, ino);
+}
+
 static bool has_descriptor(void *slot, uint64_t ino)
 {
     struct mount *mount = mount_in(slot);
@@ -57,6 +63,7 @@ void mount_slot_connect(struct mount *_Atomic *slot, struct store_options *optio
 {
     options->ctx = (void *)slot;
     options->is_open = is_open;
+    options->may_open = may_open;
     options->has_descriptor = has_descriptor;
     options->has_readers = has_readers;
     options->rewrite_ended = on_rewrite_ended;

@@ -9,7 +9,6 @@
 #include "store/orphans/orphans.h"
 #include "store/sqlite/waiting.h"
 #include "store/store_state.h"
-#include "store/tables/inode.h"
 
 uint32_t store_orphan_mode(struct store *s, uint64_t ino)
 {
@@ -35,14 +34,6 @@ int store_orphan_apply(struct store *s, const struct command *c, struct store_at
         return orphans_apply(s->orphans, NULL, c, attr);
     struct sql *sql = query_begin_saved(s, &error);
     return sql ? query_end(s, sql, orphans_apply(s->orphans, sql, c, attr)) : error;
-}
-
-void store_orphan_add_empty(struct store *s, const struct store_attr *attr)
-{
-    struct inode inode = {.attr = *attr};
-    inode.attr.size_bytes = inode.attr.blocks = 0;
-    inode.attr.has_xattrs = false;
-    orphans_add(s->orphans, NULL, &inode, attr->ctime_ns);
 }
 
 void store_orphan_mark(struct store *s, uint64_t ino, bool marked)

@@ -12,6 +12,7 @@
 struct kept {
     struct inbox_item item; /* on its way to the loop */
     struct map_link link;   /* in mount->files.kept, by number */
+    struct list_link of_creation;
     struct mount *mount;
     uint64_t ino;
     struct timer invalidation;
@@ -36,7 +37,6 @@ static struct kept *new_kept(struct mount *m, uint64_t ino)
  */
 bool kept_may_mislead(struct request *r)
 {
-    kept_replace_missing(r->mount, r->ino);
     uint32_t mode = store_orphan_mode(r->mount->store, r->ino);
     bool may_be_open =
         S_ISREG(mode) ? inode_find(r->mount, r->ino) != NULL : mode && !S_ISLNK(mode);
@@ -80,6 +80,7 @@ static void start_release(struct kept *k)
 static void remove_and_release(struct kept *k)
 {
     map_remove(&k->mount->files.kept, &k->link);
+    list_unlink(&k->of_creation);
     timer_stop(&k->invalidation);
     start_release(k);
 }
@@ -89,7 +90,7 @@ void kept_unused(struct mount *m, uint64_t ino)
     struct kept *k = find(m, ino);
     if (nodeid_is_in_snapshot(ino))
         start_release(new_kept(m, ino));
-    else if (k && !inode_find(m, ino) && !notify_holds(m, ino))
+    else if (k && !list_is_linked(&k->of_creation) && !inode_find(m, ino) && !notify_holds(m, ino))
         remove_and_release(k);
 }
 
@@ -97,6 +98,37 @@ void kept_release_all(struct mount *m)
 {
     for (struct map_link *link; (link = map_any(&m->files.kept));)
         remove_and_release(map_entry(link, struct kept, link));
+}
+
+/* ---- Creations in flight ---- */
+
+/* Each of them up to `newest`, which may be NULL, may have found it. */
+static void await_creations(struct kept *k, struct list_link *newest)
+{
+    if (newest)
+        list_push_back(&list_entry(newest, struct kept_creation, link)->kept, &k->of_creation);
+}
+
+void kept_begin_creation(struct mount *m, struct kept_creation *creation)
+{
+    list_init(&creation->kept);
+    list_push_front(&m->files.creating, &creation->link);
+    m->files.is_creating = true;
+}
+
+void kept_end_creation(struct mount *m, struct kept_creation *creation)
+{
+    if (!list_is_linked(&creation->link))
+        return;
+    struct list_link *older = list_next(&m->files.creating, &creation->link);
+    list_unlink(&creation->link);
+    m->files.is_creating = !list_is_empty(&m->files.creating);
+    for (struct list_link *link; (link = list_first(&creation->kept));) {
+        struct kept *k = list_entry(link, struct kept, of_creation);
+        list_unlink(link);
+        await_creations(k, older);
+        kept_unused(m, k->ino);
+    }
 }
 
 /* ---- Keeping ---- */
@@ -125,36 +157,13 @@ static void on_kept(struct inbox_item *item)
     }
     k->invalidation.expired = invalidate;
     map_insert(&m->files.kept, ino, &k->link);
+    await_creations(k, list_first(&m->files.creating));
     const struct inode *inode = inode_find(m, ino);
     if (inode)
         list_for_each_entry (struct handle, h, &inode->handles, of_inode)
             handle_record(h);
     kept_named(m, ino);
     kept_unused(m, ino); /* it may be by now */
-}
-
-void kept_note_found(struct inode *inode, const struct store_attr *attr)
-{
-    inode->found = *attr;
-    if (store_getattr(inode->mount->store, attr->ino, &(struct store_attr){0}) == -ESTALE)
-        kept_replace_missing(inode->mount, attr->ino);
-}
-
-bool kept_replace_missing(struct mount *m, uint64_t ino)
-{
-    const struct inode *inode = inode_find(m, ino);
-    if (!inode || !inode->found.ino || store_is_orphan(m->store, ino))
-        return false;
-    store_orphan_add_empty(m->store, &inode->found);
-    on_kept(&new_kept(m, ino)->item);
-    return true;
-}
-
-/* The nodeid may have become an alias since the query, which then says nothing of that file. */
-bool kept_replace_queried(struct request *r)
-{
-    return !nodeid_is_in_snapshot(r->nodeid) && inode_resolve(r->mount, r->nodeid) == r->ino &&
-           kept_replace_missing(r->mount, r->ino);
 }
 
 bool mount_has_descriptor(struct mount *m, uint64_t ino)
@@ -165,16 +174,27 @@ bool mount_has_descriptor(struct mount *m, uint64_t ino)
     return open;
 }
 
-bool mount_is_open(struct mount *m, uint64_t ino)
+static bool keep_if_used(struct mount *m, uint64_t ino, bool may_be_found)
 {
     if (m->epoch.state == EPOCH_DRAINED) /* an orphan would hide the next file of its number */
         return false;
-    if (!mount_has_descriptor(m, ino) && !notify_holds(m, ino))
+    if (!may_be_found && !mount_has_descriptor(m, ino) && !notify_holds(m, ino))
         return false;
     struct kept *k = new_kept(m, ino);
     k->item.deliver = on_kept;
     inbox_put(m->inbox, &k->item);
     return true;
+}
+
+bool mount_is_open(struct mount *m, uint64_t ino)
+{
+    return keep_if_used(m, ino, false);
+}
+
+/* The flag is read first, since the loop counts the handle before it clears that. */
+bool mount_may_open(struct mount *m, uint64_t ino)
+{
+    return keep_if_used(m, ino, m->files.is_creating);
 }
 
 void kept_restore(struct mount *m, const struct handover *h)

@@ -11,7 +11,11 @@
  * another node has removed the name. So a second after the removal its names are invalidated, which
  * frees the space of a file that is not in use. Directories take no space, and keep their names.
  *
- * Thread: the loop's, except mount_is_open() and mount_has_descriptor().
+ * A creation without O_EXCL may find another node's file, whose number only its result tells. By
+ * then later entries may have removed that file. So while such a command is in flight, all that
+ * entries remove is kept (mount_may_open()), until the handle has been counted on what it has found.
+ *
+ * Thread: the loop's, except mount_is_open(), mount_may_open() and mount_has_descriptor().
  */
 #ifndef RAFTFS_FUSE_KEPT_H
 #define RAFTFS_FUSE_KEPT_H
@@ -19,11 +23,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/list.h"
+
 struct handover;
-struct inode;
 struct mount;
 struct request;
-struct store_attr;
 
 /*
  * A change of r->ino has found it removed. Whether the caller may have come to it by a name that
@@ -32,16 +36,15 @@ struct store_attr;
  */
 bool kept_may_mislead(struct request *r);
 
-/*
- * A creation has found this file, and reads none of its old content. The handle came too late to be
- * counted, so the store may have removed the file without keeping it. The loop cannot always tell,
- * so whichever query or change misses the file later calls kept_replace_missing().
- */
-void kept_note_found(struct inode *inode, const struct store_attr *attr);
+/* A command that may find a file. All zero: there is none. */
+struct kept_creation {
+    struct list_link link; /* in mount->files.creating */
+    struct list kept;      /* the inodes for which it is the newest that may have found them */
+};
 
-/* The tree lacks the inode. True: it was found like that, and an empty orphan takes its place. */
-bool kept_replace_missing(struct mount *m, uint64_t ino);
-bool kept_replace_queried(struct request *r); /* the same, after its query gave ESTALE */
+/* From before the command is sent until its result has been taken. */
+void kept_begin_creation(struct mount *m, struct kept_creation *creation);
+void kept_end_creation(struct mount *m, struct kept_creation *creation);
 
 /* The kernel has been given a name of the inode. */
 void kept_named(struct mount *m, uint64_t ino);

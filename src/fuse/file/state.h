@@ -37,6 +37,8 @@ struct file_layer {
     struct deferred_index deferred_index;
     struct map kept;        /* removed inodes, by number (kept.h) */
     uint32_t kept_releases; /* of those, that are running */
+    struct list creating;   /* commands that may find a file, newest first (likewise) */
+    atomic_bool is_creating;
     struct map listings;    /* of open directories (listings.h) */
     struct list rewriters;  /* that have a turn (rewrite.h) */
     size_t rewrite_copy_bytes;
@@ -66,6 +68,7 @@ static inline void file_layer_init(struct file_layer *layer)
     list_init(&layer->leaving);
     deferred_index_init(&layer->deferred_index);
     map_init(&layer->kept);
+    list_init(&layer->creating);
     map_init(&layer->listings);
     list_init(&layer->rewriters);
     endings_init(&layer->endings);

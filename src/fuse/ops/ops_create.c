@@ -15,7 +15,6 @@
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
-#include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/new_handle.h"
@@ -201,8 +200,6 @@ static int take_result(struct request *r, int status, const struct store_result 
     if (status < 0 && !queued)
         return flow_reply(r, status);
     r->result.attr = result->attr;
-    if (found && (r->fi.flags & O_TRUNC))
-        kept_note_found(r->handle->inode, &result->attr);
     if (queued)
         new_handle_defer_truncation(r);
     return (r->fi.flags & O_EXCL) && r->name[0] ? CREATE_NAMES : CREATE_REPLY;

@@ -119,18 +119,13 @@ static bool change(const struct model *model, struct model_file *file, const str
 
 /* ---- Examining ---- */
 
-/*
- * A node that skips a removal by a snapshot keeps the file as it had it before. One whose creation
- * has found the file may keep an empty one.
- */
-static bool is_private(const struct model *model, const struct model_file *file,
+/* A node that skips a removal by a snapshot keeps the file as it had it before. */
+static bool is_private(const struct model_file *file,
                        const struct action *action)
 {
-    const uint8_t number = number_of(model, action->use);
     const struct call *call = action->call;
     return file->links == 0 &&
            ((file->changer && file->changer != 1 + call->node) ||
-            (action->use->bind->is_deferred && file->emptier != number) ||
             delays_include_snapshot(call->node, action->use->call->begin.us, call->end.us));
 }
 
@@ -154,10 +149,10 @@ static bool is_stat_of(const struct model_file *file, const struct action *stat)
            file->links == call->links;
 }
 
-static bool examine(const struct model *model, const struct model_file *file,
+static bool examine(const struct model_file *file,
                     const struct action *action)
 {
-    if (is_private(model, file, action))
+    if (is_private(file, action))
         return true;
     if (action->does == DOES_GET)
         return file->xattr == action->data;
@@ -177,7 +172,7 @@ bool model_apply(const struct model *model, struct model_state *state, const str
     const uint8_t bound = state->bound[model_use(model, action->use)];
     if (!bound)
         return false;
-    return does & EXAMINES_FILE ? examine(model, &state->files[bound], action)
+    return does & EXAMINES_FILE ? examine(&state->files[bound], action)
                                 : change(model, &state->files[bound], action, does, restores);
 }
 
@@ -193,6 +188,6 @@ void model_count_excuses(const struct model *model, const struct model_state *st
         excused("truncation-dropped");
     else if (restores)
         excused(action->may_empty_again ? "first-write-erases" : "rewrite-restores");
-    if (bound && (action->does & EXAMINES_FILE) && is_private(model, &state->files[bound], action))
+    if (bound && (action->does & EXAMINES_FILE) && is_private(&state->files[bound], action))
         excused("private-copy");
 }
