@@ -91,6 +91,14 @@ void pins_drop(struct pins *pins, struct view *view)
     announce(pins, view);
 }
 
+void pins_doubt(struct pins *pins, struct view *view)
+{
+    unref(pins, view->pin);
+    view->pin = NULL;
+    view->size_bytes = UINT64_MAX;
+    announce(pins, view);
+}
+
 static uint64_t thread_key(const struct process *process)
 {
     return process->thread ? (uint64_t)process->thread : process->files;

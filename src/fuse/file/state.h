@@ -10,6 +10,7 @@
 #include "fuse/file/deferred_index.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/pins.h"
+#include "fuse/file/replacements.h"
 #include "fuse/file/submit.h"
 #include "fuse/file/writeback_errors.h"
 
@@ -30,6 +31,7 @@ struct file_layer {
     struct list lost;     /* handles whose locks were (fence/fence.h) */
     struct list executed; /* inodes of running programs, newest first */
     struct pins pins;
+    struct replacements replacements;
     struct map creations;    /* pending ones, by parent (deferred.h) */
     uint32_t directory_txns; /* while there are any, none is deferred (txn_directories.h) */
     struct list pending;     /* all deferred changes, oldest first */
@@ -63,6 +65,7 @@ static inline void file_layer_init(struct file_layer *layer)
     list_init(&layer->lost);
     list_init(&layer->executed);
     pins_init(&layer->pins);
+    list_init(&layer->replacements.watches);
     map_init(&layer->creations);
     list_init(&layer->pending);
     list_init(&layer->leaving);

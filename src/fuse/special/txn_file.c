@@ -148,8 +148,6 @@ static void succeed(struct request *r, const struct store_result *result)
     else if (file->text.kinds & STEPS_READING)
         file->read_error = ESTALE;
     update_charge(file);
-    if (txn_text_changes(&file->text))
-        handle_note_transaction(r->mount, result->offset, r->caller);
     notify_drain(r, reply_taken);
 }
 

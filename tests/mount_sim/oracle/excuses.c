@@ -42,9 +42,8 @@ static const struct excuse {
     {"truncation-repeated", "posix.md", "After a timeout, it can take effect a second time."},
     {"truncation-dropped", "posix.md",
      "It is dropped if a rewrite or a transaction has replaced the content since the open"},
-    {"version-outlives-transaction", "consistency.md",
-     "A transaction may not count as such a change, if its node has skipped it by a snapshot, "
-     "or another program has replaced the content at the same moment."},
+    {"version-in-doubt", "consistency.md",
+     "So can one whose node has installed a snapshot during the reader's own transaction"},
     {"copy-refused", "posix.md",
      "can fail with EINVAL if its source has changed since it was opened, or the daemon has "
      "crashed"},

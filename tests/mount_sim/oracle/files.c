@@ -108,8 +108,22 @@ static bool has_lost_directory(const struct call *call)
     return false;
 }
 
+/* It continues a version, across its thread's transaction and a snapshot. */
+static bool follows_skipped_transaction(const struct call *read)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->transaction && call->thread == read->thread && call->result >= 0 &&
+            call_may_change(call) && call->begin.order > read->file->open->end.order &&
+            call->end.order < read->begin.order &&
+            delays_include_snapshot(call->node, call->begin.us, call->end.us))
+            return true;
+    return false;
+}
+
 static bool explains_stale(const struct call *call)
 {
+    if (call->kind == CALL_READ && call->offset > 0 && follows_skipped_transaction(call))
+        return excused("version-in-doubt");
     if (is_by_path(call))
         return may_be_removed(call, call->begin) && excused("path-changed");
     if (!call->file || !call->file->was_created)

@@ -9,8 +9,6 @@
 #include <string.h>
 
 #include "base/number.h"
-#include "oracle/delays.h"
-#include "oracle/excuses.h"
 #include "oracle/holders.h"
 #include "oracle/translation.h"
 #include "schedule/outcome.h"
@@ -27,19 +25,6 @@ static bool may_end_version(const struct call *first, const struct call *next)
     return false;
 }
 
-static bool may_be_overtaken(const struct call *transaction, const char *path)
-{
-    list_for_each_entry (const struct call, call, &history.calls, link) {
-        const struct moment end =
-            call->kind == CALL_OPEN && call->file ? holder_last_gone(call->file) : call->end;
-        if (call != transaction && call_may_change(call) && call_names(call, path) &&
-            call->begin.order < transaction->end.order &&
-            (call->result < 0 || end.order > transaction->begin.order))
-            return true;
-    }
-    return delays_include_snapshot(transaction->node, transaction->begin.us, transaction->end.us);
-}
-
 static bool changes_content(const struct call *call, const char *path)
 {
     if (!call->transaction)
@@ -48,7 +33,7 @@ static bool changes_content(const struct call *call, const char *path)
                call_names(call, path);
     transaction_for_each (line, call->transaction)
         if (line->kind == LINE_PUT && strcmp(line->path, path) == 0)
-            return !(may_be_overtaken(call, path) && excused("version-outlives-transaction"));
+            return true;
     return false;
 }
 
