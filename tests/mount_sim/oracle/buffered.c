@@ -18,22 +18,13 @@
 #include "oracle/buffered_promises.h"
 #include "oracle/buffered_verdicts.h"
 #include "oracle/excuses.h"
+#include "oracle/quotas.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
 #include "schedule/schedule.h"
 
 /* A node needs a moment to notice that a fault has ended. */
 enum { RECOVERY_US = 500 * MS, STEP_US = 50 * MS };
-
-static bool has_quota(const struct call *change)
-{
-    list_for_each_entry (const struct call, call, &history.calls, link)
-        if (strcmp(call->name, "set-volume") == 0 && !strstr(call->data, "buffered=") &&
-            call->begin.order < change->end.order &&
-            buffered_volume_of(call->path) == buffered_volume_of(change->path))
-            return true;
-    return false;
-}
 
 /* ---- What a loss takes away ---- */
 
@@ -59,9 +50,7 @@ static enum fate fate(const struct call *call)
 {
     /* A quota may refuse a deferred creation at first, and let a later attempt pass. */
     const bool creates = call->kind == CALL_OPEN && call->file && call->file->was_created;
-    enum fate fate = creates && call->file->last_close && has_quota(call->file->last_close)
-                         ? FATE_UNKNOWN
-                         : FATE_AS_RETURNED;
+    enum fate fate = creates && quota_refused_creation(call->file) ? FATE_UNKNOWN : FATE_AS_RETURNED;
     list_for_each_entry (const struct grant, grant, &grants, link)
         if (grant->first_lost && grant->node == call->node &&
             grant->volume == buffered_volume_of(call->path))
@@ -134,7 +123,7 @@ static bool may_use_lost_name(const struct call *call)
 /* A quota has refused the deferred creation, so its directory could be removed. */
 static bool has_lost_directory(const struct call *change)
 {
-    if (!change->file || !change->file->was_created || !has_quota(change))
+    if (!change->file || !quota_refused_creation(change->file))
         return false;
     list_for_each_entry (const struct call, call, &history.calls, link)
         if (strcmp(call->name, "rmdir") == 0 &&
@@ -173,7 +162,7 @@ static bool explains(const struct call *call)
     case ENOENT:
         return call_may_change(call) && may_use_lost_name(call) && excused("name-lost");
     case EDQUOT:
-        return call_may_change(call) && has_quota(call) && excused("quota");
+        return quota_explains(call);
     default:
         return false;
     }

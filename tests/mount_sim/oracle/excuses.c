@@ -124,6 +124,7 @@ static const struct excuse {
     {"creation-lost", "buffered.md", "One of a file whose creation is lost gives ESTALE"},
     {"name-lost", "buffered.md", "A change that names a lost file can give ENOENT instead."},
     {"quota", "consistency.md", "Nothing was changed, because the change would exceed the [quota"},
+    {"quota-of-deleted-files", "limits.md", "Writes to those files fail with EDQUOT."},
 
     /* ---- Restarts, stops and crashes ---- */
     {"mount-ended", "nodes.md",

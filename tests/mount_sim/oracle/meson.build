@@ -31,6 +31,7 @@ oracle_sources = files(
   'order_search.c',
   'precedence.c',
   'process_tree.c',
+  'quotas.c',
   'read_actions.c',
   'restart_errors.c',
   'restart_gaps.c',
