@@ -13,7 +13,7 @@
  *
  * A creation without O_EXCL may find another node's file, whose number only its result tells. By
  * then later entries may have removed that file. So while such a command is in flight, all that
- * entries remove is kept (mount_may_open()), until the handle has been counted on what it has found.
+ * entries remove is kept (mount_may_open()), until its result has been taken.
  *
  * Thread: the loop's, except mount_is_open(), mount_may_open() and mount_has_descriptor().
  */

@@ -85,7 +85,7 @@ void pins_confirm_read(struct pins *pins, struct view *view, uint64_t version, u
 
 void pins_drop(struct pins *pins, struct view *view);
 
-/* The view loses its copy and its end: each read asks the store, and fails if the file has changed. */
+/* It loses its copy and its end: each read asks the store, and fails if the file has changed. */
 void pins_doubt(struct pins *pins, struct view *view);
 
 /* Drops the views of a process that has taken a lock. */

@@ -37,7 +37,7 @@ static bool was_replaced(struct mount *m, uint64_t ino, uint64_t index)
     return is_noted;
 }
 
-/* Only the same thread's: another one that is half way through the old value would get a mixture. */
+/* Another thread that is half way through the old value would get a mixture. */
 static bool is_earlier_view(const struct view *view, const struct process *writer, uint64_t index)
 {
     const bool is_older = view->version < index || view->version & PINS_PRIVATE_VERSION;

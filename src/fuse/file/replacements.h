@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * replacements.h - a thread's transaction ends its views (pins.h) of the files that it has replaced.
+ * replacements.h - a thread's transaction ends its views (pins.h) of the files that it replaces.
  *
- * Its other views must stay, or `while read` around a transaction could get two versions. The result
- * names no files, and later entries may have replaced them again by the time that it arrives. So
- * while a transaction is in flight, each emptying of an open file is noted with its index.
+ * Its other views must stay, or `while read` around a transaction could get two versions. The
+ * result names no files, and later entries may have replaced them again by the time that it
+ * arrives. So while a transaction is in flight, each emptying of an open file is noted.
  *
  * A snapshot tells of none. After one, a view of that thread gives ESTALE if its file has changed.
  *

@@ -39,8 +39,6 @@ struct file_layer {
     struct deferred_index deferred_index;
     struct map kept;        /* removed inodes, by number (kept.h) */
     uint32_t kept_releases; /* of those, that are running */
-    struct list creating;   /* commands that may find a file, newest first (likewise) */
-    atomic_bool is_creating;
     struct map listings;    /* of open directories (listings.h) */
     struct list rewriters;  /* that have a turn (rewrite.h) */
     size_t rewrite_copy_bytes;
@@ -50,6 +48,9 @@ struct file_layer {
     enum submit_fault next_fault;
     struct submit_pause pause;
     struct writeback_errors writeback_errors;
+
+    struct list creating; /* commands that may find a file, newest first (kept.h) */
+    atomic_bool is_creating;
 
     atomic_uint tree_replacements; /* as by a snapshot, which tells of no change and no end */
 

@@ -50,7 +50,8 @@ static enum fate fate(const struct call *call)
 {
     /* A quota may refuse a deferred creation at first, and let a later attempt pass. */
     const bool creates = call->kind == CALL_OPEN && call->file && call->file->was_created;
-    enum fate fate = creates && quota_refused_creation(call->file) ? FATE_UNKNOWN : FATE_AS_RETURNED;
+    enum fate fate =
+        creates && quota_refused_creation(call->file) ? FATE_UNKNOWN : FATE_AS_RETURNED;
     list_for_each_entry (const struct grant, grant, &grants, link)
         if (grant->first_lost && grant->node == call->node &&
             grant->volume == buffered_volume_of(call->path))

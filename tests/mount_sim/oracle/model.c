@@ -120,8 +120,7 @@ static bool change(const struct model *model, struct model_file *file, const str
 /* ---- Examining ---- */
 
 /* A node that skips a removal by a snapshot keeps the file as it had it before. */
-static bool is_private(const struct model_file *file,
-                       const struct action *action)
+static bool is_private(const struct model_file *file, const struct action *action)
 {
     const struct call *call = action->call;
     return file->links == 0 &&
@@ -149,8 +148,7 @@ static bool is_stat_of(const struct model_file *file, const struct action *stat)
            file->links == call->links;
 }
 
-static bool examine(const struct model_file *file,
-                    const struct action *action)
+static bool examine(const struct model_file *file, const struct action *action)
 {
     if (is_private(file, action))
         return true;

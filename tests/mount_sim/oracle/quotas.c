@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "cluster/log.h"
+#include "oracle/actions.h"
 #include "oracle/buffered_changes.h"
 #include "oracle/excuses.h"
-#include "oracle/actions.h"
 #include "oracle/holders.h"
 
 /* ---- Changes of the tree ---- */
@@ -92,6 +92,5 @@ bool quota_explains(const struct call *call)
 {
     if (call_may_change(call) && was_refused(call, call->begin.us, call->end.us))
         return excused("quota");
-    return limits_bytes(call) && may_grow_deleted_file(call) &&
-           excused("quota-of-deleted-files");
+    return limits_bytes(call) && may_grow_deleted_file(call) && excused("quota-of-deleted-files");
 }
