@@ -98,22 +98,24 @@ void pending_put_name(struct pending *p, struct pending_queue *queue, uint64_t n
 
 /* ---- Comparing ---- */
 
-/* The leader ends a silent node's rewrites in its name, possibly after other nodes' changes. */
-static bool is_made_by(const struct store_change *change, uint64_t node)
+/*
+ * Not by this node's transaction, which can follow the queue before that is retired. Nor by an end:
+ * the leader ends a silent node's rewrites in its name, possibly after other nodes' changes.
+ */
+static bool may_be_predicted(const struct store_change *change)
 {
-    return change->node == node && store_change_is_of_inode(change) &&
+    return change->local && store_change_is_of_inode(change) &&
            change->kind != STORE_CHANGE_REWRITE_END;
 }
 
-void pending_note_applied(struct pending *p, uint64_t node, const struct store_change *changes,
-                          uint32_t count)
+void pending_note_applied(struct pending *p, const struct store_change *changes, uint32_t count)
 {
     if (!pending_has_any(p))
         return;
     pthread_mutex_lock(&p->lock);
     for (const struct store_change *change = changes; change < changes + count; change++) {
         struct pending_inode *entry =
-            is_made_by(change, node) ? pending_find_inode(p, change->ino) : NULL;
+            may_be_predicted(change) ? pending_find_inode(p, change->ino) : NULL;
         if (!entry)
             continue;
         entry->applied = change->attr;

@@ -106,9 +106,9 @@ void pending_put_name(struct pending *pending, struct pending_queue *queue, uint
 bool pending_retire(struct pending *pending, struct pending_queue *queue, uint64_t number);
 void pending_drop(struct pending *pending, struct pending_queue *queue);
 
-/* The applying thread: these changes become visible on `node`; or a snapshot's tree does. */
-void pending_note_applied(struct pending *pending, uint64_t node,
-                          const struct store_change *changes, uint32_t count);
+/* The applying thread: these changes become visible; or a snapshot's tree does. */
+void pending_note_applied(struct pending *pending, const struct store_change *changes,
+                          uint32_t count);
 void pending_note_snapshot(struct pending *pending);
 
 #endif

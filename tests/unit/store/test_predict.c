@@ -7,6 +7,7 @@
 
 #include "store/apply/acl.h"
 #include "store/apply/expiry.h"
+#include "store/transaction/steps.h"
 
 #define FIRST (&delegated[0])
 #define TOP   (delegated[0].root)
@@ -389,12 +390,38 @@ static void an_orphan_shows_before_its_removal_is_retired(void **state)
     retire();
 }
 
+static sigjmp_buf aborted;
+
+static void on_abort(int signal_number)
+{
+    siglongjmp(aborted, signal_number);
+}
+
+/* predictor_retire()'s result, which a test build gives by aborting. */
+static bool retires_as_predicted(void)
+{
+    volatile bool has_returned = false, was_right = false;
+    void (*const previous)(int) = signal(SIGABRT, on_abort);
+    if (sigsetjmp(aborted, true) == 0) {
+        was_right = predictor_retire(FIRST->predictor, FIRST->applied);
+        has_returned = true;
+    }
+    signal(SIGABRT, previous);
+#ifdef RAFTFS_HOOKS
+    assert_int_equal(has_returned, was_right);
+#else
+    assert_true(has_returned);
+#endif
+    return was_right;
+}
+
 static void later_changes_by_other_nodes_are_no_difference(void **state)
 {
     (void)state;
     struct sender other = open_sender(INCARNATION + 1, 1);
     enqueue(&other, resizing(make(COMMAND_CREATE, TOP, "file"), 1));
-    drain();
+    apply_queued(queued);
+    assert_true(retires_as_predicted());
 }
 
 /* The record of that end names the holder, and has the other node's change in its attributes. */
@@ -410,15 +437,27 @@ static void nor_is_an_overdue_end_after_them(void **state)
     enqueue(&leader,
             (struct command){
                 .op = COMMAND_END_REWRITE, .ino = ino, .owner = holder.session, .ended = 1});
-    drain();
+    apply_queued(queued);
+    assert_true(retires_as_predicted());
     assert_false(attr_of(ino).rewriting);
 }
 
-static sigjmp_buf aborted;
-
-static void on_abort(int signal_number)
+static void nor_is_a_transaction_of_the_holder(void **state)
 {
-    siglongjmp(aborted, signal_number);
+    (void)state;
+    struct array steps = {0};
+    steps_add(&steps, &(struct step){.kind = STEP_PUT,
+                                     .line = 1,
+                                     .path = {"first/file", strlen("first/file")},
+                                     .argument = {"value", strlen("value")}});
+    const uint64_t ino = make(COMMAND_CREATE, TOP, "file");
+    enqueue(&holder, (struct command){.op = COMMAND_TRANSACTION,
+                                      .data = steps.data,
+                                      .data_bytes = (uint32_t)steps.bytes});
+    array_free(&steps);
+    apply_queued(queued);
+    assert_true(retires_as_predicted());
+    assert_int_equal(attr_of(ino).size_bytes, strlen("value"));
 }
 
 static void a_difference_is_noticed(void **state)
@@ -426,18 +465,7 @@ static void a_difference_is_noticed(void **state)
     (void)state;
     enqueue(&holder, resizing(make(COMMAND_CREATE, TOP, "file"), 1));
     apply_queued(queued);
-    volatile bool has_returned = false;
-    void (*const previous)(int) = signal(SIGABRT, on_abort);
-    if (sigsetjmp(aborted, true) == 0) {
-        assert_false(predictor_retire(FIRST->predictor, FIRST->applied));
-        has_returned = true;
-    }
-    signal(SIGABRT, previous);
-#ifdef RAFTFS_HOOKS
-    assert_false(has_returned);
-#else
-    assert_true(has_returned);
-#endif
+    assert_false(retires_as_predicted());
     assert_int_equal(overlay_number(store, TOP, NULL), 0);
 }
 
@@ -462,6 +490,7 @@ int main(void)
         TEST(an_orphan_shows_before_its_removal_is_retired),
         TEST(later_changes_by_other_nodes_are_no_difference),
         TEST(nor_is_an_overdue_end_after_them),
+        TEST(nor_is_a_transaction_of_the_holder),
         TEST(a_difference_is_noticed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
