@@ -70,7 +70,7 @@ uint64_t takeover_admission_handle_of(const struct fuse_in_header *in)
 
 static bool is_inherited(const struct mount *m, uint64_t handle)
 {
-    return handle && handle <= m->takeover_admission.last_handle;
+    return handle && handle <= m->counters.handle_at_takeover;
 }
 
 static bool is_stale(const struct mount *m, uint64_t handle)
@@ -100,8 +100,7 @@ bool takeover_admission_admit(struct mount *m, const struct fuse_in_header *in)
     debug_assert_thread("loop");
     if (is_of_dead_replayer(m, in))
         return refuse(m, in, -EINTR);
-    const uint64_t handle =
-        m->takeover_admission.last_handle ? takeover_admission_handle_of(in) : 0;
+    const uint64_t handle = m->counters.handle_at_takeover ? takeover_admission_handle_of(in) : 0;
     if (!handle)
         return true;
     if (in->opcode == FUSE_RELEASE)

@@ -28,7 +28,6 @@ struct mount;
 
 /* A mount's; all zero unless it was taken over. */
 struct takeover_admission {
-    uint64_t last_handle; /* constant; any thread */
     uint64_t since_us;
 };
 
