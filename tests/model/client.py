@@ -91,6 +91,12 @@ class Client:
             self._report()
         return self.events
 
+    def _is_blind(self, e: OSError) -> bool:
+        """posix.md: after a snapshot, which needs a fault, a rewrite's first write may give ESTALE."""
+        last = self.events[-1] if self.errors and self.events else None
+        return (last is not None and e.errno == last.error == errno.ESTALE and
+                sum(size > 0 for size in last.sizes) == 1)
+
     def _run_until_stopped(self, job: Callable[["Client"], None], directory: str) -> None:
         while True:
             mounted = errno.ENOTCONN not in self.errors
@@ -100,7 +106,7 @@ class Client:
                 job(self)
                 return
             except OSError as e:
-                if mounted and e.errno not in self.errors:
+                if mounted and e.errno not in self.errors and not self._is_blind(e):
                     calls = " <- ".join(f.line or "" for f in traceback.extract_tb(e.__traceback__)[:0:-1])
                     raise Violation(f"unexpected error: node{self.node + 1}: {e} in {calls}") from None
             finally:

@@ -28,6 +28,8 @@ ALLOWANCES = {
     "private copy": "posix.md: each node that uses a removed file has its own copy.",
     "timeout": "consistency.md: after ETIMEDOUT the outcome is unknown. A first write that has failed so may "
                "change nothing, and neither may its open(2) then.",
+    "hidden creation": "posix.md: a new file's descriptor can fail with ESTALE if it has O_TRUNC, its commit "
+                       "has timed out, and another node has made the name.",
     "refusal": "posix.md: if the first write fails for lack of space, close(2) drops the truncation or "
                "creation.",
     "revocation": "consistency.md: with consistency=local, a read by another user than the owner may fail "
@@ -62,6 +64,7 @@ class Descriptor(NamedTuple):
     overtaken: bool = False  # another has emptied the file since it did
     displaced: bool = False  # a rewrite on its node has
     shared: bool = False  # its node has written a part since then
+    is_hidden: bool = False  # its node cannot rule out that its creation has emptied another's file
 
 
 class World(NamedTuple):
@@ -91,7 +94,10 @@ class World(NamedTuple):
     def refuses(self, d: Descriptor) -> bool:
         """Only after interference."""
         return d.pending == "creation" and not (
-            self.writable if self.f is None else self.permits(d.process, self.f))
+            self.writable if self.f is None else self.permits(d.process, self.f) and not d.is_hidden)
+
+    def refusal(self, d: Descriptor) -> str:
+        return "ESTALE" if d.is_hidden and self.f is not None else "EACCES"
 
     def pending(self) -> list[Descriptor]:
         return [d for d in self.descriptors if d.pending and not self.refuses(d)]
@@ -186,6 +192,9 @@ class Model:
         # Behind another rewrite a command is put off, or lands only to be queued, before it times out.
         self.is_contended = sum("t" in c.flags or "x" in c.flags or c.kind == "ftruncate"
                                 for c in case.calls()) > 1
+        # A command of A's node times out, and another one empties a file.
+        self.may_hide = any(c.fault in ("land", "lose") for c in case.calls()) and sum(
+            "t" in c.flags or c.kind == "ftruncate" for c in case.calls() if is_at_home(c.process)) > 1
         self.has_acl = case.has("acl")
         self.new_mode = 0o660 if self.has_acl else 0o666
         old = (File(UIDS["A"], self.new_mode, OLD_VALUE),)
@@ -320,10 +329,10 @@ class Model:
             writes = call.kind == "overflow" and not d.appends
             yield w, "EFBIG" if writes else None
             if writes and w.refuses(d):
-                yield w.with_descriptor(k, d._replace(failure="reported")), "EACCES"
+                yield w.with_descriptor(k, d._replace(failure="reported")), w.refusal(d)
         elif w.refuses(d) and (call.kind != "close" or d.failure != "reported"):
             left = [] if call.kind == "close" else [d._replace(failure="reported")]
-            yield w.with_descriptor(k, *left), "EACCES"
+            yield w.with_descriptor(k, *left), w.refusal(d)
         elif call.kind in ("fsync", "fdatasync"):
             if w.is_synced(call.process, d.file):
                 yield w.with_descriptor(k, d._replace(is_rewrite=False)), None
@@ -381,6 +390,10 @@ def explains(case: Case, history: list[Event], tree: dict[str, object], allowed:
         if not left and w.tree() == tree:
             return True
         following = [(commit(w, k), left) for k, d in enumerate(w.descriptors) if d.pending]
+        if "hidden creation" in allowed and model.may_hide and w.f is not None:
+            following += [(w.with_descriptor(k, d._replace(is_hidden=True)), left)
+                          for k, d in enumerate(w.descriptors)
+                          if d.pending == "creation" and d.truncates and d.failure]
         if "private copy" in allowed:
             following += [(separate(w, number), left) for number in removed_and_shared(w)]
         horizon = min((history[i].end for i in left), default=0)
@@ -419,7 +432,7 @@ def is_stale_without_a_race(history: list[Event]) -> bool:
     """A node catches up before each call, so only a chmod that overlaps a read can revoke it."""
     chmods = [e for e in history if e.call.kind in ("chmod", "chmod_dir") and e.result is None]
     return any(e.result == "ESTALE" and not any(c.start < e.end and e.start < c.end for c in chmods)
-               for e in history)
+               for e in history if e.call.kind == "read")
 
 
 def needed_allowances(case: Case, history: list[Event], tree: dict[str, object]) -> frozenset[str] | None:

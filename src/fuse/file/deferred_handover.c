@@ -11,12 +11,14 @@
 static void save(const struct deferred *d, struct handover *h)
 {
     const struct mount *m = d->handle->mount;
+    const bool may_have_emptied = d->may_have_emptied || state_of(d) == DEFERRED_UNKNOWN;
     struct handover_deferred record = {.handle = d->handle->id.key,
                                        .failed = deferred_has_failed(state_of(d)),
                                        .unreported =
                                            deferred_has_failed(state_of(d)) && d->duty == DUTY_OWED,
                                        .never_applied = state_of(d) == DEFERRED_FAILED,
                                        .failed_close = d->duty == DUTY_CLOSING,
+                                       .may_have_emptied = may_have_emptied,
                                        .lease = d->lease,
                                        .follows_losses = d->loss_mark == m->hooks->loss_mark(m),
                                        .version = d->version,
@@ -65,6 +67,7 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
     if (!record->follows_losses) /* their suspects are not handed over (fence/resend_rules.h) */
         d->loss_mark = 0;
     d->version = record->version;
+    d->may_have_emptied = record->may_have_emptied;
     d->is_paged = true; /* perhaps */
     if (record->failed) {
         step(d, DEFERRED_ON_COMMIT);

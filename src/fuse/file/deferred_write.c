@@ -31,7 +31,7 @@ bool deferred_hold_write(struct request *r, const struct command *command)
     if (own && !deferred_is_waiting(state_of(own))) /* the write may fail before it carries it */
         own->duty = DUTY_REPORTED;
     if (own && deferred_is_in_doubt(state_of(own))) {
-        deferred_park_and_commit(own, r, &own->held);
+        deferred_park_and_commit(own, r, &own->needing);
         return true;
     }
     if (own && deferred_is_committing(state_of(own))) {
@@ -75,9 +75,10 @@ void deferred_begin_write(struct request *r, struct command *command, struct def
     }
 }
 
-static void end_emptying(struct inode *inode, const struct handle *handle, int status,
+static void end_emptying(struct inode *inode, struct handle *handle, int status,
                          const struct store_result *result)
 {
+    rewrite_note_outcome(handle, status);
     if (status == 0)
         deferred_overtake_others(handle, result->attr.version);
     if (--inode->emptying == 0)

@@ -126,8 +126,10 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
             replacements_note(m, item->ino, item->emptied);
         if (inode && item->emptied && !is_needless(inode, item))
             inode->emptied_version = item->emptied;
-        if (inode && item->emptied && item->local && item->attr.size_bytes == 0)
+        if (inode && item->emptied && item->local && !item->buffered)
             inode->truncated_version = item->emptied;
+        if (item->emptied && item->local)
+            m->files.own_emptyings++;
     }
     pthread_mutex_unlock(&m->files.open_lock);
 }

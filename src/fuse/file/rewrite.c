@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/stretch.h"
 #include "fuse/file/descriptor_search.h"
 #include "fuse/file/ending.h"
@@ -462,10 +463,17 @@ void rewrite_note_base(struct handle *handle, uint64_t version)
     handle->rewriter.base_version = version;
     handle->rewriter.base_plain_changes = handle->inode->plain_changes;
     handle->rewriter.base_tree_replacements = handle->mount->files.tree_replacements;
+    handle->rewriter.base_us = clock_mono_us();
+    handle->rewriter.is_in_doubt = false;
     handle->rewriter.copy_lost = false;
 }
 
-static bool has_skipped_changes(const struct handle *handle)
+static void skip_changes(struct handle *handle)
+{
+    handle->rewriter.base_tree_replacements = handle->mount->files.tree_replacements - 1;
+}
+
+bool rewrite_has_skipped_changes(const struct handle *handle)
 {
     return handle->rewriter.base_tree_replacements != handle->mount->files.tree_replacements;
 }
@@ -483,13 +491,23 @@ void rewrite_empty(struct handle *handle, struct command *command)
         claim(handle, command, true);
 }
 
+void rewrite_note_outcome(struct handle *handle, int status)
+{
+    if (status == 0)
+        handle->inode->truncated_version = 0;
+    else if (status == -ETIMEDOUT || status == -EINTR)
+        handle->rewriter.is_in_doubt = true;
+}
+
 void rewrite_emptied(struct handle *handle, bool claimed, int status,
                      const struct store_result *result)
 {
+    rewrite_note_outcome(handle, status);
     if (status == 0 && result) {
         rewrite_note_base(handle, result->attr.version);
-        /* A replayed result shows the file as it is now. */
-        handle->rewriter.has_other_value = has_other_writer(handle) || result->attr.size_bytes > 0;
+        handle->rewriter.has_other_value = has_other_writer(handle);
+        if (result->attr.size_bytes > 0) /* a replayed result shows the file as it is now */
+            skip_changes(handle);
         note_version(handle, result);
     }
     if (claimed)
@@ -506,15 +524,11 @@ void rewrite_note_plain_change(struct mount *m, uint64_t ino, struct handle *han
         inode->plain_changes++;
         inode->rewritten_version = 0;
     }
-    if (handle)
-        handle->rewriter.copy_lost = true;
-}
-
-static bool may_replace(const struct handle *handle)
-{
-    const struct rewriter *w = &handle->rewriter;
-    return rewrite_is_active(w->state) && !w->written &&
-           w->base_plain_changes == handle->inode->plain_changes;
+    if (!handle)
+        return;
+    handle->rewriter.copy_lost = true;
+    if (rewrite_is_active(handle->rewriter.state))
+        handle_record(handle);
 }
 
 /* Its truncation was meant to go with its first write, and still does unless others have written.
@@ -524,28 +538,57 @@ static bool was_deferred(const struct handle *handle)
     return (handle->flags & (O_ACCMODE | O_TRUNC)) == (O_WRONLY | O_TRUNC);
 }
 
-/*
- * A range must not carry a truncation that another node has overtaken. A value saves the wait, and
- * no other node can change an orphan.
- */
-bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset)
+/* The version at which the handle has last emptied the file, also by a command that timed out. */
+static uint64_t own_version(const struct handle *handle)
 {
-    if (!was_deferred(handle) || handle->inode->orphan)
-        return false;
-    return handle->deferred ? offset > 0 : may_replace(handle);
+    const struct rewriter *w = &handle->rewriter;
+    return max_of(w->base_version, w->is_in_doubt ? handle->inode->truncated_version : 0);
 }
 
 static bool meets_other_value(const struct handle *handle)
 {
     const struct rewriter *w = &handle->rewriter;
-    return may_replace(handle) &&
-           (w->has_other_value || handle->inode->emptied_version > w->base_version);
+    const uint64_t version = own_version(handle);
+    return handle_may_replace(handle) && ((w->has_other_value && version == w->base_version) ||
+                                          handle->inode->emptied_version > version);
+}
+
+bool rewrite_is_blind(const struct handle *handle, uint64_t offset)
+{
+    if (!rewrite_has_skipped_changes(handle) || handle->inode->orphan)
+        return false;
+    if (handle->deferred)
+        return offset > 0 && was_deferred(handle);
+    return offset == 0 && handle_may_replace(handle) && !meets_other_value(handle);
+}
+
+bool rewrite_finds_content(const struct handle *handle, const struct store_attr *attr)
+{
+    const bool is_old = handle->deferred && attr->version == handle->rewriter.base_version;
+    return attr->size_bytes > 0 && attr->nlink > 0 && !is_old;
+}
+
+/*
+ * A range must not carry a truncation that another node has overtaken. A value saves the wait, and
+ * no other node can change an orphan. A late first write must not be in flight when it turns blind.
+ */
+bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset)
+{
+    const struct rewriter *w = &handle->rewriter;
+    if (handle->inode->orphan)
+        return false;
+    if (was_deferred(handle))
+        return handle->deferred ? offset > 0 : handle_may_replace(handle);
+    return !handle->deferred && offset == 0 && handle_may_replace(handle) &&
+           (w->is_in_doubt || rewrite_has_skipped_changes(handle) ||
+            clock_mono_us() >= w->base_us + IDLE_MS * UINT64_C(1000));
 }
 
 static bool replaces(const struct handle *handle)
 {
-    bool unchanged = handle->inode->changed_version <= handle->rewriter.base_version;
-    return meets_other_value(handle) || (may_replace(handle) && was_deferred(handle) && unchanged);
+    bool unchanged = handle->inode->changed_version <= own_version(handle);
+    return meets_other_value(handle) ||
+           (handle_may_replace(handle) && was_deferred(handle) && unchanged);
 }
 
 bool rewrite_write_empties(const struct handle *handle, const struct command *command)
@@ -587,7 +630,7 @@ static bool is_intact(const struct handle *handle)
 {
     const struct rewriter *w = &handle->rewriter;
     return w->may_be_intact && handle->inode->emptied_version <= w->base_version &&
-           !has_skipped_changes(handle);
+           !rewrite_has_skipped_changes(handle);
 }
 
 void rewrite_write(struct request *r, struct command *command)
@@ -638,7 +681,7 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
      * ended the claim. The mark still hides the mixture, and restoring removes it.
      */
     const bool has_tail = status == 0 && result->attr.size_bytes > w->copy_bytes &&
-                          may_replace(handle) && has_skipped_changes(handle);
+                          handle_may_replace(handle) && rewrite_has_skipped_changes(handle);
     bool mixed = claimed ? w->expects_empty && (meets_other_value(handle) || has_tail)
                          : rewrite_is_displaced(w->state);
     mixed = mixed || (w->may_be_intact && !is_intact(handle));
@@ -674,6 +717,7 @@ void rewrite_save_all(struct mount *m, struct handover *h)
         const bool is_left = !rewrite_is_displaced(w->state) && is_left_to_successor(m, w);
         const bool is_displaced = rewrite_is_displaced(w->state) || is_left;
         const uint64_t base_version = is_left ? handle->inode->emptied_version : w->base_version;
+        const bool has_skipped = !w->written && rewrite_has_skipped_changes(handle);
         const struct handover_rewrite record = {.handle = handle->id.key,
                                                 .is_rewrite = rewrite_is_active(w->state),
                                                 .written = w->written,
@@ -683,8 +727,9 @@ void rewrite_save_all(struct mount *m, struct handover *h)
                                                 .may_be_intact = is_left || is_intact(handle),
                                                 .base_version = base_version,
                                                 .base_plain_changes = w->base_plain_changes,
-                                                .truncated_another = w->has_other_value ||
-                                                                     has_skipped_changes(handle),
+                                                .truncated_another = w->has_other_value,
+                                                .has_skipped = has_skipped,
+                                                .is_in_doubt = w->is_in_doubt,
                                                 .copy_lost = w->copy_lost,
                                                 .thread = (uint32_t)w->thread,
                                                 .files = w->files,
@@ -737,6 +782,9 @@ void rewrite_restore_all(struct mount *m, const struct handover *h)
         w->base_version = record.base_version;
         w->base_plain_changes = (uint32_t)record.base_plain_changes;
         w->has_other_value = record.truncated_another;
+        w->is_in_doubt = record.is_in_doubt;
+        if (record.has_skipped)
+            skip_changes(handle);
         w->copy_lost = w->copy_lost || record.copy_lost;
         w->thread = (pid_t)record.thread;
         w->files = record.files;

@@ -33,8 +33,10 @@
  *
  * - *Replacing.* If a rewrite has emptied the file, lost its turn, and another has put a value
  * there, its first write at offset 0 empties the file again. It does not if the others have only
- * written parts, or if this node has: then the file is shared by ranges. A snapshot does not tell
- * what others have written, so that counts as a value.
+ * written parts, or if this node has: then the file is shared by ranges. Nor does it if that value
+ * is its own, from a write that has timed out. After a snapshot or a crash it is *blind*: it cannot
+ * tell a value from parts, so it fails if the file has content. Only what a snapshot brings while
+ * the write is in flight counts as a value, since an error would leave the mixture.
  * - *Restoring.* A rewrite that cannot wait shares this node's turn: one that starts with
  * ftruncate, with a late first write, or in a process that holds the running one. Its truncation
  * and its first write *displace* the others. Each keeps a copy of what it has written, and its next
@@ -73,6 +75,8 @@ struct rewriter {
     uint64_t base_version;
     uint32_t base_plain_changes;
     uint32_t base_tree_replacements;
+    uint64_t base_us;
+    bool is_in_doubt;     /* a command that would empty it has timed out since */
     bool has_other_value; /* came before the result, or a rewrite that shares the turn writes on */
     bool may_be_intact;   /* it counts as displaced only for the gap of a planned stop */
 
@@ -119,6 +123,9 @@ void rewrite_begin(struct handle *handle);
 /* The handle has emptied the file, or found it emptied by another, at this version. */
 void rewrite_note_base(struct handle *handle, uint64_t version);
 
+/* Whether a snapshot or a crash may have hidden changes of the file since then. */
+bool rewrite_has_skipped_changes(const struct handle *handle);
+
 /* handle_move(), with the rewrite. */
 void rewrite_move(struct handle *handle, uint64_t ino);
 
@@ -127,8 +134,18 @@ void rewrite_move(struct handle *handle, uint64_t ino);
 /* `command` empties or creates the handle's file. Adds a claim if the handle is a rewrite. */
 void rewrite_empty(struct handle *handle, struct command *command);
 
+/* What a command came to that would empty the file. rewrite_emptied() includes this. */
+void rewrite_note_outcome(struct handle *handle, int status);
+
 /* Whether a write at this offset must first see all that other nodes have written. */
 bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset);
+
+/*
+ * Whether a write at this offset cannot tell if it has to empty the file. Then it must fail if
+ * rewrite_finds_content() says so of the file's current attributes.
+ */
+bool rewrite_is_blind(const struct handle *handle, uint64_t offset);
+bool rewrite_finds_content(const struct handle *handle, const struct store_attr *attr);
 
 /* Whether rewrite_write() would make this write empty the file. */
 bool rewrite_write_empties(const struct handle *handle, const struct command *command);

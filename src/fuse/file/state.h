@@ -53,6 +53,7 @@ struct file_layer {
     atomic_bool is_creating;
 
     atomic_uint tree_replacements; /* as by a snapshot, which tells of no change and no end */
+    atomic_uint own_emptyings;     /* of any file, by this node's commands */
 
     pthread_mutex_t open_lock; /* for other threads; held for microseconds (inode.h) */
     struct map inodes;         /* in use, by number */

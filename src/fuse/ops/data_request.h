@@ -28,6 +28,8 @@ struct write_state {
     uint16_t flags;     /* of its command */
     bool looked;        /* it has passed a barrier */
     bool is_repeated;   /* it has been applied, but on another value (file/rewrite.h) */
+    bool has_asked;     /* for the file's attributes, because it is blind (file/rewrite.h) */
+    int refusal;        /* what follows from those */
     struct deferred_write sent;
 };
 

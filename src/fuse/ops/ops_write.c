@@ -26,6 +26,8 @@ enum write_step {
     WRITE_BARRIER,
     WRITE_RECALL,
     WRITE_DEFERRED,
+    WRITE_QUERY,
+    WRITE_CONTENT,
     WRITE_COMMAND,
     WRITE_RESULT,
     WRITE_TURN,
@@ -40,6 +42,8 @@ static const char *const write_steps[] = {
     [WRITE_BARRIER] = "barrier",
     [WRITE_RECALL] = "recall",
     [WRITE_DEFERRED] = "deferred changes",
+    [WRITE_QUERY] = "query",
+    [WRITE_CONTENT] = "end of query",
     [WRITE_COMMAND] = "command",
     [WRITE_RESULT] = "result",
     [WRITE_TURN] = "cluster's turn",
@@ -89,6 +93,38 @@ static bool hold_behind_deferred(struct request *r)
     return deferred_hold_write(r, &command);
 }
 
+static bool is_blind(const struct request *r)
+{
+    return !r->fi.writepage && rewrite_is_blind(r->handle, r->offset) &&
+           !deferred_creates(r->handle);
+}
+
+static int query_attr(const struct request *r, struct query_result *result)
+{
+    return store_getattr(r->store, r->ino, &result->attr);
+}
+
+/* A file that is gone is left to the command. */
+static void judge_content(struct request *r)
+{
+    struct write_state *op = state_of(r);
+    op->has_asked = true;
+    if (r->status == 0)
+        op->refusal = rewrite_finds_content(r->handle, &r->result.attr) ? -ESTALE : 0;
+    else
+        op->refusal = r->status == -ESTALE ? 0 : r->status;
+}
+
+/* Nonzero: the write might destroy what it has not seen. Each attempt asks anew. */
+static int take_refusal(struct request *r)
+{
+    struct write_state *op = state_of(r);
+    op->has_asked = false;
+    if (op->looked && r->is_unreached)
+        return -EROFS;
+    return is_blind(r) ? op->refusal : 0;
+}
+
 /* Narrows the command to the next part of the writeback. False: none is left. */
 static bool take_next_part(struct request *r, struct command *command)
 {
@@ -108,6 +144,7 @@ static int send_write(struct request *r)
 {
     struct write_state *op = state_of(r);
     struct command command = write_command(r);
+    const int refusal = take_refusal(r);
     if (!r->fi.writepage) {
         deferred_begin_write(r, &command, &op->sent);
     } else if (take_next_part(r, &command)) {
@@ -119,8 +156,8 @@ static int send_write(struct request *r)
     /* An earlier truncation that is still in the log would reach the orphan after this write. */
     const bool skips_log = r->handle->inode->orphan && !deferred_commits_other(r->handle);
     op->io = coherence_begin(r, extent_at_most(r, command.flags));
-    if (op->looked && r->is_unreached) /* it might destroy a value that it has not seen */
-        flow_resume_changed(r, -EROFS, NULL);
+    if (refusal)
+        flow_resume_changed(r, refusal, NULL);
     else
         propose(r, &command, skips_log ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN);
     return FLOW_WAITS;
@@ -162,6 +199,8 @@ static int take_result(struct request *r, int status, const struct store_result 
         return WRITE_TURN;
     if (again)
         return WRITE_OVERLAP;
+    if (status == -EEXIST) /* its creation was repeated (file/deferred.c) */
+        return flow_reply(r, -ESTALE);
     if (status < 0) /* other errors would say that nothing has changed */
         return flow_reply(r, op->is_repeated ? -ETIMEDOUT : status);
     return WRITE_PAGES;
@@ -204,6 +243,15 @@ static int run_write(struct request *r, int step)
         return r->mount->hooks->hold_query(r, flow_retry) ? FLOW_WAITS : WRITE_OVERLAP;
     case WRITE_DEFERRED:
         return flow_wait_if(hold_behind_deferred(r));
+    case WRITE_QUERY:
+        if (op->has_asked || r->is_unreached || !is_blind(r))
+            return WRITE_COMMAND;
+        r->ino = handle_ino(r->handle);
+        request_ask(r, query_attr, flow_resume);
+        return FLOW_WAITS;
+    case WRITE_CONTENT:
+        judge_content(r);
+        return WRITE_OVERLAP;
     case WRITE_COMMAND:
         return send_write(r);
     case WRITE_RESULT:

@@ -21,6 +21,9 @@ ONCE_WRONG = [
     "linearizable,plain,old,wct -.deadline!land C.stat C.append A.write",
     "local,plain,old,wct -.deadline!land C.stat C.append A.write",
     "linearizable,plain,new,wct -.deadline!land C.append A.write",
+    # A repeated first write emptied the file a second time, or could not rule that out.
+    "linearizable,plain,old,wct A.write!land C.read C.append A.write",
+    "linearizable,plain,new,wct A.write!lose C.echo B.echo A.write",
     # A later change did not follow a commit that had failed.
     "linearizable,plain,old,wct -.deadline!lose B.append",
     "linearizable,plain,new,wcta A.write!lose B.append A.write",

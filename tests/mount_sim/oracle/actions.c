@@ -5,12 +5,13 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "cluster/restarts.h"
+#include "machine/clock.h"
 #include "oracle/deadlines.h"
 #include "oracle/delays.h"
-#include "oracle/excuses.h"
 #include "oracle/holders.h"
 #include "oracle/translation.h"
+
+enum { IDLE_US = 250 * MS };
 
 /* ---- Any call ---- */
 
@@ -237,23 +238,21 @@ static bool is_shared(const struct name_group *group, const struct use *use)
     return false;
 }
 
-static bool has_forgotten_its_base(const struct use *use)
+static bool follows_promptly(const struct action *write, const struct action *earlier)
 {
-    return restarts_crashed_between(use->call->node, use->call->file->opened_us,
-                                    use->first_write->call->end.us) &&
-           excused("idle-rewrite-at-crash");
+    return earlier->use == write->use && (earlier->does & (DOES_BIND | DOES_EMPTY)) &&
+           write->call->begin.us < earlier->call->end.us + IDLE_US;
 }
 
-/* Its node has not seen, or cannot tell, what another has done since its truncation. */
+/* It may be in flight before its node has seen what another has done since its truncation. */
 static bool may_erase(const struct name_group *group, const struct action *write)
 {
     const struct call *call = write->call;
-    if (write->use->has_failed ||
-        delays_include_snapshot(call->node, write->use->call->begin.us, call->end.us))
-        return true;
+    const bool has_jumped = delays_include_snapshot(call->node, call->begin.us, call->end.us);
     for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
-        if ((a->does & CHANGES_CONTENT) && a->call->node != call->node &&
-            a->earliest < write->latest && a->latest > write->earliest)
+        if ((has_jumped && follows_promptly(write, a)) ||
+            ((a->does & CHANGES_CONTENT) && a->call->node != call->node &&
+             a->earliest < write->latest && a->latest > write->earliest))
             return true;
     return false;
 }
@@ -291,5 +290,5 @@ void group_translate(struct name_group *group)
         use->is_inseparable = deadlines_keep_deferred(group, use);
     }
     uses_for_each (use, group)
-        use->is_shared = use->is_whole && (is_shared(group, use) || has_forgotten_its_base(use));
+        use->is_shared = use->is_whole && is_shared(group, use);
 }

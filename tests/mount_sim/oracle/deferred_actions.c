@@ -123,19 +123,6 @@ static void confirm_by_time(const struct name_group *group, struct use *use)
     confirm(use->truncation, order_at(until_us));
 }
 
-/* Its command has timed out, and a snapshot has hidden that it was applied. */
-static void allow_repetition(struct name_group *group, struct use *use)
-{
-    const struct call *open = use->call;
-    if (!use->truncation || !use->truncation->is_deferred ||
-        !delays_include_snapshot(open->node, open->begin.us, holder_last_gone(open->file).us))
-        return;
-    struct action *again = add_action(group, use, open, DOES_EMPTY);
-    again->is_optional = true;
-    again->latest = use->truncation->latest;
-    again->excuse = "truncation-repeated";
-}
-
 void complete_deferred(struct name_group *group, struct use *use)
 {
     if (!use->has_failed && !use->call->user && !group->has_directories &&
@@ -143,5 +130,4 @@ void complete_deferred(struct name_group *group, struct use *use)
         confirm_by_other_calls(group, use);
         confirm_by_time(group, use);
     }
-    allow_repetition(group, use);
 }

@@ -39,7 +39,10 @@ static const struct excuse {
      "wrote last."},
     {"first-write-erases", "posix.md",
      "Otherwise one program's first write can erase what the others have written."},
-    {"truncation-repeated", "posix.md", "After a timeout, it can take effect a second time."},
+    {"truncation-hidden", "posix.md",
+     "If its commit has timed out, and a snapshot has then changed the file"},
+    {"creation-hidden", "posix.md",
+     "if that has O_TRUNC, its commit has timed out, and another node has made the name"},
     {"truncation-dropped", "posix.md",
      "It is dropped if a rewrite or a transaction has replaced the content since the open"},
     {"version-in-doubt", "consistency.md",
@@ -47,8 +50,9 @@ static const struct excuse {
     {"copy-refused", "posix.md",
      "can fail with EINVAL if its source has changed since it was opened, or the daemon has "
      "crashed"},
-    {"idle-rewrite-at-crash", "nodes.md",
-     "It goes on, but overwrites instead of replacing what others have written since."},
+    {"first-write-is-blind", "posix.md",
+     "A first write fails with ESTALE if it finds that the file was written to since, and its node "
+     "cannot tell how"},
     {"opener-closes-first", "posix.md",
      "The opener's close(2) or exit can count as the last close, although a child still has the "
      "descriptor."},

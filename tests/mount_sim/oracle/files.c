@@ -120,12 +120,61 @@ static bool follows_skipped_transaction(const struct call *read)
     return false;
 }
 
+/* What the descriptor has done before the call, and what else may have reached its file. */
+struct past {
+    bool has_emptied;
+    bool has_written;
+    bool has_rival; /* or a write of its own is in doubt */
+};
+
+static struct past past_of(const struct call *call)
+{
+    const struct call *open = call->file->open;
+    struct past past = {.has_emptied = open->flags & (O_TRUNC | O_EXCL)};
+    list_for_each_entry (const struct call, other, &history.calls, link) {
+        if (other == call || other->begin.order > call->end.order || !call_may_change(other) ||
+            !other->path || !paths_are_connected(open->path, other->path))
+            continue;
+        if (other->file != call->file) {
+            past.has_rival |= other->file || other->result < 0 ||
+                              other->end.order > open->begin.order ||
+                              schedule_is_buffered(history.schedule, open->path);
+        } else if (other->kind == CALL_WRITE) {
+            past.has_written |= other->result > 0;
+            past.has_rival |= other->result == -ETIMEDOUT || other->result == -EINTR;
+        } else if (other->kind == CALL_TRUNCATE) {
+            past.has_emptied |= other->length == 0;
+        }
+    }
+    return past;
+}
+
+/* Its node cannot tell whether it has to empty the file. */
+static bool has_lost_track(const struct call *call)
+{
+    const struct call *open = call->file->open;
+    const struct past past = past_of(call);
+    if (!call_may_change(call) || !past.has_emptied || past.has_written || !past.has_rival)
+        return false;
+    const bool defers = (open->flags & (O_ACCMODE | O_TRUNC | O_EXCL)) == (O_WRONLY | O_TRUNC);
+    const bool has_jumped = delays_include_snapshot(call->node, open->begin.us, call->end.us);
+    if (call->kind == CALL_WRITE && !(open->flags & O_APPEND) &&
+        (has_jumped || restarts_crashed_between(call->node, open->begin.us, call->end.us)))
+        return excused("first-write-is-blind");
+    if (defers && has_jumped)
+        return excused("truncation-hidden");
+    return defers && call->file->was_created &&
+           !delays_are_ordinary(open->begin.us, call->end.us) && excused("creation-hidden");
+}
+
 static bool explains_stale(const struct call *call)
 {
     if (call->kind == CALL_READ && call->offset > 0 && follows_skipped_transaction(call))
         return excused("version-in-doubt");
     if (is_by_path(call))
         return may_be_removed(call, call->begin) && excused("path-changed");
+    if (call->file && has_lost_track(call))
+        return true;
     if (!call->file || !call->file->was_created)
         return false;
     if (may_create(call) && has_lost_directory(call))

@@ -59,6 +59,23 @@ void model_empty(const struct model *model, struct model_file *file, const struc
     file->is_bare = (model->rules & RULE_NOT_EMPTY) && use->is_inseparable;
 }
 
+/* A first write may also replace what its own earlier attempt has left. */
+static bool finds_own_attempt(const struct model_file *file, const struct action *write)
+{
+    const struct use *use = write->use;
+    if (!use->is_rewrite || write->offset != 0)
+        return false;
+    bool is_found = false;
+    for (const struct action *a = use->first_write; a < write; a++) {
+        if (a->use != use || a->does != DOES_WRITE)
+            continue;
+        if (!a->is_in_doubt)
+            return false;
+        is_found |= a->written == file->value;
+    }
+    return is_found;
+}
+
 static bool write_to(const struct model *model, struct model_file *file,
                      const struct action *action, bool restores)
 {
@@ -66,7 +83,7 @@ static bool write_to(const struct model *model, struct model_file *file,
     const uint8_t number = number_of(model, use);
     const bool is_whole = (model->rules & RULE_WHOLE) && use->is_whole;
     const bool is_displaced = use->is_rewrite && file->emptier != number;
-    const bool may_restore = action->may_empty_again ||
+    const bool may_restore = action->may_empty_again || finds_own_attempt(file, action) ||
                              (is_displaced && !(action == use->first_write && action->offset > 0));
     if (restores ? !may_restore : is_displaced && is_whole && !use->is_shared)
         return false;

@@ -85,9 +85,7 @@ static bool is_overtaken(const struct action *deferred, const struct action *b)
     return b->does == DOES_EMPTY && !b->is_optional && use->is_inseparable &&
            !use->bind->is_deferred && write && write->offset > 0 &&
            value_data(use->written)[0] == '\0' && b->earliest > use->call->end.order &&
-           b->latest < write->earliest &&
-           !delays_include_snapshot(use->call->node, use->call->begin.us,
-                                    use->last_write->call->end.us);
+           b->latest < write->earliest;
 }
 
 bool precedes_in_one_file(const struct model *model, const struct action *first,
