@@ -70,6 +70,8 @@ static void on_delivered(void *ctx, int status, const struct store_result *resul
     d->failed = !result;
     if (result && status == 0 && d->command.op == COMMAND_LOCK)
         node_locks_note_replicated(m, &d->command, result->offset);
+    if (result && (d->command.mode & COMMAND_LOCK_WAITS))
+        lock_waiters_note_sibling(m, &d->command);
     if (result || is_needless(d))
         free_delivery(d);
     else

@@ -15,17 +15,25 @@ static struct lock_request *request_of(struct list_link *link)
     return list_entry(link, struct lock_request, request.waiter.link);
 }
 
+static void start_stall_timer(struct mount *m)
+{
+    m->locks.stall_timer.expired = on_second;
+    if (!timer_runs(&m->locks.stall_timer))
+        timer_start(&m->timers, &m->locks.stall_timer, TIMER_1_S);
+}
+
 void lock_waiters_add(struct lock_request *l)
 {
     struct held_locks *locks = &l->request.mount->locks;
     assert(l->request.wait == REQUEST_RUNS && (!l->place || l->lock.ticket));
     l->stalled_s = 0;
+    l->may_deadlock = false;
     list_push_back(&locks->waiting, &l->request.waiter.link);
     multimap_insert(&locks->waiting_by_file, l->lock.ino, &l->of_file);
+    multimap_insert(&locks->waiting_by_owner, l->lock.owner, &l->of_owner);
     request_wait(&l->request, REQUEST_WAITS);
-    locks->stall_timer.expired = on_second;
-    if (l->place && !timer_runs(&locks->stall_timer))
-        timer_start(&l->request.mount->timers, &locks->stall_timer, TIMER_1_S);
+    if (l->place)
+        start_stall_timer(l->request.mount);
 }
 
 void lock_waiters_remove(struct lock_request *l)
@@ -33,7 +41,19 @@ void lock_waiters_remove(struct lock_request *l)
     assert(l->request.wait == REQUEST_WAITS);
     list_remove(&l->request.waiter.link);
     multimap_remove(&l->request.mount->locks.waiting_by_file, &l->of_file);
+    multimap_remove(&l->request.mount->locks.waiting_by_owner, &l->of_owner);
     l->request.wait = REQUEST_RUNS;
+}
+
+void lock_waiters_note_sibling(struct mount *m, const struct command *lock)
+{
+    if (lock->mode & COMMAND_LOCK_WHOLE)
+        return;
+    multimap_for_each(link, &m->locks.waiting_by_owner, lock->owner)
+    {
+        map_entry(link, struct lock_request, of_owner)->may_deadlock = true;
+        start_stall_timer(m);
+    }
 }
 
 /* ---- Resuming ---- */
@@ -123,7 +143,7 @@ void lock_waiters_resume_all(struct mount *m)
     run(&chosen);
 }
 
-/* ---- Overtaking ---- */
+/* ---- Stalled waiters ---- */
 
 /* Copies of stalled waiters' locks, which the store is asked about on another thread. */
 struct stalled {
@@ -161,10 +181,11 @@ static void on_holders_found(uv_work_t *work, int status)
     list_init(&chosen);
     list_for_each (link, &m->locks.waiting) {
         struct lock_request *l = request_of(link);
-        if (!may_overtake(s, l))
-            continue;
-        l->lock.mode |= COMMAND_LOCK_OVERTAKES;
-        choose(l, &chosen);
+        const bool overtakes = may_overtake(s, l);
+        if (overtakes)
+            l->lock.mode |= COMMAND_LOCK_OVERTAKES;
+        if (overtakes || l->may_deadlock)
+            choose(l, &chosen);
     }
     memory_free(s);
     run(&chosen);
@@ -180,6 +201,8 @@ static void ask_about_stalled(struct mount *m, size_t count)
         if (l->stalled_s < STALLED_S)
             continue;
         l->stalled_s = 0;
+        if (!l->place)
+            continue;
         s->locks[s->count] = l->lock;
         s->locks[s->count++].session = m->backend->session(m->backend->ctx);
     }
@@ -190,12 +213,14 @@ static void ask_about_stalled(struct mount *m, size_t count)
 static void on_second(struct timer *timer)
 {
     struct mount *m = map_entry(timer, struct mount, locks.stall_timer);
-    size_t queued = 0, stalled = 0;
+    size_t timed = 0, stalled = 0;
     list_for_each_entry (struct lock_request, l, &m->locks.waiting, request.waiter.link) {
-        queued += l->place != 0;
-        stalled += l->place && ++l->stalled_s >= STALLED_S;
+        if (!l->place && !l->may_deadlock)
+            continue;
+        timed++;
+        stalled += ++l->stalled_s >= STALLED_S;
     }
-    if (queued)
+    if (timed)
         timer_start(&m->timers, timer, TIMER_1_S);
     if (stalled && m->backend->has_leader(m->backend->ctx))
         ask_about_stalled(m, stalled);

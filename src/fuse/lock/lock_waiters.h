@@ -10,6 +10,10 @@
  * writer that arrives between the two. So when a queue has not moved for five seconds, the waiters
  * that conflict with no holder overtake the others.
  *
+ * The lock table looks for a deadlock only when a wait is asked for, and keeps one of an owner's
+ * overlapping waits. So another thread of a waiter's process can close a cycle unnoticed by getting
+ * a lock, or hide one by ending a wait. Such a waiter asks again after those five seconds.
+ *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_LOCK_WAITERS_H
@@ -20,6 +24,9 @@
 /* Its flow is retried, or its `on_signal` runs. l->place is 0 unless it is queued. */
 void lock_waiters_add(struct lock_request *l);
 void lock_waiters_remove(struct lock_request *l);
+
+/* A request for `lock` has ended, or its wait has: the owner's other waiters are to ask again. */
+void lock_waiters_note_sibling(struct mount *m, const struct command *lock);
 
 /* These queued waiters may have their turn. */
 void lock_waiters_turns(struct mount *m, const struct store_turns *turns);
