@@ -49,6 +49,7 @@ static struct gap *open_gap(int node, enum gap_cause cause)
                            .gone_us = NEVER,
                            .served_us = NEVER,
                            .lacked_keeper = !hosts[node].options.linger_ms || !keepers_hold(node),
+                           .precedes_init = kernel_is_initializing(node),
                            .device = kernel_device(node)};
     list_push_back(&gaps, &s->gap->link);
     return s->gap;

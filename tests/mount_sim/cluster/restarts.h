@@ -42,6 +42,7 @@ struct gap {
     unsigned crashes;        /* of that daemon and later ones */
     uint64_t stuck_until_us; /* or 0 */
     bool lacked_keeper;      /* at some time, no keeper had the mount */
+    bool precedes_init;      /* it began before INIT was answered */
     unsigned interventions;  /* their ENDS_ bits (interventions.h) */
     dev_t device;            /* of the mount before it */
 

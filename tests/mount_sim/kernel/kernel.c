@@ -9,6 +9,7 @@
 #include "kernel/dentries.h"
 #include "kernel/device.h"
 #include "kernel/requests.h"
+#include "machine/clock.h"
 #include "machine/fiber.h"
 #include "schedule/outcome.h"
 
@@ -76,6 +77,7 @@ static void on_initialized(struct kernel_request *r)
     mount->max_write = out->max_write;
     mount->max_pages = out->max_pages;
     mount->is_initialized = true;
+    mount->initialized_us = clock_us;
     fiber_wake(mount);
 }
 
@@ -117,6 +119,12 @@ void kernel_unmount(int node)
         return;
     kernels[node].mount = NULL;
     dentry_put(mount->root);
+}
+
+bool kernel_is_initializing(int node)
+{
+    const struct kernel_mount *mount = kernels[node].mount;
+    return mount && (!mount->is_initialized || mount->initialized_us == clock_us);
 }
 
 dev_t kernel_device(int node)

@@ -57,6 +57,9 @@ void kernel_unmount(int node);
 /* Of the current mount, also if it is aborted; 0 if there is none. Each mount has a new one. */
 dev_t kernel_device(int node);
 
+/* Whether the current mount's INIT had no answer before this instant. */
+bool kernel_is_initializing(int node);
+
 /* As through fusectl. Requests in flight end with ECONNABORTED, and later ones with ENOTCONN. */
 void kernel_abort(int node);
 

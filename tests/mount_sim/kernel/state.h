@@ -23,6 +23,7 @@ struct kernel_mount {
     int node;
     dev_t device;
     bool is_initialized, is_aborted;
+    uint64_t initialized_us;
     uint32_t max_write, max_pages;
 
     struct list queued, in_flight; /* of struct kernel_request */

@@ -136,6 +136,8 @@ static const struct excuse {
     {"no-keeper", "nodes.md", "If both die at once, the mount ends."},
     {"mount-given-up", "nodes.md",
      "The next daemon gives the mount up, says why, and mounts afresh"},
+    {"crash-before-init", "nodes.md",
+     "The daemon that made the mount crashed before it had answered any call."},
     {"queue-damaged", "buffered.md", "their copy in the keeper's memory is damaged"},
     {"daemon-stuck", "nodes.md",
      "After a second, the keeper fails the requests that may be in its way"},
