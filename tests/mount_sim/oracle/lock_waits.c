@@ -107,7 +107,8 @@ static uint64_t find_place(const struct call *call, enum certainty how)
     const uint64_t kept = previous && previous->result == -EINTR && keeps_place(call, previous, how)
                               ? find_place(previous, how)
                               : 0;
-    return own && kept ? kept : own;
+    /* A repetition that is interrupted before its command leaves the place to the next one. */
+    return kept && (own || how == POSSIBLY) ? kept : own;
 }
 
 static bool may_hold_already(const struct call *call)
