@@ -76,6 +76,8 @@ static const struct excuse {
      "A non-blocking call fails only if it conflicts with a holder, or with a waiting process "
      "whose turn has already come."},
     {"deadlock", "locks.md", "a deadlock among fcntl(2) locks gives EDEADLK"},
+    {"doubt-outlasts-local-lock", "locks.md",
+     "A change that has timed out under such a lock can still take effect under the next holder."},
     {"holder-goes-ahead", "locks.md", "goes ahead of the processes waiting for it"},
     {"waiter-overtakes", "locks.md",
      "If the queue has not moved for 5 s, waiting processes that conflict with no holder go "

@@ -156,6 +156,13 @@ static bool is_made_under(const struct call *change, const struct hold *hold)
            hold->certain.from_us <= change->begin.us && change->end.us <= hold->certain.until_us;
 }
 
+/* Only a lock's command settles the changes in doubt. */
+static bool may_outlast(const struct action *change, const struct hold *later)
+{
+    return change->is_in_doubt && lock_call_may_be_local(later->take) &&
+           excused("doubt-outlasts-local-lock");
+}
+
 /* Also a change in doubt: it must not land under a later holder's lock. */
 static bool orders(const struct action *first, const struct action *second)
 {
@@ -169,7 +176,8 @@ static bool orders(const struct action *first, const struct action *second)
             continue;
         holds_for_each (earlier)
             if (is_made_under(first->call, earlier) &&
-                lock_calls_conflict(earlier->take, earlier->range, later->take, CERTAINLY))
+                lock_calls_conflict(earlier->take, earlier->range, later->take, CERTAINLY) &&
+                !may_outlast(first, later))
                 return true;
     }
     return false;
