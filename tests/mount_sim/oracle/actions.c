@@ -8,6 +8,7 @@
 #include "machine/clock.h"
 #include "oracle/deadlines.h"
 #include "oracle/delays.h"
+#include "oracle/excuses.h"
 #include "oracle/holders.h"
 #include "oracle/translation.h"
 
@@ -222,7 +223,8 @@ static bool is_plain_change(const struct action *action)
 {
     const struct use *use = action->use;
     if (action->does & DOES_WRITE)
-        return !use->is_whole || value_data(use->written)[0] == '\0';
+        return !use->is_whole || value_data(use->written)[0] == '\0' ||
+               (use->first_write->offset > 0 && excused("range-is-no-value"));
     if (action->does & DOES_EMPTY)
         return !use->is_rewrite || (use->first_write && use->first_write < action);
     return (action->does & CHANGES_CONTENT) ||

@@ -37,6 +37,8 @@ static const struct excuse {
     {"rewrite-restores", "posix.md",
      "Two rewrites of one file do not mix: the file ends up with the value of the program that "
      "wrote last."},
+    {"range-is-no-value", "posix.md",
+     "A rewrite whose first write is not at offset 0 counts as writing a part of the file."},
     {"first-write-erases", "posix.md",
      "Otherwise one program's first write can erase what the others have written."},
     {"truncation-hidden", "posix.md",

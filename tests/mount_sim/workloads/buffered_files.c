@@ -9,12 +9,11 @@
 
 enum { FILE_FD = 3, MOST_TOKENS = 6 };
 
-/* As a linker or a database, it reads back what it has written. Two must not both rewrite. */
-static void add_editor(int node, bool may_empty)
+/* As a linker or a database, it reads back what it has written. */
+static void add_editor(int node)
 {
     struct plan_program *p = plan_program(node, "v");
-    plan_step(p, "open %d e O_RDWR|O_CREAT%s", FILE_FD,
-              may_empty && plan_chance(4) ? "|O_TRUNC" : "");
+    plan_step(p, "open %d e O_RDWR|O_CREAT%s", FILE_FD, plan_chance(4) ? "|O_TRUNC" : "");
     for (unsigned i = 4 + plan_below(10); i > 0; i--) {
         const unsigned offset = plan_below(MOST_TOKENS) * PLAN_TOKEN_BYTES;
         const unsigned kind = plan_below(10);
@@ -26,7 +25,7 @@ static void add_editor(int node, bool may_empty)
         else if (kind < 7)
             plan_step(p, "read %d %u", FILE_FD, 1 + offset);
         else if (kind == 7)
-            plan_step(p, "ftruncate %d %u", FILE_FD, offset + !may_empty);
+            plan_step(p, "ftruncate %d %u", FILE_FD, offset);
         else if (kind == 8)
             plan_step(p, "cat e");
         else
@@ -69,7 +68,7 @@ static void generate(void)
     file_commands_add_shells("v");
     const int node = (int)plan_below(NODES);
     for (unsigned i = plan_below(3); i > 0; i--)
-        add_editor(plan_chance(4) ? (int)plan_below(NODES) : node, i == 1);
+        add_editor(plan_chance(4) ? (int)plan_below(NODES) : node);
     if (plan_chance(5))
         add_operator((int)plan_below(NODES));
     if (plan_chance(4))
