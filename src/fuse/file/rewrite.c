@@ -524,11 +524,13 @@ void rewrite_note_plain_change(struct mount *m, uint64_t ino, struct handle *han
         inode->plain_changes++;
         inode->rewritten_version = 0;
     }
-    if (!handle)
-        return;
-    handle->rewriter.copy_lost = true;
-    if (rewrite_is_active(handle->rewriter.state))
-        handle_record(handle);
+    if (inode && inode->has_idle_rewrite) { /* which replaces nothing now, also after a crash */
+        inode->has_idle_rewrite = false;
+        list_for_each_entry (struct handle, h, &inode->handles, of_inode)
+            handle_record(h);
+    }
+    if (handle)
+        handle->rewriter.copy_lost = true;
 }
 
 /* Its truncation was meant to go with its first write, and still does unless others have written.
