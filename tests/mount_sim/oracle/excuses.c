@@ -80,6 +80,8 @@ static const struct excuse {
     {"deadlock", "locks.md", "a deadlock among fcntl(2) locks gives EDEADLK"},
     {"doubt-outlasts-local-lock", "locks.md",
      "A change that has timed out under such a lock can still take effect under the next holder."},
+    {"move-meets-old-lock", "locks.md",
+     "That unlock gives ENOLCK if the previous holder's unlock has not reached the cluster yet."},
     {"holder-goes-ahead", "locks.md", "goes ahead of the processes waiting for it"},
     {"waiter-overtakes", "locks.md",
      "If the queue has not moved for 5 s, waiting processes that conflict with no holder go "

@@ -22,6 +22,7 @@
 #include "oracle/process_tree.h"
 #include "raft/driver/timing.h"
 #include "schedule/outcome.h"
+#include "store/locks/wal_bytes.h"
 
 static void prepare(void)
 {
@@ -69,10 +70,31 @@ static bool may_expire(const struct call *test)
     return false;
 }
 
+/* The cluster may still have another process's lock on a byte that this one has got locally. */
+static bool may_fail_to_move(const struct call *unlock)
+{
+    const struct span span = span_of(unlock);
+    if (!wal_users_byte_is_in((uint64_t)unlock->lock->range.first,
+                              (uint64_t)unlock->lock->range.last))
+        return false;
+    holds_for_each (own) {
+        if (!own->is_granted || own->granted_index || !lock_calls_share_owner(own->take, unlock) ||
+            !span_overlaps(own->possible, span))
+            continue;
+        holds_for_each (old)
+            if (old->take->node == unlock->node && hold_is_possible(old, -1, span) &&
+                lock_calls_conflict(old->take, old->range, own->take, POSSIBLY))
+                return true;
+    }
+    return false;
+}
+
 static bool explains(const struct call *call)
 {
     if (call->kind == CALL_LOCK && call->lock->action == LOCK_TESTS)
         return call->result == -ETIMEDOUT && may_expire(call) && excused("check-times-out");
+    if (call->kind == CALL_LOCK && call->lock->action == LOCK_RELEASES)
+        return call->result == -ENOLCK && may_fail_to_move(call) && excused("move-meets-old-lock");
     if (call->kind != CALL_LOCK || call->lock->action != LOCK_TAKES)
         return false;
     if (call->result == -EAGAIN)
