@@ -83,6 +83,9 @@ static const struct excuse {
     {"move-meets-old-lock", "locks.md",
      "That unlock gives ENOLCK if the previous holder's unlock has not reached the cluster yet."},
     {"holder-goes-ahead", "locks.md", "goes ahead of the processes waiting for it"},
+    {"crash-ends-the-doubt", "locks.md", "A node whose daemon crashes knows of the loss at once."},
+    {"no-queue-yet", "locks.md",
+     "A request that was sent before its node reached that level can go ahead."},
     {"waiter-overtakes", "locks.md",
      "If the queue has not moved for 5 s, waiting processes that conflict with no holder go "
      "ahead."},

@@ -117,6 +117,9 @@ static bool has_waited_under(const struct call *call, struct span span, const st
         return is_under_lock && hold->certain.until_us > until_judged.until_us &&
                process_works_under(call->process, take->file, until_judged, CERTAINLY) &&
                until_judged.until_us > lapse->lapsed_us;
+    if (!is_under_lock && restarts_crashed_between(call->node, lapse->lapsed_us, span.from_us) &&
+        excused("crash-ends-the-doubt"))
+        return false;
     return (is_under_lock || hold->certain.until_us > lapse->must_doubt_us) &&
            tree_is_in_session(take->process, leader, span_of(take), CERTAINLY) &&
            tree_is_in_session(call->process, leader, until_judged, CERTAINLY);
@@ -219,6 +222,39 @@ static void judge_truncation(const struct open_record *file)
         if (!was_committed)
             tally("fence", "drops a truncation");
     }
+}
+
+/* Whether any other call uses that descriptor, or may empty its file. */
+static bool may_be_emptied_otherwise(const struct open_record *file)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        const bool empties =
+            call->kind == CALL_TRUNCATE || (call->kind == CALL_OPEN && (call->flags & O_TRUNC));
+        if (call != file->open && call->kind != CALL_CLOSE &&
+            (call->file == file || (empties && call_names(call, file->open->path))))
+            return true;
+    }
+    return false;
+}
+
+/* A process that is known to be fenced may open a lost lock's file with O_TRUNC, to no effect. */
+static void judge_reopening(const struct open_record *file)
+{
+    const struct span span = span_of(file->open);
+    bool is_fenced = false;
+    lost_files_for_each (lost)
+        is_fenced |= lost->certain_us < span.from_us && lost->lapse->known_us < span.from_us &&
+                     lost->lapse->node == file->open->node &&
+                     process_works_under(file->open->process, lost->file, span, CERTAINLY);
+    if (!is_fenced || may_be_emptied_otherwise(file))
+        return;
+    for (uint64_t i = 1; i <= log_last_index(); i++) {
+        const struct log_entry *e = log_entry(i);
+        if (e->proposed_us >= span.from_us && is_change(e) && e->command.ino == file->ino &&
+            e->command.op == COMMAND_SETATTR && (e->command.set & COMMAND_SET_SIZE))
+            fail("a fenced process has emptied a file: %s", call_text(file->open));
+    }
+    tally("fence", "ignores O_TRUNC");
 }
 
 /* ---- Who may get it ---- */
@@ -401,10 +437,13 @@ static void judge(void)
             fail("a call succeeds after its lock was lost: %s", call_text(call));
         tally("fence refuses", call->name);
     }
-    list_for_each_entry (const struct open_record, file, &history.files, link)
-        if ((file->open->flags & O_TRUNC) &&
-            !schedule_is_buffered(history.schedule, file->open->path))
-            judge_truncation(file);
+    list_for_each_entry (const struct open_record, file, &history.files, link) {
+        if (!(file->open->flags & O_TRUNC) ||
+            schedule_is_buffered(history.schedule, file->open->path))
+            continue;
+        judge_truncation(file);
+        judge_reopening(file);
+    }
 }
 
 const struct topic fence_topic = {.explains = explains, .fate = fate, .judge = judge};

@@ -148,6 +148,8 @@ static void judge_order(const struct call *waiter, const struct call *served)
         excused("holder-goes-ahead");
     else if (served->end.us - served->begin.us >= OVERTAKES_US)
         excused("waiter-overtakes");
+    else if (!has_level(LEVEL_LOCK_QUEUES) && log_entry(granted)->command.op == COMMAND_LOCK)
+        excused("no-queue-yet");
     else
         fail("a waiter is passed over: %s, by %s", call_text(waiter), call_text(served));
 }
