@@ -5,6 +5,7 @@
  * A *director* marks the phases of that story. In each phase, each of the node's processes does a
  * few things: it changes a file of its own, lets go of a lock or takes it again, forks, passes a
  * descriptor on, or exits. Meanwhile other nodes take some of the locked files, in various ways.
+ * In some seeds a process has lost a lock before all that, so each change is examined throughout.
  * All waits for a lock have an alarm, since a descriptor may be left in a socket.
  */
 #include "machine/clock.h"
@@ -38,6 +39,7 @@ static void add_director(const struct cast *cast, unsigned lease_ms)
     struct plan_program *p = plan_program(cast->node, NULL);
     const unsigned length_ms = lease_ms + PLAN_ONE_OF(1200, 2600, 2600, 3000);
     const unsigned doubt_ms = length_ms - 1 - plan_below(600);
+    plan_step(p, "after prologue");
     plan_step(p, "sleep %ums", SETUP_MS);
     plan_step(p, "mark early");
     plan_step(p, "sleep %ums", EARLY_MS);
@@ -173,6 +175,40 @@ static void add_ending(const struct cast *cast)
     }
 }
 
+/* ---- An earlier loss ---- */
+
+/* Its holder tries to start again as `exec 9> pid` does, which must not empty the successor's. */
+static void add_earlier_loss(const struct cast *cast, struct plan_program *successor,
+                             unsigned lease_ms)
+{
+    struct plan_program *holder = plan_program(cast->node, NULL);
+    const struct planned_lock lock = {cast->family, ACT_FIRST_LOCK_FD, .is_exclusive = true};
+    plan_line("file pid \"\"");
+    plan_step(holder, "open %u pid O_RDWR", lock.fd);
+    lock_commands_take(holder, "&& ", lock, false);
+    plan_step(holder, "mark started");
+    plan_step(holder, "after prologue");
+    plan_step(holder, "open %u pid O_WRONLY|O_TRUNC", lock.fd + 1);
+    plan_step(holder, "after end");
+
+    plan_step(successor, "open %u pid O_RDWR", lock.fd);
+    plan_step(successor, "after started");
+    plan_step(successor, "sleep %ums", SETUP_MS);
+    plan_step(successor, "fault cut n%d for %ums", cast->node + 1, lease_ms + 2000);
+    lock_commands_take_within(successor, lock, 8000);
+    plan_step(successor, "&& write %u %s", lock.fd, plan_token());
+    plan_step(successor, "await-at-most 3s n%d recovers", cast->node + 1);
+    plan_step(successor, "sleep 3s");
+}
+
+static void add_prologue(const struct cast *cast, unsigned lease_ms)
+{
+    struct plan_program *p = plan_program(other_node(cast), NULL);
+    if (plan_chance(6))
+        add_earlier_loss(cast, p, lease_ms);
+    plan_step(p, "mark prologue");
+}
+
 static void generate(void)
 {
     static struct cast cast;
@@ -196,6 +232,7 @@ static void generate(void)
     }
     add_ending(&cast);
     lock_commands_faults(PLAN_ONE_OF(0, 0, 0, 1, 1, 2));
+    add_prologue(&cast, lease_ms);
 }
 
 static const char *const reaches[] = {
@@ -207,6 +244,7 @@ static const char *const reaches[] = {
     "fence refuses: setlk",
     "fence refuses: getlk",
     "fence: drops a truncation",
+    "fence: ignores O_TRUNC",
     "fence: names a process",
     "lost lock: taken",
     "lost lock: with another",

@@ -291,6 +291,25 @@ static void add_nested_readers(void)
     }
 }
 
+/* It keeps the file open, so each lock has the same owner as the unlock before, which may fail. */
+static void add_service(void)
+{
+    struct plan_program *p = plan_program((int)swarm_member(seed.nodes), NULL);
+    const struct planned_lock lock = any_lock(swarm_member(seed.families), LOCK_FD);
+    open_lock_file(p, LOCK_FD, 0);
+    for (unsigned rounds = 2 + plan_below(2); rounds > 0; rounds--) {
+        lock_commands_take(p, "", lock, true);
+        for (unsigned i = PLAN_ONE_OF(0, 0, 1, 2); i > 0; i--)
+            plan_step(p, "&& open %u %s O_WRONLY|O_TRUNC", LOCK_FD + i, lock_commands_new_file());
+        plan_step(p, "sleep %ums", PLAN_ONE_OF(1, 100, 1500));
+        if (plan_chance(3))
+            plan_step(p, "fault cut n%d for %ums", p->node + 1, swarm_length_ms());
+        lock_commands_release(p, lock);
+        if (plan_chance(2))
+            plan_step(p, "await-at-most 3s n%d finds leader", p->node + 1);
+    }
+}
+
 /* Level 0 replicates no lock, level 1 has no queues, and level 2 keeps no place. */
 static void add_low_level(void)
 {
@@ -340,6 +359,8 @@ static void generate(void)
     if (seed.files == 1 && plan_chance(10))
         add_nested_readers();
     lock_commands_faults(PLAN_ONE_OF(0, 0, 1, 1, 2, 3));
+    for (unsigned services = plan_chance(8) ? 2 : 0; services > 0; services--)
+        add_service();
 }
 
 static const char *const reaches[] = {
