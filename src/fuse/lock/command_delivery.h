@@ -36,6 +36,9 @@ void command_delivery_note_releases(struct mount *m);
 enum unlock_state { UNLOCK_LANDED, UNLOCK_SENT, UNLOCK_FAILED };
 enum unlock_state command_delivery_last_unlock(const struct lock_request *l);
 
+/* The error for l after UNLOCK_FAILED. Full disks refuse a LOCK for a row of this node's table. */
+int command_delivery_error(const struct lock_request *l);
+
 /* Resends a failed UNLOCK now, since the quorum may be back. */
 void command_delivery_retry_unlock(const struct lock_request *l);
 
