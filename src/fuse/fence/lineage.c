@@ -21,16 +21,17 @@ static bool has_locked(const struct holder_search *s, const pid_t *processes, in
     return false;
 }
 
-/* An opener that has taken the lock again has closed the lost descriptor. */
+/* An opener that has taken a lock again has closed that file's lost descriptor. */
 static uint64_t find_by_opener(const struct walk *w, pid_t thread)
 {
     const struct holder_search *s = w->search;
-    const struct open_file *opened = lost_descriptors_opened(s, &s->files->lost, thread);
     const pid_t process = process_table_id(s->table, thread);
-    if (!opened || has_locked(s, w->below, w->count, opened->nodeid) ||
-        has_locked(s, &process, 1, opened->nodeid))
-        return 0;
-    return opened->nodeid;
+    array_for_each (const struct open_file, lost, &s->files->lost)
+        if (lost_descriptors_is_opener(s, lost, thread) &&
+            !has_locked(s, w->below, w->count, lost->nodeid) &&
+            !has_locked(s, &process, 1, lost->nodeid))
+            return lost->nodeid;
+    return 0;
 }
 
 static bool examine(struct walk *w, pid_t id)

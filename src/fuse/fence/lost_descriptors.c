@@ -31,13 +31,19 @@ static bool has_reused_id(struct process_table *t, const struct open_file *file)
            (uint64_t)process_table_fact(t, file->opener, FACT_STARTED_US) > file->opened_us;
 }
 
+bool lost_descriptors_is_opener(const struct holder_search *s, const struct open_file *file,
+                                pid_t thread)
+{
+    const pid_t process = process_table_id(s->table, thread);
+    return process && process_table_id(s->table, file->opener) == process &&
+           !has_reused_id(s->table, file);
+}
+
 const struct open_file *lost_descriptors_opened(const struct holder_search *s,
                                                 const struct array *files, pid_t thread)
 {
-    const pid_t process = process_table_id(s->table, thread);
     array_for_each (const struct open_file, file, files)
-        if (process && process_table_id(s->table, file->opener) == process &&
-            !has_reused_id(s->table, file))
+        if (lost_descriptors_is_opener(s, file, thread))
             return file;
     return NULL;
 }

@@ -100,6 +100,10 @@ void lost_descriptors_end(struct holder_search *s);
 /* Searches a live thread's process, also for the locks of dead mounts. */
 struct finding lost_descriptors_find(struct holder_search *s, pid_t thread, enum search_kind kind);
 
+/* Whether the thread's process has opened it. */
+bool lost_descriptors_is_opener(const struct holder_search *s, const struct open_file *file,
+                                pid_t thread);
+
 /* One of `lost` or `sound` that the thread's process has opened; or NULL. */
 const struct open_file *lost_descriptors_opened(const struct holder_search *s,
                                                 const struct array *files, pid_t thread);
