@@ -82,6 +82,8 @@ static const struct excuse {
      "A change that has timed out under such a lock can still take effect under the next holder."},
     {"move-meets-old-lock", "locks.md",
      "That unlock gives ENOLCK if the previous holder's unlock has not reached the cluster yet."},
+    {"dead-lock-forgotten", "locks.md",
+     "A daemon that has mounted afresh forgets a lost lock once it sees no holder."},
     {"holder-goes-ahead", "locks.md", "goes ahead of the processes waiting for it"},
     {"crash-ends-the-doubt", "locks.md", "A node whose daemon crashes knows of the loss at once."},
     {"no-queue-yet", "locks.md",

@@ -6,6 +6,7 @@
 #include "base/number.h"
 #include "cluster/restarts.h"
 #include "oracle/calm.h"
+#include "oracle/excuses.h"
 #include "oracle/process_tree.h"
 #include "schedule/outcome.h"
 
@@ -47,6 +48,29 @@ bool hold_may_exclude(const struct hold *hold, int node, struct span span)
 
 /* ---- One process ---- */
 
+static bool is_in_sight(const struct open_record *file, uint64_t us)
+{
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+        if (d->process->obstacles.visibility == TASK_VISIBLE &&
+            tree_has_file(d->process, file, span_at(us), CERTAINLY))
+            return true;
+    return false;
+}
+
+/* The daemon of a new mount forgets a lock for which it finds no holder. */
+static bool may_be_forgotten(const struct open_record *file, uint64_t until_us)
+{
+    list_for_each_entry (const struct gap, gap, &gaps, link) {
+        if (gap->node != file->open->node || gap->keeps_mount || gap->served_us < file->opened_us)
+            continue;
+        list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+            if (gap->served_us < d->since.us && d->since.us <= until_us &&
+                !is_in_sight(file, d->since.us - 1))
+                return excused("dead-lock-forgotten");
+    }
+    return false;
+}
+
 /* "Limits of fencing": where /proc does not show all descriptors, or not at once. */
 static bool counts_as_having(const struct process_record *p, const struct open_record *file,
                              struct span span, enum certainty how)
@@ -62,7 +86,7 @@ static bool counts_as_having(const struct process_record *p, const struct open_r
         return false;
     if (p->obstacles.padding + TASK_DESCRIPTORS > CHECKED_DESCRIPTORS && !is_opener)
         span.from_us = us_before(span.from_us, RECEIVER_US);
-    return tree_has_file(p, file, span, how);
+    return tree_has_file(p, file, span, how) && !may_be_forgotten(file, span.until_us);
 }
 
 bool process_has_lost(const struct process_record *p, struct span span, enum certainty how)
