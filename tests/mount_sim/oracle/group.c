@@ -2,6 +2,7 @@
 /* group.c - finds the names that have to be judged together (actions.h). */
 #include <string.h>
 
+#include "base/memory.h"
 #include "oracle/actions.h"
 #include "oracle/deadlines.h"
 #include "schedule/schedule.h"
@@ -58,6 +59,20 @@ static void add_children(struct name_group *group, const char *directory)
             add_name(group, name->path);
 }
 
+/* No call need name it, and then it never exists. */
+static void add_missing_parent(struct name_group *group, const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    if (!slash)
+        return;
+    char *parent = memory_zalloc((size_t)(slash - path) + 1);
+    memcpy(parent, path, (size_t)(slash - path));
+    if (schedule_name(history.schedule, parent) || group_name(group, parent) >= 0)
+        memory_free(parent);
+    else
+        add_name(group, parent);
+}
+
 static void add_connected(struct name_group *group, const char *known, const struct call *call)
 {
     const char *path;
@@ -84,6 +99,8 @@ void group_gather(struct name_group *group, const char *path)
     for (int i = 0; i < group->name_count; i++)
         list_for_each_entry (const struct call, call, &history.calls, link)
             add_connected(group, group->paths[i], call);
+    for (int i = 0; i < group->name_count; i++)
+        add_missing_parent(group, group->paths[i]);
     for (int i = 0; i < group->name_count; i++) {
         group->parents[i] = -1;
         for (int k = 0; k < group->name_count; k++)
