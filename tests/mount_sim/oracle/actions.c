@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
+#include "base/number.h"
 #include "machine/clock.h"
 #include "oracle/deadlines.h"
 #include "oracle/delays.h"
@@ -100,6 +101,19 @@ static void defer(struct action *action)
     leave_open(action);
 }
 
+/* The daemon learns of a last close only after it has returned. */
+static bool overlaps_own_value(struct name_group *group, const struct call *open)
+{
+    uses_for_each (use, group) {
+        const struct open_record *file = use->call->file;
+        if (use->is_rewrite && file && file != open->file && holder_may_be(open, file) &&
+            holder_has_written(file, open->end) &&
+            holder_last_gone(file).us >= excess_of(open->begin.us, delays_longest_us()))
+            return true;
+    }
+    return false;
+}
+
 static void translate_open(struct name_group *group, const struct call *call)
 {
     struct use *use = add_use(group, call);
@@ -117,8 +131,12 @@ static void translate_open(struct name_group *group, const struct call *call)
     if (!(call->flags & O_TRUNC) || is_exclusive || (defers && !call->file && !call->was_signalled))
         return;
     use->truncation = add_action(group, use, call, DOES_EMPTY);
-    if (defers && call->file)
+    if (defers && call->file) {
         defer(use->truncation);
+    } else if (call->file && use->is_rewrite && overlaps_own_value(group, call)) {
+        defer(use->truncation);
+        use->truncation->excuse = "deferred-beside-a-value";
+    }
 }
 
 static void translate_write(struct name_group *group, struct use *use, const struct call *call)

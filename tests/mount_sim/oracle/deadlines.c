@@ -164,7 +164,8 @@ static bool has_only_waited(const struct use *use)
 bool deadlines_keep_deferred(const struct name_group *group, const struct use *use)
 {
     const struct call *write = NULL;
-    if (!use->bind->is_deferred && !(use->truncation && use->truncation->is_deferred))
+    if ((use->call->flags & O_ACCMODE) != O_WRONLY ||
+        (!use->bind->is_deferred && !(use->truncation && use->truncation->is_deferred)))
         return false;
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (may_commit(group, use, call))

@@ -39,6 +39,9 @@ static const struct excuse {
      "wrote last."},
     {"range-is-no-value", "posix.md",
      "A rewrite whose first write is not at offset 0 counts as writing a part of the file."},
+    {"deferred-beside-a-value", "posix.md",
+     "An open with O_RDWR|O_TRUNC defers its truncation too if its process has written to another "
+     "rewrite of the file"},
     {"first-write-erases", "posix.md",
      "Otherwise one program's first write can erase what the others have written."},
     {"truncation-hidden", "posix.md",

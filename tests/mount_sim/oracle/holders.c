@@ -29,6 +29,14 @@ bool holder_keeps(const struct process_record *process, const struct open_record
     return false;
 }
 
+bool holder_has_written(const struct open_record *file, struct moment by)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->file == file && call->kind == CALL_WRITE && call->begin.order < by.order)
+            return true;
+    return false;
+}
+
 struct moment holder_last_gone(const struct open_record *file)
 {
     struct moment last = file->open->end;

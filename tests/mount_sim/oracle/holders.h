@@ -15,6 +15,9 @@ bool holder_surely_is(const struct call *call, const struct open_record *file);
 bool holder_keeps(const struct process_record *process, const struct open_record *file,
                   struct moment from, struct moment until);
 
+/* A write through it has begun before that moment. */
+bool holder_has_written(const struct open_record *file, struct moment by);
+
 /* When its last descriptor was closed; NOT_YET if it never was. */
 struct moment holder_last_gone(const struct open_record *file);
 
