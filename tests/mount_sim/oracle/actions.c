@@ -147,6 +147,8 @@ static void translate_write(struct name_group *group, struct use *use, const str
         return;
     action->offset = call->offset;
     action->data = value_of(call->data, bytes);
+    action->may_stray = action->is_in_doubt && use->bind->is_deferred && use->bind->is_optional &&
+                        group->moves_names;
     if (call->offset >= 0)
         action->written = value_written(use->written, (size_t)call->offset, action->data);
     if (call->result >= 0)

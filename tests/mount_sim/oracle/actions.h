@@ -86,6 +86,7 @@ struct action {
     /* Of a write. */
     value_id written;     /* its use's, with this one */
     bool may_empty_again; /* although no other rewrite has */
+    bool may_stray;       /* to a file that its creation finds, unknown to its node */
 
     /* Of what examines a file. */
     bool reaches_end;

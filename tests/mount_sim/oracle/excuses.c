@@ -66,6 +66,9 @@ static const struct excuse {
      "fails."},
     {"name-was-taken", "posix.md",
      "If another node creates the same name before then, the open(2) acts on that file."},
+    {"found-in-doubt", "posix.md",
+     "If a first write has timed out, and that file then loses the name, the next write goes to "
+     "the file that has it now"},
     {"creation-in-doubt", "posix.md",
      "If its commit has timed out, they need a quorum, and can fail with ESTALE when it is "
      "repeated."},

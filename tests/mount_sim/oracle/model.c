@@ -134,6 +134,17 @@ static bool change(const struct model *model, struct model_file *file, const str
     return true;
 }
 
+static bool stray(const struct model *model, struct model_state *state, const struct action *write)
+{
+    const uint8_t found = state->names[write->name];
+    uint8_t *strayed = &state->strayed[model_use(model, write->use)];
+    if (!found || found == *strayed)
+        return false;
+    *strayed = found;
+    const unsigned does = write->use->truncation ? DOES_EMPTY | DOES_WRITE : DOES_WRITE;
+    return change(model, &state->files[found], write, does, false);
+}
+
 /* ---- Examining ---- */
 
 /* A node that skips a removal by a snapshot keeps the file as it had it before. */
@@ -186,7 +197,7 @@ bool model_apply(const struct model *model, struct model_state *state, const str
         return true;
     const uint8_t bound = state->bound[model_use(model, action->use)];
     if (!bound)
-        return false;
+        return action->may_stray && stray(model, state, action);
     return does & EXAMINES_FILE ? examine(&state->files[bound], action)
                                 : change(model, &state->files[bound], action, does, restores);
 }
@@ -197,6 +208,8 @@ void model_count_excuses(const struct model *model, const struct model_state *st
     const uint8_t bound = state->bound[model_use(model, action->use)];
     if (action->is_in_doubt)
         excused("change-in-doubt");
+    if (action->may_stray && !bound)
+        excused("found-in-doubt");
     if (action->excuse)
         excused(action->excuse);
     if (restores && action->does == DOES_EMPTY)

@@ -35,6 +35,7 @@ struct model {
 struct model_state {
     uint8_t names[GROUP_NAMES];
     uint8_t bound[GROUP_USES];
+    uint8_t strayed[GROUP_USES]; /* the file that it has written to without being bound */
     struct model_file {
         value_id value, xattr;
         uint16_t mode;

@@ -63,9 +63,12 @@ static void apply_rules(struct search *s)
         join_with_writes(s, i);
 }
 
-/* Nothing happens through a descriptor before its open has. */
+/* Nothing happens through a descriptor before its open has. apply() checks a write that may stray.
+ */
 static bool depends_on(const struct action *action, const struct action *other)
 {
+    if (action->may_stray)
+        return false;
     return (other == action->use->bind && !action->foreseen) ||
            (other == action->use->truncation && (action->does & DOES_WRITE));
 }
@@ -164,6 +167,11 @@ static bool apply(const struct search *s, struct model_state *state, action_set 
     const struct action *action = &s->actions[i];
     if (action->foreseen && !(done & bit((int)(action->foreseen - s->actions))))
         return true;
+    if (action->may_stray && action->use->truncation && file_of(s, state, i)) {
+        const int truncation = (int)(action->use->truncation - s->actions);
+        if (s->does[truncation] && !(done & bit(truncation)))
+            return false;
+    }
     return model_apply(&s->model, state, action, s->does[i], restores);
 }
 
