@@ -9,6 +9,7 @@
 #include "cluster/cluster.h"
 #include "cluster/fault.h"
 #include "machine/clock.h"
+#include "oracle/actions.h"
 #include "oracle/excuses.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
@@ -16,13 +17,18 @@
 
 /* A node needs a moment to notice that a fault has ended. */
 enum { RECOVERY_US = 500 * MS };
-enum { DEFAULT_TIMEOUT_US = 5 * SECOND, STEP_US = 50 * MS };
+enum { DEFAULT_TIMEOUT_US = 5 * SECOND, STEP_US = 50 * MS, LINE_US = 4 * SECOND };
+
+static uint64_t cluster_timeout_us(void)
+{
+    const uint32_t timeout_ms = history.schedule->cluster.timeout_ms;
+    return timeout_ms ? (uint64_t)timeout_ms * MS : DEFAULT_TIMEOUT_US;
+}
 
 /* Requests fail only once their node has been without the cluster for its timeout. */
 static bool was_troubled(const struct call *call)
 {
-    const uint32_t timeout_ms = history.schedule->cluster.timeout_ms;
-    const uint64_t timeout_us = timeout_ms ? (uint64_t)timeout_ms * MS : DEFAULT_TIMEOUT_US;
+    const uint64_t timeout_us = cluster_timeout_us();
     const struct call *first = call->kind == CALL_CLOSE ? call->file->open : call;
     uint64_t troubled_us = 0;
     for (uint64_t at_us = excess_of(first->begin.us, timeout_us + SECOND); at_us <= call->end.us;
@@ -56,9 +62,46 @@ static bool is_left_in_doubt(const struct call *call)
     return was_resent && has_met_full_disks(call);
 }
 
+/* The node takes that timeout for a loss of contact. */
+static bool follows_doubt(const struct call *call)
+{
+    list_for_each_entry (const struct call, other, &history.calls, link)
+        if (other != call && other->node == call->node && other->result == -ETIMEDOUT &&
+            call_may_change(other) && other->begin.us + cluster_timeout_us() <= call->end.us &&
+            other->end.us + RECOVERY_US >= call->begin.us && is_left_in_doubt(other))
+            return true;
+    return false;
+}
+
 static bool is_delayed(const struct call *call, const char *excuse)
 {
-    return (was_troubled(call) || is_left_in_doubt(call)) && excused(excuse);
+    if (was_troubled(call) || is_left_in_doubt(call))
+        return excused(excuse);
+    return follows_doubt(call) && excused("refused-after-doubt");
+}
+
+static bool has_met_slow_disk(const struct call *call)
+{
+    const struct fault_record *record;
+    for (unsigned k = 0; (record = fault_record(k)); k++)
+        if (record->fault.kind == FAULT_SLOW && record->began_us <= call->end.us &&
+            record->ended_us >= call->begin.us)
+            return true;
+    return false;
+}
+
+/* A troubled node cannot end its rewrite, and a leader that applies nothing does not see it. */
+static bool has_stood_in_line(const struct call *call)
+{
+    if (!call->path || call->end.us - call->begin.us < LINE_US + 2 * cluster_timeout_us() ||
+        !has_met_slow_disk(call))
+        return false;
+    list_for_each_entry (const struct call, rival, &history.calls, link)
+        if (rival->node != call->node && rival->path && call_may_change(rival) &&
+            rival->begin.order < call->end.order && paths_are_connected(call->path, rival->path) &&
+            cluster_was_troubled(rival->node, call->begin.us, call->end.us))
+            return true;
+    return false;
 }
 
 static bool explains(const struct call *call)
@@ -68,7 +111,8 @@ static bool explains(const struct call *call)
     case EINTR:
         return call->was_signalled && excused("killed");
     case ETIMEDOUT:
-        return is_delayed(call, changes ? "change-times-out" : "read-times-out");
+        return is_delayed(call, changes ? "change-times-out" : "read-times-out") ||
+               (has_stood_in_line(call) && excused("line-stands"));
     case EROFS:
         return changes && is_delayed(call, "change-not-sent");
     case ENOSPC:
