@@ -45,18 +45,30 @@ static enum answer is_shared_with(struct process_table *t, const struct shared_h
     return ANSWER_UNKNOWN;
 }
 
+/* The opener gets its descriptor some time after the reply. Until then nobody has one. */
+static bool is_being_opened(struct process_table *t, const struct shared_handle *handle)
+{
+    const struct descriptors *all = process_table_descriptors(t, handle->opener, DESCRIPTORS_ALL);
+    for (int i = 0; i < all->count; i++)
+        if (descriptor_match_is_possible(handle, &all->items[i]))
+            return false;
+    return handle->is_kept && all->extent == DESCRIPTORS_COMPLETE;
+}
+
 /* Marks the lookalike that accounts for the descriptor, if there is one. */
 static bool is_handles(struct process_table *t, const struct shared_handle *handle,
                        const struct descriptors *own, int k, bool *used)
 {
     const enum answer with_opener = is_shared_with(t, handle, own, k, handle->opener);
+    const bool doubts =
+        handle->doubts || (with_opener == ANSWER_UNKNOWN && is_being_opened(t, handle));
     for (size_t i = 0; i < handle->lookalike_count; i++) {
         const struct lookalike *other = &handle->lookalikes[i];
         if (used[i] || (with_opener == ANSWER_YES &&
                         process_table_descends(t, other->opener, handle->opener) == ANSWER_YES))
             continue;
         const enum answer with_other = is_shared_with(t, handle, own, k, other->opener);
-        used[i] = with_other == ANSWER_YES || (handle->doubts && with_other == ANSWER_UNKNOWN) ||
+        used[i] = with_other == ANSWER_YES || (doubts && with_other == ANSWER_UNKNOWN) ||
                   (other->is_callers && with_opener != ANSWER_YES);
         if (used[i])
             return false;

@@ -28,6 +28,7 @@ struct shared_handle {
     int flags;     /* the access mode and O_APPEND count */
     bool at_start; /* its position is 0 */
     bool doubts;   /* a lookalike accounts for a descriptor unless that is disproved */
+    bool is_kept;  /* its opener has closed no descriptor of it */
     pid_t opener;  /* process id; 0: unknown */
     size_t lookalike_count;
     struct lookalike *lookalikes;

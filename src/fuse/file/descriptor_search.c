@@ -42,6 +42,7 @@ struct shared_handle descriptor_search_describe(const struct handle *h)
                                   .nodeid = h->nodeid,
                                   .ino = handle_ino(h),
                                   .flags = h->flags,
+                                  .is_kept = !h->closed_by_opener,
                                   .opener = h->opening_process};
 }
 
