@@ -136,6 +136,10 @@ static void translate_open(struct name_group *group, const struct call *call)
     } else if (call->file && use->is_rewrite && overlaps_own_value(group, call)) {
         defer(use->truncation);
         use->truncation->excuse = "deferred-beside-a-value";
+    } else if (call->file && use->is_rewrite && call->file->was_created &&
+               holder_has_rival_creator(call, call)) {
+        defer(use->truncation);
+        use->truncation->excuse = "deferred-beside-a-creator";
     }
 }
 

@@ -46,6 +46,12 @@ static const struct excuse {
     {"deferred-beside-a-value", "posix.md",
      "An open with O_RDWR|O_TRUNC defers its truncation too if its process has written to another "
      "rewrite of the file"},
+    {"deferred-beside-a-creator", "posix.md",
+     "So it does if it was to create the file, and another node has just done so and is rewriting "
+     "it."},
+    {"creator-killed", "posix.md",
+     "If a program is killed during such a creation, other rewrites and readers of that file can "
+     "wait"},
     {"first-write-erases", "posix.md",
      "Otherwise one program's first write can erase what the others have written."},
     {"truncation-hidden", "posix.md",

@@ -2,7 +2,11 @@
 /* holders.c - reads the records of descriptors. */
 #include "oracle/holders.h"
 
+#include <errno.h>
 #include <fcntl.h>
+
+#include "oracle/delays.h"
+#include "oracle/excuses.h"
 
 static bool is_easy_to_examine(const struct process_record *process)
 {
@@ -35,6 +39,26 @@ bool holder_has_written(const struct open_record *file, struct moment by)
         if (call->file == file && call->kind == CALL_WRITE && call->begin.order < by.order)
             return true;
     return false;
+}
+
+bool holder_has_rival_creator(const struct call *open, const struct call *call)
+{
+    list_for_each_entry (const struct call, other, &history.calls, link)
+        if (other->kind == CALL_OPEN && (other->flags & O_CREAT) && other->node != open->node &&
+            call_names(other, open->path) &&
+            other->begin.us <= call->end.us + delays_longest_us() &&
+            (!other->file || holder_last_gone(other->file).order > open->begin.order))
+            return true;
+    return false;
+}
+
+bool holder_has_left_claim(const struct call *call)
+{
+    const struct call *open = call->file ? call->file->open : call;
+    const bool creates = call->file ? call->file->was_created && call->kind == CALL_WRITE
+                                    : call->kind == CALL_OPEN && (call->flags & O_CREAT);
+    return call->result == -EINTR && creates && (open->flags & O_TRUNC) &&
+           holder_has_rival_creator(open, call) && excused("creator-killed");
 }
 
 struct moment holder_last_gone(const struct open_record *file)

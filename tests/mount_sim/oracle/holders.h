@@ -18,6 +18,12 @@ bool holder_keeps(const struct process_record *process, const struct open_record
 /* A write through it has begun before that moment. */
 bool holder_has_written(const struct open_record *file, struct moment by);
 
+/* Another node may have made the open's file, and have been rewriting it, by the call's end. */
+bool holder_has_rival_creator(const struct call *open, const struct call *call);
+
+/* A killed creator's node may not learn which file has its claim. Only the leader ends that. */
+bool holder_has_left_claim(const struct call *call);
+
 /* When its last descriptor was closed; NOT_YET if it never was. */
 struct moment holder_last_gone(const struct open_record *file);
 

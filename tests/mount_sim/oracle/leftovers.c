@@ -3,6 +3,7 @@
 #include "cluster/cluster.h"
 #include "fuse/mount_state.h"
 #include "oracle/delays.h"
+#include "oracle/holders.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
 #include "store/store.h"
@@ -37,6 +38,9 @@ static void judge_store(struct store *store)
     int streams = 0;
     if (!delays_are_ordinary(0, UINT64_MAX))
         return;
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (holder_has_left_claim(call))
+            return;
     if (store_find_overdue(store, store_applied_index(store), &claim, 1) > 0)
         fail("at rest, a rewrite has not ended");
     if (store_list_streams(store, 0, count_stream, &streams) < 0 || streams)

@@ -20,6 +20,7 @@
 #include "schedule/schedule.h"
 
 enum { IDLE_US = 300 * MS, LONGEST_REWRITE_US = 2050 * MS }; /* with one tick */
+enum { OVERDUE_US = 2500 * MS }; /* until the leader has ended a claim */
 
 /* A rewrite or a transaction that may have held up others at these times. */
 struct blocker {
@@ -95,7 +96,9 @@ static void add_blocker(const struct call *call, uint64_t until_us)
 static void find_blockers(void)
 {
     list_for_each_entry (const struct call, call, &history.calls, link) {
-        if (call->kind == CALL_OPEN && call->file && is_rewrite(call->file))
+        if (holder_has_left_claim(call))
+            add_blocker(call, call->end.us + OVERDUE_US);
+        else if (call->kind == CALL_OPEN && call->file && is_rewrite(call->file))
             add_blocker(call, end_us_of(call->file));
         else if (call->transaction ||
                  (call->kind == CALL_OPEN && call_may_change(call) && !call->file))
