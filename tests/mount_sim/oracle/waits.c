@@ -61,9 +61,21 @@ static bool may_start_afresh(const struct open_record *file)
     return false;
 }
 
+/* Its later writes may wait for other rewrites. That is judged by itself, and does not count. */
+static uint64_t waited_us(const struct open_record *file, const struct call *first)
+{
+    uint64_t sum_us = 0;
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->file == file && call->kind == CALL_WRITE &&
+            call->begin.order > first->end.order &&
+            call->end.us - call->begin.us > delays_longest_us())
+            sum_us += call->end.us - call->begin.us;
+    return sum_us;
+}
+
 static uint64_t early_end_us(const struct open_record *file, const struct call *write)
 {
-    uint64_t end_us = write->end.us + LONGEST_REWRITE_US;
+    uint64_t end_us = write->end.us + LONGEST_REWRITE_US + waited_us(file, write);
     uint64_t active_us = write->begin.us;
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (call->end.order < write->begin.order || !holder_may_be(call, file))
