@@ -2,6 +2,8 @@
 /* precedence.c - real time, and what a node promises beyond it. */
 #include "oracle/precedence.h"
 
+#include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "oracle/delays.h"
@@ -36,6 +38,13 @@ static bool is_local_and_earlier(const struct action *deferred, const struct act
            deferred->call->end.order < b->call->begin.order;
 }
 
+/* A rename or link whose source is missing does not get as far as its target. */
+static bool lacks_source(const struct action *b, int target)
+{
+    return b->error == ENOENT && b->name != target &&
+           (b->does == DOES_BIND || (b->does == DOES_RENAME && b->call->flags != RENAME_EXCHANGE));
+}
+
 static bool meets_creation(const struct model *model, const struct action *creation,
                            const struct action *b)
 {
@@ -45,6 +54,7 @@ static bool meets_creation(const struct model *model, const struct action *creat
                                                      (b->does == DOES_UNLINK &&
                                                       b->name == group->parents[creation->name]);
     return names_it && (b->does & (DOES_BIND | DOES_LINK | USES_NAMES)) &&
+           !lacks_source(b, creation->name) &&
            delays_are_ordinary(creation->call->begin.us, b->call->end.us);
 }
 
