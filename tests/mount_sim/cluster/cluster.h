@@ -58,4 +58,7 @@ struct store *cluster_store(int node);
  */
 bool cluster_was_troubled(int node, uint64_t from_us, uint64_t until_us);
 
+/* Whether the node noticed in that time that it had no leader any more. */
+bool cluster_lost_leader_between(int node, uint64_t from_us, uint64_t until_us);
+
 #endif

@@ -11,6 +11,7 @@
 #include "cluster/link.h"
 #include "cluster/log.h"
 #include "cluster/quorum.h"
+#include "cluster/trouble.h"
 #include "machine/clock.h"
 #include "machine/random.h"
 #include "node/node_state.h"
@@ -252,6 +253,8 @@ static void on_leader(struct raft_driver *d, raft_id leader, uint64_t term)
     quorum_review();
     refuse_reads(d);
     d->callbacks.changed(d->callbacks.ctx);
+    if (had_leader && !leader)
+        trouble_note_leader_lost(self(d));
     if (had_leader != (leader != 0))
         event_raise(self(d), NULL, leader ? "finds" : "loses", "leader");
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "cluster/trouble.h"
 
-#include "base/array.h"
+#include "base/array_items.h"
 #include "cluster/cluster.h"
 #include "cluster/driver.h"
 #include "cluster/host.h"
@@ -13,6 +13,7 @@ struct interval {
 };
 
 static struct array intervals[NODES];
+static struct array leader_losses[NODES]; /* their times */
 
 static bool is_isolated(const struct host *host)
 {
@@ -40,6 +41,19 @@ void trouble_review(void)
         if (is && !was)
             array_append(all, &(struct interval){clock_us, NEVER}, sizeof(struct interval));
     }
+}
+
+void trouble_note_leader_lost(int node)
+{
+    *array_add(uint64_t, &leader_losses[node]) = clock_us;
+}
+
+bool cluster_lost_leader_between(int node, uint64_t from_us, uint64_t until_us)
+{
+    array_for_each (const uint64_t, us, &leader_losses[node])
+        if (from_us <= *us && *us <= until_us)
+            return true;
+    return false;
 }
 
 bool cluster_was_troubled(int node, uint64_t from_us, uint64_t until_us)

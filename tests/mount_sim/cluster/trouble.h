@@ -6,4 +6,6 @@
 /* After anything that may have begun or ended a node's trouble. */
 void trouble_review(void);
 
+void trouble_note_leader_lost(int node);
+
 #endif

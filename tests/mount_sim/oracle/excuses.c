@@ -165,6 +165,8 @@ static const struct excuse {
      "The next daemon gives the mount up, says why, and mounts afresh"},
     {"crash-before-init", "nodes.md",
      "The daemon that made the mount crashed before it had answered any call."},
+    {"write-before-leader-is-missed", "nodes.md",
+     "So can a write that arrived before the node had noticed the loss of its leader."},
     {"queue-damaged", "buffered.md", "their copy in the keeper's memory is damaged"},
     {"daemon-stuck", "nodes.md",
      "After a second, the keeper fails the requests that may be in its way"},

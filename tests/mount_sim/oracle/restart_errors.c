@@ -10,6 +10,7 @@
 #include <linux/fuse.h>
 #include <string.h>
 
+#include "cluster/cluster.h"
 #include "cluster/host.h"
 #include "cluster/restarts.h"
 #include "machine/clock.h"
@@ -252,6 +253,11 @@ static void judge_stop(const struct gap *gap, const struct call *call)
             continue;
         if (request->error == -EROFS &&
             (call_meets_queue(call) || buffered_volume_of(call->path)) && excused("queue-at-stop"))
+            continue;
+        if (request->error == -EROFS && call->kind == CALL_WRITE &&
+            request->answered_us > gap->began_us && request->answered_us < gap->gone_us &&
+            cluster_lost_leader_between(call->node, request->read_us, request->answered_us) &&
+            excused("write-before-leader-is-missed"))
             continue;
         if (is_void && call->kind != CALL_LOCK && request->error == call->result &&
             request->answered_us > gap->began_us + NOTICE_US && request->answered_us < gap->gone_us)
