@@ -4,6 +4,7 @@
  * cannot count on the cluster, and full disks. Other topics know further ones.
  */
 #include <errno.h>
+#include <fcntl.h>
 
 #include "base/number.h"
 #include "cluster/cluster.h"
@@ -110,6 +111,9 @@ static bool explains(const struct call *call)
     switch (-call->result) {
     case EINTR:
         return call->was_signalled && excused("killed");
+    case EBADF: /* the kernel's own answer, as for a descriptor that came over a socket */
+        return call->kind == CALL_WRITE && call->file &&
+               (call->file->open->flags & O_ACCMODE) == O_RDONLY && list_is_empty(&call->requests);
     case ETIMEDOUT:
         return is_delayed(call, changes ? "change-times-out" : "read-times-out") ||
                (has_stood_in_line(call) && excused("line-stands"));
