@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fuse.h>
 
 #include "base/number.h"
 #include "machine/clock.h"
@@ -17,8 +18,19 @@ enum { IDLE_US = 250 * MS };
 
 /* ---- Any call ---- */
 
+/* The kernel asks for a new file's attributes, so its open can still fail if the mount ends. */
+static bool has_created(const struct call *call)
+{
+    list_for_each_entry (const struct call_request, request, &call->requests, link)
+        if (request->opcode == FUSE_CREATE && request->answered_us != NEVER && !request->error)
+            return true;
+    return false;
+}
+
 static bool is_in_doubt(const struct call *call)
 {
+    if (call->result == -ENOTCONN)
+        return has_created(call);
     return call->result == -ETIMEDOUT || call->result == -EINTR || call->result == -ECONNABORTED;
 }
 
