@@ -192,14 +192,17 @@ static uint64_t silence_us(int writer, int leader, uint64_t from_us)
 }
 
 /*
- * A leader that is deposed and soon elected again may not be told of it. 0: a forced election may
- * have come between the decision and its entry.
+ * A leader that is deposed and soon elected again may not be told of it. 0: a forced election, or
+ * a pause of the leader, may have come between the decision and its entry.
  */
 static uint64_t elected_us(const struct log_entry *entry)
 {
     const struct fault_record *record;
     for (unsigned k = 0; (record = fault_record(k)); k++)
-        if (record->fault.kind == FAULT_ELECTION)
+        if (record->fault.kind == FAULT_ELECTION ||
+            (record->fault.kind == FAULT_PAUSE && record->fault.node == entry->node &&
+             record->began_us <= entry->committed_us &&
+             record->ended_us + 2 * RAFT_DRIVER_ELECTION_US >= entry->committed_us))
             return 0;
     uint64_t index = entry->raft.index;
     while (log_entry(index - 1)->raft.term == entry->raft.term)
