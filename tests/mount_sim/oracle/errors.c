@@ -63,11 +63,20 @@ static bool is_left_in_doubt(const struct call *call)
     return was_resent && has_met_full_disks(call);
 }
 
+/* An exit hides the result of its close. */
+static bool has_timed_out(const struct call *call)
+{
+    list_for_each_entry (const struct call_request, request, &call->requests, link)
+        if (request->error == -ETIMEDOUT)
+            return true;
+    return false;
+}
+
 /* The node takes that timeout for a loss of contact. */
 static bool follows_doubt(const struct call *call)
 {
     list_for_each_entry (const struct call, other, &history.calls, link)
-        if (other != call && other->node == call->node && other->result == -ETIMEDOUT &&
+        if (other != call && other->node == call->node && has_timed_out(other) &&
             call_may_change(other) && other->begin.us + cluster_timeout_us() <= call->end.us &&
             other->end.us + RECOVERY_US >= call->begin.us && is_left_in_doubt(other))
             return true;
