@@ -47,17 +47,22 @@ void catchup_require(struct host *host)
 
 /* ---- The leader ---- */
 
+/* Two leaders must not write into one directory at once. A writer may die, so this expires. */
+static uint64_t busy_until_us[NODES];
+
 static void send_snapshot(struct raft_driver *d, int to)
 {
     static const atomic_bool cancel;
     char path[2 * HOST_PATH_BYTES];
     struct snapshot taken;
-    if (driver_needs_snapshot(d->host) || d->host->slow_disks)
+    if (driver_needs_snapshot(d->host) || d->host->slow_disks || clock_us < busy_until_us[to])
         return;
+    busy_until_us[to] = clock_us + ASK_AGAIN_US;
     const int used = snprintf(path, sizeof(path), "%s/snapshots", hosts[to].dir);
     store_never_wait(false);
     const int status = snapshot_take(d->node->store, path, &cancel, &taken);
     store_never_wait(true);
+    busy_until_us[to] = 0;
     if (status < 0)
         fail("a snapshot cannot be taken: %s", strerror(-status));
     snprintf(path + used, sizeof(path) - (size_t)used, "/%s", taken.name);
