@@ -330,7 +330,8 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     /* A rewrite's write may wait or be sent again, and ftruncate(2) may start one beside AIO. */
     if (rewrite_is_active(handle->rewriter.state) || !handle->rewriter.written)
         request_keep_data(r);
-    if (!r->mount->backend->has_leader(r->mount->backend->ctx)) /* for a successor (suspension.h) */
+    /* For a successor (suspension.h). */
+    if (r->mount->intake.is_stopping || !r->mount->backend->has_leader(r->mount->backend->ctx))
         request_keep_data(r);
     failed_write_watch(r);
     if (fi->writepage || (fi->flags & O_DIRECT))
