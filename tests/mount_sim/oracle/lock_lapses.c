@@ -381,6 +381,18 @@ static bool was_silent(int node, uint64_t us)
     return false;
 }
 
+/* The leader goes on counting until it notices an outage. */
+static bool has_stayed_silent(int node, uint64_t us)
+{
+    const struct fault_record *r;
+    for (unsigned k = 0; (r = fault_record(k)); k++)
+        if (r->fault.kind == FAULT_OUTAGE && r->began_us <= us && us <= r->ended_us &&
+            us <= r->began_us + 2 * (uint64_t)RAFT_DRIVER_ELECTION_US &&
+            was_silent(node, r->began_us))
+            return true;
+    return was_silent(node, us);
+}
+
 void lapses_judge(void)
 {
     lapses_for_each (lapse) {
@@ -389,7 +401,7 @@ void lapses_judge(void)
         const struct log_entry *e = log_entry(lapse->index);
         for (uint64_t ago_us = 0; e->node != lapse->node && ago_us < lock_lease_us();
              ago_us += CALM_MOMENT_US)
-            if (!was_silent(lapse->node, e->proposed_us - ago_us))
+            if (!has_stayed_silent(lapse->node, e->proposed_us - ago_us))
                 fail("n%d's locks lapse although it was not silent for lock_lease",
                      lapse->node + 1);
     }
