@@ -100,6 +100,8 @@ static const struct excuse {
      "That unlock gives ENOLCK if the previous holder's unlock has not reached the cluster yet."},
     {"dead-lock-forgotten", "locks.md",
      "A daemon that has mounted afresh forgets a lost lock once it sees no holder."},
+    {"orphan-named-later", "locks.md",
+     "A descendant that becomes an orphan may be named only after that one."},
     {"holder-goes-ahead", "locks.md", "goes ahead of the processes waiting for it"},
     {"crash-ends-the-doubt", "locks.md", "A node whose daemon crashes knows of the loss at once."},
     {"no-queue-yet", "locks.md",

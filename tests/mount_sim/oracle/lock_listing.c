@@ -97,6 +97,18 @@ static bool lists_lost(const struct array *lines, pid_t pid)
     return false;
 }
 
+/* The daemon searches again only when a process that it names has ended. */
+static bool has_left_named_ancestor(const struct process_record *p, const struct lapse *lapse,
+                                    struct span recent)
+{
+    const struct span since_loss = {lapse->lapsed_us, recent.until_us};
+    list_for_each_entry (const struct process_record, above, &history.processes, link)
+        if (tree_descends(p, above, since_loss, POSSIBLY) &&
+            !tree_descends(p, above, recent, POSSIBLY) && may_be_named(above, recent))
+            return excused("orphan-named-later");
+    return false;
+}
+
 /* "Of a holder and its descendants, only the highest is named." */
 static bool must_be_named(const struct process_record *p, const struct call *listing)
 {
@@ -111,7 +123,8 @@ static bool must_be_named(const struct process_record *p, const struct call *lis
             (!is_foreign || (!restarts_unmounted_between(p->node, 0, listing->end.us) &&
                              lost->file->open->process->obstacles.visibility == TASK_FOREIGN)) &&
             tree_has_file(p, lost->file, (struct span){lost->lapse->lapsed_us, recent.until_us},
-                          CERTAINLY))
+                          CERTAINLY) &&
+            !has_left_named_ancestor(p, lost->lapse, recent))
             return true;
     return false;
 }
