@@ -17,7 +17,11 @@ struct log_entry {
     int node;               /* that has proposed it; -1: it is no command */
     struct command command; /* decoded */
     uint32_t groups[COMMAND_MAX_GROUPS];
-    uint64_t proposed_us; /* when this copy left its node */
+    /*
+     * When this copy left its node. For a term's first entry, since when its leader believes that
+     * it leads: one that is deposed and soon elected again is not told of it.
+     */
+    uint64_t proposed_us;
     uint64_t committed_us;
     uint64_t applied_us[NODES]; /* when its loop learnt that, also by a snapshot; or NEVER */
 

@@ -25,6 +25,7 @@ struct belief {
     int leader;
     uint64_t term;
     uint64_t doubt_us; /* when it will give that leader up; or NEVER */
+    uint64_t since_us; /* of that leader, in whatever term */
 };
 
 static struct quorum {
@@ -121,6 +122,11 @@ static bool can_lead(int node)
     return quorum_answers(node) && !hosts[node].stalls && !driver_needs_snapshot(&hosts[node]);
 }
 
+static uint64_t believed_since_us(int node, int leader)
+{
+    return quorum.beliefs[node].leader == leader ? quorum.beliefs[node].since_us : clock_us;
+}
+
 void quorum_elect(int node)
 {
     if (!can_lead(node))
@@ -131,7 +137,8 @@ void quorum_elect(int node)
     quorum.leader = node;
     quorum.term++;
     quorum.election_us = NEVER;
-    log_append(&(struct raft_entry){.term = quorum.term, .kind = RAFT_ENTRY_NOOP}, -1, clock_us);
+    log_append(&(struct raft_entry){.term = quorum.term, .kind = RAFT_ENTRY_NOOP}, -1,
+               believed_since_us(node, node));
     trace(TRACE_CALLS, "n%d leads in term %ju", node + 1, quorum.term);
     quorum_review();
     event_raise(node, NULL, "leads", NULL);
@@ -179,7 +186,8 @@ static void plan_election(void)
 
 static void tell(int node, int leader)
 {
-    quorum.beliefs[node] = (struct belief){leader, quorum.term, NEVER};
+    quorum.beliefs[node] =
+        (struct belief){leader, quorum.term, NEVER, believed_since_us(node, leader)};
     link_notify(node, (struct message){.kind = MESSAGE_LEADER,
                                        .index = id_of_node(leader),
                                        .number = quorum.term});
@@ -202,7 +210,7 @@ static void review_belief(int node)
     struct belief *belief = &quorum.beliefs[node];
     const int leader = quorum.leader;
     if (!driver_runs(&hosts[node])) {
-        *belief = (struct belief){-1, 0, NEVER};
+        *belief = (struct belief){.leader = -1, .doubt_us = NEVER};
     } else if (!runs(node)) {
         belief->doubt_us = NEVER;
     } else if (sees_leader(node)) {
@@ -269,5 +277,5 @@ void quorum_init(void)
     quorum = (struct quorum){.leader = -1, .term = 1, .election_us = NEVER};
     list_init(&quorum.tail);
     for (int node = 0; node < NODES; node++)
-        quorum.beliefs[node] = (struct belief){-1, 0, NEVER};
+        quorum.beliefs[node] = (struct belief){.leader = -1, .doubt_us = NEVER};
 }

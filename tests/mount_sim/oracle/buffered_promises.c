@@ -191,10 +191,7 @@ static uint64_t silence_us(int writer, int leader, uint64_t from_us)
     return until_us - from_us;
 }
 
-/*
- * A leader that is deposed and soon elected again may not be told of it. 0: a forced election, or
- * a pause of the leader, may have come between the decision and its entry.
- */
+/* 0: a forced election, or a pause of the leader, may have come between decision and entry. */
 static uint64_t elected_us(const struct log_entry *entry)
 {
     const struct fault_record *record;
@@ -207,7 +204,7 @@ static uint64_t elected_us(const struct log_entry *entry)
     uint64_t index = entry->raft.index;
     while (log_entry(index - 1)->raft.term == entry->raft.term)
         index--;
-    return log_entry(index)->committed_us - 2 * RAFT_DRIVER_ELECTION_US;
+    return log_entry(index)->proposed_us - 2 * RAFT_DRIVER_ELECTION_US;
 }
 
 /* The last heartbeat has come a little before the fault. */
