@@ -66,6 +66,9 @@ void kernel_abort(int node);
 /* Requests of the current mount that are queued, or read and not answered. */
 int kernel_pending_requests(int node);
 
+/* The latest time at which the invalidation of a name has waited for its directory's lock, or 0. */
+uint64_t kernel_invalidation_waited_us(int node);
+
 /* ---- Watching ---- */
 
 enum kernel_step { KERNEL_SENT, KERNEL_READ, KERNEL_ANSWERED };

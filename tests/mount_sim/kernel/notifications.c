@@ -6,6 +6,8 @@
 
 #include "base/memory.h"
 #include "kernel/dentries.h"
+#include "kernel/kernel.h"
+#include "machine/clock.h"
 #include "machine/fiber.h"
 #include "schedule/outcome.h"
 
@@ -24,6 +26,7 @@ struct inval_entry_out {
 };
 
 struct invalidation {
+    struct kernel *kernel;
     struct kernel_inode *directory;
     char name[KERNEL_NAME_BYTES];
     bool only_expires, is_done;
@@ -45,7 +48,12 @@ static void *run_invalidation(void *arg)
 {
     struct invalidation *job = arg;
     struct kernel_inode *directory = job->directory;
+    const uint64_t began_us = clock_us;
+    job->kernel->invalidations++;
     rw_lock_write(&directory->lock);
+    job->kernel->invalidations--;
+    if (clock_us > began_us)
+        job->kernel->invalidation_waited_us = clock_us;
     struct dentry *dentry = directory->alias ? dentry_find(directory->alias, job->name) : NULL;
     job->status = dentry ? 0 : -ENOENT;
     if (dentry) {
@@ -69,6 +77,7 @@ static int invalidate_entry(struct kernel_mount *mount, const struct inval_entry
     if (!directory)
         return -ENOENT;
     struct invalidation *job = memory_zalloc(sizeof(*job));
+    job->kernel = &kernels[mount->node];
     job->directory = kernel_inode_get(directory);
     job->only_expires = out->flags & EXPIRE_ONLY;
     snprintf(job->name, sizeof(job->name), "%s", out->name);
@@ -78,6 +87,11 @@ static int invalidate_entry(struct kernel_mount *mount, const struct inval_entry
     const int status = job->status;
     memory_free(job);
     return status;
+}
+
+uint64_t kernel_invalidation_waited_us(int node)
+{
+    return kernels[node].invalidations ? clock_us : kernels[node].invalidation_waited_us;
 }
 
 /* The size grows before the data is copied. */

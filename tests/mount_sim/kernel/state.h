@@ -46,6 +46,8 @@ struct kernel {
     struct list tasks;
     unsigned pids;
     uint64_t open_files, lock_owners;
+    unsigned invalidations;               /* that wait for a directory's lock */
+    uint64_t invalidation_waited_us;      /* when one last ceased to */
     struct array free_lock_owners;        /* of uint64_t */
     struct array sockets[KERNEL_SOCKETS]; /* of struct open_file * */
 };

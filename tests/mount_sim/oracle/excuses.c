@@ -143,6 +143,8 @@ static const struct excuse {
     {"no-longer-exists", "buffered.md", "was open at a loss and no longer exists belongs to no"},
     {"queue-at-stop", "nodes.md",
      "One that waits for a [buffered volume](buffered.md#what-waits) can"},
+    {"stop-waits-for-the-kernel", "nodes.md",
+     "Other calls fail only if the daemon has to wait for the kernel"},
     {"victim", "buffered.md", "It made a lost change, or had a file there open or mapped"},
     {"victim-loses-locks", "buffered.md", "It also loses its locks."},
     {"old-descriptor", "buffered.md",

@@ -260,7 +260,10 @@ static void judge_stop(const struct gap *gap, const struct call *call)
             excused("write-before-leader-is-missed"))
             continue;
         if (is_void && call->kind != CALL_LOCK && request->error == call->result &&
-            request->answered_us > gap->began_us + NOTICE_US && request->answered_us < gap->gone_us)
+            request->answered_us > gap->began_us + NOTICE_US &&
+            request->answered_us < gap->gone_us &&
+            !(request->answered_us <= request->invalidation_waited_us + NOTICE_US &&
+              excused("stop-waits-for-the-kernel")))
             fail("a planned stop does not leave a call to the next daemon: %s gives %s",
                  call_text(call), result_text(call->result));
     }

@@ -69,6 +69,7 @@ static void on_message(const struct kernel_message *message)
     } else if (request) {
         request->answered_us = clock_us;
         request->error = message->answer->error;
+        request->invalidation_waited_us = kernel_invalidation_waited_us(message->node);
     }
 }
 

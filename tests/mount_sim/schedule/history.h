@@ -69,6 +69,7 @@ struct call_request {
     uint32_t opcode;
     uint64_t sent_us, read_us, answered_us; /* UINT64_MAX: not so far */
     int error;                              /* 0, or a negative errno */
+    uint64_t invalidation_waited_us;        /* as of its answer (kernel/kernel.h) */
 };
 
 enum call_kind {
