@@ -63,14 +63,16 @@ class Figures:
     """All rounds of all figures, by name, from every .jsonl file of a folder."""
 
     def __init__(self, folder):
-        self.rounds, self.machines = {}, {}
+        self.rounds, self.machines, self.parts = {}, {}, {}
         for path in sorted(glob.glob(os.path.join(folder, "*.jsonl"))):
+            part = os.path.basename(path)[:-len(".jsonl")]
             with open(path) as lines:
                 for figure in map(json.loads, lines):
                     if figure["name"] == "machine":
-                        self.machines[os.path.basename(path)[:-len(".jsonl")]] = figure
+                        self.machines[part] = figure
                     else:
                         self.rounds.setdefault(figure["name"], []).append(figure)
+                        self.parts[figure["name"]] = part
 
     def get(self, name, field="value"):
         """The median of the rounds; None when there are none."""

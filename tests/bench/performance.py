@@ -573,13 +573,18 @@ def rounded(n, unit=""):
     return "-" if n is None else (whole(n) if n >= 9.95 else f"{n:#.2g}") + unit
 
 
+def with_release(f, what, figure, version):
+    """A row that was not measured with `version` names its own release."""
+    own = f.machines.get(f.parts.get(figure), {}).get("raftfs", version)
+    return what if own == version else f"{what} ({own})"
+
+
 def program_rows(f, version):
-    """Beneath a heading of their own. One that was not measured with `version` names its own."""
+    """Beneath a heading of their own."""
     rows = []
     for what, part, targets in PROGRAMS:
         if f"{part}, {targets[-1]}" in f.rounds:
-            own = f.machines[part]["raftfs"] if part in f.machines else version
-            rows.append([what if own == version else f"{what} ({own})",
+            rows.append([with_release(f, what, f"{part}, {targets[-1]}", version),
                          " / ".join(rounded(f.get(f"{part}, {target}")) for target in targets),
                          rounded(f.get(f"{part}, glusterfs"))])
     return rows and [["**time as a multiple of bindfs, 1 ms apart**", "**raftfs**", "**GlusterFS**"], *rows]
@@ -593,7 +598,8 @@ def readme(f, text):
             version = m["raftfs"]
             text = re.sub(r"raftfs [\d.]+ with etcd [\d.]*\d", f"raftfs {version} with {etcd[0]}", text)
             break
-    rows = [[what, *(rounded(ratio(f.get(name.format(system), field), divisor), unit) for system in ("raftfs", "etcd"))]
+    rows = [[with_release(f, what, name.format("raftfs"), version),
+             *(rounded(ratio(f.get(name.format(system), field), divisor), unit) for system in ("raftfs", "etcd"))]
             for what, name, field, divisor, unit in HEADLINES] + program_rows(f, version)
     text, count = re.subn(r"(?m)^\| *\| raftfs \| etcd.*\n(\|.*\n)+", table(["", "raftfs", "etcd"], rows) + "\n", text)
     if count != 1:
