@@ -10,7 +10,7 @@
  *     if (w->idle_ms >= stretched(IDLE_MS))
  *
  * So are the few other times after which a peer or the mount counts as silent, and the one
- * after which the kernel must have taken an answer (fuse/cache/recheck.h).
+ * after which the kernel must have taken an answer (fuse/cache/permission_recheck.h).
  *
  * stretched() gives the duration itself, unless this is a test build (meson.build) and
  * RAFTFS_STRETCH is set in the environment: then it is that many times as long. Nodes of one

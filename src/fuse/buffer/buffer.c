@@ -11,7 +11,7 @@
 #include "fuse/buffer/admission.h"
 #include "fuse/buffer/delegation.h"
 #include "fuse/buffer/loss.h"
-#include "fuse/buffer/recall.h"
+#include "fuse/buffer/recall_wait.h"
 #include "fuse/keeper/ledger.h"
 #include "store/buffering/buffering.h"
 #include "store/fleet.h"

@@ -81,7 +81,7 @@ struct delegation {
     uint64_t emptied_ino;    /* last, while it was resting */
     bool is_admitting;
 
-    /* recall.c */
+    /* recall_wait.c */
     struct backend_change recall;
     bool is_recalling;
     uint64_t recall_failed_us;

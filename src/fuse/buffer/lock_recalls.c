@@ -5,7 +5,7 @@
 #include "base/number.h"
 #include "fuse/buffer/buffer.h"
 #include "fuse/buffer/delegation.h"
-#include "fuse/buffer/recall.h"
+#include "fuse/buffer/recall_wait.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/file/inode.h"
 #include "store/buffering/buffering.h"

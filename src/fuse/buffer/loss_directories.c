@@ -5,7 +5,7 @@
 
 #include "fuse/buffer/delegation.h"
 #include "fuse/buffer/loss_processes.h"
-#include "fuse/cache/names.h"
+#include "fuse/cache/entry_timeouts.h"
 #include "store/predict/overlay.h"
 
 /* A witness's `told_us` has both numbers. */
@@ -19,7 +19,7 @@ static unsigned cache_of(const struct ledger_witness *w)
     return w->told_us % EPOCH_CACHES;
 }
 
-/* cache/names.c drops the number when the kernel forgets the directory. */
+/* cache/entry_timeouts.c drops the number when the kernel forgets the directory. */
 static void on_sweep_due(struct timer *timer)
 {
     struct buffer *b = map_entry(timer, struct losses, directory_sweep)->buffer;

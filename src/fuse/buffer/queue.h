@@ -40,7 +40,7 @@ struct batch {
     uint64_t opened_us;
     size_t padding_bytes;   /* delegation.h */
     size_t destroyed_bytes; /* of values, which history has to keep (admission.c) */
-    struct array edits;     /* edits.h */
+    struct array edits;     /* queued_edits.h */
     bool is_closed;
     bool may_have_copy; /* it does more than remove names */
     size_t spooled_bytes;

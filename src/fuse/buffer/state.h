@@ -45,10 +45,10 @@ struct buffer {
         uint64_t disclaimed; /* no delegation up to this number may accept a change */
         uint64_t pushed_us, pause_us;
         uint32_t in_flight;
-    } lag; /* lag.c */
+    } lag; /* lagging_store.c */
 
     struct array cached_looks; /* lock_recalls.c */
-    struct array causes;       /* recall.c */
+    struct array causes;       /* recall_wait.c */
 
     struct list followers; /* admission.c: changes that wait for a horizon in other volumes */
     struct list strays;    /* and those whose inode an inherited change may make */

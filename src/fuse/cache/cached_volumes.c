@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/number.h"
 #include "base/thread.h"
-#include "fuse/cache/names.h"
+#include "fuse/cache/entry_timeouts.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/nodeid.h"
 #include "store/fleet.h"
@@ -271,7 +271,7 @@ static uint64_t walker_in(const struct request *r, const struct kernel_paths *pa
 static bool is_outdated(const struct request *r, const struct kernel_paths *paths)
 {
     struct notifier *n = &r->mount->cache.notifier;
-    const uint64_t current_us = walk_peek(&r->mount->requests.rewalks, walker_in(r, paths));
+    const uint64_t current_us = last_walk_peek(&r->mount->requests.rewalks, walker_in(r, paths));
     const uint64_t own_us = kernel_cache_volume(&n->cache, r->nodeid)->outdated_us;
     const uint64_t all_us = max_of(paths->closed_us, n->revocations.replaced_us);
     const uint64_t doubted_us = max_of(all_us, max_of(paths->diverted_us, own_us));
@@ -323,8 +323,8 @@ static void repeat_only_this(struct request *r)
     pthread_mutex_lock(&n->lock);
     const struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
     if (paths)
-        walk_note(&r->mount->requests.rewalks, walker_in(r, paths),
-                  n->applying_us ? n->applying_us : clock_mono_us());
+        last_walk_note(&r->mount->requests.rewalks, walker_in(r, paths),
+                       n->applying_us ? n->applying_us : clock_mono_us());
     pthread_mutex_unlock(&n->lock);
     r->caching.is_misled = true;
     cached_await_names(r);

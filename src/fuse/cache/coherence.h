@@ -28,10 +28,10 @@
  *
  * So the pages of such a write are invalidated later, and nothing waits for that.
  *
- * An applied change invalidates all pages of its file (changes.h), unless these rules cover it. The
- * applying thread cannot tell which command it has applied, so each covered write in the log leaves
- * a *credit*, and a change by this node uses one up. One that had timed out may use up another
- * write's. That write then finds none, or invalidates the file when it fails.
+ * An applied change invalidates all pages of its file (change_invalidation.h), unless these rules
+ * cover it. The applying thread cannot tell which command it has applied, so each covered write in
+ * the log leaves a *credit*, and a change by this node uses one up. One that had timed out may use
+ * up another write's. That write then finds none, or invalidates the file when it fails.
  *
  * Nor does Linux 6.1 write dirty pages back before a direct read, so an invalidation does that.
  *

@@ -171,7 +171,7 @@ static uint64_t repetition_of(const struct request *r)
 /* A repetition looks all names up again. No other one helps until there is a new exposure. */
 static bool has_repeated_chdir(const struct request *r)
 {
-    const uint64_t exposure = walk_peek(&r->mount->requests.doubted, repetition_of(r));
+    const uint64_t exposure = last_walk_peek(&r->mount->requests.doubted, repetition_of(r));
     return exposure && exposure == last_exposure(r->mount);
 }
 
@@ -182,9 +182,9 @@ static void repeat_chdir(struct request *r)
     if (!has_waited(r, repeat_chdir))
         return;
     exposure_of(r, true);
-    walk_note(&layer->doubted, repetition_of(r), last_exposure(r->mount));
+    last_walk_note(&layer->doubted, repetition_of(r), last_exposure(r->mount));
     request_reply(r, -ESTALE);
-    (void)walk_take(&layer->retried, caller); /* it opens nothing */
+    (void)last_walk_take(&layer->retried, caller); /* it opens nothing */
 }
 
 static void repeat_open(struct request *r)

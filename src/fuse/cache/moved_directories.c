@@ -152,8 +152,8 @@ static bool may_be_last_try(const struct request *r, uint64_t nodeid, bool was_g
 {
     struct request_layer *layer = &r->mount->requests;
     if (!r->caller)
-        return was_given || walk_peek(&layer->rewalks, request_user_walker(r, nodeid));
-    return (walk_take(&layer->moved, walker_of(r)) == nodeid && was_given) ||
+        return was_given || last_walk_peek(&layer->rewalks, request_user_walker(r, nodeid));
+    return (last_walk_take(&layer->moved, walker_of(r)) == nodeid && was_given) ||
            request_is_repeated(r);
 }
 
@@ -172,7 +172,7 @@ bool moved_directories_hold_lookup(struct request *r)
         move && (is_repeated || notify_is_cached_locked(n, move->dir)) && begin_wait(r, nodeid);
     pthread_mutex_unlock(&n->lock);
     if (move && !waits)
-        walk_note(&r->mount->requests.moved, walker_of(r), nodeid);
+        last_walk_note(&r->mount->requests.moved, walker_of(r), nodeid);
     return hold(r, waits);
 }
 
@@ -180,7 +180,7 @@ bool moved_directories_hold_getattr(struct request *r)
 {
     debug_assert_thread("loop");
     struct notifier *n = &r->mount->cache.notifier;
-    const uint64_t nodeid = walk_take(&r->mount->requests.moved, walker_of(r));
+    const uint64_t nodeid = last_walk_take(&r->mount->requests.moved, walker_of(r));
     pthread_mutex_lock(&n->lock);
     if (!r->caller || r->just_looked == nodeid_ino(r->nodeid))
         forget_move(n, r->nodeid);

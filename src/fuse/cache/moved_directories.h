@@ -10,7 +10,7 @@
  * a walk comes again first, it waits while the old name is invalidated. That gets the lock in its
  * turn and frees the entry, so nothing is left to move. A first walk does not wait, since moving
  * keeps the mounts beneath the directory. Where names are cached it does: the old one is
- * invalidated there anyway, and an open needs the repetition for itself (revocation.h).
+ * invalidated there anyway, and an open needs the repetition for itself (permission_revocation.h).
  *
  * A thread waits in its GETATTR of the new parent, where it normally holds no lock. A LOOKUP holds
  * that parent's, for which a rename may wait with the old parent's. So a wait ends once the old

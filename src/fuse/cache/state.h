@@ -5,10 +5,10 @@
 
 #include "fuse/cache/flusher.h"
 #include "fuse/cache/notify.h"
-#include "fuse/cache/sizes.h"
+#include "fuse/cache/size_refresh.h"
 
 struct request_caching {
-    bool rechecks;        /* its query tests the caller's permission (recheck.h) */
+    bool rechecks;        /* its query tests the caller's permission (permission_recheck.h) */
     uint64_t rewalked_at; /* the index since which its user has walked to it again, if known */
 
     /* cached_volumes.h */

@@ -107,8 +107,8 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
                   unsigned want);
 
 /*
- * The same where the kernel's check may have been wrong (cache/recheck.h). An unknown caller other
- * than uid 0 is refused what no membership of groups would allow.
+ * The same where the kernel's check may have been wrong (cache/permission_recheck.h). An unknown
+ * caller other than uid 0 is refused what no membership of groups would allow.
  */
 int caller_recheck(fuse_req_t req, struct store *store, const struct store_attr *attr,
                    unsigned want);

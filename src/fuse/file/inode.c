@@ -123,7 +123,7 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
         if (inode && item->attr.ino)
             note_size(inode, item->emptied ? 0 : item->attr.size_bytes);
         if (inode && item->emptied && !item->local)
-            replacements_note(m, item->ino, item->emptied);
+            txn_replacements_note(m, item->ino, item->emptied);
         if (inode && item->emptied && !is_needless(inode, item))
             inode->emptied_version = item->emptied;
         if (inode && item->emptied && item->local && !item->buffered)

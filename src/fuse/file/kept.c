@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/memory.h"
-#include "fuse/cache/names.h"
+#include "fuse/cache/entry_timeouts.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"

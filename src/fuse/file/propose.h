@@ -2,7 +2,7 @@
 /*
  * propose.h - a request's change: submit.h, on behalf of the request's caller.
  *
- * A request of the inotify relay changes nothing (inotify/answers.h).
+ * A request of the inotify relay changes nothing (inotify/replayer_answers.h).
  *
  * Thread: the loop's.
  */

@@ -10,10 +10,10 @@
 #include "base/number.h"
 #include "base/stretch.h"
 #include "fuse/file/descriptor_search.h"
-#include "fuse/file/ending.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/readers.h"
+#include "fuse/file/rewrite_ending.h"
 #include "fuse/file/stream.h"
+#include "fuse/file/waiting_readers.h"
 
 /* Time is counted in ticks, so that a daemon that was stopped or starved blames no writer. */
 enum { TICK_MS = 50, IDLE_MS = 250, GUESSED_IDLE_MS = 1000, LONGEST_MS = 2000, CHAIN_MS = 1000 };
@@ -67,8 +67,8 @@ static void end_unused_claim(struct inode *inode)
     inode->claimed = inode->marked = false;
     inode->chained_us = 0;
     inode->whole_version = inode->rewritten_version;
-    ending_begin(inode);
-    readers_wake(inode);
+    rewrite_ending_begin(inode);
+    waiting_readers_wake(inode);
 }
 
 static void pass_turn(struct inode *inode)
@@ -189,7 +189,7 @@ void rewrite_begin(struct handle *handle)
     handle->rewriter.thread = handle->opener;
     if (rewrite_is_enabled(handle->mount))
         take_turn(handle);
-    states_check(handle);
+    handle_states_check(handle);
 }
 
 bool rewrite_hold_open(struct request *r)
@@ -247,7 +247,7 @@ void rewrite_end(struct handle *handle)
         give_up_turn(handle);
     if (had_value)
         yield_next_value(handle);
-    states_check(handle);
+    handle_states_check(handle);
 }
 
 void rewrite_request_end(struct inode *inode)
@@ -415,7 +415,7 @@ static void note_claimed(struct handle *handle, int status, const struct store_r
     if (w->state == REWRITE_ENDING && !w->claiming)
         give_up_turn(handle);
     end_unused_claim(inode);
-    readers_wake(inode); /* some may have its descriptor */
+    waiting_readers_wake(inode); /* some may have its descriptor */
 }
 
 void rewrite_await_turn(struct handle *handle, struct waiter *waiter)
@@ -435,7 +435,7 @@ static void on_news(struct inbox_item *item)
     if (inode_find(m, end->attr.ino)) {
         struct inode *inode = inode_get(m, end->attr.ino);
         inode->progress++;
-        readers_note_end(inode, end);
+        waiting_readers_note_end(inode, end);
         if (end->removed || end->next_session == m->backend->session(m->backend->ctx)) {
             inode->turns++;
             waiters_resume(&inode->claims, 0);
@@ -512,7 +512,7 @@ void rewrite_emptied(struct handle *handle, bool claimed, int status,
     }
     if (claimed)
         note_claimed(handle, status, result);
-    states_check(handle);
+    handle_states_check(handle);
 }
 
 /* ---- Writing ---- */
@@ -706,7 +706,7 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
         rewrite_end(handle);
     if (!again)
         end_unused_claim(handle->inode);
-    states_check(handle);
+    handle_states_check(handle);
     return again && rewrite_is_active(w->state);
 }
 

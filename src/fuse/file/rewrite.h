@@ -4,7 +4,7 @@
  *
  * A *rewrite* is a handle without O_APPEND that was opened with O_TRUNC or O_WRONLY|O_CREAT|O_EXCL,
  * or truncated to 0 before its first write. Each of its writes is a command of its own, but readers
- * (readers.h) and other rewrites wait until it ends. Rewrites take turns at two levels:
+ * (waiting_readers.h) and other rewrites wait until it ends. Rewrites take turns at two levels:
  *
  *     this node's turn     is taken in OPEN, which waits in a queue. A later request could not: it
  *                          holds the inode's lock, which the running rewrite needs
@@ -55,7 +55,7 @@
 #define RAFTFS_FUSE_REWRITE_H
 
 #include "base/list.h"
-#include "fuse/file/states.h"
+#include "fuse/file/handle_states.h"
 #include "fuse/request/request.h"
 
 /* A handle's part. */

@@ -8,10 +8,10 @@
 
 #include "base/map.h"
 #include "fuse/file/deferred_index.h"
-#include "fuse/file/ending.h"
 #include "fuse/file/pins.h"
-#include "fuse/file/replacements.h"
+#include "fuse/file/rewrite_ending.h"
 #include "fuse/file/submit.h"
+#include "fuse/file/txn_replacements.h"
 #include "fuse/file/writeback_errors.h"
 
 /*

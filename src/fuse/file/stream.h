@@ -6,10 +6,11 @@
  * only if the rewrite ends before the close (store/apply/rewrites.h), so it is said in commands
  * that are sent anyway:
  *
- *     an end (ending.h)     has flags that say whether such a handle is open, and one was closed
- *     a later change        has COMMAND_UNCLOSED, also while the rewrite seems to last: the leader
- *                           may have ended it
- *     the close             is one more end, unless the rewrite's own is still delayed
+ *     an end           has flags that say whether such a handle is open, and one was closed
+ *                      (rewrite_ending.h)
+ *     a later change   has COMMAND_UNCLOSED, also while the rewrite seems to last: the leader may
+ *                      have ended it
+ *     the close        is one more end, unless the rewrite's own is still delayed
  *
  * Below LEVEL_CLOSE_EVENTS the debt is only noted, since the level may rise before the close.
  *

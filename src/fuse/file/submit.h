@@ -5,8 +5,8 @@
  *     feature level -> delayed ends are added -> the fence -> the log -> [the orphan] -> done
  *
  * A *change* is a command that a program has asked for. It names this node's lock lease
- * (fence/fence.h), and takes along the ends of rewrites that are delayed (ending.h). The mount's
- * own commands, such as that end or an unlock, do neither.
+ * (fence/fence.h), and takes along the ends of rewrites that are delayed (rewrite_ending.h). The
+ * mount's own commands, such as that end or an unlock, do neither.
  *
  * The store refuses a change that may have overtaken an end (store/apply/rewrites.h). It is then
  * sent again at once, which puts it behind that end. If the end is still unconfirmed after the

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/thread.h"
-#include "fuse/cache/names.h"
+#include "fuse/cache/entry_timeouts.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
 

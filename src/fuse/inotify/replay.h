@@ -2,13 +2,14 @@
 /*
  * replay.h - which system calls make the kernel raise the events of a remote change.
  *
- *     replay_change() -> replayer's system call -> kernel -> answers.c -> kernel -> inotify event
+ *     replay_change() -> replayer's system call -> kernel -> replayer_answers.c
+ *                     -> kernel -> inotify event
  *
- * The replayer (replayer.h) is started on demand, and again if it has exited. answers.c shows it
- * names as they were before the change, so that its call succeeds. That is refused where it would
- * harm a local program; the nearest events that can be raised are raised instead. A file's own
- * watches need no real name: the replayer is shown the file in the *scratch directory*, which no
- * other process sees. That is done for any file, since the last scan may have missed its watch.
+ * The replayer (replayer.h) is started on demand, and again if it has exited. replayer_answers.c
+ * shows it names as they were before the change, so that its call succeeds. That is refused where
+ * it would harm a local program; the nearest events that can be raised are raised instead. A file's
+ * own watches need no real name: the replayer is shown the file in the *scratch directory*, which
+ * no other process sees. That is done for any file, since the last scan may have missed its watch.
  *
  * A write that is part of a rewrite or of its stream (store/apply/rewrites.h) gives IN_MODIFY, and
  * the close IN_CLOSE_WRITE. Any other write gives both, because its close(2) is not replicated.

@@ -3,8 +3,8 @@
  * replayer.h - the process that replays other nodes' changes on the mount.
  *
  * The kernel raises inotify events only for system calls. So the daemon starts this program again,
- * as a child that makes the calls that it is sent, one by one. answers.c answers their requests,
- * and changes nothing.
+ * as a child that makes the calls that it is sent, one by one. replayer_answers.c answers their
+ * requests, and changes nothing.
  *
  * The child has no descriptor of the session, or the mount of a killed daemon would wait for it; it
  * exits when its socket closes, and is killed with the daemon, since the next one would take its

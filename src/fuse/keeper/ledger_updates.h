@@ -2,9 +2,9 @@
 /*
  * ledger_updates.h - keeps a mount's counters and requests current in its ledger (ledger.h).
  *
- * Open files (file/handle.h) and the kernel's cache (cache/kernel_cache.h) write their own entries.
- * Nothing here makes a system call of its own. Without -o linger there is no ledger, and nothing is
- * recorded.
+ * Open files (file/handle.h) and the kernel's cache (cache/kernel_cache_record.h) write their own
+ * entries. Nothing here makes a system call of its own. Without -o linger there is no ledger, and
+ * nothing is recorded.
  *
  * Thread: the loop's, while the mount is served; before and after that, the main one.
  */

@@ -7,7 +7,7 @@
 #include "base/memory.h"
 #include "fuse/file/submit.h"
 #include "fuse/lock/lock_waiters.h"
-#include "fuse/lock/node_locks.h"
+#include "fuse/lock/node_only_locks.h"
 #include "store/locks/local_locks.h"
 
 struct delivery {
@@ -71,7 +71,7 @@ static void on_delivered(void *ctx, int status, const struct store_result *resul
     d->failed = !result;
     d->status = status;
     if (result && status == 0 && d->command.op == COMMAND_LOCK)
-        node_locks_note_replicated(m, &d->command, result->offset);
+        node_only_locks_note_replicated(m, &d->command, result->offset);
     if (result && (d->command.mode & COMMAND_LOCK_WAITS))
         lock_waiters_note_sibling(m, &d->command);
     if (result || is_needless(d))

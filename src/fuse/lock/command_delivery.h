@@ -3,9 +3,10 @@
  * command_delivery.h - sends the lock commands that must not fail, until they land.
  *
  * A *delivery* is an UNLOCK, a CANCEL_WAIT, an END_LEASE, or a LOCK for a row of this node's table
- * (node_locks.h). It is retried every second until it is applied, or has become needless. Until
- * then its owner gets no new lock on that file, because the old UNLOCK could release it. The end of
- * the lock lease replaces no UNLOCK: a LOCK that has timed out can land afterwards, in a new lease.
+ * (node_only_locks.h). It is retried every second until it is applied, or has become needless.
+ * Until then its owner gets no new lock on that file, because the old UNLOCK could release it. The
+ * end of the lock lease replaces no UNLOCK: a LOCK that has timed out can land afterwards, in a new
+ * lease.
  *
  * Each try of an UNLOCK first waits for its holders' changes (release_wait.h).
  *

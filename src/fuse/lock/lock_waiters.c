@@ -4,7 +4,7 @@
 #include "base/memory.h"
 #include "formats/level.h"
 #include "fuse/lock/lock_owner.h"
-#include "fuse/lock/node_locks.h"
+#include "fuse/lock/node_only_locks.h"
 
 enum { STALLED_S = 5 };
 
@@ -228,5 +228,5 @@ static void on_second(struct timer *timer)
 
 bool lock_waiters_are_queued(const struct mount *m, uint64_t ino)
 {
-    return !node_locks_are_used(m, ino) && store_level(m->store) >= LEVEL_LOCK_QUEUES;
+    return !node_only_locks_are_used(m, ino) && store_level(m->store) >= LEVEL_LOCK_QUEUES;
 }

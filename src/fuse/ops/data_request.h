@@ -10,7 +10,7 @@
 #include "fuse/cache/coherence.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/readers.h"
+#include "fuse/file/waiting_readers.h"
 #include "fuse/request/request.h"
 
 struct read_state {

@@ -53,7 +53,7 @@ struct handle *new_handle_hand_over(struct request *r, const struct store_attr *
     r->cleanup = NULL;
     r->fi.fh = handle->id.key;
     r->fi.direct_io = !needs_page_cache(r, attr->size_bytes);
-    sizes_note_open(r, attr);
+    size_refresh_note_open(r, attr);
     if (!r->fi.direct_io)
         inode_note_paged(handle->inode);
     if (r->fi.flags & O_TRUNC)

@@ -52,7 +52,7 @@ void op_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
 void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes, off_t offset,
               struct fuse_file_info *fi);
 
-/* ops_range.c */
+/* ops_holes.c */
 void op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off_t bytes,
                   struct fuse_file_info *fi);
 void op_lseek(fuse_req_t req, fuse_ino_t nodeid, off_t offset, int whence,
@@ -71,7 +71,7 @@ void op_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int 
 /* ops_getlk.c */
 void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock);
 
-/* ops_change.c */
+/* ops_names.c */
 void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device);
 void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode);
 void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name);

@@ -14,7 +14,7 @@
 #include "fuse/buffer/buffer.h"
 #include "fuse/cache/flusher.h"
 #include "fuse/cache/mappings.h"
-#include "fuse/cache/recheck.h"
+#include "fuse/cache/permission_recheck.h"
 #include "fuse/fence/passed_descriptors.h"
 #include "fuse/fence/resend_rules.h"
 #include "fuse/file/deferred.h"

@@ -14,7 +14,7 @@
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
-#include "fuse/file/entry.h"
+#include "fuse/file/entry_replies.h"
 #include "fuse/file/propose.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/new_handle.h"

@@ -9,16 +9,16 @@
 #include <fcntl.h>
 
 #include "fuse/cache/cached_volumes.h"
+#include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/late_names.h"
 #include "fuse/cache/moved_directories.h"
-#include "fuse/cache/names.h"
-#include "fuse/cache/recheck.h"
+#include "fuse/cache/permission_recheck.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
-#include "fuse/inotify/answers.h"
+#include "fuse/inotify/replayer_answers.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/fallback.h"
@@ -101,7 +101,7 @@ static int reply_attributes(struct request *r)
     if (hidden && descriptor_search_found_caller(r))
         r->result.attr.size_bytes = 0;
     else if (hidden)
-        sizes_note_hidden(inode, r->result.attr.size_bytes);
+        size_refresh_note_hidden(inode, r->result.attr.size_bytes);
     request_reply_attr(r, getattr_of(r)->timeout_s, writer_block_bytes(inode, &r->result.attr));
     return FLOW_ENDED;
 }
@@ -137,7 +137,7 @@ static int check_names(struct request *r)
     r->ino = inode_resolve(r->mount, r->nodeid);
     if (r->nodeid == STORE_ROOT_INO && nodeid_is_own(r->just_looked))
         revocation_begin_getattr(r); /* O_CREAT checks the directory between two LOOKUPs */
-    if (r->nodeid == STORE_ROOT_INO || nodeid_is_local(r->nodeid) || sizes_is_own(r))
+    if (r->nodeid == STORE_ROOT_INO || nodeid_is_local(r->nodeid) || size_refresh_is_own(r))
         return GETATTR_QUERY;
     if (revocation_refuses(r))
         return flow_reply(r, -EACCES);
@@ -176,11 +176,12 @@ static int settle_size(struct request *r)
     cached_note_volume(r);
     const double timeout_s = notify_attr_timeout(r);
     const bool may_be_cached = recheck_note_getattr(r->mount, r->nodeid, &r->result.attr);
-    const bool lasts = !answers_widen_mode(r) && revocation_check_getattr(r) && may_be_cached;
+    const bool lasts =
+        !replayer_answers_widen_mode(r) && revocation_check_getattr(r) && may_be_cached;
     getattr_of(r)->timeout_s = lasts ? timeout_s : 0;
     if (may_be_cached)
-        sizes_keep_pages(r);
-    sizes_settle(r);
+        size_refresh_keep_pages(r);
+    size_refresh_settle(r);
     return FLOW_WAITS;
 }
 

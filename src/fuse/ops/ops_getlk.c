@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fuse/lock/command_delivery.h"
-#include "fuse/lock/node_locks.h"
+#include "fuse/lock/node_only_locks.h"
 #include "fuse/lock/wal_locks.h"
 #include "fuse/ops/lock_call.h"
 #include "fuse/ops/ops.h"
@@ -86,7 +86,7 @@ static int find_lock(struct lock_request *l)
     int status;
     l->lock.ino = r->handle->inode->link.key;
     l->lock.session = backend->session(backend->ctx);
-    if (node_locks_find(l, &status, &found_here))
+    if (node_only_locks_find(l, &status, &found_here))
         return show(l, status == 0 ? &found_here : NULL);
     if (r->barrier.skipped_backlog && backend->is_client)
         return show(l, NULL);

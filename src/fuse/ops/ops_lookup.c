@@ -14,13 +14,13 @@
 
 #include "base/thread.h"
 #include "fuse/cache/cached_volumes.h"
+#include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/moved_directories.h"
-#include "fuse/cache/names.h"
-#include "fuse/cache/recheck.h"
+#include "fuse/cache/permission_recheck.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/file/deferred.h"
-#include "fuse/file/entry.h"
-#include "fuse/inotify/answers.h"
+#include "fuse/file/entry_replies.h"
+#include "fuse/inotify/replayer_answers.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/fallback.h"
@@ -75,12 +75,12 @@ static int lookup_query(const struct request *r, struct query_result *result)
 
 /*
  * The kernel opens a handle's parent to find the name in it. No path has led there that could be
- * walked again, so that OPENDIR counts as repeated already (cache/revocation.h).
+ * walked again, so that OPENDIR counts as repeated already (cache/permission_revocation.h).
  */
 static void note_parent(struct request *r)
 {
     if (strcmp(r->name, "..") == 0 && r->result.attr.ino != STORE_ROOT_INO)
-        walk_note(&r->mount->requests.retried, request_walker(r), r->result.attr.ino);
+        last_walk_note(&r->mount->requests.retried, request_walker(r), r->result.attr.ino);
 }
 
 static void note_answer(struct request *r)
@@ -112,7 +112,7 @@ static int run_lookup(struct request *r, int step)
 {
     switch ((enum lookup_step)step) {
     case LOOKUP_REPLAY:
-        answers_lookup(r);
+        replayer_answers_lookup(r);
         return FLOW_WAITS;
     case LOOKUP_DEFERRED_NAME:
         flow_retry_at(r, LOOKUP_DEFERRED_NAME);
@@ -191,7 +191,7 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         lookup_snapshot(req, name);
         return;
     }
-    if (answers_scratch(req, parent, name))
+    if (replayer_answers_scratch(req, parent, name))
         return;
     struct fuse_entry_param entry;
     int special = special_lookup(fuse_req_userdata(req), parent, name, &entry);

@@ -3,7 +3,7 @@
  * ops_read.c - READ, COPY_FILE_RANGE, which begins as one, and POLL.
  *
  * READ needs no barrier: what may be seen was settled by OPEN. A direct one at offset 0 waits for a
- * whole value (file/readers.h), and makes that the handle's view (file/pins.h).
+ * whole value (file/waiting_readers.h), and makes that the handle's view (file/pins.h).
  */
 #include <errno.h>
 #include <linux/fuse.h>
@@ -18,7 +18,7 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/data_request.h"
 #include "fuse/ops/ops.h"
-#include "fuse/request/share.h"
+#include "fuse/request/fair_share.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
 #include "fuse/special/special_pages.h"
@@ -105,7 +105,7 @@ static void note_page_read(struct request *r)
 
 static void leave_readers(struct request *r)
 {
-    readers_leave(r, &state_of(r)->reader);
+    waiting_readers_leave(r, &state_of(r)->reader);
 }
 
 /* No gate holds it any more. */
@@ -116,7 +116,7 @@ static void begin_read(struct request *r)
         note_page_read(r);
     } else if (begins_value(r)) {
         r->cleanup = leave_readers;
-        readers_enter(r, &state_of(r)->reader);
+        waiting_readers_enter(r, &state_of(r)->reader);
     }
 }
 
@@ -157,7 +157,7 @@ static int await_value(struct request *r)
 {
     if (r->buffering.uses_queue) /* which shows no part of another descriptor's value */
         return READ_VALUE;
-    switch (readers_hold_value(r, &state_of(r)->reader)) {
+    switch (waiting_readers_hold_value(r, &state_of(r)->reader)) {
     case READER_WAITS:
         return FLOW_WAITS;
     case READER_ASK_AGAIN:
@@ -252,11 +252,11 @@ static int run_read(struct request *r, int step)
 {
     switch ((enum read_step)step) {
     case READ_ADMISSION:
-        share_admit(r, ALLOWANCE_TRANSFERS, flow_resume);
+        fair_share_admit(r, ALLOWANCE_TRANSFERS, flow_resume);
         return FLOW_WAITS;
     case READ_SIZE:
         flow_retry_at(r, READ_SIZE);
-        return flow_wait_if(sizes_hold_read(r));
+        return flow_wait_if(size_refresh_hold_read(r));
     case READ_STORES:
         coherence_write_back(r, data_request_extent(r));
         return FLOW_WAITS;

@@ -9,7 +9,7 @@
 #include <fcntl.h>
 
 #include "base/thread.h"
-#include "fuse/cache/recheck.h"
+#include "fuse/cache/permission_recheck.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/failed_write.h"

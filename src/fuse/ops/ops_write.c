@@ -17,7 +17,7 @@
 #include "fuse/file/writeback_errors.h"
 #include "fuse/ops/data_request.h"
 #include "fuse/ops/ops.h"
-#include "fuse/request/share.h"
+#include "fuse/request/fair_share.h"
 #include "fuse/special/special.h"
 
 enum write_step {
@@ -179,7 +179,7 @@ static void end_extent(struct request *r, int status, const struct store_result 
     op->io = coherence_end(op->io, status == 0 ? extent_written(r, result) : (struct extent){0});
     if (status == 0 && op->flags & COMMAND_APPEND && !op->sent.emptied &&
         extent_written(r, result).start != r->offset)
-        sizes_note_moved_append(r);
+        size_refresh_note_moved_append(r);
 }
 
 static int take_result(struct request *r, int status, const struct store_result *result)
@@ -224,7 +224,7 @@ static int run_write(struct request *r, int step)
         if (r->fi.writepage)
             flusher_admit(r);
         else if (r->fi.lock_owner)
-            share_admit(r, ALLOWANCE_TRANSFERS, flow_resume);
+            fair_share_admit(r, ALLOWANCE_TRANSFERS, flow_resume);
         else
             return FLOW_NEXT; /* through the page cache, which blocks */
         return FLOW_WAITS;

@@ -44,7 +44,7 @@ struct op_stats {
     _Atomic(uint64_t) inotify_replays;
     _Atomic(uint64_t) inotify_names_read;
 
-    uint64_t kernel_inodes;    /* that the kernel has cached (cache/kernel_cache.h) */
+    uint64_t kernel_inodes;    /* that the kernel has cached (cache/kernel_cache_record.h) */
     uint64_t fenced_processes; /* that stay fenced (fence/fenced_processes.h) */
     uint64_t fallback_reads;   /* requests that were answered without a quorum (fallback.h) */
     uint64_t rewrite_timeouts; /* rewrites that this mount has ended by time (file/rewrite.h) */

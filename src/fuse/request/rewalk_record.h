@@ -3,7 +3,8 @@
  * rewalk_record.h - keeps the threads that are repeating a path walk in the ledger.
  *
  * The kernel repeats a call after ESTALE only once, and after a takeover an open may have to walk
- * again (cache/revocation.h). So the next daemon must know who has had that ESTALE already.
+ * again (cache/permission_revocation.h). So the next daemon must know who has had that ESTALE
+ * already.
  *
  * A record exempts an open from the check of its path, so it must not count outside its walk. It is
  * written before a reply that may never be sent, and so names the requests at both ends:

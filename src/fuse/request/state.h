@@ -3,12 +3,12 @@
 #ifndef RAFTFS_FUSE_REQUEST_STATE_H
 #define RAFTFS_FUSE_REQUEST_STATE_H
 
-#include "fuse/request/allowance.h"
+#include "fuse/request/last_walk.h"
 #include "fuse/request/op_stats.h"
 #include "fuse/request/pacing.h"
 #include "fuse/request/query_lanes.h"
 #include "fuse/request/reply_threads.h"
-#include "fuse/request/walk.h"
+#include "fuse/request/user_allowance.h"
 #include "fuse/request/watchdog.h"
 #include "store/types.h"
 
@@ -27,13 +27,13 @@ struct request_layer {
     struct allowances allowances;
     struct pacing pacing;
     struct query_lanes query_lanes;
-    struct map senders;          /* share.c's */
+    struct map senders;          /* fair_share.c's */
     char *spare_out;             /* of the last large read (request_alloc_content()); NULL: none */
     struct store_attr root_attr; /* as GETATTR has read them last; ino 0: never */
     struct request_activity activity[MOUNT_ACTIVITY_SLOTS]; /* by thread id */
     uint64_t unconfirmed_us; /* when the last barrier with need_quorum timed out; 0: it did not */
 
-    /* cache/revocation.h: by thread, the nodeid that */
+    /* cache/permission_revocation.h: by thread, the nodeid that */
     struct walk looked;     /* it was told of last */
     struct walk retried;    /* was stale, so that it walks the path again */
     struct walk refused;    /* it has found in a root that it may not search */
@@ -59,15 +59,15 @@ static inline void request_layer_init(struct request_layer *layer, uv_loop_t *lo
 
 static inline void request_layer_clear_walks(struct request_layer *layer)
 {
-    walk_clear(&layer->looked);
-    walk_clear(&layer->retried);
-    walk_clear(&layer->refused);
-    walk_clear(&layer->retried_at);
-    walk_clear(&layer->rewalks);
-    walk_clear(&layer->found);
-    walk_clear(&layer->doubted);
-    walk_clear(&layer->moved);
-    walk_clear(&layer->probed);
+    last_walk_clear(&layer->looked);
+    last_walk_clear(&layer->retried);
+    last_walk_clear(&layer->refused);
+    last_walk_clear(&layer->retried_at);
+    last_walk_clear(&layer->rewalks);
+    last_walk_clear(&layer->found);
+    last_walk_clear(&layer->doubted);
+    last_walk_clear(&layer->moved);
+    last_walk_clear(&layer->probed);
 }
 
 #endif

@@ -12,8 +12,8 @@
 #include "fuse/caller/credentials.h"
 #include "fuse/file/handle.h"
 #include "fuse/mount_state.h"
+#include "fuse/request/fair_share.h"
 #include "fuse/request/request.h"
-#include "fuse/request/share.h"
 #include "fuse/special/special_internal.h"
 #include "store/apply/permit.h"
 
@@ -339,7 +339,8 @@ void event_file_read(fuse_req_t req, uint64_t nodeid, size_t bytes, const struct
     r->handle = handle_of(req, fi);
     r->fi = *fi;
     r->bytes = bytes;
-    share_admit(r, fi->flags & O_NONBLOCK ? ALLOWANCE_TRANSFERS : ALLOWANCE_WAITS, read_events);
+    fair_share_admit(r, fi->flags & O_NONBLOCK ? ALLOWANCE_TRANSFERS : ALLOWANCE_WAITS,
+                     read_events);
 }
 
 bool event_file_is_ready(const struct mount *m, struct event_reader *reader)

@@ -10,7 +10,7 @@
 #include "base/escape.h"
 #include "base/thread.h"
 #include "fuse/file/handle.h"
-#include "fuse/request/share.h"
+#include "fuse/request/fair_share.h"
 #include "fuse/special/special.h"
 #include "fuse/special/txn_commit.h"
 
@@ -47,7 +47,7 @@ struct txn_file *txn_file_open(struct mount *m, uid_t uid, gid_t gid)
     struct txn_file *file = memory_zalloc(sizeof(*file));
     file->uid = uid;
     file->gid = gid;
-    allowance_open(&file->allowance, &m->requests.allowances, uid, ALLOWANCE_TEXTS);
+    user_allowance_open(&file->allowance, &m->requests.allowances, uid, ALLOWANCE_TEXTS);
     return file;
 }
 
@@ -57,7 +57,7 @@ void txn_file_close(struct txn_file *file)
         return;
     txn_text_free(&file->text);
     array_free(&file->output);
-    allowance_close(&file->allowance);
+    user_allowance_close(&file->allowance);
     memory_free(file);
 }
 
@@ -77,7 +77,7 @@ static void update_charge(struct txn_file *file)
 {
     if (file->output.bytes && file->commit == COMMIT_NONE)
         txn_text_free(&file->text);
-    allowance_charge(&file->allowance, held_bytes(file));
+    user_allowance_charge(&file->allowance, held_bytes(file));
 }
 
 /* ---- The outcome ---- */
@@ -134,7 +134,8 @@ static void succeed(struct request *r, const struct store_result *result)
 {
     struct txn_file *file = file_of(r);
     char head[HEAD_BYTES];
-    bool covered = !result->output || allowance_covers(&file->allowance, result->output->bytes);
+    bool covered =
+        !result->output || user_allowance_covers(&file->allowance, result->output->bytes);
     if (!covered && !txn_text_changes(&file->text)) {
         fail(r, -ENOBUFS, 0, over_allowance);
         return;
@@ -184,7 +185,7 @@ static void take_text(struct request *r)
     file->text.parse_us += clock_mono_us() - begun_us;
     bool commits = file->text.committed && !was_committed;
     /* The last few bytes must not fail a text that was accepted. */
-    bool covered = was_committed || allowance_covers(&file->allowance, held_bytes(file)) ||
+    bool covered = was_committed || user_allowance_covers(&file->allowance, held_bytes(file)) ||
                    (commits && r->bytes <= ALLOWANCE_SMALL_BYTES);
     update_charge(file);
     if (error)
@@ -225,7 +226,7 @@ void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct
     if (r->opcode == FUSE_IOCTL) /* which always blocks */
         write_start(r);
     else
-        share_admit(r, ALLOWANCE_TRANSFERS, write_start);
+        fair_share_admit(r, ALLOWANCE_TRANSFERS, write_start);
 }
 
 void txn_file_ioctl(fuse_req_t req, fuse_ino_t nodeid, unsigned command, void *argument,
@@ -314,7 +315,7 @@ void txn_file_restore_all(struct mount *m, const struct handover *h)
         array_append(&file->output, line + record.line_bytes, record.output_bytes);
         if (record.committed && record.output_bytes == 0)
             file->commit = COMMIT_HANDED_OVER;
-        allowance_open(&file->allowance, &m->requests.allowances, file->uid, ALLOWANCE_TEXTS);
+        user_allowance_open(&file->allowance, &m->requests.allowances, file->uid, ALLOWANCE_TEXTS);
         update_charge(file);
         handle_find(m, record.handle)->txn = file;
     }

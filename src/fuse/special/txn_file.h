@@ -11,8 +11,8 @@
  * An error is final, and each later write returns it. Unless root has opened the file, every writer
  * must have the opener's ids, or a set-user-ID program could be made to print a transaction.
  *
- * Text and results count against the opener's allowance (allowance.h). Results beyond it fail a
- * transaction that only reads; one that has changed something succeeds, and its READs fail.
+ * Text and results count against the opener's allowance (user_allowance.h). Results beyond it fail
+ * a transaction that only reads; one that has changed something succeeds, and its READs fail.
  *
  * Reads have a cursor of their own, since the writes have advanced the file offset. The offset
  * matters only if it has moved back into the previous read, as after bash's `read`.

@@ -9,7 +9,7 @@
  * So it *disclaims* an index in its reports (raft/net/details.h): it has no buffered change under
  * any delegation up to that number, and will never accept one. The leader revokes those as soon as
  * they are recalled (revoking.h). The index is committed, so a later TAKE gets a higher number, and
- * a report stays true however late it arrives. fuse/buffer/lag.c has the mount's part.
+ * a report stays true however late it arrives. fuse/buffer/lagging_store.c has the mount's part.
  *
  * Thread: the loop's.
  */

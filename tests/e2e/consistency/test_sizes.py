@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The kernel has a file's size once a lock call or a stat has returned (src/fuse/cache/sizes.h)."""
+"""The kernel has a file's size once a lock call or a stat has returned (src/fuse/cache/size_refresh.h)."""
 import concurrent.futures
 import contextlib
 import fcntl

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""No user can exhaust the daemon's memory or the kernel's queue (src/fuse/request/allowance.h)."""
+"""No user can exhaust the daemon's memory or the kernel's queue (src/fuse/request/user_allowance.h)."""
 import contextlib
 import errno
 import fcntl

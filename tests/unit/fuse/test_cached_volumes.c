@@ -12,7 +12,7 @@
 
 #include "base/memory.h"
 #include "fuse/cache/cached_volumes.h"
-#include "fuse/cache/names.h"
+#include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/mount_state.h"
 
@@ -243,11 +243,11 @@ static void names_to_drop_do_not_outgrow_the_kernels_cache(void **state)
 static bool counts_as_repeated(const char *steps)
 {
     struct walk *looked = &m->requests.looked;
-    walk_note(&m->requests.retried, 1, inner);
+    last_walk_note(&m->requests.retried, 1, inner);
     for (const char *step = steps;; step++) {
         struct request r = arrive(*step == 'g' ? FUSE_GETATTR : FUSE_LOOKUP, dir);
         snprintf(r.name, sizeof(r.name), "file");
-        r.just_looked = walk_take(looked, r.caller);
+        r.just_looked = last_walk_take(looked, r.caller);
         if (*step == '-') {
             revocation_found_nothing(&r);
         } else if (*step == 'g') {

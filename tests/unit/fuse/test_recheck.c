@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/memory.h"
-#include "fuse/cache/recheck.h"
+#include "fuse/cache/permission_recheck.h"
 #include "fuse/mount_state.h"
 #include "fuse/request/request.h"
 #include "store/apply/permit.h"

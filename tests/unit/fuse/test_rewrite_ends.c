@@ -4,9 +4,9 @@
 
 #include "base/clock.h"
 #include "formats/level.h"
-#include "fuse/file/ending.h"
 #include "fuse/file/inode.h"
 #include "fuse/file/rewrite.h"
+#include "fuse/file/rewrite_ending.h"
 #include "fuse/file/submit.h"
 #include "rewrite_fixture.h"
 
@@ -201,7 +201,7 @@ static void begin_ends(struct mount *m)
     m->counters.claim++;
     for (uint32_t i = 0; i < burst.ends; i++) {
         struct inode *inode = inode_get(m, 1000 + i);
-        ending_begin(inode);
+        rewrite_ending_begin(inode);
         inode_put(inode);
     }
 }
@@ -214,9 +214,9 @@ static void linger_in_a_burst(struct solo *s)
     begin_ends(m);
     uint64_t last_us = clock_mono_us();
     m->files.changing += burst.in_flight;
-    ending_send_overdue(m, first_us + burst.limit_us - 1);
+    rewrite_ending_send_overdue(m, first_us + burst.limit_us - 1);
     burst.before = m->files.endings.count;
-    ending_send_overdue(m, last_us + burst.limit_us);
+    rewrite_ending_send_overdue(m, last_us + burst.limit_us);
     burst.after = m->files.endings.count;
     m->files.changing -= burst.in_flight;
 }
@@ -241,7 +241,7 @@ static void change_after_a_burst(struct solo *s)
 {
     struct command change = {0};
     begin_ends(s->fs);
-    ending_note_carrier(ending_piggyback(s->fs, &change), 0);
+    rewrite_ending_note_carrier(rewrite_ending_piggyback(s->fs, &change), 0);
     burst.carried = command_end_count(&change);
     burst.after = s->fs->files.endings.count;
 }

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * lagging_store.c - a writer whose own store fails or lags gives its volumes up.
+ *
+ * Such a writer sees neither a recall nor what has landed, and the leader still hears it. So it
+ * accepts no more changes, and *pushes* each queue: it sends all batches at once, a RECALL, and a
+ * REVOKE that names the last change. Unlike a RETURN, that ends the delegation only if the whole
+ * queue has landed, and leaves the row. So a push loses nothing, whichever of its commands fail.
+ *
+ * The results are ignored. The queue stays until the store shows it (delegation.h), and is pushed
+ * again after pauses that double. A push does not use the reserve of full disks.
+ *
+ * The store may not even show a delegation, or this daemon may have no session yet. So the node
+ * also disclaims those without a queue (node/requests/disclaiming.h).
+ */
+#include "base/clock.h"
+#include "base/debug_assert.h"
+#include "base/number.h"
+#include "base/report.h"
+#include "base/thread.h"
+#include "fuse/buffer/delegation.h"
+
+enum { LEAST_PAUSE_US = 2 * 1000 * 1000, MOST_PAUSE_US = 64 * 1000 * 1000 };
+
+struct pushed {
+    struct backend_change change;
+    struct buffer *buffer;
+};
+
+static void on_pushed(struct backend_change *change, int status, const struct store_result *result)
+{
+    (void)status;
+    (void)result;
+    struct pushed *f = map_entry(change, struct pushed, change);
+    struct buffer *b = f->buffer;
+    memory_free(f);
+    count_down(b->lag.in_flight);
+    mount_ran(b->mount);
+}
+
+static void send_blindly(struct buffer *b, struct buf *command)
+{
+    struct pushed *f = memory_alloc(sizeof(*f));
+    *f = (struct pushed){{.command = command, .ignores_outage = true, .done = on_pushed}, b};
+    b->lag.in_flight++;
+    b->mount->running++;
+    b->mount->backend->change(b->mount->backend->ctx, &f->change);
+}
+
+static void push(struct delegation *d)
+{
+    struct command end = {.op = COMMAND_DELEGATE,
+                          .mode = COMMAND_DELEGATE_RECALL,
+                          .uid = d->volume,
+                          .ticket = d->number,
+                          .offset = d->queue.accepted};
+    if (d->buffer->lag.pause_us == 0)
+        report_warn("this node's store lags, so it sends its buffered changes of the volume with "
+                    "id=%u in .raft/volumes at once, and gives up the delegation",
+                    (unsigned)d->volume);
+    list_for_each_entry (struct batch, batch, &d->queue.batches, link)
+        send_blindly(d->buffer, batch_encode(batch, d->volume, d->number, 0));
+    send_blindly(d->buffer, command_encode(&end));
+    end.mode = COMMAND_DELEGATE_REVOKE;
+    send_blindly(d->buffer, command_encode(&end));
+}
+
+/* A stop has to wait for each push, so it repeats none. */
+static bool is_push_due(const struct buffer *b, uint64_t now_us)
+{
+    const struct mount *m = b->mount;
+    const bool is_stopping = m->leaving || m->intake.is_stopping;
+    return !b->lag.in_flight && now_us >= b->lag.pushed_us + b->lag.pause_us &&
+           (!is_stopping || b->lag.pause_us == 0) && b->hold != BUFFER_HOLDS_ALL &&
+           m->backend->session(m->backend->ctx);
+}
+
+uint64_t mount_note_lag(struct mount *m, uint64_t committed, bool has_begun)
+{
+    debug_assert_thread("loop");
+    struct buffer *b = m->buffer;
+    const uint64_t now_us = clock_mono_us();
+    if (!b->is_open || b->unsent.bytes) /* the ledger may have a queue */
+        return 0;
+    if (has_begun)
+        b->lag.pause_us = 0;
+    const bool is_due = is_push_due(b, now_us);
+    uint64_t disclaimed = committed;
+    list_for_each_entry (struct delegation, d, &b->busy, in_use) {
+        delegation_yield(d);
+        if (d->queue.count == 0)
+            continue;
+        disclaimed = min_of(disclaimed, d->number - 1);
+        if (is_due && d->state == DELEGATION_DRAINING)
+            push(d);
+    }
+    if (is_due && b->queued_bytes) {
+        b->lag.pushed_us = now_us;
+        b->lag.pause_us = min_of(max_of(2 * b->lag.pause_us, LEAST_PAUSE_US), MOST_PAUSE_US);
+    }
+    raise_to(&b->lag.disclaimed, disclaimed);
+    return disclaimed;
+}

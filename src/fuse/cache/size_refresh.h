@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * size_refresh.h - makes the kernel's size of an open file right before a lock call or a GETATTR
+ * returns.
+ *
+ * SEEK_END, page faults and sendfile(2) use the size in the kernel's inode, not the answer to their
+ * GETATTR. The kernel discards that answer if the inode was touched while it was on its way: by an
+ * older answer that a slow thread has only now taken in, by one of our invalidations, or on some
+ * kernels by the end of an AIO read. Nothing tells the daemon.
+ *
+ * The kernel follows the resizing that it requests itself, unless that is deferred or times out.
+ * Any other leaves an open file *unsettled*, and the next lock call or GETATTR waits until its size
+ * is *settled*:
+ *
+ *     growth     FUSE_NOTIFY_STORE raises the size, and discards the answers on their way. Cached
+ *                pages are dropped first: the last one has zeros beyond the old end.
+ *     shrinking  No notification lowers the size; only an answer does. So the daemon opens the
+ *                file through a descriptor of the caller, and calls statx(2) until the kernel shows
+ *                the new size. Direct reads wait meanwhile. That also serves a file with a new mode
+ *                or owner, whose answer a STORE must not discard.
+ *
+ * If /proc shows no such descriptor, a shrunk file is left to the caller's own answer. A caller can
+ * make that search as slow as it likes, so no request waits for another's. A file that only
+ * may have shrunk, as any may after a restart, may also have grown, so the next OPEN raises it.
+ *
+ * A file that is not open needs none of this. Of the answers that predate a change the kernel takes
+ * at most one, so of the two that open(2) and the next call get, it takes one too. But in
+ * a cached volume open(2) may ask nothing, so there its OPEN raises the size after a recent change.
+ *
+ * Both ways may wait for the locks of pages, but for none of an inode or a directory. So they have
+ * a thread of their own (notify.h), and a request that holds such a lock may wait for it.
+ *
+ * Thread: the loop's, unless stated.
+ */
+#ifndef RAFTFS_FUSE_CACHE_SIZE_REFRESH_H
+#define RAFTFS_FUSE_CACHE_SIZE_REFRESH_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/list.h"
+#include "fuse/request/last_walk.h"
+#include "store/types.h"
+
+struct inode;
+struct mount;
+struct request;
+
+/* A mount's. */
+struct sizes {
+    uint32_t settlings;   /* in progress; they need requests to be read */
+    _Atomic(pid_t) asker; /* the thread that calls statx(2) */
+    struct walk told;     /* by thread: the size of the last regular file that it was told, + 1 */
+};
+
+/* An inode's, under mount->files.open_lock. */
+struct kernel_size {
+    struct store_attr attr;   /* the latest; ino 0: unknown */
+    uint64_t most_bytes;      /* that the kernel may have */
+    bool is_unsettled;        /* for requests that show a later version than these: */
+    uint64_t settled_version; /* with a handle */
+    uint64_t tried_version;   /* without one, whose caller may have no descriptor */
+    uint64_t left_version;    /* whose size was left to an answer, which may be discarded; or 0 */
+    uint64_t shown_version;   /* in the last GETATTR that the kernel was free to take; or 0 */
+    uint64_t shown_bytes;     /* in the last GETATTR */
+    pid_t writer;             /* the thread of the last change; only the loop uses it */
+    uint64_t other_version;   /* of the last change that was no covered write (coherence.h) */
+    bool has_other_access;    /* the kernel may have an older mode or owner */
+    bool has_lost_change;     /* one has timed out, so the kernel may miss this node's changes */
+    struct list settlings;    /* only the loop changes the list */
+};
+
+/* A batch is about to be visible. The applying thread. */
+void size_refresh_note_changes(struct mount *m, const struct store_change *items, uint32_t count);
+
+/* The tree was replaced, or a restart in place has lost the record. Any thread. */
+void size_refresh_unsettle_all(struct mount *m);
+
+/* An OPEN or CREATE is about to be answered. */
+void size_refresh_note_open(const struct request *r, const struct store_attr *attr);
+
+/* The kernel is told the size before a deferred truncation, and no write will lower it again. */
+void size_refresh_note_hidden(struct inode *inode, uint64_t bytes);
+
+/* The kernel is given this size with a name, which may do the same. */
+void size_refresh_note_entry(struct mount *m, uint64_t nodeid, uint64_t bytes);
+
+/* An append has landed elsewhere than at the kernel's size, to which the kernel still adds it. */
+void size_refresh_note_moved_append(const struct request *r);
+
+/* A change of r->handle's file has an unknown outcome. */
+void size_refresh_note_lost_change(const struct request *r);
+
+/* Whether it is the daemon's own GETATTR, which needs no barrier and must not wait to be settled.
+ */
+bool size_refresh_is_own(const struct request *r);
+
+/*
+ * The flow resumes once the kernel has the size in r->result.attr, or a later one. The request is a
+ * GETATTR or has got a lock; it cannot fail meanwhile.
+ */
+void size_refresh_settle(struct request *r);
+
+/* The same for an OPEN, after cached attributes or a GETATTR that was not settled. */
+void size_refresh_settle_open(struct request *r);
+
+/*
+ * Before the answer to a GETATTR whose permissions the kernel has. A new mtime makes it drop all
+ * pages (fuse_change_attributes), although none is stale after its own writes. So it is then made
+ * to discard the answer, which stat(2) still returns (fuse_do_getattr). Turning AUTO_INVAL_DATA off
+ * instead would leave stale pages after a stat that shows another node's change, or in .raft/local.
+ */
+void size_refresh_keep_pages(const struct request *r);
+
+/* A gate, before a direct read. */
+bool size_refresh_hold_read(struct request *r);
+
+#endif

@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/waiting_readers.h"
+
+#include <errno.h>
+#include <linux/fuse.h>
+
+#include "base/clock.h"
+#include "base/stretch.h"
+#include "fuse/file/descriptor_search.h"
+#include "fuse/file/handle.h"
+
+enum { POLL_US = 250 * 1000, LONGEST_LOCAL_WAIT_US = 3000 * 1000, LARGE_ENDS = 3 };
+
+static bool may_wait(const struct request *r)
+{
+    return !nodeid_is_local(r->nodeid) && !r->replays;
+}
+
+void waiting_readers_enter(struct request *r, struct reader *reader)
+{
+    if (reader->counted || !may_wait(r))
+        return;
+    reader->counted = true;
+    reader->tree_replacements = r->mount->files.tree_replacements;
+    r->handle->inode->reader_count++;
+}
+
+void waiting_readers_leave(struct request *r, struct reader *reader)
+{
+    if (!reader->counted)
+        return;
+    struct inode *inode = r->handle->inode;
+    reader->counted = false;
+    if (--inode->reader_count > 0)
+        return;
+    buf_unref(inode->end.value);
+    inode->end = (struct store_rewrite_end){0};
+}
+
+bool mount_has_readers(struct mount *m, uint64_t ino)
+{
+    pthread_mutex_lock(&m->files.open_lock);
+    const struct inode *inode = inode_find(m, ino);
+    bool has = inode && inode->reader_count > 0;
+    pthread_mutex_unlock(&m->files.open_lock);
+    return has;
+}
+
+/* A version is waited for once, or an OPEN and its READ would each take the whole time. */
+static bool local_read_gives_up(struct request *r)
+{
+    const struct mount *m = r->mount;
+    struct inode *inode = r->handle->inode;
+    if (!m->cache.notifier.caches_names)
+        return false;
+    if (clock_mono_us() + POLL_US > r->since_us + stretched(LONGEST_LOCAL_WAIT_US))
+        inode->overdue_version = r->result.attr.version;
+    return inode->overdue_version == r->result.attr.version ||
+           !m->backend->has_leader(m->backend->ctx);
+}
+
+/* The next query waits for the delegation that is running then, although one has already waited. */
+static enum reader_verdict recall_afresh(struct request *r, enum reader_verdict verdict)
+{
+    r->buffering.number = 0;
+    return verdict;
+}
+
+enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader *reader)
+{
+    struct inode *inode = r->handle->inode;
+    const struct store_rewrite_end *end = &inode->end;
+    uint64_t version = r->result.attr.version;
+    const uint32_t tree_replacements = r->mount->files.tree_replacements;
+    bool polled = reader->parked && r->wait_status == -ETIME, own = inode->marked;
+    reader->parked = false;
+    if (r->status < 0 || !reader->counted)
+        return READER_DONE;
+    if ((end->is_premature && reader->premature_version != end->attr.version) ||
+        reader->tree_replacements != tree_replacements) {
+        reader->premature_version = end->attr.version;
+        reader->tree_replacements = tree_replacements;
+        return recall_afresh(r, READER_ASK_AGAIN);
+    }
+    if (!r->result.attr.rewriting)
+        return READER_DONE;
+    if (polled)
+        return recall_afresh(r, READER_BARRIER);
+
+    /* An end that was announced late, and is older than what the query saw, would be stale. */
+    bool ended = !end->removed && end->attr.version >= version;
+    if (ended && (end->value || r->opcode == FUSE_OPEN)) {
+        r->result.attr = end->attr;
+        r->result.value = buf_ref(end->value);
+        return READER_DONE;
+    }
+    if (ended && end->attr.size_bytes > STORE_VALUE_BYTES && ++reader->large_ends >= LARGE_ENDS)
+        return READER_DONE;
+    if (inode->whole_version == version || (own && descriptor_search_found_caller(r)))
+        return READER_DONE;
+    if (ended || (end->removed && !inode->orphan_marked) || inode->whole_version > version)
+        return READER_ASK_AGAIN;
+    if (own && descriptor_search_hold(r, inode))
+        return READER_WAITS;
+    if ((own && descriptor_search_found_caller(r)) || local_read_gives_up(r))
+        return READER_DONE;
+    reader->parked = true;
+    request_park(r, &inode->readers, flow_retry);
+    waiter_poll(&r->waiter, &r->mount->timers, TIMER_250_MS);
+    return READER_WAITS;
+}
+
+void waiting_readers_wake(struct inode *inode)
+{
+    waiters_resume(&inode->readers, 0);
+}
+
+void waiting_readers_note_end(struct inode *inode, const struct store_rewrite_end *end)
+{
+    if (inode->reader_count == 0)
+        return;
+    buf_unref(inode->end.value);
+    inode->end = *end;
+    buf_ref(end->value);
+    waiting_readers_wake(inode);
+}
