@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""A repeated path walk shows nothing that was written after a revocation (src/fuse/cache/permission_revocation.h).
+"""A repeated path walk shows nothing that was written after a revocation.
+
+The rule is in src/fuse/cache/permission_revocation.h.
 
 A revocation causes repeated walks only for a second. So here the first walk ends at a removed file,
 for which a writer gets ESTALE once.
