@@ -115,11 +115,14 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
 {
     pthread_mutex_lock(&m->files.open_lock);
     for (const struct store_change *item = items; item < items + count; item++) {
-        struct inode *inode = item->data ? inode_find(m, item->ino) : NULL;
+        const bool is_content = item->data || item->kind == STORE_CHANGE_WRITE; /* a new size too */
+        struct inode *inode = is_content ? inode_find(m, item->ino) : NULL;
         if (inode && item->attr.ino)
             inode->changed_version = item->attr.version;
         if (inode && item->attr.ino && !item->local)
             inode->remote_version = item->attr.version;
+        if (inode && item->attr.ino && item->local && !item->buffered)
+            inode->written_version = item->attr.version;
         if (inode && item->attr.ino)
             note_size(inode, item->emptied ? 0 : item->attr.size_bytes);
         if (inode && item->emptied && !item->local)

@@ -654,6 +654,7 @@ void rewrite_write(struct request *r, struct command *command)
     w->thread = r->caller;
     w->files = r->fi.lock_owner;
     w->writing = true;
+    handle->inode->written_version = 0;
     w->expects_empty = command->op == COMMAND_WRITE && command->offset == 0 &&
                        !(command->flags & COMMAND_TRUNCATE);
     if (!w->written) {
@@ -674,6 +675,12 @@ void rewrite_write(struct request *r, struct command *command)
         claim(handle, command, command->flags & COMMAND_TRUNCATE);
 }
 
+/* Then the write has had its effect. Making it again would undo the other value. */
+static bool is_replaced_since_write(const struct inode *inode)
+{
+    return inode->written_version && inode->emptied_version > inode->written_version;
+}
+
 bool rewrite_written(struct handle *handle, bool claimed, int status,
                      const struct store_result *result)
 {
@@ -687,7 +694,8 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
     bool mixed = claimed ? w->expects_empty && (meets_other_value(handle) || has_tail)
                          : rewrite_is_displaced(w->state);
     mixed = mixed || (w->may_be_intact && !is_intact(handle));
-    bool again = status == 0 && mixed && !w->copy_lost;
+    const bool restores = status == 0 && mixed && !w->copy_lost;
+    const bool again = restores && !is_replaced_since_write(handle->inode);
     w->writing = false;
     if (status == 0)
         note_version(handle, result);
@@ -697,7 +705,7 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
         w->written = true;
         w->may_be_intact = false;
         rewrite_step(&w->state,
-                     again && rewrite_is_active(w->state) ? REWRITE_ON_MIX : REWRITE_ON_INTACT);
+                     restores && rewrite_is_active(w->state) ? REWRITE_ON_MIX : REWRITE_ON_INTACT);
         w->idle_ms = 0;
     } else if (status != REWRITES_QUEUED && w->written) {
         w->copy_lost = true;
