@@ -69,6 +69,8 @@ static const char *unrest_of(int node)
     const char *lag = lag_of(node);
     if (lag)
         return lag;
+    if (links_carry_command()) /* its caller may have given it up */
+        return "a command is still on its way";
     const struct mount *m = cluster_mount(node);
     if (m->running || kernel_pending_requests(node))
         return "something is still running";

@@ -120,6 +120,16 @@ uint64_t links_due_us(int node)
     return next ? next->due_us : NEVER;
 }
 
+bool links_carry_command(void)
+{
+    for (int to = 0; to < NODES; to++)
+        for (int from = 0; from < NODES; from++)
+            list_for_each_entry (const struct message, m, &queues[to][from], link)
+                if (m->kind == MESSAGE_FORWARD || m->kind == MESSAGE_REPLICATED)
+                    return true;
+    return false;
+}
+
 struct message *link_receive(int node)
 {
     struct message *next = find_next(node);

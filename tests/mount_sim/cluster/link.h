@@ -58,6 +58,9 @@ void link_notify(int to, struct message notice);
 /* When the node can receive its next message; or NEVER. */
 uint64_t links_due_us(int node);
 
+/* Whether a command is on its way to the log. */
+bool links_carry_command(void);
+
 /* A message that is due, or NULL. */
 struct message *link_receive(int node);
 void message_free(struct message *message);
