@@ -59,6 +59,11 @@ void fibers_choose_pace(void)
 /* ---- Waiting ---- */
 
 /* Never 0, so that time passes in every loop that waits. */
+bool fibers_wake_late(void)
+{
+    return late_one_in != 0;
+}
+
 static uint64_t latency_us(const struct fiber *f)
 {
     uint64_t bits = random_below("wake-up", f->who, UINT64_MAX);

@@ -19,6 +19,9 @@ struct fiber;
 /* Makes the caller the first fiber. */
 void fibers_init(void);
 
+/* Whether this run has wake-ups that are some milliseconds late. */
+bool fibers_wake_late(void);
+
 /* After random_begin(): chooses how often wake-ups are late, and fibers are preempted. */
 void fibers_choose_pace(void);
 

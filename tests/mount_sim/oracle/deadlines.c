@@ -139,7 +139,9 @@ static bool may_commit(const struct name_group *group, const struct use *use,
 static bool is_quick(const struct use *use, const struct call *write)
 {
     const struct call_request *request = main_request(write);
+    const bool is_refused_copy = write->result == -EINVAL; /* the program may write another way */
     return request && request->opcode != FUSE_GETXATTR && !write->was_signalled &&
+           !is_refused_copy &&
            request->read_us - write->file->opened_us <
                (use->bind->is_deferred ? CREATION_US : TRUNCATION_US);
 }

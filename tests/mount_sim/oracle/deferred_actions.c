@@ -7,11 +7,13 @@
  */
 #include "base/number.h"
 #include "machine/clock.h"
+#include "machine/fiber.h"
 #include "oracle/delays.h"
+#include "oracle/excuses.h"
 #include "oracle/holders.h"
 #include "oracle/translation.h"
 
-enum { TRUNCATION_US = SECOND };
+enum { TRUNCATION_US = SECOND, SLOW_CALL_US = 250 * MS };
 
 static void confirm(struct action *change, uint64_t by_order)
 {
@@ -111,10 +113,27 @@ static uint64_t order_at(uint64_t us)
     return UINT64_MAX - 1;
 }
 
+/* A call that waits at the first deadline puts it off, until one more has passed without it. */
+static uint64_t truncation_due_us(const struct open_record *file)
+{
+    const bool starts_over = fibers_wake_late() && excused("deadline-starts-over");
+    const uint64_t wait_us = starts_over ? 2 * TRUNCATION_US : TRUNCATION_US;
+    const uint64_t first_us = file->opened_us + TRUNCATION_US;
+    uint64_t due_us = file->opened_us + wait_us;
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->node == file->open->node && call->begin.us < first_us &&
+            call->end.us >= max_of(first_us, call->begin.us + SLOW_CALL_US) &&
+            excused("deadline-is-put-off"))
+            raise_to(&due_us, call->end.us + 2 * wait_us);
+    return due_us;
+}
+
 static void confirm_by_time(const struct name_group *group, struct use *use)
 {
     const struct open_record *file = use->call->file;
-    const uint64_t due_us = file->opened_us + (use->bind->is_deferred ? 0 : TRUNCATION_US);
+    if (!use->bind->is_deferred && !(use->truncation && use->truncation->is_deferred))
+        return;
+    const uint64_t due_us = use->bind->is_deferred ? file->opened_us : truncation_due_us(file);
     const uint64_t until_us = min_of(due_us, holder_last_gone(file).us) + delays_longest_us();
     if (use->call->begin.order > history.rested.order || use->call->was_signalled ||
         !delays_are_ordinary(use->call->begin.us, until_us) || !is_alone(group, use, until_us))

@@ -33,6 +33,16 @@ uint64_t delays_longest_us(void)
     return TIMERS_US + SLOW_MESSAGES * links_longest_us();
 }
 
+bool delays_include_full_disks(uint64_t from_us, uint64_t until_us)
+{
+    const struct fault_record *record;
+    for (unsigned k = 0; (record = fault_record(k)); k++)
+        if (record->fault.kind == FAULT_FULL && record->began_us <= until_us &&
+            record->ended_us >= from_us)
+            return true;
+    return false;
+}
+
 bool delays_include_snapshot(int node, uint64_t from_us, uint64_t until_us)
 {
     const struct fault_record *record;

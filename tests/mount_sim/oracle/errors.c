@@ -11,6 +11,7 @@
 #include "cluster/fault.h"
 #include "machine/clock.h"
 #include "oracle/actions.h"
+#include "oracle/delays.h"
 #include "oracle/excuses.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
@@ -43,12 +44,7 @@ static bool was_troubled(const struct call *call)
 static bool has_met_full_disks(const struct call *call)
 {
     const struct moment from = call->kind == CALL_CLOSE ? call->file->open->begin : call->begin;
-    const struct fault_record *record;
-    for (unsigned k = 0; (record = fault_record(k)); k++)
-        if (record->fault.kind == FAULT_FULL && record->began_us <= call->end.us &&
-            record->ended_us >= excess_of(from.us, RECOVERY_US))
-            return true;
-    return false;
+    return delays_include_full_disks(excess_of(from.us, RECOVERY_US), call->end.us);
 }
 
 /* Full disks refuse a command that is sent again, while its first copy may still arrive. */

@@ -6,7 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/number.h"
 #include "oracle/delays.h"
+#include "oracle/excuses.h"
 #include "oracle/holders.h"
 
 /* A read sees its node's replica, which has each change that has returned there. */
@@ -36,6 +38,15 @@ static bool is_local_and_earlier(const struct action *deferred, const struct act
     return deferred->is_deferred && !deferred->is_optional && !b->is_optional &&
            deferred->use != b->use && deferred->call->node == b->call->node &&
            deferred->call->end.order < b->call->begin.order;
+}
+
+/* The refusal may still be on its way when the call begins. */
+static bool may_pass_refusal(const struct action *b)
+{
+    const struct call *call = b->call;
+    return delays_include_full_disks(excess_of(call->begin.us, delays_longest_us()),
+                                     call->end.us) &&
+           excused("truncation-refused");
 }
 
 /* A rename or link whose source is missing does not get as far as its target. */
@@ -74,8 +85,9 @@ bool precedes(const struct model *model, const struct action *first, const struc
         ((model->rules & RULE_TOPIC_ORDER) && topics_order(first, second)))
         return true;
     return is_local_and_earlier(first, second) &&
-           (first->does == DOES_BIND ? meets_creation(model, first, second)
-                                     : puts_file(model, second, first->call->path));
+           (first->does == DOES_BIND
+                ? meets_creation(model, first, second)
+                : puts_file(model, second, first->call->path) && !may_pass_refusal(second));
 }
 
 /* ---- Truncations of the same file ---- */
@@ -106,6 +118,7 @@ bool precedes_in_one_file(const struct model *model, const struct action *first,
     if ((model->rules & RULE_OVERTAKEN) && is_overtaken(first, second))
         return true;
     return is_local_and_earlier(first, second) &&
-           ((second->does & (DOES_WRITE | DOES_RESIZE | DOES_ALLOCATE)) ||
+           (((second->does & (DOES_WRITE | DOES_RESIZE | DOES_ALLOCATE)) &&
+             !may_pass_refusal(second)) ||
             is_seen_by_holder(first, second));
 }

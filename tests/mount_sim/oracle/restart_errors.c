@@ -10,12 +10,14 @@
 #include <linux/fuse.h>
 #include <string.h>
 
+#include "base/number.h"
 #include "cluster/cluster.h"
 #include "cluster/host.h"
 #include "cluster/restarts.h"
 #include "machine/clock.h"
 #include "oracle/actions.h"
 #include "oracle/buffered_changes.h"
+#include "oracle/delays.h"
 #include "oracle/excuses.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
@@ -169,10 +171,15 @@ static bool has_changed(const struct call *read)
 static bool is_store_behind(const struct call *call, const struct gap *gap)
 {
     const uint64_t wait_us = 2 * (uint64_t)hosts[call->node].options.timeout_ms * MS;
+    const uint64_t caught_up_us = min_of(gap->served_us + delays_longest_us(), call->end.us);
+    if (call->kind != CALL_READ && call->kind != CALL_STAT && call->kind != CALL_OTHER_READ &&
+        strcmp(call->name, "copy") != 0)
+        return false;
+    if (restarts_paused_between(call->node, gap->served_us + 1, caught_up_us))
+        return true;
     const bool has_waited = call->end.us + NOTICE_US >= gap->served_us + wait_us ||
                             restarts_paused_between(call->node, gap->served_us + 1, call->end.us);
-    return (call->kind == CALL_READ || call->kind == CALL_STAT || call->kind == CALL_OTHER_READ) &&
-           has_waited && cluster_was_troubled(call->node, gap->served_us, call->end.us);
+    return has_waited && cluster_was_troubled(call->node, gap->served_us, call->end.us);
 }
 
 static bool is_stale(const struct call *call)
@@ -243,6 +250,18 @@ static bool disturbs(const struct open_record *file)
     return false;
 }
 
+/* Then it has sent a command to take its turn. */
+static bool may_meet_rewrite(const struct call *call)
+{
+    list_for_each_entry (const struct call, other, &history.calls, link) {
+        const bool may_rewrite = other->kind == CALL_OPEN || other->kind == CALL_TRUNCATE;
+        if (may_rewrite && call_may_change(other) && other->begin.order < call->end.order &&
+            paths_are_connected(call->path, other->path))
+            return true;
+    }
+    return false;
+}
+
 /* Only a change that was sent may fail. */
 static void judge_stop(const struct gap *gap, const struct call *call)
 {
@@ -250,6 +269,9 @@ static void judge_stop(const struct gap *gap, const struct call *call)
         const bool is_void =
             request->error == -EROFS || (request->error == -ETIMEDOUT && !call_may_change(call));
         if (is_void && strcmp(call->name, "list-locks") == 0 && excused("listing-at-stop"))
+            continue;
+        if (is_void && request->error == -ETIMEDOUT && call->transaction &&
+            may_meet_rewrite(call) && excused("transaction-at-stop"))
             continue;
         if (request->error == -EROFS &&
             (call_meets_queue(call) || buffered_volume_of(call->path)) && excused("queue-at-stop"))

@@ -139,7 +139,12 @@ static int64_t step_copy(struct actor *actor, const struct argument *a)
     call->data = source->content.text + offset;
     call->data_bytes = min_of((size_t)a[2].number, source->content.bytes - offset);
     call->length = (int64_t)call->data_bytes;
-    return actor_end(actor, sys_copy_file_range(actor->task, from, to, call->data_bytes));
+    ssize_t result = sys_copy_file_range(actor->task, from, to, call->data_bytes);
+    if (result == -EOPNOTSUPP) { /* Linux then reads through its page cache, and writes */
+        result = sys_write(actor->task, to, call->data, call->data_bytes);
+        task_file(actor->task, from)->position += result > 0 ? result : 0;
+    }
+    return actor_end(actor, result);
 }
 
 static int64_t step_fallocate(struct actor *actor, const struct argument *a)
