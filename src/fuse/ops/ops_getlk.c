@@ -41,9 +41,8 @@ static const char *const getlk_steps[] = {
 static int show(struct lock_request *l, const struct store_lock *found)
 {
     struct flock shown = {.l_type = F_UNLCK};
-    struct store_lock local;
-    if (!found && wal_locks_find(l, &local))
-        found = &local;
+    if (!found && (wal_locks_find(l, &l->wal.found) || l->wal.has_found))
+        found = &l->wal.found;
     if (found) {
         shown = (struct flock){
             .l_type = found->exclusive ? F_WRLCK : F_RDLCK,
@@ -86,6 +85,8 @@ static int find_lock(struct lock_request *l)
     int status;
     l->lock.ino = r->handle->inode->link.key;
     l->lock.session = backend->session(backend->ctx);
+    /* It may move to the cluster after the query has read the store, and before the answer. */
+    l->wal.has_found = wal_locks_find(l, &l->wal.found);
     if (node_only_locks_find(l, &status, &found_here))
         return show(l, status == 0 ? &found_here : NULL);
     if (r->barrier.skipped_backlog && backend->is_client)
