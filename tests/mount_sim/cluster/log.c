@@ -27,6 +27,14 @@ const struct log_entry *log_entry(uint64_t index)
     return entries[index];
 }
 
+uint64_t log_led_from_us(const struct log_entry *entry)
+{
+    uint64_t index = entry->raft.index;
+    while (entries[index - 1]->raft.term == entry->raft.term)
+        index--;
+    return entries[index]->proposed_us;
+}
+
 /* ---- Names ---- */
 
 #define NAME(op) [COMMAND_##op] = #op

@@ -38,6 +38,9 @@ uint64_t log_last_index(void);
 /* From 1 to that index. */
 const struct log_entry *log_entry(uint64_t index);
 
+/* Since when the leader of the entry's term believes that it leads. */
+uint64_t log_led_from_us(const struct log_entry *entry);
+
 /* Its operation without COMMAND_; for DELEGATE its mode, such as TAKE or RECALL. */
 const char *command_name(const struct command *command);
 

@@ -201,10 +201,7 @@ static uint64_t elected_us(const struct log_entry *entry)
              record->began_us <= entry->committed_us &&
              record->ended_us + 2 * RAFT_DRIVER_ELECTION_US >= entry->committed_us))
             return 0;
-    uint64_t index = entry->raft.index;
-    while (log_entry(index - 1)->raft.term == entry->raft.term)
-        index--;
-    return log_entry(index)->proposed_us - 2 * RAFT_DRIVER_ELECTION_US;
+    return log_led_from_us(entry) - 2 * RAFT_DRIVER_ELECTION_US;
 }
 
 /* The last heartbeat has come a little before the fault. */

@@ -241,7 +241,8 @@ static struct span find_changes_that_count(const struct lapse *lapse, enum certa
     bool has_new_leader = false;
     for (uint64_t i = 1; i < lapse->index; i++) {
         const struct log_entry *e = log_entry(i);
-        if (e->node == lapse->node && has_effect(e) && (e->command.lease || lock_entry_asks(e)))
+        if (e->node == lapse->node && has_effect(e) && (e->command.lease || lock_entry_asks(e)) &&
+            lock_level_at(i) >= LEVEL_LAPSES)
             span.from_us = e->committed_us + 1;
         has_new_leader |= e->raft.kind == RAFT_ENTRY_NOOP && e->committed_us >= lapse->silent_us;
     }
@@ -368,29 +369,27 @@ static bool may_silence(enum fault_kind kind)
            kind != FAULT_SLOW && kind != FAULT_STALL;
 }
 
-/* An outage of the whole cluster silences no node: each new leader starts counting afresh. */
-static bool was_silent(int node, uint64_t us)
+static bool deafens(const struct fault *fault, int node)
 {
-    const struct fault_record *r;
-    for (unsigned k = 0; (r = fault_record(k)); k++)
-        if (r->fault.node == node && may_silence(r->fault.kind) &&
-            span_overlaps((struct span){us_before(r->began_us, CALM_MOMENT_US),
-                                        us_after(r->ended_us, CALM_MOMENT_US)},
-                          span_at(us)))
-            return true;
-    return false;
+    const enum fault_kind kind = fault->kind;
+    return kind == FAULT_OUTAGE ||
+           (fault->node == node &&
+            (kind == FAULT_CUT || kind == FAULT_DELAY || kind == FAULT_JUMP || kind == FAULT_DEAF));
 }
 
-/* The leader goes on counting until it notices an outage. */
-static bool has_stayed_silent(int node, uint64_t us)
+/* A leader that hears no node goes on counting until it notices that. The next starts afresh. */
+static bool was_unheard(int node, const struct log_entry *ending, uint64_t us)
 {
     const struct fault_record *r;
-    for (unsigned k = 0; (r = fault_record(k)); k++)
-        if (r->fault.kind == FAULT_OUTAGE && r->began_us <= us && us <= r->ended_us &&
-            us <= r->began_us + 2 * (uint64_t)RAFT_DRIVER_ELECTION_US &&
-            was_silent(node, r->began_us))
+    for (unsigned k = 0; (r = fault_record(k)); k++) {
+        const struct span span = {us_before(r->began_us, CALM_MOMENT_US),
+                                  us_after(r->ended_us, CALM_MOMENT_US)};
+        if (span_overlaps(span, span_at(us)) &&
+            ((r->fault.node == node && may_silence(r->fault.kind)) ||
+             (deafens(&r->fault, ending->node) && us >= log_led_from_us(ending))))
             return true;
-    return was_silent(node, us);
+    }
+    return false;
 }
 
 void lapses_judge(void)
@@ -401,7 +400,7 @@ void lapses_judge(void)
         const struct log_entry *e = log_entry(lapse->index);
         for (uint64_t ago_us = 0; e->node != lapse->node && ago_us < lock_lease_us();
              ago_us += CALM_MOMENT_US)
-            if (!has_stayed_silent(lapse->node, e->proposed_us - ago_us))
+            if (!was_unheard(lapse->node, e, e->proposed_us - ago_us))
                 fail("n%d's locks lapse although it was not silent for lock_lease",
                      lapse->node + 1);
     }

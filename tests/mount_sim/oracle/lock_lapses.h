@@ -52,7 +52,7 @@ bool lapse_takes_any(const struct lapse *lapse);
 /* Whether the node's locks were lapsed. */
 bool lapses_include(int node, struct span span, enum certainty how);
 
-/* Fails if a lease has lapsed although its node was not silent for `lock_lease`. */
+/* Fails if a lease has lapsed although the leader has heard its node within `lock_lease`. */
 void lapses_judge(void);
 
 uint64_t lock_lease_us(void);
