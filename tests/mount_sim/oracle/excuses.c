@@ -102,6 +102,9 @@ static const struct excuse {
     {"deadlock", "locks.md", "a deadlock among fcntl(2) locks gives EDEADLK"},
     {"doubt-outlasts-local-lock", "locks.md",
      "A change that has timed out under such a lock can still take effect under the next holder."},
+    {"two-unlocks", "locks.md",
+     "If two threads or processes release the same lock at once, it may be held until both calls "
+     "have returned."},
     {"move-meets-old-lock", "locks.md",
      "That unlock gives ENOLCK if the previous holder's unlock has not reached the cluster yet."},
     {"dead-lock-forgotten", "locks.md",

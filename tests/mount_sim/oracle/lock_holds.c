@@ -9,6 +9,7 @@
 #include "formats/level.h"
 #include "fuse/nodeid.h"
 #include "oracle/calm.h"
+#include "oracle/excuses.h"
 #include "oracle/process_tree.h"
 #include "schedule/schedule.h"
 
@@ -36,8 +37,7 @@ bool lock_calls_share_owner(const struct call *a, const struct call *b)
 
 /* ---- Locks that no command takes ---- */
 
-/* Behind the log's first entry, a configuration raises the level to the highest. */
-static const struct log_entry *find_upgrade(void)
+const struct log_entry *lock_find_upgrade(void)
 {
     for (uint64_t i = 2; i <= log_last_index(); i++)
         if (log_entry(i)->raft.kind == RAFT_ENTRY_CONFIG)
@@ -47,7 +47,7 @@ static const struct log_entry *find_upgrade(void)
 
 unsigned lock_level_at(uint64_t index)
 {
-    const struct log_entry *upgrade = find_upgrade();
+    const struct log_entry *upgrade = lock_find_upgrade();
     return upgrade && upgrade->raft.index < index ? LEVEL_HIGHEST
                                                   : cluster_level(&history.schedule->cluster);
 }
@@ -56,7 +56,7 @@ bool lock_call_may_be_local(const struct call *call)
 {
     if (nodeid_is_own(call->file->ino) || cluster_level(&history.schedule->cluster) >= LEVEL_LOCKS)
         return nodeid_is_own(call->file->ino);
-    return !find_upgrade() || call->begin.us <= find_upgrade()->applied_us[call->node];
+    return !lock_find_upgrade() || call->begin.us <= lock_find_upgrade()->applied_us[call->node];
 }
 
 /* ---- Conflicts ---- */
@@ -133,6 +133,30 @@ static uint64_t effect_us(const struct call *call)
     return is_prompt ? call->end.us : calm_settled_us(call->node, call->end.us);
 }
 
+/* The last close of an open file has its effect only when no other call uses that file. */
+static bool releases_by_itself(const struct call *call, const struct hold *hold)
+{
+    return may_weaken(call, hold) &&
+           (call->kind != CALL_CLOSE || hold->take->lock->family == LOCK_OF_PROCESS);
+}
+
+static bool is_take(const struct call *call)
+{
+    return call->kind == CALL_LOCK && call->lock->action == LOCK_TAKES;
+}
+
+/* A call that finds the lock released by another one does not wait for that. */
+static uint64_t released_us(const struct call *call, const struct hold *hold)
+{
+    uint64_t us = effect_us(call);
+    list_for_each_entry (const struct call, other, &history.calls, link)
+        if (!is_take(call) && !is_take(other) && other->thread != call->thread &&
+            other->begin.order < call->end.order && other->end.order > hold->take->begin.order &&
+            releases_by_itself(other, hold) && effect_us(other) > us && excused("two-unlocks"))
+            us = effect_us(other);
+    return us;
+}
+
 static uint64_t find_certain_end(const struct hold *hold)
 {
     const struct call *take = hold->take;
@@ -142,21 +166,17 @@ static uint64_t find_certain_end(const struct hold *hold)
         us = calm_during(take->node, (struct span){closed_us, us_after(closed_us, CALM_MOMENT_US)})
                  ? closed_us
                  : calm_settled_us(take->node, closed_us);
-    list_for_each_entry (const struct call, call, &history.calls, link) {
-        const bool is_last_close =
-            call->kind == CALL_CLOSE && take->lock->family != LOCK_OF_PROCESS;
-        if (call->begin.order > take->end.order && call->end.us < us && !is_last_close &&
-            may_weaken(call, hold) && (call->result == 0 || call->kind == CALL_CLOSE))
-            us = min_of(us, effect_us(call));
-    }
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->begin.order > take->end.order && call->end.us < us &&
+            releases_by_itself(call, hold) && (call->result == 0 || call->kind == CALL_CLOSE))
+            us = min_of(us, released_us(call, hold));
     return us;
 }
 
 static bool has_other_take(const struct call *take)
 {
     list_for_each_entry (const struct call, call, &history.calls, link)
-        if (call != take && call->kind == CALL_LOCK && call->lock->action == LOCK_TAKES &&
-            lock_calls_share_owner(call, take))
+        if (call != take && is_take(call) && lock_calls_share_owner(call, take))
             return true;
     return false;
 }
@@ -303,8 +323,7 @@ static bool is_plainly_refused(const struct call *take)
 void holds_derive(void)
 {
     list_for_each_entry (const struct call, call, &history.calls, link) {
-        if (call->kind != CALL_LOCK || call->lock->action != LOCK_TAKES ||
-            is_plainly_refused(call) || list_is_empty(&call->requests))
+        if (!is_take(call) || is_plainly_refused(call) || list_is_empty(&call->requests))
             continue;
         struct lock_range piece = call->lock->range;
         for (;; piece.first = piece.last + 1) {

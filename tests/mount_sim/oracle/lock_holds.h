@@ -57,6 +57,9 @@ bool lock_calls_conflict(const struct call *take, struct lock_range range, const
 /* Whether its node may have decided it alone: on a special file, or below feature level 1. */
 bool lock_call_may_be_local(const struct call *call);
 
+/* The configuration that raises the feature level to the highest; or NULL. */
+const struct log_entry *lock_find_upgrade(void);
+
 /* The feature level at that index. */
 unsigned lock_level_at(uint64_t index);
 

@@ -131,6 +131,19 @@ static bool has_left_queue(const struct call *failed, uint64_t index)
            !calm_during(failed->node, span_of(failed));
 }
 
+/* A node that has applied the upgrade asks for places, so only a command in flight has none. */
+static bool precedes_queues(const struct call *served, uint64_t granted)
+{
+    const struct log_entry *upgrade = lock_find_upgrade();
+    if (has_level(LEVEL_LOCK_QUEUES) || log_entry(granted)->command.op != COMMAND_LOCK ||
+        served->begin.us > upgrade->applied_us[served->node])
+        return false;
+    for (uint64_t i = upgrade->raft.index; i < granted; i++)
+        if (lock_entry_is_of(log_entry(i), served))
+            return false;
+    return true;
+}
+
 static void judge_order(const struct call *waiter, const struct call *served)
 {
     if (served->result < 0 || served->end.order > waiter->end.order ||
@@ -148,7 +161,7 @@ static void judge_order(const struct call *waiter, const struct call *served)
         excused("holder-goes-ahead");
     else if (served->end.us - served->begin.us >= OVERTAKES_US)
         excused("waiter-overtakes");
-    else if (!has_level(LEVEL_LOCK_QUEUES) && log_entry(granted)->command.op == COMMAND_LOCK)
+    else if (precedes_queues(served, granted))
         excused("no-queue-yet");
     else
         fail("a waiter is passed over: %s, by %s", call_text(waiter), call_text(served));
