@@ -13,6 +13,7 @@
 #include "oracle/actions.h"
 #include "oracle/delays.h"
 #include "oracle/excuses.h"
+#include "oracle/process_tree.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
 #include "schedule/schedule.h"
@@ -47,16 +48,21 @@ static bool has_met_full_disks(const struct call *call)
     return delays_include_full_disks(excess_of(from.us, RECOVERY_US), call->end.us);
 }
 
+static bool may_be_resent(struct moment from, struct moment until)
+{
+    const struct fault_record *record;
+    for (unsigned k = 0; (record = fault_record(k)); k++)
+        if (record->fault.kind != FAULT_FULL && record->began_us <= until.us &&
+            record->ended_us >= excess_of(from.us, RECOVERY_US))
+            return true;
+    return false;
+}
+
 /* Full disks refuse a command that is sent again, while its first copy may still arrive. */
 static bool is_left_in_doubt(const struct call *call)
 {
-    const struct moment from = call->file ? call->file->open->begin : call->begin;
-    bool was_resent = false;
-    const struct fault_record *record;
-    for (unsigned k = 0; (record = fault_record(k)); k++)
-        was_resent |= record->fault.kind != FAULT_FULL && record->began_us <= call->end.us &&
-                      record->ended_us >= excess_of(from.us, RECOVERY_US);
-    return was_resent && has_met_full_disks(call);
+    return may_be_resent(call->file ? call->file->open->begin : call->begin, call->end) &&
+           has_met_full_disks(call);
 }
 
 /* An exit hides the result of its close. */
@@ -79,11 +85,26 @@ static bool follows_doubt(const struct call *call)
     return false;
 }
 
+/* A deadline or an unlock commits a deferred change, and reports no timeout. */
+static bool follows_deferred_doubt(const struct call *call)
+{
+    list_for_each_entry (const struct open_record, file, &history.files, link) {
+        const struct call *open = file->open;
+        if (open->node == call->node && (open->flags & O_ACCMODE) == O_WRONLY &&
+            ((open->flags & O_TRUNC) || file->was_created) &&
+            open->begin.us + cluster_timeout_us() <= call->end.us &&
+            file_closed_us(file) >= excess_of(call->begin.us, RECOVERY_US) &&
+            may_be_resent(open->begin, call->end) && has_met_full_disks(call))
+            return true;
+    }
+    return false;
+}
+
 static bool is_delayed(const struct call *call, const char *excuse)
 {
     if (was_troubled(call) || is_left_in_doubt(call))
         return excused(excuse);
-    return follows_doubt(call) && excused("refused-after-doubt");
+    return (follows_doubt(call) || follows_deferred_doubt(call)) && excused("refused-after-doubt");
 }
 
 static bool has_met_slow_disk(const struct call *call)
