@@ -197,6 +197,9 @@ static const struct excuse {
     {"version-at-crash", "nodes.md", "If the file has changed, reading on gives ESTALE."},
     {"store-behind", "nodes.md",
      "descriptors from before the crash give ESTALE on reads until the node has caught up"},
+    {"fallback-after-crash", "consistency.md",
+     "After a crash or a power cut, the replica may lack the last changes that the node showed "
+     "before."},
     {"stop-counts-as-crash", "nodes.md",
      "Requests are still in progress after twice `-o timeout` and 20 seconds"},
     {"restart-refused", "consistency.md", "it is refused if calls still wait after 30 s"},

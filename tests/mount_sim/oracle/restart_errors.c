@@ -13,6 +13,7 @@
 #include "base/number.h"
 #include "cluster/cluster.h"
 #include "cluster/host.h"
+#include "cluster/log.h"
 #include "cluster/restarts.h"
 #include "machine/clock.h"
 #include "oracle/actions.h"
@@ -210,6 +211,28 @@ static bool had_special_file_open(const struct call *call)
            excused("removed-at-crash");
 }
 
+static bool has_caught_up(const struct gap *gap, uint64_t by_us)
+{
+    for (uint64_t i = 1; i <= log_last_index(); i++)
+        if (log_entry(i)->committed_us > gap->gone_us &&
+            log_entry(i)->applied_us[gap->node] < by_us)
+            return true;
+    return false;
+}
+
+/* Its lookup is answered by a store that the crash has set back. */
+static bool may_miss_name(const struct call *call)
+{
+    if (call->result != -ENOENT || history.schedule->cluster.consistency != CONSISTENCY_FALLBACK ||
+        !cluster_was_troubled(call->node, call->begin.us, call->end.us))
+        return false;
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == call->node && gap->crashes && gap->served_us <= call->end.us &&
+            !has_caught_up(gap, call->begin.us))
+            return true;
+    return false;
+}
+
 /* ---- The topic ---- */
 
 static bool explains(const struct call *call)
@@ -228,9 +251,11 @@ static bool explains(const struct call *call)
     }
 }
 
-/* A stopping daemon cannot drop the file's cached pages any more, and then says so. */
 static enum fate fate(const struct call *call)
 {
+    if (may_miss_name(call) && excused("fallback-after-crash"))
+        return FATE_UNKNOWN;
+    /* A stopping daemon cannot drop the file's cached pages any more, and then says so. */
     const struct call_request *last =
         list_entry(list_last(&call->requests), const struct call_request, link);
     const bool is_refused = call->result == -ENOTCONN && last && last->error == -ENOTCONN;
