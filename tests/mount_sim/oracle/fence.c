@@ -101,6 +101,17 @@ static bool was_released_before(const struct hold *hold, uint64_t us)
     return (last_request(release) ? last_request(release)->read_us : release->end.us) < us;
 }
 
+/* A daemon that is still stopping has to refuse the change. The next one knows of the loss. */
+static bool follows_crash(const struct call *call, const struct lapse *lapse)
+{
+    const struct call_request *request = last_request(call);
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == call->node && !gap->is_continued && gap->served_us >= lapse->lapsed_us &&
+            gap->began_us <= request->sent_us && gap->gone_us <= request->read_us)
+            return true;
+    return false;
+}
+
 /* `span` begins when the change was sent, and ends when it had failed or been judged. */
 static bool has_waited_under(const struct call *call, struct span span, const struct hold *hold,
                              const struct lapse *lapse)
@@ -117,8 +128,7 @@ static bool has_waited_under(const struct call *call, struct span span, const st
         return is_under_lock && hold->certain.until_us > until_judged.until_us &&
                process_works_under(call->process, take->file, until_judged, CERTAINLY) &&
                until_judged.until_us > lapse->lapsed_us;
-    if (!is_under_lock && restarts_crashed_between(call->node, lapse->lapsed_us, span.from_us) &&
-        excused("crash-ends-the-doubt"))
+    if (!is_under_lock && follows_crash(call, lapse) && excused("crash-ends-the-doubt"))
         return false;
     return (is_under_lock || hold->certain.until_us > lapse->must_doubt_us) &&
            tree_is_in_session(take->process, leader, span_of(take), CERTAINLY) &&
