@@ -141,6 +141,8 @@ static const struct excuse {
     {"shared-memory-at-restart", "locks.md",
      "An open of such a file that overlaps a crash or a restart of the daemon can fail with "
      "ESTALE."},
+    {"shared-memory-at-close", "locks.md",
+     "So can one after a loss, if another process closes the file at that moment."},
     {"search-blocked", "locks.md", "its changes and those of its descendants fail with EIO"},
 
     /* ---- Buffered volumes ---- */

@@ -407,15 +407,38 @@ static const char *find_excuse(const struct call *call)
     return takes_lock(call) && process_has_lookalike(call->process, span) ? "lookalike" : NULL;
 }
 
+/* The kernel repeats an open once. After the file's last close, its inode can change again. */
+static bool meets_close_after_loss(const struct call *open)
+{
+    lost_files_for_each (lost)
+        list_for_each_entry (const struct open_record, file, &history.files, link)
+            if (lost->lapse->node == open->node && lost->lapse->lapsed_us <= open->end.us &&
+                file->ino == lost->file->ino && file->open->node == open->node &&
+                call_names(open, file->open->path) && file->last_close &&
+                file->last_close->thread != open->thread &&
+                span_overlaps((struct span){file->last_close->begin.us,
+                                            us_after(file_closed_us(file), CALM_MOMENT_US)},
+                              span_of(open)))
+                return true;
+    return false;
+}
+
+static bool may_be_stale(const struct call *call)
+{
+    if (call->kind != CALL_OPEN || !strstr(call->path, "-shm") || !lost_files.bytes)
+        return false;
+    if (restarts_paused_between(call->node, call->begin.us, call->end.us))
+        return excused("shared-memory-at-restart");
+    return meets_close_after_loss(call) && excused("shared-memory-at-close");
+}
+
 /* ---- The topic ---- */
 
 /* A killed program sees no result. */
 static bool explains(const struct call *call)
 {
     if (call->result == -ESTALE)
-        return call->kind == CALL_OPEN && strstr(call->path, "-shm") && lost_files.bytes &&
-               restarts_paused_between(call->node, call->begin.us, call->end.us) &&
-               excused("shared-memory-at-restart");
+        return may_be_stale(call);
     if (call->result != -EIO)
         return false;
     if (call->process->killed.us <= call->end.us &&
