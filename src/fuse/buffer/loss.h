@@ -17,6 +17,7 @@
  * later commands in a maker's session fail for a while too.
  *
  *     loss_record.c       what is remembered, also by the next daemon
+ *     loss_reports.c      who has got EIO, which is recorded after the reply
  *     loss_processes.c    finds the victims and takes their locks; verdicts wait for that *survey*
  *     loss_jobs.c         the rule for the makers' sessions
  *     loss_directories.c  directories whose removal is lost

@@ -7,6 +7,7 @@
 #include "base/number.h"
 #include "base/stretch.h"
 #include "fuse/buffer/loss_processes.h"
+#include "fuse/buffer/loss_reports.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 
@@ -40,10 +41,10 @@ void loss_jobs_note_maker(struct buffer *b, struct ledger_loss *loss, struct mak
 
 void loss_jobs_note_told(struct buffer *b, const struct ledger_loss *loss, pid_t thread)
 {
-    struct ledger_witness *sole =
-        loss_record_find(losses_record(b), loss, WITNESS_SOLE | getsid(thread));
+    const pid_t id = WITNESS_SOLE | getsid(thread);
+    const struct ledger_witness *sole = loss_record_find(losses_record(b), loss, id);
     if (sole && sole->told_us >> 1 == (uint64_t)process_id(thread))
-        sole->told_us |= IS_SETTLED;
+        loss_reports_add(b, loss, id, sole->told_us | IS_SETTLED);
 }
 
 /* When the session was last hit; 0: never. */
@@ -229,10 +230,10 @@ bool loss_jobs_tell(struct buffer *b, const struct ledger_loss *loss, pid_t thre
     const struct ledger_witness *w = loss_record_find(record, loss, WITNESS_JOB | job);
     const uint64_t told_us =
         w && w->told_us > hit_us ? w->told_us : (max_of(clock_boot_us(), hit_us) | IS_SETTLED) + 1;
-    if (told_us & IS_SETTLED)
+    if ((told_us & IS_SETTLED) || !(is_sync || is_failing(told_us)))
         return false;
-    loss_record_put(record, loss, WITNESS_JOB | job, told_us | (is_sync ? IS_SETTLED : 0));
-    return is_sync || is_failing(told_us);
+    loss_reports_add(b, loss, WITNESS_JOB | job, told_us | (is_sync ? IS_SETTLED : 0));
+    return true;
 }
 
 bool loss_jobs_are_failing(struct buffer *b, const struct ledger_loss *loss)

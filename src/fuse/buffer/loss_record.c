@@ -121,9 +121,3 @@ bool loss_record_put(struct ledger_losses *record, const struct ledger_loss *los
         w->told_us = told_us;
     return w;
 }
-
-void loss_record_add_told(struct ledger_losses *record, const struct ledger_loss *loss,
-                          pid_t process)
-{
-    loss_record_put(record, loss, process, loss->at_us);
-}

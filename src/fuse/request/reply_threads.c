@@ -322,6 +322,8 @@ ssize_t reply_threads_write(struct mount *m, const struct iovec *iov, int count)
     if (is_withheld || take(m, iov, count, entry))
         return out->len;
     const ssize_t written = write_or_report(fuse_session_fd(m->session), iov, count);
+    if (out->unique)
+        m->hooks->note_reply(m, written >= 0);
     if (entry)
         ledger_remove(m->ledger, LEDGER_REQUESTS, entry);
     if (written < 0)

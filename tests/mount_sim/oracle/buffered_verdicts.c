@@ -161,12 +161,10 @@ static enum truth follows(const struct loss *loss, const struct call *call)
                               (is_first_report && waits_for_lost_change(loss, call)));
 }
 
-/* A crash or a signal may have taken the place of the answer, and a fence may be its cause. */
+/* A signal may have taken the place of the answer, and a fence may be its cause. */
 static enum truth has_got_eio(const struct call *call)
 {
-    bool may_have =
-        call->result < 0 &&
-        (call->was_signalled || restarts_paused_between(call->node, call->begin.us, call->end.us));
+    bool may_have = call->result < 0 && call->was_signalled;
     list_for_each_entry (const struct call_request, request, &call->requests, link)
         may_have |= request->error == -EIO && !call->is_implicit;
     return truth_of(may_have,

@@ -22,11 +22,11 @@ static void a_full_record_errs_towards_eio(void **state)
     (void)state;
     record = (struct ledger_losses){0};
     struct ledger_loss *loss = loss_record_add(&record, 1, 100);
-    loss_record_add_told(&record, loss, 1);
+    loss_record_put(&record, loss, 1, loss->at_us);
     for (pid_t process = 2; process <= LEDGER_WITNESSES + 1; process++)
         loss_record_add_victim(&record, loss, process, 100);
     assert_null(loss_record_find(&record, loss, 1));
-    loss_record_add_told(&record, loss, 1);
+    loss_record_put(&record, loss, 1, loss->at_us);
     assert_null(loss_record_find(&record, loss, 1));
 
     exited = 7;
@@ -60,7 +60,7 @@ static void a_settled_loss_makes_room_first(void **state)
     for (uint32_t volume = 1; volume <= LEDGER_LOSSES; volume++)
         loss_record_add(&record, volume, volume)->is_reported = volume > 1;
     loss_record_add_victim(&record, &record.losses[1], 9, 2);
-    loss_record_add_told(&record, &record.losses[2], 9);
+    loss_record_put(&record, &record.losses[2], 9, record.losses[2].at_us);
     assert_ptr_equal(loss_record_add(&record, 1000, 1000), &record.losses[2]);
     assert_false(record.losses[2].is_reported);
     assert_int_equal(record.witnesses[1].key, 0);
