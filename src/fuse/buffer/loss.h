@@ -33,8 +33,8 @@
 #include "fuse/buffer/state.h"
 
 /*
- * Only the `makers` of the queue's batches are read. With NULL they are unknown, and every running
- * process is a victim. Call it while the overlay still shows the files that were never made.
+ * With NULL the queue's makers are unknown, and every running process is a victim. Call it while
+ * the overlay still shows the files that were never made.
  */
 void loss_note(struct buffer *b, uint32_t volume, const struct queue *queue, const char *cause);
 

@@ -4,7 +4,6 @@
 #include "base/clock.h"
 #include "base/number.h"
 #include "fuse/buffer/buffer.h"
-#include "fuse/buffer/delegation.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/fence/fenced_handles.h"
@@ -20,7 +19,7 @@ struct candidate {
     uint32_t volume;
     uint32_t found; /* the inode's volume, if is_found */
     bool is_found;
-    bool may_be_unmade; /* by this loss, and not by an earlier one */
+    bool may_be_unmade; /* the lost queue has its creation, or is unknown */
     pid_t opener;       /* a process, or 0 */
     bool opener_has_it;
 };
@@ -223,22 +222,30 @@ static uint64_t ino_of(const struct handle *h)
     return h->inode->link.key == NODEID_REVOKED ? h->nodeid : handle_ino(h);
 }
 
-/* Returns the last of them. After a crash, no overlay tells which loss has unmade a file. */
-static uint64_t list_candidates(struct buffer *b, uint32_t volume, uint64_t most, struct array *out)
+static bool is_among(const struct array *inos, uint64_t ino)
+{
+    for_each_in (const uint64_t, other, *inos)
+        if (*other == ino)
+            return true;
+    return false;
+}
+
+/* Returns the last of them. An inode that the store lacks may be in another volume's queue. */
+static uint64_t list_candidates(struct buffer *b, uint32_t volume, const struct queue *queue,
+                                uint64_t most, struct array *out)
 {
     struct mount *m = b->mount;
-    const struct delegation *d = delegation_find(b, volume);
-    uint64_t old = 0, last = 0;
-    loss_record_for_each (loss, losses_record(b))
-        if (loss->volume != volume)
-            raise_to(&old, loss->last_handle);
+    struct array unmade = {0};
+    uint64_t last = 0;
+    if (queue)
+        queue_list_creations(queue, &unmade);
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
         if (!is_of_tree(h) || h->id.key > most)
             continue;
         struct candidate c = {.handle = h->id.key,
                               .ino = ino_of(h),
                               .volume = volume,
-                              .may_be_unmade = h->id.key > old || !d || !d->predictor,
+                              .may_be_unmade = !queue || is_among(&unmade, ino_of(h)),
                               .opener_has_it = h->opening_process && !h->flushed};
         c.is_found = buffer_find_volume(m->store, c.ino, &c.found);
         if (c.is_found && !is_in_volume(&c))
@@ -247,10 +254,12 @@ static uint64_t list_candidates(struct buffer *b, uint32_t volume, uint64_t most
         array_append(out, &c, sizeof(c));
         raise_to(&last, c.handle);
     }
+    array_free(&unmade);
     return last;
 }
 
-void loss_processes_find(struct buffer *b, struct ledger_loss *loss, bool is_new)
+void loss_processes_find(struct buffer *b, struct ledger_loss *loss, const struct queue *queue,
+                         bool is_new)
 {
     struct losses *losses = b->losses;
     if (b->mount->leaving || b->mount->intake.is_at_rest) {
@@ -266,8 +275,8 @@ void loss_processes_find(struct buffer *b, struct ledger_loss *loss, bool is_new
     s->first_us = min_of(s->first_us, loss->at_us);
     raise_to(&s->last_us, loss->at_us);
     raise_to(&loss->last_handle,
-             list_candidates(b, (uint32_t)loss->volume, is_new ? UINT64_MAX : loss->last_handle,
-                             &s->candidates));
+             list_candidates(b, (uint32_t)loss->volume, queue,
+                             is_new ? UINT64_MAX : loss->last_handle, &s->candidates));
     if (!losses->running)
         start_next(losses);
 }

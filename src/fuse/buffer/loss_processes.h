@@ -21,6 +21,7 @@
 #define RAFTFS_FUSE_BUFFER_LOSS_PROCESSES_H
 
 #include "fuse/buffer/loss_record.h"
+#include "fuse/buffer/queue.h"
 #include "fuse/buffer/state.h"
 
 struct survey;
@@ -58,8 +59,9 @@ static inline bool loss_concerns(const struct ledger_loss *loss, uint32_t volume
 /* When a caller's process started. 0: unknown, as in execve(2), where /proc may block. */
 uint64_t loss_start_of(pid_t thread);
 
-/* A new loss makes the handles old that its volume has now. */
-void loss_processes_find(struct buffer *b, struct ledger_loss *loss, bool is_new);
+/* A new loss makes the handles old that its volume has now. `queue`: the lost one, or NULL. */
+void loss_processes_find(struct buffer *b, struct ledger_loss *loss, const struct queue *queue,
+                         bool is_new);
 
 /* From now on, those that exit are forgotten. */
 void loss_processes_watch(struct buffer *b);

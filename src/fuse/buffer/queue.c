@@ -141,6 +141,18 @@ static bool read_record(struct bytes_reader *records, struct command *c,
     return data && command_decode(c, groups, data, bytes);
 }
 
+void queue_list_creations(const struct queue *q, struct array *inos)
+{
+    struct command c;
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    list_for_each_entry (const struct batch, batch, &q->batches, link) {
+        struct bytes_reader records = bytes_reader(batch->records.data, batch->records.bytes);
+        while (read_record(&records, &c, groups))
+            if (c.op == COMMAND_CREATE || c.op == COMMAND_MKNOD || c.op == COMMAND_MKDIR)
+                array_append(inos, &c.ino, sizeof(c.ino));
+    }
+}
+
 /* A write has no groups, so `flags`, `uid` and `gid` say all about its caller. */
 static bool continues(const struct command *write, const struct command *next)
 {

@@ -96,6 +96,9 @@ bool batch_has_end(const struct batch *batch, uint64_t ino);
 /* The `number` of the batch that has this `seq`; 0: none has. */
 uint64_t queue_horizon_of(const struct queue *queue, uint64_t seq);
 
+/* Appends the u64 numbers of the inodes that its changes make. */
+void queue_list_creations(const struct queue *queue, struct array *inos);
+
 /* Closes it, and returns its BATCH with this mode. */
 struct buf *batch_encode(struct batch *batch, uint32_t volume, uint64_t delegation, uint32_t mode);
 

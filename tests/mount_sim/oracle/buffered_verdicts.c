@@ -8,6 +8,7 @@
 
 #include "cluster/restarts.h"
 #include "oracle/buffered_promises.h"
+#include "oracle/excuses.h"
 #include "schedule/schedule.h"
 
 enum {
@@ -40,13 +41,32 @@ static bool may_be_removed(const struct open_record *file, struct moment at)
     return false;
 }
 
+/* Whether the file or directory was open at the loss, and may no longer exist. */
+static bool may_be_gone(const struct loss *loss, const struct open_record *file, struct moment at)
+{
+    const struct call *open = file->open;
+    return open->begin.order < loss->at.order &&
+           (may_be_removed(file, at) ||
+            (is_there(loss, open->path) && !schedule_name(history.schedule, open->path)));
+}
+
+static bool may_be_gone_before(const struct loss *loss, const struct open_record *file)
+{
+    list_for_each_entry (const struct loss, earlier, &losses, link)
+        if (earlier->grant && earlier->grant != loss->grant && earlier->node == loss->node &&
+            earlier->at.order < loss->at.order && may_be_gone(earlier, file, earlier->at))
+            return true;
+    return false;
+}
+
 /* Whether it is a file of the volume, and was open at the loss. */
 static enum truth is_old(const struct loss *loss, const struct open_record *file)
 {
     if (!file || !is_there(loss, file->open->path) || (file->open->flags & O_DIRECTORY))
         return TRUTH_NO;
     return truth_of(file->open->begin.order < loss->at.order,
-                    file->open->end.order < loss->at.order && !may_be_removed(file, loss->at));
+                    file->open->end.order < loss->at.order && !may_be_removed(file, loss->at) &&
+                        !may_be_gone_before(loss, file));
 }
 
 /* Each descriptor ends with a close. After a crash, the next daemon can only look who is left. */
@@ -67,6 +87,20 @@ static bool may_count_as_open(const struct loss *loss, const struct call *open)
            (is_hidden && is_old(loss, open->file) != TRUTH_NO);
 }
 
+/* A daemon that repeats the survey no longer has the lost queue, which names the unmade files. */
+static bool may_pass_for_unmade(const struct loss *loss, const struct call *close)
+{
+    if (close->end.order < loss->at.order ||
+        !restarts_paused_between(loss->node, loss->at.us, loss->at.us + SURVEY_US))
+        return false;
+    list_for_each_entry (const struct accepted_change, change, &accepted_changes, link)
+        if (change->op == COMMAND_CREATE && change->call && change->call->file == close->file &&
+            change->at.order < loss->at.order &&
+            (change_is_lost(change) || change->shown_us >= loss->at.us))
+            return excused("survey-repeated");
+    return false;
+}
+
 enum truth verdict_is_victim(const struct loss *loss, const struct process_record *process)
 {
     enum truth is = truth_of(loss->is_by_damage, true);
@@ -77,7 +111,8 @@ enum truth verdict_is_victim(const struct loss *loss, const struct process_recor
             is = truth_or(is, truth_of(true, change->is_certain));
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (call->process == process && call->kind == CALL_CLOSE)
-            is = truth_or(is, had_descriptor(loss, call));
+            is = truth_or(truth_or(is, had_descriptor(loss, call)),
+                          truth_of(may_pass_for_unmade(loss, call), false));
         else if (call->process == process && call->kind == CALL_OPEN && is_there(loss, call->path))
             is = truth_or(is, truth_of(may_count_as_open(loss, call), false));
     }
@@ -103,22 +138,13 @@ bool verdict_has_locked(const struct call *call, bool is_rival)
 
 /* ---- Calls ---- */
 
-/* Whether the file or directory was open at the loss, and may no longer exist. */
-static bool may_be_gone(const struct loss *loss, const struct call *call)
-{
-    const struct call *open = call->file->open;
-    return open->begin.order < loss->at.order &&
-           (may_be_removed(call->file, call->end) ||
-            (is_there(loss, open->path) && !schedule_name(history.schedule, open->path)));
-}
-
 enum truth verdict_syncs(const struct loss *loss, const struct call *call)
 {
     if (call->kind != CALL_FSYNC || !is_there(loss, call->path))
         return TRUTH_NO;
     bool is_gone = may_be_removed(call->file, call->end);
     list_for_each_entry (const struct loss, any, &losses, link)
-        is_gone |= any->grant && may_be_gone(any, call);
+        is_gone |= any->grant && may_be_gone(any, call->file, call->end);
     return truth_of(true, !is_gone);
 }
 
@@ -279,7 +305,7 @@ static void judge_by_loss(struct verdict *v, const struct loss *loss, const stru
                 truth_and(applies, truth_of(open->begin.order < loss->at.order,
                                             open->end.order < loss->at.order)));
     }
-    if (call->kind == CALL_FSYNC && may_be_gone(loss, call))
+    if (call->kind == CALL_FSYNC && may_be_gone(loss, call->file, call->end))
         add_row(v, "no-longer-exists", TRUTH_MAYBE);
     if (call_unlocks(call) && !is_there(loss, call->path))
         judge_unlock_elsewhere(v, loss, applies, call);
