@@ -59,9 +59,11 @@ static void add_handle_users(const struct survey *s, const struct process_scan *
                              struct ledger_loss *loss, const struct candidate *c)
 {
     struct ledger_losses *record = losses_record(s->buffer);
-    const struct handle *handle = handle_find(s->buffer->mount, c->handle);
+    struct handle *handle = handle_find(s->buffer->mount, c->handle);
     const struct scanned_process *opener = process_scan_find(scan, c->opener);
     const uint64_t at_us = min_of(loss->at_us, s->last_us);
+    if (handle)
+        handle->lost_volume = c->volume;
     if (c->opener_has_it || !opener || opener->is_hidden || !opener->shows_mappings)
         loss_record_add_victim(record, loss, c->opener, at_us);
     for_each_in (const struct closing, closing, s->closings)
@@ -70,17 +72,6 @@ static void add_handle_users(const struct survey *s, const struct process_scan *
     for (size_t i = 0; handle && i < scan->count; i++)
         if (process_scan_has_file(scan, &scan->processes[i], handle, true))
             loss_record_add_victim(record, loss, scan->processes[i].id, at_us);
-}
-
-void buffer_note_close(const struct handle *handle, pid_t thread)
-{
-    const struct buffer *b = handle->mount->buffer;
-    if (!loss_processes_are_unknown(b))
-        return;
-    const struct closing closing = {handle->id.key, process_id(thread)};
-    array_append(&b->losses->running->closings, &closing, sizeof(closing));
-    if (b->losses->next)
-        array_append(&b->losses->next->closings, &closing, sizeof(closing));
 }
 
 /* ---- Their locks ---- */
@@ -210,6 +201,20 @@ static void start_next(struct losses *losses)
     uv_queue_work(m->loop, &losses->running->work, find_volumes, on_volumes_found);
 }
 
+/* The caller starts it unless one is running. */
+static struct survey *plan_survey(struct losses *losses, uint64_t at_us)
+{
+    if (!losses->next) {
+        losses->next = memory_alloc(sizeof(*losses->next));
+        *losses->next =
+            (struct survey){.work.data = losses->next, .buffer = losses->buffer, .first_us = at_us};
+    }
+    struct survey *s = losses->next;
+    s->first_us = min_of(s->first_us, at_us);
+    raise_to(&s->last_us, at_us);
+    return s;
+}
+
 static bool is_of_tree(const struct handle *h)
 {
     return h->opened && !h->special && !nodeid_tree(h->nodeid) && !nodeid_is_own(h->nodeid);
@@ -266,19 +271,46 @@ void loss_processes_find(struct buffer *b, struct ledger_loss *loss, const struc
         loss->last_handle = is_new ? b->mount->counters.handle : loss->last_handle;
         return;
     }
-    if (!losses->next) {
-        losses->next = memory_alloc(sizeof(*losses->next));
-        *losses->next =
-            (struct survey){.work.data = losses->next, .buffer = b, .first_us = loss->at_us};
-    }
-    struct survey *s = losses->next;
-    s->first_us = min_of(s->first_us, loss->at_us);
-    raise_to(&s->last_us, loss->at_us);
+    struct survey *s = plan_survey(losses, loss->at_us);
     raise_to(&loss->last_handle,
              list_candidates(b, (uint32_t)loss->volume, queue,
                              is_new ? UINT64_MAX : loss->last_handle, &s->candidates));
     if (!losses->running)
         start_next(losses);
+}
+
+/* ---- Closes ---- */
+
+/* It becomes a victim as of now, so that the survey takes the locks of no earlier one. */
+static void add_late_victim(struct buffer *b, struct ledger_loss *loss, pid_t thread)
+{
+    const pid_t process = process_id(thread);
+    const struct ledger_witness *w = loss_record_find(losses_record(b), loss, process);
+    const uint64_t started_us = w && w->victim_us ? 0 : loss_start_of(thread);
+    const uint64_t now_us = clock_boot_us();
+    if (!started_us || started_us > loss->at_us)
+        return;
+    loss_record_add_victim(losses_record(b), loss, process, now_us);
+    if (b->mount->leaving || b->mount->intake.is_at_rest)
+        return;
+    plan_survey(b->losses, now_us);
+    if (!b->losses->running)
+        start_next(b->losses);
+}
+
+void buffer_note_close(const struct handle *handle, pid_t thread)
+{
+    struct buffer *b = handle->mount->buffer;
+    if (handle->lost_volume)
+        loss_record_for_each (loss, losses_record(b))
+            if (loss->volume == handle->lost_volume)
+                add_late_victim(b, loss, thread);
+    if (!loss_processes_are_unknown(b))
+        return;
+    const struct closing closing = {handle->id.key, process_id(thread)};
+    array_append(&b->losses->running->closings, &closing, sizeof(closing));
+    if (b->losses->next)
+        array_append(&b->losses->next->closings, &closing, sizeof(closing));
 }
 
 /* ---- Until they have exited ---- */

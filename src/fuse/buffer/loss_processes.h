@@ -5,8 +5,9 @@
  *
  *     the volume's old handles -> a scan (fence/process_scan.h) -> locks are lost -> callers go on
  *
- * A process has an old handle if /proc shows that, or if it closes one during the survey. Where
- * /proc does not tell, the opener has it.
+ * A process has an old handle if /proc shows that, or if it closes one. The descriptor leaves /proc
+ * before FLUSH is sent, which may wait for the inode's lock until after the survey. Where /proc
+ * does not tell, the opener has it.
  *
  * All locks through old handles are lost, and elsewhere those that a victim has taken, or shares
  * by a flock(2) descriptor. Their holders are fenced as after any lost lock (fence/fence.h). So are
