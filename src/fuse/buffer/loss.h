@@ -20,6 +20,7 @@
  *     loss_reports.c      who has got EIO, which is recorded after the reply
  *     loss_processes.c    finds the victims and takes their locks; verdicts wait for that *survey*
  *     loss_jobs.c         the rule for the makers' sessions
+ *     loss_paths.c        calls that may have come by a lost name
  *     loss_directories.c  directories whose removal is lost
  *
  * A volume may be BUFFER_ANY_VOLUME, as for a file whose creation is lost. That stands for each.

@@ -37,6 +37,7 @@ struct losses {
     struct timer job_sweep;       /* loss_jobs.c */
     struct map job_members;       /* likewise */
     struct timer directory_sweep; /* loss_directories.c */
+    struct walk lookups;          /* loss_paths.c: the clock_boot_us() of each thread's last */
     struct array reports;         /* loss_reports.c */
     struct ledger_losses own;     /* without a ledger */
 };

@@ -19,6 +19,7 @@
 #include "fuse/buffer/delegation.h"
 #include "fuse/buffer/lock_recalls.h"
 #include "fuse/buffer/loss.h"
+#include "fuse/buffer/loss_paths.h"
 #include "fuse/buffer/loss_processes.h"
 #include "fuse/buffer/queued_edits.h"
 #include "fuse/buffer/recall_exemptions.h"
@@ -172,6 +173,38 @@ static void reply_unless_left(struct request *r, int status)
         request_reply(r, status);
 }
 
+static bool may_defer(const struct request *r)
+{
+    return r->opcode == FUSE_CREATE || truncates(r);
+}
+
+/* The change that an open defers has no caller that could be examined. */
+static int check_open(const struct request *r)
+{
+    struct buffer *b = r->mount->buffer;
+    if (may_defer(r) && loss_check_change(b, r->buffering.volume, r->caller, NULL) < 0)
+        return -EIO;
+    const bool writes = may_defer(r) || (r->opcode == FUSE_OPEN && handle_writes(r->handle));
+    return writes ? loss_paths_check(b, r->buffering.volume, r->caller, r->since_us) : 0;
+}
+
+/* An open is judged last, since the changes that it has waited for may be lost. */
+static void end_waits(struct request *r)
+{
+    struct buffer *b = r->mount->buffer;
+    if (may_defer(r) && loss_awaits_verdict(b, r->buffering.volume, r->caller)) {
+        request_park(r, &b->waiters, end_waits);
+        return;
+    }
+    if (r->opcode == FUSE_LOOKUP)
+        loss_paths_note_lookup(b, r->caller);
+    const int status = check_open(r);
+    if (status < 0)
+        request_reply(r, status);
+    else
+        r->buffering.then(r);
+}
+
 /* A read that falls back never waits, and never omits a change that has returned on this node. */
 static void await_changes(struct request *r)
 {
@@ -189,19 +222,7 @@ static void await_changes(struct request *r)
     else if (status < 0 && !goes_on)
         reply_unless_left(r, status);
     else if (status == 0 || !request_leave_to_successor(r))
-        r->buffering.then(r);
-}
-
-static bool may_defer(const struct request *r)
-{
-    return r->opcode == FUSE_CREATE || truncates(r);
-}
-
-/* The change that such an open defers has no caller that could be examined. */
-static int check_open(const struct request *r)
-{
-    return may_defer(r) ? loss_check_change(r->mount->buffer, r->buffering.volume, r->caller, NULL)
-                        : 0;
+        end_waits(r);
 }
 
 static void begin_query(struct request *r)
@@ -211,10 +232,6 @@ static void begin_query(struct request *r)
         delegation_observe(d);
     if (r->caching.cached_at)
         lock_recalls_note_query(r);
-    if (may_defer(r) && loss_awaits_verdict(r->mount->buffer, r->buffering.volume, r->caller)) {
-        request_park(r, &r->mount->buffer->waiters, begin_query);
-        return;
-    }
     const bool has_queue = d && d->queue.count && d->predictor;
     r->buffering.uses_queue = has_queue && can_use_queue(r, &(struct store_attr){0}) &&
                               delegation_is_trusted(d) && !fallback_is_active(r->mount);
@@ -226,10 +243,7 @@ static void begin_query(struct request *r)
         r->buffering.horizon = delegation_inherited_horizon(r->mount->buffer, r->buffering.volume);
     if (r->buffering.horizon)
         set_horizon(r, r->buffering.horizon);
-    const int status = check_open(r);
-    if (status < 0)
-        request_reply(r, status);
-    else if (!r->buffering.horizon && must_recall(r) && !fallback_is_active(r->mount))
+    if (!r->buffering.horizon && must_recall(r) && !fallback_is_active(r->mount))
         recall_exemptions_decide(r, await_changes);
     else if (!r->buffering.horizon && is_unknown_handle(r) && !fallback_is_active(r->mount))
         recall_maker(r);
