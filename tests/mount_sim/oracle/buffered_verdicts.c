@@ -69,6 +69,13 @@ static enum truth is_old(const struct loss *loss, const struct open_record *file
                         !may_be_gone_before(loss, file));
 }
 
+static bool has_ended_in_crash(const struct loss *loss, const struct call *close)
+{
+    return close->result == -ESTALE &&
+           restarts_crashed_between(loss->node, close->file->opened_us, loss->at.us) &&
+           excused("stale-at-loss");
+}
+
 /* Each descriptor ends with a close. After a crash, the next daemon can only look who is left. */
 static enum truth had_descriptor(const struct loss *loss, const struct call *close)
 {
@@ -76,7 +83,8 @@ static enum truth had_descriptor(const struct loss *loss, const struct call *clo
         !restarts_paused_between(loss->node, loss->at.us, loss->at.us + SURVEY_US);
     return truth_and(is_old(loss, close->file),
                      truth_of(close->end.order > loss->at.order,
-                              close->begin.order > loss->at.order && is_surveyed));
+                              close->begin.order > loss->at.order && is_surveyed &&
+                                  !has_ended_in_crash(loss, close)));
 }
 
 /* Where descriptors cannot be read, a file counts as open in its opener. */

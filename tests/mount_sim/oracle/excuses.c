@@ -157,6 +157,7 @@ static const struct excuse {
     {"stop-waits-for-the-kernel", "nodes.md",
      "Other calls fail only if the daemon has to wait for the kernel"},
     {"victim", "buffered.md", "It made a lost change, or had a file there open or mapped"},
+    {"stale-at-loss", "buffered.md", "gives ESTALE since an earlier crash need not count as open"},
     {"survey-repeated", "buffered.md", "a new file of another volume can count as one of this"},
     {"victim-loses-locks", "buffered.md", "It also loses its locks."},
     {"old-descriptor", "buffered.md",
