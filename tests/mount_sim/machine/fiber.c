@@ -56,14 +56,14 @@ void fibers_choose_pace(void)
     preempted_one_in = RANDOM_ONE_OF("preemptions", 0, 0, 30, 5);
 }
 
-/* ---- Waiting ---- */
-
-/* Never 0, so that time passes in every loop that waits. */
 bool fibers_wake_late(void)
 {
     return late_one_in != 0;
 }
 
+/* ---- Waiting ---- */
+
+/* Never 0, so that time passes in every loop that waits. */
 static uint64_t latency_us(const struct fiber *f)
 {
     uint64_t bits = random_below("wake-up", f->who, UINT64_MAX);
