@@ -5,6 +5,7 @@ import tempfile
 from pathlib import Path
 
 from kube import Json, eventually, has_condition
+from load import Load
 from user import User
 
 CLASS = "standard-rwo"  # as in the guide
@@ -65,3 +66,12 @@ def await_voters(user: User, voters: set[str] = VOTERS) -> None:
     eventually("ready voters", lambda: len(ready("voter")) == len(voters))
     eventually("ready members", lambda: len(ready("member")) == len(hosts))
     eventually("the votes to be on the disks", have_the_votes)
+
+
+def check_upgrade(user: User, load: Load, version: str) -> None:
+    """All members run that version, and no pod was restarted or got an error."""
+    await_voters(user)
+    load.check()
+    assert set(load.starts().values()) == {1} and load.recorded("errors") == []
+    for lines in [user.status(host) for host in user.kube.running()] + [status(user, v) for v in VOTERS]:
+        assert version in lines["version"]

@@ -192,7 +192,7 @@ def erase(user):
     user.sh("kubectl -n raftfs delete pvc --all")
 
 
-def test_an_upgrade_of_the_last_release_keeps_its_keepers_timeout_and_disks(user):
+def test_an_upgrade_of_0_7_0_keeps_its_keepers_timeout_and_disks(user):
     erase(user)
     user.get_chart("0.7.0")
     helm(user, DISKS)

@@ -408,7 +408,7 @@ KUBERNETES = Job("kubernetes-programs", conda(
     "kubernetes", "kubernetes-{server,node,client}=1.34 kubernetes-helm etcd coredns"), load=COMPUTES,
     packages="runc containernetworking-plugins containerd:usr/bin/containerd "
              "containerd:usr/bin/containerd-shim-runc-v2 containerd:usr/bin/ctr")
-RELEASED_IMAGE = Job("kubernetes-release", f"""for commit in cffb7522 dd372c75; do
+RELEASED_IMAGE = Job("kubernetes-release", f"""for commit in cffb7522 dd372c75 dda267e8; do
     {PYTHON} tests/e2e/support/released.py $commit raftfs ctl/raftfsctl http/raftfs-http csi/raftfs-csi
     done""", load=COMPUTES)
 
@@ -446,6 +446,7 @@ INSTALLED = [
     kubernetes("cloud", "kubernetes-cloud"),
     kubernetes("revisions", "kubernetes-upgrade", RELEASED_IMAGE),
     kubernetes("upgrades", "kubernetes-upgrade", RELEASED_IMAGE),
+    kubernetes("held-level", "kubernetes-upgrade", RELEASED_IMAGE),
     kubernetes("last-release", "kubernetes-upgrade", RELEASED_IMAGE),
     kubernetes("rollbacks", "kubernetes-upgrade"),
     Job("nomad", conda("nomad", "nomad=1.11.3") + f"RAFTFS=$PWD/{PLAIN} tests/kubernetes/isolate.sh {PYTHON} "
