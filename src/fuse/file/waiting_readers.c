@@ -73,7 +73,6 @@ enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader 
     uint64_t version = r->result.attr.version;
     const uint32_t tree_replacements = r->mount->files.tree_replacements;
     const bool polled = reader->parked && r->wait_status == -ETIME, own = inode->marked;
-    const bool is_removed = end->removed || (reader->parked && inode->orphan);
     reader->parked = false;
     if (r->status < 0 || !reader->counted)
         return READER_DONE;
@@ -99,6 +98,7 @@ enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader 
         return READER_DONE;
     if (inode->whole_version == version || (own && descriptor_search_found_caller(r)))
         return READER_DONE;
+    const bool is_removed = end->removed || store_is_orphan(r->store, inode->link.key);
     if (ended || (is_removed && !inode->orphan_marked) || inode->whole_version > version)
         return READER_ASK_AGAIN;
     if (own && descriptor_search_hold(r, inode))
