@@ -127,6 +127,8 @@ static bool fail_request(int fuse_fd, struct ledger *ledger, struct ledger_reque
     if (stays) /* the next daemon must invalidate that name */
         ledger_publish(&r->attempt, LEDGER_FAILED);
     const bool was_pending = answer_failure(fuse_fd, ledger, r);
+    if (was_pending && may_be_served)
+        ledger_remove_opened(ledger, r);
     if (!stays)
         ledger_remove(ledger, LEDGER_REQUESTS, r);
     return was_pending;
