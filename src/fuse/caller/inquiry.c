@@ -186,8 +186,11 @@ static void finish(struct inquiry *inquiry, bool known)
     inquiry->answered(inquiry, known);
 }
 
+/* Its thread may still be in inbox_put(), and no join keeps the inbox open for that. */
 static void on_answer(struct inbox_item *item)
 {
+    pthread_mutex_lock(&pool.lock);
+    pthread_mutex_unlock(&pool.lock);
     finish((struct inquiry *)(void *)((char *)item - offsetof(struct inquiry, answer)), true);
 }
 
