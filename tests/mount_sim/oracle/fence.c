@@ -101,13 +101,13 @@ static bool was_released_before(const struct hold *hold, uint64_t us)
     return (last_request(release) ? last_request(release)->read_us : release->end.us) < us;
 }
 
-/* A daemon that is still stopping has to refuse the change. The next one knows of the loss. */
+/* A daemon that is still stopping has to refuse the change. The next one has not seen the close. */
 static bool follows_crash(const struct call *call, const struct lapse *lapse)
 {
     const struct call_request *request = last_request(call);
     list_for_each_entry (const struct gap, gap, &gaps, link)
         if (gap->node == call->node && !gap->is_continued && gap->served_us >= lapse->lapsed_us &&
-            gap->began_us <= request->sent_us && gap->gone_us <= request->read_us)
+            gap->gone_us <= request->read_us)
             return true;
     return false;
 }

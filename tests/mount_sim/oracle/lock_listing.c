@@ -98,14 +98,14 @@ static bool lists_lost(const struct array *lines, pid_t pid)
 }
 
 /* The daemon searches again only when a process that it names has ended. */
-static bool has_left_named_ancestor(const struct process_record *p, const struct lapse *lapse,
-                                    struct span recent)
+static bool has_named_ancestor(const struct process_record *p, const struct lapse *lapse,
+                               struct span recent)
 {
     const struct span since_loss = {lapse->lapsed_us, recent.until_us};
     list_for_each_entry (const struct process_record, above, &history.processes, link)
-        if (tree_descends(p, above, since_loss, POSSIBLY) &&
-            !tree_descends(p, above, recent, POSSIBLY) && may_be_named(above, recent))
-            return excused("orphan-named-later");
+        if (above != p && tree_descends(p, above, since_loss, POSSIBLY) &&
+            may_be_named(above, recent))
+            return tree_descends(p, above, recent, POSSIBLY) || excused("orphan-named-later");
     return false;
 }
 
@@ -113,10 +113,9 @@ static bool has_left_named_ancestor(const struct process_record *p, const struct
 static bool must_be_named(const struct process_record *p, const struct call *listing)
 {
     const struct span recent = {us_before(listing->begin.us, HEIR_US), listing->end.us};
-    const struct process_record *parent = tree_parent(p, recent, POSSIBLY);
     const bool is_foreign = p->obstacles.visibility == TASK_FOREIGN;
     if (!calm_during(p->node, (struct span){recent.from_us + REVIEW_US, recent.until_us}) ||
-        (!tree_is_visible(p) && !is_foreign) || (parent && may_be_named(parent, recent)))
+        (!tree_is_visible(p) && !is_foreign))
         return false;
     lost_files_for_each (lost)
         if (lost->certain_us != NEVER && lost->lapse->known_us < listing->begin.us &&
@@ -124,7 +123,7 @@ static bool must_be_named(const struct process_record *p, const struct call *lis
                              lost->file->open->process->obstacles.visibility == TASK_FOREIGN)) &&
             tree_has_file(p, lost->file, (struct span){lost->lapse->lapsed_us, recent.until_us},
                           CERTAINLY) &&
-            !has_left_named_ancestor(p, lost->lapse, recent))
+            !has_named_ancestor(p, lost->lapse, recent) && !process_may_hide(p, lost->file, recent))
             return true;
     return false;
 }

@@ -71,6 +71,72 @@ static bool may_be_forgotten(const struct open_record *file, uint64_t until_us)
     return false;
 }
 
+static bool is_alike(const struct open_record *file, const struct open_record *other)
+{
+    return file != other && file->ino == other->ino && file->open->node == other->open->node &&
+           !((file->open->flags ^ other->open->flags) & O_ACCMODE);
+}
+
+/* Whether its opener has had another descriptor of that file and mode by then. */
+static bool has_had_twin(const struct open_record *lost, uint64_t until_us)
+{
+    list_for_each_entry (const struct open_record, file, &history.files, link)
+        list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+            if (is_alike(file, lost) && d->process == lost->open->process &&
+                min_of(d->since.us, file->open->process == d->process ? file->open->begin.us
+                                                                      : NEVER) <= until_us)
+                return true;
+    return false;
+}
+
+/* Whether the daemon can tell a descriptor from the lost one by comparing it with the opener's. */
+static bool has_witness(const struct open_record *lost, struct span span)
+{
+    const struct process_record *opener = lost->open->process;
+    return tree_is_visible(opener) && tree_has_file(opener, lost, span, CERTAINLY) &&
+           !has_had_twin(lost, span.until_us);
+}
+
+/* The opener's last close of a descriptor of it that has begun by then; or NULL. */
+static const struct call *find_openers_close(const struct open_record *file, uint64_t until_us)
+{
+    const struct call *last = NULL;
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+        if (d->process == file->open->process && d->close && d->close->begin.us <= until_us &&
+            (!last || d->close->begin.us > last->begin.us))
+            last = d->close;
+    return last;
+}
+
+/* It is locked, or the daemon has not seen the close, or has seen a lock call since. */
+static bool seems_kept(const struct open_record *file, const struct call *close, struct span span)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->file == file && call->kind == CALL_LOCK && call->lock->action == LOCK_TAKES &&
+            call->begin.us <= span.until_us &&
+            (call->result == 0 || call->end.us >= close->begin.us))
+            return true;
+    return restarts_paused_between(close->node, close->begin.us, span.until_us);
+}
+
+/* A descriptor is traced to the highest ancestor that shares it. */
+bool process_may_hide(const struct process_record *p, const struct open_record *lost,
+                      struct span span)
+{
+    for (; p && tree_has_file(p, lost, span, POSSIBLY); p = tree_parent(p, span, POSSIBLY)) {
+        list_for_each_entry (const struct open_record, file, &history.files, link) {
+            if (file->open->process != p || !is_alike(file, lost) || p == lost->open->process ||
+                us_after(file_closed_us(file), CALM_MOMENT_US) < span.from_us ||
+                restarts_unmounted_between(p->node, lost->opened_us, span.until_us))
+                continue;
+            const struct call *close = find_openers_close(file, span.until_us);
+            if (close && !has_witness(lost, span) && seems_kept(file, close, span))
+                return excused("spare-handle");
+        }
+    }
+    return false;
+}
+
 /* "Limits of fencing": where /proc does not show all descriptors, or not at once. */
 static bool counts_as_having(const struct process_record *p, const struct open_record *file,
                              struct span span, enum certainty how)
@@ -86,7 +152,8 @@ static bool counts_as_having(const struct process_record *p, const struct open_r
         return false;
     if (p->obstacles.padding + TASK_DESCRIPTORS > CHECKED_DESCRIPTORS && !is_opener)
         span.from_us = us_before(span.from_us, RECEIVER_US);
-    return tree_has_file(p, file, span, how) && !may_be_forgotten(file, span.until_us);
+    return tree_has_file(p, file, span, how) && !may_be_forgotten(file, span.until_us) &&
+           !process_may_hide(p, file, span);
 }
 
 bool process_has_lost(const struct process_record *p, struct span span, enum certainty how)
@@ -129,7 +196,21 @@ static bool is_traceable(const struct process_record *p, const struct open_recor
         if (!p || !tree_has_file(p, file, span, CERTAINLY))
             return false;
     }
+    p = tree_parent(opener, span, POSSIBLY);
+    if (p && tree_has_file(p, file, span, POSSIBLY))
+        return false; /* it has been sent there, and looks inherited */
     return !may_have_had_lost(opener) || holds_through(file, span, CERTAINLY);
+}
+
+/* The daemon may believe that its opener has left it to others, and has the lost one instead. */
+static bool may_seem_spare(const struct open_record *file, const struct open_record *lost,
+                           struct span span)
+{
+    if (find_openers_close(file, span.until_us))
+        return !has_witness(lost, span);
+    return restarts_paused_between(file->open->node, file->opened_us, span.until_us) &&
+           tree_has_file(lost->open->process, file, span, POSSIBLY) &&
+           !tree_has_file(lost->open->process, lost, span, CERTAINLY);
 }
 
 /* The next daemon does not know a dead mount's other open files, or who has opened them. */
@@ -137,22 +218,17 @@ static bool looks_lost(const struct process_record *p, const struct open_record 
                        const struct open_record *lost, struct span span)
 {
     if (restarts_unmounted_between(p->node, lost->opened_us, span.until_us))
-        return restarts_unmounted_between(p->node, file->opened_us, span.until_us) &&
-               (history_has_had(lost->open->process, file) ||
-                !tree_is_visible(lost->open->process) ||
-                !tree_has_file(lost->open->process, lost, span, CERTAINLY));
+        return restarts_unmounted_between(p->node, file->opened_us, span.until_us);
     return calm_settled_us(p->node, file_closed_us(lost)) >= span.from_us &&
-           !is_traceable(p, file, span);
+           (!is_traceable(p, file, span) || may_seem_spare(file, lost, span));
 }
 
 static bool has_lookalike_of(const struct process_record *p, const struct lost_file *lost,
                              struct span span)
 {
-    const struct call *open = lost->file->open;
     list_for_each_entry (const struct open_record, file, &history.files, link)
-        if (file != lost->file && file->ino == lost->file->ino && p->node == open->node &&
-            !((file->open->flags ^ open->flags) & O_ACCMODE) &&
-            tree_has_file(p, file, span, POSSIBLY) && looks_lost(p, file, lost->file, span))
+        if (is_alike(file, lost->file) && tree_has_file(p, file, span, POSSIBLY) &&
+            looks_lost(p, file, lost->file, span))
             return true;
     return false;
 }
@@ -338,6 +414,11 @@ static bool may_have_fenced_holder(const struct lapse *lapse, const struct hold 
         if ((d->process == take->process || take->lock->family != LOCK_OF_PROCESS) &&
             may_count_as_fenced(d->process, lapse))
             return true;
+    if (take->process->obstacles.visibility != TASK_FOREIGN)
+        return false;
+    list_for_each_entry (const struct descriptor_record, d, &take->file->descriptor_records, link)
+        if (may_count_as_fenced(d->process, lapse))
+            return excused("lock-without-a-process");
     return false;
 }
 

@@ -38,6 +38,10 @@ bool hold_may_exclude(const struct hold *hold, int node, struct span span);
 /* Whether the process has a lost descriptor itself. */
 bool process_has_lost(const struct process_record *p, struct span span, enum certainty how);
 
+/* Whether the daemon may take its descriptor of `lost` for one that it has opened and closed. */
+bool process_may_hide(const struct process_record *p, const struct open_record *lost,
+                      struct span span);
+
 /* Whether it has one of a sound open file that the daemon cannot tell from a lost one. */
 bool process_has_lookalike(const struct process_record *p, struct span span);
 
