@@ -90,19 +90,10 @@ static bool has_file(struct process_table *t, const struct dead_lock *lock, pid_
 enum answer previous_holders_held(struct process_table *t, const struct dead_lock *lock,
                                   pid_t thread, bool with_mappings, int *number)
 {
-    const pid_t opener = lock->entry.opener;
-    const struct descriptors *own = process_table_descriptors(t, thread, DESCRIPTORS_ALL);
-    int at;
-    if (!has_file(t, lock, thread, with_mappings, number))
-        return own->extent == DESCRIPTORS_HIDDEN ? ANSWER_UNKNOWN : ANSWER_NO;
-    if (process_table_id(t, thread) == process_table_id(t, opener) ||
-        !has_file(t, lock, opener, with_mappings, &at))
+    if (has_file(t, lock, thread, with_mappings, number))
         return ANSWER_YES;
-    const struct descriptors *openers = process_table_descriptors(t, opener, DESCRIPTORS_ALL);
-    for (int k = 0; k < own->count; k++)
-        if (matches(lock, own, k) && process_table_shares(own, k, openers, &at) != ANSWER_NO)
-            return ANSWER_YES;
-    return ANSWER_NO;
+    const struct descriptors *own = process_table_descriptors(t, thread, DESCRIPTORS_ALL);
+    return own->extent == DESCRIPTORS_HIDDEN ? ANSWER_UNKNOWN : ANSWER_NO;
 }
 
 /* ---- All holders ---- */

@@ -6,8 +6,8 @@
  * when that mount's daemon ended (lock_record.h). That descriptor is lost (fence.h).
  *
  * /proc shows a descriptor's device, file and access mode. The dead mount's other handles are not
- * known. So a descriptor that matches an entry of the record is lost, unless the entry's opener
- * still has the file, and kcmp(2) tells their descriptors apart.
+ * known. So a descriptor that matches an entry of the record is lost. That it differs from the
+ * opener's proves nothing: the opener may have passed the lost one on, and kept another.
  *
  * No RELEASE says when the last of them has gone, so fenced_processes.h searches /proc for them.
  *
