@@ -36,6 +36,13 @@ void channel_open(struct mount *m);
 
 void channel_set_paused(struct mount *m, bool paused);
 
+/* The *backlog* is what is read between these two. The second reads all that waits. */
+void channel_begin_backlog(struct mount *m);
+void channel_end_backlog(struct mount *m);
+
+/* For each request that is read, also if it is held. */
+void channel_note_unique(struct mount *m, uint64_t unique);
+
 /* Serves a request that was held, or that the predecessor has read. */
 void channel_serve(struct mount *m, const void *request, size_t bytes);
 

@@ -20,7 +20,7 @@ struct suspect {
 
 void resend_rules_init(struct resend_rules *rules)
 {
-    *rules = (struct resend_rules){.mark = 1};
+    *rules = (struct resend_rules){.mark = RESEND_FIRST_MARK};
     map_init(&rules->processes);
 }
 

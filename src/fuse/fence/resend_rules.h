@@ -39,6 +39,8 @@ struct handover;
 struct inode;
 struct mount;
 
+enum { RESEND_FIRST_MARK = 1 };
+
 /* A mount's. */
 struct resend_rules {
     uint64_t mark;         /* from 1 on; a change that was handed over may have 0 */

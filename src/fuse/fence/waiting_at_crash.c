@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/fence/waiting_at_crash.h"
+
+#include <unistd.h>
+
+#include "fuse/channel.h"
+#include "fuse/fence/fenced_handles.h"
+#include "fuse/file/handle.h"
+
+/* The first scan may have ended before the backlog had shown which sessions are suspects. */
+static void on_timer(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, fencing.backlog);
+    channel_end_backlog(m);
+    if (resend_rules_has_any_session(m))
+        fenced_handles_find(m);
+    fence_end_scan(m);
+}
+
+/* The ledger lacks it, and an unknown one would make every process a suspect. */
+static pid_t guess_lock_session(const struct handle *lost)
+{
+    const pid_t opener = handle_opener(lost), session = opener ? getsid(opener) : 0;
+    return session > 0 ? session : opener;
+}
+
+void waiting_at_crash_begin(struct mount *m)
+{
+    if (list_is_empty(&m->files.lost))
+        return;
+    list_for_each_entry (struct handle, h, &m->files.lost, of_lost)
+        h->lock_session = guess_lock_session(h);
+    resend_rules_note_loss(m, 0);
+    channel_begin_backlog(m);
+    fence_begin_scan(m);
+    m->fencing.backlog.expired = on_timer;
+    timer_start(&m->timers, &m->fencing.backlog, TIMER_NOW);
+}

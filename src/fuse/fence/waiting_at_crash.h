@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * waiting_at_crash.h - the changes that have waited in the kernel for the daemon after a crash.
+ *
+ * Such a change may have been made under a lock whose holder has since begun to close it, or to
+ * exit. It then has no lost descriptor, and the change names no lease that the store could refuse.
+ * So a takeover with lost handles counts as the end of a lease number, and the *backlog*, which is
+ * what the kernel had queued by then, as refused: its suspects' changes fail (resend_rules.h).
+ *
+ * The holder's FLUSH is in that backlog too. So changes wait until all of it has been read.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_FENCE_WAITING_AT_CRASH_H
+#define RAFTFS_FUSE_FENCE_WAITING_AT_CRASH_H
+
+struct mount;
+
+/* Once the handles are restored, and before any request is read. */
+void waiting_at_crash_begin(struct mount *m);
+
+#endif
