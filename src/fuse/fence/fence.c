@@ -301,6 +301,8 @@ static void on_request_checked(void *ctx, int status)
     struct request *r = ctx;
     watchdog_wait_end(&r->own_wait);
     r->status = status;
+    if (status == 0 && r->handle)
+        r->handle->closed_since_check = false;
     flow_resume(r);
 }
 

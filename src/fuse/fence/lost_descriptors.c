@@ -85,22 +85,83 @@ static const struct descriptors *parents_descriptors(const struct holder_search 
                                      DESCRIPTORS_ALL);
 }
 
+/* Whether `other` has all that the opener of `lost` shows of it. Unknown if that is nothing. */
+static enum answer shares_with_opener(const struct holder_search *s,
+                                      const struct descriptors *other, const struct open_file *lost)
+{
+    const pid_t thread = process_table_live_thread(s->table, lost->opener);
+    if (!lost_descriptors_is_opener(s, lost, thread) ||
+        lost_descriptors_opened(s, &s->files->sound, thread))
+        return ANSWER_UNKNOWN;
+    const struct descriptors *shown = process_table_descriptors(s->table, thread, DESCRIPTORS_ALL);
+    enum answer shares = ANSWER_UNKNOWN;
+    for (int i = 0, at; shares != ANSWER_NO && i < shown->count; i++)
+        if (may_be(s, &shown->items[i], lost))
+            shares = process_table_shares(shown, i, other, &at);
+    return shares;
+}
+
+static bool looks_like(const struct open_file *file, const struct open_file *lost)
+{
+    return file->access == lost->access &&
+           (open_file_is(file, lost->nodeid) || open_file_is(file, lost->ino));
+}
+
+/* Whether it has one of the lost handles that look like `lost`, as their witnesses tell. */
+static enum answer ask_witnesses(const struct holder_search *s, const struct descriptors *own,
+                                 const struct open_file *lost)
+{
+    enum answer has_lost = ANSWER_NO;
+    pid_t asked = -1;
+    array_for_each (const struct open_file, file, &s->files->lost) {
+        if (looks_like(file, lost) && file->opener != asked) {
+            has_lost = answer_or(has_lost, shares_with_opener(s, own, file));
+            asked = file->opener;
+        }
+    }
+    return has_lost;
+}
+
+/* A holder must not get EIO for `echo $$ >&9`, nor a stranger for a restart of the daemon. */
+static bool is_spare(const struct open_file *file, enum answer has_lost)
+{
+    if (has_lost != ANSWER_UNKNOWN)
+        return has_lost == ANSWER_YES;
+    return file->closed_since_check && (!file->is_locked || file->opener_had_lost == ANSWER_YES);
+}
+
+/* The sound handles that look like `lost`, and of which the process has a descriptor. */
+static int count_own_handles(const struct holder_search *s, const struct descriptors *own,
+                             const struct open_file *lost)
+{
+    const pid_t process = process_table_id(s->table, own->thread);
+    enum answer has_lost = ANSWER_NO;
+    bool has_asked = false;
+    int count = 0;
+    array_for_each (const struct open_file, file, &s->files->sound) {
+        if (!looks_like(file, lost) || !explains(s, file, process))
+            continue;
+        const bool is_kept = file->is_used || !file->may_be_spare;
+        if (!is_kept && !has_asked) {
+            has_lost = ask_witnesses(s, own, lost);
+            has_asked = true;
+        }
+        count += is_kept || !is_spare(file, has_lost);
+    }
+    return count;
+}
+
 /* Whether the process has opened all its descriptors that look like `lost` and are not inherited.
  */
 static bool has_opened_enough(const struct holder_search *s, const struct descriptors *own,
                               const struct open_file *lost)
 {
     const struct descriptors *parent = parents_descriptors(s, own->thread);
-    const pid_t process = process_table_id(s->table, own->thread);
-    int spare = 0;
-    array_for_each (const struct open_file, file, &s->files->sound)
-        spare += file->access == lost->access &&
-                 (open_file_is(file, lost->nodeid) || open_file_is(file, lost->ino)) &&
-                 explains(s, file, process);
-    for (int i = 0, at; spare >= 0 && i < own->count; i++)
-        spare -= may_be(s, &own->items[i], lost) && !process_table_is_duplicate(own, i) &&
-                 process_table_shares(own, i, parent, &at) != ANSWER_YES;
-    return spare >= 0;
+    int left = count_own_handles(s, own, lost);
+    for (int i = 0, at; left >= 0 && i < own->count; i++)
+        left -= may_be(s, &own->items[i], lost) && !process_table_is_duplicate(own, i) &&
+                process_table_shares(own, i, parent, &at) != ANSWER_YES;
+    return left >= 0;
 }
 
 /* What is known of one descriptor, or of all that look like one lost handle and are not inherited.

@@ -13,6 +13,12 @@
  * counts only if it has a lock, or if the request in question has come through it. The count is
  * never too low (fence_inquiry.h).
  *
+ * An opener that has closed a descriptor of its handle may have a duplicate left, as after
+ * `exec 9> lock`. Or the handle is *spare*: only a child still has it, and it would explain away a
+ * lost descriptor. The lost handles' openers are the *witnesses* of that: it is spare if this
+ * process shares all that one of them shows. If one shows nothing, it is spare unless it has a lock
+ * or has passed a check since that close.
+ *
  * What cannot be traced counts as lost: a descriptor that came over a socket, or whose opener has
  * exited or closed its copy.
  *
@@ -39,6 +45,8 @@ struct open_file {
     uint64_t opened_us; /* 0: unknown */
     bool is_locked;
     bool is_used;                /* by the request in question */
+    bool may_be_spare;           /* its opener may have closed a descriptor of it, */
+    bool closed_since_check;     /* and has done so since a check through it last passed */
     enum answer opener_had_lost; /* a lost descriptor, when it was last searched */
 };
 

@@ -36,10 +36,23 @@ void passed_descriptors_note_users(struct mount *m, const struct process_scan *s
     }
 }
 
-void passed_descriptors_note_close(const struct handle *closed, pid_t thread)
+/* The closer may receive a lost descriptor next, under the same number. */
+static void note_sound_close(struct handle *closed, pid_t thread)
 {
-    if (!closed->lost)
+    const bool looks_lost = fence_has_losses(closed->mount) && fence_file_is_lost(closed);
+    const pid_t process = looks_lost || closed->inode->locks ? process_id(thread) : thread;
+    if (thread == closed->opener || process == handle_opener(closed))
+        closed->may_be_spare = closed->closed_since_check = true;
+    if (looks_lost)
+        search_cache_note_close(process);
+}
+
+void passed_descriptors_note_close(struct handle *closed, pid_t thread)
+{
+    if (!closed->lost) {
+        note_sound_close(closed, thread);
         return;
+    }
     struct mount *m = closed->mount;
     const pid_t process = process_id(thread);
     if (process == process_id(handle_opener(closed)) ||

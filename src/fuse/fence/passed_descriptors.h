@@ -32,7 +32,7 @@ void passed_descriptors_examine(const struct inode *inode, void (*done)(void *ct
                                 void *ctx);
 
 /* FLUSH. A receiver may close the lost descriptor before its pages are written. */
-void passed_descriptors_note_close(const struct handle *closed, pid_t thread);
+void passed_descriptors_note_close(struct handle *closed, pid_t thread);
 
 /*
  * Another scan, for a receiver. It fences only the mappings that a fenced process is seen to

@@ -113,14 +113,19 @@ static void note_evidence(uint64_t loss, pid_t process)
     unlock_entry(e, true);
 }
 
-void search_cache_note_close(pid_t process)
+static void note_close(const struct key *key)
 {
-    const struct key key = {.process = process};
-    struct entry *e = lock_entry(&key);
-    if (e->key.process != process || e->key.skips_mappings)
-        reset(e, &key);
+    struct entry *e = lock_entry(key);
+    if (e->key.process != key->process || e->key.skips_mappings != key->skips_mappings)
+        reset(e, key);
     e->closed_us = clock_boot_us();
     unlock_entry(e, true);
+}
+
+void search_cache_note_close(pid_t process)
+{
+    note_close(&(struct key){.process = process});
+    note_close(&(struct key){.process = process, .skips_mappings = true});
 }
 
 void search_cache_recall_openers(struct lost_files *files, struct process_table *t)

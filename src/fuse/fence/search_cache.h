@@ -4,7 +4,7 @@
  *
  * A search (lost_descriptors.h) costs what the process has open and mapped, and strangers must not
  * pay that for every write. So a process is searched once after each loss, and again when its
- * descriptors of the lost files have changed, or it or a holder has closed a lost one.
+ * descriptors of the lost files have changed, it has closed one, or a holder has closed a lost one.
  *
  * The kernel tells a file system nothing of a descriptor that comes over a socket (receive_fd()),
  * and that may take the number of any that was just closed. So each question still lists
@@ -28,7 +28,10 @@ struct finding search_cache_find(struct holder_search *s, pid_t thread, enum sea
 /* Sets `opener_had_lost` of the sound handles. */
 void search_cache_recall_openers(struct lost_files *files, struct process_table *t);
 
-/* It has closed a lost descriptor, which may leave a mapping. This also voids a running search. */
+/*
+ * It has closed a descriptor of a lost file. That may leave a mapping, and another one may take its
+ * number. This also voids a running search.
+ */
 void search_cache_note_close(pid_t process);
 
 #endif
