@@ -29,7 +29,7 @@ struct lock_record_entry {
     uint64_t nodeid;
     uint64_t ino;    /* differs for an alias (file/inode.h); /proc shows either */
     uint32_t access; /* O_ACCMODE */
-    int32_t opener;  /* thread id; only releases up to 0.8.0 read it */
+    int32_t opener;  /* thread id */
 };
 
 struct lock_record;

@@ -90,10 +90,15 @@ static bool has_file(struct process_table *t, const struct dead_lock *lock, pid_
 enum answer previous_holders_held(struct process_table *t, const struct dead_lock *lock,
                                   pid_t thread, bool with_mappings, int *number)
 {
-    if (has_file(t, lock, thread, with_mappings, number))
-        return ANSWER_YES;
+    const pid_t opener = lock->entry.opener;
     const struct descriptors *own = process_table_descriptors(t, thread, DESCRIPTORS_ALL);
-    return own->extent == DESCRIPTORS_HIDDEN ? ANSWER_UNKNOWN : ANSWER_NO;
+    int at;
+    if (has_file(t, lock, thread, false, number))
+        return ANSWER_YES;
+    if (!with_mappings || !has_file(t, lock, thread, true, number))
+        return own->extent == DESCRIPTORS_HIDDEN ? ANSWER_UNKNOWN : ANSWER_NO;
+    const bool is_opener = process_table_id(t, thread) == process_table_id(t, opener);
+    return is_opener || !has_file(t, lock, opener, true, &at) ? ANSWER_YES : ANSWER_NO;
 }
 
 /* ---- All holders ---- */

@@ -7,7 +7,8 @@
  *
  * /proc shows a descriptor's device, file and access mode. The dead mount's other handles are not
  * known. So a descriptor that matches an entry of the record is lost. That it differs from the
- * opener's proves nothing: the opener may have passed the lost one on, and kept another.
+ * opener's proves nothing: the opener may have passed the lost one on, and kept another. A mapping
+ * shows no mode, so another process's counts only once the opener no longer has the file.
  *
  * No RELEASE says when the last of them has gone, so fenced_processes.h searches /proc for them.
  *
