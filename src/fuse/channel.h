@@ -40,8 +40,8 @@ void channel_set_paused(struct mount *m, bool paused);
 void channel_begin_backlog(struct mount *m);
 void channel_end_backlog(struct mount *m);
 
-/* For each request that is read, also if it is held. */
-void channel_note_unique(struct mount *m, uint64_t unique);
+/* For each request that is read, also if it is held. True: it is the backlog's. */
+bool channel_note_backlog(struct mount *m, uint64_t unique);
 
 /* Serves a request that was held, or that the predecessor has read. */
 void channel_serve(struct mount *m, const void *request, size_t bytes);

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/fence/waiting_at_crash.h"
 
+#include <fcntl.h>
+#include <linux/fuse.h>
 #include <unistd.h>
 
 #include "fuse/channel.h"
 #include "fuse/fence/fenced_handles.h"
 #include "fuse/file/handle.h"
+#include "fuse/keeper/takeover_admission.h"
 
 /* The first scan may have ended before the backlog had shown which sessions are suspects. */
 static void on_timer(struct timer *timer)
@@ -35,4 +38,20 @@ void waiting_at_crash_begin(struct mount *m)
     fence_begin_scan(m);
     m->fencing.backlog.expired = on_timer;
     timer_start(&m->timers, &m->fencing.backlog, TIMER_NOW);
+}
+
+static bool releases_lock(const struct fuse_in_header *in)
+{
+    const struct fuse_lk_in *lock = (const void *)(in + 1);
+    return in->opcode == FUSE_FLUSH ||
+           ((in->opcode == FUSE_SETLK || in->opcode == FUSE_SETLKW) && lock->lk.type == F_UNLCK);
+}
+
+void waiting_at_crash_note(struct mount *m, const struct fuse_in_header *in)
+{
+    if (!channel_note_backlog(m, in->unique) || !releases_lock(in))
+        return;
+    const struct handle *handle = handle_find(m, takeover_admission_handle_of(in));
+    if (handle)
+        resend_rules_note_close(handle, (pid_t)in->pid);
 }

@@ -7,16 +7,21 @@
  * So a takeover with lost handles counts as the end of a lease number, and the *backlog*, which is
  * what the kernel had queued by then, as refused: its suspects' changes fail (resend_rules.h).
  *
- * The holder's FLUSH is in that backlog too. So changes wait until all of it has been read.
+ * The holder's FLUSH or unlock is in that backlog too. So changes wait until all of it has been
+ * read.
  *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_FENCE_WAITING_AT_CRASH_H
 #define RAFTFS_FUSE_FENCE_WAITING_AT_CRASH_H
 
+struct fuse_in_header;
 struct mount;
 
 /* Once the handles are restored, and before any request is read. */
 void waiting_at_crash_begin(struct mount *m);
+
+/* For each request that is read, before it may be held or refused. */
+void waiting_at_crash_note(struct mount *m, const struct fuse_in_header *in);
 
 #endif

@@ -112,6 +112,15 @@ static bool follows_crash(const struct call *call, const struct lapse *lapse)
     return false;
 }
 
+/* The daemon that follows a crash knows of the loss as soon as it serves. */
+static bool is_released_after_crash(const struct hold *hold, const struct lapse *lapse)
+{
+    const struct call_request *request = last_request(hold->release);
+    const uint64_t sent_us = request ? request->sent_us : hold->release->end.us;
+    return restarts_crashed_between(lapse->node, lapse->lapsed_us, sent_us) &&
+           !restarts_crashed_between(lapse->node, sent_us, lapse->returned_us);
+}
+
 /* `span` begins when the change was sent, and ends when it had failed or been judged. */
 static bool has_waited_under(const struct call *call, struct span span, const struct hold *hold,
                              const struct lapse *lapse)
@@ -124,7 +133,7 @@ static bool has_waited_under(const struct call *call, struct span span, const st
         !tree_is_visible(take->process) || !lapse_takes(lapse, take->file, CERTAINLY))
         return false;
     const bool is_under_lock = span.from_us < hold->certain.until_us;
-    if (!was_released_before(hold, lapse->returned_us))
+    if (!was_released_before(hold, lapse->returned_us) || is_released_after_crash(hold, lapse))
         return is_under_lock && hold->certain.until_us > until_judged.until_us &&
                process_works_under(call->process, take->file, until_judged, CERTAINLY) &&
                until_judged.until_us > lapse->lapsed_us;
