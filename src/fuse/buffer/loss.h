@@ -47,6 +47,9 @@ int loss_check_change(struct buffer *b, uint32_t volume, pid_t caller, const str
 int loss_check_removal(struct buffer *b, pid_t caller);
 int loss_check_sync(const struct request *r, uint32_t volume);
 
+/* Whether a program gets the unlock's result. */
+bool loss_hears_of_unlock(const struct request *r);
+
 /* `has_ended`: the lock did not last until this unlock. */
 int loss_check_unlock(const struct request *r, uint32_t volume, const struct handle *handle,
                       bool has_ended);

@@ -19,6 +19,7 @@
 #include "fuse/buffer/delegation.h"
 #include "fuse/buffer/lock_recalls.h"
 #include "fuse/buffer/loss.h"
+#include "fuse/buffer/loss_jobs.h"
 #include "fuse/buffer/loss_paths.h"
 #include "fuse/buffer/loss_processes.h"
 #include "fuse/buffer/queued_edits.h"
@@ -314,16 +315,31 @@ void buffer_sync(struct request *r)
         await_durability(r);
 }
 
+/* buffer_check_unlock() cannot wait for the disk. */
+bool buffer_hold_unlock(struct request *r)
+{
+    struct buffer *b = r->mount->buffer;
+    if (!b->losses || !loss_hears_of_unlock(r))
+        return false;
+    if (!r->buffering.ino && !nodeid_is_own(r->nodeid) && !has_volume(r, flow_retry))
+        return true;
+    if (!loss_jobs_await(b, BUFFER_ANY_VOLUME, r->caller))
+        return false;
+    request_park(r, &b->waiters, flow_retry);
+    return true;
+}
+
 int buffer_check_unlock(struct request *r, bool has_landed)
 {
     const struct buffer *b = r->mount->buffer;
-    uint32_t volume;
+    uint32_t volume = r->buffering.volume;
     if (!has_landed && b->queued_bytes)
         return -ETIMEDOUT;
     if (!b->losses || nodeid_is_own(r->nodeid))
         return 0;
     /* If the volume is unknown, an old handle may be another volume's. */
     const bool is_found =
+        (r->buffering.ino && volume != BUFFER_ANY_VOLUME) ||
         buffer_find_volume(r->mount->store, inode_resolve(r->mount, r->nodeid), &volume);
     return loss_check_unlock(r, volume, is_found || r->handle->lost ? r->handle : NULL,
                              r->handle->lost);
