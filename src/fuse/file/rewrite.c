@@ -329,6 +329,8 @@ static void on_tick(struct timer *timer)
         m->intake.paused)
         return;
     w->idle_ms = is_idle(handle) ? w->idle_ms + TICK_MS : 0;
+    if (w->idle_ms >= stretched(IDLE_MS) && handle_has_request(handle, true))
+        w->idle_ms = 0; /* another thread's write waits, as for its barrier */
     if (is_left_to_successor(m, w))
         return;
     w->age_ms += is_ageing(handle) ? TICK_MS : 0;
