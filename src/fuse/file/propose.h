@@ -23,6 +23,12 @@ struct submit_options propose_options(struct request *r);
 void propose_with(struct request *r, const struct command *command,
                   const struct submit_options *options, request_changed_fn *changed);
 
+/* The file has left the tree since the command was first applied, so the kernel cannot be told. */
+static inline bool propose_has_lost_attributes(int status, const struct store_result *result)
+{
+    return status == 0 && result->replayed && !result->attr.ino;
+}
+
 /* After REWRITES_QUEUED: the flow is retried when the handle may have its turn. */
 void propose_later(struct request *r);
 

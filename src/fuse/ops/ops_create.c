@@ -195,6 +195,8 @@ static int take_result(struct request *r, int status, const struct store_result 
     if (found && result->attr.ino)
         rewrite_move(r->handle, result->attr.ino);
     rewrite_emptied(r->handle, create_of(r)->claims, status, result);
+    if (propose_has_lost_attributes(status, result)) /* after ESTALE it would be created twice */
+        return flow_reply(r, -ETIMEDOUT);
     if (found && (!result->attr.ino || !may_open_found(r, &result->attr)))
         return flow_reply(r, -ESTALE); /* the kernel walks the path again, and checks */
     if (status < 0 && !queued)

@@ -77,6 +77,8 @@ static void send_new(struct request *r)
 /* The command has made a name, which may be a lock's (cache/cached_volumes.h). */
 static int await_names(struct request *r)
 {
+    if (propose_has_lost_attributes(r->flow.status, r->flow.result))
+        return flow_reply(r, -ETIMEDOUT);
     r->result.attr = r->flow.result->attr;
     cached_await_names(r);
     return FLOW_WAITS;

@@ -121,15 +121,6 @@ static void send_setattr(struct request *r, enum submit_target target)
     propose_as_caller(r, &command, target);
 }
 
-/*
- * The file has left the tree since the command was first applied, so its result has no attributes
- * for the kernel. The command is sent again, and then goes the way of any change of a removed file.
- */
-static bool has_lost_attributes(int status, const struct store_result *result)
-{
-    return status == 0 && result->replayed && !result->attr.ino;
-}
-
 static int reply_setattr(struct request *r, int status, const struct store_result *result)
 {
     const struct setattr_request *op = setattr_of(r);
@@ -182,7 +173,7 @@ static int take_emptied(struct request *r, int status, const struct store_result
     const struct setattr_request *op = setattr_of(r);
     status = failed_write_settle(&op->doubt, (uint64_t)op->stat.st_size, status, result);
     rewrite_emptied(r->handle, op->claims, status, result);
-    if (has_lost_attributes(status, result))
+    if (propose_has_lost_attributes(status, result)) /* it is sent again, as to any removed file */
         return SETATTR_EMPTYING;
     return status == REWRITES_QUEUED ? SETATTR_TURN : reply_setattr(r, status, result);
 }
@@ -220,7 +211,7 @@ static int run_setattr(struct request *r, int step)
         send_setattr(r, SUBMIT_TREE);
         return FLOW_WAITS;
     case SETATTR_ORPHAN:
-        if (has_lost_attributes(r->flow.status, r->flow.result))
+        if (propose_has_lost_attributes(r->flow.status, r->flow.result))
             return SETATTR_COMMAND;
         if (r->flow.status != -ESTALE || kept_may_mislead(r))
             return FLOW_NEXT;

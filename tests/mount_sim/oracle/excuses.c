@@ -91,6 +91,8 @@ static const struct excuse {
     {"removed-in-snapshot", "posix.md",
      "If one snapshot has both the creation and the deletion of a file, the node keeps nothing, "
      "and the descriptor gives ESTALE."},
+    {"made-and-removed", "posix.md",
+     "If the call that makes the name is still waiting then, it fails with ETIMEDOUT."},
     {"private-copy", "posix.md",
      "Programs on that node can read and change the copy as on a local disk, but other nodes do "
      "not see those changes."},

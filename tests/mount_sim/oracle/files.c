@@ -187,6 +187,14 @@ static bool explains_stale(const struct call *call)
            !delays_are_ordinary(from_us, call->end.us) && excused("creation-in-doubt");
 }
 
+static bool may_be_made_and_removed(const struct call *call)
+{
+    const bool makes = call->kind == CALL_MKDIR || call->kind == CALL_LINK ||
+                       (call->kind == CALL_OPEN && (call->flags & O_CREAT));
+    return makes && delays_include_snapshot(call->node, call->begin.us, call->end.us) &&
+           may_be_removed(call, call->begin);
+}
+
 /* The search judges the errors that say something about names or attributes. */
 static bool explains(const struct call *call)
 {
@@ -201,6 +209,8 @@ static bool explains(const struct call *call)
     case EACCES:
         return call->user &&
                (call->kind == CALL_OPEN || (may_create(call) && excused("name-was-taken")));
+    case ETIMEDOUT:
+        return may_be_made_and_removed(call) && excused("made-and-removed");
     case ESTALE:
         return explains_stale(call);
     case EINVAL:
