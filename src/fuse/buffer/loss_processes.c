@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/buffer/loss_processes.h"
 
+#include <stdlib.h>
+
 #include "base/clock.h"
 #include "base/number.h"
 #include "fuse/buffer/buffer.h"
@@ -227,12 +229,10 @@ static uint64_t ino_of(const struct handle *h)
     return h->inode->link.key == NODEID_REVOKED ? h->nodeid : handle_ino(h);
 }
 
-static bool is_among(const struct array *inos, uint64_t ino)
+static bool is_among(const struct array *sorted, uint64_t ino)
 {
-    for_each_in (const uint64_t, other, *inos)
-        if (*other == ino)
-            return true;
-    return false;
+    return sorted->bytes &&
+           bsearch(&ino, sorted->data, sorted->bytes / sizeof(ino), sizeof(ino), compare_u64);
 }
 
 /* Returns the last of them. An inode that the store lacks may be in another volume's queue. */
@@ -244,6 +244,8 @@ static uint64_t list_candidates(struct buffer *b, uint32_t volume, const struct 
     uint64_t last = 0;
     if (queue)
         queue_list_creations(queue, &unmade);
+    if (unmade.bytes)
+        qsort(unmade.data, unmade.bytes / sizeof(uint64_t), sizeof(uint64_t), compare_u64);
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
         if (!is_of_tree(h) || h->id.key > most)
             continue;
