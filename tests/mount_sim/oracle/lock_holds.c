@@ -265,6 +265,9 @@ static uint64_t find_ended_index(const struct hold *hold)
     for (uint64_t i = hold->granted_index + 1; i <= log_last_index(); i++) {
         const struct log_entry *e = log_entry(i);
         const bool unlocks = is_applied(e) && e->command.op == COMMAND_UNLOCK;
+        if (is_applied(e) && e->command.op == COMMAND_SESSION && e->node == hold->take->node &&
+            restarts_crashed_between(e->node, hold->take->end.us, e->proposed_us))
+            return i; /* it ends the locks of the node's earlier daemons */
         if ((unlocks || lock_entry_asks(e)) && is_of_owner(e, hold->take) &&
             ranges_overlap(range_of_entry(e), hold->range))
             return i;

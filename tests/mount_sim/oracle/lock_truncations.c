@@ -10,6 +10,7 @@
 #include "base/number.h"
 #include "oracle/calm.h"
 #include "oracle/excuses.h"
+#include "oracle/holders.h"
 #include "oracle/lost_locks.h"
 #include "oracle/process_tree.h"
 #include "oracle/topics.h"
@@ -46,12 +47,21 @@ static const struct log_entry *find_commit(const struct open_record *file)
     return NULL;
 }
 
+static bool may_be_last_close(const struct call *close)
+{
+    const struct open_record *file = close->file;
+    return close->end.us >= file->last_close->begin.us ||
+           (close->process == file->open->process &&
+            !holder_keeps(close->process, file, close->begin, close->end) &&
+            excused("opener-closes-first"));
+}
+
 /* The first call that commits it, or may. */
 static const struct call *find_first_use(const struct open_record *file)
 {
     list_for_each_entry (const struct call, call, &history.calls, link)
         if (call->file == file && call != file->open &&
-            (call->kind != CALL_CLOSE || call->end.us >= file->last_close->begin.us))
+            (call->kind != CALL_CLOSE || may_be_last_close(call)))
             return call;
     return NULL;
 }
