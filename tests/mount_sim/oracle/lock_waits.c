@@ -76,10 +76,18 @@ bool lock_waits_may_deadlock(const struct call *call)
 
 /* ---- Order ---- */
 
-static bool repeats(const struct call *again, const struct call *wait)
+/* A file that is opened again may get the kernel's number of the closed one. */
+static bool has_same_owner(const struct call *a, const struct call *b, enum certainty how)
+{
+    return lock_calls_share_owner(a, b) ||
+           (how == POSSIBLY && a->lock->family == b->lock->family && a->file->ino == b->file->ino &&
+            a->lock->owner == b->lock->owner);
+}
+
+static bool repeats(const struct call *again, const struct call *wait, enum certainty how)
 {
     const struct lock_range a = again->lock->range, b = wait->lock->range;
-    return again->thread == wait->thread && lock_calls_share_owner(again, wait) &&
+    return again->thread == wait->thread && has_same_owner(again, wait, how) &&
            a.first == b.first && a.last == b.last && a.is_exclusive == b.is_exclusive;
 }
 
@@ -99,7 +107,7 @@ static uint64_t find_place(const struct call *call, enum certainty how)
 {
     const struct call *previous = NULL;
     list_for_each_entry (const struct call, wait, &history.calls, link)
-        if (is_wait(wait) && wait->end.order < call->begin.order && repeats(call, wait) &&
+        if (is_wait(wait) && wait->end.order < call->begin.order && repeats(call, wait, how) &&
             (how == CERTAINLY || wait->result == -EINTR))
             previous = wait;
     const uint64_t queued = lock_call_entry(call, LOCKS_QUEUED);
