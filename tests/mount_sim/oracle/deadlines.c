@@ -7,6 +7,7 @@
 #include <linux/fuse.h>
 
 #include "base/number.h"
+#include "cluster/restarts.h"
 #include "machine/clock.h"
 #include "oracle/excuses.h"
 #include "oracle/holders.h"
@@ -47,6 +48,15 @@ static uint64_t beginning_us(const struct use *use, const struct action *since)
     return has_deferred ? open->file->opened_us : open->begin.us;
 }
 
+static bool is_stopped(int node, uint64_t from_us, uint64_t until_us)
+{
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == node && gap->cause == GAP_STOP && gap->began_us <= until_us &&
+            gap->gone_us >= from_us)
+            return true;
+    return false;
+}
+
 bool deadlines_keep_rewrite(const struct name_group *group, const struct use *use,
                             const struct action *since)
 {
@@ -55,6 +65,8 @@ bool deadlines_keep_rewrite(const struct name_group *group, const struct use *us
     if (!use->is_rewrite || !use->last_write || group->has_large_values)
         return false;
     const struct moment end = use->last_write->call->end;
+    if (is_stopped(open->node, open->begin.us, end.us) && excused("stop-ends-rewrites"))
+        return false;
     uint64_t active_us = since ? since->call->end.us : file->opened_us;
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (call == open || !call_overlaps(call, open->begin, end))
@@ -136,13 +148,23 @@ static bool may_commit(const struct name_group *group, const struct use *use,
            (call_may_change(call) && (is_same_file || use->bind->is_deferred));
 }
 
+/* The daemon starts the short deadline before it answers, and may not run in between. */
+static uint64_t deferred_us(const struct open_record *file)
+{
+    uint64_t us = file->opened_us;
+    list_for_each_entry (const struct call_request, request, &file->open->requests, link)
+        if (request->opcode == FUSE_CREATE && !request->error)
+            us = request->read_us;
+    return us;
+}
+
 static bool is_quick(const struct use *use, const struct call *write)
 {
     const struct call_request *request = main_request(write);
     const bool is_refused_copy = write->result == -EINVAL; /* the program may write another way */
     return request && request->opcode != FUSE_GETXATTR && !write->was_signalled &&
            !is_refused_copy &&
-           request->read_us - write->file->opened_us <
+           request->read_us - deferred_us(write->file) <
                (use->bind->is_deferred ? CREATION_US : TRUNCATION_US);
 }
 

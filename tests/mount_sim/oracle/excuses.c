@@ -47,6 +47,7 @@ static const struct excuse {
     {"rewrite-restores", "posix.md",
      "Two rewrites of one file do not mix: the file ends up with the value of the program that "
      "wrote last."},
+    {"stop-ends-rewrites", "consistency.md", "The writer's node is stopped, and its mount ends."},
     {"range-is-no-value", "posix.md",
      "A rewrite whose first write is not at offset 0 counts as writing a part of the file."},
     {"deferred-beside-a-value", "posix.md",
