@@ -301,19 +301,43 @@ static bool is_below_session(const struct process_record *p, const struct proces
     return false;
 }
 
+static bool is_in_session_of_lock(const struct process_record *p, const struct lost_file *lost,
+                                  struct span span)
+{
+    holds_for_each (hold)
+        if (hold->take->file == lost->file && is_below_session(p, hold->take->process, span))
+            return true;
+    return false;
+}
+
 static bool is_in_closed_session(const struct process_record *p, const struct lost_file *lost,
                                  struct span span)
 {
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (!may_have_let_go(call, lost))
             continue;
-        if (is_below_session(p, call->process, span))
+        if (is_below_session(p, call->process, span) || is_in_session_of_lock(p, lost, span))
             return true;
-        holds_for_each (hold)
-            if (hold->take->file == lost->file && is_below_session(p, hold->take->process, span))
-                return true;
     }
     return false;
+}
+
+/* The daemon cannot tell that a process still has it, and so not that none is closing it. */
+static bool may_seem_closed(const struct lost_file *lost, struct span span)
+{
+    const struct process_record *opener = lost->file->open->process;
+    if (tree_is_visible(opener) && tree_has_file(opener, lost->file, span, CERTAINLY))
+        return false;
+    if (file_closed_us(lost->file) < span.from_us)
+        return false;
+    lost_files_for_each (other)
+        if (other->file != lost->file && other->file->ino == lost->file->ino &&
+            other->lapse->node == lost->lapse->node && file_closed_us(other->file) >= span.from_us)
+            return true;
+    list_for_each_entry (const struct descriptor_record, d, &lost->file->descriptor_records, link)
+        if (tree_is_visible(d->process) && tree_has_file(d->process, lost->file, span, CERTAINLY))
+            return false;
+    return true;
 }
 
 /* The excuse for a waiting change of that process; or NULL. */
@@ -344,6 +368,8 @@ static const char *find_suspicion(const struct process_record *p, const struct l
             (tree_descends(p, opener, span, POSSIBLY) ||
              tree_is_in_session(p, opener, span, POSSIBLY)))
             return "waiting-below-opener";
+        if (may_seem_closed(lost, span) && is_in_session_of_lock(p, lost, span))
+            return "waiting-beside-untraced-lock";
     }
     return NULL;
 }
