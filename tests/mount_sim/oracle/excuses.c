@@ -141,6 +141,8 @@ static const struct excuse {
     {"waiting-unseen", "locks.md", "They may fail for a process that the daemon [cannot see]"},
 
     {"search-waits", "locks.md", "A process that blocks this search adds a few seconds"},
+    {"deferred-abandoned", "locks.md",
+     "So may one whose opener has exited and whose last descriptor is being closed"},
     {"deferred-across-restart", "locks.md",
      "A deferred truncation or creation from before the loss may fail if the daemon is restarted "
      "in place before its commit."},

@@ -400,6 +400,26 @@ static const char *find_excuse_of(const struct process_record *p, struct span sp
     return excuse;
 }
 
+/* The search may find no process with it, and a holder that has let go may have left it behind. */
+static bool may_seem_abandoned(const struct open_record *file, uint64_t until_us)
+{
+    lost_files_for_each (lost) {
+        const struct span span = {lost->lapse->lapsed_us, min_of(lost->lapse->known_us, until_us)};
+        if (lost->lapse->node != file->open->node || file->opened_us > span.until_us ||
+            span.from_us > until_us || tree_lives(file->open->process, span, CERTAINLY))
+            continue;
+        bool is_shown = false, has_let_go = may_seem_closed(lost, span);
+        list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+            is_shown |=
+                tree_is_visible(d->process) && tree_has_file(d->process, file, span, CERTAINLY);
+        list_for_each_entry (const struct call, call, &history.calls, link)
+            has_let_go |= may_have_let_go(call, lost);
+        if (has_let_go && !is_shown)
+            return true;
+    }
+    return false;
+}
+
 /* A deferred change is that of all who have had its descriptor. */
 static const char *find_excuse_of_deferred(const struct open_record *file, uint64_t until_us)
 {
@@ -413,7 +433,7 @@ static const char *find_excuse_of_deferred(const struct open_record *file, uint6
     list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
         if (!excuse)
             excuse = find_excuse_of(d->process, (struct span){file->open->begin.us, until_us});
-    return excuse;
+    return !excuse && may_seem_abandoned(file, until_us) ? "deferred-abandoned" : excuse;
 }
 
 static const char *find_excuse(const struct call *call)

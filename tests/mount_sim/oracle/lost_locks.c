@@ -279,7 +279,9 @@ static bool has_holder_as_leader(const struct process_record *p, struct cause ca
 {
     const struct process_record *leader = p->first_session;
     const struct process_record *parent = tree_parent(p, span, CERTAINLY);
-    if (leader == p || (parent && tree_is_in_session(parent, leader, span, CERTAINLY)))
+    const bool shows_parent = how == CERTAINLY || p->obstacles.visibility != TASK_UNLISTED;
+    if (leader == p ||
+        (shows_parent && parent && tree_is_in_session(parent, leader, span, CERTAINLY)))
         return false; /* the line of parents decides */
     for (const struct process_record *q = p; how == CERTAINLY && q;
          q = tree_parent(q, span, POSSIBLY))
