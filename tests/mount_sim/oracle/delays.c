@@ -7,10 +7,12 @@
 #include "cluster/fault.h"
 #include "cluster/link.h"
 #include "machine/clock.h"
+#include "machine/fiber.h"
 
 enum {
-    AFTERMATH_US = 6 * SECOND, /* an election, a repeated command, and an overdue rewrite */
-    TIMERS_US = 100 * MS,      /* a creation's deadline, a tick, and late wake-ups */
+    AFTERMATH_US = 6 * SECOND,  /* an election, a repeated command, and an overdue rewrite */
+    TIMERS_US = 100 * MS,       /* a creation's deadline, a tick, and a late wake-up */
+    LATE_WAKE_UPS_US = 64 * MS, /* two more */
     SLOW_MESSAGES = 6,
 };
 
@@ -30,7 +32,8 @@ bool delays_are_ordinary(uint64_t from_us, uint64_t until_us)
 
 uint64_t delays_longest_us(void)
 {
-    return TIMERS_US + SLOW_MESSAGES * links_longest_us();
+    return TIMERS_US + (fibers_wake_late() ? LATE_WAKE_UPS_US : 0) +
+           SLOW_MESSAGES * links_longest_us();
 }
 
 bool delays_include_full_disks(uint64_t from_us, uint64_t until_us)

@@ -13,6 +13,7 @@
 #include "oracle/actions.h"
 #include "oracle/delays.h"
 #include "oracle/excuses.h"
+#include "oracle/holders.h"
 #include "oracle/process_tree.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
@@ -131,6 +132,24 @@ static bool has_stood_in_line(const struct call *call)
     return false;
 }
 
+/* It may have landed on another value, and then have met full disks or a signal. */
+static bool may_fail_to_restore(const struct call *write)
+{
+    if (write->kind != CALL_WRITE || (write->file->open->flags & O_APPEND) ||
+        !(write->was_signalled || has_met_full_disks(write)))
+        return false;
+    list_for_each_entry (const struct call, other, &history.calls, link) {
+        const bool empties = other->kind == CALL_TRUNCATE || other->transaction ||
+                             (other->kind == CALL_OPEN && (other->flags & O_TRUNC));
+        if (empties && other->file != write->file && other->begin.order < write->end.order &&
+            (other->file ? holder_last_gone(other->file) : other->end).order >
+                write->file->open->begin.order &&
+            paths_are_connected(write->path, other->path))
+            return true;
+    }
+    return false;
+}
+
 static bool explains(const struct call *call)
 {
     const bool changes = call_may_change(call);
@@ -142,7 +161,8 @@ static bool explains(const struct call *call)
                (call->file->open->flags & O_ACCMODE) == O_RDONLY && list_is_empty(&call->requests);
     case ETIMEDOUT:
         return is_delayed(call, changes ? "change-times-out" : "read-times-out") ||
-               (has_stood_in_line(call) && excused("line-stands"));
+               (has_stood_in_line(call) && excused("line-stands")) ||
+               (may_fail_to_restore(call) && excused("restoring-fails"));
     case EROFS:
         return changes && is_delayed(call, "change-not-sent");
     case ENOSPC:

@@ -27,6 +27,8 @@ static const struct excuse {
      "They also do for a moment after a change has timed out because full disks refused"},
     {"line-stands", "consistency.md",
      "It fails if the calls ahead of it make no progress for 4 s plus twice `-o timeout`."},
+    {"restoring-fails", "consistency.md",
+     "A write gives it for any error if it has landed on [another rewrite's value]"},
     {"disks-full", "consistency.md", "Nothing was changed, because [the disks are full]"},
     {"killed", "consistency.md", "| EINTR | The calling process was killed."},
     {"path-changed", "consistency.md", "its path has changed since the kernel looked it up"},
@@ -84,7 +86,7 @@ static const struct excuse {
     {"name-was-taken", "posix.md",
      "If another node creates the same name before then, the open(2) acts on that file."},
     {"found-in-doubt", "posix.md",
-     "If a first write has timed out, and that file then loses the name, the next write goes to "
+     "If a first write has failed, and that file then loses the name, the next write goes to "
      "the file that has it now"},
     {"creation-in-doubt", "posix.md",
      "If its commit has timed out, they need a quorum, and can fail with ESTALE when it is "

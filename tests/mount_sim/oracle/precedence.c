@@ -56,6 +56,13 @@ static bool lacks_source(const struct action *b, int target)
            (b->does == DOES_BIND || (b->does == DOES_RENAME && b->call->flags != RENAME_EXCHANGE));
 }
 
+/* The permissions of another node's file may refuse it. The next write then tries again. */
+static bool may_be_refused(const struct action *creation, const struct action *b)
+{
+    return creation->call->user && holder_has_rival_creator(creation->call, b->call) &&
+           excused("found-in-doubt");
+}
+
 static bool meets_creation(const struct model *model, const struct action *creation,
                            const struct action *b)
 {
@@ -66,7 +73,8 @@ static bool meets_creation(const struct model *model, const struct action *creat
                                                       b->name == group->parents[creation->name]);
     return names_it && (b->does & (DOES_BIND | DOES_LINK | USES_NAMES)) &&
            !lacks_source(b, creation->name) &&
-           delays_are_ordinary(creation->call->begin.us, b->call->end.us);
+           delays_are_ordinary(creation->call->begin.us, b->call->end.us) &&
+           !may_be_refused(creation, b);
 }
 
 static bool puts_file(const struct model *model, const struct action *b, const char *path)
