@@ -75,13 +75,13 @@ static bool is_change(const struct call *call, const struct call_request *reques
     }
 }
 
-/* A stop that counts as a crash is one too. */
+/* A stop that counts as a crash is one too. A mount may end with a later daemon of the gap. */
 static unsigned count_crashes(int node, const struct call_request *request)
 {
     unsigned count = 0;
     list_for_each_entry (const struct gap, gap, &gaps, link)
-        if (gap->node == node && is_taken_over(gap) && request->read_us <= gap->served_us &&
-            request->answered_us >= gap->began_us)
+        if (gap->node == node && (is_taken_over(gap) || gap->crashes > 1) &&
+            request->read_us <= gap->served_us && request->answered_us >= gap->began_us)
             count += gap->crashes + (gap->cause == GAP_PLANNED_STOP);
     return count;
 }
