@@ -137,6 +137,18 @@ bool process_may_hide(const struct process_record *p, const struct open_record *
     return false;
 }
 
+/* Whether its opener has received it again by then, after closing its own descriptors. */
+static bool has_got_back(const struct open_record *file, uint64_t until_us)
+{
+    const struct process_record *opener = file->open->process;
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+        if (d->process == opener && d->since.us > file->open->end.us + 1 &&
+            d->since.us <= until_us &&
+            !tree_has_file(opener, file, (struct span){d->since.us - 1, d->since.us}, CERTAINLY))
+            return true;
+    return false;
+}
+
 /* "Limits of fencing": where /proc does not show all descriptors, or not at once. */
 static bool counts_as_having(const struct process_record *p, const struct open_record *file,
                              struct span span, enum certainty how)
@@ -150,7 +162,8 @@ static bool counts_as_having(const struct process_record *p, const struct open_r
         !(is_opener && p->obstacles.visibility == TASK_CLOSED &&
           !restarts_unmounted_between(p->node, file->opened_us, span.until_us)))
         return false;
-    if (p->obstacles.padding + TASK_DESCRIPTORS > CHECKED_DESCRIPTORS && !is_opener)
+    if (p->obstacles.padding + TASK_DESCRIPTORS > CHECKED_DESCRIPTORS &&
+        (!is_opener || has_got_back(file, span.until_us)))
         span.from_us = us_before(span.from_us, RECEIVER_US);
     return tree_has_file(p, file, span, how) && !may_be_forgotten(file, span.until_us) &&
            !process_may_hide(p, file, span);
