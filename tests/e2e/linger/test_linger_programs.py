@@ -208,9 +208,9 @@ def test_a_lock_ends_and_its_holder_is_fenced(cluster, start_pair, program):
     sh(node, "touch lock removed data")
     holders = [program(node.mount, f"fd = open('{name}', O_RDWR); fcntl.flock(fd, fcntl.LOCK_EX)")
                for name in ("lock", "removed")]
+    os.unlink(node.path("removed"))  # the ledger has that only after the reply, so further commits follow
     former = program(node.mount, "fd = open('data', O_RDWR); fcntl.lockf(fd, fcntl.LOCK_EX); "
                      "fcntl.lockf(fd, fcntl.LOCK_UN)")
-    os.unlink(node.path("removed"))
     for again in crash, restart, crash:
         again(node)
         assert [p("write(fd, b'late')") for p in holders] == ["EIO", "ESTALE"]
