@@ -129,6 +129,7 @@ static const struct excuse {
      "If the queue has not moved for 5 s, waiting processes that conflict with no holder go "
      "ahead."},
     {"fenced", "locks.md", "every change that the process or its descendants make fails with EIO"},
+    {"ancestor-exits", "locks.md", "Nor may one whose ancestor exits during that unlock."},
     {"check-fails", "locks.md",
      "The call fails with EIO if the lock is lost or the daemon is stopping."},
     {"lookalike", "locks.md",

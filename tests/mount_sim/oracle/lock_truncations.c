@@ -149,6 +149,16 @@ static bool may_be_related(const struct open_record *file, const struct call *ta
     return false;
 }
 
+/* The search of /proc then ends at that ancestor, and cannot tell a stranger. */
+static bool has_lost_ancestor(const struct process_record *opener, struct span search)
+{
+    for (const struct process_record *p = opener->parent; p; p = p->parent)
+        if (moment_has_come(p->ended) &&
+            span_overlaps((struct span){min_of(p->exiting.us, p->killed.us), p->ended.us}, search))
+            return excused("ancestor-exits");
+    return false;
+}
+
 static void judge_stranger(const struct open_record *file)
 {
     const struct call *open = file->open, *use = file->last_close ? find_first_use(file) : NULL;
@@ -163,7 +173,12 @@ static void judge_stranger(const struct open_record *file)
             continue;
         if (may_be_related(file, hold->take, span))
             return;
-        sees_release |= hold->is_granted && span_covers(span, span_at(hold->certain.until_us));
+        if (!hold->is_granted || !span_covers(span, span_at(hold->certain.until_us)))
+            continue;
+        if (commit && has_lost_ancestor(open->process,
+                                        (struct span){hold->certain.until_us, commit->proposed_us}))
+            return;
+        sees_release = true;
     }
     if (sees_release && commit && commit->proposed_us < span.until_us)
         fail("an unlock commits a stranger's truncation: %s", call_text(open));
