@@ -21,7 +21,7 @@ LAYERS = {
     "csi": ["main", "services identity controller node", "arguments busy claim group target",
             "flush in_use removal", "server volume", "claim_paths reply"],
     "fuse": ["mount keeper/planned_stop", "keeper/takeover", "connection mount_handover",
-             "keeper/takeover_admission keeper/supervisor",
+             "keeper/takeover_admission keeper/waiting_at_crash keeper/supervisor",
              "epoch_change suspension keeper/keeper", "held_requests", "channel", "ops", "special inotify",
              "buffer", "lock fence writeback", "file cache", "request",
              "keeper/ledger_updates keeper/spool", "epoch guard keeper/ledger",

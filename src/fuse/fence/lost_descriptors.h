@@ -14,7 +14,7 @@
  * never too low (fence_inquiry.h).
  *
  * An opener that has closed a descriptor of its handle may have a duplicate left, as after
- * `exec 9> lock`. Or the handle is *spare*: only a child still has it, and it would explain away a
+ * `exec 9> lock`. Or it is a *spare handle*: only a child still has it, and it would explain away a
  * lost descriptor. The lost handles' openers are the *witnesses* of that: it is spare if this
  * process shares all that one of them shows. If one shows nothing, it is spare unless it has a lock
  * or has passed a check since that close.

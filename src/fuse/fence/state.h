@@ -11,14 +11,14 @@
 struct request_fencing {
     uint64_t lease;           /* of this node's locks (lock/held_locks.h) */
     uint64_t loss_mark;       /* resend_rules.h */
-    bool has_waited_at_crash; /* waiting_at_crash.h */
+    bool has_waited_at_crash; /* keeper/waiting_at_crash.h */
 };
 
 struct fence_layer {
     struct fence fence;
     struct fenced_processes fenced;
     struct resend_rules resend_rules;
-    struct timer backlog; /* waiting_at_crash.c's */
+    struct timer backlog; /* keeper/waiting_at_crash.c's */
 };
 
 static inline void fence_layer_init(struct fence_layer *layer)

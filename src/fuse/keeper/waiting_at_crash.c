@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/fence/waiting_at_crash.h"
+#include "fuse/keeper/waiting_at_crash.h"
 
 #include <fcntl.h>
 #include <linux/fuse.h>

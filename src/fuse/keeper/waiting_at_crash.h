@@ -4,16 +4,17 @@
  *
  * Such a change may have been made under a lock whose holder has since begun to close it, or to
  * exit. It then has no lost descriptor, and the change names no lease that the store could refuse.
- * So a takeover with lost handles counts as the end of a lease number, and the *backlog*, which is
- * what the kernel had queued by then, as refused: its suspects' changes fail (resend_rules.h).
+ * So a takeover with lost handles counts as the end of a lease number, and the backlog, which is
+ * what the kernel had queued by then, as refused: its suspects' changes fail
+ * (fence/resend_rules.h).
  *
  * The holder's FLUSH or unlock is in that backlog too. So changes wait until all of it has been
  * read.
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_FUSE_FENCE_WAITING_AT_CRASH_H
-#define RAFTFS_FUSE_FENCE_WAITING_AT_CRASH_H
+#ifndef RAFTFS_FUSE_KEEPER_WAITING_AT_CRASH_H
+#define RAFTFS_FUSE_KEEPER_WAITING_AT_CRASH_H
 
 struct fuse_in_header;
 struct mount;
