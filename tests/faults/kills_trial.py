@@ -120,6 +120,7 @@ class Trial:
     def work(self, job: Job, pipe: Connection, root: str) -> None:
         try:
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
+            os.setsid()  # another job's lost lock must not concern this one
             os.chdir(self.stage.there if self.sides[job] == "there" else self.stage.here)
             if self.sides[job] == "container":
                 enter_container(self.stage.here, root)
