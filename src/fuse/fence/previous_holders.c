@@ -93,12 +93,16 @@ enum answer previous_holders_held(struct process_table *t, const struct dead_loc
     const pid_t opener = lock->entry.opener;
     const struct descriptors *own = process_table_descriptors(t, thread, DESCRIPTORS_ALL);
     int at;
-    if (has_file(t, lock, thread, false, number))
-        return ANSWER_YES;
-    if (!with_mappings || !has_file(t, lock, thread, true, number))
+    if (!has_file(t, lock, thread, with_mappings, number))
         return own->extent == DESCRIPTORS_HIDDEN ? ANSWER_UNKNOWN : ANSWER_NO;
-    const bool is_opener = process_table_id(t, thread) == process_table_id(t, opener);
-    return is_opener || !has_file(t, lock, opener, true, &at) ? ANSWER_YES : ANSWER_NO;
+    if (process_table_id(t, thread) == process_table_id(t, opener) ||
+        !has_file(t, lock, opener, with_mappings, &at))
+        return ANSWER_YES;
+    const struct descriptors *openers = process_table_descriptors(t, opener, DESCRIPTORS_ALL);
+    for (int k = 0; k < own->count; k++)
+        if (matches(lock, own, k) && process_table_shares(own, k, openers, &at) != ANSWER_NO)
+            return ANSWER_YES;
+    return ANSWER_NO;
 }
 
 /* ---- All holders ---- */

@@ -6,9 +6,9 @@
  * when that mount's daemon ended (lock_record.h). That descriptor is lost (fence.h).
  *
  * /proc shows a descriptor's device, file and access mode. The dead mount's other handles are not
- * known. So a descriptor that matches an entry of the record is lost. That it differs from the
- * opener's proves nothing: the opener may have passed the lost one on, and kept another. A mapping
- * shows no mode, so another process's counts only once the opener no longer has the file.
+ * known. So a descriptor that matches an entry of the record is lost, unless the entry's opener
+ * still has the file, and kcmp(2) tells their descriptors apart. An entry names no opener if that
+ * has opened the file a second time, since it may have passed the lost descriptor on.
  *
  * No RELEASE says when the last of them has gone, so fenced_processes.h searches /proc for them.
  *

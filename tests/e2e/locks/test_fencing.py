@@ -279,7 +279,7 @@ def test_a_job_that_outlives_its_daemon_changes_nothing(cluster, ends):
         orphan = jobs.start("flock", "f", "sh", "-c", f"exec 8<&0; ({wait} rm data; echo $?) <&8 &")
         assert orphan.wait(PATIENCE_S) == 0
         sound = [
-            jobs.start("sh", "-c", "exec 9>> a;" + wait + "echo 1 > bystander"),
+            jobs.start("sh", "-c", "exec 9< a;" + wait + "echo 1 > bystander"),
             jobs.start("sh", "-c", "exec 9> g; flock 9; flock -u 9;" + wait + "echo 1 > released"),
             jobs.start("bash", "-c", "exec 9> h; flock 9;" + wait + "echo stale > data && exit 1;"
                        "exec 9> h; flock 9 && echo 1 > reopened"),

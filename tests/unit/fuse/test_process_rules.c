@@ -523,6 +523,18 @@ static enum answer held(int file, pid_t process)
     return previous_holders_held(inquire(), &lock, process, true, &number);
 }
 
+static void a_dead_mounts_lock_is_held_by_the_heirs_of_its_opener(void **state)
+{
+    (void)state;
+    for (unsigned seed = 0; seed < WORLDS / 4; seed++) {
+        make_world(seed, SETSID, true);
+        for (pid_t p = INIT; p <= world.last_process;
+             p++) /* the first opener has inherited no other */
+            if (world.file_count > 0)
+                assert_int_equal(held(0, p), answer_of(world_has(p, 0)));
+    }
+}
+
 static void expect_one_previous_holder(struct process_table *t, struct dead_lock lock,
                                        pid_t process)
 {
@@ -550,18 +562,18 @@ static void a_dead_mounts_heir_is_found_if_its_parent_exits_during_the_search(vo
 }
 
 /* Unlike a live mount, a dead one does not know the waiter's handle. */
-static void a_dead_mounts_lock_is_held_by_all_with_its_file_and_mode(void **state)
+static void a_dead_mounts_waiter_is_told_apart_only_beside_the_opener(void **state)
 {
     (void)state;
     const pid_t opener = world_start_service(), waiter = world_start_service();
-    const pid_t reader = world_start_service();
     const int file = world_open(opener, LOCK, O_RDWR);
     const pid_t heir = world_fork(opener);
     world_open(waiter, LOCK, O_RDWR);
-    world_open(reader, LOCK, O_RDONLY);
+    assert_int_equal(held(file, heir), ANSWER_YES);
+    assert_int_equal(held(file, waiter), ANSWER_NO);
+    world_exit(opener);
     assert_int_equal(held(file, heir), ANSWER_YES);
     assert_int_equal(held(file, waiter), ANSWER_YES);
-    assert_int_equal(held(file, reader), ANSWER_NO);
     world.processes[heir].is_hidden = true;
     assert_int_equal(held(file, heir), ANSWER_UNKNOWN);
 }
@@ -767,8 +779,9 @@ int main(void)
         TEST(a_job_is_fenced_by_its_session_only_if_the_holder_leads_it),
         TEST(of_hidden_processes_only_an_opener_is_known_to_be_fenced),
         TEST(a_receiver_that_polls_the_lock_stays_fenced),
+        TEST(a_dead_mounts_lock_is_held_by_the_heirs_of_its_opener),
         TEST(a_dead_mounts_heir_is_found_if_its_parent_exits_during_the_search),
-        TEST(a_dead_mounts_lock_is_held_by_all_with_its_file_and_mode),
+        TEST(a_dead_mounts_waiter_is_told_apart_only_beside_the_opener),
         TEST(a_scan_fences_every_process_that_a_check_would),
         TEST(a_handle_is_fenced_exactly_if_a_fenced_process_has_it),
         TEST(a_holders_own_open_of_a_file_leaves_a_strangers_handle_alone),
