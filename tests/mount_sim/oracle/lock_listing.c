@@ -109,6 +109,16 @@ static bool has_named_ancestor(const struct process_record *p, const struct laps
     return false;
 }
 
+/* After a mount has ended, a search of /proc may still wait for another process. */
+static bool may_block_search(int node, struct span recent)
+{
+    list_for_each_entry (const struct process_record, p, &history.processes, link)
+        if (p->node == node && p->obstacles.blocks_until_us > recent.from_us &&
+            restarts_unmounted_between(node, 0, p->obstacles.blocks_until_us))
+            return excused("search-waits");
+    return false;
+}
+
 /* "Of a holder and its descendants, only the highest is named." */
 static bool must_be_named(const struct process_record *p, const struct call *listing)
 {
@@ -124,7 +134,7 @@ static bool must_be_named(const struct process_record *p, const struct call *lis
             tree_has_file(p, lost->file, (struct span){lost->lapse->lapsed_us, recent.until_us},
                           CERTAINLY) &&
             !has_named_ancestor(p, lost->lapse, recent) && !process_may_hide(p, lost->file, recent))
-            return true;
+            return !may_block_search(p->node, recent);
     return false;
 }
 
