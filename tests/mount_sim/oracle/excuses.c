@@ -41,7 +41,7 @@ static const struct excuse {
      "A new file becomes visible on other nodes with its first write, with its last close, or "
      "after a [short delay]"},
     {"deadline-starts-over", "consistency.md",
-     "It starts over, once, if the daemon was not running when it ended."},
+     "It is repeated once if the daemon was not running when it ended."},
     {"deadline-is-put-off", "consistency.md",
      "or while the first write or an earlier read waits for another node or a rewrite."},
     {"truncation-refused", "posix.md",
