@@ -12,42 +12,8 @@
  *                          by that of the first write (store/apply/rewrites.h). If the store queues
  *                          the claim, the command is repeated when its turn comes
  *
- * A rewrite ends with its last close. It ends early at fsync, at a lock call and beyond
- * STORE_VALUE_BYTES, and *by time*: when its writer has been idle for IDLE_MS, or after LONGEST_MS.
- * The handle is an ordinary stream from then on, unless it has not written yet: then it only loses
- * its turn, and takes it again with its first write. One whose truncation was committed on a guess
- * has GUESSED_IDLE_MS for that write, as long as its truncation would have stayed deferred.
- *
- * A thread may open the file for its next value before it closes the last one. Those rewrites would
- * overlap for ever, and with them the mark and the turn. So if the earlier one has written, it
- * loses both at that open, and claims again if it writes more. Otherwise they share the turn, and
- * its close passes that to an OPEN that waits.
- *
- * Another thread's open proves nothing about the earlier value, so the two share the turn. Its
- * truncation is deferred in every mode, and a close that comes first ends the mark on a whole
- * value. If instead each value is displaced before its close, the rewrites form a *chain* that
- * shows none. After CHAIN_MS of that, the process's next open waits until the running rewrite has
- * ended.
- *
- * Two rules keep values from mixing where turns cannot:
- *
- * - *Replacing.* If a rewrite has emptied the file, lost its turn, and another has put a value
- * there, its first write at offset 0 empties the file again. It does not if the others have only
- * written parts, or if this node has: then the file is shared by ranges. Nor does it if that value
- * is its own, from a write that has timed out. After a snapshot or a crash it is *blind*: it cannot
- * tell a value from parts, so it fails if the file has content. Only what a snapshot brings while
- * the write is in flight counts as a value, since an error would leave the mixture.
- * - *Restoring.* A rewrite that cannot wait shares this node's turn: one that starts with
- * ftruncate, with a late first write, or in a process that holds the running one. Its truncation
- * and its first write *displace* the others. Each keeps a copy of what it has written, and its next
- * write restores that. So the file always holds the start of one value, and the last writer's value
- * stays. Beyond 128 MiB of copies on a mount, values over 16 KiB get none, and are not restored.
- *
- * The leader may end a claim in the gap of a planned stop. So an idle rewrite is handed over as
- * displaced, but restores its value only if the file has been emptied since, or a snapshot may
- * have skipped that.
- *
- * Before feature level 2 there are no turns, and only the first of these rules applies.
+ * rewrite.c has the first and says when a rewrite ends, and rewrite_claim.c has the second.
+ * rewrite_write.c keeps values from mixing where turns cannot.
  *
  * Thread: the loop's.
  */

@@ -27,8 +27,8 @@ struct write_state {
     uint64_t unwritten; /* of a writeback: where the rest begins, after its command */
     uint16_t flags;     /* of its command */
     bool looked;        /* it has passed a barrier */
-    bool is_repeated;   /* it has been applied, but on another value (file/rewrite.h) */
-    bool has_asked;     /* for the file's attributes, because it is blind (file/rewrite.h) */
+    bool is_repeated;   /* it has been applied, but on another value (rewrite_write.c) */
+    bool has_asked;     /* for the file's attributes, because it is blind (rewrite_write.c) */
     int refusal;        /* what follows from those */
     struct deferred_write sent;
 };

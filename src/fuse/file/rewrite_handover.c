@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * rewrite_handover.c - keeps rewrites across a restart in place.
+ *
+ * The leader may end a claim in the gap of a planned stop. So an idle rewrite is handed over as
+ * displaced, but restores its value only if the file has been emptied since, or a snapshot may
+ * have skipped that.
+ */
+#include "fuse/file/rewrite_parts.h"
+
+void rewrite_save_all(struct mount *m, struct handover *h)
+{
+    list_for_each_entry (const struct handle, handle, &m->files.handles, of_mount) {
+        const struct rewriter *w = &handle->rewriter;
+        const bool is_left = !rewrite_is_displaced(w->state) && rewrite_is_left_to_successor(m, w);
+        const bool is_displaced = rewrite_is_displaced(w->state) || is_left;
+        const uint64_t base_version = is_left ? handle->inode->emptied_version : w->base_version;
+        const bool has_skipped = !w->written && rewrite_has_skipped_changes(handle);
+        const struct handover_rewrite record = {.handle = handle->id.key,
+                                                .is_rewrite = rewrite_is_active(w->state),
+                                                .written = w->written,
+                                                .has_turn = rewrite_has_turn(w->state),
+                                                .has_claim = rewrite_has_claim(w->state),
+                                                .displaced = is_displaced,
+                                                .may_be_intact =
+                                                    is_left || rewrite_is_intact(handle),
+                                                .base_version = base_version,
+                                                .base_plain_changes = w->base_plain_changes,
+                                                .truncated_another = w->has_other_value,
+                                                .has_skipped = has_skipped,
+                                                .is_in_doubt = w->is_in_doubt,
+                                                .copy_lost = w->copy_lost,
+                                                .thread = (uint32_t)w->thread,
+                                                .files = w->files,
+                                                .age_ms = w->age_ms,
+                                                .guessed = w->guessed,
+                                                .owes_close = handle->owes_close};
+        if (!handle_writes(handle) && !rewrite_is_active(w->state))
+            continue;
+        handover_add(h, HANDOVER_REWRITE, record);
+        handover_add_data(h, w->copy, w->copy_bytes);
+    }
+}
+
+static void restore_state(struct handle *handle, const struct handover_rewrite *record)
+{
+    enum rewrite_state *state = &handle->rewriter.state;
+    if (!record->is_rewrite)
+        return;
+    rewrite_step(state, REWRITE_ON_BEGIN);
+    if (!record->has_turn)
+        return;
+    rewrite_take_turn(handle);
+    if (record->displaced)
+        rewrite_step(state, REWRITE_ON_DISPLACE);
+    if (record->has_claim)
+        rewrite_step(state, REWRITE_ON_CLAIM);
+}
+
+/* Version 0.2.0 does not say so. A handle that has written with such flags has had a claim. */
+static bool owes_close(const struct handle *handle, const struct handover_rewrite *record)
+{
+    bool was_rewrite = record->is_rewrite || rewrite_by_flags(handle->flags, true);
+    return record->owes_close || record->has_claim ||
+           (was_rewrite && record->written && handle->mount->counters.claim);
+}
+
+void rewrite_restore_all(struct mount *m, const struct handover *h)
+{
+    struct handover_rewrite record;
+    handover_for_each (cursor, h, HANDOVER_REWRITE, record) {
+        struct handle *handle = handle_find(m, record.handle);
+        struct rewriter *w = &handle->rewriter;
+        rewrite_add_to_copy(handle, &(struct command){.data = cursor.data,
+                                                      .data_bytes = (uint32_t)cursor.data_bytes});
+        w->written = record.written;
+        w->guessed = record.guessed;
+        w->may_be_intact = record.may_be_intact;
+        handle_set_owes_close(handle, owes_close(handle, &record));
+        restore_state(handle, &record);
+        w->base_version = record.base_version;
+        w->base_plain_changes = (uint32_t)record.base_plain_changes;
+        w->has_other_value = record.truncated_another;
+        w->is_in_doubt = record.is_in_doubt;
+        if (record.has_skipped)
+            rewrite_skip_changes(handle);
+        w->copy_lost = w->copy_lost || record.copy_lost;
+        w->thread = (pid_t)record.thread;
+        w->files = record.files;
+        w->age_ms = (uint32_t)record.age_ms;
+    }
+}
