@@ -8,8 +8,9 @@
  * what the kernel had queued by then, as refused: its suspects' changes fail
  * (fence/resend_rules.h).
  *
- * The holder's FLUSH or unlock is in that backlog too. So changes wait until all of it has been
- * read.
+ * The holder's FLUSH or unlock may be in that backlog too. So changes wait until all of it has been
+ * read. But an exit sends one FLUSH at a time, and may not have reached the lock. Then the scan
+ * finds no holder, and suspects the lock's session, which the ledger has.
  *
  * Thread: the loop's.
  */
