@@ -283,6 +283,16 @@ void loss_processes_find(struct buffer *b, struct ledger_loss *loss, const struc
 
 /* ---- Closes ---- */
 
+/* An inode that the store lacks may have been in any volume, and is left out. */
+void loss_processes_inherit_handles(struct buffer *b, const struct ledger_loss *loss)
+{
+    uint32_t volume;
+    list_for_each_entry (struct handle, h, &b->mount->files.handles, of_mount)
+        if (is_of_tree(h) && h->id.key <= loss->last_handle && !h->lost_volume &&
+            buffer_find_volume(b->mount->store, ino_of(h), &volume) && volume == loss->volume)
+            h->lost_volume = volume;
+}
+
 /* It becomes a victim as of now, so that the survey takes the locks of no earlier one. */
 static void add_late_victim(struct buffer *b, struct ledger_loss *loss, pid_t thread)
 {

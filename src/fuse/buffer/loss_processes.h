@@ -65,6 +65,9 @@ uint64_t loss_start_of(pid_t thread);
 void loss_processes_find(struct buffer *b, struct ledger_loss *loss, const struct queue *queue,
                          bool is_new);
 
+/* An earlier daemon has surveyed the loss, but the FLUSH of an old handle may still come. */
+void loss_processes_inherit_handles(struct buffer *b, const struct ledger_loss *loss);
+
 /* From now on, those that exit are forgotten. */
 void loss_processes_watch(struct buffer *b);
 
