@@ -160,6 +160,8 @@ static void read_process(void *ctx, pid_t id)
     const struct descriptors *all = process_table_descriptors(t, thread, DESCRIPTORS_ALL);
     p->is_hidden = all->extent == DESCRIPTORS_HIDDEN;
     p->shows_mappings = p->is_zombie = process_table_fact(t, thread, FACT_IS_ZOMBIE);
+    p->is_exiting = !p->is_zombie && p->session && /* a kernel thread has none */
+                    process_table_fact(t, thread, FACT_PHASE) == PROCESS_EXITS;
     for (const struct descriptor *d = all->items; d && d < all->items + all->count; d++)
         if (r->wanted.wants(r->wanted.ctx, d->file))
             add_file(r, p, (struct scanned_file){d->file.ino, d->flags & O_ACCMODE});

@@ -39,6 +39,7 @@ struct scanned_process {
     bool was_fenced;    /* in the first pass; it stays a suspect */
     bool may_have_left; /* an opener of lost handles, which only other processes show */
     bool is_zombie;
+    bool is_exiting;     /* its descriptors are gone from /proc, but may not be closed yet */
     bool is_hidden;      /* /proc does not show its descriptors */
     bool is_blocked;     /* likewise, but only because reading them has blocked */
     bool shows_mappings; /* they are among its files; an exiting process shows none */

@@ -10,7 +10,8 @@
  *
  *   - the processes that were fenced by the scan after the loss (fenced_handles.h);
  *   - if a holder has released or closed the lost lock since the mount could last trust it, the
- *     members of its session, in the sense of setsid(2), and their descendants;
+ *     members of its session, in the sense of setsid(2), and their descendants. If no holder is
+ *     seen, each exiting process counts as one;
  *   - callers that are dying, or cannot be seen.
  *
  * A suspect's dirty pages are waiting changes too, although the kernel may not have sent them yet:

@@ -164,6 +164,24 @@ static bool may_be_closing(const struct process_scan *scan, const struct handle 
            (lost->inode->paged && !(opener && process_scan_has_file(scan, opener, lost, true)));
 }
 
+/*
+ * An exit closes one descriptor after another, and may wait behind a child's write before it
+ * reaches the lock's. So a holder that is not seen may be any exiting process.
+ */
+static void note_closes(const struct mount *m, const struct process_scan *scan)
+{
+    const struct handle *closing = NULL;
+    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
+        if (!h->opener || !may_be_closing(scan, h))
+            continue;
+        resend_rules_note_close(h, 0);
+        closing = h;
+    }
+    for (size_t i = 0; closing && i < scan->count; i++)
+        if (scan->processes[i].is_exiting)
+            resend_rules_note_close(closing, scan->processes[i].id);
+}
+
 /* Of a shared lock's several handles, process_scan_accounts_for() can tell none. */
 static bool is_shown_below(const struct process_scan *scan, const struct handle *lost,
                            pid_t ancestor)
@@ -199,12 +217,10 @@ static bool plan_second(struct mount *m, const struct process_scan *scan,
                         struct scan_arrays *arrays, struct settings *settings)
 {
     bool has_pages = false, has_former_holders = false;
-    list_for_each_entry (struct handle, h, &m->files.lost, of_lost) {
-        if (may_be_closing(scan, h))
-            resend_rules_note_close(h, 0);
+    note_closes(m, scan);
+    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
         settings->reads_all_mappings |=
             h->opener && handle_reads(h) && !process_scan_accounts_for(scan, h);
-    }
     mark_suspects(m, scan, arrays);
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
         has_pages |= handle_may_be_mapped(h);

@@ -141,6 +141,8 @@ static const struct excuse {
      "The same goes for a process that has opened the locked file and left it to another one"},
     {"waiting-beside-untraced-lock", "locks.md",
      "They may fail in a lock's session if the daemon cannot tell who has its descriptor"},
+    {"waiting-beside-an-exit", "locks.md",
+     "they may also fail in the session of any process that is exiting."},
     {"waiting-unseen", "locks.md", "They may fail for a process that the daemon [cannot see]"},
 
     {"search-waits", "locks.md", "A process that blocks this search adds a few seconds"},

@@ -90,6 +90,30 @@ static bool is_fenced_throughout(const struct call *call, struct span span)
     return false;
 }
 
+static struct span span_of_exit(const struct process_record *p)
+{
+    return (struct span){min_of(p->exiting.us, p->killed.us), p->ended.us};
+}
+
+/* The lock's only holder is still exiting when the change is judged, in the caller's session. */
+static bool is_beside_exiting_holder(const struct call *call, const struct open_record *file,
+                                     struct span until_judged, const struct lapse *lapse)
+{
+    const struct span search = {lapse->returned_us, until_judged.until_us};
+    const struct process_record *holder = NULL;
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link) {
+        const struct process_record *p = d->process;
+        if (span_covers(span_of_exit(p), search) && p->obstacles.visibility != TASK_UNLISTED &&
+            tree_has_file(p, file, span_at(until_judged.from_us), CERTAINLY))
+            holder = p;
+        else if (tree_has_file(p, file, until_judged, POSSIBLY))
+            return false;
+    }
+    return holder && tree_is_visible(holder) && search.from_us < search.until_us &&
+           tree_is_in_session(call->process, history_session(holder, holder->exiting), until_judged,
+                              CERTAINLY);
+}
+
 static bool was_released_before(const struct hold *hold, uint64_t us)
 {
     const struct call *release = hold->release;
@@ -133,6 +157,8 @@ static bool has_waited_under(const struct call *call, struct span span, const st
         !tree_is_visible(take->process) || !lapse_takes(lapse, take->file, CERTAINLY))
         return false;
     const bool is_under_lock = span.from_us < hold->certain.until_us;
+    if (is_under_lock && is_beside_exiting_holder(call, take->file, until_judged, lapse))
+        return true;
     if (!was_released_before(hold, lapse->returned_us) || is_released_after_crash(hold, lapse))
         return is_under_lock && hold->certain.until_us > until_judged.until_us &&
                process_works_under(call->process, take->file, until_judged, CERTAINLY) &&
@@ -340,6 +366,15 @@ static bool may_seem_closed(const struct lost_file *lost, struct span span)
     return true;
 }
 
+static bool is_in_exiting_session(const struct process_record *p, struct span span)
+{
+    list_for_each_entry (const struct process_record, other, &history.processes, link)
+        if (other->node == p->node && span_overlaps(span_of_exit(other), span) &&
+            is_below_session(p, other, span))
+            return true;
+    return false;
+}
+
 /* The excuse for a waiting change of that process; or NULL. */
 static const char *find_suspicion(const struct process_record *p, const struct lapse *lapse)
 {
@@ -370,6 +405,8 @@ static const char *find_suspicion(const struct process_record *p, const struct l
             return "waiting-below-opener";
         if (may_seem_closed(lost, span) && is_in_session_of_lock(p, lost, span))
             return "waiting-beside-untraced-lock";
+        if (may_seem_closed(lost, span) && is_in_exiting_session(p, span))
+            return "waiting-beside-an-exit";
     }
     return NULL;
 }
