@@ -10,7 +10,6 @@
 
 #include "base/debug_assert.h"
 #include "base/thread.h"
-#include "fuse/file/handle.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/mount.h"
 #include "fuse/mount_state.h"
@@ -103,12 +102,6 @@ void ledger_updates_note_progress(struct mount *m)
     head->boot = numbering.boot;
     head->key = numbering.key;
     ledger_publish(&head->cluster, numbering.cluster);
-}
-
-void ledger_updates_note_lock_session(const struct handle *handle)
-{
-    if (handle->mount->ledger && handle->entry)
-        ledger_publish(&handle->entry->lock_session, (uint32_t)handle->lock_session);
 }
 
 /* Its indexes may be lower than the last epoch's. */

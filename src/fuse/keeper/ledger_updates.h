@@ -20,7 +20,6 @@
 
 struct fuse_in_header;
 struct fuse_out_header;
-struct handle;
 struct handover;
 struct ledger_request;
 struct ledger_view;
@@ -54,9 +53,6 @@ void ledger_updates_note_progress(struct mount *m);
  * thread.
  */
 int ledger_updates_spawn(struct mount *m, char *const argv[], int input, pid_t *child);
-
-/* For a handle that has its entry, before that shows a new lock (waiting_at_crash.h). */
-void ledger_updates_note_lock_session(const struct handle *handle);
 
 /* An epoch has begun. */
 void ledger_updates_note_epoch(struct mount *m);
