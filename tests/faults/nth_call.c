@@ -498,7 +498,10 @@ int ftruncate64(int fd, off64_t length)
     return count_fd(ALLOCATE, fd) == FAIL ? -1 : (int)syscall(SYS_ftruncate, fd, length);
 }
 
-/* No fault: a node that has to search every process for inotify watches costs twice as much. */
+/*
+ * No fault: a node that has to search every process for inotify watches costs twice as much. The
+ * search for a lock's holders lists fdinfo instead, and is not affected.
+ */
 int open64(const char *file, int oflag, ...)
 {
     va_list args;
@@ -506,7 +509,10 @@ int open64(const char *file, int oflag, ...)
     bool creates = oflag & O_CREAT || (oflag & O_TMPFILE) == O_TMPFILE;
     mode_t mode = creates ? va_arg(args, mode_t) : 0;
     va_end(args);
-    return openat(AT_FDCWD, strcmp(file, "/proc") == 0 ? "/proc/fs" : file, oflag, mode);
+    if (fnmatch("/proc/[0-9]*/fd", file, FNM_PATHNAME) != 0)
+        return openat(AT_FDCWD, file, oflag, mode);
+    errno = ENOENT;
+    return -1;
 }
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *req,
