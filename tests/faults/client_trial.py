@@ -235,14 +235,18 @@ class ClientTrial(Trial):
             f"appended {self.appends}, but found {lines}")
 
     def check_lock(self) -> None:
+        """The cluster may still have a lock that the client has given up."""
         with open(self.leader.path(f"{VOLUME}/lock")) as f:
             try:
                 fcntl.flock(f, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                is_free = True
             except BlockingIOError:
-                return
-        assert self.victim is self.client and (self.exits or self.may_have_lost_its_disk()), "a lost lock"
-        self.close()
-        assert not read_once(self.leader.path(f"{VOLUME}/lock"))
+                is_free = False
+        if self.victim is self.client and (self.exits or self.may_have_lost_its_disk()):
+            self.close()
+            assert not is_free or not read_once(self.leader.path(f"{VOLUME}/lock"))
+        else:
+            assert not is_free and not self.has_said(self.client, "lock lease ended"), "a lost lock"
 
     def check_healed(self, corrupted: bool) -> None:
         self.start(*self.nodes)
@@ -250,12 +254,12 @@ class ClientTrial(Trial):
         self.catch_up()
         if self.point.effect == "restart" and self.plan.fired:
             self.until("the restart in place", lambda: self.has_said(self.victim, "restarted in place"))
+        if self.holder:  # first, since `health:` names a fenced holder until it has exited
+            self.check_lock()
         self.until("the client's health",
                    lambda: self.is_healthy(self.client) or self.recalls_fault(self.client))
         self.until("the leader's tree", lambda: tree(self.client.mount) == tree(self.leader.path(VOLUME)))
         self.check_appends()
-        if self.holder:
-            self.check_lock()
         for path in pathlib.Path(self.client.data).rglob("*"):
             with contextlib.suppress(FileNotFoundError, IsADirectoryError):
                 assert SECRET not in path.read_bytes(), f"{path} has data from outside the volume"

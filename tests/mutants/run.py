@@ -50,6 +50,7 @@ import simulator
 from planting import TOP, Mutant, NoVerdict, all_mutants, changed_source, link_copy, plant
 
 INSTALLED = "src/raftfs", "src/ctl/raftfsctl", "src/http/raftfs-http", "src/csi/raftfs-csi"
+SWEPT = "tests/faults/raftfs-small"
 COMMAND_RUNS = 5
 
 
@@ -131,6 +132,7 @@ def failure_of(test: str, build: Path, mutant: Mutant | None) -> str | None:
         if mutant:
             programs = ([meson_test(build, words[0])["program"]] if kind == "unit" else
                         [simulator.PROGRAM] if kind == "script" else
+                        [SWEPT] if words[0] == "tests/faults/sweep.py" else
                         [program for program in INSTALLED if (build / program).exists()])
             plant(mutant, build, programs, copy)
         runs = (KINDS[kind].run(build, copy, words) for _ in range(KINDS[kind].tries if mutant else 1))
