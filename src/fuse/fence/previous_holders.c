@@ -87,6 +87,19 @@ static bool has_file(struct process_table *t, const struct dead_lock *lock, pid_
     return false;
 }
 
+/* Such a descriptor is not the one that it has opened, which it may have passed on. */
+static bool has_inherited(struct process_table *t, const struct dead_lock *lock,
+                          const struct descriptors *openers)
+{
+    const pid_t parent = process_table_live_thread(t, process_table_parent(t, openers->thread));
+    const struct descriptors *parents = process_table_descriptors(t, parent, DESCRIPTORS_ALL);
+    for (int k = 0, at; k < openers->count; k++)
+        if (matches(lock, openers, k) &&
+            process_table_shares(openers, k, parents, &at) == ANSWER_YES)
+            return true;
+    return false;
+}
+
 enum answer previous_holders_held(struct process_table *t, const struct dead_lock *lock,
                                   pid_t thread, bool with_mappings, int *number)
 {
@@ -102,7 +115,7 @@ enum answer previous_holders_held(struct process_table *t, const struct dead_loc
     for (int k = 0; k < own->count; k++)
         if (matches(lock, own, k) && process_table_shares(own, k, openers, &at) != ANSWER_NO)
             return ANSWER_YES;
-    return ANSWER_NO;
+    return has_inherited(t, lock, openers) ? ANSWER_YES : ANSWER_NO;
 }
 
 /* ---- All holders ---- */

@@ -7,10 +7,16 @@
  *
  * /proc shows a descriptor's device, file and access mode. The dead mount's other handles are not
  * known. So a descriptor that matches an entry of the record is lost, unless the entry's opener
- * still has the file, and kcmp(2) tells their descriptors apart. An entry names no opener if that
- * has opened the file a second time, since it may have passed the lost descriptor on.
+ * still has the file, and kcmp(2) tells their descriptors apart. That proves nothing if the opener
+ * has passed the lost descriptor on, and kept another. So an entry names no opener that has opened
+ * the file a second time, and one that shares the file with its parent does not count.
+ *
+ * One that it has received cannot be told from its own. To distrust every opener that has closed a
+ * descriptor would fence the standbys of a shell, whose `exec 9> lock` closes one.
  *
  * No RELEASE says when the last of them has gone, so fenced_processes.h searches /proc for them.
+ * That misses a descriptor in a socket. But to keep the locks without a holder would make every
+ * later change search /proc.
  *
  * Thread: any; previous_holders_held() an inquiry's.
  */
