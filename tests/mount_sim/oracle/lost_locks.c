@@ -57,15 +57,15 @@ static bool is_in_sight(const struct open_record *file, uint64_t us)
     return false;
 }
 
-/* The daemon of a new mount forgets a lock for which it finds no holder. */
+/* The daemon of a new mount forgets a lock if its search, after a second, finds no holder. */
 static bool may_be_forgotten(const struct open_record *file, uint64_t until_us)
 {
     list_for_each_entry (const struct gap, gap, &gaps, link) {
         if (gap->node != file->open->node || gap->keeps_mount || gap->served_us < file->opened_us)
             continue;
         list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
-            if (gap->served_us < d->since.us && d->since.us <= until_us &&
-                !is_in_sight(file, d->since.us - 1))
+            if (max_of(gap->served_us, us_after(gap->gone_us, SECOND)) <= d->since.us &&
+                d->since.us <= until_us && !is_in_sight(file, d->since.us - 1))
                 return excused("dead-lock-forgotten");
     }
     return false;
@@ -119,10 +119,41 @@ static bool seems_kept(const struct open_record *file, const struct call *close,
     return restarts_paused_between(close->node, close->begin.us, span.until_us);
 }
 
+/* Whether its opener has had `file`, from elsewhere, in its place. `span` follows the mount's end.
+ */
+static bool may_stand_in(const struct open_record *file, const struct open_record *lost,
+                         struct span span)
+{
+    const struct process_record *opener = lost->open->process;
+    const struct process_record *parent = tree_parent(opener, span, CERTAINLY);
+    return is_alike(file, lost) && file->open->process != opener &&
+           file->opened_us <= span.from_us && tree_has_file(opener, file, span, POSSIBLY) &&
+           !tree_has_file(opener, lost, span, CERTAINLY) &&
+           !(parent && tree_is_visible(parent) && tree_has_file(parent, file, span, CERTAINLY));
+}
+
+/* A dead mount's descriptors are compared with the opener's, and the result is remembered. */
+static bool may_differ_from_opener(const struct process_record *p, const struct open_record *lost,
+                                   struct span span)
+{
+    list_for_each_entry (const struct gap, gap, &gaps, link) {
+        if (gap->node != p->node || gap->keeps_mount || gap->served_us < lost->opened_us ||
+            gap->served_us > span.until_us || p == lost->open->process)
+            continue;
+        const struct span since = {gap->served_us, span.until_us};
+        list_for_each_entry (const struct open_record, file, &history.files, link)
+            if (may_stand_in(file, lost, since) && !tree_has_file(p, file, since, CERTAINLY))
+                return excused("opener-has-swapped");
+    }
+    return false;
+}
+
 /* A descriptor is traced to the highest ancestor that shares it. */
 bool process_may_hide(const struct process_record *p, const struct open_record *lost,
                       struct span span)
 {
+    if (may_differ_from_opener(p, lost, span))
+        return true;
     for (; p && tree_has_file(p, lost, span, POSSIBLY); p = tree_parent(p, span, POSSIBLY)) {
         list_for_each_entry (const struct open_record, file, &history.files, link) {
             if (file->open->process != p || !is_alike(file, lost) || p == lost->open->process ||

@@ -38,7 +38,7 @@ bool hold_may_exclude(const struct hold *hold, int node, struct span span);
 /* Whether the process has a lost descriptor itself. */
 bool process_has_lost(const struct process_record *p, struct span span, enum certainty how);
 
-/* Whether the daemon may take its descriptor of `lost` for one that it has opened and closed. */
+/* Whether the daemon may take its descriptor of `lost` for another one of that file. */
 bool process_may_hide(const struct process_record *p, const struct open_record *lost,
                       struct span span);
 
