@@ -157,11 +157,15 @@ static bool has_waited_under(const struct call *call, struct span span, const st
         !tree_is_visible(take->process) || !lapse_takes(lapse, take->file, CERTAINLY))
         return false;
     const bool is_under_lock = span.from_us < hold->certain.until_us;
-    if (is_under_lock && is_beside_exiting_holder(call, take->file, until_judged, lapse))
+    const bool is_only_descriptor = hold_has_one_descriptor(hold);
+    if (is_under_lock && is_only_descriptor &&
+        is_beside_exiting_holder(call, take->file, until_judged, lapse))
         return true;
     if (!was_released_before(hold, lapse->returned_us) || is_released_after_crash(hold, lapse))
         return is_under_lock && hold->certain.until_us > until_judged.until_us &&
                process_works_under(call->process, take->file, until_judged, CERTAINLY) &&
+               (is_only_descriptor ||
+                tree_descends(call->process, take->process, until_judged, CERTAINLY)) &&
                until_judged.until_us > lapse->lapsed_us;
     if (!is_under_lock && follows_crash(call, lapse) && excused("crash-ends-the-doubt"))
         return false;
