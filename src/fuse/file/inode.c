@@ -111,6 +111,13 @@ static bool is_needless(struct inode *inode, const struct store_change *item)
     return is_covered;
 }
 
+void inode_note_emptied(struct inode *inode, uint64_t version, bool is_put)
+{
+    inode->emptied_version = version;
+    if (!is_put)
+        inode->overtaking_version = version;
+}
+
 void inode_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     pthread_mutex_lock(&m->files.open_lock);
@@ -128,7 +135,7 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
         if (inode && item->emptied && !item->local)
             txn_replacements_note(m, item->ino, item->emptied);
         if (inode && item->emptied && !is_needless(inode, item))
-            inode->emptied_version = item->emptied;
+            inode_note_emptied(inode, item->emptied, item->is_put);
         if (inode && item->emptied && item->local && !item->buffered)
             inode->truncated_version = item->emptied;
         if (item->emptied && item->local)
@@ -196,7 +203,8 @@ void inode_save_all(struct mount *m, struct handover *h)
                                               .whole_version = inode->whole_version,
                                               .remote_version = inode->remote_version,
                                               .write_error = inode->write_error,
-                                              .truncated_version = inode->truncated_version};
+                                              .truncated_version = inode->truncated_version,
+                                              .overtaking_version = inode->overtaking_version + 1};
         assert(inode->opens > 0); /* other references are of running requests and commands */
         handover_add(h, HANDOVER_INODE, record);
     }
@@ -235,6 +243,8 @@ void inode_restore_all(struct mount *m, const struct handover *h)
         inode->remote_version = record.remote_version;
         inode->write_error = (int)record.write_error;
         inode->truncated_version = record.truncated_version;
+        inode->overtaking_version =
+            record.overtaking_version ? record.overtaking_version - 1 : record.emptied_version;
     }
     handover_for_each (cursor, h, HANDOVER_ALIAS, alias)
         inode_add_alias(m, alias.nodeid, alias.ino);

@@ -67,8 +67,6 @@ static const struct excuse {
      "If its commit has timed out, and a snapshot has then changed the file"},
     {"creation-hidden", "posix.md",
      "if that has O_TRUNC, its commit has timed out, and another node has made the name"},
-    {"truncation-dropped", "posix.md",
-     "It is dropped if a rewrite or a transaction has replaced the content since the open"},
     {"version-in-doubt", "consistency.md",
      "So can one whose node has installed a snapshot during the reader's own transaction"},
     {"copy-refused", "posix.md",

@@ -101,23 +101,12 @@ static bool write_to(const struct model *model, struct model_file *file,
     return true;
 }
 
-/* The truncation then counts as earlier than the `put`, though not than the lines before that. */
-static bool is_replaced_by_transaction(const struct model *model, const struct model_file *file,
-                                       const struct action *truncation)
-{
-    const struct call *call = file->emptier ? model->group->uses[file->emptier - 1].call : NULL;
-    return call && call->transaction &&
-           (call->result < 0 || call->end.order > truncation->call->begin.order);
-}
-
 static bool change(const struct model *model, struct model_file *file, const struct action *action,
                    unsigned does, bool restores)
 {
     const uint8_t node = (uint8_t)(1 + action->call->node);
     if (file->links == 0)
         file->changer = file->changer && file->changer != node ? MODEL_SEVERAL_NODES : node;
-    if (does == DOES_EMPTY && restores)
-        return is_replaced_by_transaction(model, file, action);
     /* A truncation that its write carries is dropped if another has overtaken it. */
     const bool carries = (does & DOES_EMPTY) && (does & DOES_WRITE);
     if ((does & DOES_EMPTY) && !(carries && restores))
@@ -212,9 +201,7 @@ void model_count_excuses(const struct model *model, const struct model_state *st
         excused("found-in-doubt");
     if (action->excuse)
         excused(action->excuse);
-    if (restores && action->does == DOES_EMPTY)
-        excused("truncation-dropped");
-    else if (restores)
+    if (restores)
         excused(action->may_empty_again ? "first-write-erases" : "rewrite-restores");
     if (bound && (action->does & EXAMINES_FILE) && is_private(&state->files[bound], action))
         excused("private-copy");

@@ -56,8 +56,7 @@ bool model_init(struct model *model, struct model_state *first, const struct nam
 
 /*
  * False: it cannot happen now, or not with its result. `does` is the action's, and for a write
- * perhaps also that of the deferred changes that it carries. A write can restore, and for a
- * deferred truncation `restores` means that it is dropped.
+ * perhaps also that of the deferred changes that it carries. Only a write can restore.
  */
 bool model_apply(const struct model *model, struct model_state *state, const struct action *action,
                  unsigned does, bool restores);

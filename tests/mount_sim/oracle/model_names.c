@@ -175,12 +175,14 @@ static int apply_line(const struct model *model, struct model_state *state,
 static int transact(const struct model *model, struct model_state *state,
                     const struct action *action)
 {
-    transaction_for_each (line, action->call->transaction) {
-        const int error = apply_line(model, state, action, line);
-        if (error)
-            return error;
-    }
-    return 0;
+    int error = 0;
+    transaction_for_each (line, action->call->transaction) /* conditions come first */
+        if (!error && line->kind <= LINE_EQUALS)
+            error = apply_line(model, state, action, line);
+    transaction_for_each (line, action->call->transaction)
+        if (!error && line->kind > LINE_EQUALS)
+            error = apply_line(model, state, action, line);
+    return error;
 }
 
 /* ---- Any of these ---- */

@@ -193,8 +193,7 @@ static bool completes_by_one_of(struct search *s, const struct model_state *stat
     for (int i = 0; i < s->count; i++) {
         if (!(choices & bit(i)) || !may_be_next(s, state, i, done))
             continue;
-        const bool has_choice =
-            (s->does[i] & DOES_WRITE) || (s->does[i] == DOES_EMPTY && s->actions[i].is_deferred);
+        const bool has_choice = s->does[i] & DOES_WRITE;
         for (int restores = 0; restores <= has_choice; restores++) {
             struct model_state next = *state;
             if (apply(s, &next, done, i, restores) && completes_after(s, &next, done, i, restores))

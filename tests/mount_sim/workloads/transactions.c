@@ -95,7 +95,6 @@ static void generate(void)
 static const char *const reaches[] = {
     "txn: ECANCELED",
     "txn: ETIMEDOUT",
-    "excuse: truncation-dropped",
     NULL,
 };
 
