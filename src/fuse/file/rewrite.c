@@ -329,6 +329,8 @@ static void on_tick(struct timer *timer)
     if (w->claiming || !handle->opened || !list_is_empty(&handle->inode->claims) ||
         m->intake.paused)
         return;
+    if (rewrite_is_displaced(w->state) && handle_has_request(handle, true))
+        return; /* as a stream's, that write would land on another value */
     w->idle_ms = is_idle(handle) ? w->idle_ms + TICK_MS : 0;
     if (w->idle_ms >= stretched(IDLE_MS) && handle_has_request(handle, true))
         w->idle_ms = 0; /* another thread's write waits, as for its barrier */

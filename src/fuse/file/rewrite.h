@@ -37,7 +37,7 @@ struct rewriter {
     uint32_t turns; /* the inode's, when it was sent */
     bool displaces;
 
-    /* When the handle emptied the file. */
+    /* When the handle emptied the file; with `may_be_intact`, when the node stopped. */
     uint64_t base_version;
     uint32_t base_plain_changes;
     uint32_t base_tree_replacements;
@@ -107,11 +107,13 @@ void rewrite_note_outcome(struct handle *handle, int status);
 bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset);
 
 /*
- * Whether a write at this offset cannot tell if it has to empty the file. Then it must fail if
- * rewrite_finds_content() says so of the file's current attributes.
+ * Whether a write at this offset cannot tell if it has to empty the file. Then it must fail with
+ * the error, if any, that rewrite_judge_content() gives for the file's current attributes.
+ * `tree_replacements` is the mount's from before their query.
  */
 bool rewrite_is_blind(const struct handle *handle, uint64_t offset);
-bool rewrite_finds_content(const struct handle *handle, const struct store_attr *attr);
+int rewrite_judge_content(struct handle *handle, const struct store_attr *attr,
+                          uint32_t tree_replacements);
 
 /* Whether rewrite_write() would make this write empty the file. */
 bool rewrite_write_empties(const struct handle *handle, const struct command *command);

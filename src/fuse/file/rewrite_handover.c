@@ -3,10 +3,17 @@
  * rewrite_handover.c - keeps rewrites across a restart in place.
  *
  * The leader may end a claim in the gap of a planned stop. So an idle rewrite is handed over as
- * displaced, but restores its value only if the file has been emptied since, or a snapshot may
- * have skipped that.
+ * displaced, but restores its value only if the file has been emptied since. If a snapshot may
+ * have skipped that, its write is blind (rewrite_write.c), and fails if the file has changed.
  */
+#include "base/number.h"
 #include "fuse/file/rewrite_parts.h"
+
+/* An orphan's changes do not count for `changed_version`. */
+static uint64_t last_version(const struct inode *inode)
+{
+    return max_of(inode->changed_version, inode->emptied_version);
+}
 
 void rewrite_save_all(struct mount *m, struct handover *h)
 {
@@ -14,8 +21,8 @@ void rewrite_save_all(struct mount *m, struct handover *h)
         const struct rewriter *w = &handle->rewriter;
         const bool is_left = !rewrite_is_displaced(w->state) && rewrite_is_left_to_successor(m, w);
         const bool is_displaced = rewrite_is_displaced(w->state) || is_left;
-        const uint64_t base_version = is_left ? handle->inode->emptied_version : w->base_version;
-        const bool has_skipped = !w->written && rewrite_has_skipped_changes(handle);
+        const uint64_t base_version = is_left ? last_version(handle->inode) : w->base_version;
+        const bool has_skipped = !is_left && rewrite_has_skipped_changes(handle);
         const struct handover_rewrite record = {.handle = handle->id.key,
                                                 .is_rewrite = rewrite_is_active(w->state),
                                                 .written = w->written,
@@ -23,7 +30,7 @@ void rewrite_save_all(struct mount *m, struct handover *h)
                                                 .has_claim = rewrite_has_claim(w->state),
                                                 .displaced = is_displaced,
                                                 .may_be_intact =
-                                                    is_left || rewrite_is_intact(handle),
+                                                    is_left || rewrite_may_be_intact(handle),
                                                 .base_version = base_version,
                                                 .base_plain_changes = w->base_plain_changes,
                                                 .truncated_another = w->has_other_value,

@@ -35,8 +35,8 @@ bool rewrite_has_other_writer(const struct handle *handle);
 /* Makes rewrite_has_skipped_changes() true. */
 void rewrite_skip_changes(struct handle *handle);
 
-/* Whether it counts as displaced, but nothing has replaced its value. */
-bool rewrite_is_intact(const struct handle *handle);
+/* Whether it counts as displaced, but nothing is known to have replaced its value. */
+bool rewrite_may_be_intact(const struct handle *handle);
 
 /* ---- rewrite_copy.c ---- */
 

@@ -121,30 +121,49 @@ static bool meets_other_value(const struct handle *handle)
                                           handle->inode->emptied_version > version);
 }
 
+bool rewrite_may_be_intact(const struct handle *handle)
+{
+    const struct rewriter *w = &handle->rewriter;
+    return w->may_be_intact && rewrite_is_active(w->state) &&
+           handle->inode->emptied_version <= w->base_version;
+}
+
 bool rewrite_is_blind(const struct handle *handle, uint64_t offset)
 {
     if (!rewrite_has_skipped_changes(handle) || handle->inode->orphan)
         return false;
     if (handle->deferred)
         return offset > 0 && was_deferred(handle);
+    if (rewrite_may_be_intact(handle))
+        return true;
     return offset == 0 && handle_may_replace(handle) && !meets_other_value(handle);
 }
 
-bool rewrite_finds_content(const struct handle *handle, const struct store_attr *attr)
+int rewrite_judge_content(struct handle *handle, const struct store_attr *attr,
+                          uint32_t tree_replacements)
 {
-    const bool is_old = handle->deferred && attr->version == handle->rewriter.base_version;
-    return attr->size_bytes > 0 && attr->nlink > 0 && !is_old;
+    struct rewriter *w = &handle->rewriter;
+    const bool has_base_content = handle->deferred || w->written || attr->size_bytes == 0;
+    if (attr->nlink == 0)
+        return 0;
+    if (attr->version != w->base_version || !has_base_content)
+        return attr->size_bytes > 0 || w->written ? -ESTALE : 0;
+    w->base_tree_replacements = tree_replacements; /* nothing was hidden */
+    return 0;
 }
 
 /*
  * A range must not carry a truncation that another node has overtaken. A value saves the wait, and
- * no other node can change an orphan. A late first write must not be in flight when it turns blind.
+ * no other node can change an orphan. A late first write must not be in flight when it turns blind,
+ * nor must the first after a planned stop.
  */
 bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset)
 {
     const struct rewriter *w = &handle->rewriter;
     if (handle->inode->orphan)
         return false;
+    if (rewrite_may_be_intact(handle))
+        return true;
     if (was_deferred(handle))
         return handle->deferred ? offset > 0 : handle_may_replace(handle);
     return !handle->deferred && offset == 0 && handle_may_replace(handle) &&
@@ -163,13 +182,6 @@ bool rewrite_write_empties(const struct handle *handle, const struct command *co
 {
     return command->op == COMMAND_WRITE && command->offset == 0 &&
            !(command->flags & COMMAND_APPEND) && replaces(handle);
-}
-
-bool rewrite_is_intact(const struct handle *handle)
-{
-    const struct rewriter *w = &handle->rewriter;
-    return w->may_be_intact && handle->inode->emptied_version <= w->base_version &&
-           !rewrite_has_skipped_changes(handle);
 }
 
 void rewrite_write(struct request *r, struct command *command)
@@ -201,7 +213,7 @@ void rewrite_write(struct request *r, struct command *command)
     rewrite_add_to_copy(handle, command);
     if (rewrite_is_displaced(w->state)) /* holding an open might stall a value half way */
         handle->inode->chained_us = 0;
-    w->may_be_intact = rewrite_is_intact(handle);
+    w->may_be_intact = rewrite_may_be_intact(handle);
     if (rewrite_is_displaced(w->state) && !w->copy_lost && !w->may_be_intact) {
         command->flags |= COMMAND_TRUNCATE;
         command->offset = 0;
@@ -230,7 +242,8 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
                           handle_may_replace(handle) && rewrite_has_skipped_changes(handle);
     bool mixed = claimed ? w->expects_empty && (meets_other_value(handle) || has_tail)
                          : rewrite_is_displaced(w->state);
-    mixed = mixed || (w->may_be_intact && !rewrite_is_intact(handle));
+    if (w->may_be_intact)
+        mixed = mixed || !rewrite_may_be_intact(handle) || rewrite_has_skipped_changes(handle);
     const bool restores = status == 0 && mixed && !w->copy_lost;
     const bool again = restores && !is_replaced_since_write(handle->inode);
     w->writing = false;

@@ -30,6 +30,7 @@ struct write_state {
     bool is_repeated;   /* it has been applied, but on another value (rewrite_write.c) */
     bool has_asked;     /* for the file's attributes, because it is blind (rewrite_write.c) */
     int refusal;        /* what follows from those */
+    uint32_t tree_replacements; /* the mount's, when it asked */
     struct deferred_write sent;
 };
 

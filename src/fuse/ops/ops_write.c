@@ -110,7 +110,7 @@ static void judge_content(struct request *r)
     struct write_state *op = state_of(r);
     op->has_asked = true;
     if (r->status == 0)
-        op->refusal = rewrite_finds_content(r->handle, &r->result.attr) ? -ESTALE : 0;
+        op->refusal = rewrite_judge_content(r->handle, &r->result.attr, op->tree_replacements);
     else
         op->refusal = r->status == -ESTALE ? 0 : r->status;
 }
@@ -247,6 +247,7 @@ static int run_write(struct request *r, int step)
         if (op->has_asked || r->is_unreached || !is_blind(r))
             return WRITE_COMMAND;
         r->ino = handle_ino(r->handle);
+        op->tree_replacements = r->mount->files.tree_replacements;
         request_ask(r, query_attr, flow_resume);
         return FLOW_WAITS;
     case WRITE_CONTENT:

@@ -75,6 +75,8 @@ static const struct excuse {
     {"first-write-is-blind", "posix.md",
      "A first write fails with ESTALE if it finds that the file was written to since, and its node "
      "cannot tell how"},
+    {"paused-write-is-blind", "posix.md",
+     "The same goes for the next write of a rewrite that has paused across a [planned stop]"},
     {"opener-closes-first", "posix.md",
      "The opener's close(2) or exit can count as the last close, although a child still has the "
      "descriptor."},

@@ -149,13 +149,32 @@ static struct past past_of(const struct call *call)
     return past;
 }
 
+/* A planned stop has come between the descriptor's last successful write and this one. */
+static bool resumes_after_stop(const struct call *write)
+{
+    uint64_t last_us = 0;
+    list_for_each_entry (const struct call, other, &history.calls, link)
+        if (other->file == write->file && other->kind == CALL_WRITE && other->result > 0 &&
+            other->end.order < write->begin.order)
+            last_us = other->begin.us;
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == write->node && gap->cause == GAP_PLANNED_STOP && gap->gone_us >= last_us &&
+            gap->gone_us <= write->end.us &&
+            delays_include_snapshot(write->node, gap->gone_us, write->end.us))
+            return true;
+    return false;
+}
+
 /* Its node cannot tell whether it has to empty the file. */
 static bool has_lost_track(const struct call *call)
 {
     const struct call *open = call->file->open;
     const struct past past = past_of(call);
-    if (!call_may_change(call) || !past.has_emptied || past.has_written || !past.has_rival)
+    if (!call_may_change(call) || !past.has_emptied || !past.has_rival)
         return false;
+    if (past.has_written)
+        return call->kind == CALL_WRITE && !(open->flags & O_APPEND) && resumes_after_stop(call) &&
+               excused("paused-write-is-blind");
     const bool defers = (open->flags & (O_ACCMODE | O_TRUNC | O_EXCL)) == (O_WRONLY | O_TRUNC);
     const bool has_jumped = delays_include_snapshot(call->node, open->begin.us, call->end.us);
     if (call->kind == CALL_WRITE && !(open->flags & O_APPEND) &&
