@@ -9,7 +9,8 @@
  * written parts, or if this node has: then the file is shared by ranges. Nor does it if that value
  * is its own, from a write that has timed out. After a snapshot or a crash it is *blind*: it cannot
  * tell a value from parts, so it fails if the file has content. Only what a snapshot brings while
- * the write is in flight counts as a value, since an error would leave the mixture.
+ * the write is in flight counts as a value, since an error would leave the mixture. Telling
+ * parts from it would take a WRITE that names the version it expects.
  * - *Restoring.* The next write of a displaced rewrite (rewrite_claim.c) empties the file, and
  * sends all that the rewrite has written. So the file always holds the start of one value, and the
  * last writer's value stays.

@@ -9,7 +9,9 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 
+#include "base/memory.h"
 #include "base/thread.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/failed_write.h"
@@ -30,6 +32,7 @@ enum write_step {
     WRITE_CONTENT,
     WRITE_COMMAND,
     WRITE_RESULT,
+    WRITE_REPLAYED,
     WRITE_TURN,
     WRITE_PAGES,
     WRITE_PACING,
@@ -46,6 +49,7 @@ static const char *const write_steps[] = {
     [WRITE_CONTENT] = "end of query",
     [WRITE_COMMAND] = "command",
     [WRITE_RESULT] = "result",
+    [WRITE_REPLAYED] = "content after a replay",
     [WRITE_TURN] = "cluster's turn",
     [WRITE_PAGES] = "stale pages",
     [WRITE_PACING] = "pacing",
@@ -182,6 +186,26 @@ static void end_extent(struct request *r, int status, const struct store_result 
         size_refresh_note_moved_append(r);
 }
 
+/* result->number: whether other data has taken the place of the write's. */
+static int query_overwritten(const struct request *r, struct query_result *result)
+{
+    void *found = memory_alloc(r->bytes);
+    size_t bytes = 0;
+    const int status =
+        store_read(r->store, r->ino, r->offset, r->bytes, found, &bytes, &result->attr);
+    result->number = status == 0 && (bytes < r->bytes || memcmp(found, r->data, bytes) != 0);
+    memory_free(found);
+    return status;
+}
+
+/* A snapshot hides whether the other value came after the write. Repeating it would undo that. */
+static int ask_if_overwritten(struct request *r)
+{
+    r->ino = handle_ino(r->handle);
+    request_ask(r, query_overwritten, flow_resume);
+    return FLOW_WAITS;
+}
+
 static int take_result(struct request *r, int status, const struct store_result *result)
 {
     struct write_state *op = state_of(r);
@@ -198,7 +222,7 @@ static int take_result(struct request *r, int status, const struct store_result 
     if (status == REWRITES_QUEUED)
         return WRITE_TURN;
     if (again)
-        return WRITE_OVERLAP;
+        return result->replayed ? ask_if_overwritten(r) : WRITE_OVERLAP;
     if (status == -EEXIST) /* its creation was repeated (file/deferred.c) */
         return flow_reply(r, -ESTALE);
     if (status < 0) /* other errors would say that nothing has changed */
@@ -257,6 +281,8 @@ static int run_write(struct request *r, int step)
         return send_write(r);
     case WRITE_RESULT:
         return take_result(r, r->flow.status, r->flow.result);
+    case WRITE_REPLAYED: /* the snapshot has invalidated all pages */
+        return r->status == 0 && r->result.number ? WRITE_REPLY : WRITE_OVERLAP;
     case WRITE_TURN:
         propose_later(r);
         return FLOW_WAITS;

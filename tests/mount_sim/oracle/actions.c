@@ -7,6 +7,7 @@
 #include <linux/fuse.h>
 
 #include "base/number.h"
+#include "cluster/restarts.h"
 #include "machine/clock.h"
 #include "oracle/deadlines.h"
 #include "oracle/delays.h"
@@ -282,17 +283,34 @@ static bool follows_promptly(const struct action *write, const struct action *ea
            write->call->begin.us < earlier->call->end.us + IDLE_US;
 }
 
-/* It may be in flight before its node has seen what another has done since its truncation. */
-static bool may_erase(const struct name_group *group, const struct action *write)
+static bool overlaps_remote_change(const struct name_group *group, const struct action *write)
 {
-    const struct call *call = write->call;
-    const bool has_jumped = delays_include_snapshot(call->node, call->begin.us, call->end.us);
     for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
-        if ((has_jumped && follows_promptly(write, a)) ||
-            ((a->does & CHANGES_CONTENT) && a->call->node != call->node &&
-             a->earliest < write->latest && a->latest > write->earliest))
+        if ((a->does & CHANGES_CONTENT) && a->call->node != write->call->node &&
+            a->earliest < write->latest && a->latest > write->earliest)
             return true;
     return false;
+}
+
+/*
+ * It may be in flight before its node has seen what another has done since its truncation. That
+ * erases something only if it still carries a deferred truncation, or if its node is blind.
+ */
+static const char *excuse_for_erasing(const struct name_group *group, const struct action *write)
+{
+    const struct call *call = write->call, *open = write->use->call;
+    const bool overlaps = overlaps_remote_change(group, write);
+    if (overlaps && (open->flags & (O_ACCMODE | O_TRUNC)) == (O_WRONLY | O_TRUNC))
+        return "first-write-erases";
+    if (overlaps && (delays_include_snapshot(call->node, open->begin.us, call->end.us) ||
+                     restarts_crashed_between(call->node, open->begin.us, call->end.us)))
+        return "blind-write-erases";
+    if (!delays_include_snapshot(call->node, call->begin.us, call->end.us))
+        return NULL;
+    for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
+        if (follows_promptly(write, a))
+            return "blind-write-erases";
+    return NULL;
 }
 
 static void complete_action(const struct name_group *group, struct action *action)
@@ -302,7 +320,7 @@ static void complete_action(const struct name_group *group, struct action *actio
         action->sees_parts |= has_rewrite(group, action->call);
     if (action->does == DOES_WRITE && use->is_rewrite && action->offset == 0 &&
         (action == use->first_write || use->first_write->is_in_doubt))
-        action->may_empty_again = may_erase(group, action);
+        action->erasing_excuse = excuse_for_erasing(group, action);
 }
 
 void group_translate(struct name_group *group)

@@ -84,9 +84,9 @@ struct action {
     const char *excuse; /* that it needs if it happens; or NULL */
 
     /* Of a write. */
-    value_id written;     /* its use's, with this one */
-    bool may_empty_again; /* although no other rewrite has */
-    bool may_stray;       /* to a file that its creation finds, unknown to its node */
+    value_id written;           /* its use's, with this one */
+    const char *erasing_excuse; /* to empty the file again although no other rewrite has; or NULL */
+    bool may_stray;             /* to a file that its creation finds, unknown to its node */
 
     /* Of what examines a file. */
     bool reaches_end;

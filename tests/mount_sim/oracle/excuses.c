@@ -63,6 +63,9 @@ static const struct excuse {
      "wait"},
     {"first-write-erases", "posix.md",
      "Otherwise one program's first write can erase what the others have written."},
+    {"blind-write-erases", "posix.md",
+     "If other nodes' data reaches the node only while such a write is in flight, and has not "
+     "overwritten the write's own, the write can erase it"},
     {"truncation-hidden", "posix.md",
      "If its commit has timed out, and a snapshot has then changed the file"},
     {"creation-hidden", "posix.md",

@@ -83,7 +83,7 @@ static bool write_to(const struct model *model, struct model_file *file,
     const uint8_t number = number_of(model, use);
     const bool is_whole = (model->rules & RULE_WHOLE) && use->is_whole;
     const bool is_displaced = use->is_rewrite && file->emptier != number;
-    const bool may_restore = action->may_empty_again || finds_own_attempt(file, action) ||
+    const bool may_restore = action->erasing_excuse || finds_own_attempt(file, action) ||
                              (is_displaced && !(action == use->first_write && action->offset > 0));
     if (restores ? !may_restore : is_displaced && is_whole && !use->is_shared)
         return false;
@@ -202,7 +202,7 @@ void model_count_excuses(const struct model *model, const struct model_state *st
     if (action->excuse)
         excused(action->excuse);
     if (restores)
-        excused(action->may_empty_again ? "first-write-erases" : "rewrite-restores");
+        excused(action->erasing_excuse ? action->erasing_excuse : "rewrite-restores");
     if (bound && (action->does & EXAMINES_FILE) && is_private(&state->files[bound], action))
         excused("private-copy");
 }
