@@ -29,6 +29,7 @@ static void copy_handles(struct lost_files *files, const struct inode *inode,
                                    .opener = handle_opener(h),
                                    .opened_us = h->opened_us,
                                    .is_locked = lock_owner_through(h),
+                                   .is_newer_than_loss = h->announced_loss != 0,
                                    .may_be_spare = h->may_be_spare,
                                    .closed_since_check = h->closed_since_check,
                                    .is_used = h == through && h->opened};

@@ -122,12 +122,13 @@ static enum answer ask_witnesses(const struct holder_search *s, const struct des
     return has_lost;
 }
 
-/* A holder must not get EIO for `echo $$ >&9`, nor a stranger for a restart of the daemon. */
+/* A shell must not get EIO for `exec 9> lock` or `echo $$ >&9`, nor for a restart of the daemon. */
 static bool is_spare(const struct open_file *file, enum answer has_lost)
 {
     if (has_lost != ANSWER_UNKNOWN)
         return has_lost == ANSWER_YES;
-    return file->closed_since_check && (!file->is_locked || file->opener_had_lost == ANSWER_YES);
+    const bool is_trusted = file->is_locked || file->is_newer_than_loss;
+    return file->closed_since_check && (!is_trusted || file->opener_had_lost == ANSWER_YES);
 }
 
 /* The sound handles that look like `lost`, and of which the process has a descriptor. */

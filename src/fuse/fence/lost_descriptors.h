@@ -16,8 +16,8 @@
  * An opener that has closed a descriptor of its handle may have a duplicate left, as after
  * `exec 9> lock`. Or it is a *spare handle*: only a child still has it, and it would explain away a
  * lost descriptor. The lost handles' openers are the *witnesses* of that: it is spare if this
- * process shares all that one of them shows. If one shows nothing, it is spare unless it has a lock
- * or has passed a check since that close.
+ * process shares all that one of them shows. If one shows nothing, it is spare unless it has a
+ * lock, was opened after the loss, or has passed a check since that close.
  *
  * What cannot be traced counts as lost: a descriptor that came over a socket, or whose opener has
  * exited or closed its copy.
@@ -44,6 +44,7 @@ struct open_file {
     pid_t opener;       /* a thread */
     uint64_t opened_us; /* 0: unknown */
     bool is_locked;
+    bool is_newer_than_loss;     /* so its opener was searched at the OPEN */
     bool is_used;                /* by the request in question */
     bool may_be_spare;           /* its opener may have closed a descriptor of it, */
     bool closed_since_check;     /* and has done so since a check through it last passed */

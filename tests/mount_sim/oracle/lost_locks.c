@@ -108,9 +108,14 @@ static const struct call *find_openers_close(const struct open_record *file, uin
     return last;
 }
 
-/* It is locked, or the daemon has not seen the close, or has seen a lock call since. */
+/* It is locked or newer than a loss, or the daemon has missed the close or seen a lock call since.
+ */
 static bool seems_kept(const struct open_record *file, const struct call *close, struct span span)
 {
+    lost_files_for_each (lost)
+        if (lost->file->ino == file->ino && lost->lapse->node == close->node &&
+            lost->lapse->lapsed_us <= file->open->end.us)
+            return true;
     list_for_each_entry (const struct call, call, &history.calls, link)
         if (call->file == file && call->kind == CALL_LOCK && call->lock->action == LOCK_TAKES &&
             call->begin.us <= span.until_us &&
