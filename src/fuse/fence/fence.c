@@ -81,6 +81,7 @@ void fence_release(struct handle *handle)
     handle->lost = false;
     handle->released = true;
     lock_owner_record(handle);
+    lock_owner_review_twins(handle->inode);
 }
 
 bool fence_file_is_lost(const struct handle *handle)

@@ -8,8 +8,8 @@
  * /proc shows a descriptor's device, file and access mode. The dead mount's other handles are not
  * known. So a descriptor that matches an entry of the record is lost, unless the entry's opener
  * still has the file, and kcmp(2) tells their descriptors apart. That proves nothing if the opener
- * has passed the lost descriptor on, and kept another. So an entry names no opener that has opened
- * the file a second time, and one that shares the file with its parent does not count.
+ * has passed the lost descriptor on, and kept another. So an entry names no opener that has a
+ * second handle of the file, and one that shares the file with its parent does not count.
  *
  * One that it has received cannot be told from its own. To distrust every opener that has closed a
  * descriptor would fence the standbys of a shell, whose `exec 9> lock` closes one.

@@ -10,7 +10,7 @@
 void new_handle_open(struct request *r, uint64_t nodeid, request_fn *abandon)
 {
     r->handle = handle_open(r->mount, nodeid, r->fi.flags, r->caller);
-    lock_owner_note_open(r->handle);
+    lock_owner_review_twins(r->handle->inode);
     r->handle->opener_user = r->raw->uid;
     if (!r->replays && !nodeid_is_local(nodeid))
         inode_note_named(r->mount, handle_ino(r->handle));
