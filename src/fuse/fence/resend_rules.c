@@ -145,34 +145,69 @@ void resend_rules_note_release(struct mount *m, uint64_t ino, pid_t session)
     *(struct close *)array_extend(closes, sizeof(*all)) = (struct close){ino, session};
 }
 
-static void note_session(const struct handle *handle, pid_t session)
+static void note_session(const struct handle *handle, pid_t session, bool is_tentative)
 {
-    if (!handle->lost)
+    if (!handle->lost || is_tentative)
         resend_rules_note_release(handle->mount, handle->inode->link.key, session);
     else if (handle->mount->fencing.fence.scans)
         add_session(handle->mount, session);
 }
 
 /* A daemon has left the session in which it took the lock. */
-void resend_rules_note_close(const struct handle *handle, pid_t thread)
+static void note_sessions(const struct handle *handle, pid_t thread, bool may_be_tentative)
 {
     if (!(handle->lost || handle->doubted) || !handle->opener)
         return;
     const pid_t process = process_id(thread), session = process ? getsid(process) : 0;
-    note_session(handle, handle->lock_session);
+    const bool is_tentative = may_be_tentative && process != process_id(handle_opener(handle));
+    note_session(handle, handle->lock_session, is_tentative);
     if (session > 0)
-        note_session(handle, session);
+        note_session(handle, session, is_tentative);
     if (process && handle->lost) /* the scan may have come between close(2) and its FLUSH */
         add_process(&handle->mount->fencing.resend_rules, process);
 }
 
-void resend_rules_note_loss(struct mount *m, uint64_t ino)
+void resend_rules_note_close(const struct handle *handle, pid_t thread)
+{
+    note_sessions(handle, thread, false);
+    if (handle->lost)
+        resend_rules_confirm_flushes(handle);
+}
+
+void resend_rules_note_flush(const struct handle *handle, pid_t thread)
+{
+    note_sessions(handle, thread, handle->mount->fencing.resend_rules.follows_crash);
+}
+
+static void confirm_closes(struct mount *m, uint64_t ino)
 {
     const struct close *all = (const void *)m->fencing.resend_rules.closes.data;
-    m->fencing.resend_rules.mark++;
     for (size_t i = 0; i < m->fencing.resend_rules.closes.bytes / sizeof(*all); i++)
         if (!ino || all[i].ino == ino)
             add_session(m, all[i].session);
+}
+
+void resend_rules_confirm_flushes(const struct handle *handle)
+{
+    if (handle->mount->fencing.resend_rules.follows_crash)
+        confirm_closes(handle->mount, handle->inode->link.key);
+}
+
+void resend_rules_note_loss(struct mount *m, uint64_t ino)
+{
+    m->fencing.resend_rules.mark++;
+    confirm_closes(m, ino);
+}
+
+void resend_rules_note_crash(struct mount *m)
+{
+    resend_rules_note_loss(m, 0);
+    m->fencing.resend_rules.follows_crash = true;
+}
+
+bool resend_rules_has_any_close(const struct mount *m)
+{
+    return resend_rules_has_any_session(m) || m->fencing.resend_rules.closes.bytes > 0;
 }
 
 void resend_rules_end_doubt(struct mount *m)
@@ -182,7 +217,11 @@ void resend_rules_end_doubt(struct mount *m)
 
 void resend_rules_end_scans(struct mount *m)
 {
-    array_free(&m->fencing.resend_rules.sessions);
+    struct resend_rules *rules = &m->fencing.resend_rules;
+    array_free(&rules->sessions);
+    if (rules->follows_crash)
+        array_free(&rules->closes);
+    rules->follows_crash = false;
 }
 
 /* ---- A restart in place ---- */

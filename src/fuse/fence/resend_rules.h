@@ -14,6 +14,10 @@
  *     seen, each exiting process counts as one;
  *   - callers that are dying, or cannot be seen.
  *
+ * Each command of `flock lock script` closes the lock's descriptor, and a crash would make the
+ * whole session fail. So after a crash, a FLUSH by another process than the opener is *tentative*:
+ * it counts only if the scan finds that the opener no longer has the descriptor.
+ *
  * A suspect's dirty pages are waiting changes too, although the kernel may not have sent them yet:
  * a holder's close(2) launders one after another, and is still at the first. So a *purge* has the
  * kernel write them back at once, and all writebacks of the file are refused until it has ended.
@@ -48,6 +52,7 @@ struct resend_rules {
     uint64_t all_mark;     /* up to which no change is repeated */
     struct array closes;   /* of locks that may turn out to be lost */
     struct array sessions; /* of lost locks that were closed, until the scans end */
+    bool follows_crash;    /* until then too; `closes` has the tentative ones */
     struct map processes;
     uint32_t purges; /* that are running; they need requests to be read */
 };
@@ -58,11 +63,16 @@ void resend_rules_free(struct resend_rules *rules);
 /* In doubt: a holder of that session has released a lock of the file. 0: of any session. */
 void resend_rules_note_release(struct mount *m, uint64_t ino, pid_t session);
 
-/* A descriptor of the handle is closed, by that thread if it is not 0. */
+/* The handle is unlocked or closed for good, by that thread if it is not 0. */
 void resend_rules_note_close(const struct handle *handle, pid_t thread);
+
+/* One of its descriptors is closed; and later, that its opener has none left. */
+void resend_rules_note_flush(const struct handle *handle, pid_t thread);
+void resend_rules_confirm_flushes(const struct handle *handle);
 
 /* The lease number has ended, with the locks of that file or, for 0, of all. */
 void resend_rules_note_loss(struct mount *m, uint64_t ino);
+void resend_rules_note_crash(struct mount *m);
 
 void resend_rules_end_doubt(struct mount *m);
 void resend_rules_end_scans(struct mount *m);
@@ -75,6 +85,7 @@ bool resend_rules_restore(struct mount *m, const struct handover *h);
 
 bool resend_rules_has_session(const struct mount *m, pid_t session);
 bool resend_rules_has_any_session(const struct mount *m);
+bool resend_rules_has_any_close(const struct mount *m); /* also a tentative one */
 
 void resend_rules_refuse_processes(struct mount *m, const struct process_scan *scan);
 void resend_rules_refuse_file(struct inode *inode); /* its waiting pages and deferred changes */

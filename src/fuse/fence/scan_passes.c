@@ -153,15 +153,20 @@ static void mark_suspects(struct mount *m, const struct process_scan *scan,
     }
 }
 
+static bool is_with_opener(const struct process_scan *scan, const struct handle *lost)
+{
+    const struct scanned_process *opener = process_scan_find(scan, handle_opener(lost));
+    return opener && process_scan_has_file(scan, opener, lost, true);
+}
+
 /*
  * close(2) removes the descriptor first. Its FLUSH waits for the file's dirty pages. An opener
  * counts without its descriptor.
  */
 static bool may_be_closing(const struct process_scan *scan, const struct handle *lost)
 {
-    const struct scanned_process *opener = process_scan_find(scan, handle_opener(lost));
     return !process_scan_accounts_for(scan, lost) ||
-           (lost->inode->paged && !(opener && process_scan_has_file(scan, opener, lost, true)));
+           (lost->inode->paged && !is_with_opener(scan, lost));
 }
 
 /*
@@ -172,6 +177,8 @@ static void note_closes(const struct mount *m, const struct process_scan *scan)
 {
     const struct handle *closing = NULL;
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
+        if (!is_with_opener(scan, h))
+            resend_rules_confirm_flushes(h);
         if (!h->opener || !may_be_closing(scan, h))
             continue;
         resend_rules_note_close(h, 0);

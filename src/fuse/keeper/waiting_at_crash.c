@@ -15,7 +15,7 @@ static void on_timer(struct timer *timer)
 {
     struct mount *m = map_entry(timer, struct mount, fencing.backlog);
     channel_end_backlog(m);
-    if (resend_rules_has_any_session(m))
+    if (resend_rules_has_any_close(m))
         fenced_handles_find(m);
     fence_end_scan(m);
 }
@@ -34,7 +34,7 @@ void waiting_at_crash_begin(struct mount *m)
     list_for_each_entry (struct handle, h, &m->files.lost, of_lost)
         if (!h->lock_session)
             h->lock_session = guess_lock_session(h);
-    resend_rules_note_loss(m, 0);
+    resend_rules_note_crash(m);
     channel_begin_backlog(m);
     fence_begin_scan(m);
     m->fencing.backlog.expired = on_timer;
@@ -53,6 +53,8 @@ void waiting_at_crash_note(struct mount *m, const struct fuse_in_header *in)
     if (!channel_note_backlog(m, in->unique) || !releases_lock(in))
         return;
     const struct handle *handle = handle_find(m, takeover_admission_handle_of(in));
-    if (handle)
+    if (handle && in->opcode == FUSE_FLUSH)
+        resend_rules_note_flush(handle, (pid_t)in->pid);
+    else if (handle)
         resend_rules_note_close(handle, (pid_t)in->pid);
 }

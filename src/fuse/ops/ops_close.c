@@ -110,7 +110,7 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     debug_assert_thread("loop");
     struct handle *handle = handle_of(req, fi);
     descriptor_search_note_close(handle, fuse_req_ctx(req)->pid);
-    resend_rules_note_close(handle, fuse_req_ctx(req)->pid);
+    resend_rules_note_flush(handle, fuse_req_ctx(req)->pid);
     buffer_note_close(handle, fuse_req_ctx(req)->pid);
     passed_descriptors_note_close(handle, fuse_req_ctx(req)->pid);
     bool pauses =
