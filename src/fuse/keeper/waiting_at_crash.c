@@ -20,7 +20,7 @@ static void on_timer(struct timer *timer)
     fence_end_scan(m);
 }
 
-/* The ledger of 0.8.0 lacks it, and an unknown one would make every process a suspect. */
+/* The ledger lacks it, and an unknown one would make every process a suspect. */
 static pid_t guess_lock_session(const struct handle *lost)
 {
     const pid_t opener = handle_opener(lost), session = opener ? getsid(opener) : 0;
@@ -32,8 +32,7 @@ void waiting_at_crash_begin(struct mount *m)
     if (list_is_empty(&m->files.lost))
         return;
     list_for_each_entry (struct handle, h, &m->files.lost, of_lost)
-        if (!h->lock_session)
-            h->lock_session = guess_lock_session(h);
+        h->lock_session = guess_lock_session(h);
     resend_rules_note_crash(m);
     channel_begin_backlog(m);
     fence_begin_scan(m);

@@ -10,7 +10,7 @@
  *
  * The holder's FLUSH or unlock may be in that backlog too. So changes wait until all of it has been
  * read. But an exit sends one FLUSH at a time, and may not have reached the lock. Then the scan
- * finds no holder, and suspects the lock's session, which the ledger has.
+ * finds no holder, and suspects the exiting processes.
  *
  * Thread: the loop's.
  */
