@@ -268,12 +268,29 @@ static bool is_plain_change(const struct action *action)
            (action->does == DOES_TRANSACT && action->sees_parts);
 }
 
+static bool is_refused_part(const struct name_group *group, const struct call *call)
+{
+    if (call->result >= 0 || group_name(group, call->path) < 0)
+        return false;
+    if (call->kind != CALL_WRITE)
+        return call->kind == CALL_TRUNCATE || call->kind == CALL_ALLOCATE;
+    for (const struct use *use = group->uses; use < group->uses + group->use_count; use++)
+        if (use->call->file == call->file && use->is_whole && call->offset == 0)
+            return false;
+    return true;
+}
+
 static bool is_shared(const struct name_group *group, const struct use *use)
 {
     for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
         if (is_plain_change(a) && a->earliest < use->last_write->latest &&
             a->latest > use->call->begin.order)
             return true;
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->node == use->call->node &&
+            call_overlaps(call, use->call->begin, use->first_write->call->end) &&
+            is_refused_part(group, call))
+            return excused("refused-part-counts");
     return false;
 }
 

@@ -52,6 +52,8 @@ static const struct excuse {
     {"stop-ends-rewrites", "consistency.md", "The writer's node is stopped, and its mount ends."},
     {"range-is-no-value", "posix.md",
      "A rewrite whose first write is not at offset 0 counts as writing a part of the file."},
+    {"refused-part-counts", "posix.md",
+     "So can one whose node has tried to change a part of the file before that write"},
     {"deferred-beside-a-value", "posix.md",
      "An open with O_RDWR|O_TRUNC defers its truncation too if its process has written to another "
      "rewrite of the file"},
