@@ -85,87 +85,9 @@ static const struct descriptors *parents_descriptors(const struct holder_search 
                                      DESCRIPTORS_ALL);
 }
 
-/* Whether `other` has all that the opener of `lost` shows of it. Unknown if that is nothing. */
-static enum answer shares_with_opener(const struct holder_search *s,
-                                      const struct descriptors *other, const struct open_file *lost)
-{
-    const pid_t thread = process_table_live_thread(s->table, lost->opener);
-    if (!lost_descriptors_is_opener(s, lost, thread) ||
-        lost_descriptors_opened(s, &s->files->sound, thread))
-        return ANSWER_UNKNOWN;
-    const struct descriptors *shown = process_table_descriptors(s->table, thread, DESCRIPTORS_ALL);
-    enum answer shares = ANSWER_UNKNOWN;
-    for (int i = 0, at; shares != ANSWER_NO && i < shown->count; i++)
-        if (may_be(s, &shown->items[i], lost))
-            shares = process_table_shares(shown, i, other, &at);
-    return shares;
-}
-
-static bool looks_like(const struct open_file *file, const struct open_file *lost)
-{
-    return file->access == lost->access &&
-           (open_file_is(file, lost->nodeid) || open_file_is(file, lost->ino));
-}
-
-/* Whether it has one of the lost handles that look like `lost`, as their witnesses tell. */
-static enum answer ask_witnesses(const struct holder_search *s, const struct descriptors *own,
-                                 const struct open_file *lost)
-{
-    enum answer has_lost = ANSWER_NO;
-    pid_t asked = -1;
-    array_for_each (const struct open_file, file, &s->files->lost) {
-        if (looks_like(file, lost) && file->opener != asked) {
-            has_lost = answer_or(has_lost, shares_with_opener(s, own, file));
-            asked = file->opener;
-        }
-    }
-    return has_lost;
-}
-
-/* A shell must not get EIO for `exec 9> lock` or `echo $$ >&9`, nor for a restart of the daemon. */
-static bool is_spare(const struct open_file *file, enum answer has_lost)
-{
-    if (has_lost != ANSWER_UNKNOWN)
-        return has_lost == ANSWER_YES;
-    const bool is_trusted = file->is_locked || file->is_newer_than_loss;
-    return file->closed_since_check && (!is_trusted || file->opener_had_lost == ANSWER_YES);
-}
-
-/* The sound handles that look like `lost`, and of which the process has a descriptor. */
-static int count_own_handles(const struct holder_search *s, const struct descriptors *own,
-                             const struct open_file *lost)
-{
-    const pid_t process = process_table_id(s->table, own->thread);
-    enum answer has_lost = ANSWER_NO;
-    bool has_asked = false;
-    int count = 0;
-    array_for_each (const struct open_file, file, &s->files->sound) {
-        if (!looks_like(file, lost) || !explains(s, file, process))
-            continue;
-        const bool is_kept = file->is_used || !file->may_be_spare;
-        if (!is_kept && !has_asked) {
-            has_lost = ask_witnesses(s, own, lost);
-            has_asked = true;
-        }
-        count += is_kept || !is_spare(file, has_lost);
-    }
-    return count;
-}
-
-/* Whether the process has opened all its descriptors that look like `lost` and are not inherited.
- */
-static bool has_opened_enough(const struct holder_search *s, const struct descriptors *own,
-                              const struct open_file *lost)
-{
-    const struct descriptors *parent = parents_descriptors(s, own->thread);
-    int left = count_own_handles(s, own, lost);
-    for (int i = 0, at; left >= 0 && i < own->count; i++)
-        left -= may_be(s, &own->items[i], lost) && !process_table_is_duplicate(own, i) &&
-                process_table_shares(own, i, parent, &at) != ANSWER_YES;
-    return left >= 0;
-}
-
-/* What is known of one descriptor, or of all that look like one lost handle and are not inherited.
+/*
+ * What is known of one descriptor, of all of a process that look like one lost handle and are not
+ * inherited, or of a lost handle's witness.
  */
 struct verdict {
     struct map_link link;
@@ -190,11 +112,107 @@ static uint64_t key_of(pid_t thread, int number)
     return (uint64_t)thread << 32 | (uint32_t)number;
 }
 
+/* Without a thread, for its witness. */
+static uint64_t key_of_lost(const struct holder_search *s, pid_t thread,
+                            const struct open_file *lost)
+{
+    return key_of(thread, -1 - (int)(lost - array_items(const struct open_file, &s->files->lost)));
+}
+
+static bool has_witness(struct holder_search *s, const struct open_file *lost, pid_t thread)
+{
+    const uint64_t key = key_of_lost(s, 0, lost);
+    const struct verdict *known = find_verdict(s, key);
+    if (known)
+        return known->is_sound;
+    return add_verdict(s, key,
+                       lost_descriptors_is_opener(s, lost, thread) &&
+                           !lost_descriptors_opened(s, &s->files->sound, thread));
+}
+
+/* Whether `other` has all that the opener of `lost` shows of it. Unknown if that is nothing. */
+static enum answer shares_with_opener(struct holder_search *s, const struct descriptors *other,
+                                      const struct open_file *lost)
+{
+    const pid_t thread = process_table_live_thread(s->table, lost->opener);
+    if (!has_witness(s, lost, thread))
+        return ANSWER_UNKNOWN;
+    const struct descriptors *shown = process_table_descriptors(s->table, thread, DESCRIPTORS_ALL);
+    enum answer shares = ANSWER_UNKNOWN;
+    for (int i = 0, at; shares != ANSWER_NO && i < shown->count; i++)
+        if (may_be(s, &shown->items[i], lost))
+            shares = process_table_shares(shown, i, other, &at);
+    return shares;
+}
+
+static bool looks_like(const struct open_file *file, const struct open_file *lost)
+{
+    return file->access == lost->access &&
+           (open_file_is(file, lost->nodeid) || open_file_is(file, lost->ino));
+}
+
+/* Whether it has one of the lost handles that look like `lost`, as their witnesses tell. */
+static enum answer ask_witnesses(struct holder_search *s, const struct descriptors *own,
+                                 const struct open_file *lost)
+{
+    enum answer has_lost = ANSWER_NO;
+    pid_t asked = -1;
+    array_for_each (const struct open_file, file, &s->files->lost) {
+        if (looks_like(file, lost) && file->opener != asked) {
+            has_lost = answer_or(has_lost, shares_with_opener(s, own, file));
+            asked = file->opener;
+        }
+    }
+    return has_lost;
+}
+
+/* A shell must not get EIO for `exec 9> lock` or `echo $$ >&9`, nor for a restart of the daemon. */
+static bool is_spare(const struct open_file *file, enum answer has_lost)
+{
+    if (has_lost != ANSWER_UNKNOWN)
+        return has_lost == ANSWER_YES;
+    const bool is_trusted = file->is_locked || file->is_newer_than_loss;
+    return file->closed_since_check && (!is_trusted || file->opener_had_lost == ANSWER_YES);
+}
+
+/* The sound handles that look like `lost`, and of which the process has a descriptor. */
+static int count_own_handles(struct holder_search *s, const struct descriptors *own,
+                             const struct open_file *lost)
+{
+    const pid_t process = process_table_id(s->table, own->thread);
+    enum answer has_lost = ANSWER_NO;
+    bool has_asked = false;
+    int count = 0;
+    array_for_each (const struct open_file, file, &s->files->sound) {
+        if (!looks_like(file, lost) || !explains(s, file, process))
+            continue;
+        const bool is_kept = file->is_used || !file->may_be_spare;
+        if (!is_kept && !has_asked) {
+            has_lost = ask_witnesses(s, own, lost);
+            has_asked = true;
+        }
+        count += is_kept || !is_spare(file, has_lost);
+    }
+    return count;
+}
+
+/* Whether the process has opened all its descriptors that look like `lost` and are not inherited.
+ */
+static bool has_opened_enough(struct holder_search *s, const struct descriptors *own,
+                              const struct open_file *lost)
+{
+    const struct descriptors *parent = parents_descriptors(s, own->thread);
+    int left = count_own_handles(s, own, lost);
+    for (int i = 0, at; left >= 0 && i < own->count; i++)
+        left -= may_be(s, &own->items[i], lost) && !process_table_is_duplicate(own, i) &&
+                process_table_shares(own, i, parent, &at) != ANSWER_YES;
+    return left >= 0;
+}
+
 static bool is_own_sound(struct holder_search *s, const struct descriptors *own,
                          const struct open_file *lost)
 {
-    const int index = (int)(lost - array_items(const struct open_file, &s->files->lost));
-    const uint64_t key = key_of(own->thread, -1 - index);
+    const uint64_t key = key_of_lost(s, own->thread, lost);
     const struct verdict *known = find_verdict(s, key);
     return known ? known->is_sound : add_verdict(s, key, has_opened_enough(s, own, lost));
 }
