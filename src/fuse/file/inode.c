@@ -111,10 +111,10 @@ static bool is_needless(struct inode *inode, const struct store_change *item)
     return is_covered;
 }
 
-void inode_note_emptied(struct inode *inode, uint64_t version, bool is_put)
+void inode_note_emptied(struct inode *inode, uint64_t version, bool is_swap)
 {
     inode->emptied_version = version;
-    if (!is_put)
+    if (!is_swap)
         inode->overtaking_version = version;
 }
 
@@ -135,7 +135,7 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
         if (inode && item->emptied && !item->local)
             txn_replacements_note(m, item->ino, item->emptied);
         if (inode && item->emptied && !is_needless(inode, item))
-            inode_note_emptied(inode, item->emptied, item->is_put);
+            inode_note_emptied(inode, item->emptied, item->is_swap);
         if (inode && item->emptied && item->local && !item->buffered)
             inode->truncated_version = item->emptied;
         if (item->emptied && item->local)
