@@ -54,6 +54,9 @@ static const struct excuse {
      "A rewrite whose first write is not at offset 0 counts as writing a part of the file."},
     {"refused-part-counts", "posix.md",
      "So can one whose node has tried to change a part of the file before that write"},
+    {"sharer-foresees", "posix.md",
+     "A process with a rewrite's descriptor can also see the size 0 of another's deferred "
+     "truncation"},
     {"deferred-beside-a-value", "posix.md",
      "An open with O_RDWR|O_TRUNC defers its truncation too if its process has written to another "
      "rewrite of the file"},

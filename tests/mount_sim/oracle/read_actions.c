@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/number.h"
+#include "oracle/excuses.h"
 #include "oracle/holders.h"
 #include "oracle/translation.h"
 #include "schedule/outcome.h"
@@ -116,10 +117,31 @@ static const struct action *deferred_change(const struct use *use)
     return use->bind && use->bind->is_deferred ? use->bind : NULL;
 }
 
+/* The daemon asks only whether the caller has any descriptor with a rewrite or a deferred change.
+ */
+static bool may_share_turn(struct name_group *group, const struct call *call)
+{
+    for (const struct use *own = group->uses; own < group->uses + group->use_count; own++) {
+        if (!own->is_rewrite || !own->call->file || !holder_may_be(call, own->call->file))
+            continue;
+        uses_for_each (use, group)
+            if (use->truncation && use->truncation->is_deferred && use->call->node == call->node &&
+                !holder_may_be(call, use->call->file) &&
+                use->call->end.order > own->call->begin.order &&
+                use->call->begin.order < call->end.order &&
+                !holder_has_written(use->call->file, call->begin) &&
+                holder_last_gone(use->call->file).order > call->begin.order)
+                return excused("sharer-foresees");
+    }
+    return false;
+}
+
 /* False: there are several. */
 static bool find_foreseen(struct name_group *group, const struct call *call,
                           const struct action **foreseen)
 {
+    if (may_share_turn(group, call))
+        return false;
     uses_for_each (use, group) {
         if (!deferred_change(use) || !holder_may_be(call, use->call->file))
             continue;
