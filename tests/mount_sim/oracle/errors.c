@@ -75,13 +75,18 @@ static bool has_timed_out(const struct call *call)
     return false;
 }
 
-/* The node takes that timeout for a loss of contact. */
+/* The node takes that timeout for a loss of contact, until it hears from the cluster. */
 static bool follows_doubt(const struct call *call)
 {
+    const uint64_t unheard_us =
+        cluster_was_troubled(call->node, excess_of(call->begin.us, RECOVERY_US), call->end.us)
+            ? cluster_timeout_us()
+            : RECOVERY_US;
     list_for_each_entry (const struct call, other, &history.calls, link)
         if (other != call && other->node == call->node && has_timed_out(other) &&
             call_may_change(other) && other->begin.us + cluster_timeout_us() <= call->end.us &&
-            other->end.us + RECOVERY_US >= call->begin.us && is_left_in_doubt(other))
+            other->end.us + max_of(unheard_us, (uint64_t)RECOVERY_US) >= call->begin.us &&
+            is_left_in_doubt(other))
             return true;
     return false;
 }
@@ -95,7 +100,8 @@ static bool follows_deferred_doubt(const struct call *call)
             ((open->flags & O_TRUNC) || file->was_created) &&
             open->begin.us + cluster_timeout_us() <= call->end.us &&
             file_closed_us(file) >= excess_of(call->begin.us, RECOVERY_US) &&
-            may_be_resent(open->begin, call->end) && has_met_full_disks(call))
+            may_be_resent(open->begin, call->end) &&
+            delays_include_full_disks(excess_of(open->begin.us, RECOVERY_US), call->end.us))
             return true;
     }
     return false;

@@ -214,6 +214,16 @@ static bool may_be_made_and_removed(const struct call *call)
            may_be_removed(call, call->begin);
 }
 
+/* Linux checks the mode at each use of an extended attribute, also through a descriptor. */
+static bool may_follow_chmod(const struct call *call)
+{
+    list_for_each_entry (const struct call, other, &history.calls, link)
+        if (other->kind == CALL_SET_ATTRIBUTE && !other->attribute &&
+            other->begin.order < call->end.order && paths_are_connected(call->path, other->path))
+            return true;
+    return false;
+}
+
 /* The search judges the errors that say something about names or attributes. */
 static bool explains(const struct call *call)
 {
@@ -227,7 +237,8 @@ static bool explains(const struct call *call)
         return is_by_path(call);
     case EACCES:
         return call->user &&
-               (call->kind == CALL_OPEN || (may_create(call) && excused("name-was-taken")));
+               (call->kind == CALL_OPEN || (call->attribute && may_follow_chmod(call)) ||
+                (may_create(call) && excused("name-was-taken")));
     case ETIMEDOUT:
         return may_be_made_and_removed(call) && excused("made-and-removed");
     case ESTALE:

@@ -147,12 +147,26 @@ static int put(const struct model *model, struct model_state *state, const struc
     return 0;
 }
 
+/* A deferred truncation may count as earlier than a transaction that sees no value. */
+static bool may_overtake(const struct model *model, const struct model_file *file,
+                         const struct action *action)
+{
+    transaction_for_each (line, action->call->transaction)
+        if (line->kind == LINE_EQUALS || line->kind == LINE_GET)
+            return false;
+    const struct use *use =
+        &model->group->uses[(file->rewriter ? file->rewriter : file->emptier) - 1];
+    return value_bytes(file->value) == 0 && use->truncation && use->truncation->is_deferred &&
+           !use->bind->is_deferred;
+}
+
 static int apply_line(const struct model *model, struct model_state *state,
                       const struct action *action, const struct transaction_line *line)
 {
     const int name = group_name(model->group, line->path);
     const struct model_file *file = state->names[name] ? &state->files[state->names[name]] : NULL;
-    if (file && (file->rewriter || file->is_bare) && !action->sees_parts)
+    if (file && (file->rewriter || file->is_bare) && !action->sees_parts &&
+        !may_overtake(model, file, action))
         return NOT_NOW;
     switch (line->kind) {
     case LINE_EXISTS:
