@@ -101,8 +101,9 @@ def compute(sanitizer: str, suite: str) -> str:
 
 
 def mount_seeds(sanitizer: str, skipped: int, count: int) -> str:
-    """Fresh ones, for the mount's simulator."""
-    return f"build/{sanitizer}/tests/mount_sim/mount_sim --jobs $(nproc) $((seed + {skipped})) {count}"
+    """Fresh ones, for the mount's simulator. One rare failure must not hide the others."""
+    return (f"build/{sanitizer}/tests/mount_sim/mount_sim --jobs $(nproc) --failures 20 "
+            f"$((seed + {skipped})) {count}")
 
 
 def daemons(first: str, second: str) -> str:
