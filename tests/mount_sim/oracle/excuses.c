@@ -124,6 +124,8 @@ static const struct excuse {
      "After a mount has ended, a later receiver can escape if the next daemon has seen no holder"},
     {"opener-has-swapped", "locks.md",
      "After a mount has ended, a holder can escape if the opener has closed the lost descriptor"},
+    {"receiver-is-opening", "locks.md",
+     "Any receiver may write while another of its threads is opening that file."},
     {"spare-handle", "locks.md",
      "A process can escape with a lost descriptor that its opener no longer shows"},
     {"lock-without-a-process", "locks.md",

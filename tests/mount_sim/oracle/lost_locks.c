@@ -185,6 +185,23 @@ static bool has_got_back(const struct open_record *file, uint64_t until_us)
     return false;
 }
 
+/* A handle counts before the kernel has installed its descriptor. */
+static bool receives_beside_an_open(const struct process_record *p, const struct open_record *lost,
+                                    struct span span)
+{
+    uint64_t lapsed_us = NEVER;
+    lost_files_for_each (each)
+        if (each->file == lost)
+            lapsed_us = min_of(lapsed_us, each->lapse->lapsed_us);
+    if (tree_has_file(p, lost, (struct span){lapsed_us, span.from_us}, CERTAINLY))
+        return false;
+    list_for_each_entry (const struct open_record, file, &history.files, link)
+        if (file->open->process == p && is_alike(file, lost) &&
+            span_overlaps(span_of(file->open), span))
+            return excused("receiver-is-opening");
+    return false;
+}
+
 /* "Limits of fencing": where /proc does not show all descriptors, or not at once. */
 static bool counts_as_having(const struct process_record *p, const struct open_record *file,
                              struct span span, enum certainty how)
@@ -202,7 +219,7 @@ static bool counts_as_having(const struct process_record *p, const struct open_r
         (!is_opener || has_got_back(file, span.until_us)))
         span.from_us = us_before(span.from_us, RECEIVER_US);
     return tree_has_file(p, file, span, how) && !may_be_forgotten(file, span.until_us) &&
-           !process_may_hide(p, file, span);
+           !process_may_hide(p, file, span) && !receives_beside_an_open(p, file, span);
 }
 
 bool process_has_lost(const struct process_record *p, struct span span, enum certainty how)
