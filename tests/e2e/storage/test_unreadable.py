@@ -60,6 +60,7 @@ def test_a_read_that_must_not_wait_ends_early(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.common_paths  # a forced miss in a cache would read the stalled disk
 def test_a_stalled_read_delays_no_other_request(cluster):
     """One file's content has to come from a stalled disk; other requests continue."""
     node, disk = start(cluster, "store.db")
