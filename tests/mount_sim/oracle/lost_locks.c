@@ -279,6 +279,17 @@ static bool may_seem_spare(const struct open_record *file, const struct open_rec
            !tree_has_file(lost->open->process, lost, span, CERTAINLY);
 }
 
+/* The handle of a removed file ends at a crash, so it explains no descriptor. */
+static bool may_have_ended_in_crash(const struct open_record *file, uint64_t until_us)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call_may_remove(call) && call_names(call, file->open->path) &&
+            restarts_crashed_between(file->open->node, max_of(file->opened_us, call->begin.us),
+                                     until_us))
+            return true;
+    return false;
+}
+
 /* The next daemon does not know a dead mount's other open files, or who has opened them. */
 static bool looks_lost(const struct process_record *p, const struct open_record *file,
                        const struct open_record *lost, struct span span)
@@ -286,7 +297,8 @@ static bool looks_lost(const struct process_record *p, const struct open_record 
     if (restarts_unmounted_between(p->node, lost->opened_us, span.until_us))
         return restarts_unmounted_between(p->node, file->opened_us, span.until_us);
     return calm_settled_us(p->node, file_closed_us(lost)) >= span.from_us &&
-           (!is_traceable(p, file, span) || may_seem_spare(file, lost, span));
+           (!is_traceable(p, file, span) || may_seem_spare(file, lost, span) ||
+            may_have_ended_in_crash(file, span.until_us));
 }
 
 static bool has_lookalike_of(const struct process_record *p, const struct lost_file *lost,
