@@ -147,7 +147,7 @@ int rewrite_judge_content(struct handle *handle, const struct store_attr *attr,
     const bool has_base_content = handle->deferred || w->written || attr->size_bytes == 0;
     if (attr->nlink == 0)
         return 0;
-    /* After a crash its base is unknown. Whoever has emptied the file since must see its value. */
+    /* After a crash its base is unknown. A rewrite that began since must recognize its value. */
     if (w->base_version == UINT64_MAX && attr->size_bytes == 0 && handle->inode->emptied_version)
         w->base_version = 0;
     if (attr->version != w->base_version || !has_base_content)
