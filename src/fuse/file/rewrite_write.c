@@ -147,9 +147,6 @@ int rewrite_judge_content(struct handle *handle, const struct store_attr *attr,
     const bool has_base_content = handle->deferred || w->written || attr->size_bytes == 0;
     if (attr->nlink == 0)
         return 0;
-    /* After a crash its base is unknown. A rewrite that began since must recognize its value. */
-    if (w->base_version == UINT64_MAX && attr->size_bytes == 0 && handle->inode->emptied_version)
-        w->base_version = 0;
     if (attr->version != w->base_version || !has_base_content)
         return attr->size_bytes > 0 || w->written ? -ESTALE : 0;
     w->base_tree_replacements = tree_replacements; /* nothing was hidden */
@@ -175,11 +172,16 @@ bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset)
             clock_mono_us() >= w->base_us + IDLE_MS * UINT64_C(1000));
 }
 
+/*
+ * A blind write is sent only to an empty file. Another rewrite may have emptied that unseen, and
+ * would write into this value unless it sees it replace its own.
+ */
 static bool replaces(const struct handle *handle)
 {
-    bool unchanged = handle->inode->changed_version <= own_version(handle);
+    const bool unchanged = handle->inode->changed_version <= own_version(handle);
     return meets_other_value(handle) ||
-           (handle_may_replace(handle) && was_deferred(handle) && unchanged);
+           (handle_may_replace(handle) &&
+            ((was_deferred(handle) && unchanged) || rewrite_is_blind(handle, 0)));
 }
 
 bool rewrite_write_empties(const struct handle *handle, const struct command *command)
