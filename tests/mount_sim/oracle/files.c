@@ -218,7 +218,7 @@ static bool may_be_made_and_removed(const struct call *call)
 static bool may_follow_chmod(const struct call *call)
 {
     list_for_each_entry (const struct call, other, &history.calls, link)
-        if (other->kind == CALL_SET_ATTRIBUTE && !other->attribute &&
+        if (other->kind == CALL_SET_ATTRIBUTE && !other->attribute && (other->mode & 06) != 06 &&
             other->begin.order < call->end.order && paths_are_connected(call->path, other->path))
             return true;
     return false;

@@ -185,6 +185,14 @@ static bool has_got_back(const struct open_record *file, uint64_t until_us)
     return false;
 }
 
+static bool has_received(const struct process_record *p, const struct open_record *file)
+{
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+        if (d->process == p && d->was_received)
+            return true;
+    return false;
+}
+
 /* A handle counts before the kernel has installed its descriptor. */
 static bool receives_beside_an_open(const struct process_record *p, const struct open_record *lost,
                                     struct span span)
@@ -193,7 +201,8 @@ static bool receives_beside_an_open(const struct process_record *p, const struct
     lost_files_for_each (each)
         if (each->file == lost)
             lapsed_us = min_of(lapsed_us, each->lapse->lapsed_us);
-    if (tree_has_file(p, lost, (struct span){lapsed_us, span.from_us}, CERTAINLY))
+    if (!has_received(p, lost) ||
+        tree_has_file(p, lost, (struct span){lapsed_us, span.from_us}, CERTAINLY))
         return false;
     list_for_each_entry (const struct open_record, file, &history.files, link)
         if (file->open->process == p && is_alike(file, lost) &&

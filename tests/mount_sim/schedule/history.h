@@ -48,6 +48,7 @@ struct descriptor_record {
     const struct process_record *process;
     struct moment since;
     const struct call *close; /* NULL while it is open */
+    bool was_received;        /* through a socket */
 };
 
 /* An open file description. Each descriptor of it ends with a CALL_CLOSE. */

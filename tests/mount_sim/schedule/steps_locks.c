@@ -128,6 +128,7 @@ static int64_t step_receive(struct actor *actor, const struct argument *a)
     socket->received++;
     file->descriptors--;
     actor_fill_slot(actor, a[1].number, fd, file);
+    actor->process->slots[a[1].number].record->was_received = true;
     return 0;
 }
 
