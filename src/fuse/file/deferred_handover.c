@@ -28,6 +28,7 @@ static void save(const struct deferred *d, struct handover *h)
                                        .capabilities = d->caller.capabilities,
                                        .is_creation = d->is_creation,
                                        .parent = d->creation.key,
+                                       .parent_ctime_ns = (uint64_t)d->parent_ctime_ns,
                                        .mode = d->mode,
                                        .attr = handover_attr_save(&d->attr)};
     assert(!deferred_is_committing(state_of(d)));
@@ -58,8 +59,8 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
     caller_restore_ids(&caller.mapped_uids, record->mapped_uids);
     caller_restore_ids(&caller.mapped_gids, record->mapped_gids);
     if (record->is_creation)
-        deferred_creation(handle, record->parent, data + group_bytes, (uint32_t)record->mode,
-                          &caller, &attr);
+        deferred_creation(handle, record->parent, (int64_t)record->parent_ctime_ns,
+                          data + group_bytes, (uint32_t)record->mode, &caller, &attr);
     else
         deferred_add(handle, &caller, TIMER_STRETCHED_1_S);
     struct deferred *d = handle->deferred;

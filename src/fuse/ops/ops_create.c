@@ -138,8 +138,8 @@ static int defer_creation(struct request *r)
         caller_join(&caller, r->result.attr.gid);
     caller_prefer(&caller, r->fuse, r->result.attr.gid);
     open_new(r);
-    deferred_creation(r->handle, r->nodeid, r->name, request_new_mode(r, create_of(r)->mode),
-                      &caller, &attr);
+    deferred_creation(r->handle, r->nodeid, r->result.attr.ctime_ns, r->name,
+                      request_new_mode(r, create_of(r)->mode), &caller, &attr);
     return reply_create(r, &attr);
 }
 

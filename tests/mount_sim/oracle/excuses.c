@@ -102,6 +102,9 @@ static const struct excuse {
     {"removed-in-snapshot", "posix.md",
      "If one snapshot has both the creation and the deletion of a file, the node keeps nothing, "
      "and the descriptor gives ESTALE."},
+    {"creation-in-snapshot", "posix.md",
+     "If its commit has timed out, the file is missing after a snapshot, and its directory has "
+     "changed, its descriptor gives ESTALE."},
     {"made-and-removed", "posix.md",
      "If the call that makes the name is still waiting then, it fails with ETIMEDOUT."},
     {"private-copy", "posix.md",

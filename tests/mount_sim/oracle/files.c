@@ -186,6 +186,27 @@ static bool has_lost_track(const struct call *call)
            !delays_are_ordinary(open->begin.us, call->end.us) && excused("creation-hidden");
 }
 
+static bool are_siblings(const char *path, const char *other)
+{
+    const char *slash = strrchr(path, '/');
+    const size_t bytes = slash ? (size_t)(slash + 1 - path) : 0;
+    return other && strncmp(path, other, bytes) == 0 && !strchr(other + bytes, '/');
+}
+
+/* A transaction's call has only its first path. */
+static bool may_have_changed_directory(const struct call *call)
+{
+    const char *path = call->file->open->path;
+    list_for_each_entry (const struct call, other, &history.calls, link)
+        if (other->file != call->file && call_may_change(other) &&
+            other->begin.order < call->end.order &&
+            (other->transaction || are_siblings(path, other->path) ||
+             are_siblings(path, other->new_path) ||
+             (other->path && path_within(other->path, path))))
+            return true;
+    return false;
+}
+
 static bool explains_stale(const struct call *call)
 {
     if (call->kind == CALL_READ && call->offset > 0 && follows_skipped_transaction(call))
@@ -202,6 +223,9 @@ static bool explains_stale(const struct call *call)
     if (delays_include_snapshot(call->node, from_us, call->end.us) &&
         may_be_removed(call, call->file->open->begin))
         return excused("removed-in-snapshot");
+    if (may_create(call) && delays_include_snapshot(call->node, from_us, call->end.us) &&
+        may_have_changed_directory(call))
+        return excused("creation-in-snapshot");
     return (call->kind == CALL_STAT || call->attribute) &&
            !delays_are_ordinary(from_us, call->end.us) && excused("creation-in-doubt");
 }
