@@ -173,8 +173,8 @@ bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset)
 }
 
 /*
- * A blind write is sent only to an empty file. Another rewrite may have emptied that unseen, and
- * would write into this value unless it sees it replace its own.
+ * A blind write is sent only if the file is empty or removed. Another rewrite may have emptied it
+ * unseen, and would write into this value unless it sees it replace its own.
  */
 static bool replaces(const struct handle *handle)
 {
