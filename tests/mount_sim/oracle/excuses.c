@@ -122,7 +122,8 @@ static const struct excuse {
      "If two threads or processes release the same lock at once, it may be held until both calls "
      "have returned."},
     {"move-meets-old-lock", "locks.md",
-     "That unlock gives ENOLCK if the previous holder's unlock has not reached the cluster yet."},
+     "That unlock gives ENOLCK if the previous holder's unlock has not reached the cluster yet. "
+     "It can also do so just after a lapse has given another node's waiter its turn."},
     {"dead-lock-forgotten", "locks.md",
      "After a mount has ended, a later receiver can escape if the next daemon has seen no holder"},
     {"opener-has-swapped", "locks.md",

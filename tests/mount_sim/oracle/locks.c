@@ -70,7 +70,16 @@ static bool may_expire(const struct call *test)
     return false;
 }
 
-/* The cluster may still have another process's lock on a byte that this one has got locally. */
+/* A lapse of the unlock's node has given it its turn. */
+static bool may_be_woken_by_lapse(const struct hold *waiter, const struct call *unlock)
+{
+    const struct span span = span_of(unlock);
+    return waiter->take->lock->waits && hold_may_exclude(waiter, unlock->node, span) &&
+           lapses_include(unlock->node, (struct span){waiter->take->begin.us, span.until_us},
+                          POSSIBLY);
+}
+
+/* The cluster may have another process's lock or turn on a byte that this one has got locally. */
 static bool may_fail_to_move(const struct call *unlock)
 {
     const struct span span = span_of(unlock);
@@ -82,7 +91,8 @@ static bool may_fail_to_move(const struct call *unlock)
             !span_overlaps(own->possible, span))
             continue;
         holds_for_each (old)
-            if (old->take->node == unlock->node && hold_is_possible(old, -1, span) &&
+            if ((old->take->node == unlock->node ? hold_is_possible(old, -1, span)
+                                                 : may_be_woken_by_lapse(old, unlock)) &&
                 lock_calls_conflict(old->take, old->range, own->take, POSSIBLY))
                 return true;
     }
