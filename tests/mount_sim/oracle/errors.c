@@ -9,6 +9,7 @@
 #include "base/number.h"
 #include "cluster/cluster.h"
 #include "cluster/fault.h"
+#include "cluster/restarts.h"
 #include "machine/clock.h"
 #include "oracle/actions.h"
 #include "oracle/delays.h"
@@ -107,10 +108,30 @@ static bool follows_deferred_doubt(const struct call *call)
     return false;
 }
 
+/* The daemon between the two gaps has found no leader yet. */
+static bool follows_stop_and_restart(const struct call *call)
+{
+    const struct gap *before = NULL;
+    list_for_each_entry (const struct gap, gap, &gaps, link) {
+        if (gap->node != call->node)
+            continue;
+        if (before && before->cause == GAP_PLANNED_STOP && gap->cause == GAP_RESTART &&
+            excess_of(gap->began_us, RECOVERY_US) <= before->served_us &&
+            before->began_us + cluster_timeout_us() <= call->end.us + RECOVERY_US &&
+            gap->served_us <= call->end.us &&
+            excess_of(call->begin.us, RECOVERY_US) <= gap->served_us)
+            return true;
+        before = gap;
+    }
+    return false;
+}
+
 static bool is_delayed(const struct call *call, const char *excuse)
 {
     if (was_troubled(call) || is_left_in_doubt(call))
         return excused(excuse);
+    if (follows_stop_and_restart(call))
+        return excused("restart-after-stop");
     return (follows_doubt(call) || follows_deferred_doubt(call)) && excused("refused-after-doubt");
 }
 

@@ -25,6 +25,9 @@ static const struct excuse {
      "Nothing was changed. The node could not send the change to a leader"},
     {"refused-after-doubt", "consistency.md",
      "They also do for a moment after a change has timed out because full disks refused"},
+    {"restart-after-stop", "nodes.md",
+     "If the next daemon restarts in place before it has found a leader, the gap counts as time "
+     "without a quorum."},
     {"line-stands", "consistency.md",
      "It fails if the calls ahead of it make no progress for 4 s plus twice `-o timeout`."},
     {"restoring-fails", "consistency.md",
@@ -158,7 +161,8 @@ static const struct excuse {
     {"waiting-beside-untraced-lock", "locks.md",
      "They may fail in a lock's session if the daemon cannot tell who has its descriptor"},
     {"waiting-beside-an-exit", "locks.md",
-     "they may also fail in the session of any process that is exiting."},
+     "they may also fail in the session of any process that is exiting. After a crash, it is "
+     "enough that the opener has left the descriptor to another process."},
     {"waiting-unseen", "locks.md", "They may fail for a process that the daemon [cannot see]"},
 
     {"search-waits", "locks.md", "A process that blocks this search adds a few seconds"},

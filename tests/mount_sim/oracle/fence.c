@@ -370,6 +370,14 @@ static bool may_seem_closed(const struct lost_file *lost, struct span span)
     return true;
 }
 
+/* The next daemon does not know whether a close has dirty pages to wait for. */
+static bool is_left_at_crash(const struct lost_file *lost, struct span span)
+{
+    return !tree_has_file(lost->file->open->process, lost->file, span, CERTAINLY) &&
+           file_closed_us(lost->file) >= span.from_us &&
+           restarts_crashed_between(lost->lapse->node, lost->file->opened_us, span.until_us);
+}
+
 static bool is_in_exiting_session(const struct process_record *p, struct span span)
 {
     list_for_each_entry (const struct process_record, other, &history.processes, link)
@@ -409,7 +417,8 @@ static const char *find_suspicion(const struct process_record *p, const struct l
             return "waiting-below-opener";
         if (may_seem_closed(lost, span) && is_in_session_of_lock(p, lost, span))
             return "waiting-beside-untraced-lock";
-        if (may_seem_closed(lost, span) && is_in_exiting_session(p, span))
+        if ((may_seem_closed(lost, span) || is_left_at_crash(lost, span)) &&
+            is_in_exiting_session(p, span))
             return "waiting-beside-an-exit";
     }
     return NULL;
