@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <string.h>
 
 #include "cluster/restarts.h"
@@ -156,9 +157,20 @@ enum truth verdict_syncs(const struct loss *loss, const struct call *call)
     return truth_of(true, !is_gone);
 }
 
+/* If both names are one file, Linux sends no request. */
+static bool is_idle_rename(const struct call *call)
+{
+    list_for_each_entry (const struct call_request, request, &call->requests, link)
+        if (request->opcode == FUSE_RENAME || request->opcode == FUSE_RENAME2)
+            return false;
+    return call->kind == CALL_RENAME && call->result == 0;
+}
+
 /* Whether it is "a change, fsync or unlock in the volume, or a removal elsewhere". */
 static enum truth is_exposed(const struct loss *loss, const struct call *call)
 {
+    if (is_idle_rename(call))
+        return TRUTH_NO;
     if (call_removes(call))
         return TRUTH_YES;
     if (call->kind == CALL_FSYNC && may_be_removed(call->file, call->end))

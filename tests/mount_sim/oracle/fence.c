@@ -509,7 +509,9 @@ static const char *find_excuse(const struct call *call)
         return "fenced";
     if (takes_lock(call) && may_block_search(call->process, span))
         return "search-blocked";
-    return takes_lock(call) && process_has_lookalike(call->process, span) ? "lookalike" : NULL;
+    const bool has_lookalike =
+        process_has_lookalike(call->process, span) || file_is_foreign_lookalike(call->file, span);
+    return takes_lock(call) && has_lookalike ? "lookalike" : NULL;
 }
 
 /* The kernel repeats an open once. After the file's last close, its inode can change again. */

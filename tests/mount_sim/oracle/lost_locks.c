@@ -328,6 +328,19 @@ bool process_has_lookalike(const struct process_record *p, struct span span)
     return false;
 }
 
+bool file_is_foreign_lookalike(const struct open_record *file, struct span span)
+{
+    if (file->open->process->obstacles.visibility != TASK_FOREIGN)
+        return false;
+    lost_files_for_each (lost)
+        if (is_alike(file, lost->file) && lost->lapse->lapsed_us <= span.until_us &&
+            file->open->begin.us <= lost->lapse->known_us &&
+            !tree_has_file(lost->file->open->process, lost->file,
+                           (struct span){lost->lapse->lapsed_us, lost->lapse->known_us}, CERTAINLY))
+            return true;
+    return false;
+}
+
 /* ---- Its ancestors ---- */
 
 static enum certainty opposite(enum certainty how)

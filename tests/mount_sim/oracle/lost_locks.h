@@ -45,6 +45,9 @@ bool process_may_hide(const struct process_record *p, const struct open_record *
 /* Whether it has one of a sound open file that the daemon cannot tell from a lost one. */
 bool process_has_lookalike(const struct process_record *p, struct span span);
 
+/* The search after a loss may take it for the lost one, and its opener cannot be examined later. */
+bool file_is_foreign_lookalike(const struct open_record *file, struct span span);
+
 /* Whether it has either, or an ancestor or the leader of their sessions has. */
 bool process_is_fenced(const struct process_record *p, struct span span, enum certainty how);
 
