@@ -24,12 +24,15 @@ static void carry(struct deferred *d, struct command *command)
     command->data_bytes = write.data_bytes;
 }
 
-bool deferred_hold_write(struct request *r, const struct command *command)
+bool deferred_hold_write(struct request *r, const struct command *command,
+                         struct deferred_write *write)
 {
     struct handle *handle = r->handle;
     struct deferred *own = handle->deferred;
-    if (own && !deferred_is_waiting(state_of(own))) /* the write may fail before it carries it */
+    if (own && !deferred_is_waiting(state_of(own))) { /* the write may fail before it carries it */
+        write->took_duty |= own->duty == DUTY_OWED;
         own->duty = DUTY_REPORTED;
+    }
     if (own && deferred_is_in_doubt(state_of(own))) {
         deferred_park_and_commit(own, r, &own->needing);
         return true;
@@ -64,7 +67,8 @@ bool deferred_hold_writeback(struct request *r)
 void deferred_begin_write(struct request *r, struct command *command, struct deferred_write *write)
 {
     struct handle *handle = r->handle;
-    *write = (struct deferred_write){.carries = handle->deferred != NULL};
+    *write =
+        (struct deferred_write){.carries = handle->deferred != NULL, .took_duty = write->took_duty};
     if (handle->deferred)
         carry(handle->deferred, command);
     rewrite_write(r, command);
@@ -87,10 +91,10 @@ static void end_emptying(struct inode *inode, struct handle *handle, int status,
 }
 
 /* A write whose claim was queued carries it again later. EFBIG says nothing about the open. */
-static void end_carrying(struct deferred *d, int status)
+static void end_carrying(struct deferred *d, bool took_duty, int status)
 {
-    if (status != -EFBIG && d->duty == DUTY_OWED)
-        d->duty = DUTY_REPORTED;
+    if (d->duty == DUTY_OWED || (took_duty && d->duty == DUTY_REPORTED))
+        d->duty = status == -EFBIG ? DUTY_OWED : DUTY_REPORTED;
     deferred_finish_commit(d, d->duty == DUTY_OWED ? DEFERRED_ON_WAIT : event_of(status), 0);
 }
 
@@ -107,6 +111,6 @@ bool deferred_end_write(struct handle *handle, const struct deferred_write *writ
     if (write->emptied)
         end_emptying(write->emptied, handle, status, result);
     if (write->carries)
-        end_carrying(handle->deferred, status);
+        end_carrying(handle->deferred, write->took_duty, status);
     return again;
 }

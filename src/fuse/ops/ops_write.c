@@ -94,7 +94,7 @@ static bool hold_behind_deferred(struct request *r)
     if (r->fi.writepage)
         return deferred_hold_writeback(r);
     const struct command command = write_command(r);
-    return deferred_hold_write(r, &command);
+    return deferred_hold_write(r, &command, &state_of(r)->sent);
 }
 
 static bool is_blind(const struct request *r)

@@ -45,6 +45,8 @@ ONCE_WRONG = [
     # An open that had succeeded left no file, or showed the wrong one.
     "linearizable,plain,new,wct A.chmod_dir A.write",
     "linearizable,plain,new,wc A.overflow",
+    "linearizable,plain,new,wc -.deadline!lose A.overflow",
+    "linearizable,plain,old,wct -.deadline!lose A.overflow",
     "linearizable,acl,new,wct A.fstat",
     # A first write had failed, yet the close repeated the creation.
     "linearizable,plain,new,wct -.deadline!lose A.write!lose C.chmod_dir",
