@@ -43,7 +43,7 @@ struct rewriter {
     uint32_t base_tree_replacements;
     uint64_t base_us;
     bool is_in_doubt;     /* a command that would empty it has timed out since */
-    bool has_other_value; /* came before the result, or a rewrite that shares the turn writes on */
+    bool has_other_value; /* a rewrite that it has displaced on this node has written on */
     bool may_be_intact;   /* it counts as displaced only for the gap of a planned stop */
 
     uint8_t *copy;

@@ -65,7 +65,8 @@ static void displace_others(struct handle *handle)
 bool rewrite_has_other_writer(const struct handle *handle)
 {
     list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
-        if (h != handle && h->rewriter.written && !is_same_writer(&h->rewriter, &handle->rewriter))
+        if (h != handle && h->rewriter.written && h->rewriter.writing &&
+            !is_same_writer(&h->rewriter, &handle->rewriter))
             return true;
     return false;
 }

@@ -190,6 +190,14 @@ bool rewrite_write_empties(const struct handle *handle, const struct command *co
            !(command->flags & COMMAND_APPEND) && replaces(handle);
 }
 
+/* It may not restore its value, and then only this shows the others that the file has a part of it.
+ */
+static void note_displaced_write(const struct handle *handle)
+{
+    list_for_each_entry (struct handle, h, &handle->inode->handles, of_inode)
+        h->rewriter.has_other_value |= h != handle;
+}
+
 void rewrite_write(struct request *r, struct command *command)
 {
     struct handle *handle = r->handle;
@@ -217,8 +225,10 @@ void rewrite_write(struct request *r, struct command *command)
         w->copy_lost = w->copy_lost && !(command->flags & COMMAND_TRUNCATE);
     }
     rewrite_add_to_copy(handle, command);
-    if (rewrite_is_displaced(w->state)) /* holding an open might stall a value half way */
-        handle->inode->chained_us = 0;
+    if (rewrite_is_displaced(w->state)) {
+        note_displaced_write(handle);
+        handle->inode->chained_us = 0; /* holding an open might stall a value half way */
+    }
     w->may_be_intact = rewrite_may_be_intact(handle);
     if (rewrite_is_displaced(w->state) && !w->copy_lost && !w->may_be_intact) {
         command->flags |= COMMAND_TRUNCATE;
