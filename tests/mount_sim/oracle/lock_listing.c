@@ -89,6 +89,14 @@ static bool may_be_named(const struct process_record *p, struct span span)
            is_opener_with_lookalike(p, span);
 }
 
+/* While it blocks the search, the daemon cannot see that it has closed the descriptor. */
+static bool may_stay_named(const struct process_record *p, struct span recent)
+{
+    return p->obstacles.blocks_until_us > recent.from_us &&
+           process_has_lost(p, (struct span){0, recent.until_us}, POSSIBLY) &&
+           excused("search-waits");
+}
+
 static bool lists_lost(const struct array *lines, pid_t pid)
 {
     array_for_each (const struct line, line, lines)
@@ -146,7 +154,7 @@ static void judge_fenced(const struct call *listing, const struct array *lines)
         if (p->node != listing->node)
             continue;
         const bool is_named = lists_lost(lines, p->id);
-        if (is_named && !may_be_named(p, recent))
+        if (is_named && !may_be_named(p, recent) && !may_stay_named(p, recent))
             fail("a process is named as fenced without a lost lock: %s, in %s", p->name,
                  call_text(listing));
         const pid_t shown = p->obstacles.visibility == TASK_FOREIGN ? 0 : p->id;

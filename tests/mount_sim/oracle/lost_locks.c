@@ -2,6 +2,7 @@
 #include "oracle/lost_locks.h"
 
 #include <fcntl.h>
+#include <string.h>
 
 #include "base/number.h"
 #include "cluster/restarts.h"
@@ -348,6 +349,13 @@ static enum certainty opposite(enum certainty how)
     return how == POSSIBLY ? CERTAINLY : POSSIBLY;
 }
 
+/* The daemon cannot tell to which process that thread belongs. */
+static bool is_of_unlisted_thread(const struct open_record *file)
+{
+    const struct process_record *p = file->open->process;
+    return p->obstacles.visibility == TASK_UNLISTED && strcmp(file->open->thread, p->name) != 0;
+}
+
 /* "A descendant that did not inherit the lost descriptor can write again once it has taken the lock
  * itself." */
 static bool has_locked_again(const struct process_record *p, const struct open_record *lost,
@@ -356,7 +364,8 @@ static bool has_locked_again(const struct process_record *p, const struct open_r
     list_for_each_entry (const struct open_record, file, &history.files, link)
         if (file != lost && file->ino == lost->ino && holds_through(file, span, how) &&
             (how == POSSIBLY ? history_has_had(p, file)
-                             : file->open->process == p && !file_is_lost(file, span, POSSIBLY)))
+                             : file->open->process == p && !is_of_unlisted_thread(file) &&
+                                   !file_is_lost(file, span, POSSIBLY)))
             return true;
     return false;
 }
