@@ -62,6 +62,14 @@ static void displace_others(struct handle *handle)
     }
 }
 
+/* The file may have been emptied, so their next writes would leave a hole. */
+static void displace_in_doubt(const struct handle *handle)
+{
+    list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
+        if (h->rewriter.written && !is_same_writer(&h->rewriter, &handle->rewriter))
+            rewrite_step(&h->rewriter.state, REWRITE_ON_DISPLACE);
+}
+
 bool rewrite_has_other_writer(const struct handle *handle)
 {
     list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
@@ -76,15 +84,18 @@ void rewrite_note_claimed(struct handle *handle, int status, const struct store_
     struct inode *inode = handle->inode;
     struct rewriter *w = &handle->rewriter;
     bool granted = status == 0 && result;
+    const bool is_in_doubt = status == -ETIMEDOUT || status == -EINTR;
     assert(w->claiming && rewrite_has_turn(w->state));
     w->claiming--;
-    if (granted || status == REWRITES_QUEUED || status == -ETIMEDOUT || status == -EINTR) {
+    if (granted || status == REWRITES_QUEUED || is_in_doubt) {
         inode->claimed = true;
         handle_set_owes_close(handle, true);
         rewrite_step(&w->state, REWRITE_ON_CLAIM);
     }
     if (granted && w->displaces)
         displace_others(handle);
+    else if (is_in_doubt && w->displaces)
+        displace_in_doubt(handle);
     if (granted && !w->written)
         rewrite_take_turn(handle); /* its time starts afresh */
     if (granted || status == REWRITES_QUEUED)

@@ -225,11 +225,11 @@ void rewrite_write(struct request *r, struct command *command)
         w->copy_lost = w->copy_lost && !(command->flags & COMMAND_TRUNCATE);
     }
     rewrite_add_to_copy(handle, command);
-    if (rewrite_is_displaced(w->state)) {
-        note_displaced_write(handle);
-        handle->inode->chained_us = 0; /* holding an open might stall a value half way */
-    }
+    if (rewrite_is_displaced(w->state)) /* holding an open might stall a value half way */
+        handle->inode->chained_us = 0;
     w->may_be_intact = rewrite_may_be_intact(handle);
+    if (rewrite_is_displaced(w->state) && !w->may_be_intact)
+        note_displaced_write(handle);
     if (rewrite_is_displaced(w->state) && !w->copy_lost && !w->may_be_intact) {
         command->flags |= COMMAND_TRUNCATE;
         command->offset = 0;
