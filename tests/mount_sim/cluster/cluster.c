@@ -272,6 +272,7 @@ void cluster_begin(const struct cluster_options *options, uint64_t timing)
         quorum_elect((int)options->leader);
     await_all(lag_of);
     fibers_choose_pace();
+    fibers_delay_detached((uint64_t)options->preempted_ms * MS);
     links_choose_speed();
     drivers_choose_leases();
     if (!options->has_common_paths)

@@ -21,6 +21,7 @@ struct store;
 struct cluster_options {
     uint32_t timeout_ms;
     uint32_t lock_lease_ms;
+    uint32_t preempted_ms; /* if not 0, a detached thread waits that long after each unlock */
     enum consistency consistency;
     unsigned level; /* the feature level; a lower one makes the schedule start a new cluster */
     bool is_eager;  /* a node takes a delegation at every change, as with RAFTFS_DELEGATE */

@@ -20,6 +20,7 @@ static struct fiber fibers[FIBERS], *fibers_end = fibers + 1;
 struct fiber *fiber_current = fibers;
 
 static unsigned late_one_in, preempted_one_in;
+static uint64_t preempted_us;
 
 /* The program's own thread-local variables. Those of shared libraries are not swapped. */
 static struct {
@@ -150,8 +151,20 @@ void fiber_sleep(uint64_t us)
 
 void fiber_preempt(void)
 {
-    if (random_chance("preemption", fiber_current->who, preempted_one_in))
+    if (fiber_current->is_detached && preempted_us)
+        fiber_wait(&preempted_us, clock_us + preempted_us);
+    else if (random_chance("preemption", fiber_current->who, preempted_one_in))
         fiber_sleep(0);
+}
+
+void fibers_delay_detached(uint64_t us)
+{
+    preempted_us = us;
+}
+
+void fibers_resume_detached(void)
+{
+    fiber_wake(&preempted_us);
 }
 
 /* ---- Beginning and end ---- */

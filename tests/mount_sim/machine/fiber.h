@@ -43,6 +43,10 @@ void fiber_sleep(uint64_t us);
 /* Lets other fibers run, now and then. */
 void fiber_preempt(void);
 
+/* For a detached thread it then does so each time, for that long or until it is resumed. */
+void fibers_delay_detached(uint64_t us);
+void fibers_resume_detached(void);
+
 /* The node of the daemon to which the caller belongs, from 0; or -1. */
 int fiber_node(void);
 

@@ -15,9 +15,9 @@ struct fiber {
     const void *awaited;
     struct daemon *daemon; /* or NULL */
     pid_t thread;
-    uint64_t who; /* for its random streams */
-    bool is_joinable;
-    bool is_preemptible; /* whenever it unlocks a mutex */
+    uint64_t who;                  /* for its random streams */
+    bool is_joinable, is_detached; /* only threads are either */
+    bool is_preemptible;           /* whenever it unlocks a mutex */
     void *(*run)(void *arg);
     void *arg;
     struct stack stack;

@@ -411,6 +411,7 @@ int uv_loop_close(uv_loop_t *uv)
         return UV_EBUSY;
     memory_free(loop_of(uv));
     uv->internal_fields = NULL;
+    fibers_resume_detached(); /* the worst moment for them */
     return 0;
 }
 

@@ -32,6 +32,7 @@ WRAP(int, pthread_create, pthread_t *out, const pthread_attr_t *attributes, void
         pthread_attr_getdetachstate(attributes, &state);
     struct fiber *fiber = fiber_start_in(daemon_current(), "thread", run, arg);
     fiber->is_joinable = state == PTHREAD_CREATE_JOINABLE;
+    fiber->is_detached = !fiber->is_joinable;
     *out = (pthread_t)fiber;
     return 0;
 }

@@ -80,6 +80,8 @@ static bool parse_option(struct schedule *s, struct words *line)
         is_valid = take_ms(line, &s->cluster.timeout_ms);
     } else if (words_skip(line, "lock_lease")) {
         is_valid = take_ms(line, &s->cluster.lock_lease_ms);
+    } else if (words_skip(line, "preempted")) {
+        is_valid = take_ms(line, &s->cluster.preempted_ms);
     } else if (words_skip(line, "level")) {
         is_valid = take_count(line, "the level", &level);
         s->cluster.level = (unsigned)level;
@@ -104,7 +106,7 @@ static bool parse_option(struct schedule *s, struct words *line)
     } else {
         return words_refuse(
             line,
-            "the options are timeout, lock_lease, level, leader, eager, "
+            "the options are timeout, lock_lease, preempted, level, leader, eager, "
             "common_paths, fallback, local, flush_locks_inode, reuses_pids and reuses_lock_owners");
     }
     return is_valid;
