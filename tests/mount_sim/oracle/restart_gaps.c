@@ -44,7 +44,7 @@ static void judge_mount(const struct gap *gap)
         excused("mount-given-up");
     else if (gap->lacked_keeper && (gap->crashes || gap->cause == GAP_PLANNED_STOP))
         excused("no-keeper");
-    else if (gap->cause == GAP_CRASH && gap->precedes_init)
+    else if (gap->crashes && gap->precedes_init)
         excused("crash-before-init");
     else if (has_outwaited_keeper(gap))
         excused("linger-over");
