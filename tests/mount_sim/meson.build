@@ -24,7 +24,7 @@ mount_sim = executable('mount_sim', sources, include_directories: [inc, include_
 test('mount-sim-excuses', mount_sim, args: ['--excuses', meson.project_source_root() / 'docs/reference'],
   suite: 'mount-sim')
 test('mount-sim-itself', find_program('self_test.py'), args: mount_sim, suite: 'mount-sim', timeout: 600)
-test('mount-sim-scripts', mount_sim, args: ['--timings', '3', meson.current_source_dir() / 'scripts'],
+test('mount-sim-scripts', mount_sim, args: ['--timings', '1', meson.current_source_dir() / 'scripts'],
   suite: 'mount-sim', timeout: 600)
 test('mount-sim-scripts-long', mount_sim, args: meson.current_source_dir() / 'scripts',
   suite: 'mount-sim-long', timeout: 600)
