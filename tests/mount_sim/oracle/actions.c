@@ -127,6 +127,19 @@ static bool overlaps_own_value(struct name_group *group, const struct call *open
     return false;
 }
 
+/* A write never waits for the node's turn, so it can join an open that has got that already. */
+static bool overlaps_late_value(struct name_group *group, const struct call *open)
+{
+    uses_for_each (use, group) {
+        const struct open_record *file = use->call->file;
+        if (use->is_rewrite && file && file != open->file && use->call->node == open->node &&
+            holder_writes_during(file, open) &&
+            holder_last_gone(file).us >= excess_of(open->end.us, delays_longest_us()))
+            return true;
+    }
+    return false;
+}
+
 static void translate_open(struct name_group *group, const struct call *call)
 {
     struct use *use = add_use(group, call);
@@ -149,6 +162,9 @@ static void translate_open(struct name_group *group, const struct call *call)
     } else if (call->file && use->is_rewrite && overlaps_own_value(group, call)) {
         defer(use->truncation);
         use->truncation->excuse = "deferred-beside-a-value";
+    } else if (call->file && use->is_rewrite && overlaps_late_value(group, call)) {
+        defer(use->truncation);
+        use->truncation->excuse = "deferred-beside-a-late-value";
     } else if (call->file && use->is_rewrite && call->file->was_created &&
                holder_has_rival_creator(call, call)) {
         defer(use->truncation);

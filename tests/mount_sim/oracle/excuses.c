@@ -63,6 +63,9 @@ static const struct excuse {
     {"deferred-beside-a-value", "posix.md",
      "An open with O_RDWR|O_TRUNC defers its truncation too if its process has written to another "
      "rewrite of the file"},
+    {"deferred-beside-a-late-value", "posix.md",
+     "It does so beside another process's rewrite on its node that had lost its turn, and takes it "
+     "again by a write during the open."},
     {"deferred-beside-a-creator", "posix.md",
      "So it does if it was to create the file, and another node has just done so and is rewriting "
      "it."},

@@ -41,6 +41,15 @@ bool holder_has_written(const struct open_record *file, struct moment by)
     return false;
 }
 
+bool holder_writes_during(const struct open_record *file, const struct call *call)
+{
+    list_for_each_entry (const struct call, write, &history.calls, link)
+        if (write->file == file && write->kind == CALL_WRITE &&
+            call_overlaps(write, call->begin, call->end))
+            return true;
+    return false;
+}
+
 bool holder_has_rival_creator(const struct call *open, const struct call *call)
 {
     list_for_each_entry (const struct call, other, &history.calls, link)

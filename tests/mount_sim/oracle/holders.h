@@ -18,6 +18,9 @@ bool holder_keeps(const struct process_record *process, const struct open_record
 /* A write through it has begun before that moment. */
 bool holder_has_written(const struct open_record *file, struct moment by);
 
+/* A write through it overlaps the call. */
+bool holder_writes_during(const struct open_record *file, const struct call *call);
+
 /* Another node may have made the open's file, and have been rewriting it, by the call's end. */
 bool holder_has_rival_creator(const struct call *open, const struct call *call);
 
