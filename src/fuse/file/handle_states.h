@@ -60,7 +60,7 @@ enum rewrite_event {
     REWRITE_ON_CLAIM,     /* the store has, or may have, its claim */
     REWRITE_ON_SUPERSEDE, /* another rewrite has emptied the file before this one wrote */
     REWRITE_ON_DISPLACE,  /* or after */
-    REWRITE_ON_MIX,       /* its write has landed on another value */
+    REWRITE_ON_MIX,       /* its value may be damaged, and must stay hidden */
     REWRITE_ON_INTACT,    /* there is nothing to restore */
     REWRITE_ON_END,
     REWRITE_EVENTS

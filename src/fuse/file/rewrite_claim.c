@@ -62,12 +62,18 @@ static void displace_others(struct handle *handle)
     }
 }
 
-/* The file may have been emptied, so their next writes would leave a hole. */
+/*
+ * The file may have been emptied, so their next writes would leave a hole. Or it may still hold the
+ * start of a value, which that one's claim must go on hiding.
+ */
 static void displace_in_doubt(const struct handle *handle)
 {
-    list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
-        if (h->rewriter.written && !is_same_writer(&h->rewriter, &handle->rewriter))
-            rewrite_step(&h->rewriter.state, REWRITE_ON_DISPLACE);
+    list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode) {
+        struct rewriter *w = &h->rewriter;
+        if (w->written && !is_same_writer(w, &handle->rewriter))
+            rewrite_step(&w->state,
+                         rewrite_has_claim(w->state) ? REWRITE_ON_MIX : REWRITE_ON_DISPLACE);
+    }
 }
 
 bool rewrite_has_other_writer(const struct handle *handle)
