@@ -54,6 +54,7 @@ static const char *const getattr_steps[] = {
 struct getattr_request {
     struct request request;
     double timeout_s;   /* how long the kernel may keep the answer */
+    bool was_deferred;  /* a truncation of the file, when the query began */
     bool precedes_read; /* as its caller's system call shows, if no quorum has answered */
 };
 
@@ -91,11 +92,25 @@ static blksize_t writer_block_bytes(const struct inode *inode, const struct stor
     return is_copy && attr->size_bytes == 0 ? COMMAND_DATA_BYTES : STORE_CHUNK_BYTES;
 }
 
+static struct inode *inode_of(const struct request *r)
+{
+    return nodeid_is_local(r->nodeid) ? NULL : inode_find(r->mount, r->ino);
+}
+
+static bool has_deferred_truncation(const struct inode *inode)
+{
+    return inode && deferred_hides_version(inode, 0);
+}
+
 /* A deferred truncation shows only to its holders: lseek(SEEK_END) would leave a hole otherwise. */
 static int reply_attributes(struct request *r)
 {
-    struct inode *inode = nodeid_is_local(r->nodeid) ? NULL : inode_find(r->mount, r->ino);
-    bool hidden = inode && deferred_hides_content(inode) && r->result.attr.size_bytes > 0;
+    struct inode *inode = inode_of(r);
+    const bool has_content = r->result.attr.size_bytes > 0;
+    if (has_content && getattr_of(r)->was_deferred && !has_deferred_truncation(inode))
+        return GETATTR_NAMES; /* it may have been committed after the query */
+    const bool hidden =
+        has_content && inode && deferred_hides_version(inode, r->result.attr.version);
     if (hidden && descriptor_search_hold(r, inode))
         return FLOW_WAITS;
     if (hidden && descriptor_search_found_caller(r))
@@ -215,6 +230,7 @@ static int run_getattr(struct request *r, int step)
         cached_begin(r);
         return FLOW_NEXT;
     case GETATTR_QUERY:
+        getattr_of(r)->was_deferred = has_deferred_truncation(inode_of(r));
         request_ask(r, getattr_query, flow_resume);
         return FLOW_WAITS;
     case GETATTR_SIZE:
