@@ -103,7 +103,8 @@ static bool is_beside_exiting_holder(const struct call *call, const struct open_
     const struct process_record *holder = NULL;
     list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link) {
         const struct process_record *p = d->process;
-        if (span_covers(span_of_exit(p), search) && p->obstacles.visibility != TASK_UNLISTED &&
+        const struct span exit = {p->exiting.us, p->ended.us}; /* a kill may wait for a call */
+        if (span_covers(exit, search) && p->obstacles.visibility != TASK_UNLISTED &&
             tree_has_file(p, file, span_at(until_judged.from_us), CERTAINLY))
             holder = p;
         else if (tree_has_file(p, file, until_judged, POSSIBLY))
