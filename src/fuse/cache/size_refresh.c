@@ -159,11 +159,11 @@ void size_refresh_note_hidden(struct inode *inode, uint64_t bytes)
     pthread_mutex_unlock(&inode->mount->files.open_lock);
 }
 
-void size_refresh_note_entry(struct mount *m, uint64_t nodeid, uint64_t bytes)
+void size_refresh_note_entry(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
 {
     struct inode *inode = inode_find(m, nodeid);
-    if (inode && bytes > 0 && deferred_hides_content(inode))
-        size_refresh_note_hidden(inode, bytes);
+    if (inode && attr->size_bytes > 0 && deferred_hides_version(inode, attr->version))
+        size_refresh_note_hidden(inode, attr->size_bytes);
 }
 
 void size_refresh_note_moved_append(const struct request *r)

@@ -85,7 +85,7 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
 void size_refresh_note_hidden(struct inode *inode, uint64_t bytes);
 
 /* The kernel is given this size with a name, which may do the same. */
-void size_refresh_note_entry(struct mount *m, uint64_t nodeid, uint64_t bytes);
+void size_refresh_note_entry(struct mount *m, uint64_t nodeid, const struct store_attr *attr);
 
 /* An append has landed elsewhere than at the kernel's size, to which the kernel still adds it. */
 void size_refresh_note_moved_append(const struct request *r);

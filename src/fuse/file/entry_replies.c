@@ -23,7 +23,7 @@ static bool note(struct mount *m, uint64_t dir, const char *name, uint64_t nodei
     if (!notify_told(m, dir, name, nodeid, S_ISDIR(attr->mode), unless_leaving))
         return false;
     recheck_note_entry(m, nodeid, attr);
-    size_refresh_note_entry(m, nodeid, attr->size_bytes);
+    size_refresh_note_entry(m, nodeid, attr);
     kept_named(m, nodeid_ino(nodeid));
     return true;
 }

@@ -102,15 +102,27 @@ static bool has_deferred_truncation(const struct inode *inode)
     return inode && deferred_hides_version(inode, 0);
 }
 
-/* A deferred truncation shows only to its holders: lseek(SEEK_END) would leave a hole otherwise. */
+static int ask_again(struct request *r)
+{
+    if (r->handle)
+        flow_if_unreached(r, GETATTR_UNREACHED);
+    return GETATTR_NAMES;
+}
+
+/*
+ * A deferred truncation shows only to its holders. Their SEEK_END commits it: that uses the size in
+ * the kernel's inode, which the answer to another process's stat can raise again at any moment.
+ */
 static int reply_attributes(struct request *r)
 {
     struct inode *inode = inode_of(r);
     const bool has_content = r->result.attr.size_bytes > 0;
     if (has_content && getattr_of(r)->was_deferred && !has_deferred_truncation(inode))
-        return GETATTR_NAMES; /* it may have been committed after the query */
+        return ask_again(r); /* it may have been committed after the query */
     const bool hidden =
         has_content && inode && deferred_hides_version(inode, r->result.attr.version);
+    if (hidden && r->handle && deferred_hold(r, DEFERRED_CONTENT, r->ino))
+        return FLOW_WAITS;
     if (hidden && descriptor_search_hold(r, inode))
         return FLOW_WAITS;
     if (hidden && descriptor_search_found_caller(r))

@@ -223,6 +223,22 @@ def test_the_size_is_right_after_a_name_has_shown_what_a_deferred_truncation_rem
         assert end_by_append(fd) == 3
 
 
+def test_the_end_of_a_truncated_file_is_its_start_beside_another_process_that_calls_stat(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.write("f", "old value")
+    stats = "import os, sys\nprint()\nwhile True: os.stat(sys.argv[1])"
+    with subprocess.Popen([sys.executable, "-uc", stats, node.path("f")], stdout=subprocess.PIPE) as other:
+        try:
+            other.stdout.readline()
+            for _ in range(200):
+                with opened(node.path("f"), os.O_WRONLY | os.O_TRUNC) as writer:
+                    assert [os.lseek(writer, 0, os.SEEK_END) for _ in range(3)] == [0, 0, 0]
+                    os.write(writer, b"new value")
+        finally:
+            other.kill()
+
+
 def test_the_size_is_right_after_a_rewrite_has_replaced_a_longer_value(cluster):
     cluster.start(1)
     node = cluster.nodes[0]

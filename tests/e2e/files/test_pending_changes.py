@@ -271,20 +271,21 @@ def test_a_failed_creation_shows_what_it_will_inherit(cluster, consistency, has_
 
 
 def test_a_quick_request_does_not_put_off_the_deadline_of_a_truncation(pair):
-    """In some rounds the deadline finds a request of the descriptor in flight."""
+    """In some rounds the deadline finds a request of the descriptor in flight. In an empty file, that commits nothing."""
     def seek(fd, done):
         while not done.is_set():
             os.lseek(fd, 0, os.SEEK_END)
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         for here, there in [pair, pair[::-1]] * 25:
-            here.write("old", "value")
+            here.write("old", "")
+            os.utime(here.path("old"), (0, 0))
             done = threading.Event()
             with opened(here.path("old"), REWRITE) as fd:
                 seeker = pool.submit(seek, fd, done)
                 try:
                     os.getxattr(here.path(".status"), "trusted.raftfs.deadline")
-                    eventually("the truncation", lambda: os.stat(there.path("old")).st_size == 0)
+                    eventually("the truncation", lambda: os.stat(there.path("old")).st_mtime > 0)
                 finally:
                     done.set()
                     seeker.result()

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
+#include <string.h>
 
 #include "base/number.h"
 #include "cluster/restarts.h"
@@ -135,14 +136,15 @@ static bool may_commit(const struct name_group *group, const struct use *use,
         return false;
     if (call->file == file && call->kind == CALL_CLOSE)
         return may_count_as_last(call) && excused("opener-closes-first");
+    const bool seeks_end = strcmp(call->name, "lseek") == 0;
     if (call->file == file)
-        return call->kind != CALL_WRITE && call_may_change(call);
+        return seeks_end || (call->kind != CALL_WRITE && call_may_change(call));
     if (call->kind == CALL_OPEN && call_may_change(call) &&
         (is_same_file || use->bind->is_deferred))
         return given_up_at(call).order > from.order;
     if (!call_overlaps(call, from, until))
         return false;
-    if (call->kind == CALL_READ)
+    if (call->kind == CALL_READ || seeks_end)
         return is_same_file && holder_may_be(call, file);
     return may_release_lock(call) ||
            (call_may_change(call) && (is_same_file || use->bind->is_deferred));

@@ -155,7 +155,7 @@ static void a_truncation_stays_hidden_from_others(void **state)
     struct solo_child *child = solo_start(s, "python3",
                                           "import os, sys\n"
                                           "f = os.open('f', os.O_WRONLY | os.O_TRUNC)\n"
-                                          "print(os.lseek(f, 0, os.SEEK_END), flush=True)\n"
+                                          "print(os.fstat(f).st_size, flush=True)\n"
                                           "sys.stdin.readline()\n"
                                           "os.write(f, b'new')\n");
     assert_string_equal(solo_hear(child), "0"); /* who truncated it sees that */
