@@ -28,7 +28,7 @@
 struct rewriter {
     enum rewrite_state state;
     bool written;              /* the handle was, as a rewrite or not */
-    bool guessed;              /* it was committed at a close that may not have been the last */
+    bool guessed;              /* committed at SEEK_END, or a close that may not be the last */
     struct list_link of_inode; /* with the turn */
     struct list_link of_mount;
 

@@ -121,6 +121,8 @@ static int reply_attributes(struct request *r)
         return ask_again(r); /* it may have been committed after the query */
     const bool hidden =
         has_content && inode && deferred_hides_version(inode, r->result.attr.version);
+    if (hidden && r->handle && r->handle->deferred)
+        r->handle->rewriter.guessed = true;
     if (hidden && r->handle && deferred_hold(r, DEFERRED_CONTENT, r->ino))
         return FLOW_WAITS;
     if (hidden && descriptor_search_hold(r, inode))
