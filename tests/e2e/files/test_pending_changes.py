@@ -271,7 +271,10 @@ def test_a_failed_creation_shows_what_it_will_inherit(cluster, consistency, has_
 
 
 def test_a_quick_request_does_not_put_off_the_deadline_of_a_truncation(pair):
-    """In some rounds the deadline finds a request of the descriptor in flight. In an empty file, that commits nothing."""
+    """In some rounds the deadline finds a request of the descriptor in flight.
+
+    The file is empty, since SEEK_END would commit the truncation of one with content.
+    """
     def seek(fd, done):
         while not done.is_set():
             os.lseek(fd, 0, os.SEEK_END)
