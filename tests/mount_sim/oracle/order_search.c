@@ -40,11 +40,22 @@ static int size_of(action_set set)
 
 /* ---- Preparing ---- */
 
+/* Its creation has found the file, although the write that carried it may have been refused. */
+static bool shows_attribute(const struct search *s, const struct use *use)
+{
+    for (int i = 0; i < s->count; i++)
+        if (s->actions[i].use == use && s->actions[i].does == DOES_GET && !s->actions[i].error)
+            return true;
+    return false;
+}
+
 /* Unconfirmed, an inseparable change happens together with one of its writes, or not at all. */
 static void join_with_writes(struct search *s, int deferred)
 {
     const struct action *change = &s->actions[deferred];
     if (!change->is_deferred || !change->is_optional || !change->use->is_inseparable)
+        return;
+    if (change->does == DOES_BIND && shows_attribute(s, change->use))
         return;
     for (int i = 0; i < s->count; i++)
         if (s->actions[i].use == change->use && (s->does[i] & DOES_WRITE))
