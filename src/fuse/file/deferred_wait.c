@@ -81,6 +81,8 @@ static bool hold_own_read(struct request *r, const struct inode *inode)
         return true;
     if (r->holder != HOLDER_YES)
         return false;
+    if (r->opcode == FUSE_GETATTR) /* SEEK_END: the first write is still to come */
+        d->handle->rewriter.guessed = true;
     deferred_park(d, r, &d->held);
     deferred_commit_alone(d);
     return true;

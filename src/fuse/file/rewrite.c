@@ -6,7 +6,7 @@
  * STORE_VALUE_BYTES, and *by time*: when its writer has been idle for IDLE_MS, or after LONGEST_MS.
  * The handle is an ordinary stream from then on, unless it has not written yet: then it only loses
  * its turn, and takes it again with its first write. One whose truncation was committed on a guess
- * has GUESSED_IDLE_MS for that write, as long as its truncation would have stayed deferred.
+ * has GUESSED_IDLE_MS for that write, about as long as its truncation would have stayed deferred.
  *
  * A thread may open the file for its next value before it closes the last one. Those rewrites would
  * overlap for ever, and with them the mark and the turn. So if the earlier one has written, it
