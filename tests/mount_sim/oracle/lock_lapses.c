@@ -195,12 +195,22 @@ bool lapse_finds_hold(const struct lapse *lapse, const struct hold *hold)
            lapse->index < hold->ended_index;
 }
 
+/* Its unlock may still be unsent at the next lapse, but the cluster no longer has it. */
+static bool was_taken_before(const struct lapse *lapse, const struct hold *hold)
+{
+    lapses_for_each (earlier)
+        if (earlier->index && earlier->index < lapse->index && lapse_finds_hold(earlier, hold) &&
+            lapse_takes(earlier, hold->take->file, CERTAINLY))
+            return true;
+    return false;
+}
+
 static bool counts(const struct lapse *lapse, const struct hold *hold, uint64_t ino,
                    enum certainty how)
 {
     if (hold->take->file->ino != ino || hold->take->node != lapse->node)
         return false;
-    return how == CERTAINLY ? lapse_finds_hold(lapse, hold)
+    return how == CERTAINLY ? lapse_finds_hold(lapse, hold) && !was_taken_before(lapse, hold)
                             : span_overlaps(hold->possible, span_at(lapse->lapsed_us));
 }
 
