@@ -17,15 +17,20 @@ static bool concerns_only_its_node(enum fault_kind kind)
            kind == FAULT_PAUSE || kind == FAULT_JUMP;
 }
 
-static bool is_disturbed(int node, struct span span)
+bool calm_has_upgrade(struct span span)
 {
-    const struct fault_record *r;
-    for (uint64_t i = 2;
-         cluster_level(&history.schedule->cluster) < LEVEL_HIGHEST && i <= log_last_index();
-         i++) /* an upgrade has an election */
+    for (uint64_t i = 2; i <= log_last_index(); i++)
         if (log_entry(i)->raft.kind == RAFT_ENTRY_CONFIG &&
             span_overlaps(span_at(log_entry(i)->committed_us), span))
             return true;
+    return false;
+}
+
+static bool is_disturbed(int node, struct span span)
+{
+    const struct fault_record *r;
+    if (cluster_level(&history.schedule->cluster) < LEVEL_HIGHEST && calm_has_upgrade(span))
+        return true;
     /* The cluster's own start has settled by then. */
     raise_to(&span.from_us,
              list_entry(list_first(&history.processes), struct process_record, link)->born.us);

@@ -27,4 +27,7 @@ uint64_t calm_settled_us(int node, uint64_t us);
 /* When the trouble began that has not settled by that time; that time itself if there is none. */
 uint64_t calm_lost_us(int node, uint64_t us);
 
+/* Whether the step `upgrade` has held its election then. */
+bool calm_has_upgrade(struct span span);
+
 #endif

@@ -12,6 +12,7 @@
 #include "cluster/restarts.h"
 #include "machine/clock.h"
 #include "oracle/actions.h"
+#include "oracle/calm.h"
 #include "oracle/delays.h"
 #include "oracle/excuses.h"
 #include "oracle/holders.h"
@@ -57,7 +58,7 @@ static bool may_be_resent(struct moment from, struct moment until)
         if (record->fault.kind != FAULT_FULL && record->began_us <= until.us &&
             record->ended_us >= excess_of(from.us, RECOVERY_US))
             return true;
-    return false;
+    return calm_has_upgrade((struct span){excess_of(from.us, RECOVERY_US), until.us});
 }
 
 /* Full disks refuse a command that is sent again, while its first copy may still arrive. */
