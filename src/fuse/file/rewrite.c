@@ -276,11 +276,25 @@ bool rewrite_is_left_to_successor(const struct mount *m, const struct rewriter *
     return m->intake.is_stopping && w->written && w->idle_ms >= stretched(IDLE_MS);
 }
 
-bool rewrite_is_in_progress(const struct mount *m, pid_t thread)
+static bool is_in_progress(const struct mount *m, const struct rewriter *w)
+{
+    return (w->state != REWRITE_TURN || w->claiming || w->written) &&
+           !rewrite_is_left_to_successor(m, w);
+}
+
+bool rewrite_is_in_progress(const struct mount *m)
 {
     list_for_each_entry (const struct rewriter, w, &m->files.rewriters, of_mount)
-        if ((w->state != REWRITE_TURN || w->claiming || w->written) &&
-            !rewrite_is_left_to_successor(m, w) && (!thread || w->thread == thread))
+        if (is_in_progress(m, w))
+            return true;
+    return false;
+}
+
+bool rewrite_is_continued_by(const struct mount *m, pid_t thread, uint64_t handle_id)
+{
+    list_for_each_entry (const struct handle, h, &m->files.rewriters, rewriter.of_mount)
+        if (((thread && h->rewriter.thread == thread) || h->id.key == handle_id) &&
+            is_in_progress(m, &h->rewriter))
             return true;
     return false;
 }

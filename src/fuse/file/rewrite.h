@@ -152,8 +152,11 @@ void rewrite_end(struct handle *handle);
 /* Has an end sent although there may be no claim: at once, or when the running rewrite ends. */
 void rewrite_request_end(struct inode *inode);
 
-/* Whether a planned stop has to wait for a rewrite of this thread, or with 0 of any. */
-bool rewrite_is_in_progress(const struct mount *m, pid_t thread);
+/* Whether a planned stop has to wait for a rewrite. */
+bool rewrite_is_in_progress(const struct mount *m);
+
+/* Whether it has to for one of this thread, or of this handle. Either may be 0. */
+bool rewrite_is_continued_by(const struct mount *m, pid_t thread, uint64_t handle_id);
 
 /* Called at unmount. Also closes the streams (stream.h). */
 void rewrite_end_all(struct mount *m);
