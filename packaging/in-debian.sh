@@ -35,8 +35,10 @@ mount --bind . "$root$PWD"
 mount --rbind /dev "$root/dev"
 mount -t proc proc "$root/proc"
 cp /etc/resolv.conf "$root/etc/resolv.conf"
-env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
+# Debian's GCC is too old, and meson's cross files name TRIPLET-gcc. clang takes its target from that name.
+env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
     chroot "$root" /bin/bash -euo pipefail -c "cd ${PWD@Q}
     apt-get update -qq
     apt-get build-dep -qq -y --host-architecture ${1@Q} . >/dev/null
+    ln -s /usr/bin/clang-22 /usr/local/bin/\$(dpkg-architecture -a ${1@Q} -q DEB_HOST_GNU_TYPE 2>/dev/null)-gcc
     $2"

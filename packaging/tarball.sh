@@ -34,6 +34,8 @@ triplet=$(dpkg-architecture --force --host-arch "$architecture" --query DEB_HOST
     die "$architecture is no Debian architecture; try amd64 or arm64"
 hash "$triplet-gcc" || die "for a cross compiler, run this through: packaging/in-debian.sh $architecture"
 build=$out/meson-$architecture
+CC=$(packaging/compiler.sh)
+export CC
 
 # stage: builds, and installs into $out/stage. The hardening flags are those of Debian's packages.
 stage() {

@@ -88,7 +88,7 @@ def clang_tidy(build: Path, new: list[Path], chosen: list[Path], analyzer: bool)
     files.sort(key=lambda p: (TOP / p).stat().st_size, reverse=True)
     # Without the analyzer, the build's -Werror makes errors of the warnings that .clang-tidy turns off.
     checks = [] if analyzer else ["--checks=-clang-analyzer-*", "--extra-arg=-Wno-error"]
-    return [["clang-tidy", "--quiet", *checks, "-p", database, f"--header-filter=/({reported})$", path]
+    return [["clang-tidy-22", "--quiet", *checks, "-p", database, f"--header-filter=/({reported})$", path]
             for path in files]
 
 

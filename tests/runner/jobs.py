@@ -28,8 +28,8 @@ SHORT_PACKAGES = """gcc libc6-dev meson ninja-build pkg-config python3-pytest py
     rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs groff-base
     libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler python3-grpcio
     prometheus:usr/bin/promtool nginx:usr/sbin/nginx """
-LONG_PACKAGES = SHORT_PACKAGES + """chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy
-    shellcheck dnsmasq-base nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86
+LONG_PACKAGES = SHORT_PACKAGES + """chromium chromium-driver mmdebstrap clang-format clang-tidy-22 flake8
+    mypy shellcheck dnsmasq-base nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86
     cpio kmod xz-utils python3-yaml make valgrind """
 
 # ---- Inputs ----
@@ -247,10 +247,10 @@ CODE = [
         "deep/sqlite", needs=(BUILD,), inputs=UNIT),
     # The commands of docs/reference/building.md. clang's warnings do not depend on optimization.
     Job("clang", """rm -rf build/clang
-        CC=clang meson setup build/clang --werror -Dtests=disabled -Doptimization=0 -Ddebug=false
+        CC=clang-22 meson setup build/clang --werror -Dtests=disabled -Doptimization=0 -Ddebug=false
         meson install -C build/clang --quiet --destdir root
         build/clang/root/usr/local/bin/raftfs --version""", "deep/clang", COMPUTES, inputs=SHIPPED,
-        packages="clang"),
+        packages="clang-22"),
 ]
 
 # ---- Real mounts ----

@@ -86,14 +86,21 @@ def unpack(package: str, path: str) -> None:
             install -D {path} ../{path}"""], cwd=folder)
 
 
+def find_compiler() -> subprocess.CompletedProcess[str]:
+    return subprocess.run([TOP / "packaging/compiler.sh"], capture_output=True, text=True)
+
+
 def provide(wanted: list[str]) -> None:
-    """Exits if it cannot. Afterwards the programs are in PATH."""
+    """Exits if it cannot. Afterwards the programs are in PATH, and CC names the compiler."""
     os.environ["PATH"] += f":{PATH}"
     packages = [name for name in wanted if ":" not in name]
     if shutil.which("apt-get") and shutil.which("dpkg-query"):
-        install_with_apt(packages)
+        install_with_apt(packages + (["clang-22"] if find_compiler().returncode else []))
         for package, path in (name.split(":") for name in wanted if ":" in name):
             unpack(package, path)
     elif missing := [f"\n  {what} (Debian's {name})" for name in packages if (what := lacking(name))]:
         sys.exit("run.sh: there is no apt-get to install what the tests need. Install these, the libraries "
                  f"with their headers; docs/reference/building.md has more:{''.join(missing)}")
+    if (compiler := find_compiler()).returncode:
+        sys.exit(f"run.sh: {compiler.stderr.strip()}")
+    os.environ["CC"] = compiler.stdout.strip()

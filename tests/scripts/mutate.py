@@ -25,7 +25,7 @@ def survives(args, number, mutant):
     source = args.out / f'{number}-{mutant.file}'
     binary = args.out / f'{number}-run-script'
     source.write_text(mutate((args.core / mutant.file).read_text(), mutant))
-    subprocess.run([*args.cc.split(), '-std=gnu17', '-D_GNU_SOURCE', '-w', f'-I{args.include}',
+    subprocess.run([*args.cc.split(), '-std=gnu23', '-D_GNU_SOURCE', '-w', f'-I{args.include}',
                     '-o', str(binary), str(source), '-Wl,--start-group', *args.libraries,
                     '-Wl,--end-group', '-lpthread'], check=True)
     run = subprocess.run([str(binary), f'{mutant.name}.txt'], cwd=HERE, capture_output=True,

@@ -74,7 +74,7 @@ def build(args, name, mutant):
         source = directory / pathlib.Path(mutant.file).name
         source.write_text(mutate((args.core / mutant.file).read_text(), mutant))
         objects.append(str(source.with_suffix('.o')))
-        subprocess.run([*args.cc.split(), '-std=gnu17', '-D_GNU_SOURCE', '-O2', '-w',
+        subprocess.run([*args.cc.split(), '-std=gnu23', '-D_GNU_SOURCE', '-O2', '-w',
                         '-ffunction-sections', f'-I{args.include}', '-c', '-o', *objects,
                         str(source)], check=True)
     binary = directory / 'raft-sim'

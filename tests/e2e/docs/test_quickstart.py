@@ -2,6 +2,7 @@
 """examples/quickstart.sh as it is shipped, and where it cannot build. test_docs.py runs it as README does."""
 import pytest
 
+from commands import SOURCE
 from machine import run_on_machine
 
 pytestmark = pytest.mark.long
@@ -33,18 +34,23 @@ def test_a_shipped_copy_uses_the_programs_beside_it():
 
 def test_without_apt_it_names_what_is_missing():
     run_on_machine("""
-        mkdir bin src
+        unset CC
+        mkdir bin src packaging
         cp -r /run/examples .
+        cp /run/compiler.sh packaging
         for tool in bash realpath mkdir; do ln -s "$(type -P $tool)" bin; done
         if PATH=$PWD/bin examples/quickstart.sh 2>said; then false; fi
         grep 'raftfs and raftfsctl are not installed' said
 
         touch src/main.c
+        if PATH=$PWD/bin examples/quickstart.sh 2>said; then false; fi
+        grep -F 'cannot find GCC 16 or clang 22, meson' said
+
         echo '[ "$2" != libuv ]' | tee bin/{cc,ninja,pkg-config}
         chmod +x bin/{cc,ninja,pkg-config}
         if PATH=$PWD/bin examples/quickstart.sh 2>said; then false; fi
         grep -F 'cannot find meson, libuv. Install' said
-    """)
+    """, [f"{SOURCE}/packaging/compiler.sh"])
 
 
 def test_without_the_device_it_says_what_a_container_needs():

@@ -153,7 +153,8 @@ def read_events(fd):
 def programs(tmp_path_factory):
     """aio_then_exec, and copies of sleep(1) that gain privileges. Reachable by descriptor only."""
     top = tmp_path_factory.mktemp("programs")
-    subprocess.run(["gcc", "-D_GNU_SOURCE", "-o", top / "aio_then_exec",
+    subprocess.run([*os.environ.get("CC", "cc").split(), "-std=gnu23", "-D_GNU_SOURCE",
+                    "-o", top / "aio_then_exec",
                     f"{os.path.dirname(__file__)}/aio_then_exec.c"], check=True)
     for name in "setuid", "capable":
         shutil.copy(shutil.which("sleep"), top / name)

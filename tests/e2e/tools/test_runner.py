@@ -49,6 +49,8 @@ class Checkout:
         self.top = top
         shutil.copytree(TESTS / "runner", top / "tests/runner", ignore=shutil.ignore_patterns("__pycache__"))
         shutil.copy(TESTS / "run.sh", top / "tests")
+        (top / "packaging").mkdir()
+        shutil.copy(TESTS.parent / "packaging/compiler.sh", top / "packaging")
         (top / "tests/e2e/support").mkdir(parents=True)
         (top / "tests/e2e/support/mounting.py").write_text(
             f"ADVICE = 'Advice.'\nobstacle = lambda: {obstacle!r}")
@@ -312,7 +314,9 @@ def test_without_apt_it_names_what_is_missing(tmp_path):
     assert lines[1:] == ["  the program meson (Debian's meson)", "  the library libuv (Debian's libuv1-dev)"]
     for program in "meson", "pkg-config":
         (tmp_path / "bin" / program).symlink_to(shutil.which(program))
-    assert checkout.run(env={"PATH": str(tmp_path / "bin")})[1][-1] == "1 passed, 0 failed"
+    status, lines = checkout.run(env={"PATH": str(tmp_path / "bin")})
+    assert status == 1 and "needs GCC 16 or clang 22" in lines[0]
+    assert checkout.run(env={"PATH": str(tmp_path / "bin"), "CC": "cc"})[1][-1] == "1 passed, 0 failed"
 
 
 def test_the_real_table_is_sound():
