@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* page.h - the files in page/, which embed.sh turns into C. */
+/* page.h - the files in page/, which are compiled into the program. */
 #ifndef RAFTFS_HTTP_PAGE_H
 #define RAFTFS_HTTP_PAGE_H
 
