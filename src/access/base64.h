@@ -3,8 +3,6 @@
 #ifndef RAFTFS_ACCESS_BASE64_H
 #define RAFTFS_ACCESS_BASE64_H
 
-#include <stdbool.h>
-
 #include "base/array.h"
 
 /* Both append to `out`. */

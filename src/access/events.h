@@ -7,7 +7,6 @@
 #ifndef RAFTFS_ACCESS_EVENTS_H
 #define RAFTFS_ACCESS_EVENTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/array.h"

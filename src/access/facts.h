@@ -3,7 +3,6 @@
 #ifndef RAFTFS_ACCESS_FACTS_H
 #define RAFTFS_ACCESS_FACTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { FACTS_BYTES = 64 * 1024, FACTS_MAX = 320 };

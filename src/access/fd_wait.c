@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "access/fd_wait.h"
 
-#include <stdbool.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
-_Static_assert(POLLIN == EPOLLIN && POLLPRI == EPOLLPRI, "events are passed on as they are");
+static_assert(POLLIN == EPOLLIN && POLLPRI == EPOLLPRI, "events are passed on as they are");
 
 int fd_wait(struct pollfd *fds, nfds_t count, int timeout_ms)
 {

@@ -9,7 +9,6 @@
 #ifndef RAFTFS_ACCESS_JSON_H
 #define RAFTFS_ACCESS_JSON_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

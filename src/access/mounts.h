@@ -11,7 +11,6 @@
 #define RAFTFS_ACCESS_MOUNTS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* They stay valid until the exit. */

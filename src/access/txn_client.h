@@ -17,7 +17,6 @@
 #ifndef RAFTFS_ACCESS_TXN_CLIENT_H
 #define RAFTFS_ACCESS_TXN_CLIENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/array.h"

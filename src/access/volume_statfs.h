@@ -6,7 +6,6 @@
 #ifndef RAFTFS_ACCESS_VOLUME_STATFS_H
 #define RAFTFS_ACCESS_VOLUME_STATFS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/statvfs.h>
 

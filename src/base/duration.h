@@ -11,7 +11,6 @@
 #ifndef RAFTFS_BASE_DURATION_H
 #define RAFTFS_BASE_DURATION_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef RAFTFS_BASE_ESCAPE_H
 #define RAFTFS_BASE_ESCAPE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/array.h"

@@ -9,7 +9,6 @@
 #ifndef RAFTFS_BASE_LIST_H
 #define RAFTFS_BASE_LIST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/debug_assert.h"

@@ -11,7 +11,6 @@
 #define RAFTFS_BASE_OVERDUE_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Runs on the other thread. Returns after how many more ms to run again; 0: never. */

@@ -16,8 +16,6 @@
 #ifndef RAFTFS_BASE_RARE_H
 #define RAFTFS_BASE_RARE_H
 
-#include <stdbool.h>
-
 enum rare_path {
     RARE_QUERY_RETRY,   /* a query has run on the loop, and runs again on a thread */
     RARE_APPLY_THREAD,  /* a small change goes to the apply thread */

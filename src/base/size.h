@@ -9,7 +9,6 @@
 #define RAFTFS_BASE_SIZE_H
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

@@ -11,7 +11,6 @@
 #ifndef RAFTFS_BASE_SPARE_BLOCKS_H
 #define RAFTFS_BASE_SPARE_BLOCKS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /*

@@ -3,7 +3,6 @@
 #ifndef RAFTFS_BASE_TEXT_H
 #define RAFTFS_BASE_TEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/array.h"

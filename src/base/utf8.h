@@ -3,7 +3,6 @@
 #ifndef RAFTFS_BASE_UTF8_H
 #define RAFTFS_BASE_UTF8_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef RAFTFS_CLIENT_LOOKUPS_H
 #define RAFTFS_CLIENT_LOOKUPS_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 
 #include "raft/net/resolver.h"

@@ -4,7 +4,6 @@
 #define RAFTFS_CSI_CLAIM_PATHS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "formats/claim_files.h"

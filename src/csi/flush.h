@@ -11,8 +11,6 @@
 #ifndef RAFTFS_CSI_FLUSH_H
 #define RAFTFS_CSI_FLUSH_H
 
-#include <stdbool.h>
-
 /* 0; -EIO: changes were lost meanwhile; or, only with `is_buffered`, -ETIMEDOUT: try again. */
 int flush_changes(bool is_buffered);
 

@@ -56,7 +56,7 @@ struct options {
     bool fs_group;
 };
 
-__attribute__((noreturn, format(printf, 1, 2))) static void usage_error(const char *format, ...)
+[[noreturn, gnu::format(printf, 1, 2)]] static void usage_error(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -67,7 +67,7 @@ __attribute__((noreturn, format(printf, 1, 2))) static void usage_error(const ch
     exit(EXIT_USAGE);
 }
 
-__attribute__((noreturn)) static void refuse_option(const char *word, const struct option *known)
+[[noreturn]] static void refuse_option(const char *word, const struct option *known)
 {
     char name[SPELLING_NAME_BYTES];
     spelling_option_name(word, name);
@@ -78,7 +78,7 @@ __attribute__((noreturn)) static void refuse_option(const char *word, const stru
     exit(EXIT_USAGE);
 }
 
-__attribute__((noreturn)) static void exit_after_output(int printed)
+[[noreturn]] static void exit_after_output(int printed)
 {
     if (printed >= 0 && fflush(stdout) == 0)
         exit(0);

@@ -9,7 +9,6 @@
 #define RAFTFS_CSI_REPLY_H
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 
 #include "base/array.h"
 

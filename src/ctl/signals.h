@@ -11,8 +11,6 @@
 #ifndef RAFTFS_CTL_SIGNALS_H
 #define RAFTFS_CTL_SIGNALS_H
 
-#include <stdbool.h>
-
 /* A signal that was inherited as ignored or blocked stays so. It may be called again. */
 void signals_defer(void);
 

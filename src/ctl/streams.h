@@ -9,8 +9,6 @@
 #ifndef RAFTFS_CTL_STREAMS_H
 #define RAFTFS_CTL_STREAMS_H
 
-#include <stdbool.h>
-
 /* First in main(). It also keeps files from getting the number of a closed standard descriptor. */
 void streams_open(void);
 

@@ -128,7 +128,7 @@ void status_add_process(struct text *t)
 static const char *const stall_names[] = {"entries",      "commits", "applying",
                                           "housekeeping", "changes", "reads"};
 enum { STALL_NAMES = sizeof(stall_names) / sizeof(stall_names[0]) };
-_Static_assert(RAFT_STALLS == (1 << STALL_NAMES) - 1, "each has a name");
+static_assert(RAFT_STALLS == (1 << STALL_NAMES) - 1, "each has a name");
 
 void metric_add_stalls(struct metrics_page *p, uint8_t stalls)
 {

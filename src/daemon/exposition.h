@@ -8,7 +8,6 @@
 #ifndef RAFTFS_DAEMON_EXPOSITION_H
 #define RAFTFS_DAEMON_EXPOSITION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/text.h"

@@ -5,7 +5,6 @@
 #ifndef RAFTFS_DAEMON_NODE_OPTIONS_H
 #define RAFTFS_DAEMON_NODE_OPTIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "formats/handover.h"

@@ -12,7 +12,6 @@
 #ifndef RAFTFS_DAEMON_OUTAGE_H
 #define RAFTFS_DAEMON_OUTAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* All 0: there is none. */

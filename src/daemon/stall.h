@@ -11,7 +11,6 @@
 #ifndef RAFTFS_DAEMON_STALL_H
 #define RAFTFS_DAEMON_STALL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { STALL_S = 10, STALL_PAUSE_S = 5 };

@@ -414,7 +414,7 @@ static int execute(const char *path, struct handover *h, bool succeeds)
     return status;
 }
 
-static _Noreturn void execute_itself(struct handover *h, const char *why)
+[[noreturn]] static void execute_itself(struct handover *h, const char *why)
 {
     forget_reread();
     rename_options(arguments.data, arguments.bytes, PLAIN);

@@ -51,7 +51,7 @@ int successor_ask(struct handover *h, const struct handover_reread *reread,
                   char answer[SUCCESSOR_TEXT_BYTES]);
 
 /* With no other thread at work. */
-void successor_exec(struct handover *h) __attribute__((noreturn));
+[[noreturn]] void successor_exec(struct handover *h);
 
 /* In a reread, the old arguments, ended by NULL; otherwise NULL. Never freed. */
 char **successor_old_arguments(const struct handover *h, int *argc);

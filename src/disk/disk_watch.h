@@ -19,7 +19,6 @@
 #ifndef RAFTFS_DISK_DISK_WATCH_H
 #define RAFTFS_DISK_DISK_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"

@@ -21,7 +21,6 @@
 #ifndef RAFTFS_DISK_KEEP_FREE_H
 #define RAFTFS_DISK_KEEP_FREE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct keep_free {

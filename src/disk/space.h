@@ -34,7 +34,6 @@
 #ifndef RAFTFS_DISK_SPACE_H
 #define RAFTFS_DISK_SPACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "disk/file.h"

@@ -6,7 +6,6 @@
 #ifndef RAFTFS_FORMATS_CONSUL_FILES_H
 #define RAFTFS_FORMATS_CONSUL_FILES_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #define SESSIONS_NAME ".#sessions"

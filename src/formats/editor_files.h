@@ -13,7 +13,6 @@
 #define RAFTFS_FORMATS_EDITOR_FILES_H
 
 #include <fnmatch.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* Whether `other` is such a file of `path`. Both are as "/a/b"; the root is "". */

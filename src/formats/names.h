@@ -3,7 +3,6 @@
 #ifndef RAFTFS_FORMATS_NAMES_H
 #define RAFTFS_FORMATS_NAMES_H
 
-#include <stdbool.h>
 #include <string.h>
 
 /* Whether a mount's or a volume's root reserves the name for a special file. */

@@ -16,7 +16,6 @@
 
 #include <fuse_lowlevel.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <uv.h>
 
 #include "fuse/request/timer.h"

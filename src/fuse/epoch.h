@@ -23,7 +23,6 @@
 #include <fuse_lowlevel.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include "base/inbox.h"
 #include "base/map.h"

@@ -17,8 +17,6 @@
 #ifndef RAFTFS_FUSE_EPOCH_CHANGE_H
 #define RAFTFS_FUSE_EPOCH_CHANGE_H
 
-#include <stdbool.h>
-
 struct fuse_in_header;
 struct mount;
 

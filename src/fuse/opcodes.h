@@ -10,7 +10,6 @@
 #ifndef RAFTFS_FUSE_OPCODES_H
 #define RAFTFS_FUSE_OPCODES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { OPCODE_COUNT = 64 }; /* FUSE's own numbers, with some to come */

@@ -8,8 +8,6 @@
 #ifndef RAFTFS_HOST_DEGRADED_H
 #define RAFTFS_HOST_DEGRADED_H
 
-#include <stdbool.h>
-
 /* In the order in which `health:` reports them. */
 enum feature {
     FEATURE_PROCESS_INSPECTION,

@@ -6,8 +6,6 @@
 #ifndef RAFTFS_HOST_ENV_FILE_H
 #define RAFTFS_HOST_ENV_FILE_H
 
-#include <stdbool.h>
-
 #include "base/array.h"
 
 struct env_entry {

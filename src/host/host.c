@@ -8,7 +8,6 @@
 #include <linux/kcmp.h>
 #include <linux/openat2.h>
 #include <mntent.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

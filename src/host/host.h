@@ -5,7 +5,6 @@
 #ifndef RAFTFS_HOST_H
 #define RAFTFS_HOST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /*

@@ -9,8 +9,6 @@
 #ifndef RAFTFS_HOST_MISCONFIG_H
 #define RAFTFS_HOST_MISCONFIG_H
 
-#include <stdbool.h>
-
 enum misconfig_file { MISCONFIG_CONF_FILE, MISCONFIG_KEY_FILE, MISCONFIG_FILES };
 
 enum { MISCONFIG_BYTES = 640 };

@@ -7,7 +7,6 @@
 #define RAFTFS_HOST_MOUNTINFO_H
 
 #include <linux/magic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/types.h>
 

@@ -17,7 +17,6 @@
 #ifndef RAFTFS_PRIVILEGES_H
 #define RAFTFS_PRIVILEGES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 extern const uint64_t privileges_of_daemon;

@@ -8,7 +8,6 @@
 #ifndef RAFTFS_HOST_SERVICE_H
 #define RAFTFS_HOST_SERVICE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { SERVICE_NAME_BYTES = 256 };

@@ -16,8 +16,6 @@
 #ifndef RAFTFS_HOST_UNIT_CONF_H
 #define RAFTFS_HOST_UNIT_CONF_H
 
-#include <stdbool.h>
-
 #include "formats/handover.h"
 
 enum unit_conf_verdict {

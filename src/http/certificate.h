@@ -14,7 +14,6 @@
 #define RAFTFS_HTTP_CERTIFICATE_H
 
 #include <gnutls/abstract.h>
-#include <stdbool.h>
 
 #include "base/array.h"
 

@@ -10,7 +10,6 @@
 #define RAFTFS_HTTP_KEY_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { KEY_BYTES = PATH_MAX };

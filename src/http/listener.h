@@ -4,7 +4,6 @@
 #define RAFTFS_HTTP_LISTENER_H
 
 #include <netdb.h>
-#include <stdbool.h>
 
 struct listener {
     char host[NI_MAXHOST]; /* numeric once it is open */

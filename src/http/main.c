@@ -69,13 +69,13 @@ struct options {
     const char *mount, *listen, *tokens, *sessions, *certificate, *private_key;
 };
 
-__attribute__((noreturn)) static void usage_error(const char *what, const char *detail)
+[[noreturn]] static void usage_error(const char *what, const char *detail)
 {
     fprintf(stderr, "raftfs-http: %s%s; see raftfs-http -help\n", what, detail);
     exit(EXIT_USAGE);
 }
 
-__attribute__((noreturn)) static void refuse_option(const char *word, const struct option *known)
+[[noreturn]] static void refuse_option(const char *word, const struct option *known)
 {
     static const char *const equivalents[][2] = {
         {"mount", "m"},     {"mountpoint", "m"},  {"addr", "listen"},          {"bind", "listen"},
@@ -93,7 +93,7 @@ __attribute__((noreturn)) static void refuse_option(const char *word, const stru
     exit(EXIT_USAGE);
 }
 
-__attribute__((noreturn, format(printf, 1, 2))) static void print_and_exit(const char *format, ...)
+[[noreturn, gnu::format(printf, 1, 2)]] static void print_and_exit(const char *format, ...)
 {
     va_list args;
     va_start(args, format);

@@ -14,7 +14,6 @@
 #ifndef RAFTFS_HTTP_MONITOR_H
 #define RAFTFS_HTTP_MONITOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /*

@@ -4,7 +4,6 @@
 #ifndef RAFTFS_HTTP_RATES_H
 #define RAFTFS_HTTP_RATES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { RATES_BUCKETS = 64 };

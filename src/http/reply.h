@@ -4,7 +4,6 @@
 #define RAFTFS_HTTP_REPLY_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -50,7 +50,7 @@ static struct list clients;
 static unsigned connection_limit;
 static _Atomic size_t held; /* bytes of bodies and replies in transit */
 static _Atomic unsigned writing;
-static _Thread_local bool starting;
+static thread_local bool starting;
 
 /* ---- Connections ---- */
 

@@ -17,8 +17,6 @@
 #ifndef RAFTFS_HTTP_SERVER_H
 #define RAFTFS_HTTP_SERVER_H
 
-#include <stdbool.h>
-
 /* Takes over a listening socket. TLS needs certificate_install() first. False after a message. */
 bool server_start(int listener, bool tls);
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "http/token_text.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -13,7 +13,6 @@
 #ifndef RAFTFS_HTTP_TOKENS_H
 #define RAFTFS_HTTP_TOKENS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "http/key.h"

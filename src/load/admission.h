@@ -25,7 +25,6 @@
 #ifndef RAFTFS_LOAD_ADMISSION_H
 #define RAFTFS_LOAD_ADMISSION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"

@@ -23,7 +23,6 @@
 #ifndef RAFTFS_LOAD_BULK_H
 #define RAFTFS_LOAD_BULK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

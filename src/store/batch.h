@@ -5,8 +5,6 @@
 #ifndef RAFTFS_STORE_BATCH_H
 #define RAFTFS_STORE_BATCH_H
 
-#include <stdbool.h>
-
 struct store;
 
 /* False: no batch is being applied, and no snapshot installed. Any thread; it never waits. */

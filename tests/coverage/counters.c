@@ -41,9 +41,9 @@ extern const struct {
 void __gcov_dump(void); /* only GCC has its header */
 void __real___gcov_init(void *object);
 void __wrap___gcov_init(void *object);
-__typeof__(posix_spawn) __real_posix_spawn;
-__typeof__(posix_spawn) __wrap_posix_spawn __attribute__((weak)); /* mount_sim has its own */
-__typeof__(syscall) __real_syscall __attribute__((weak));         /* only mount_sim wraps it */
+typeof(posix_spawn) __real_posix_spawn;
+typeof(posix_spawn) __wrap_posix_spawn __attribute__((weak)); /* mount_sim has its own */
+typeof(syscall) __real_syscall __attribute__((weak));         /* only mount_sim wraps it */
 
 void __wrap___gcov_init(void *object)
 {
@@ -78,7 +78,7 @@ int __wrap_posix_spawn(pid_t *child, const char *path, const posix_spawn_file_ac
 static long map_counters(const char *path)
 {
     long size = counters_end - counters_begin, result = -1;
-    __typeof__(syscall) *call = __real_syscall ? __real_syscall : syscall;
+    typeof(syscall) *call = __real_syscall ? __real_syscall : syscall;
     long fd = call(SYS_openat, AT_FDCWD, path, O_RDWR | O_CREAT | O_NOFOLLOW, 0666);
 
     if (fd < 0)

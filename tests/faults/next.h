@@ -17,10 +17,10 @@ static inline void *next_definition(_Atomic(void *) *found, const char *name)
     return *found;
 }
 
-#define NEXT(function)                                               \
-    ({                                                               \
-        static _Atomic(void *) found;                                \
-        (__typeof__(&(function)))next_definition(&found, #function); \
+#define NEXT(function)                                           \
+    ({                                                           \
+        static _Atomic(void *) found;                            \
+        (typeof(&(function)))next_definition(&found, #function); \
     })
 
 #endif

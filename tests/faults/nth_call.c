@@ -36,7 +36,6 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -275,7 +274,7 @@ static enum outcome fire(enum call call)
         pthread_mutex_lock(&dirty_lock);
         for (struct dirty_file *f = dirty_files; f; f = f->next)
             clean(f, true);
-        __attribute__((fallthrough));
+        [[fallthrough]];
     case KILL:
         raise(SIGKILL);
         abort();
@@ -518,7 +517,7 @@ int open64(const char *file, int oflag, ...)
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *req,
                 struct addrinfo **pai)
 {
-    __typeof__(&getaddrinfo) real = NEXT(getaddrinfo);
+    typeof(&getaddrinfo) real = NEXT(getaddrinfo);
     const struct addrinfo numeric = {.ai_flags = AI_NUMERICHOST,
                                      .ai_socktype = req ? req->ai_socktype : 0};
     const char *domain = name ? strrchr(name, '.') : NULL;

@@ -19,7 +19,6 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -131,7 +130,7 @@ static bool touch_page(off64_t offset)
 /* Returns how many bytes come from the disk. */
 static int64_t load(size_t bytes, off64_t offset)
 {
-    static _Thread_local off64_t next_offset;
+    static thread_local off64_t next_offset;
     int64_t us = seek_us();
     if (us == 0)
         return (int64_t)bytes;
@@ -156,7 +155,7 @@ ssize_t preadv64v2(int fd, const struct iovec *to, int count, off64_t offset, in
 
 ssize_t pread64(int fd, void *out, size_t bytes, off64_t offset)
 {
-    static _Thread_local int64_t owed_bytes;
+    static thread_local int64_t owed_bytes;
     if (is_uncached(fd))
         owed_bytes += load(bytes, offset);
     if (owed_bytes >= TURN_BYTES) {

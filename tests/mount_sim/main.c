@@ -59,7 +59,7 @@ static uint64_t timing = RUNNER_OWN_TIMING, timings;
 static bool only_prints;
 
 /* Without exit handlers: nothing is freed, which a leak checker would report. */
-static void __attribute__((noreturn)) finish(int status)
+[[noreturn]] static void finish(int status)
 {
     fflush(stdout);
     _Exit(status);

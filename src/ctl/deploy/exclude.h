@@ -12,8 +12,6 @@
 #ifndef RAFTFS_CTL_EXCLUDE_H
 #define RAFTFS_CTL_EXCLUDE_H
 
-#include <stdbool.h>
-
 /* `patterns` ends with NULL, or is NULL. `path` is like "a/b"; its directories are not tested. */
 bool exclude_matches(const char *const *patterns, const char *path, bool is_dir);
 

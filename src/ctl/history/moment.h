@@ -12,7 +12,6 @@
 #ifndef RAFTFS_CTL_MOMENT_H
 #define RAFTFS_CTL_MOMENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct moment {

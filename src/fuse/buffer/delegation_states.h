@@ -11,8 +11,6 @@
 #ifndef RAFTFS_FUSE_BUFFER_DELEGATION_STATES_H
 #define RAFTFS_FUSE_BUFFER_DELEGATION_STATES_H
 
-#include <stdbool.h>
-
 enum delegation_state {
     DELEGATION_RESTING,   /* the node wants none */
     DELEGATION_ASKING,    /* TAKE is on its way */

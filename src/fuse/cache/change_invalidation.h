@@ -16,7 +16,6 @@
 #ifndef RAFTFS_FUSE_CACHE_CHANGE_INVALIDATION_H
 #define RAFTFS_FUSE_CACHE_CHANGE_INVALIDATION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct mount;

@@ -24,7 +24,6 @@
 #ifndef RAFTFS_FUSE_CACHE_FLUSHER_H
 #define RAFTFS_FUSE_CACHE_FLUSHER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

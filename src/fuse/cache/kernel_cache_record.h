@@ -13,7 +13,6 @@
 #define RAFTFS_FUSE_KERNEL_CACHE_RECORD_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"

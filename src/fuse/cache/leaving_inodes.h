@@ -16,7 +16,6 @@
 #ifndef RAFTFS_FUSE_CACHE_LEAVING_INODES_H
 #define RAFTFS_FUSE_CACHE_LEAVING_INODES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"

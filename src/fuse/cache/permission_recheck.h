@@ -32,7 +32,6 @@
 #ifndef RAFTFS_FUSE_CACHE_PERMISSION_RECHECK_H
 #define RAFTFS_FUSE_CACHE_PERMISSION_RECHECK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct mount;

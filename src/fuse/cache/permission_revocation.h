@@ -44,7 +44,6 @@
 #ifndef RAFTFS_FUSE_PERMISSION_REVOCATION_H
 #define RAFTFS_FUSE_PERMISSION_REVOCATION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct mount;

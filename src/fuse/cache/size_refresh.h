@@ -36,7 +36,6 @@
 #define RAFTFS_FUSE_CACHE_SIZE_REFRESH_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

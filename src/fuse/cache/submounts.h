@@ -11,7 +11,6 @@
 #ifndef RAFTFS_FUSE_CACHE_SUBMOUNTS_H
 #define RAFTFS_FUSE_CACHE_SUBMOUNTS_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Whether a mount is seen on or beneath a directory of that name, in the raftfs with `device`. */

@@ -53,7 +53,6 @@
 
 #include <fuse_lowlevel.h>
 #include <linux/fuse.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "formats/handover.h"

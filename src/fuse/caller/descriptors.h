@@ -12,7 +12,6 @@
 #ifndef RAFTFS_FUSE_CALLER_DESCRIPTORS_H
 #define RAFTFS_FUSE_CALLER_DESCRIPTORS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

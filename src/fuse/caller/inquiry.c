@@ -38,7 +38,7 @@ static struct {
           .queue = {{&pool.queue.head, &pool.queue.head}},
           .running = {{&pool.running.head, &pool.running.head}}};
 
-static _Thread_local struct inquiry *current;
+static thread_local struct inquiry *current;
 
 void inquiry_note_progress(void)
 {

@@ -23,7 +23,6 @@
 #define RAFTFS_FUSE_CALLER_INQUIRY_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include <uv.h>

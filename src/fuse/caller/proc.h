@@ -8,7 +8,6 @@
 #ifndef RAFTFS_FUSE_CALLER_PROC_H
 #define RAFTFS_FUSE_CALLER_PROC_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -41,7 +40,7 @@ struct proc_listing {
     int fd;
     size_t at;
     size_t bytes;
-    _Alignas(uint64_t) char entries[1024];
+    alignas(uint64_t) char entries[1024];
 };
 
 /* Takes the descriptor over. False if that is negative. */

@@ -16,7 +16,6 @@
 #ifndef RAFTFS_FUSE_FENCE_PASSED_DESCRIPTORS_H
 #define RAFTFS_FUSE_FENCE_PASSED_DESCRIPTORS_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 struct handle;

@@ -30,7 +30,6 @@
 #ifndef RAFTFS_FUSE_FENCE_RESEND_RULES_H
 #define RAFTFS_FUSE_FENCE_RESEND_RULES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -18,8 +18,6 @@
 #ifndef RAFTFS_FUSE_FENCE_SECOND_INODE_H
 #define RAFTFS_FUSE_FENCE_SECOND_INODE_H
 
-#include <stdbool.h>
-
 struct handle;
 struct request;
 

@@ -13,8 +13,6 @@
 #ifndef RAFTFS_FUSE_FILE_HANDLE_STATES_H
 #define RAFTFS_FUSE_FILE_HANDLE_STATES_H
 
-#include <stdbool.h>
-
 struct handle;
 struct mount;
 

@@ -20,7 +20,6 @@
 #ifndef RAFTFS_FUSE_KEPT_H
 #define RAFTFS_FUSE_KEPT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"

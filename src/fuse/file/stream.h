@@ -19,7 +19,6 @@
 #ifndef RAFTFS_FUSE_FILE_STREAM_H
 #define RAFTFS_FUSE_FILE_STREAM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct command;

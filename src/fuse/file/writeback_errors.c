@@ -46,7 +46,7 @@ static struct unsynced_error *add_unsynced(struct mount *m, uint64_t ino, int er
 
 static void warn(const struct unsynced_error *e)
 {
-    static _Thread_local uint64_t reported_us;
+    static thread_local uint64_t reported_us;
     if (report_is_due(&reported_us))
         report_warn("a writeback of inode %" PRIu64 " has failed: %s. Its mapping has ended "
                     "without msync(2), so the program may have missed the error",

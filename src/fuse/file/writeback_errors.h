@@ -30,7 +30,6 @@
 #ifndef RAFTFS_FUSE_FILE_WRITEBACK_ERRORS_H
 #define RAFTFS_FUSE_FILE_WRITEBACK_ERRORS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct fuse_in_header;

@@ -13,7 +13,6 @@
 #define RAFTFS_FUSE_INOTIFY_RECENT_CALLERS_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

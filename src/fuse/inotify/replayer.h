@@ -18,7 +18,6 @@
 #define RAFTFS_FUSE_INOTIFY_REPLAYER_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* argv[0]; argv[1] is the mount point, and there is an argv[2] if that is read-only. */

@@ -10,7 +10,6 @@
 #ifndef RAFTFS_FUSE_INOTIFY_WATCHES_H
 #define RAFTFS_FUSE_INOTIFY_WATCHES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

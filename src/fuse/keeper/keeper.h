@@ -28,8 +28,6 @@
 #ifndef RAFTFS_FUSE_KEEPER_KEEPER_H
 #define RAFTFS_FUSE_KEEPER_KEEPER_H
 
-#include <stdbool.h>
-
 /*
  * An own keeper's argv[0]. DIR and its socket's inode number follow, and a third word if it is
  * interim. Descriptor 0 is the socket.

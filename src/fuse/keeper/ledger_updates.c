@@ -14,7 +14,7 @@
 #include "fuse/mount.h"
 #include "fuse/mount_state.h"
 
-_Static_assert((int)LEDGER_SNAPSHOTS == (int)HISTORY_TREES, "each number has an entry");
+static_assert((int)LEDGER_SNAPSHOTS == (int)HISTORY_TREES, "each number has an entry");
 
 uint64_t ledger_updates_pid_namespace(void)
 {

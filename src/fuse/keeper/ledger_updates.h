@@ -12,7 +12,6 @@
 #define RAFTFS_FUSE_KEEPER_LEDGER_UPDATES_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

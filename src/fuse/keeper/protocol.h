@@ -14,7 +14,6 @@
 #ifndef RAFTFS_FUSE_KEEPER_PROTOCOL_H
 #define RAFTFS_FUSE_KEEPER_PROTOCOL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define KEEPER_SOCKET_NAME "keeper"

@@ -11,8 +11,8 @@
 
 enum { ALL_BYTES = LEDGER_BLOCKS * LEDGER_BLOCK_BYTES };
 
-_Static_assert(SPOOL_BYTES + LEDGER_SPOOLS * 2 * LEDGER_BLOCK_BYTES <= ALL_BYTES,
-               "a spool's first and last block may be nearly unused");
+static_assert(SPOOL_BYTES + LEDGER_SPOOLS * 2 * LEDGER_BLOCK_BYTES <= ALL_BYTES,
+              "a spool's first and last block may be nearly unused");
 
 /* A position is an offset in the table. The one after a block's last byte is in the next block.
  */

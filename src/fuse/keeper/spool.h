@@ -17,7 +17,6 @@
 #ifndef RAFTFS_FUSE_KEEPER_SPOOL_H
 #define RAFTFS_FUSE_KEEPER_SPOOL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/array.h"

@@ -13,7 +13,6 @@
 #ifndef RAFTFS_FUSE_KEEPER_SUPERVISOR_H
 #define RAFTFS_FUSE_KEEPER_SUPERVISOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

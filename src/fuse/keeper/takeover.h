@@ -26,8 +26,6 @@
 #ifndef RAFTFS_FUSE_KEEPER_TAKEOVER_H
 #define RAFTFS_FUSE_KEEPER_TAKEOVER_H
 
-#include <stdbool.h>
-
 #include "formats/handover.h"
 
 struct ledger;

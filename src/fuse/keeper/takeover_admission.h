@@ -20,7 +20,6 @@
 #ifndef RAFTFS_FUSE_KEEPER_TAKEOVER_ADMISSION_H
 #define RAFTFS_FUSE_KEEPER_TAKEOVER_ADMISSION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct fuse_in_header;

@@ -7,7 +7,6 @@
 #ifndef RAFTFS_FUSE_LOCK_BYTE_RANGES_H
 #define RAFTFS_FUSE_LOCK_BYTE_RANGES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/array.h"

@@ -22,7 +22,6 @@
 #ifndef RAFTFS_FUSE_LOCK_RELEASE_ORDER_H
 #define RAFTFS_FUSE_LOCK_RELEASE_ORDER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

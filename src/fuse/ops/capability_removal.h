@@ -18,8 +18,6 @@
 #ifndef RAFTFS_FUSE_OPS_CAPABILITY_REMOVAL_H
 #define RAFTFS_FUSE_OPS_CAPABILITY_REMOVAL_H
 
-#include <stdbool.h>
-
 struct request;
 
 /* Whether a GETXATTR may be the kernel's question. */

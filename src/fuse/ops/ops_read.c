@@ -188,8 +188,8 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
     pins_drop(&r->mount->files.pins, &r->handle->view);
     if (bytes == size) /* there is no room for a copy */
         r->buffering.may_use_queue = false;
-    _Static_assert((int)PINS_VALUE_BYTES == (int)COMMAND_DATA_BYTES,
-                   "a large r->out keeps its size");
+    static_assert((int)PINS_VALUE_BYTES == (int)COMMAND_DATA_BYTES,
+                  "a large r->out keeps its size");
     r->out = memory_realloc(r->out, PINS_VALUE_BYTES);
     state_of(r)->needs_whole = true;
     return false;

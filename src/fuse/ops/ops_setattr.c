@@ -7,6 +7,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdckdint.h>
 
 #include "base/thread.h"
 #include "fuse/cache/permission_recheck.h"
@@ -60,8 +61,7 @@ static struct setattr_request *setattr_of(struct request *r)
 static int64_t to_ns(struct timespec t)
 {
     int64_t ns;
-    if (__builtin_mul_overflow(t.tv_sec, 1000000000, &ns) ||
-        __builtin_add_overflow(ns, t.tv_nsec, &ns))
+    if (ckd_mul(&ns, t.tv_sec, 1000000000) || ckd_add(&ns, ns, t.tv_nsec))
         return t.tv_sec < 0 ? INT64_MIN : INT64_MAX;
     return ns;
 }

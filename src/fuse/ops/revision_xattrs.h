@@ -12,8 +12,6 @@
 #ifndef RAFTFS_FUSE_OPS_REVISION_XATTRS_H
 #define RAFTFS_FUSE_OPS_REVISION_XATTRS_H
 
-#include <stdbool.h>
-
 struct query_result;
 struct request;
 

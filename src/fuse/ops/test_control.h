@@ -26,7 +26,6 @@
 #define RAFTFS_FUSE_OPS_TEST_CONTROL_H
 
 #include <fuse_lowlevel.h>
-#include <stdbool.h>
 
 /* GETXATTR of a special file. False: it is not for this module, and is still unanswered. */
 bool test_control(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t bytes);

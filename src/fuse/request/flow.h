@@ -34,8 +34,6 @@
 #ifndef RAFTFS_FUSE_REQUEST_FLOW_H
 #define RAFTFS_FUSE_REQUEST_FLOW_H
 
-#include <stdbool.h>
-
 struct request;
 struct store_result;
 

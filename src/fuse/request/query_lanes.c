@@ -11,8 +11,8 @@
 
 enum { LONG_US = 250 * 1000 };
 
-_Static_assert(QUERY_POOL_THREADS + 4 <= READERS_MOST,
-               "the loop, and the threads of clients, history and inotify find a connection too");
+static_assert(QUERY_POOL_THREADS + 4 <= READERS_MOST,
+              "the loop, and the threads of clients, history and inotify find a connection too");
 
 /* libuv has no other setting for it, and reads this one when the pool is first used. */
 void query_lanes_size_pool(void)

@@ -14,7 +14,6 @@
 #ifndef RAFTFS_FUSE_REQUEST_QUERY_LANES_H
 #define RAFTFS_FUSE_REQUEST_QUERY_LANES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -20,7 +20,6 @@
 #ifndef RAFTFS_FUSE_REQUEST_REPLY_THREADS_H
 #define RAFTFS_FUSE_REQUEST_REPLY_THREADS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/uio.h>
 

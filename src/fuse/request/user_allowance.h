@@ -12,7 +12,6 @@
 #ifndef RAFTFS_FUSE_USER_ALLOWANCE_H
 #define RAFTFS_FUSE_USER_ALLOWANCE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,8 +10,6 @@
 #ifndef RAFTFS_FUSE_WAITER_H
 #define RAFTFS_FUSE_WAITER_H
 
-#include <stdbool.h>
-
 #include "base/list.h"
 #include "fuse/request/timer.h"
 

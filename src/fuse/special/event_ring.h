@@ -13,7 +13,6 @@
 #ifndef RAFTFS_FUSE_EVENT_RING_H
 #define RAFTFS_FUSE_EVENT_RING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

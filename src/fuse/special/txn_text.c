@@ -2,6 +2,7 @@
 #include "fuse/special/txn_text.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <strings.h>
 
 #include "base/escape.h"
@@ -127,8 +128,7 @@ static bool to_number(struct slice word, unsigned base, uint64_t most, uint64_t 
     *number = 0;
     for (size_t i = 0; valid && i < word.bytes; i++) {
         unsigned digit = (unsigned)(word.data[i] - '0');
-        valid = digit < base && !__builtin_mul_overflow(*number, base, number) &&
-                !__builtin_add_overflow(*number, digit, number);
+        valid = digit < base && !ckd_mul(number, *number, base) && !ckd_add(number, *number, digit);
     }
     return valid && *number <= most;
 }

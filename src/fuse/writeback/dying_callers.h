@@ -28,7 +28,6 @@
 #ifndef RAFTFS_FUSE_WRITEBACK_DYING_CALLERS_H
 #define RAFTFS_FUSE_WRITEBACK_DYING_CALLERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"

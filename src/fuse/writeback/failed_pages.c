@@ -139,7 +139,7 @@ static void discard(struct retained_file *f)
 static void drop(struct inode *inode, const char *why)
 {
     struct retained_file *f = inode->retained;
-    static _Thread_local uint64_t reported_us; /* a fenced process may store for ever */
+    static thread_local uint64_t reported_us; /* a fenced process may store for ever */
     if (!fence_refuses_pages(inode) || report_is_due(&reported_us))
         report_warn("changes to the mapping of inode %" PRIu64 " are lost because %s",
                     inode->link.key, why);

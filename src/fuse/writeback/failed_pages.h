@@ -39,7 +39,6 @@
 #ifndef RAFTFS_FUSE_WRITEBACK_FAILED_PAGES_H
 #define RAFTFS_FUSE_WRITEBACK_FAILED_PAGES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/list.h"

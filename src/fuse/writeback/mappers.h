@@ -19,7 +19,6 @@
 #ifndef RAFTFS_FUSE_WRITEBACK_MAPPERS_H
 #define RAFTFS_FUSE_WRITEBACK_MAPPERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/map.h"

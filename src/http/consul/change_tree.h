@@ -11,7 +11,6 @@
 #ifndef RAFTFS_HTTP_CONSUL_CHANGE_TREE_H
 #define RAFTFS_HTTP_CONSUL_CHANGE_TREE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -62,7 +62,7 @@ static ssize_t read_page(int replica, const char *directory, void *page)
 /* Returns a file in it, or NULL. Its subdirectories are pushed, each as a NUL and a path. */
 static char *search(int replica, const char *directory, struct array *stack)
 {
-    _Alignas(struct dirent64) char page[PAGE_BYTES + sizeof(struct dirent64)];
+    alignas(struct dirent64) char page[PAGE_BYTES + sizeof(struct dirent64)];
     ssize_t bytes = read_page(replica, directory, page);
     for (ssize_t at = 0; at < bytes;) {
         const struct dirent64 *entry = (const struct dirent64 *)(page + at);

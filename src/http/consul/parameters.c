@@ -2,6 +2,7 @@
 #include "http/consul/parameters.h"
 
 #include <ctype.h>
+#include <stdckdint.h>
 
 #include "base/duration.h"
 #include "http/client_limits.h"
@@ -25,8 +26,8 @@ bool parameters_parse_number(const char *text, size_t bytes, uint64_t *number)
 {
     uint64_t sum = 0;
     for (size_t i = 0; i < bytes; i++)
-        if (text[i] < '0' || text[i] > '9' || __builtin_mul_overflow(sum, 10, &sum) ||
-            __builtin_add_overflow(sum, text[i] - '0', &sum))
+        if (text[i] < '0' || text[i] > '9' || ckd_mul(&sum, sum, 10) ||
+            ckd_add(&sum, sum, text[i] - '0'))
             return false;
     if (bytes > 0)
         *number = sum;
@@ -88,8 +89,7 @@ static const char *take_term(const char *text, uint64_t *ns)
         return NULL;
     while (fraction_bytes > 0)
         part = (part + (uint64_t)(fraction[--fraction_bytes] - '0') * unit) / 10;
-    if (__builtin_mul_overflow(whole, unit, &whole) || __builtin_add_overflow(*ns, whole, ns) ||
-        __builtin_add_overflow(*ns, part, ns))
+    if (ckd_mul(&whole, whole, unit) || ckd_add(ns, *ns, whole) || ckd_add(ns, *ns, part))
         return NULL;
     return rest;
 }

@@ -6,7 +6,6 @@
 #ifndef RAFTFS_HTTP_CONSUL_SESSION_ID_H
 #define RAFTFS_HTTP_CONSUL_SESSION_ID_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { SESSION_ID_BYTES = 36, SESSION_IDENTITY_BYTES = 8 };

@@ -10,7 +10,6 @@
 #ifndef RAFTFS_HTTP_CONSUL_SWAP_H
 #define RAFTFS_HTTP_CONSUL_SWAP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Whether the last component is .NAME.sw? */

@@ -8,8 +8,8 @@
 #include "base/report.h"
 #include "node/clients/server.h"
 
-_Static_assert((int)STORE_SECRET_BYTES == (int)KEY_SECRET_BYTES, "a secret is a TLS key");
-_Static_assert((int)STORE_CREDENTIAL_NAME_BYTES < (int)FEED_NAME_BYTES, "names fit messages");
+static_assert((int)STORE_SECRET_BYTES == (int)KEY_SECRET_BYTES, "a secret is a TLS key");
+static_assert((int)STORE_CREDENTIAL_NAME_BYTES < (int)FEED_NAME_BYTES, "names fit messages");
 
 static uint64_t key_number(const uint8_t id[KEY_ID_BYTES])
 {

@@ -14,7 +14,6 @@
 #ifndef RAFTFS_NODE_HISTORY_BOOKMARKS_H
 #define RAFTFS_NODE_HISTORY_BOOKMARKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/array.h"

@@ -14,7 +14,6 @@
 #define RAFTFS_NODE_IDENTITY_DIRECTORY_CHECK_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct node;

@@ -14,7 +14,6 @@
 #ifndef RAFTFS_NODE_IDENTITY_GAPS_H
 #define RAFTFS_NODE_IDENTITY_GAPS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { GAPS_KEPT = 255 }; /* the newest ones; they fit one disk block */

@@ -12,7 +12,6 @@
 #define RAFTFS_NODE_IDENTITY_KEYED_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 #include "raft/net/keyring.h"
 

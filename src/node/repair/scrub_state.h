@@ -3,7 +3,6 @@
 #ifndef RAFTFS_NODE_REPAIR_SCRUB_STATE_H
 #define RAFTFS_NODE_REPAIR_SCRUB_STATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The numbers are sent to other members, where 0 stands for a release without scrubs. */

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/requests/ages.h"
 
-#include <stdbool.h>
-
 enum { PRECISION = 64 };
 
 /* Whether its neighbours are close enough, for their age, to drop it. */

@@ -7,8 +7,6 @@
 #ifndef RAFTFS_NODE_REQUESTS_MEMBER_SPEC_H
 #define RAFTFS_NODE_REQUESTS_MEMBER_SPEC_H
 
-#include <stdbool.h>
-
 #include "raft/net/net.h"
 
 enum role { ROLE_ANY, ROLE_VOTER, ROLE_NONVOTER };

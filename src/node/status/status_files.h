@@ -15,7 +15,6 @@
 #ifndef RAFTFS_NODE_STATUS_FILES_H
 #define RAFTFS_NODE_STATUS_FILES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <uv.h>

@@ -18,7 +18,7 @@
 #include "raft/log/log_state.h"
 #include "raft/log/recovery.h"
 
-_Static_assert(sizeof(struct log_place) == 16, "it is the data of handover_log_run");
+static_assert(sizeof(struct log_place) == 16, "it is the data of handover_log_run");
 
 /* ---- Configurations ---- */
 

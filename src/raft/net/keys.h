@@ -16,7 +16,6 @@
 #ifndef RAFTFS_RAFT_NET_KEYS_H
 #define RAFTFS_RAFT_NET_KEYS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 #ifndef RAFTFS_STORE_APPLY_ACL_H
 #define RAFTFS_STORE_APPLY_ACL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

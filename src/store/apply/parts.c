@@ -9,7 +9,7 @@
 #include "store/locks/lapses.h"
 #include "store/tables/delegations.h"
 
-_Static_assert((int)COMMAND_BATCH_PARTS < (int)STORE_ORDINALS, "each part has its own revision");
+static_assert((int)COMMAND_BATCH_PARTS < (int)STORE_ORDINALS, "each part has its own revision");
 
 enum { SKEW_NS = 1000 * 1000 * 1000 };
 

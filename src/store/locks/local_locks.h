@@ -10,8 +10,6 @@
 #ifndef RAFTFS_STORE_LOCAL_LOCKS_H
 #define RAFTFS_STORE_LOCAL_LOCKS_H
 
-#include <stdbool.h>
-
 #include "store/apply/command.h"
 #include "store/types.h"
 

@@ -3,7 +3,6 @@
 #ifndef RAFTFS_STORE_LOCKS_WAL_BYTES_H
 #define RAFTFS_STORE_LOCKS_WAL_BYTES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { WAL_FIRST_BYTE = 120, WAL_LAST_BYTE = 127, WAL_USERS_BYTE = 128 };

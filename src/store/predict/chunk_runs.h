@@ -5,7 +5,6 @@
 #ifndef RAFTFS_STORE_PREDICT_CHUNK_RUNS_H
 #define RAFTFS_STORE_PREDICT_CHUNK_RUNS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { CHUNK_RUNS = 8 };

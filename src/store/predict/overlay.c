@@ -6,7 +6,7 @@
 
 #include "store/store_state.h"
 
-static _Thread_local bool is_hidden;
+static thread_local bool is_hidden;
 
 void overlay_hide(bool hides)
 {

@@ -11,8 +11,6 @@
 #ifndef RAFTFS_STORE_SNAPSHOT_RETENTION_H
 #define RAFTFS_STORE_SNAPSHOT_RETENTION_H
 
-#include <stdbool.h>
-
 #include "store/snapshot/snapshot.h"
 
 enum { RETENTION_HOURS, RETENTION_DAYS, RETENTION_WEEKS, RETENTION_UNITS };

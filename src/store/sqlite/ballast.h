@@ -15,7 +15,6 @@
 #define RAFTFS_STORE_SQLITE_BALLAST_H
 
 #include <sqlite3.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "disk/file.h"

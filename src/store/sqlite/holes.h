@@ -20,7 +20,6 @@
 #define RAFTFS_STORE_HOLES_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 /*
  * btrfs frees an extent only when all of it is a hole. A trunk page stays in every 4 MiB of free

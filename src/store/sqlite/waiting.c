@@ -10,8 +10,8 @@
 #include "base/clock.h"
 #include "base/rare.h"
 
-static _Thread_local bool never_waits;
-static _Thread_local _Atomic(uint64_t) *published_us;
+static thread_local bool never_waits;
+static thread_local _Atomic(uint64_t) *published_us;
 
 void waiting_forbid(bool on)
 {

@@ -18,7 +18,6 @@
 #define RAFTFS_STORE_SQLITE_WAITING_H
 
 #include <sqlite3.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* For store_never_wait(). */

@@ -11,7 +11,7 @@
 
 enum { CAPACITY_BYTES = 31 * WAL_FRAME_BYTES };
 
-_Static_assert(CAPACITY_BYTES < 128 * 1024, "SQLite's own VFS takes no longer write");
+static_assert(CAPACITY_BYTES < 128 * 1024, "SQLite's own VFS takes no longer write");
 
 void wal_buffer_free(struct wal_buffer *b)
 {

@@ -3,7 +3,7 @@
 
 enum { VERSION = 1 };
 
-_Static_assert(EFFECT_KINDS == 18, "released clients know no other effect: see LEVEL_FEED");
+static_assert(EFFECT_KINDS == 18, "released clients know no other effect: see LEVEL_FEED");
 
 static const uint8_t number_counts[EFFECT_KINDS] = {
     [EFFECT_ADD] = TREE_INODE_FIELDS,

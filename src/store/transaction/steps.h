@@ -13,7 +13,6 @@
 #ifndef RAFTFS_STORE_TRANSACTION_STEPS_H
 #define RAFTFS_STORE_TRANSACTION_STEPS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/array.h"

@@ -19,7 +19,7 @@
 static aio_context_t context;
 static struct iocb request;
 static char data[4096];
-static _Alignas(16) char stack[65536];
+static alignas(16) char stack[65536];
 
 static int submit_and_execute(void *program)
 {

@@ -20,7 +20,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_CLUSTER_EVENT_H
 #define RAFTFS_TESTS_MOUNT_SIM_CLUSTER_EVENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { EVENT_WORD_BYTES = 24 };

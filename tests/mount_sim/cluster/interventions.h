@@ -15,8 +15,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_CLUSTER_INTERVENTIONS_H
 #define RAFTFS_TESTS_MOUNT_SIM_CLUSTER_INTERVENTIONS_H
 
-#include <stdbool.h>
-
 /* What one must cost. */
 enum { ENDS_SESSION = 1 << 0, ENDS_MOUNT = 1 << 1, ENDS_QUEUE = 1 << 2 };
 

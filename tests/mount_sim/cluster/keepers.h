@@ -8,7 +8,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_CLUSTER_KEEPERS_H
 #define RAFTFS_TESTS_MOUNT_SIM_CLUSTER_KEEPERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 bool keepers_run(int node);

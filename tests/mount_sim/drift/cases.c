@@ -25,7 +25,7 @@ enum { USER = 1234, GROUP = 5678, CREATES = O_WRONLY | O_CREAT, ALARM_US = 20 * 
 
 #define CALL(call) note(t, #call, (long)(call))
 
-static _Alignas(4096) char buffer[(1 << 20) + 100]; /* more than one request takes */
+static alignas(4096) char buffer[(1 << 20) + 100]; /* more than one request takes */
 static struct stat st;
 static int inherited; /* a descriptor, for a child or a thread */
 

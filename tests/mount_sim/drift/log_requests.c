@@ -24,7 +24,7 @@ enum { COPY_FILE_RANGE_64 = 53 };
 
 static void log_request(int fd, const struct iovec *parts, int count, ssize_t got)
 {
-    _Alignas(uint64_t) char request[KEPT_BYTES];
+    alignas(uint64_t) char request[KEPT_BYTES];
     char text[REQUEST_TEXT_BYTES];
     struct stat st;
     if (got < (ssize_t)sizeof(struct fuse_in_header) || fstat(fd, &st) < 0 ||

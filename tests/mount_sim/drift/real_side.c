@@ -163,7 +163,7 @@ int sys_getdents(struct task *t, int fd, struct listed_name *out, int most)
 
 /* clang-format off */
 #define REAL(type, name, call, ...) \
-    type name(struct task *t, ##__VA_ARGS__) { return result_of(call); }
+    type name(struct task *t __VA_OPT__(,) __VA_ARGS__) { return result_of(call); }
 
 REAL(int, sys_open, open(real(path), flags, mode), const char *path, int flags, mode_t mode)
 REAL(int, sys_close, close(fd), int fd)

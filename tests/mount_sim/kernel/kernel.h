@@ -15,7 +15,6 @@
 #define RAFTFS_TESTS_MOUNT_SIM_KERNEL_KERNEL_H
 
 #include <linux/fuse.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -45,7 +45,7 @@ static int list_page(struct task *t, struct open_file *file, struct listed_name 
                                     .offset = (uint64_t)file->position,
                                     .size = KERNEL_PAGE_BYTES,
                                     .flags = (uint32_t)file->flags};
-    _Alignas(uint64_t) char page[KERNEL_PAGE_BYTES];
+    alignas(uint64_t) char page[KERNEL_PAGE_BYTES];
     int count = 0;
     inode->advises_plus = false;
     inode->stale |= STATX_ATIME;

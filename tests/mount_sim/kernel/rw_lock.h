@@ -8,8 +8,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_KERNEL_RW_LOCK_H
 #define RAFTFS_TESTS_MOUNT_SIM_KERNEL_RW_LOCK_H
 
-#include <stdbool.h>
-
 /* Zeroed, it is free. */
 struct rw_lock {
     unsigned arrived, admitted;

@@ -15,7 +15,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_KERNEL_TASK_H
 #define RAFTFS_TESTS_MOUNT_SIM_KERNEL_TASK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

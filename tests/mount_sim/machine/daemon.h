@@ -8,7 +8,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_MACHINE_DAEMON_H
 #define RAFTFS_TESTS_MOUNT_SIM_MACHINE_DAEMON_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -9,7 +9,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_MACHINE_FIBER_H
 #define RAFTFS_TESTS_MOUNT_SIM_MACHINE_FIBER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "machine/clock.h"

@@ -8,7 +8,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_MACHINE_MEMORY_FILE_H
 #define RAFTFS_TESTS_MOUNT_SIM_MACHINE_MEMORY_FILE_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* For open(2), which may call the second if the first is true. */

@@ -10,7 +10,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_MACHINE_RANDOM_H
 #define RAFTFS_TESTS_MOUNT_SIM_MACHINE_RANDOM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Starts all streams anew. A generator of schedules passes its seed. */

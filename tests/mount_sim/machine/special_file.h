@@ -9,7 +9,6 @@
 #ifndef RAFTFS_TESTS_MOUNT_SIM_MACHINE_SPECIAL_FILE_H
 #define RAFTFS_TESTS_MOUNT_SIM_MACHINE_SPECIAL_FILE_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* `type` is S_IFSOCK or S_IFREG. False: that name exists. The object is never freed. */

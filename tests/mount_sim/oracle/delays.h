@@ -3,7 +3,6 @@
 #ifndef RAFTFS_MOUNT_SIM_DELAYS_H
 #define RAFTFS_MOUNT_SIM_DELAYS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* No fault has struck any node between these times, nor for some seconds before. */

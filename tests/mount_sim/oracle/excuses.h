@@ -9,8 +9,6 @@
 #ifndef RAFTFS_MOUNT_SIM_EXCUSES_H
 #define RAFTFS_MOUNT_SIM_EXCUSES_H
 
-#include <stdbool.h>
-
 /* Counts a use of that row of excuses.c, as "excuse: NAME". Returns true. */
 bool excused(const char *name);
 

@@ -23,7 +23,7 @@ static int most_created(const struct call *call)
 bool model_init(struct model *model, struct model_state *first, const struct name_group *group,
                 unsigned rules)
 {
-    _Static_assert((int)GROUP_NAMES < (int)MODEL_FILES, "all initial files fit");
+    static_assert((int)GROUP_NAMES < (int)MODEL_FILES, "all initial files fit");
     *model = (struct model){.group = group, .rules = rules, .file_count = 1};
     memset(first, 0, sizeof(*first));
     for (int i = 0; i < group->name_count; i++) {

@@ -9,8 +9,6 @@
 #ifndef RAFTFS_MOUNT_SIM_TOPICS_H
 #define RAFTFS_MOUNT_SIM_TOPICS_H
 
-#include <stdbool.h>
-
 #include "schedule/history.h"
 
 struct action;

@@ -39,8 +39,8 @@ static bool has_sent(const struct call *call, uint32_t opcode)
 /* Another process may have moved a shared offset while the call waited for it. */
 static void note_offset(struct call *call, const struct fuse_in_header *in)
 {
-    _Static_assert(offsetof(struct fuse_read_in, offset) == offsetof(struct fuse_write_in, offset),
-                   "one structure serves both");
+    static_assert(offsetof(struct fuse_read_in, offset) == offsetof(struct fuse_write_in, offset),
+                  "one structure serves both");
     const bool transfers = (call->kind == CALL_READ && in->opcode == FUSE_READ) ||
                            (call->kind == CALL_WRITE && in->opcode == FUSE_WRITE);
     if (transfers && call->offset >= 0 && !has_sent(call, in->opcode))

@@ -12,7 +12,6 @@
 #ifndef RAFTFS_MOUNT_SIM_HISTORY_H
 #define RAFTFS_MOUNT_SIM_HISTORY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -3,7 +3,6 @@
 #ifndef RAFTFS_MOUNT_SIM_LOCK_CALL_H
 #define RAFTFS_MOUNT_SIM_LOCK_CALL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* As `last`: up to the end of the file, however long it grows. */

@@ -8,7 +8,6 @@
 #ifndef RAFTFS_MOUNT_SIM_OUTCOME_H
 #define RAFTFS_MOUNT_SIM_OUTCOME_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -34,7 +33,7 @@ void trace_line(enum trace_level level, const char *format, ...)
  * Ends the run as failed. Shrinking preserves the kind of failure: the format, and an errno's name
  * at the text's end. A limit of the simulator itself is reported with the prefix "simulator: ".
  */
-void fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
+[[noreturn, gnu::format(printf, 1, 2)]] void fail(const char *format, ...);
 
 /* The oracle has given up on a part of this run. That is no failure as long as it is rare. */
 void outcome_note_undecided(void);

@@ -3,7 +3,6 @@
 #ifndef RAFTFS_MOUNT_SIM_TRANSACTION_CALL_H
 #define RAFTFS_MOUNT_SIM_TRANSACTION_CALL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { TRANSACTION_LINES = 6 };

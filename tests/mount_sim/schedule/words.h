@@ -8,7 +8,6 @@
 #ifndef RAFTFS_MOUNT_SIM_WORDS_H
 #define RAFTFS_MOUNT_SIM_WORDS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

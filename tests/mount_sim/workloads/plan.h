@@ -13,7 +13,6 @@
 #ifndef RAFTFS_MOUNT_SIM_PLAN_H
 #define RAFTFS_MOUNT_SIM_PLAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/array.h"

@@ -66,7 +66,7 @@ static struct {
     unsigned waiting;
 } disk = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 
-static _Thread_local bool is_loop;
+static thread_local bool is_loop;
 
 typedef int read_fn(struct store *store, uint64_t ino, uint64_t offset, size_t bytes, void *out,
                     size_t *got, struct store_attr *attr);

@@ -40,7 +40,7 @@ static struct disk {
     off_t piece_bytes[MOST_PIECES];
 } disk;
 
-static _Thread_local uint64_t *rested_us; /* NULL: this thread really sleeps */
+static thread_local uint64_t *rested_us; /* NULL: this thread really sleeps */
 
 static bool is_watched(int fd)
 {

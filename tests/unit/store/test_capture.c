@@ -12,7 +12,7 @@
 enum { MIB = 1024 * 1024, VALUE_BYTES = MIB / 16, VALUES = 6 * MIB / VALUE_BYTES };
 
 /* The applying thread's clock advances only by this much at each reading. */
-static _Thread_local time_t tick_s = -1, now_s;
+static thread_local time_t tick_s = -1, now_s;
 static size_t captured_bytes;
 
 int __real_clock_gettime(clockid_t clock, struct timespec *t);
