@@ -8,7 +8,7 @@ set -eu
 [ -z "${CC:-}" ] || { echo "$CC" && exit; }
 for compiler in cc gcc-16 clang-22 clang; do
     if printf '#if __GNUC__ < 16 && __clang_major__ < 22\n#error\n#endif\n' | $compiler -E - >/dev/null 2>&1; then
-        echo $compiler
+        command -v $compiler
         exit
     fi
 done

@@ -88,7 +88,7 @@ make_initrd() {
     printf %s "$PWD" >"$tree/clone"
     printf %s "$system" >"$tree/system"
     printf '%s\n' "cd ${PWD@Q}" "export RAFTFS=${RAFTFS@Q} RAFTFS_PATIENCE_S=$patience_s" \
-        "export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TMPDIR=/scratch" "$job" >"$tree/job"
+        "export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TMPDIR=/scratch CC=${CC@Q}" "$job" >"$tree/job"
     cat >"$tree/init" <<'INIT'
 #!/bin/busybox sh
 /bin/busybox --install -s /bin
@@ -158,6 +158,7 @@ for package in busybox-static cpio kmod xz-utils e2fsprogs; do
         die "install this Debian package first: $package"
 done
 RAFTFS=$(realpath -m "${RAFTFS:-build/none/src/raftfs}")
+CC=${CC:-cc}
 [ -x "$RAFTFS" ] || die "$RAFTFS is not executable; build it, or set RAFTFS to the daemon"
 
 mkdir -p $results

@@ -56,9 +56,11 @@ lib_start() {
     results=${1:-$work/results.jsonl}
     build=${RAFTFS_BUILD:-$top/build/bench}
     if [ -z "${RAFTFS_BUILD:-}" ]; then
-        need gcc:gcc meson:meson ninja:ninja-build
+        local compiler
+        need meson:meson ninja:ninja-build
+        compiler=$("$top/packaging/compiler.sh" 2>&1) || die "$compiler"
         [ -f "$build/build.ninja" ] ||
-            meson setup "$build" "$top" -Dtests=enabled -Dbuildtype=release >"$work/build.log" 2>&1 ||
+            CC=$compiler meson setup "$build" "$top" -Dtests=enabled -Dbuildtype=release >"$work/build.log" 2>&1 ||
             die "meson failed: $(tail -n 3 "$work/build.log")"
         ninja -C "$build" src/raftfs src/ctl/raftfsctl src/http/raftfs-http tests/bench/raftfs-{bench,link} \
             >"$work/build.log" 2>&1 ||

@@ -57,7 +57,10 @@ def build(*targets: str) -> int:
     # Ninja does not know these files, but links again when the object's name changes.
     runtime = BUILD / f"counters-{zlib.crc32(source.read_bytes() + script.read_bytes()):x}.o"
     BUILD.mkdir(parents=True, exist_ok=True)
-    run("gcc", "-D_GNU_SOURCE", "-fPIC", "-c", source, "-o", runtime)
+    compiler = os.environ.get("CC", "cc")
+    if "clang" in compiler:
+        sys.exit("run.py: the counters need GCC 16, and do not work with clang")
+    run(*compiler.split(), "-D_GNU_SOURCE", "-fPIC", "-c", source, "-o", runtime)
     link_args = [str(runtime), "-lgcov", f"-T{script}",
                  "-Wl,--build-id=sha1,--wrap=__gcov_init,--wrap=posix_spawn"]
     run("meson", "configure" if (BUILD / "build.ninja").exists() else "setup", BUILD,

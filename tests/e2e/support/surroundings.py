@@ -37,6 +37,8 @@ def is_plain(path):
 
 def reset_environment():
     path = os.environ.get("PATH")
+    if compiler := shutil.which(os.environ.get("CC", "cc")):  # the system's may be too old
+        os.environ["CC"] = compiler
     for name in [name for name in os.environ if not KEPT.fullmatch(name)]:
         del os.environ[name]
     os.environ.update(PATH=f"{SYSTEM_PATH}:{path}" if path else SYSTEM_PATH, LANG="C.UTF-8", TZ="UTC0")
