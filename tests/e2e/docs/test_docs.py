@@ -140,6 +140,7 @@ SCRIPTS = {
             mkdir "my clone" && cd "my clone"
             umask 077
             cp -r /run/examples .
+            install -D /run/compiler.sh packaging/compiler.sh
             mkdir -p src build/use/src/{ctl,http}
             # Its packages are installed, and it is built: tests/package.sh does both for real.
             touch src/main.c build/use/build.ninja
@@ -1012,7 +1013,7 @@ def test_every_command(page, title):
         script = script.replace(f"BLOCK {k}", textwrap.dedent(block).strip())
     script = re.sub(r"\$\{EDITOR:-vi\} (\S+) +# add (.*) to OPTIONS=", r"sed -i 's|^OPTIONS=|&\2 |' \1",
                     script)
-    copied = [f"{SOURCE}/.gitignore"]
+    copied = [f"{SOURCE}/.gitignore", f"{SOURCE}/packaging/compiler.sh"]
     if "/run/nginx" in script:
         copied.append(shutil.which("nginx") or pytest.skip("no nginx: tests/run.sh fetches it"))
     run_on_machine(script, copied=copied)
