@@ -40,5 +40,5 @@ env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF
     chroot "$root" /bin/bash -euo pipefail -c "cd ${PWD@Q}
     apt-get update -qq
     apt-get build-dep -qq -y --host-architecture ${1@Q} . >/dev/null
-    ln -s /usr/bin/clang-22 /usr/local/bin/\$(dpkg-architecture -a ${1@Q} -q DEB_HOST_GNU_TYPE 2>/dev/null)-gcc
+    ln -s /usr/bin/clang-19 /usr/local/bin/\$(dpkg-architecture -a ${1@Q} -q DEB_HOST_GNU_TYPE 2>/dev/null)-gcc
     $2"

@@ -10,7 +10,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-packages=clang-22,libc6-dev,meson,pkgconf,libfuse3-dev,libuv1-dev,libsqlite3-dev
+packages=clang-19,libc6-dev,meson,pkgconf,libfuse3-dev,libuv1-dev,libsqlite3-dev
 packages+=,libisal-dev,libssl-dev,libxxhash-dev,libcmocka-dev,libmicrohttpd-dev,libjansson-dev
 packages+=,libnghttp2-dev,libprotobuf-c-dev,protobuf-c-compiler
 
@@ -41,7 +41,7 @@ mkdir "$root/raftfs"
 mount --bind . "$root/raftfs"
 mount --bind /dev "$root/dev"
 mount -t proc proc "$root/proc"
-env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 CC=clang-22 \
+env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 CC=clang-19 \
     chroot "$root" /bin/bash -euo pipefail -c "cd /raftfs
     [ -f $build/build.ninja ] || meson setup $build -Dtests=enabled -Db_lundef=false -Doptimization=1 -Ddebug=false
     ninja -C $build src/http/raftfs-http src/csi/raftfs-csi

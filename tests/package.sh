@@ -62,8 +62,7 @@ say "A bare $suite"
 # shellcheck disable=SC2016 # apt fills it in
 mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages' | grep -m 1 '/debian/$') ||
     die "apt knows no Debian mirror here"
-mmdebstrap --variant=apt --aptopt='Acquire::Retries "5"' "$suite" "$top/base" "$mirror" \
-    "deb ${mirror%/}-security $suite-security main" >"$out/root.log" 2>&1 || # Debian 12 has clang-22 there
+mmdebstrap --variant=apt --aptopt='Acquire::Retries "5"' "$suite" "$top/base" "$mirror" >"$out/root.log" 2>&1 ||
     die "no $suite root can be made from $mirror: $(tail -n 5 "$out/root.log")"
 
 say "Building"

@@ -95,8 +95,8 @@ def provide(wanted: list[str]) -> None:
     os.environ["PATH"] += f":{PATH}"
     packages = [name for name in wanted if ":" not in name]
     if shutil.which("apt-get") and shutil.which("dpkg-query"):
-        uses_clang = Path(find_compiler().stdout.strip() or "clang-22").name == "clang-22"
-        install_with_apt(packages + (["clang-22", "libclang-rt-22-dev"] if uses_clang else []))
+        uses_clang = Path(find_compiler().stdout.strip() or "clang-19").name == "clang-19"
+        install_with_apt(packages + (["clang-19", "libclang-rt-19-dev"] if uses_clang else []))
         for package, path in (name.split(":") for name in wanted if ":" in name):
             unpack(package, path)
     elif missing := [f"\n  {what} (Debian's {name})" for name in packages if (what := lacking(name))]:

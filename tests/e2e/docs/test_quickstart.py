@@ -44,7 +44,7 @@ def test_without_apt_it_names_what_is_missing():
 
         touch src/main.c
         if PATH=$PWD/bin examples/quickstart.sh 2>said; then false; fi
-        grep -F 'cannot find GCC 16 or clang 22, meson' said
+        grep -F 'cannot find GCC 16 or clang 19, meson' said
 
         echo '[ "$2" != libuv ]' | tee bin/{cc,ninja,pkg-config}
         chmod +x bin/{cc,ninja,pkg-config}

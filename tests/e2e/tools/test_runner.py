@@ -315,7 +315,7 @@ def test_without_apt_it_names_what_is_missing(tmp_path):
     for program in "meson", "pkg-config":
         (tmp_path / "bin" / program).symlink_to(shutil.which(program))
     status, lines = checkout.run(env={"PATH": str(tmp_path / "bin")})
-    assert status == 1 and "needs GCC 16 or clang 22" in lines[0]
+    assert status == 1 and "needs GCC 16 or clang 19" in lines[0]
     assert checkout.run(env={"PATH": str(tmp_path / "bin"), "CC": "cc"})[1][-1] == "1 passed, 0 failed"
 
 
