@@ -18,7 +18,8 @@
 
 static atomic_uint root_getattrs;
 
-static void count_request(enum fuse_log_level level, const char *format, va_list args)
+[[gnu::format(printf, 2, 0)]] static void count_request(enum fuse_log_level level,
+                                                        const char *format, va_list args)
 {
     char line[256];
     (void)level;

@@ -143,7 +143,7 @@ static void apply(struct machine *m, const struct disk_step *s)
         break;
     case DISK_RENAME:
         named.file = find(&m->now, s->name)->file;
-        /* fallthrough */
+        [[fallthrough]];
     case DISK_CREATE:
     case DISK_UNLINK:
         assert_true(s->kind != DISK_CREATE || s->file < MAX_FILES);

@@ -214,8 +214,9 @@ static struct buf *draw_command(void)
 /* From level 1 on, what is no command stops a store. */
 static void draw_entry(struct logged *l)
 {
+    last_index++;
     l->entry = (struct store_entry){
-        .index = ++last_index, .term = 1 + last_index / 100, .kind = STORE_ENTRY_COMMAND};
+        .index = last_index, .term = 1 + last_index / 100, .kind = STORE_ENTRY_COMMAND};
     if (roll(40) == 0) {
         l->entry.kind = STORE_ENTRY_EMPTY;
         return;
