@@ -285,7 +285,11 @@ def sweep(name: str, options: str) -> Job:
 
 
 def services(name: str, options: str, needs: tuple[Job, ...] = (BUILD,), run: str = "deep") -> Job:
-    return search(name, "services", f"tests/faults/services.py {options}", needs, run=run, packages=(
+    """
+    All jobs share a session. Another's exiting process could pass for a lost lock's holder, and the
+    services' waiting changes would then fail, as docs/reference/locks.md allows.
+    """
+    return search(name, "services", f"tests/faults/services.py {options}", needs, ALONE, run=run, packages=(
         "mariadb-server-core mariadb-client-core python3-pymysql php-cli prometheus:usr/bin/prometheus"))
 
 
