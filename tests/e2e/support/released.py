@@ -25,17 +25,13 @@ V0_5 = "dbb0005d"  # the first with a voter limit, standbys and history.db-value
 V0_6 = "cffb7522"  # the first with lent votes, remove_after, the keeper and its ledger
 V0_7 = "dd372c75"  # the first with lapsed leases, cached volumes and the deposit of a planned stop
 V0_8 = "dda267e8"  # the first with buffered volumes, WAL claims and taken files
-# The highest feature level of each, oldest first. The newest may have this version's level.
-LEVELS = {V0_1_LEVEL_0: 0, V0_1_LEVEL_1: 1, V0_2: 2, V0_3: 3, V0_4: 4, V0_5: 5, V0_6: 6, V0_7: 7, V0_8: 8}
-# Of those that restart in place.
-VERSIONS = {V0_2: "0.2.0", V0_3: "0.3.0", V0_4: "0.4.0", V0_5: "0.5.0", V0_6: "0.6.0", V0_7: "0.7.0",
-            V0_8: "0.8.0"}
-# For tests that CI does not repeat with each release. At least one has a lower level than this version.
-RECENT = list(LEVELS)[-2:]
-PREVIOUS = V0_7  # the newest with a lower level than this version: -o max_level leads back to it
-# Each such release that has restart --reread, newest first.
-WAYS_BACK = [c for c in reversed(LEVELS) if LEVELS[V0_6] <= LEVELS[c] <= LEVELS[PREVIOUS]]
-OLDEST_IN_CI = V0_6  # CI builds no earlier one, and only opens its stored data
+V0_9 = "96721230"  # the first that records sessions in a buffered volume's spool
+# The highest feature level of each, oldest first.
+LEVELS = {V0_1_LEVEL_0: 0, V0_1_LEVEL_1: 1, V0_2: 2, V0_3: 3, V0_4: 4, V0_5: 5, V0_6: 6, V0_7: 7, V0_8: 8,
+          V0_9: 8}
+VERSIONS = {V0_8: "0.8.0", V0_9: "0.9.0"}
+PREVIOUS = V0_9  # runs beside this version, and -o max_level leads back to it
+TOO_OLD = V0_8  # the newest that is refused. CI builds no earlier one, and only opens its stored data
 HTTP_PROGRAM = "http/raftfs-http"
 SHORT = "RAFTFS_SHORT_TEST"  # set during a test that is part of the short run
 IN_CI = "RAFTFS_CI_TEST"  # set during one that is not marked `release`
@@ -46,12 +42,6 @@ def since(commit):
     """That release and the later ones."""
     releases = list(LEVELS)
     return releases[releases.index(commit):]
-
-
-def to_start(commits):
-    """The parameters of a test that starts each of these releases."""
-    import pytest  # only the tests have it
-    return [pytest.param(c, marks=() if c in since(OLDEST_IN_CI) else pytest.mark.release) for c in commits]
 
 
 def run(*argv, **options):
@@ -73,7 +63,7 @@ def extract(commit, source):
 def released(commit, program="raftfs"):
     """The path of its daemon, or of another of its programs."""
     assert not os.environ.get(SHORT), "the short run has no git history: mark this test `long`"
-    assert commit in since(OLDEST_IN_CI) or not os.environ.get(IN_CI), (
+    assert commit in since(TOO_OLD) or not os.environ.get(IN_CI), (
         f"CI does not build the release {commit}: mark this test `release`")
     return build(commit, program)
 
@@ -97,8 +87,8 @@ def main(arguments):
     if len(arguments) > 1:
         wanted = [(arguments[0], program) for program in arguments[1:]]
     elif arguments in ([], ["--all"]):
-        commits = list(LEVELS) if arguments else since(OLDEST_IN_CI)
-        wanted = [(c, "raftfs") for c in commits] + [(c, HTTP_PROGRAM) for c in commits if c in since(V0_4)]
+        commits = list(LEVELS) if arguments else since(TOO_OLD)
+        wanted = [(c, "raftfs") for c in commits] + [(PREVIOUS, HTTP_PROGRAM)]
     else:
         sys.exit("usage: released.py [--all | COMMIT PROGRAM...]")
     for commit, program in wanted:
