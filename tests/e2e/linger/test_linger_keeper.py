@@ -18,7 +18,7 @@ from key_files import put_keys
 from lingering import LINGER, crash, own_keepers, resume, standalone_keeper, take_over, wait_keeper
 from locking import holder, opened, wait_free
 from machine import run_on_machine
-from released import V0_6, released, since
+from released import PREVIOUS, TOO_OLD, V0_6, released
 from restarts import children, proc_text, restart
 from syscall_abi import POLL
 from waiting import eventually
@@ -379,9 +379,10 @@ def test_a_standalone_keeper_may_come_first_and_the_path_may_be_long(cluster, pr
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", ["this", *since(V0_6)])
+@pytest.mark.parametrize("version",
+                         ["this", PREVIOUS, TOO_OLD, pytest.param(V0_6, marks=pytest.mark.release)])
 def test_a_daemon_starts_while_a_keeper_does_not_listen_yet(cluster, program, version):
-    """The chart's keeper is 0.6.0's."""
+    """The chart never replaces a keeper."""
     node = cluster.add()
     trace = f"{node.data}.trace"
     argv = ["strace", "-D", "-o", trace, "-e", "trace=bind", "-e", "inject=bind:signal=STOP:when=1",
@@ -417,7 +418,7 @@ def test_a_keeper_starts_while_another_does_not_listen_yet(top):
                 second.kill()
 
 
-@pytest.mark.long
+@pytest.mark.release
 def test_an_old_keeper_starts_while_the_daemon_does_not_listen_yet(lone, program):
     """0.6.0's replaces that socket. A keeper of the daemon's would remove the new one as its own."""
     old = released(V0_6)

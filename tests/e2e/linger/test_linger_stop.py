@@ -10,7 +10,7 @@ from cluster import PATIENCE_S, STRETCH
 from key_files import put_keys
 from lingering import LINGER, crash, resume, standalone_keeper, take_over, wait_keeper
 from locking import is_free, opened, wait_free
-from released import LEVELS, RECENT, V0_6, V0_7, VERSIONS, released, since
+from released import LEVELS, PREVIOUS, TOO_OLD, V0_6, VERSIONS, released
 from waiting import eventually
 
 pytestmark = pytest.mark.long
@@ -206,32 +206,13 @@ def test_a_client_that_is_displaced_during_its_stop_writes_again_without_its_loc
     assert (other.read("key"), other.read("lock")) == ("value", "x")
 
 
-def test_to_and_from_the_release_without_deposits(cluster, program):
-    """Its keeper stays throughout, and so does its feature level, since the other node runs it."""
-    other, node = cluster.add(), cluster.add()
-    new, options = node.program, ["-o", f"{LINGER},{PLANNED}"]
-    other.program = node.program = old = released(V0_6)
-    cluster.start_all(options)
-    node.wait_level(6)
-    for node.program, result in (new, "EIO"), (new, 1), (old, "EIO"), (new, "EIO"):
-        p = program(node.mount, f"{HOLD}; {WRITE}")
-        node.stop()
-        node.start_argv = node.argv(options=options)
-        take_over(node)
-        assert p(WRITE) == result
-        p("close(fd)")
-    assert other.read("lock") == "x" * 5
-
-
-@pytest.mark.repeats(*(f"{commit}-{keeper}" for commit in RECENT for keeper in (V0_6, commit)))
-@pytest.mark.parametrize("keeper", since(V0_6))
-@pytest.mark.parametrize("commit", since(V0_7))
-def test_to_and_from_a_release_with_deposits(cluster, program, commit, keeper):
-    """As in helm upgrade and helm rollback. The last start lets a lower level rise."""
-    node, level = cluster.add(), LEVELS[commit]
+@pytest.mark.parametrize("keeper", [PREVIOUS, TOO_OLD, pytest.param(V0_6, marks=pytest.mark.release)])
+def test_to_and_from_the_previous_release(cluster, program, keeper):
+    """As in helm upgrade and helm rollback, which replace no keeper. The last start lets the level rise."""
+    node, level = cluster.add(), LEVELS[PREVIOUS]
     options = ["-o", f"{LINGER},{PLANNED}"]
     holding, new = node.argv(options=[*options, "-o", f"max_level={level}"]), node.argv(options=options)
-    node.program = released(commit)
+    node.program = released(PREVIOUS)
     old = node.argv(options=options)
     with standalone_keeper(node, program=released(keeper)):
         node.start(options=options)
@@ -244,7 +225,7 @@ def test_to_and_from_a_release_with_deposits(cluster, program, commit, keeper):
             node.stop()
             p.block(WRITE)
             resume(node)
-            assert node.status()["version"].startswith(VERSIONS[commit]) == (node.start_argv is old)
+            assert node.status()["version"].startswith(VERSIONS[PREVIOUS]) == (node.start_argv is old)
             assert p.result() == 1 and p("pread(gone, 9, 299999), path.exists('alive')") == (b"g", True)
             with opened(node.path("lock")) as fd:
                 assert not is_free(fd)

@@ -11,7 +11,7 @@ import pytest
 from cluster import PATIENCE_S, free_port, until_done
 from locking import is_free
 from machine import run_on_machine
-from released import LEVELS, released, to_start
+from released import PREVIOUS, released
 from restarts import await_request, children, descriptors, proc_text, restart, restart_twice, try_restart
 from waiting import eventually
 
@@ -123,11 +123,9 @@ def test_all_nodes_at_once(pair, cluster, held):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("release", to_start(LEVELS))
-def test_in_a_cluster_with_an_earlier_release(cluster, held, release):
-    """At feature level 0, locks are in the daemon's memory alone."""
+def test_in_a_cluster_with_the_previous_release(cluster, held):
     old, node = cluster.add(), cluster.add()
-    old.program = released(release)
+    old.program = released(PREVIOUS)
     cluster.start_all(["-o", "timeout=30"])
     fds = [held.open(node.path("key"), os.O_RDWR | os.O_CREAT) for _ in range(2)]
     fcntl.flock(fds[0], fcntl.LOCK_EX)
@@ -247,7 +245,7 @@ def test_a_daemon_in_a_container():
         mount --make-shared /mnt
         unshare --mount --propagation unchanged --pid --fork --kill-child --mount-proc \\
             raftfs -f -id node1 -addr 127.0.0.1:8001 $mnt &
-        until grep -qs 'feature_level: [2-9]' $mnt/.status; do sleep 0.1; done
+        until grep -qs 'feature_level: [1-9]' $mnt/.status; do sleep 0.1; done
         if raftfsctl restart 2>said; then exit 1; fi
         grep "PID namespace" said
         survives nsenter --mount=/proc/$!/ns/mnt --pid=/proc/$!/ns/pid_for_children raftfsctl restart

@@ -11,7 +11,6 @@ import pytest
 
 from cluster import PATIENCE_S, RAFTFS
 from commands import CTL, fails
-from released import V0_1_LEVEL_1, released
 from restarts import children, install, proc_text, restart, try_restart
 from waiting import eventually
 
@@ -55,15 +54,6 @@ def test_binaries_that_cannot_take_over(node, held):
     restart(node)
     os.write(fd, b"x")
     assert node.read("log") == "xxxxx" and node.status()["restart_error"] == "-"
-
-
-@pytest.mark.release
-def test_a_binary_that_is_too_old_cannot_take_over(node, held):
-    fd = held.open(node.path("log"), os.O_WRONLY | os.O_CREAT)
-    install(node.program, released(V0_1_LEVEL_1))
-    refused(node, "too old")
-    os.write(fd, b"x")
-    assert node.read("log") == "x"
 
 
 def test_a_binary_that_vanishes_after_the_preflight(node, held):
@@ -165,15 +155,6 @@ def test_the_time_limit_holds_while_requests_are_paused(node, top):
         f.write("\n")
     assert r.returncode == 4 and "may still take effect" in r.stderr, r
     node.wait("the restart", lambda s: s["restarts"] == "1")
-
-
-@pytest.mark.release
-def test_a_daemon_that_is_too_old_gets_no_signal(cluster):
-    node = cluster.add()
-    node.program = released(V0_1_LEVEL_1)
-    node.start()
-    fails([CTL, "-m", node.mount, "restart"], 1, "too old", "no signal was sent")
-    node.write("key", "value")
 
 
 def test_another_user_may_not(lone, top):

@@ -12,7 +12,6 @@ from cluster import PATIENCE_S, free_port, no_quorum, until_done
 from commands import CTL, fails
 from key_files import new_key, put_keys
 from lingering import LINGER, Programs, own_keepers, take_over, wait_keeper
-from released import V0_5, released
 from rereads import CALM, Unit, undisturbed
 from restarts import install, restart, try_restart
 from waiting import eventually
@@ -201,7 +200,7 @@ def test_each_wrong_value_is_corrected(cluster, top):
         for more in (f"-advertise {closed}", f"-advertise {first.address}", "-nonvoter", "-bootstrap",
                      "-bootstrap-expect 3", "-client-addr 127.0.0.1:8100",
                      "-o voters=5,remove_after=1h,max_level=1",
-                     "-o consistency=fallback,lease=off,special=visible,spin=off,log=debug",
+                     "-o consistency=fallback,lease=off,special=visible,log=debug",
                      "-o snapshot=1,keep=1h,history=off,scrub=off", f"-o {LINGER},stop=linger"):
             correct(f"{right} {more}")
     unit.options = right.replace(addr, "")
@@ -348,26 +347,3 @@ def test_linger_begins_and_ends(cluster):
         assert program("cat('log')") == "ENOTCONN"
     finally:
         programs.close([node])
-
-
-@pytest.mark.release
-def test_with_the_release_before_it(cluster, top):
-    """The other member keeps the feature level at that of the release."""
-    old, node = cluster.add(), cluster.add()
-    real, node.program = os.path.abspath(node.program), f"{top}/raftfs"
-    old.program = released(V0_5)
-    install(node.program, released(V0_5))
-    old.start()
-    unit = Unit(node, join=old.address)
-    cluster.wait_whole()
-    with undisturbed(node):
-        install(node.program, real)
-        fails([CTL, "-m", node.mount, "restart", "--reread"], 1, "too old for --reread")
-        restart(node)
-        unit.reread(f"{CALM} -o history=off")
-        install(node.program, released(V0_5))
-        unit.fails("too old to take new options")
-        restart(node)
-        status = node.status()
-        assert status["version"].startswith("0.5.0")
-        assert (status["history"], status["conf_error"]) == ("off", "-")

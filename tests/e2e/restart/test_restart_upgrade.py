@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Releases from 0.2.0 on restart in place into this one. Handovers and lock records are released formats."""
+"""The previous release restarts in place into this one. Handovers and lock records are released formats."""
 import errno
 import fcntl
 import os
@@ -10,16 +10,15 @@ import sys
 import pytest
 
 import stored
-from cluster import LEVEL_HIGHEST, PATIENCE_S, RAFTFS, run, write_until_done
+from cluster import PATIENCE_S, RAFTFS, run, write_until_done
 from commands import ctl
-from fleets import refused
 from histories import change, log
 from listings import Stream
 from locking import enqueue, is_free, release
-from released import LEVELS, RECENT, V0_6, V0_7, V0_8, VERSIONS, released, since, to_start
+from released import LEVELS, PREVIOUS, VERSIONS, released
 from rereads import CALM, Unit
 from restarts import await_request, install, restart
-from transactions import attempt, read_text, write_text
+from transactions import commit, read_text, write_text
 from waiting import eventually
 
 pytestmark = pytest.mark.long
@@ -56,22 +55,22 @@ print(lines, times[-1] - times[0] > 1.8 or any(b - a > 0.2 for a, b in zip(times
 """
 
 
-def start_released(cluster, commit, count):
+def start_released(cluster, count):
     for _ in range(count):
         node = cluster.add()
         node.program = f"{cluster.top}/{node.name}.raftfs"
-        install(node.program, released(commit))
+        install(node.program, released(PREVIOUS))
     cluster.start_all(["-o", "timeout=30,lock_lease=60"])
     for node in cluster.nodes:
-        node.wait_level(LEVELS[commit])
+        node.wait_level(LEVELS[PREVIOUS])
     return cluster.nodes
 
 
-def upgrade(node, commit):
-    assert node.status()["version"].startswith(VERSIONS[commit])
+def upgrade(node):
+    assert node.status()["version"].startswith(VERSIONS[PREVIOUS])
     install(node.program, RAFTFS)
     restart(node)
-    assert not node.status()["version"].startswith(VERSIONS[commit])
+    assert not node.status()["version"].startswith(VERSIONS[PREVIOUS])
 
 
 def hold_changes(held, node, other):
@@ -183,7 +182,6 @@ def hold_listing(held, node, other):
 def hold_locks(held, node, other):
     """A holder here, and waiters on both nodes."""
     lockers = {}
-    lists_locks = int(node.status()["feature_level"]) >= 6
     for how in "flock", "lockf":
         name = f"{node.name}.{how}"
         node.write(name, "")
@@ -194,9 +192,8 @@ def hold_locks(held, node, other):
         assert lockers[how][0].stdout.readline() == "locked\n"
         for letter, where in zip("bcd", (node, other, node)):
             lockers[how].append(enqueue(where, lambda: start(where, letter)))
-            if lists_locks:  # enqueue() takes any entry for the waiter's
-                eventually("its place",
-                           lambda: where.read(".raft/locks").count(f"/{name} ") == len(lockers[how]))
+            eventually("its place",  # enqueue() takes any entry for the waiter's
+                       lambda: where.read(".raft/locks").count(f"/{name} ") == len(lockers[how]))
 
     def check():
         for how, processes in lockers.items():
@@ -211,17 +208,15 @@ def hold_locks(held, node, other):
     return check
 
 
-@pytest.mark.repeats(*RECENT)
-@pytest.mark.parametrize("commit", to_start(VERSIONS))
-def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held, commit):
-    """The first node restarts beside the old release; the last one raises the level, if that is lower."""
-    nodes = start_released(cluster, commit, 2)
+def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held):
+    """The first node restarts beside the old release; the last one raises the level."""
+    nodes = start_released(cluster, 2)
     for node, other in nodes, reversed(nodes):
-        assert node.status()["feature_level"] == str(LEVELS[commit])
+        assert node.status()["feature_level"] == str(LEVELS[PREVIOUS])
         holds = (hold_locks, hold_listing, hold_view, hold_orphan, hold_transactions, hold_events,
                  hold_rewrite, hold_changes)  # what ends by itself comes last, and is checked first
         checks = [hold(held, node, other) for hold in holds]
-        upgrade(node, commit)
+        upgrade(node)
         for check in reversed(checks):
             check()
     for node in nodes:
@@ -229,39 +224,35 @@ def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held, commit):
     cluster.wait_equal()
 
 
-@pytest.mark.repeats(*RECENT)
-@pytest.mark.parametrize("commit", to_start(VERSIONS))
-def test_a_rewrite_outlives_the_upgrade(cluster, held, commit):
+def test_a_rewrite_outlives_the_upgrade(cluster, held):
     """On a slow machine the release may end it by time, which shows nothing. It then gets the node back."""
-    node, other = start_released(cluster, commit, 2)
+    node, other = start_released(cluster, 2)
 
     def readers_waited():
         check = hold_rewrite(held, node, other)
-        upgrade(node, commit)
+        upgrade(node)
         if check():
             return True
-        install(node.program, released(commit))
+        install(node.program, released(PREVIOUS))
         restart(node)
         return False
     eventually("an upgrade that keeps the value whole", readers_waited)
 
 
-@pytest.mark.repeats(*RECENT)
-@pytest.mark.parametrize("commit", to_start(VERSIONS))
-def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
-    node, other = start_released(cluster, commit, 2)
-    upgrade(node, commit)
+def test_the_way_back_is_open_until_the_level_rises(cluster, held):
+    node, other = start_released(cluster, 2)
+    upgrade(node)
     holds = hold_locks, hold_listing, hold_view, hold_orphan, hold_transactions, hold_events, hold_changes
     checks = [hold(held, node, other) for hold in holds]
-    install(node.program, released(commit))
+    install(node.program, released(PREVIOUS))
     restart(node)
-    assert node.status()["version"].startswith(VERSIONS[commit])
+    assert node.status()["version"].startswith(VERSIONS[PREVIOUS])
     for check in reversed(checks):
         check()
     cluster.wait_equal()
 
 
-def use_every_feature(fleet, level):
+def use_every_feature(fleet):
     """What a higher level adds must be refused or off. Returns two clients."""
     (node,) = fleet.nodes
     for fill in stored.fill, stored.fill_level_1, stored.fill_level_2, stored.go_on, stored.go_on_level_2:
@@ -273,31 +264,19 @@ def use_every_feature(fleet, level):
     assert sum(change(rng, node, "random", appends=True) for _ in range(200)) > 20
     ctl(node, "undo", node.path("deleted"))
     for mount in node.mount, clients[1].mount:
-        outcome = attempt(mount, "put stamped 1", "mtime stamped 1")
-        if level >= LEVELS[V0_8]:
-            assert not outcome.error
-        else:
-            assert outcome.error == "ENOTSUP" and "feature level 8" in outcome.text
+        commit(mount, "put stamped 1", "mtime stamped 1")
     ctl(node, "restore", "now", "restored", "--from", "etc")
-    if level >= LEVELS[V0_7]:
-        stored.fill_level_7(node)
-    else:
-        refused(node, "volume create fast --cached", 1, "feature level 7")
-    if level >= LEVELS[V0_8]:
-        stored.fill_level_8(node)
-    else:
-        refused(node, "volume create faster --buffered", 1, "feature level 8")
+    stored.fill_level_7(node)
+    stored.fill_level_8(node)
     return clients
 
 
-@pytest.mark.repeats(*RECENT)
-@pytest.mark.parametrize("commit", since(V0_6))
-def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top, commit):
+def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top):
     """That release must be able to use all that this one stores, logs and hands over meanwhile."""
-    old, level = released(commit), LEVELS[commit]
+    old, level = released(PREVIOUS), LEVELS[PREVIOUS]
     options = f"{CALM} -o voters=3,remove_after=1h"
-    holding = options if level == LEVEL_HIGHEST else f"{options},max_level={level}"
-    holders = None if level == LEVEL_HIGHEST else "node1=max_level node2=max_level"
+    holding = f"{options},max_level={level}"
+    holders = "node1=max_level node2=max_level"
 
     def add(program, more, join=None):
         node = fleet.add()
@@ -312,7 +291,7 @@ def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top, commit):
     first.write("from before", "the upgrade")
     install(first.program, RAFTFS)
     units[0].reread(holding)
-    reader, writer = use_every_feature(fleet, level)
+    reader, writer = use_every_feature(fleet)
     units.append(add(RAFTFS, holding, first.address))
     for node in fleet.nodes:
         node.wait("health", lambda s: (s["health"], s.get("level_held_by"), s["feature_level"]) == (
@@ -326,7 +305,7 @@ def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top, commit):
         checks = [hold(held, node, other) for hold in (hold_locks, hold_listing, hold_view, hold_orphan,
                                                        hold_transactions, hold_events, hold_changes)]
         install(node.program, old)
-        assert unit.reread(options)["version"].startswith(VERSIONS[commit])
+        assert unit.reread(options)["version"].startswith(VERSIONS[PREVIOUS])
         for check in reversed(checks):
             check()
         assert history and log(node, "-n", "1000", node.path("random")) == history
@@ -349,9 +328,8 @@ def test_the_way_back_is_open_while_the_level_is_held(fleet, held, top, commit):
 
 
 @pytest.mark.parametrize("ends", ["kill", pytest.param("upgrade-kill", marks=pytest.mark.release)])
-@pytest.mark.parametrize("commit", to_start(VERSIONS))
-def test_a_lock_record_of_the_release_still_fences(cluster, held, commit, ends):
-    node, = start_released(cluster, commit, 1)
+def test_a_lock_record_of_the_release_still_fences(cluster, held, ends):
+    node, = start_released(cluster, 1)
     append = ("import sys\ntry: open(sys.argv[1], 'ab', 0).write(sys.argv[2].encode()); print(0)\n"
               "except OSError as e: print(e.errno)")
     script = 'echo ready; read line; "$0" -S -c "$1" "$2" "$3"'
@@ -367,7 +345,7 @@ def test_a_lock_record_of_the_release_still_fences(cluster, held, commit, ends):
              start("lockf", "sh", "-c", 'exec "$@" 9<> "$0"', node.path("b"), sys.executable, "-c", lockf)]
     bystander = start("bystander", "sh", "-c", 'exec "$@" 9< "$0"', node.path("a"))
     if "upgrade" in ends:
-        upgrade(node, commit)
+        upgrade(node)
     node.kill()
     install(node.program, RAFTFS)
     node.restart()

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: MIT
-"""Clients and members are upgraded independently: either may run a release from 0.3.0 on."""
+"""Clients and members are upgraded independently: either may run the previous release."""
 import contextlib
 import errno
 import fcntl
 import os
-import struct
 
 import pytest
 
@@ -16,9 +15,8 @@ from fleets import volumes
 from histories import log, shell
 from lingering import Programs
 from locking import COUNT, finish, is_free, opened, python
-from mock_client import COMMAND, MockClient, command, message
-from released import LEVELS, RECENT, V0_3, V0_4, V0_7, V0_8, VERSIONS, released, since, to_start
-from restarts import install, restart, try_restart
+from released import LEVELS, PREVIOUS, TOO_OLD, VERSIONS, released
+from restarts import install, restart
 from stored import fill, fill_level_1, lapsed_locks
 from transactions import attempt, commit, revision
 from waiting import eventually
@@ -31,14 +29,9 @@ TIMEOUT = ["-o", "timeout=30"]
 CALM = [*TIMEOUT, "-o", "lock_lease=60"]
 
 
-@pytest.fixture(params=to_start(since(V0_3)))
-def release(request):
-    return request.param
-
-
 @pytest.fixture
-def old(release):
-    return released(release)
+def old():
+    return released(PREVIOUS)
 
 
 def link_program(fleet, daemon, program):
@@ -145,8 +138,7 @@ def stop_and_expire(member, rw):
     eventually("the lease's end", lambda: "ephemeral" not in os.listdir(member.path("v")))
 
 
-@pytest.mark.repeats(*RECENT)
-def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet, release, old):
+def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet, old):
     start_members(fleet, 1)
     (member,) = fleet.nodes
     ro, rw = clients = [start_client(fleet, old, access) for access in ("ro", "rw")]
@@ -156,7 +148,7 @@ def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet,
         work(fleet, rw, "released")
         commit(member.mount, "mtime v/copied 1")
         assert check_replicas(fleet) == [1, 1]
-        for target in None, release:  # no level keeps a client from going back
+        for target in None, PREVIOUS:  # no level keeps a client from going back
             for client in clients:
                 restart_as(client, target)
             check_held(member, fd)
@@ -165,8 +157,24 @@ def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet,
     stop_and_expire(member, rw)
 
 
-def test_a_client_that_has_followed_a_restore_is_downgraded_in_place_except_to_0_3_0(fleet, release, old):
-    """That release would take the kernel's node IDs for inode numbers. Later ones know handover format 2."""
+def test_a_client_that_is_too_old_to_restart_in_place_works_and_is_upgraded_by_a_stop(fleet):
+    """A client is admitted by its feature level, and not by its release."""
+    start_members(fleet, 1)
+    (member,) = fleet.nodes
+    rw = start_client(fleet, released(TOO_OLD), "rw")
+    with opened(rw.path("locked")) as fd:
+        hold(rw, fd)
+        work(fleet, rw, "released")
+        assert check_replicas(fleet) == [1]
+        check_held(member, fd)
+    rw.stop()
+    install(rw.program, RAFTFS)
+    rw.restart()
+    assert check_replicas(fleet) == [0]
+
+
+def test_a_client_that_has_followed_a_restore_is_downgraded_in_place(fleet, old):
+    """The kernel's node IDs are then no longer its inode numbers."""
     start_members(fleet, 1)
     (member,) = fleet.nodes
     client = start_client(fleet, RAFTFS, "ro")
@@ -176,28 +184,21 @@ def test_a_client_that_has_followed_a_restore_is_downgraded_in_place_except_to_0
     write_until_done(member, "v/key", "value")
     client.wait_value("key", "value", cluster_changes=True)
     restart_as(client)
-    if release == V0_3:
-        install(client.program, old)
-        refused = try_restart(client.mount)
-        assert refused.returncode != 0 and "stop and start" in refused.stderr, refused
-    else:
-        with opened(client.path("key"), os.O_RDONLY) as fd:
-            for target in release, None:
-                restart_as(client, target)
-                assert os.pread(fd, 100, 0) == b"value"
+    with opened(client.path("key"), os.O_RDONLY) as fd:
+        for target in PREVIOUS, None:
+            restart_as(client, target)
+            assert os.pread(fd, 100, 0) == b"value"
     assert client.read("key") == "value"
 
 
-@pytest.mark.repeats(*RECENT)
-def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_release_resumes(
-        fleet, release, old):
-    start_members(fleet, 1, release)
+def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_release_resumes(fleet, old):
+    start_members(fleet, 1, PREVIOUS)
     (member,) = fleet.nodes
     _, rw = clients = [start_client(fleet, RAFTFS, access) for access in ("ro", "rw")]
     with opened(rw.path("locked")) as fd:
         hold(rw, fd)
         work(fleet, rw, "new")
-        assert attempt(rw.mount, "mtime copied 1").error == (None if release in since(V0_8) else "ENOTSUP")
+        commit(rw.mount, "mtime copied 1")
         assert check_replicas(fleet) == [1, 1]
         check_held(member, fd)
     for client in clients:
@@ -210,40 +211,11 @@ def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_rele
     stop_and_expire(member, rw)
 
 
-@pytest.mark.release
-def test_a_client_may_send_the_flags_of_level_5_only_once_every_member_knows_them(fleet):
-    def many_ends(session):
-        end_rewrite, ends_and_more_ends = 22, 1 << 11 | 1 << 13
-        fields = struct.pack("<QQBQQQQQ", 5, 1, 1, 6, 1, 7, session, 1)
-        return command(end_rewrite, session, 1, fields, ends_and_more_ends)
-
-    def follows(session):
-        return command(22, session, 1, struct.pack("<QQQ", 7, session, 1), 1 << 14)
-
-    start_members(fleet, 2, V0_4)
-    key = fleet.credential("mock", "v", "rw")
-    new, old = fleet.nodes
-    restart_as(new)
-    fleet.wait_whole()
-    for boot, encode in enumerate((many_ends, follows), 1):
-        with MockClient(new.client_address, key) as c:
-            c.handshake()
-            c.send(message(COMMAND, encode(c.open_session(boot)[0])))
-            assert "it sent a" in c.refusal()
-    restart_as(old)
-    new.wait_level()
-    for boot, encode in enumerate((many_ends, follows), 3):
-        with MockClient(new.client_address, key) as c:
-            c.handshake()
-            assert c.apply(encode(c.open_session(boot)[0])) == 0
-
-
-@pytest.mark.parametrize("release", since(V0_7))
-def test_a_lease_that_has_lapsed_before_the_upgrade_resumes_after_it(fleet, release, old):
+def test_a_lease_that_has_lapsed_before_the_upgrade_resumes_after_it(fleet, old):
     """Both versions must compute the same sum of its files' stamps (store/locks/lapses.h)."""
     member, programs = fleet.add(), Programs()
     link_program(fleet, member, old)
-    fleet.start_all([*TIMEOUT, "-o", "lock_lease=3"], LEVELS[release])
+    fleet.start_all([*TIMEOUT, "-o", "lock_lease=3"], LEVELS[PREVIOUS])
     fleet.ctl("volume", "create", "v")
     client = start_client(fleet, old, "rw")
     try:
@@ -268,10 +240,9 @@ class Appender(Writer):
         self.done += 1
 
 
-@pytest.mark.repeats(*RECENT)
-def test_a_rolling_upgrade_keeps_clients_volumes_and_history(fleet, release, old):
-    """A lower level rises under connected clients of both versions, and while another one is stopped."""
-    start_members(fleet, 3, release)
+def test_a_rolling_upgrade_keeps_clients_volumes_and_history(fleet, old):
+    """The level rises under connected clients of both versions, and while another one is stopped."""
+    start_members(fleet, 3, PREVIOUS)
     first = fleet.nodes[0]
     _, rw, new, absent = (start_client(fleet, *kind)
                           for kind in [(old, "ro"), (old, "rw"), (RAFTFS, "rw"), (old, "ro")])
@@ -285,7 +256,7 @@ def test_a_rolling_upgrade_keeps_clients_volumes_and_history(fleet, release, old
             appender.start()
         try:
             for node in fleet.nodes:
-                assert node.status()["feature_level"] == str(LEVELS[release])
+                assert node.status()["feature_level"] == str(LEVELS[PREVIOUS])
                 history = log(node, "/v/edited")
                 restart_as(node)
                 fleet.wait_whole()

@@ -6,19 +6,18 @@ import pytest
 
 from cluster import PATIENCE_S
 from commands import ctl_ok
-from released import HTTP_PROGRAM, V0_4, released, since, to_start
+from released import HTTP_PROGRAM, PREVIOUS, released
 from stored import describe_consul, fill_consul
 from web import Server
 
 pytestmark = pytest.mark.long
 
 
-@pytest.mark.parametrize("release", to_start(since(V0_4)))
-def test_each_server_takes_over_what_the_other_has_written(cluster, release):
+def test_each_server_takes_over_what_the_other_has_written(cluster):
     cluster.start(1, ["-o", f"timeout={PATIENCE_S}"])
     (node,) = cluster.nodes
     node.wait_level()
-    with Server(cluster.top, node.mount, program=released(release, HTTP_PROGRAM)) as old, \
+    with Server(cluster.top, node.mount, program=released(PREVIOUS, HTTP_PROGRAM)) as old, \
             Server(cluster.top, node.mount) as new:
         for writer, other in (old, new), (new, old):
             answers = fill_consul(writer)
@@ -34,13 +33,12 @@ def test_each_server_takes_over_what_the_other_has_written(cluster, release):
             assert os.listdir(node.mount) == [".#sessions"] and writer.session("list").json == []
 
 
-@pytest.mark.parametrize("release", to_start(since(V0_4)))
-def test_a_released_server_takes_a_key_that_was_freed_in_a_full_volume(cluster, release):
+def test_a_released_server_takes_a_key_that_was_freed_in_a_full_volume(cluster):
     cluster.start(1, ["-o", f"timeout={PATIENCE_S}"])
     (node,) = cluster.nodes
     node.wait_level()
     ctl_ok(node, "volume", "create", "app")
-    with Server(cluster.top, node.mount, program=released(release, HTTP_PROGRAM)) as old, \
+    with Server(cluster.top, node.mount, program=released(PREVIOUS, HTTP_PROGRAM)) as old, \
             Server(cluster.top, node.mount) as new:
         session = old.new_session()
         assert old.put(f"app/lock?acquire={session}", b"value").json is True

@@ -11,7 +11,7 @@ from commands import ctl, fails
 from histories import log
 from key_files import new_key, put_keys
 from lingering import LINGER, Programs, take_over, wait_keeper
-from released import LEVELS, PREVIOUS, V0_6, VERSIONS, WAYS_BACK, released
+from released import LEVELS, PREVIOUS, VERSIONS, released
 from rereads import CALM, Unit
 from restarts import install, restart, try_restart
 from waiting import eventually
@@ -19,20 +19,15 @@ from waiting import eventually
 HELD = LEVELS[PREVIOUS]
 
 
-@pytest.fixture(params=WAYS_BACK)
-def release(request):
-    return request.param
-
-
 def holding(level=HELD):
     return ["-o", f"max_level={level},timeout={PATIENCE_S}"]
 
 
-def assert_held(node, holders, level=HELD):
+def assert_held(node, holders):
     """A rise would be in the log before the write."""
     node.wait(holders, lambda s: sorted(s.get("level_held_by", "").split()) == holders.split())
     write_until_done(node, "key", holders)
-    assert node.status()["feature_level"] == str(level)
+    assert node.status()["feature_level"] == str(HELD)
 
 
 def test_the_level_rises_when_the_last_hold_ends(cluster):
@@ -56,21 +51,21 @@ def test_what_is_no_level_is_refused(cluster):
 
 
 @pytest.mark.long
-def test_an_upgrade_without_reread_is_refused(cluster, top, release):
-    node, level = cluster.add(), LEVELS[release]
+def test_an_upgrade_without_reread_is_refused(cluster, top):
+    node = cluster.add()
     node.program = f"{top}/installed"
-    install(node.program, released(release))
+    install(node.program, released(PREVIOUS))
     unit = Unit(node)
-    node.wait_level(level)
+    node.wait_level(HELD)
     install(node.program, RAFTFS)
-    for more, lines in (f"{CALM},max_level={level}", ""), (CALM, f"  -o max-level='{level}'\n"):
+    for more, lines in (f"{CALM},max_level={HELD}", ""), (CALM, f"  -o max-level='{HELD}'\n"):
         unit.edit(more, lines)
         r = try_restart(node.mount, "--yes")
-        assert r.returncode == 1 and f"max_level={level} in {unit.path}" in r.stderr, r
+        assert r.returncode == 1 and f"max_level={HELD} in {unit.path}" in r.stderr, r
         assert "restart --reread" in r.stderr and node.status()["restarts"] == "0"
-    unit.reread(f"{CALM},max_level={level}")
+    unit.reread(f"{CALM},max_level={HELD}")
     restart(node)
-    assert_held(node, "node1=max_level", level)
+    assert_held(node, "node1=max_level")
 
 
 def test_a_plain_restart_is_refused_only_for_a_stricter_hold(cluster):
@@ -100,42 +95,42 @@ def test_a_failed_reread_keeps_the_hold(cluster):
 
 
 @pytest.mark.long
-def test_a_failed_upgrade_holds_the_level(cluster, top, release):
+def test_a_failed_upgrade_holds_the_level(cluster, top):
     node = cluster.add()
     node.program = f"{top}/installed"
-    install(node.program, released(release))
+    install(node.program, released(PREVIOUS))
     unit = Unit(node)
     install(node.program, RAFTFS)
-    for hold in holding(LEVELS[release]), []:
+    for hold in holding(), []:
         unit.edit(f"{failing_late(node)} {shlex.join(hold)}")
         unit.fails("returned to its old options", restarts=1)
-        assert_held(node, "node1=max_level", LEVELS[release])
+        assert_held(node, "node1=max_level")
     unit.edit(CALM)
     restart(node)
-    assert_held(node, "node1=max_level", LEVELS[release])
+    assert_held(node, "node1=max_level")
     unit.reread()
     node.wait_level()
 
 
 @pytest.mark.long
-def test_a_failed_downgrade_is_corrected_in_place(cluster, top, release):
+def test_a_failed_downgrade_is_corrected_in_place(cluster, top):
     node = cluster.add()
     node.program = f"{top}/installed"
     install(node.program, RAFTFS)
-    unit = Unit(node, shlex.join([*holding(LEVELS[release]), "-o", "keep_free=1M"]))
-    install(node.program, released(release))
+    unit = Unit(node, shlex.join([*holding(), "-o", "keep_free=1M"]))
+    install(node.program, released(PREVIOUS))
     unit.edit(failing_late(node))
     assert "returned to its old options" in try_restart(node.mount, "--reread").stderr
-    assert unit.reread()["version"].startswith(VERSIONS[release])
+    assert unit.reread()["version"].startswith(VERSIONS[PREVIOUS])
 
 
 @pytest.mark.long
 @pytest.mark.release
-def test_nodes_without_a_conf_file_go_there_and_back_under_lock_holders(cluster, release):
+def test_nodes_without_a_conf_file_go_there_and_back_under_lock_holders(cluster):
     options = ["-o", f"{LINGER},stop=linger,lock_lease={PATIENCE_S},timeout={PATIENCE_S}"]
     for node in [cluster.add() for _ in range(3)]:
         node.program = f"{node.data}.installed"
-        install(node.program, released(release))
+        install(node.program, released(PREVIOUS))
     cluster.start_all(options)
     programs = Programs()
     try:
@@ -145,15 +140,15 @@ def test_nodes_without_a_conf_file_go_there_and_back_under_lock_holders(cluster,
             install(node.program, RAFTFS)
             restart(node)
             node.stop()
-            node.start(options=[*options, *holding(LEVELS[release])])
+            node.start(options=[*options, *holding()])
             assert [holder("write(fd, b'x')") for holder in holders] == [1] * 3
         for node in cluster.nodes:
             node.stop()
             node.start(options=options)
-            install(node.program, released(release))
+            install(node.program, released(PREVIOUS))
             restart(node)
             assert [holder("write(fd, b'x')") for holder in holders] == [1] * 3
-            assert node.status()["version"].startswith(VERSIONS[release])
+            assert node.status()["version"].startswith(VERSIONS[PREVIOUS])
     finally:
         programs.close(cluster.nodes)
 
@@ -177,35 +172,30 @@ def test_a_member_that_is_down_may_return_with_the_option(cluster):
 
 
 @pytest.mark.long
-@pytest.mark.repeats(f"2-{HELD}", "0-3")
-@pytest.mark.parametrize("holder, level", [(2, HELD), (0, 3), (0, HELD), (1, 1), (1, 2), (2, 4), (2, 5),
-                                           (2, 6)])
-def test_any_node_holds_the_level_of_a_bootstrap(cluster, holder, level):
+@pytest.mark.repeats
+@pytest.mark.parametrize("holder", [2, 0, 1])
+def test_any_node_holds_the_level_of_a_bootstrap(cluster, holder):
     nodes = [cluster.add() for _ in range(3)]
     for node in nodes:
         node.spawn(",".join(n.address for n in nodes),
-                   ["-bootstrap", "-o", "voters=3", *holding(level if node is nodes[holder] else "off")])
+                   ["-bootstrap", "-o", "voters=3", *holding(HELD if node is nodes[holder] else "off")])
     for node in nodes:
         node.hear("serves")
     cluster.wait_whole()
     for node in nodes:
-        assert_held(node, f"{nodes[holder].name}=max_level", level)
+        assert_held(node, f"{nodes[holder].name}=max_level")
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("founder", ["this release", *WAYS_BACK])
-def test_in_a_cluster_beyond_it_a_node_joins_and_warns(cluster, founder):
+def test_in_a_cluster_beyond_it_a_node_joins_and_warns(cluster):
     first, second = cluster.add(), cluster.add()
-    if founder != "this release":
-        first.program = released(founder)
-    if founder != V0_6:  # it sees only the lowered level
-        first.never_said.append("too old")
+    first.never_said.append("too old")
     first.start()
     write_until_done(first, "key", "value")
     level = first.status()["feature_level"]
     second.never_said.append("too old")
     for _ in "joins", "returns":
-        second.start(first.address, holding(4))
+        second.start(first.address, holding())
         second.hear(f"lowers nothing: the cluster already has feature level {level}")
         cluster.wait_whole()
         assert second.read("key") == "value"
@@ -214,23 +204,23 @@ def test_in_a_cluster_beyond_it_a_node_joins_and_warns(cluster, founder):
 
 
 @pytest.mark.long
-def test_a_leader_of_the_previous_release_obeys(cluster, release):
+def test_a_member_of_the_previous_release_holds_the_level_without_the_option(cluster):
     new, old = cluster.add(), cluster.add()
-    old.program = released(release)
-    unit = Unit(new, shlex.join(holding(LEVELS[release] - 1)))
+    old.program = released(PREVIOUS)
+    unit = Unit(new, shlex.join(holding()))
     old.start(new.address)
     cluster.wait_whole()
-    ctl(new, "lead", old.name)
-    assert_held(new, "node1=max_level", LEVELS[release] - 1)
+    for leader in old, new:
+        ctl(new, "lead", leader.name)
+        assert_held(new, "node1=max_level node2=version")
     unit.reread()
-    new.wait_level(LEVELS[release])
-    assert_held(new, "node2=version", LEVELS[release])
+    assert_held(new, "node2=version")
 
 
 @pytest.mark.long
-def test_locks_expire_by_the_rules_of_the_held_level(cluster, release):
+def test_locks_expire_by_the_rules_of_the_held_level(cluster):
     first, silent, old = (cluster.add() for _ in range(3))
-    options, programs = [*holding(LEVELS[release]), "-o", "lock_lease=3"], Programs()
+    options, programs = [*holding(), "-o", "lock_lease=3"], Programs()
     first.start(options=options)
     silent.start(first.address, [*options, "-nonvoter"])
     try:
@@ -239,8 +229,8 @@ def test_locks_expire_by_the_rules_of_the_held_level(cluster, release):
         silent.pause()
         eventually("the lease's end", lambda: onlooker("lockf(fd, F_TEST, 0)") is None)
         silent.resume()
-        assert holder("write(fd, b'late')") == ("EIO" if release == V0_6 else 4)  # later, it only lapses
-        old.program = released(release)
+        assert holder("write(fd, b'late')") == 4  # the lease has only lapsed
+        old.program = released(PREVIOUS)
         old.start(first.address, CALM.split())
         cluster.wait_equal()
     finally:
@@ -249,10 +239,9 @@ def test_locks_expire_by_the_rules_of_the_held_level(cluster, release):
 
 @pytest.mark.long
 @pytest.mark.parametrize("command", ["--restore", "--recover"])
-@pytest.mark.repeats(f"{PREVIOUS}---restore", f"{PREVIOUS}---recover")
-def test_a_repair_keeps_the_way_back(cluster, top, command, release):
+def test_a_repair_keeps_the_way_back(cluster, top, command):
     node = cluster.add()
-    node.start(options=holding(LEVELS[release]))
+    node.start(options=holding())
     node.write("kept", "value")
     ctl(node, "backup", f"{top}/backup.db")
     node.stop()
@@ -260,24 +249,24 @@ def test_a_repair_keeps_the_way_back(cluster, top, command, release):
     if backup:
         shutil.rmtree(node.data)
     advice = run(RAFTFS, command, *backup, "-data", node.data, "-id", node.name, "-addr", node.address,
-                 *holding(LEVELS[release])).stderr
-    assert advice.count(f" -o max_level={LEVELS[release]}\n") == 2
+                 *holding()).stderr
+    assert advice.count(f" -o max_level={HELD}\n") == 2
     node.restart()
-    assert_held(node, "node1=max_level", LEVELS[release])
+    assert_held(node, "node1=max_level")
     node.stop()
-    node.program = released(release)
+    node.program = released(PREVIOUS)
     node.start(options=CALM.split())
     assert node.read("kept") == "value"
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("ending", ["stop", "kill"])
-def test_the_previous_release_takes_a_lingering_mount_back(cluster, ending, release):
+def test_the_previous_release_takes_a_lingering_mount_back(cluster, ending):
     """As in helm upgrade and helm rollback, where the keeper stays that of the previous release."""
     node, programs = cluster.add(), Programs()
     options = ["-o", f"{LINGER},stop=linger,timeout={PATIENCE_S}"]
-    new = node.argv(options=[*options, "-o", f"max_level={LEVELS[release]}"])
-    node.program = released(release)
+    new = node.argv(options=[*options, "-o", f"max_level={HELD}"])
+    node.program = released(PREVIOUS)
     old = node.argv(options=options)
     node.start(options=options)
     os.mkdir(node.path("app"))
@@ -295,7 +284,7 @@ def test_the_previous_release_takes_a_lingering_mount_back(cluster, ending, rele
             assert program("cat('log')") == b"x" * count
             assert log(node, node.path("key")) == history
         status = node.wait("health", lambda s: s["health"] == "ok")
-        assert status["version"].startswith(VERSIONS[release])
+        assert status["version"].startswith(VERSIONS[PREVIOUS])
         node.stop()
     finally:
         programs.close([node])

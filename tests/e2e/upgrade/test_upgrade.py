@@ -1,35 +1,25 @@
 # SPDX-License-Identifier: MIT
-"""A cluster of any earlier release becomes one of this, a node at a time, while it serves."""
-import errno
+"""A cluster of the previous release becomes one of this, a node at a time, while it serves."""
 import fcntl
 import os
-import struct
 import subprocess
-import time
 from functools import partial
 
 import pytest
 
-from cluster import LEVEL_HIGHEST, PATIENCE_S, RAFTFS, until_done
-from commands import CTL, fails
+from cluster import PATIENCE_S, RAFTFS, until_done
 from corruption import scrub
-from locking import COUNT, finish, holder, is_free, opened, python, wait_free
-from released import LEVELS, RECENT, V0_1_LEVEL_0, V0_1_LEVEL_1, released, to_start
+from locking import COUNT, finish, holder, is_free, opened, python
+from released import LEVELS, PREVIOUS, released
 from stored import fill, go_on
-from waiting import eventually
 from writers import MOUNT_GONE, Writer, Writers
 
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture(params=to_start(LEVELS))
-def release(request):
-    return request.param
-
-
 @pytest.fixture
-def old(release):
-    return released(release)
+def old():
+    return released(PREVIOUS)
 
 
 class ReadingWriter(Writer):
@@ -66,8 +56,6 @@ def start_old(cluster, old, count, options=()):
     for _ in range(count):
         cluster.add().program = old
     cluster.start_all(options)
-    for node in cluster.nodes:  # the first release shows no level
-        node.wait("the release's level", lambda s: s.get("feature_level") != "0")
 
 
 def run_instead(node, program):
@@ -76,39 +64,7 @@ def run_instead(node, program):
     node.start()
 
 
-def once_known(operation, refusal):
-    """What the new release alone can do is refused until all members run it, and not after."""
-    end = time.monotonic() + PATIENCE_S
-    while True:
-        try:
-            return operation()
-        except OSError as e:
-            if e.errno != refusal or time.monotonic() > end:
-                raise
-        time.sleep(0.01)
-
-
-def use_what_is_new(cluster):
-    """Attributes and locks, from each node, as soon as they are taken."""
-    cluster.nodes[0].write("new", "value")
-    for node in cluster.nodes:
-        for other in cluster.nodes:
-            value = f"{node.name} {other.name}".encode()
-            once_known(partial(os.setxattr, node.path("new"), "user.by", value), errno.EOPNOTSUPP)
-            assert os.getxattr(other.path("new"), "user.by") == value
-            if other is node:
-                continue
-            for lock in fcntl.flock, fcntl.lockf:
-                with open(node.path("new"), "r+") as held, open(other.path("new"), "r+") as wanted:
-                    lock(held, fcntl.LOCK_EX)
-                    with pytest.raises(BlockingIOError):
-                        lock(wanted, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                    lock(held, fcntl.LOCK_UN)
-                    lock(wanted, fcntl.LOCK_EX)
-
-
-@pytest.mark.repeats(*RECENT)
-def test_every_mount_is_written_and_read_meanwhile(cluster, release, old):
+def test_every_mount_is_written_and_read_meanwhile(cluster, old):
     start_old(cluster, old, 3)
     with Writers(cluster, kind=partial(ReadingWriter, cluster.nodes)) as writers:
         for node in cluster.nodes:
@@ -116,26 +72,10 @@ def test_every_mount_is_written_and_read_meanwhile(cluster, release, old):
             run_instead(node, RAFTFS)
             cluster.wait_whole()
             writers.wait_progress()
-        use_what_is_new(cluster)
         for node in cluster.nodes:
             node.wait_level()
         writers.wait_progress()
-    if LEVELS[release] < LEVEL_HIGHEST:
-        check_no_way_back(cluster, old)
-    else:
-        check_way_back(cluster, old)
-
-
-def check_way_back(cluster, old):
-    """A release of this level reads all that this version has stored and sends."""
-    run_instead(cluster.nodes[0], old)
-    late = cluster.add()
-    late.program = old
-    late.start(join=cluster.nodes[1].address)
-    cluster.wait_whole()
-    until_done(lambda: late.write("new", "from the release"))
-    cluster.wait_equal()
-    scrub(cluster.nodes[1])
+    check_no_way_back(cluster, old)
 
 
 def check_no_way_back(cluster, old):
@@ -157,8 +97,7 @@ def check_no_way_back(cluster, old):
     assert late.reap() == 1
 
 
-@pytest.mark.repeats(*RECENT)
-def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, release, old):
+def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, old):
     start_old(cluster, old, 2)
     away = cluster.add()
     away.program = old
@@ -182,7 +121,7 @@ def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, re
             go_on(root)
             cluster.wait_equal()
     status = node.wait("word of who is away", lambda s: away.name in s["health"])
-    assert status["feature_level"] == str(LEVELS[release])
+    assert status["feature_level"] == str(LEVELS[PREVIOUS])
     assert node.shell(f"rm .raft/members/{away.name}").returncode == 0
     for node in cluster.nodes:
         node.wait_level()
@@ -190,30 +129,6 @@ def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, re
     cluster.wait_equal()
 
 
-@pytest.mark.release
-def test_a_file_that_was_renamed_during_a_downgrade_expires(cluster):
-    """History wants the index of names, which the first release leaves stale and expiry trusts."""
-    start_old(cluster, released(V0_1_LEVEL_0), 2)
-    node, other = cluster.nodes
-    run_instead(node, RAFTFS)
-    cluster.wait_whole()
-    for i in range(20):
-        node.write("before", str(i))
-    run_instead(node, released(V0_1_LEVEL_0))
-    cluster.wait_whole()
-    os.rename(node.path("before"), node.path("after"))
-    cluster.wait_equal()
-    for member in cluster.nodes:
-        run_instead(member, RAFTFS)
-    cluster.wait_whole()
-    other.wait_level()
-    os.setxattr(other.path("after"), "user.raftfs.ttl", b"1s")
-    eventually("expiry", lambda: not os.path.exists(other.path("after")))
-    assert os.listdir(node.mount) == []
-    cluster.wait_equal()
-
-
-@pytest.mark.repeats(*RECENT)
 def test_snapshots_are_read_by_either_release(cluster, old):
     options = ["-o", "snapshot=20"]
     start_old(cluster, old, 2, options)
@@ -237,44 +152,6 @@ def test_snapshots_are_read_by_either_release(cluster, old):
             cluster.wait_whole()
             installed = any("is installed" in line for line in late.lines)
         cluster.wait_equal()
-
-
-def in_the_way(fd):
-    """The process that has a lock which fcntl(2) would wait for, or None."""
-    ask = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
-    kind, _, _, _, pid = struct.unpack("hhqqi4x", fcntl.fcntl(fd, fcntl.F_GETLK, ask))
-    return None if kind == fcntl.F_UNLCK else pid
-
-
-@pytest.mark.release
-def test_held_locks_become_cluster_wide_with_the_upgrade(cluster):
-    """First they exclude on their node, as they did; in the end everywhere, and never less."""
-    start_old(cluster, released(V0_1_LEVEL_0), 2)
-    new, kept = cluster.nodes
-    run_instead(new, RAFTFS)
-    cluster.wait_whole()
-    new.write("f", "0")
-    with opened(new.path("f")) as here, opened(new.path("f")) as also_here:
-        for how, lock in ("flock", fcntl.flock), ("lockf", fcntl.lockf):
-            with opened(kept.path("f")) as there, holder(new.path("f"), how) as process:
-                assert not is_free(here, lock)
-                assert is_free(there, lock)
-                assert in_the_way(here) == (process.pid if how == "lockf" else None)
-            wait_free(here, lock)
-        fcntl.flock(here, fcntl.LOCK_EX)
-        fcntl.lockf(here, fcntl.LOCK_SH, 5, 10)
-        run_instead(kept, RAFTFS)
-        while new.status()["feature_level"] == "0":
-            assert not is_free(also_here)
-        assert not is_free(also_here)
-        with opened(kept.path("f")) as there:
-            while is_free(there) or is_free(there, fcntl.lockf):
-                assert not is_free(also_here)
-            assert is_free(there, fcntl.lockf, fcntl.LOCK_SH)
-            fcntl.flock(here, fcntl.LOCK_UN)
-            fcntl.lockf(here, fcntl.LOCK_UN)
-            assert is_free(there) and is_free(there, fcntl.lockf)
-    cluster.wait_equal()
 
 
 def overwrite(writer, nodes):
@@ -337,12 +214,10 @@ def do_ordinary_work(cluster):
     cluster.wait_equal()
 
 
-@pytest.mark.release
-def test_old_and_new_nodes_share_ordinary_work_at_level_1(cluster):
-    """Whichever release leads. The next levels come with the last node, also to files that are open."""
-    start_old(cluster, released(V0_1_LEVEL_1), 3)
+def test_old_and_new_nodes_share_ordinary_work(cluster, old):
+    """Whichever release leads. The next level comes with the last node, also to files that are open."""
+    start_old(cluster, old, 3)
     first, second, last = cluster.nodes
-    fails([CTL, "-m", last.mount, "verify", "--deep"], 1, "this node needs raftfs 0.2.0")
     for node in first, second:
         run_instead(node, RAFTFS)
         cluster.wait_whole()
@@ -350,7 +225,7 @@ def test_old_and_new_nodes_share_ordinary_work_at_level_1(cluster):
             until_done(partial(leader.write, ".leader", leader.name))
             cluster.wait_whole()
             do_ordinary_work(cluster)
-        assert [n.status()["feature_level"] for n in cluster.nodes] == [str(LEVELS[V0_1_LEVEL_1])] * 3
+        assert [n.status()["feature_level"] for n in cluster.nodes] == [str(LEVELS[PREVIOUS])] * 3
     with opened(first.path("open"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
         os.write(fd, b"before\n")
         with opened(first.path("locked")) as locked:
@@ -362,27 +237,6 @@ def test_old_and_new_nodes_share_ordinary_work_at_level_1(cluster):
                 assert not is_free(wanted)
         os.write(fd, b"after\n")
     assert last.read("open") == "before\nafter\n"
-    do_ordinary_work(cluster)
-
-
-@pytest.mark.release
-def test_three_releases_in_one_cluster_raise_the_level_step_by_step(cluster):
-    start_old(cluster, released(V0_1_LEVEL_0), 3)
-    first, second, third = cluster.nodes
-    fill(first.path("tree"))
-    run_instead(first, RAFTFS)
-    run_instead(second, released(V0_1_LEVEL_1))
-    cluster.wait_whole()
-    go_on(second.path("tree"))
-    cluster.wait_equal()
-    assert first.status()["feature_level"] == "0"
-    run_instead(third, RAFTFS)
-    for node in cluster.nodes:
-        node.wait_level(LEVELS[V0_1_LEVEL_1])
-    do_ordinary_work(cluster)
-    run_instead(second, RAFTFS)
-    for node in cluster.nodes:
-        node.wait_level()
     do_ordinary_work(cluster)
     scrub(first)
 
