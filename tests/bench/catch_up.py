@@ -76,7 +76,7 @@ def fill(kept: pathlib.Path) -> None:
     kept.mkdir(parents=True, exist_ok=True)
     with node_of(args.programs[0], "voter", kept / "whole") as voter:
         voter.start(options=["-o", "history=off"])
-        voter.wait_feature("transactions")
+        voter.wait_serving_level()
         filled = len(os.listdir(voter.mount)) * PER_DIRECTORY  # by an interrupted run
         for first in range(filled, args.files, PER_DIRECTORY):
             commit(voter.mount, f"mkdir d{first}", *(f"put d{first}/f{i} {os.urandom(FILE_BYTES // 2).hex()}"

@@ -133,7 +133,7 @@ def instructions(program: str) -> Rows:
             f"--callgrind-out-file={top}/callgrind", "--dump-before=op_statfs", "--toggle-collect=run_loop",
             "--toggle-collect=on_alarm", *node.argv(options=["-o", "timeout=60", *options])]
         node.restart()
-        node.wait_feature("rewrites")
+        node.wait_serving_level()
         for call in write, read:
             count(call, COUNTED_CALLS // 10)  # to warm up
             yield f"loop's instructions per small {call.__name__}", count(call, COUNTED_CALLS)
@@ -151,7 +151,7 @@ def on_three_nodes(program: str, names: list[str]) -> dict[str, float]:
                     "SQL_COUNT_FILE": f"{top}/statements"}
         with contextlib.closing(ThreeNodes(program, pathlib.Path(top), environment=counting)) as nodes:
             leader = nodes.cluster.leader()
-            leader.wait_feature("rewrites")
+            leader.wait_serving_level()
             return dict(row for name, work in WORK.items() if name in names for row in work(nodes, leader))
 
 

@@ -76,7 +76,7 @@ class Soak:
             node.never_said += ["(?<!no )corrupt", "differs from", "rolled back"]
         self.cluster.start_all(OPTIONS)
         for node in self.cluster.nodes:
-            node.wait_feature("transactions")
+            node.wait_level()
         first = self.cluster.nodes[0]
         until_done(lambda: os.path.exists(first.path("own")) or commit(first.mount, *LAYOUT))
         for number in range(WORKERS):

@@ -221,7 +221,7 @@ def open_stage(overlaps: bool) -> Iterator[Stage]:
             node.environment = {cluster.STRETCH: "1000"}
         nodes.start_all(["-o", f"timeout={cluster.PATIENCE_S}"])
         for node in nodes.nodes:
-            node.wait_feature("rewrites")
+            node.wait_level()
         make_root(nodes.nodes[0].path("cases"))
         mounts = [Mount(node, bool(node.own_options)) for node in nodes.nodes]
         mounts[1].catch_up()

@@ -26,7 +26,6 @@ from waiting import eventually
     (["-id", "n" * 100], "-id"),
     (["-o", "timeout=soon"], "timeout"),
     (["-o", "consistency=maybe"], "consistency"),
-    (["-o", "spin=maybe"], "spin"),
     (["-o", "log=loud"], "info or debug"),
     (["-o", "linger=long"], "linger=long: give a duration"),
     (["-o", "stop=never"], "unmount or linger"),

@@ -215,7 +215,7 @@ def test_a_bind_mount_of_a_removed_directory(node: Node, top: str) -> None:
 
 @pytest.mark.long
 def test_a_key_with_the_name_of_the_mount_point_is_asked_about(node: Node, top: str) -> None:
-    """As with /srv/app and its key app: to 0.3.0, --delete here spared the rest of the tree."""
+    """As with /srv/app and its key app, where --delete would reach the whole tree."""
     node.shell("mkdir node1")
     status, shown = on_terminal(top, "n\n", "sync", "source", "node1", "--delete")
     assert status == 1 and node.path("node1") in shown and QUESTION in shown, shown

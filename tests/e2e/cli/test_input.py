@@ -19,7 +19,7 @@ def test_durations_and_mount_options(cluster):
     ctl(second, "-t", "1min", "wait")
     until_done(lambda: second.write("k", "v"))
     assert second.read(f".raft/members/{second.name}") == f"{second.address} nonvoter\n"
-    first.wait_feature("TTL durations")
+    first.wait_level()
     os.setxattr(first.path("k"), "user.raftfs.ttl", b"1h30min")
 
 

@@ -5,9 +5,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from buffering import LONG, buffer_one, is_applied, paused, start
+from buffering import buffer_one, is_applied, paused, start
 from cluster import Cluster
-from csi_driver import MIB, Driver, creation, mounts_below, refused, volumes
+from csi_driver import MIB, Driver, creation, mounts_below, volumes
 from lingering import Programs
 
 pytestmark = pytest.mark.long
@@ -28,13 +28,6 @@ def test_a_class_asks_for_a_buffered_volume(csi: Driver) -> None:
         csi.expand(f"kubernetes/{name}", 2 * MIB)
         volume = volumes(csi.node)[f"kubernetes/{name}"]
         assert ("cached" in volume, "buffered" in volume) == (name == "fast",) * 2
-
-
-def test_below_its_level_the_class_is_refused(cluster: Cluster) -> None:
-    cluster.start(1, ["-o", f"{LONG},max_level=7"])
-    with Driver(cluster.nodes[0]) as csi, refused("FAILED_PRECONDITION", "feature level 8"):
-        csi.call("Controller/CreateVolume", creation("pvc") | {4: {1: "buffered", 2: "true"}})
-    assert not os.path.exists(cluster.nodes[0].path("kubernetes/pvc"))
 
 
 def test_a_pod_ends_when_its_changes_are_durable(cluster: Cluster, programs: Programs) -> None:

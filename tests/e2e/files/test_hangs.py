@@ -130,7 +130,7 @@ done.set()
 def test_no_reply_waits_for_its_callers_lock(cluster, script):
     cluster.start(1)
     node = cluster.nodes[0]
-    node.wait_feature("rewrites")
+    node.wait_level()
     node.write("key", "old")
     with watchdog(cluster, PATIENCE_S, "the program"):
         assert subprocess.run([sys.executable, "-S", "-c", script], cwd=node.mount).returncode == 0
@@ -158,7 +158,7 @@ for i in range(150):
 def test_the_sender_of_a_transaction_may_exit(cluster):
     cluster.start(1)
     node = cluster.nodes[0]
-    node.wait_feature("transactions")
+    node.wait_level()
     node.write("key", "old")
     env = {**os.environ, "PYTHONPATH": os.path.dirname(async_io.__file__)}
     with watchdog(cluster, 2 * PATIENCE_S, "the program"):

@@ -31,7 +31,7 @@ REMOVALS = {
 @pytest.fixture
 def node(cluster):
     cluster.start(1)
-    cluster.nodes[0].wait_feature("transactions")
+    cluster.nodes[0].wait_level()
     return cluster.nodes[0]
 
 

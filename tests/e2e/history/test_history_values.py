@@ -9,12 +9,11 @@ import time
 
 import pytest
 
-from cluster import LEVEL_HIGHEST, until_done
+from cluster import until_done
 from commands import ctl
 from corruption import flip
 from costs import MIB, flush_history
 from histories import VALUES, files_of, index, shell, stored_bytes, value_files
-from released import V0_4, released
 from threads import stopped_thread
 from transactions import commit
 
@@ -145,31 +144,3 @@ def test_database_and_files_together_stay_within_the_limit(cluster):
     until_done(lambda: node.write("last", "1"))
     flush_history(node, "last")
     assert sum(map(os.path.getsize, value_files(node))) < MIB
-
-
-@pytest.mark.release
-def test_there_are_no_files_while_a_node_can_go_back_to_0_4_0(cluster):
-    """That version would neither read them, nor delete them for `forget`."""
-    node, other = cluster.add(), cluster.add()
-    new = node.program
-    node.program = other.program = released(V0_4)
-    cluster.start_all()
-    indexes = []
-
-    def switch(member, program):
-        member.stop()
-        member.program = program
-        member.start()
-        cluster.wait_whole()
-
-    for word, program in ("first", released(V0_4)), ("second", new), ("third", released(V0_4)), ("4", new):
-        switch(node, program)
-        node.wait("level 4", lambda s: s["feature_level"] == "4")
-        indexes += until_done(lambda: save(node, "f", word))
-    assert not value_files(node)
-    switch(other, new)
-    node.wait("the new level", lambda s: s["feature_level"] == str(LEVEL_HIGHEST))
-    until_done(lambda: save(node, "f", "last"))
-    assert value_files(node)
-    for when, word in zip(indexes, ("first", "second", "third", "4"), strict=True):
-        assert earlier(node, "f", when) == large(word)

@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from browser import MARKUP, Browser
-from cluster import run, write_until_done
+from cluster import LEVEL_OLDEST, run, write_until_done
 from commands import ctl_ok
 from transactions import commit
 from web import APP_TOKEN, HTTP, TOKEN, until
@@ -77,15 +77,15 @@ def test_of_the_most_volumes_the_fullest_are_listed(node, serve, top):
 def test_the_page_shows_what_fills_up(own_network, cluster, serve, top):
     with Browser(top) as browser:  # first, so that its start does not starve the nodes
         watched, holder = cluster.add(), cluster.add()
-        watched.own_options = holder.own_options = ["-o", "timeout=30,max_level=6"]
+        watched.own_options = holder.own_options = ["-o", f"timeout=30,max_level={LEVEL_OLDEST}"]
         cluster.start_all()
-        watched.wait("its level", lambda s: s["feature_level"] == "6")
+        watched.wait_level(LEVEL_OLDEST)
         for name in "empty", MARKUP:
             ctl_ok(watched, "volume", "create", f"app/{name}", "--quota", "1000", "--symlinks", "any")
         write_until_done(watched, f"app/{MARKUP}/key", "v" * 985)
         server = serve(watched.mount)
         browser.open(f"http://127.0.0.1:{server.port}/")
-        browser.wait("#level", "held at 6", f"{holder.name} has max_level set")
+        browser.wait("#level", f"held at {LEVEL_OLDEST}", f"{holder.name} has max_level set")
         until("both disks", lambda: browser.text("#members td:nth-child(6)"),
               lambda text: len(re.findall(r"iB of [\d.,]+ [MGT]iB", text)) == 2)
         disk = server.wait_status("its disk", lambda s: s["node"]["members"][1]["disk"])

@@ -81,7 +81,7 @@ def worker(cluster):
 @pytest.fixture
 def node(cluster):
     cluster.start(1)
-    cluster.nodes[0].wait_feature("rewrites")
+    cluster.nodes[0].wait_level()
     return cluster.nodes[0]
 
 

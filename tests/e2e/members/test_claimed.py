@@ -123,7 +123,7 @@ def test_a_rewrite_whose_end_is_refused_can_be_read(three):
     for other in others:
         other.pause()
     victim.start()
-    victim.wait_feature("rewrites")
+    victim.wait_level()
     with open(victim.path("mine"), "wb", buffering=0) as f:
         f.write(b"x")
         for other in others:

@@ -163,7 +163,7 @@ def allowed_locally(local):
 
 def start(cluster):
     cluster.start(1)
-    cluster.nodes[0].wait_feature("capabilities")
+    cluster.nodes[0].wait_level()
     return cluster.nodes[0]
 
 

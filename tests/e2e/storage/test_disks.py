@@ -87,7 +87,7 @@ def test_a_lock_is_refused_but_can_be_released(cluster):
     node = cluster.add()
     with small_disks(cluster, [node]) as (disk,):
         cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
-        node.wait_feature("transactions")
+        node.wait_level()
         node.write("locked", "value")
         with open(node.path("locked")) as holder, open(node.path("locked")) as other:
             fcntl.flock(holder, fcntl.LOCK_EX)

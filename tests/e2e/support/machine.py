@@ -17,7 +17,7 @@ cd "$4"
 mkdir -p bin etc/raftfs home work
 cp "$raftfs" "$(dirname "$raftfs")/ctl/raftfsctl" "$source/src/system/mount.raftfs" bin/
 ln -s mount.raftfs bin/mount.fuse.raftfs
-cp "$(dirname "$raftfs")/http/raftfs-http" bin/ || true  # earlier releases lack it
+cp "$(dirname "$raftfs")/http/raftfs-http" bin/
 cp "$source/tests/e2e/support/systemctl.py" bin/systemctl
 cp -r "$source/examples" "${@:5}" .
 cp examples/backup.sh bin/raftfs-backup

@@ -72,7 +72,7 @@ def plain_daemon(daemon, copy):
         return daemon
     folder, name = os.path.split(daemon)
     for program in name, *PROGRAMS:
-        if os.path.exists(f"{folder}/{program}"):  # earlier releases have fewer
+        if os.path.exists(f"{folder}/{program}"):  # a build may lack some
             os.makedirs(os.path.dirname(f"{copy}/src/{program}"), exist_ok=True)
             os.chmod(shutil.copyfile(f"{folder}/{program}", f"{copy}/src/{program}"), 0o755)
     os.symlink(f"{folder}/../tests", f"{copy}/tests")  # only root uses these

@@ -16,7 +16,7 @@ import subprocess
 import pytest
 
 import stored
-from cluster import LEVEL_HIGHEST, PATIENCE_S
+from cluster import PATIENCE_S
 from commands import CTL, as_user, ctl, ctl_json
 from disks import MIB, small_disks
 from fleets import volumes
@@ -61,11 +61,11 @@ def kill_at_random(rng, node, backup, saved):
             assert name in tree or name not in changed or name not in saved, (step, name)
 
 
-def check_random_tree(cluster, top, seed, level, steps, in_volume=False, kills=True):
+def check_random_tree(cluster, top, seed, steps, in_volume=False, kills=True):
     """A volume is a cached one, and is restored by a follower."""
-    cluster.start(2 if in_volume else 1, ("-o", f"max_level={level}"))
+    cluster.start(2 if in_volume else 1)
     node = cluster.nodes[-1]
-    node.wait_level(level)
+    node.wait_level()
     rng, app, outside = random.Random(seed), node.path("app"), node.path("outside")
     shell(node, "mkdir -p app outside/dir; echo 1 >outside/a; echo 2 >outside/dir/a; ln -s a outside/link")
     if in_volume:
@@ -92,15 +92,15 @@ def check_random_tree(cluster, top, seed, level, steps, in_volume=False, kills=T
     assert describe(node.path("deep/copy")) == describe(app) == saved
 
 
-@pytest.mark.parametrize("level, kills", [(LEVEL_HIGHEST, False), (LEVEL_HIGHEST, True), (7, False)])
-def test_a_random_tree_comes_back(cluster, top, level, kills):
-    check_random_tree(cluster, top, level + kills, level, 80, kills=kills)
+@pytest.mark.parametrize("kills", [False, True])
+def test_a_random_tree_comes_back(cluster, top, kills):
+    check_random_tree(cluster, top, 8 + kills, 80, kills=kills)
 
 
 @pytest.mark.release
 @pytest.mark.parametrize("seed", range(100, 124))
 def test_more_random_trees(cluster, top, seed):
-    check_random_tree(cluster, top, seed, LEVEL_HIGHEST if seed % 4 else 7, 120, in_volume=seed % 3 == 0)
+    check_random_tree(cluster, top, seed, 120, in_volume=seed % 3 == 0)
 
 
 @pytest.mark.long

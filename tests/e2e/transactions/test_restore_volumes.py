@@ -105,13 +105,3 @@ def test_volumes_that_stop_a_restore(one, top):
             assert "keep links/later" in restore(one, backup, path, "--merge")
         ctl(one, "volume", "remove", volume)
     refused(one, backup, "tight", said="raftfsctl volume create --files makes it with a higher one")
-
-
-@pytest.mark.long
-def test_settings_beyond_the_feature_level_are_left_out(one, cluster, top):
-    ctl(one, "volume", "create", "v", "--cached", "--buffered")
-    backup, held = back_up(one, top), cluster.add()
-    held.start(options=("-o", "max_level=7"))
-    held.wait_level(7)
-    assert "v does not become buffered" in ctl(held, "restore", backup, "/").stderr
-    assert volumes(held)["v"] == volumes(one)["v"] | {"buffered": False}

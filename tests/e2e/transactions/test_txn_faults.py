@@ -13,7 +13,7 @@ from cluster import PATIENCE_S, until_done
 from disks import MIB, small_disks
 from faults import FaultyDisk
 from locking import opened, wait_free
-from released import V0_1_LEVEL_1, released
+from released import PREVIOUS, released
 from snapshots import OFTEN, fill
 from transactions import attempt, check_outage, commit, read_text, revision, write_text
 
@@ -209,7 +209,7 @@ def test_full_disks_take_gets_and_deletes(cluster):
 
 @pytest.mark.release
 def test_an_upgraded_cluster(cluster):
-    old = released(V0_1_LEVEL_1)
+    old = released(PREVIOUS)
     a, b = cluster.add(), cluster.add()
     a.program, b.program, new = old, old, b.program
     cluster.start_all(("-o", "timeout=30"))
@@ -222,11 +222,10 @@ def test_an_upgraded_cluster(cluster):
         cluster.wait_whole()
 
     upgrade(b)
-    outcome = attempt(b.mount, "put x 2")
-    assert outcome.error in ("EOPNOTSUPP", "ENOTSUP") and "feature level 2" in outcome.text
+    commit(b.mount, f"if x revision {revision(a.path('x'))}", "put x 2")
     before = revision(b.path("x"))
     upgrade(a)
     a.wait_level()
     assert revision(a.path("x")) == before != revision(a.path("y"))
-    commit(a.mount, f"if x revision {before}", "put x 2")
+    commit(a.mount, f"if x revision {before}", "put x 3")
     cluster.wait_equal()

@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from commands import CTL, as_user, ctl_json, fails
+from commands import as_user, ctl_json
 from inotify import Watcher
-from released import LEVELS, V0_2, released
+from released import LEVELS, PREVIOUS, released
 from transactions import attempt, commit, revision
 
 USER = 4242
@@ -207,17 +207,13 @@ def test_listed_values_are_whole(three):
 
 
 @pytest.mark.release
-def test_beside_the_previous_release(cluster, tmp_path):
+def test_beside_the_previous_release(cluster):
     old, new = cluster.add(), cluster.add()
-    old.program = released(V0_2)
+    old.program = released(PREVIOUS)
     cluster.start_all(("-o", "timeout=30"))
-    new.wait_level(LEVELS[V0_2])
+    new.wait_level(LEVELS[PREVIOUS])
     commit(new.mount, "put k " + r"\012" * 500000)
     assert paths(new, "tree /") == ["/", "k"]
-    for line in "chmod k 600", "stat k", "if k tag 1":
-        outcome = attempt(new.mount, "put k v", line)
-        assert outcome.error == "ENOTSUP" and "feature level 3" in outcome.text
-    fails([CTL, "-m", new.mount, "sync", str(tmp_path), "app"], 1, "feature level 3")
     assert ctl_json(old.mount, "put", "k", "v")["revision"] == revision(new.path("k"))
     with ThreadPoolExecutor(1) as pool, open(old.path("k"), "wb", buffering=0) as writer:
         writer.write(b"half")
