@@ -46,7 +46,7 @@ args.programs = [os.path.abspath(program) for program in args.programs]
 os.environ.update(RAFTFS=args.programs[0], RAFTFS_PATIENCE_S="900")
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
-from cluster import Cluster, Node, run  # noqa: E402
+from cluster import Cluster, Node  # noqa: E402
 from snapshots import first_index  # noqa: E402
 from transactions import commit  # noqa: E402
 
@@ -60,7 +60,7 @@ def node_of(program: str, name: str, data: pathlib.Path) -> Iterator[Node]:
         node.program, node.data = program, str(data)
         node.own_options = ["-o", "voters=1,snapshot=0,scrub=off,timeout=120"]
         level = data.with_name("level")
-        if level.exists() and "max_level" in run(program, "--help").stdout:
+        if level.exists():
             node.own_options += ["-o", f"max_level={level.read_text()}"]
         yield node
 

@@ -77,7 +77,7 @@ def start(program: str, end: contextlib.ExitStack) -> Fleet:
         fleet.add().program = os.path.abspath(program)
     Cluster.start_all(fleet)  # a Fleet would wait for this version's feature level
     for node in fleet.nodes:
-        node.wait("volumes", lambda status: int(status["feature_level"]) >= 3)
+        node.wait_serving_level()
     return fleet
 
 

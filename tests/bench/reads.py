@@ -207,7 +207,7 @@ def start_targets(args: argparse.Namespace, top: pathlib.Path,
     if "ordinary" in args.on:
         add("ordinary", nodes.follower, functools.partial(raftfs_requests, nodes.follower))
     if "cached" in args.on:
-        nodes.cluster.leader().wait("feature level 7", lambda s: int(s["feature_level"]) >= 7)
+        nodes.cluster.leader().wait_serving_level()
         run(pathlib.Path(shlex.split(args.program)[0]).parent / "ctl/raftfsctl", "-m", nodes.leader,
             "volume", "create", "cached", "--cached")
         add("cached", nodes.follower, functools.partial(raftfs_requests, nodes.follower))

@@ -50,7 +50,6 @@ bindfs "$work/plain" "$work/bindfs"
 mounts+=("$work/bindfs")
 cluster_start a b c
 roles a b c
-wait_for 60 "feature level 3" grep -q '^feature_level: [3-9]' "${node_mount[$leader]}/.status"
 sync=("$build/src/ctl/raftfsctl" -m "${node_mount[$leader]}" sync)
 
 for ((round = 0; round < rounds; round++)); do

@@ -22,14 +22,11 @@ each() {
     bench "raftfs-kept-$1" "$2" "${node_mount[$leader]}" --kept "${@:3}"
 }
 
-has_transactions() { [ "$(status_of t1 feature_level)" -ge 2 ]; }
-
 round_trip_ms=1
 need_etcd
 lib_start "$out/transactions.jsonl"
 etcd_start
 cluster_start t1 t2 t3
-wait_for 60 "feature level 2" has_transactions
 for round in $(seq "$rounds"); do
     say "-- round $round of $rounds"
     lead t1 t1 t2 t3

@@ -129,7 +129,7 @@ def start_targets(args: argparse.Namespace, top: pathlib.Path,
     def cluster(is_old: bool) -> ThreeNodes:
         nodes = ThreeNodes(args.old if is_old else args.program, top / f"nodes{is_old:d}", args.round_trip_ms)
         end.callback(nodes.close)
-        nodes.cluster.leader().wait("volumes", lambda s: int(s["feature_level"]) >= (3 if is_old else 8))
+        nodes.cluster.leader().wait_serving_level()
         return nodes
 
     def volumes(name: str) -> Target:
@@ -240,7 +240,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", metavar="PROGRAM")
-    parser.add_argument("--old", metavar="PROGRAM", help="an earlier release")
+    parser.add_argument("--old", metavar="PROGRAM", help="the previous release")
     parser.add_argument("--seconds", type=float, default=120, help="after which no round begins (120)")
     parser.add_argument("--on", nargs="+", choices=(*TARGETS, "old"), help="the targets (all)")
     parser.add_argument("--programs", nargs="+", choices=COMMANDS, default=list(COMMANDS), help="(all)")

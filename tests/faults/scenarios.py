@@ -66,6 +66,7 @@ def prepare_plain(t: Trial) -> None:
 
 
 def prepare_old(t: Trial) -> None:
+    """Stored data in the oldest formats, which the next start migrates."""
     for node in t.nodes:
         node.program = released(V0_1_LEVEL_0)
     t.options = "timeout=1"

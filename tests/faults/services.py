@@ -18,7 +18,7 @@ anything or exit.
 After the last round the node's daemon gets kill -9. Each service must then go on, exit or be named
 as fenced. Started again, on that node and then on another, it must find all that it acknowledged.
 
-With --upgrade the nodes start on an earlier release. Before the first round they are upgraded, with
+With --upgrade the nodes start on the previous release. Before the first round they are upgraded, with
 -o max_level if its level is lower. They go back to it, and are upgraded for good, as the manual says.
 
 With --buffered each service has a buffered volume to itself, which is delegated at every change.
@@ -50,7 +50,7 @@ from commands import CTL  # noqa: E402
 from kills import NOBODY, let_users_mount  # noqa: E402
 from kills_trial import LIBC, unshare_mounts  # noqa: E402
 from lingering import crash, remove_tree, resume, standalone_keeper, wait_keeper  # noqa: E402
-from released import LEVELS, RECENT, V0_6, V0_8, VERSIONS, released, since  # noqa: E402
+from released import LEVELS, PREVIOUS, VERSIONS, released  # noqa: E402
 from rereads import ConfFile  # noqa: E402
 from restarts import install, restart  # noqa: E402
 from waiting import eventually  # noqa: E402
@@ -184,7 +184,7 @@ class Trial:
         if "prometheus" in self.args.services:
             programs["prometheus"] = shutil.which("prometheus") or sys.exit("prometheus is not in PATH")
         if self.args.upgrade:
-            programs["released"] = released(self.args.upgrade)
+            programs["released"] = released(PREVIOUS)
         for name, path in programs.items():
             os.chmod(shutil.copyfile(path, f"{self.top}/bin/{name}"), 0o755)
 
@@ -210,13 +210,13 @@ class Trial:
     def start_nodes(self) -> None:
         self.fleet.add_namespaces(3)
         first, second, self.bystander = self.fleet.nodes
-        options = CHART_OPTIONS + ",keep_free=20%" * (self.args.upgrade != V0_6)  # 0.6.0 lacks it
+        options = CHART_OPTIONS + ",keep_free=20%"
         for node in self.fleet.nodes:
             node.environment["WATCHDOG_USEC"] = "120000000"
             node.environment[DELEGATE] = "1"
             self.start_node(node, options, None if node is first else first.address)
         self.fleet.wait_whole()
-        first.wait_level(LEVELS[self.args.upgrade] if self.args.upgrade else LEVEL_HIGHEST)
+        first.wait_level(LEVELS[PREVIOUS] if self.args.upgrade else LEVEL_HIGHEST)
         self.fleet.ctl("volume", "create", VOLUME)
         if self.args.on != "member":
             key = self.fleet.credential("client1", VOLUME, "rw")
@@ -327,7 +327,7 @@ class Trial:
         return str(status["version"])
 
     def upgrade_and_go_back(self) -> None:
-        level, version = LEVELS[self.args.upgrade], VERSIONS[self.args.upgrade]
+        level, version = LEVELS[PREVIOUS], VERSIONS[PREVIOUS]
         hold = f",max_level={level}" if level < LEVEL_HIGHEST else ""
         with self.event(f"the upgrade that keeps level {level}", self.bystander):
             for node, program in self.new_programs.items():
@@ -473,13 +473,13 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=10, help="default: %(default)s")
     parser.add_argument("--on", choices=["member", "client", "several"], default="member",
                         help="where they run; several: on two members and a client, which take turns")
-    parser.add_argument("--upgrade", nargs="?", const=RECENT[-1], choices=since(V0_6),
-                        help="start on the last release, or that one: upgrade, go back, and upgrade")
+    parser.add_argument("--upgrade", action="store_true",
+                        help="start on the previous release: upgrade, go back, and upgrade")
     parser.add_argument("--unprivileged", action="store_true", help="run the daemons as the services' user")
     parser.add_argument("--buffered", action="store_true", help="give each service a buffered volume")
     args = parser.parse_args()
-    if args.buffered and (args.upgrade not in (None, *since(V0_8)) or args.on != "member"):
-        parser.error("--buffered needs --on member, and no release before 0.8.0: nothing else buffers")
+    if args.buffered and args.on != "member":
+        parser.error("--buffered needs --on member: nothing else buffers")
     if os.geteuid() != 0 or not os.path.exists("/dev/fuse"):
         parser.error("mounting needs root and /dev/fuse")
     if args.rounds < 0 or args.outage < 0:

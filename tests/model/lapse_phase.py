@@ -36,7 +36,6 @@ LOCK = "ours/a/b/lock"
 OTHER_LOCKS = {"partner": "theirs/second.lock", "neighbour": "ours/other.lock", "tenant": "theirs/other.lock"}
 FILES = {"holder": "theirs/holder", "partner": "ours/partner", "neighbour": "ours/neighbour",
          "tenant": "theirs/tenant", "bystander": "ours/bystander"}
-LEVEL_TAKEN_FILES = 8
 
 
 def try_lock(path: str, kind: str, mode: str = "exclusive") -> bool:
@@ -93,11 +92,9 @@ class Scenario(NamedTuple):
         """An unlock would wait for its pages, and so come after the loss."""
         return self.holder != "unlocks"
 
-    def losers(self, level: int) -> set[str]:
+    def losers(self) -> set[str]:
         if self.keeps:
             return set()
-        if level < LEVEL_TAKEN_FILES:
-            return {"holder", *OTHER_LOCKS}
         loses = {"holder": True, "partner": self.has_second_lock,
                  "neighbour": self.act == "lock two" or self.holder == "registers"}
         return {name for name in loses if loses[name]}
@@ -251,7 +248,7 @@ def run_seed(rig: Rig, seed: int) -> None:
         node.resume() if fault == "pause" else take_over(node)
         if not rig.eventually(lambda: b"state=lapsed" not in read_file(other.path(".raft/locks"))):
             raise Violation("the lease of a node that is back stays lapsed")
-        losers = scenario.losers(rig.level)
+        losers = scenario.losers()
         for name, program in started.items():
             got = program(WRITE) if scenario.holder == "idles" else program.result()
             expect(f"the {name}'s write", got, "EIO" if name in losers else 1)

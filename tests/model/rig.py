@@ -26,8 +26,8 @@ def empty_directory(path: str) -> None:
 
 
 class Rig:
-    def __init__(self, options: str, patience: float, rare_seed: int | None, level: int,
-                 stretched: bool, volume_flags: Sequence[str] = ()) -> None:
+    def __init__(self, options: str, patience: float, rare_seed: int | None, stretched: bool,
+                 volume_flags: Sequence[str] = ()) -> None:
         """
         Each node forces other rare paths (src/base/rare.h), unless `rare_seed` is None. With flags, each
         new directory is a volume that has them.
@@ -35,7 +35,6 @@ class Rig:
         self.volume_flags = volume_flags
         self.rare_seed = rare_seed
         self.stretched = stretched
-        self.level = level
         self.local_content = "consistency=local" in options
         self.local = self.local_content or "--cached" in volume_flags  # other nodes may lag
         self.lingers = "linger=" in options
@@ -64,7 +63,7 @@ class Rig:
             node.environment[RARE] = "" if self.rare_seed is None else str(self.rare_seed + i)
         self.cluster.start_all(["-o", options])
         for node in self.cluster.nodes:
-            node.wait_level(self.level)
+            node.wait_level()
 
     def workers(self, count: int) -> list[Worker]:
         """They are ready for work: on a slow machine, a fault would otherwise come before their jobs."""

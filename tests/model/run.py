@@ -117,8 +117,6 @@ def parse_arguments() -> argparse.Namespace:
                         help="do not stretch them in the concurrent phases, so that rewrites end by time")
     parser.add_argument("--replay", type=argparse.FileType(), metavar="FILE",
                         help="run a reproducer that the phase 'turns' has printed")
-    parser.add_argument("--level", type=int, default=cluster.LEVEL_HIGHEST,
-                        help="the daemon's feature level, if it is an earlier release (default: %(default)s)")
     parser.add_argument("--keep-going", action="store_true", help="continue after a failure")
     parser.add_argument("--patience", type=float, default=cluster.PATIENCE_S, metavar="SECONDS",
                         help="when a request counts as hung (default: %(default)s)")
@@ -130,8 +128,7 @@ def parse_arguments() -> argparse.Namespace:
     if args.count < 1 or (args.seconds is not None and args.seconds <= 0):
         parser.error("--count and --seconds must be positive")
     possible = [phase for phase in PHASES if phase in IN_VOLUMES or not args.volume_flags]
-    args.phase = args.phase or [phase for phase in possible
-                                if phase != "buffered" or args.level == cluster.LEVEL_HIGHEST]
+    args.phase = args.phase or possible
     if not set(args.phase) <= set(possible):
         parser.error(f"--buffered and --cached suit only these phases: {' '.join(possible)}")
     if "--buffered" in args.volume_flags and (args.real_deadlines or not can_stretch()):
@@ -158,7 +155,7 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
                 used, rig = rig, None
                 used.close()
             rig = rig or (BufferedRig if phase == "buffered" else Rig)(
-                options, args.patience, rare_seed(seed), args.level, stretched, args.volume_flags)
+                options, args.patience, rare_seed(seed), stretched, args.volume_flags)
             rig.counts = counts
             counts["seeds"] += 1
             try:

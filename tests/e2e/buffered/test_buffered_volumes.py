@@ -15,7 +15,6 @@ from cluster import Cluster, Node
 from commands import ctl, ctl_ok
 from file_handles import by_handle, handle_of
 from fleets import refused
-from released import LEVELS, V0_7, released
 from restarts import restart
 from transactions import attempt
 from waiting import eventually
@@ -236,13 +235,3 @@ def test_silence_ends_a_recalled_delegation(cluster: Cluster, program: Start) ->
     here.hear("may be lost")
     wait_writable(here)
     assert os.path.exists(there.path("web/new"))
-
-
-@pytest.mark.long
-def test_a_daemon_without_the_flag_is_called_too_old(cluster: Cluster) -> None:
-    node = cluster.add()
-    node.program = released(V0_7)
-    node.start()
-    node.wait_level(LEVELS[V0_7])
-    refused(node, "volume create web --cached --buffered", 1, "too old for --buffered")
-    assert not os.path.exists(node.path("web"))

@@ -16,13 +16,13 @@ from collections.abc import Callable
 import pytest
 
 from buffering import LONG, Start, control, is_applied, paused, stall
-from cluster import RAFTFS, STRETCH, Cluster, Node
+from cluster import LEVEL_HIGHEST, RAFTFS, STRETCH, Cluster, Node
 from commands import ctl_ok
 from inotify import Watcher
 from lingering import (INTERPRETER, LINGER, Program, Programs, crash, drain_requests, resume, take_over,
                        wait_keeper, waits_for_mount)
 from locking import is_free, opened, wait_free
-from released import V0_8, VERSIONS, released, since
+from released import LEVELS, PREVIOUS, VERSIONS, released
 from restarts import children, install, proc_text, restart
 from waiting import eventually
 
@@ -40,8 +40,8 @@ def make_file(name: str) -> str:
     return f"fd = open({name}, O_RDWR | O_CREAT); write(fd, b'old'); fsync(fd); close(fd)"
 
 
-def prepare(node: Node, *flags: str) -> None:
-    node.wait_level()
+def prepare(node: Node, *flags: str, level: int = LEVEL_HIGHEST) -> None:
+    node.wait_level(level)
     ctl_ok(node, "volume", "create", "web", "--buffered", *flags)
     os.mkdir(node.path("source"))
     for name in "web/file", "lock":
@@ -811,15 +811,13 @@ def test_a_loss_after_a_crash_fails_its_job_and_revives_its_directory(
 
 @pytest.mark.long
 @pytest.mark.common_paths
-@pytest.mark.parametrize("commit", since(V0_8))
-def test_a_release_takes_the_record_of_jobs_and_returns_it(cluster: Cluster, program: Start,
-                                                           commit: str) -> None:
+def test_a_release_takes_the_record_of_jobs_and_returns_it(cluster: Cluster, program: Start) -> None:
     """The record has a victim, a session, a sole maker, a job and a directory."""
     node = cluster.add()
     node.program = f"{cluster.top}/raftfs"
     install(node.program, RAFTFS)
-    node.start(options=["-o", f"{LONG},{LINGER},stop=linger"])
-    prepare(node)
+    node.start(options=["-o", f"{LONG},{LINGER},stop=linger,max_level={LEVELS[PREVIOUS]}"])
+    prepare(node, level=LEVELS[PREVIOUS])
     script, victim = start_script(node, program), program(node)
     victim.do("fd = open('file', O_RDWR)")
     name = queue(node, script, "assert run(f'mkdir {name}') == 0; rmdir(name + '.d')",
@@ -830,11 +828,11 @@ def test_a_release_takes_the_record_of_jobs_and_returns_it(cluster: Cluster, pro
     forfeit(node)
     assert succeeds(other, "mkdir a") == [False]
     for event in restart, crash, stop_and_resume:
-        for daemon in released(commit), RAFTFS:
+        for daemon in released(PREVIOUS), RAFTFS:
             wait_keeper(node, "own")
             install(node.program, daemon)
             event(node)
-            assert node.status()["version"].startswith(VERSIONS[commit]) == (daemon != RAFTFS)
+            assert node.status()["version"].startswith(VERSIONS[PREVIOUS]) == (daemon != RAFTFS)
             assert victim("mkdir('a')") == "EIO"
             assert program(node)(f"mkdir(urandom(4).hex()), {SYNC}") == (None, None)
         assert succeeds(other, "mkdir a") == [False]

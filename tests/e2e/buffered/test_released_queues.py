@@ -8,7 +8,7 @@ from buffering import LONG, is_applied
 from cluster import DELEGATE, PATIENCE_S, RAFTFS, readable
 from commands import ctl_ok
 from lingering import LINGER, crash, resume, standalone_keeper, wait_keeper
-from released import LEVELS, V0_8, VERSIONS, released, since
+from released import LEVELS, PREVIOUS, VERSIONS, released
 from restarts import install, restart
 from waiting import eventually
 
@@ -31,23 +31,18 @@ def append_until_told():
 """
 
 
-@pytest.fixture(params=since(V0_8))
-def commit(request):
-    return request.param
-
-
 @pytest.fixture
-def pair(cluster, commit):
+def pair(cluster):
     """Two voters of the release. The first lingers, with the release's keeper."""
     node, other = cluster.add(), cluster.add()
-    node.program, other.program = f"{cluster.top}/raftfs", released(commit)
+    node.program, other.program = f"{cluster.top}/raftfs", released(PREVIOUS)
     node.environment[DELEGATE] = "1"
     install(node.program, other.program)
     other.start(options=OPTIONS)
     with standalone_keeper(node, program=other.program):
         node.start(other.address, [*OPTIONS, "-o", f"{LINGER},stop=linger"])
         cluster.wait_whole()
-        node.wait_level(LEVELS[commit])
+        node.wait_level(LEVELS[PREVIOUS])
         ctl_ok(node, "volume", "create", "web", "--buffered")
         wait_keeper(node, "standalone")
         yield node, other
@@ -77,25 +72,25 @@ def check_log(writer, other):
     assert other.read(f"web/{writer('name')}").split() == [str(i + 1) for i in range(writer("lines"))]
 
 
-def check_version(node, commit, daemon):
-    assert node.status()["version"].startswith(VERSIONS[commit]) == (daemon != RAFTFS)
+def check_version(node, daemon):
+    assert node.status()["version"].startswith(VERSIONS[PREVIOUS]) == (daemon != RAFTFS)
 
 
-def test_a_ledger_is_taken_over_with_a_queue_in_it(pair, program, commit):
+def test_a_ledger_is_taken_over_with_a_queue_in_it(pair, program):
     node, other = pair
-    for daemon in RAFTFS, released(commit):
+    for daemon in RAFTFS, released(PREVIOUS):
         writer = program(node, f"exec({APPENDER!r})")
         wait_keeper(node, "standalone")
         name = queue_without_quorum(node, other, writer)
         install(node.program, daemon)
         crash(node)
         other.resume()
-        check_version(node, commit, daemon)
+        check_version(node, daemon)
         check_log(writer, other)
         assert os.path.isdir(other.path(f"web/{name}"))
 
 
-def test_a_writer_goes_on_through_restarts_in_place_and_planned_stops(pair, program, commit):
+def test_a_writer_goes_on_through_restarts_in_place_and_planned_stops(pair, program):
     def stop_and_start(node):
         wait_keeper(node, "standalone")
         node.stop()
@@ -103,11 +98,11 @@ def test_a_writer_goes_on_through_restarts_in_place_and_planned_stops(pair, prog
 
     node, other = pair
     for replace in restart, stop_and_start:
-        for daemon in RAFTFS, released(commit):
+        for daemon in RAFTFS, released(PREVIOUS):
             install(node.program, daemon)
             writer = program(node, f"exec({APPENDER!r}); append(200)")
             assert writer("print(0, flush=True) or append_until_told()") == 0
             replace(node)
             assert writer("enough") is None
-            check_version(node, commit, daemon)
+            check_version(node, daemon)
             check_log(writer, other)

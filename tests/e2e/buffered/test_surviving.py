@@ -20,7 +20,7 @@ from cluster import PATIENCE_S, RARE, STRETCH, Cluster, Node, readable, run
 from commands import ctl_ok
 from disks import CHUNK_BYTES, MIB, small_disks
 from lingering import LINGER, Program, crash, own_keepers, resume, standalone_keeper, take_over, wait_keeper
-from released import V0_6, released, since
+from released import PREVIOUS, V0_6, released
 from restarts import proc_text, restart, try_restart
 from snapshots import OFTEN, first_index, pause_for_snapshot, put_many
 from waiting import eventually
@@ -113,8 +113,9 @@ def test_calls_wait_for_a_queue_that_outlives_two_daemons(cluster: Cluster, prog
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("commit", since(V0_6))
+@pytest.mark.parametrize("commit", [PREVIOUS, pytest.param(V0_6, marks=pytest.mark.release)])
 def test_a_released_keeper_holds_a_queue(cluster: Cluster, program: Start, commit: str) -> None:
+    """The Helm chart never replaces a keeper, so those of 0.6.0 still run."""
     node = cluster.add()
     with standalone_keeper(node, program=released(commit)):
         node.start(options=["-o", f"{LONG},{LINGER}"])

@@ -11,7 +11,6 @@ import pytest
 from cluster import PATIENCE_S, free_port, no_quorum, until_done, write_until_done
 from commands import CTL, ctl, fails_with
 from key_files import put_keys
-from released import V0_5, released
 from snapshots import fill as outrun_log, match
 from waiting import eventually
 from web import Server
@@ -120,12 +119,9 @@ def test_a_client_reads_its_replica_in_an_outage(fleet):
     assert client.status()["fallback"] == "no"
 
 
-@pytest.mark.parametrize("release", [None, pytest.param(V0_5, marks=pytest.mark.release)])
-def test_a_client_outlasts_a_blank_member_and_remembers_a_revocation(fleet, release):
-    """With a release, the client runs that until it is revoked, and again at the end."""
-    def reboot(program):
+def test_a_client_outlasts_a_blank_member_and_remembers_a_revocation(fleet):
+    def reboot():
         client.stop()
-        client.program = program
         client.start(options=["-o", "consistency=fallback,timeout=0.5"])
 
     def falls_back():
@@ -136,8 +132,6 @@ def test_a_client_outlasts_a_blank_member_and_remembers_a_revocation(fleet, rele
     member, = fleet.nodes
     client = fleet.new_client(fleet.volume("v"))
     member.write("v/key", "value")
-    current = client.program
-    client.program = first = released(release) if release else current
     client.start(options=["-o", "consistency=fallback,timeout=0.5"])
     client.wait_value("key", "value")
 
@@ -151,27 +145,21 @@ def test_a_client_outlasts_a_blank_member_and_remembers_a_revocation(fleet, rele
 
     shutil.rmtree(member.data)
     shutil.copytree(image, member.data)
-    if release:
-        reboot(current)
-        falls_back()
     member.start()
     client.wait_healthy()
     fleet.ctl("client", "remove", "v")
     client.wait_health("was revoked")
     member.stop()
-    reboot(current)
+    reboot()
     fails_with(errno.ETIMEDOUT, client.read, "key")
     assert "was revoked" in client.status()["health"] and client.metric("client_key_refused") == 1
-    if release:  # it ignores the revocation, and keeps the replica
-        reboot(first)
-        falls_back()
 
     shutil.rmtree(member.data)
     os.rename(image, member.data)  # in which the key is valid
     member.start()
     client.wait_healthy()
     member.stop()
-    reboot(current)
+    reboot()
     falls_back()
 
 

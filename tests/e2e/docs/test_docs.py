@@ -71,7 +71,7 @@ done
 await "quorum: yes 2/2"
 """
 CLIENT = ONE.replace("-id node1 -addr", "-id node1 -client-addr 10.0.0.1:8100 -addr") + """
-await "feature_level: [3-9]"
+await "feature_level: [^0]"
 raftfsctl() { command raftfsctl -m /mnt/raft "$@"; }
 raftfsctl volume create apps/web
 raftfsctl client add web1 apps/web ro >/etc/raftfs/web1.key
@@ -120,7 +120,7 @@ grep -x value /mnt/raft/key
 """
 IN_MOUNT = ONE + "cd /mnt/raft\n"
 SERVER = ONE + """
-await "feature_level: [3-9]"
+await "feature_level: [^0]"
 await "health: ok"
 mkdir /mnt/raft/app
 echo 5432 >/mnt/raft/app/port
@@ -472,7 +472,7 @@ SCRIPTS = {
             grep "backup.db is sound" said
             """,
         "After rm -rf": ONE + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             mkdir -p /mnt/raft/app/conf
             echo old >/mnt/raft/app/conf/key
             rm -rf /mnt/raft/app
@@ -494,7 +494,7 @@ SCRIPTS = {
             cmp large /mnt/raft/app/large
             """,
         "Restoring one directory": ONE + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             mkdir /mnt/raft/app
             echo value >/mnt/raft/app/key
             chown 7:7 /mnt/raft/app/key
@@ -569,7 +569,7 @@ SCRIPTS = {
             BLOCK 0
             """,
         "Finding and releasing a lock": ONE + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             flock /mnt/raft/job.lock sh -c 'touch held; exec sleep infinity' &
             until test -e held; do sleep 0.1; done
             {
@@ -623,7 +623,7 @@ SCRIPTS = {
             printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=%s\\n' "-key /etc/raftfs/key -addr 10.0.0.1:8001" \\
                 >/etc/raftfs/node1.conf
             systemctl start raftfs@node1
-            raftfsctl() { await "feature_level: [3-9]"; command raftfsctl "$@"; }
+            raftfsctl() { await "feature_level: [^0]"; command raftfsctl "$@"; }
             BLOCK 0
             BLOCK 1
             echo value >/mnt/raft/apps/web/key
@@ -644,13 +644,13 @@ SCRIPTS = {
             rmdir /etc/web
             """,
         "Volumes": IN_MOUNT + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             {
             BLOCK 0
             } | grep "64M .* apps/db"
             """,
         "Credentials": IN_MOUNT + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             raftfsctl volume create apps/web
             {
             BLOCK 0
@@ -659,19 +659,19 @@ SCRIPTS = {
     },
     "docs/history.md": {
         "History: who changed it, what changed, and undo": IN_MOUNT + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             mkdir app && echo port=5432 >app/config && sed -i s/2/3/ app/config
             BLOCK 0
             grep -x port=5432 app/config
             """,
         "Undo": IN_MOUNT + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             mkdir app && echo port=5432 >app/config
             BLOCK 0
             grep -x port=5432 app/config
             """,
         "Forgetting a secret": IN_MOUNT + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             mkdir app && echo secret >app/password
             BLOCK 0
             raftfsctl log app/password | grep forget
@@ -679,7 +679,7 @@ SCRIPTS = {
     },
     "docs/recipes.md": {
         "Reading and writing keys": IN_MOUNT + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             BLOCK 0
             rmdir app/db
             """,
@@ -714,7 +714,7 @@ SCRIPTS = {
             done
             """,
         "Compare-and-set": IN_MOUNT + """
-            await "feature_level: [2-9]"
+            await "feature_level: [^0]"
             mkdir app
             cd app
             echo port=5432 >config
@@ -726,7 +726,7 @@ SCRIPTS = {
             grep "$(hostname)" owner
             """,
         "Changing several files at once": IN_MOUNT + """
-            await "feature_level: [2-9]"
+            await "feature_level: [^0]"
             HOME=$(mktemp -d)
             mkdir proxy
             echo old | tee proxy/cert.pem >proxy/key.pem
@@ -736,7 +736,7 @@ SCRIPTS = {
             test "$(stat -c %a proxy/* | xargs)" = "644 600"
             """,
         "Deploying a directory": IN_MOUNT + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             HOME=$(mktemp -d)
             mkdir ~/conf
             echo 5432 >~/conf/port
@@ -873,7 +873,7 @@ SCRIPTS = {
     },
     "docs/reference/repair.md": {
         "Finding out who writes": ONE + """
-            await "feature_level: [3-9]"
+            await "feature_level: [^0]"
             while echo value >>/mnt/raft/busy; do sleep 0.1; done &
             timeout() { "${@:2}" | head -n 5 || true; } # five events in place of ten seconds
             {
@@ -911,7 +911,7 @@ SCRIPTS = {
     },
     "docs/reference/transactions.md": {
         "Writing one": IN_MOUNT + """
-            await "feature_level: [2-9]"
+            await "feature_level: [^0]"
             mkdir app staging
             touch app/config app/old staging/cert.pem
             BLOCK 0
@@ -919,19 +919,19 @@ SCRIPTS = {
             grep -x port=5432 app/config
             """,
         "Results": IN_MOUNT + """
-            await "feature_level: [2-9]"
+            await "feature_level: [^0]"
             {
             BLOCK 0
             } | grep -x "absent app/frozen"
             """,
         "Many transactions at once": IN_MOUNT + """
-            await "feature_level: [2-9]"
+            await "feature_level: [^0]"
             {
             BLOCK 0\nBLOCK 1\nBLOCK 2\nBLOCK 3
             } | grep -x "value counter [0-9]* 100"
             """,
         "Revisions": IN_MOUNT + """
-            await "feature_level: [2-9]"
+            await "feature_level: [^0]"
             mkdir app
             cd app
             count() {
@@ -942,7 +942,7 @@ SCRIPTS = {
             grep -x 8 counter
             """,
         "Listings": IN_MOUNT + """
-            await "feature_level: [2-9]"
+            await "feature_level: [^0]"
             mkdir app
             printf 5432 >app/port
             {

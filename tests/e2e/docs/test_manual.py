@@ -56,7 +56,7 @@ def test_every_command(page):
     first = three_nodes()
     script = WHEN_HEALTHY + first + "raftfsctl -m /mnt/node2 wait\n"
     script += "until grep -q 'quorum: yes 3/3' /mnt/node1/.status; do sleep 0.1; done\n"
-    script += "until grep -q 'feature_level: [3-9]' /mnt/node1/.status; do sleep 0.1; done\n"
+    script += "until grep -q 'feature_level: [^0]' /mnt/node1/.status; do sleep 0.1; done\n"
     if page != "raftfs.8":
         script += "cd /mnt/node1\n"
     script += "echo raftfs-http:x:64999:64999::/:/bin/false >>/etc/passwd\n"  # as its package does

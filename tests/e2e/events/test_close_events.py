@@ -11,7 +11,7 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS, close_of_gone, no_quorum, until_done
 from inotify import Watcher, wait_applied
 from orders import member
-from released import LEVELS, V0_2, released
+from released import LEVELS, PREVIOUS, released
 from restarts import install, restart
 from snapshots import OFTEN, fill
 
@@ -233,24 +233,23 @@ def test_a_close_without_a_quorum(cluster):
 
 
 @pytest.mark.release
-@pytest.mark.members_only("that release has no clients")
+@pytest.mark.members_only("it upgrades members")
 def test_restarts_in_place_from_the_last_release(cluster):
     for _ in range(2):
         node = cluster.add()
         node.program = f"{cluster.top}/{node.name}.raftfs"
-        install(node.program, released(V0_2))
+        install(node.program, released(PREVIOUS))
     cluster.start_all(LONG_LEASE)
     here, there = cluster.nodes
-    there.wait_level(LEVELS[V0_2])
+    there.wait_level(LEVELS[PREVIOUS])
     with Watch(here, there) as watch:
         old = stream(there, "old")
         install(there.program, RAFTFS)
         restart(there)
         mixed = stream(there, "mixed")
-        for fd, name in (old, "old"), (mixed, "mixed"):  # below the level, as in that release
-            watch.until_now(there)
+        for fd, name in (old, "old"), (mixed, "mixed"):
             os.write(fd, b"more")
-            assert watch.until_now(there) == [("modify", name), ("close_write", name)]
+            watch.expect_open(there, name)
 
         install(here.program, RAFTFS)
         restart(here)

@@ -6,7 +6,7 @@ import pytest
 
 from cluster import RAFTFS
 from lingering import LINGER, crash, wait_keeper
-from released import LEVELS, VERSIONS, WAYS_BACK, released
+from released import LEVELS, PREVIOUS, VERSIONS, released
 from rereads import CALM, Unit
 from restarts import install, restart
 
@@ -25,21 +25,20 @@ def test_the_mount_says_noatime(cluster, option):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("commit", WAYS_BACK)
 @pytest.mark.parametrize("is_new, option", [(True, "rw"),
                                             pytest.param(False, "rw", marks=pytest.mark.release),
                                             pytest.param(True, "noatime", marks=pytest.mark.release)])
-def test_a_mount_keeps_its_flag_through_other_releases(cluster, top, commit, is_new, option):
+def test_a_mount_keeps_its_flag_through_the_previous_release(cluster, top, is_new, option):
     """The other node runs the release, and so holds the feature level."""
     other, node = cluster.add(), cluster.add()
-    other.program, node.program = released(commit), f"{top}/installed"
+    other.program, node.program = released(PREVIOUS), f"{top}/installed"
     first, second = (RAFTFS, other.program) if is_new else (other.program, RAFTFS)
     other.start()
     install(node.program, first)
     options = f"{CALM} -o {LINGER},{option}"
     unit = Unit(node, options, other.address)
     cluster.wait_whole()
-    node.wait_level(LEVELS[commit])
+    node.wait_level(LEVELS[PREVIOUS])
     device = os.stat(node.mount).st_dev
 
     def crash_and_take_over():
@@ -50,5 +49,5 @@ def test_a_mount_keeps_its_flag_through_other_releases(cluster, top, commit, is_
         for program in second, first:
             install(node.program, program)
             change()
-            assert node.status()["version"].startswith(VERSIONS[commit]) == (program != RAFTFS)
-            assert (os.stat(node.mount).st_dev, says_noatime(node)) == (device, is_new)
+            assert node.status()["version"].startswith(VERSIONS[PREVIOUS]) == (program != RAFTFS)
+            assert (os.stat(node.mount).st_dev, says_noatime(node)) == (device, True)

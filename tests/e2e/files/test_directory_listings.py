@@ -7,7 +7,7 @@ import pytest
 
 from cluster import RAFTFS
 from listings import Stream, libc
-from released import LEVELS, V0_2, released
+from released import LEVELS, PREVIOUS, released
 from restarts import install, restart
 from transactions import commit
 
@@ -103,14 +103,14 @@ def test_each_stream_has_its_own_end_until_it_is_rewound(pair):
 
 @pytest.mark.release
 def test_directories_that_the_last_release_has_opened(cluster):
-    """Below feature level 3 no name is missed, and from then on their listings end."""
+    """No name is missed, and their listings end."""
     for _ in range(2):
         node = cluster.add()
         node.program = f"{cluster.top}/{node.name}.raftfs"
-        install(node.program, released(V0_2))
+        install(node.program, released(PREVIOUS))
     cluster.start_all(["-o", "timeout=30"])
     here, there = cluster.nodes
-    here.wait_level(LEVELS[V0_2])
+    here.wait_level(LEVELS[PREVIOUS])
     fill(here, "d")
     with Stream(here.path("d")) as begun, Stream(here.path("d")) as unread:
         assert next(begun) == NAMES[0]
@@ -119,8 +119,7 @@ def test_directories_that_the_last_release_has_opened(cluster):
         with Stream(here.path("d")) as mixed:
             assert next(mixed) == NAMES[0]
             save_by_rename(here, f"d/{NAMES[-2]}")
-            moved = [*NAMES[:-2], NAMES[-1], NAMES[-2]]
-            assert list(mixed) == moved[1:]
+            assert list(mixed) == NAMES[1:]
         cluster.wait_equal()
         install(there.program, RAFTFS)
         restart(there)
@@ -129,7 +128,7 @@ def test_directories_that_the_last_release_has_opened(cluster):
         assert next(unread) == NAMES[0]
         save_by_rename(here, f"d/{NAMES[-1]}")
         here.write("d/new", "")
-        assert list(begun) == list(unread) == moved[1:]
+        assert list(begun) == list(unread) == NAMES[1:]
         begun.rewind()
-        assert list(begun) == [*moved, "new"]
+        assert list(begun) == [*NAMES, "new"]
     cluster.wait_equal()

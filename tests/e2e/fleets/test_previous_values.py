@@ -17,7 +17,7 @@ from cluster import RAFTFS, STRETCH, Node, run
 from commands import CTL, fails_with
 from disks import MIB, scatter, small_disks
 from inotify import Watcher, exchange
-from released import V0_3, released
+from released import PREVIOUS, released
 from restarts import install, restart
 from transactions import commit, revision
 
@@ -399,7 +399,7 @@ def test_an_outage_leaves_a_copy_with_half_a_value_uninstalled(scene: Scene) -> 
 def test_a_client_is_upgraded_and_downgraded_during_rewrites(scene: Scene) -> None:
     client = scene.new_client()
     client.program = f"{scene.fleet.top}/client.raftfs"
-    install(client.program, released(V0_3))
+    install(client.program, released(PREVIOUS))
     client.start(options=LOCAL)
     scene.begin("a")
     install(client.program, RAFTFS)
@@ -409,7 +409,7 @@ def test_a_client_is_upgraded_and_downgraded_during_rewrites(scene: Scene) -> No
     scene.finish("a")
     assert current_values(client) == {"a": WHOLE, "b": "old b"} and client.count("copies") == 0
 
-    install(client.program, released(V0_3))
+    install(client.program, released(PREVIOUS))
     restart(client)
     scene.close_all()
     client.wait_value("b", "half!")

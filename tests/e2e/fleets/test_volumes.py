@@ -12,7 +12,6 @@ import pytest
 from cluster import RAFTFS, Cluster, until_done, write_until_done
 from commands import CTL, ctl_ok, errno_of, fails_with
 from fleets import refused, volumes
-from released import LEVELS, V0_2, released
 from transactions import attempt
 from waiting import eventually
 from web import Server, operation
@@ -172,38 +171,6 @@ def test_racing_writers_snapshots_and_backups(cluster, top):
         ctl_ok(first, "verify", "--deep")
     finally:
         new.close()
-
-
-@pytest.mark.release
-def test_volumes_wait_for_the_last_upgrade(cluster):
-    for _ in range(2):
-        cluster.add().program = released(V0_2)
-    cluster.start_all(OPTIONS)
-    first, last = cluster.nodes
-
-    def run_instead(node, program):
-        node.stop()
-        node.program = program
-        node.start(options=OPTIONS)
-        cluster.wait_whole()
-
-    first.wait_level(LEVELS[V0_2])
-    assert first.shell("mkdir -p old/sub; echo value >old/sub/key; ln -s sub old/link").returncode == 0
-    refused(first, "volume list", 1, "0.3.0 or later")
-    run_instead(first, RAFTFS)
-    refused(first, "volume create new/dir", 1, "feature level 3")
-    assert volumes(first) == {} and not os.path.exists(last.path("new"))
-    until_done(lambda: first.write("old/key", "1"))
-    cluster.wait_equal()
-    run_instead(first, released(V0_2))
-    ctl_ok(first, "verify", "--deep")
-
-    for node in cluster.nodes:
-        run_instead(node, RAFTFS)
-    last.wait_level()
-    ctl_ok(last, "volume", "create", "old")
-    assert volumes(first)["old"]["bytes"] == 10 and volumes(first)["old"]["files"] == 4
-    ctl_ok(first, "verify", "--deep")
 
 
 @pytest.mark.long

@@ -11,7 +11,7 @@ from commands import ctl_json
 from faults import delayed_calls
 from lingering import Programs
 from locking import is_free, opened, wait_free
-from released import V0_6, V0_7, released, since
+from released import PREVIOUS, released
 from restarts import proc_text, restart
 from waiting import eventually
 
@@ -91,9 +91,8 @@ def test_a_file_that_is_locked_after_its_removal_stays_in_its_volume(fleet, prog
     assert {name: check(holder) for name, holder in holders.items()} == {"own": "EIO", "other": 32, ".": 32}
 
 
-@pytest.mark.parametrize("version", ["this", *since(V0_6)])
+@pytest.mark.parametrize("version", ["this", PREVIOUS])
 def test_a_paused_client(fleet, programs, version):
-    """One of 0.6.0 gives its locks up, and leaves none behind."""
     fleet.start(1, ["-o", "lock_lease=3"])
     (member,) = fleet.nodes
     client = fleet.new_client(fleet.volume("v", "rw"))
@@ -104,8 +103,8 @@ def test_a_paused_client(fleet, programs, version):
     holder = programs(client.mount, HOLD)
     lapse(client, member)
     client.resume()
-    eventually("the lapse's end", lambda: states(member) == ["held"] * (version != V0_6))
-    assert holder(WRITE) == ("EIO" if version == V0_6 else 1)
+    eventually("the lapse's end", lambda: states(member) == ["held"])
+    assert holder(WRITE) == 1
 
 
 def test_pages_in_doubt_are_written_only_for_a_bystander(fleet, programs):
@@ -267,11 +266,10 @@ def test_a_holder_that_has_unlocked_in_doubt_is_fenced_after_a_restart_in_place(
     assert holder("mkdir('conclusion')") == "EIO"
 
 
-@pytest.mark.parametrize("level", [7, 8])
-def test_a_contended_lock_fences_all_holders_only_below_level_8(fleet, programs, level):
+def test_a_contended_lock_fences_only_its_holder(fleet, programs):
     for _ in range(3):
         fleet.add()
-    fleet.start_all(["-o", f"lock_lease=3,max_level={level},{PATIENT}"], level)
+    fleet.start_all(["-o", f"lock_lease=3,{PATIENT}"])
     node, other = fleet.others(fleet.leader())
     holders = [programs(node.mount, HOLD.replace("'lock'", repr(name))) for name in ("lock", "unwanted")]
     bystander = programs(node.mount, "fd = open('log', O_WRONLY | O_CREAT | O_EXCL)")
@@ -281,21 +279,18 @@ def test_a_contended_lock_fences_all_holders_only_below_level_8(fleet, programs,
     with opened(other.path("lock")) as fd:
         assert is_free(fd)
     node.resume()
-    assert [program.result() for program in (*holders, bystander)] == ["EIO", "EIO" if level == 7 else 1, 1]
-    losers = holders if level == 7 else holders[:1]
-    health = node.wait("their names", lambda s: all(str(p.process.pid) in s["health"] for p in losers))
+    assert [program.result() for program in (*holders, bystander)] == ["EIO", 1, 1]
+    health = node.wait("its name", lambda s: str(holders[0].process.pid) in s["health"])
     assert health["health"].startswith("fenced")
-    assert states(node) == (["lost", "lost"] if level == 7 else ["held", "lost"])
-    assert node.metric("locked_files_taken_total") == (level == 8)
+    assert states(node) == ["held", "lost"]
+    assert node.metric("locked_files_taken_total") == 1
 
 
-@pytest.mark.parametrize("version", ["this", "0.7.0"])
-def test_a_client_loses_one_file_only_if_it_understands_that(fleet, programs, version):
+def test_a_client_loses_only_the_contended_file(fleet, programs):
     fleet.start(1, ["-o", "lock_lease=3"])
     (member,) = fleet.nodes
     member.wait_level()
     client = fleet.new_client(fleet.volume("v", "rw"))
-    client.program = RAFTFS if version == "this" else released(V0_7)
     client.start(options=["-o", PATIENT])
     client.wait_healthy()
     holders = [programs(client.mount, HOLD.replace("'lock'", repr(name))) for name in ("lock", "unwanted")]
@@ -303,14 +298,12 @@ def test_a_client_loses_one_file_only_if_it_understands_that(fleet, programs, ve
     with opened(member.path("v/lock")) as fd:
         assert is_free(fd)
     client.resume()
-    keeps = version == "this"
-    assert [check(holder) for holder in holders] == ["EIO", 32 if keeps else "EIO"]
-    assert [holder(WRITE) for holder in holders] == ["EIO", 1 if keeps else "EIO"]
-    assert states(member) == ["held"] * keeps
-    if keeps:
-        (lost,) = eventually("the lost lock", lambda: ctl_json(client.mount, "locks"))
-        assert (lost["path"], lost["state"], lost["pid"]) == ("/lock", "lost", holders[0].process.pid)
-        assert lost["client"]
+    assert [check(holder) for holder in holders] == ["EIO", 32]
+    assert [holder(WRITE) for holder in holders] == ["EIO", 1]
+    assert states(member) == ["held"]
+    (lost,) = eventually("the lost lock", lambda: ctl_json(client.mount, "locks"))
+    assert (lost["path"], lost["state"], lost["pid"]) == ("/lock", "lost", holders[0].process.pid)
+    assert lost["client"]
 
 
 def test_a_write_fails_if_its_lock_was_released_early_in_a_partition(fleet, programs):

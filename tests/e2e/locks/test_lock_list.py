@@ -6,11 +6,8 @@ import subprocess
 
 import pytest
 
-from cluster import RAFTFS
 from commands import CTL, ctl, ctl_json, fails
 from locking import HOLD, enqueue, holder, opened, python
-from released import V0_5, released
-from restarts import install, restart
 from waiting import eventually
 
 
@@ -99,17 +96,3 @@ def test_no_list_without_a_quorum(cluster, consistency):
     cluster.nodes[1].kill()
     cluster.nodes[0].wait("no quorum", lambda s: s["quorum"].startswith("no"))
     fails([CTL, "-m", cluster.nodes[0].mount, "locks"], 4, "no quorum")
-
-
-@pytest.mark.release
-def test_an_older_daemon_gives_no_empty_list(cluster):
-    older, node = cluster.add(), cluster.add()
-    older.program = released(V0_5)  # it keeps the feature level at which there is a way back
-    node.program = f"{cluster.top}/raftfs"
-    install(node.program, RAFTFS)
-    cluster.start_all()
-    node.wait_level(5)
-    assert listed(node) == []
-    install(node.program, released(V0_5))
-    restart(node)
-    fails([CTL, "-m", node.mount, "locks"], 1, "0.6.0 or later")

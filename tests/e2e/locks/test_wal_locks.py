@@ -10,8 +10,8 @@ from cluster import PATIENCE_S, RAFTFS, STRETCH
 from commands import ctl, ctl_json
 from lingering import LINGER, Programs, resume
 from locking import applied
-from released import LEVELS, V0_7, V0_8, released, since
-from restarts import install, try_restart
+from released import LEVELS, PREVIOUS, released
+from restarts import install
 from waiting import eventually
 
 PATIENT = f"timeout={10 * PATIENCE_S}"
@@ -318,56 +318,15 @@ def test_a_lock_fails_after_its_file_was_taken(fleet, programs):
     assert user.result() == "EIO"
 
 
-# ---- Earlier releases ----
-
 @pytest.mark.long
-def test_an_open_database_gains_from_the_level(fleet, programs):
-    member = fleet.add()
-    fleet.start_all([*STEADY, "-o", "max_level=7"], level=7)
-    client = fleet.client(fleet.volume("v", "rw"), options=["-o", PATIENT])
-    mounts = member, client
-    users = [programs(node.mount, f"{USE}; shm.set('w', 120)") for node in mounts]
-    assert [node.metric("wal_locks_total") for node in mounts] == [0, 0]
-    users[0].do("close(shm.fd); chdir('/')")
-    member.stop()
-    member.start(options=STEADY)
-    member.wait_level()
-
-    def is_granted_locally():
-        users[1].do("shm.set('r', 123); shm.set('u', 123)")
-        return client.metric("wal_locks_total") > 0
-
-    eventually("a local lock", is_granted_locally)
-    assert programs(client.mount, USE)("shm.set('r', 120)") == "EAGAIN"
-
-
-@pytest.mark.long
-def test_a_client_goes_back_to_0_7_only_without_an_open_database(fleet, programs, tmp_path):
-    fleet.start(1, STEADY)
-    fleet.leader().wait_level()
-    client = fleet.new_client(fleet.volume("v", "rw"))
-    client.program = str(tmp_path / "raftfs")
-    install(client.program, RAFTFS)
-    client.start(options=["-o", PATIENT])
-    client.wait_healthy()
-    user = programs(client.mount, f"{USE}; shm.set('w', 120)")
-    install(client.program, released(V0_7))
-    refusal = try_restart(client.mount)
-    assert refusal.returncode != 0 and "has version 5" in refusal.stderr
-    user.do("shm.reopen()")
-    restart(client)
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("commit", since(V0_8))
-def test_a_transaction_outlasts_an_upgrade_and_the_way_back(fleet, programs, commit):
+def test_a_transaction_outlasts_an_upgrade_and_the_way_back(fleet, programs):
     node = fleet.add()
     node.program = f"{fleet.top}/raftfs"
-    install(node.program, released(commit))
-    node.start(options=STEADY)
-    node.wait_level(LEVELS[commit])
+    install(node.program, released(PREVIOUS))
+    node.start(options=[*STEADY, "-o", f"max_level={LEVELS[PREVIOUS]}"])
+    node.wait_level(LEVELS[PREVIOUS])
     writer, rival = programs(node.mount, f"{CONNECT}; {CREATE}"), programs(node.mount, CONNECT)
-    for count, daemon in enumerate([RAFTFS, released(commit)], 1):
+    for count, daemon in enumerate([RAFTFS, released(PREVIOUS)], 1):
         assert writer(RAISE) is None and node.metric("wal_locks_total") > 0
         install(node.program, daemon)
         restart(node)

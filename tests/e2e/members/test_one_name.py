@@ -10,7 +10,7 @@ import pytest
 
 from cluster import free_port, run, write_until_done
 from preload import preload
-from released import V0_5, released
+from released import PREVIOUS, released
 from same_options import NO_CLUSTER, stays_new, wait_health
 from waiting import eventually
 
@@ -151,9 +151,9 @@ def test_a_name_with_several_addresses_of_one_machine_bootstraps(cluster, site, 
 
 @pytest.mark.release
 @pytest.mark.parametrize("old", [0, 1])
-def test_bootstrap_beside_the_release_that_introduced_it(cluster, site, old):
+def test_bootstrap_beside_the_previous_release(cluster, site, old):
     nodes = [site.add() for _ in range(2)]
-    nodes[old].program = released(V0_5)
+    nodes[old].program = released(PREVIOUS)
     site.publish(nodes[:1], extra="::1")
     for node in nodes:
         node.start(f"{site.name},{nodes[1].address}", ["-bootstrap"])

@@ -8,7 +8,6 @@ import pytest
 from clients import PATIENT
 from cluster import PATIENCE_S, run
 from commands import CTL, ctl, ctl_json, fails
-from released import LEVELS, V0_2, released
 from same_options import join_list, swap_soon, wait_health
 from slowness import SlowLink
 from snapshots import OFTEN, fill, match
@@ -99,15 +98,6 @@ def test_wait_passes_a_barrier_and_keeps_its_time_limit(cluster):
     fails([CTL, "-m", slow.mount, "-t", "0", "wait"], 4)
     link.set(False)
     assert ctl_json(slow.mount, "wait")["keys"] == 8
-
-
-@pytest.mark.release
-def test_wait_on_a_read_only_mount_of_a_release_without_the_barrier(cluster):
-    node = cluster.add()
-    node.program = released(V0_2)
-    node.start(options=["-o", "ro"])
-    node.wait_level(LEVELS[V0_2])
-    ctl(node, "-t", str(PATIENCE_S), "wait")
 
 
 def test_wait_on_a_client_includes_its_session(fleet):

@@ -7,7 +7,7 @@ import pytest
 from cluster import write_until_done
 from commands import ctl, ctl_json
 from key_files import new_key, put_keys, set_keys
-from released import V0_2, released
+from released import PREVIOUS, released
 
 
 def key_ids(node):
@@ -59,22 +59,17 @@ def test_a_rotation_and_a_failure_seen_from_any_node(cluster):
 
 @pytest.mark.release
 def test_beside_a_member_of_the_last_release(cluster):
-    old, one, two = (cluster.add() for _ in range(3))
-    old.program = released(V0_2)
+    old, one, _ = (cluster.add() for _ in range(3))
+    old.program = released(PREVIOUS)
     start(cluster, new_key())
-    write_until_done(one, ".leader", one.name)
-    for node in one, two:
-        wait_members(node, "key_ids", [None, key_ids(one), key_ids(one)])
-        wait_members(node, "version", [n.status()["version"] for n in cluster.nodes])
-        wait_members(node, "lag", [0, 0, 0])
-    old.wait("its new leader", lambda s: s["leader"] == one.name)
-    shown = ctl_json(old.mount, "members")
-    assert [m["version"] for m in shown] == [old.status()["version"], None, None]
-    assert [(m["lag"], m["key_ids"]) for m in shown] == [(None, None)] * 3
+    for leader in one, old:
+        write_until_done(one, ".leader", leader.name)
+        for node in cluster.nodes:
+            wait_members(node, "key_ids", [key_ids(one)] * 3)
+            wait_members(node, "version", [n.status()["version"] for n in cluster.nodes])
+            wait_members(node, "lag", [0, 0, 0])
     old.wait("the others' reports", lambda s: "agrees=yes" in s["replica.node2"])
     assert old.metric("bad_inputs_total") == 0
-    write_until_done(one, ".leader", old.name)
-    wait_members(two, "lag", [None] * 3)
 
 
 def test_a_wrong_key_is_named_on_both_sides(cluster):

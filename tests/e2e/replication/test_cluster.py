@@ -37,7 +37,7 @@ def test_three_commands_form_a_cluster(three):
     assert len({node.status()["cluster"] for node in three.nodes}) == 1
 
 
-@pytest.mark.parametrize("options", [[], ["-o", "spin=off,lease=off"]])
+@pytest.mark.parametrize("options", [[], ["-o", "lease=off"]])
 def test_a_write_on_any_node_is_read_on_all(cluster, options):
     cluster.start(3, options=options)
     for i, writer in enumerate(cluster.nodes):

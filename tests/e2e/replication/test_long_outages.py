@@ -358,8 +358,8 @@ def test_a_planned_stop_leaves_unsent_calls_to_its_successor(sites, monkeypatch,
 
 
 @pytest.mark.parametrize("call", ["attribute", "transaction"])
-def test_without_a_quorum_a_lacking_feature_level_is_not_known(cluster, call):
-    """This replica may only lag. So the answer is "nothing happened", and not "unsupported"."""
+def test_a_node_that_has_not_joined_calls_nothing_unsupported(cluster, call):
+    """Its store has no feature level yet. The answer is still "nothing happened"."""
     node = cluster.add()
     node.start(join=f"127.0.0.1:{free_port()}", options=["-o", "timeout=0.1"])
     assert node.status()["feature_level"] == "0"

@@ -13,7 +13,6 @@ from cluster import run, until_done, write_until_done
 from commands import CTL, ctl, fails
 from faults import FaultyDisk, delayed_calls
 from links import Links
-from released import V0_4, released
 from same_options import wait_voters
 from snapshots import OFTEN, fill, pause_for_snapshot
 from writers import Writer, Writers
@@ -85,26 +84,6 @@ def test_a_leader_behind_a_wrong_mtu_steps_down(cluster, through):
     assert "entries" in stalled_work(old)
     set_port_mtu(old, 9000)
     wait_all_ok(cluster)
-    cluster.wait_equal()
-
-
-@pytest.mark.release
-def test_a_leader_behind_a_wrong_mtu_makes_way_for_an_earlier_release(cluster):
-    """Its members tell neither that a large message is arriving, nor their time."""
-    add_with_jumbo_frames(cluster, 3)
-    *others, new = cluster.nodes
-    for node in others:
-        node.program = released(V0_4)
-    cluster.start_all()
-    new.write(".leader", new.name)
-    status = wait_health(new, "runs an older release")
-    assert all("clock=unknown" in status[f"replica.{node.name}"] for node in others)
-    set_port_mtu(new, 1500)
-    try_write(new, "large", LARGE)
-    new.hear("gave up leadership")
-    wait_replaced(others[0], new)
-    write_until_done(others[0], "large", LARGE)
-    set_port_mtu(new, 9000)
     cluster.wait_equal()
 
 

@@ -20,7 +20,7 @@ import pytest
 
 from async_io import Aio, Burst
 from cluster import PATIENCE_S, RAFTFS
-from released import LEVELS, V0_2, released
+from released import LEVELS, PREVIOUS, released
 from restarts import children, install, proc_text, restart, restart_twice
 from surroundings import KERNEL
 from transactions import attempt, commit, read_text, write_text
@@ -53,12 +53,11 @@ def node(cluster):
 
 @pytest.fixture
 def released_node(cluster):
-    """It hands over no credentials of openers."""
     node = cluster.add()
     node.program = f"{cluster.top}/raftfs"
-    install(node.program, released(V0_2))
+    install(node.program, released(PREVIOUS))
     cluster.start_all(["-o", "timeout=30"])
-    node.wait_level(LEVELS[V0_2])
+    node.wait_level(LEVELS[PREVIOUS])
     return populate(node)
 
 

@@ -10,7 +10,7 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS, Node, free_port
 from commands import fails
 from key_files import hang_up, new_key, put_keys, set_keys
-from released import V0_1_LEVEL_0, released
+from released import PREVIOUS, released
 from writers import Writers
 
 
@@ -100,10 +100,10 @@ def test_from_none_to_a_key_under_load(cluster):
 
 
 @pytest.mark.release
-def test_an_old_release_is_admitted_while_the_key_file_lists_none(cluster):
+def test_the_previous_release_is_admitted_while_the_key_file_lists_none(cluster):
     key = new_key()
     for _ in range(3):
-        cluster.add().program = released(V0_1_LEVEL_0)
+        cluster.add().program = released(PREVIOUS)
     cluster.start_all()
     with Writers(cluster, nodes=cluster.nodes[:1]) as writers:
         for lines, node in zip([("none", key), (key, "none")], cluster.nodes[1:]):

@@ -10,11 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from async_io import Aio, Burst
-from cluster import PATIENCE_S, RAFTFS, run
+from cluster import PATIENCE_S, run
 from costs import peak_bytes
 from locking import opened
-from released import V0_3, released
-from restarts import install, proc_text, restart
+from restarts import proc_text, restart
 from transactions import read_text, write_text
 from waiting import eventually
 
@@ -241,23 +240,6 @@ def test_blocking_reads_of_events_wait_in_any_number(node, open_as):
     restart(node)
     eventually("their end", lambda: change(node) or not any(thread.is_alive() for thread in threads))
     assert len(lines) == len(fds) and all(lines)
-
-
-@pytest.mark.release
-def test_a_successor_refuses_the_excess_of_an_earlier_release(cluster):
-    node = cluster.add()
-    node.program = f"{cluster.top}/program"
-    install(node.program, released(V0_3))
-    cluster.start_all(["-o", "timeout=30"])
-    with opened(node.path(".raft/events"), os.O_RDONLY | os.O_DIRECT) as fd, event_reads(node, 1000) as burst:
-        submit_as(0, burst, Aio.READ, fd, [0] * 1000)
-        node.status()  # follows all READs
-        install(node.program, RAFTFS)
-        restart(node)
-        # The new daemon's first lines (`compacted`, and perhaps `leader`) end one read with each byte.
-        results = burst.reap(1000 - WAITS, PATIENCE_S)
-        assert len(results) == 1000 - WAITS and set(results) <= {EAGAIN, 1}
-        assert results.count(1) <= 200  # a few lines
 
 
 @pytest.fixture

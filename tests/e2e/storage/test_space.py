@@ -136,7 +136,7 @@ def test_a_small_disk_that_an_earlier_release_has_filled_works_again(cluster, mi
 
 
 def test_a_node_starts_with_a_warning_on_a_disk_that_cannot_last(cluster):
-    """0.5.0 has served a few keys on such a disk."""
+    """It can still serve a few keys."""
     node = cluster.add()
     with small_disks(cluster, [node], 40):
         node.start()

@@ -9,7 +9,6 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS, run
 from commands import CTL, SOURCE, ctl, ctl_json, fails
 from key_files import hang_up, new_key, put_keys, set_keys
-from released import V0_2, released
 
 SECRET = "a1" * 32
 
@@ -91,16 +90,11 @@ def test_a_member_starts_and_says_so_beside_other_faults(cluster, top):
     assert "line 2" in start_is_refused(restored)
 
 
-@pytest.mark.parametrize("from_release", [False, pytest.param(True, marks=pytest.mark.release)])
-def test_an_edit_is_reported_until_it_is_in_effect(cluster, top, from_release):
+def test_an_edit_is_reported_until_it_is_in_effect(cluster):
     node = cluster.add()
-    os.symlink(released(V0_2) if from_release else os.path.abspath(node.program), f"{top}/raftfs")
-    os.symlink(os.path.abspath(node.program), f"{top}/next")
-    node.program = f"{top}/raftfs"
     conf = under_unit(node, "OPTIONS=-o timeout=7\n", OPTIONS="-o  timeout=7")
     node.start(options=["-o", "timeout=7"])
     node.wait_quorum(1)
-    os.rename(f"{top}/next", node.program)
     write(conf, "OPTIONS=-o timeout=8\n")
     r = ctl(node, "restart")
     assert "restarted" in r.stdout and re.search(f"{conf}, edited.*ignored.*systemctl restart", r.stderr), r
@@ -109,12 +103,11 @@ def test_an_edit_is_reported_until_it_is_in_effect(cluster, top, from_release):
     assert "edit is ignored" in ctl_json(node.mount, "restart")["conf_error"]
     write(conf, "# as before\nOPTIONS='-o timeout=7'\n")
     wait_health(node, "^ok$")
-    if not from_release:
-        assert ctl(node, "restart").stderr == ""
-        os.unlink(conf)
-        wait_health(node, "cannot be read: No such file")
-        write(conf, "export OPTIONS=-o timeout=7\n")
-        wait_health(node, "line 1: systemd ignores")
+    assert ctl(node, "restart").stderr == ""
+    os.unlink(conf)
+    wait_health(node, "cannot be read: No such file")
+    write(conf, "export OPTIONS=-o timeout=7\n")
+    wait_health(node, "line 1: systemd ignores")
 
 
 def test_a_key_file_that_the_next_start_would_refuse(cluster):

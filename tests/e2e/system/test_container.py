@@ -39,7 +39,7 @@ def test_callers_outside_its_pid_namespace():
     run_on_machine("""
         mkdir /mnt/raft
         unshare --pid --fork --kill-child raftfs -f -id node1 -addr 127.0.0.1:8001 /mnt/raft &
-        until grep -qs 'feature_level: [2-9]' /mnt/raft/.status; do sleep 0.1; done
+        until grep -qs 'feature_level: [^0]' /mnt/raft/.status; do sleep 0.1; done
         cd /mnt/raft
         seq 3 >v
         { read -r a; (seq 11 15 >v); flock other true; read -r b; read -r c; } <v

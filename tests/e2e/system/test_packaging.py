@@ -65,9 +65,9 @@ def test_the_maintainer_scripts_reload_systemd_and_restart_no_node():
         mkdir -p /run/systemd/system
         reload="--system daemon-reload"
         nodes="list-units --state=active --plain --no-legend raftfs@*.service"
-        test "$(calls raftfs.postinst configure 0.4.0)" = "$reload;$nodes"
+        test "$(calls raftfs.postinst configure 0.9.0)" = "$reload;$nodes"
         test "$(calls raftfs-http.postinst configure '')" = "$reload"
-        test "$(calls raftfs-http.postinst configure 0.4.0)" = "$reload;try-restart raftfs-http@*.service"
+        test "$(calls raftfs-http.postinst configure 0.9.0)" = "$reload;try-restart raftfs-http@*.service"
         listing="list-units --state=active --plain --no-legend raftfs@* raftfs-backup.timer"
         test "$(calls raftfs.postrm remove)" = "$reload;$listing"
         test "$(calls raftfs-http.prerm remove)" = "stop raftfs-http@*.service"
@@ -76,9 +76,9 @@ def test_the_maintainer_scripts_reload_systemd_and_restart_no_node():
         echo '[ "$1" != list-units ] || echo raftfs@node1.service loaded active running' >>/run/bin/systemctl
         calls raftfs.postrm remove 2>&1 | grep 'still active.* systemctl stop raftfs@node1.service$'
         asked="$reload;$nodes;is-active --quiet raftfs-keeper@node1.service"
-        test "$(calls raftfs.postinst configure 0.5.0)" = "$asked"
+        test "$(calls raftfs.postinst configure 0.9.0)" = "$asked"
         echo '[ "$1" != is-active ]' >>/run/bin/systemctl  # no keeper runs
-        test "$(calls raftfs.postinst configure 0.5.0)" = "$asked;restart raftfs-keeper@node1.socket"
+        test "$(calls raftfs.postinst configure 0.9.0)" = "$asked;restart raftfs-keeper@node1.socket"
     """, copied=[f"{SOURCE}/debian"])
 
 

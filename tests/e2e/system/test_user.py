@@ -197,7 +197,7 @@ def test_a_user_has_a_client_of_their_own(user, top):
         set -e
         ../raftfs --new-key >key
         start n1 -key key -client-addr "$other"
-        until grep -q 'feature_level: [3-9]' mnt/.status; do sleep 0.01; done
+        until grep -q 'feature_level: [^0]' mnt/.status; do sleep 0.01; done
         ../raftfsctl -m mnt volume create app
         mkdir ro rw
         trap 'for dir in ro rw mnt; do fusermount3 -uzq $dir || true; done' EXIT
@@ -226,7 +226,7 @@ def test_a_users_client_keeps_its_mount_for_another_credential(user, top):
         set -e
         ../raftfs --new-key >key
         start n1 -key key -client-addr "$other"
-        until grep -q 'feature_level: [3-9]' mnt/.status; do sleep 0.01; done
+        until grep -q 'feature_level: [^0]' mnt/.status; do sleep 0.01; done
         ../raftfsctl -m mnt volume create app
         mkdir ro rw
         trap 'for dir in ro rw mnt; do fusermount3 -uzq $dir || true; done' EXIT
@@ -298,7 +298,7 @@ def test_a_user_restores_attributes_that_need_write_permission(user, top):
         set -e
         start n1
         ctl() { ../raftfsctl -m "$HOME/mnt" "$@" >&2; }
-        until grep -q 'feature_level: [3-9]' mnt/.status; do sleep 0.01; done
+        until grep -q 'feature_level: [^0]' mnt/.status; do sleep 0.01; done
         cd mnt
         mkdir -p app/{own,inherited}/dir
         for place in app/own app/inherited; do
