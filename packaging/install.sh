@@ -67,8 +67,8 @@ fi
 systemctl daemon-reload
 [ $# = 0 ] || exit 0
 
-# A node that started under an earlier version's unit has no socket for its keeper, or one that has
-# been dead since a downgrade. A keeper that runs would stop with its socket.
+# A node that kept running while raftfs was uninstalled has lost its keeper's socket.
+# A keeper that runs would stop with its socket.
 for unit in $(systemctl list-units --state=active --plain --no-legend 'raftfs@*.service' | cut -d ' ' -f 1); do
     keeper=raftfs-keeper@${unit#*@}
     systemctl is-active --quiet "$keeper" || systemctl restart "${keeper%.service}.socket" || true

@@ -10,7 +10,8 @@ import pytest
 import yaml
 
 from kube import run
-from user import CHART, NEXT_VERSION, REFERENCE, REPOSITORY, SOURCE, VERSION, commands
+from user import (CHART, NEXT_VERSION, PREVIOUS, PREVIOUS_LEVEL, REFERENCE, REPOSITORY, SOURCE, TOO_OLD,
+                  VERSION, commands)
 
 NEEDED = [f"image.repository={REPOSITORY}", "existingSecret=key"]
 CLOUD = ["disks.storageClass=ssd", "backup.storageClass=hdd"]
@@ -55,6 +56,11 @@ def test_it_has_the_version_of_the_programs(chart):
     described = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert described["version"] == described["appVersion"] == VERSION
     assert containers(pod(chart, "raftfs"))["member"]["image"] == f"{REPOSITORY}:{VERSION}"
+
+
+@pytest.mark.parametrize("tag", [PREVIOUS, VERSION, f"v{VERSION}-mirror", "10.1.0"])
+def test_the_image_may_be_of_the_previous_release_or_later(tag):
+    assert containers(pod(render(f"image.tag={tag}"), "raftfs"))["member"]["image"] == f"{REPOSITORY}:{tag}"
 
 
 def test_an_upgrade_leaves_the_keepers_alone(chart, tmp_path):
@@ -169,9 +175,9 @@ def test_other_directories_and_names_replace_the_defaults():
 
 
 def test_the_level_is_held_only_on_request(chart):
-    held = render("maxLevel=6")
+    held = render(f"maxLevel={PREVIOUS_LEVEL}")
     usual = containers(pod(chart, "raftfs"))["member"]["args"]
-    assert containers(pod(held, "raftfs"))["member"]["args"] == [*usual, "-o", "max_level=6"]
+    assert containers(pod(held, "raftfs"))["member"]["args"] == [*usual, "-o", f"max_level={PREVIOUS_LEVEL}"]
     assert held["DaemonSet", "raftfs-keeper"] == chart["DaemonSet", "raftfs-keeper"]
 
 
@@ -289,13 +295,13 @@ def test_helm_deletes_neither_voters_nor_backups(cloud):
 
 @pytest.mark.parametrize("value, message", [
     ("image.repository=", "--set image.repository=REGISTRY/raftfs"),
-    ("image.repository=example.org:5000/raftfs:0.6.0", "Put that into image.tag"),
+    ("image.repository=example.org:5000/raftfs:0.9.0", "Put that into image.tag"),
     ("existingSecret=", "--set existingSecret=NAME"),
     ("existingSecret=", "installed already, keep its key: add --set existingSecret=raftfs-key"),
     ("timeout=10min", "timeout"),
     ("timeout=3601", "timeout"),
-    ("image.tag=0.6.0", f"--set image.tag={VERSION}"),
-    ("image.tag=v0.6.0-mirror", f"--set image.tag={VERSION}"),
+    (f"image.tag={TOO_OLD}", f"--set image.tag={VERSION}"),
+    (f"image.tag=v{TOO_OLD}-mirror", f"{PREVIOUS} or later"),
     ("disks.storageClass=raftfs", "stored in raftfs itself"),
     ("backup.storageClass=raftfs-cached", "stored in raftfs itself"),
     ("backup.storageClass=raftfs-fast", "stored in raftfs itself"),
@@ -308,7 +314,8 @@ def test_helm_deletes_neither_voters_nor_backups(cloud):
     ("keepFree=100%", "keepFree"),
     ("voter=3", "voter"),
     ("voters=10", "voters"),
-    ("maxLevel=0.6.0", "maxLevel"),
+    ("maxLevel=0.9.0", "maxLevel"),
+    (f"maxLevel={PREVIOUS_LEVEL - 1}", f"at least {PREVIOUS_LEVEL}"),
     ("linger=off", "linger"),
     ("removeAfter=soon", "removeAfter"),
     ("hostDirectory=/", "hostDirectory"),

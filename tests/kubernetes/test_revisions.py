@@ -8,7 +8,7 @@ import pytest
 
 import disks
 from kube import Kubernetes, Network
-from user import GUIDE, NEXT_VERSION, REFERENCE, REPOSITORY, VERSION, User, commands
+from user import GUIDE, NEXT_VERSION, PREVIOUS, REFERENCE, REPOSITORY, TOO_OLD, VERSION, User, commands
 
 DISKS = f"disks.storageClass={disks.CLASS}"
 
@@ -59,17 +59,14 @@ def driver_applies_groups(user):
     return "- -fs-group" in user.sh("kubectl -n raftfs get daemonset raftfs -o yaml")
 
 
-def test_the_release_is_upgraded_before_it_moves(user):
+def test_the_previous_release_is_upgraded(user):
     disks.offer(user)
-    user.get_chart("0.6.0")
-    helm(user)
+    user.get_chart(PREVIOUS)
+    helm(user, "fsGroup=kubelet")
     user.get_chart(VERSION)
-    refused(user, DISKS, "Upgrade without disks.storageClass first")
-    notes = helm(user)
-    assert "WARNING: the only copies" in notes
-    assert all(line in notes for line in commands(REFERENCE, "Backups", 1).splitlines())
+    assert "WARNING: the only copies" in helm(user, "fsGroup=")
     assert not driver_applies_groups(user)
-    assert (user.keeper_image(), user.timeout_s()) == (f"{REPOSITORY}:0.6.0", 30)
+    assert user.keeper_image() == f"{REPOSITORY}:{PREVIOUS}"
 
 
 def test_kubectl_lists_a_volume_as_raftfs_claims_reads_it(user):
@@ -192,24 +189,26 @@ def erase(user):
     user.sh("kubectl -n raftfs delete pvc --all")
 
 
-def test_an_upgrade_of_0_7_0_keeps_its_keepers_timeout_and_disks(user):
-    erase(user)
-    user.get_chart("0.7.0")
-    helm(user, DISKS)
+def test_an_older_release_goes_through_the_previous_one_and_keeps_its_keepers_and_timeout(user):
+    for values in "", DISKS:
+        erase(user)
+        user.get_chart(TOO_OLD)
+        helm(user, f"timeout=30,{values}")
+        user.get_chart(VERSION)
+        refused(user, "", f"{TOO_OLD} is installed.* {PREVIOUS} first")
     keeper = user.template("raftfs-keeper")
-    user.get_chart(VERSION)
-    for _ in range(2):
-        helm(user)
+    for version in PREVIOUS, VERSION, VERSION:
+        user.get_chart(version)
+        helm(user, "timeout=0")
         assert (user.template("raftfs-keeper"), user.timeout_s()) == (keeper, 30)
     helm(user, "timeout=600")
     assert user.timeout_s() == 600
 
 
 def test_voters_that_are_gone_do_not_hold_up_an_installation_without_disks(user):
-    user.sh(commands(GUIDE, "Uninstalling").replace(",configmap", ""))  # as the guide of 0.7.0 has it
+    user.sh(commands(GUIDE, "Uninstalling").replace(",configmap", ""))
     user.sh(advice(user, "", "voters that no longer exist"))
-    helm(user, "image.tag=0.7.0")
-    assert user.timeout_s() == 30  # its stops would outlast the grace period
+    helm(user)
 
 
 def test_old_kernels_are_named(user):

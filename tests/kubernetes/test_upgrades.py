@@ -1,14 +1,13 @@
 # SPDX-License-Identifier: MIT
-"""From the real 0.6.0 to voters on disks, back, and on to a later version. No pod is restarted."""
-import textwrap
-
+"""From the previous release to voters on disks, back, and on to a later version. No pod is restarted."""
 import pytest
 
 import disks
 import images
 from kube import IPV4, eventually
 from load import Load
-from user import GUIDE, NEXT_VERSION, REFERENCE, RELEASED, REPOSITORY, VERSION, pod_spec
+from user import (GUIDE, NEXT_VERSION, PREVIOUS, PREVIOUS_LEVEL, REFERENCE, RELEASED, REPOSITORY, VERSION,
+                  pod_spec)
 
 NETWORK = IPV4
 KUBELET_DIRECTORY = "/var/lib/kubelet"
@@ -32,7 +31,7 @@ PROGRAMS = {
 @pytest.fixture(scope="module")
 def raftfs_images(built, tmp_path_factory):
     top = tmp_path_factory.mktemp("images")
-    return [images.raftfs(top / "old", [f"{REPOSITORY}:0.6.0"], RELEASED["0.6.0"] / "build/src"),
+    return [images.raftfs(top / "old", [f"{REPOSITORY}:{PREVIOUS}"], RELEASED[PREVIOUS] / "build/src"),
             images.raftfs(top / "new", [f"{REPOSITORY}:{VERSION}"], built),
             images.raftfs(top / "slow", [f"{REPOSITORY}:{NEXT_VERSION}"], built, delay_s=30)]
 
@@ -52,20 +51,19 @@ def check(user, load, version):
 def test_installing_the_release(user):
     user.kube.add_hosts(3)
     disks.offer(user)
-    user.get_chart("0.6.0")
+    user.get_chart(PREVIOUS)
     user.follow(GUIDE, "Installing", 2)
     user.await_health()
 
 
-def test_upgrading_with_its_values_and_recording_the_claims(user, load):
+def test_upgrading_with_its_values(user, load):
     keepers = user.uids("keeper")
     user.get_chart(VERSION)
-    notes = user.sh("helm upgrade raftfs ./raftfs-*.tgz -n raftfs --reuse-values --wait --set maxLevel=6")
+    user.sh("helm upgrade raftfs ./raftfs-*.tgz -n raftfs --reuse-values --wait --timeout 1h "
+            f"--set maxLevel={PREVIOUS_LEVEL}")
     user.await_health()
     check(user, load, VERSION)
-    assert (user.uids("keeper"), user.keeper_image()) == (keepers, f"{REPOSITORY}:0.6.0")
-    assert user.timeout_s() == 30
-    user.sh(textwrap.dedent(notes.split("after the rollout:")[1]))
+    assert (user.uids("keeper"), user.keeper_image()) == (keepers, f"{REPOSITORY}:{PREVIOUS}")
     assert "default/load" in user.sh("kubectl -n raftfs exec daemonset/raftfs -- raftfs-claims list")
 
 
@@ -81,7 +79,7 @@ def test_a_rollback_to_the_release_leaves_the_voters_running(user, load):
     voters = user.uids("voter")
     user.sh("helm rollback raftfs 1 -n raftfs --wait")
     disks.await_voters(user)
-    check(user, load, "0.6.0")
+    check(user, load, PREVIOUS)
     assert user.uids("voter") == voters
 
 
@@ -90,7 +88,7 @@ def test_the_next_upgrade_takes_the_voters_back(user, load):
     disks.await_voters(user)
     check(user, load, VERSION)
     for host in user.kube.running():
-        eventually("the level to rise", lambda: int(user.status(host)["feature_level"]) > 6)
+        eventually("the level to rise", lambda: int(user.status(host)["feature_level"]) > PREVIOUS_LEVEL)
 
 
 def test_an_upgrade_whose_pods_take_30_s_to_start_gives_programs_no_error(user, load):

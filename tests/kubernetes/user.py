@@ -7,12 +7,15 @@ import subprocess
 import textwrap
 from pathlib import Path
 
+import released
 from kube import Host, Json, Kubernetes, eventually, has_condition, run
-from released import VERSIONS
 
 SOURCE = Path(__file__).resolve().parents[2]
 CHART = SOURCE / "packaging/chart"
-RELEASED = {version: SOURCE / "build/released" / commit for commit, version in VERSIONS.items()}  # by run.sh
+RELEASED = {version: SOURCE / "build/released" / commit  # by run.sh
+            for commit, version in released.VERSIONS.items()}
+PREVIOUS, TOO_OLD = released.VERSIONS[released.PREVIOUS], released.VERSIONS[released.TOO_OLD]
+PREVIOUS_LEVEL = released.LEVELS[released.PREVIOUS]
 VERSION = re.findall(r"^  version: '(.*)',$", (SOURCE / "meson.build").read_text(), re.M)[0]
 NEXT_VERSION = "99.0.0"  # the same programs, for an upgrade
 REPOSITORY = "registry.example.org/raftfs"

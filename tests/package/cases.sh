@@ -451,7 +451,6 @@ a_keeper_that_is_killed_or_cannot_start_is_replaced() {
     outlives kill_node3
 }
 
-# The unit of 0.5.0 started no socket.
 an_upgrade_starts_the_keepers_socket_and_stops_no_keeper() {
     local keeper
     keeper=$(keepers)

@@ -337,8 +337,6 @@ MOUNTS = [
     services("services-rounds", "--rounds 10"),
     services("services-upgrade", "--rounds 3 --upgrade --on several", (BUILD, RECENT_RELEASES), "release"),
     services("services-upgrade-buffered", "--rounds 1 --upgrade --buffered", (BUILD, RECENT_RELEASES)),
-    services("services-upgrade-0.7", "--rounds 3 --upgrade dd372c75 --on several", (BUILD, RECENT_RELEASES)),
-    services("services-upgrade-0.6", "--rounds 3 --upgrade cffb7522 --on several", (BUILD, RECENT_RELEASES)),
     services("services-outage", "--rounds 2 --outage 120"),
     services("services-buffered", "--rounds 2 --buffered"),
     services("services-client", "--rounds 1 --on client"),
@@ -413,9 +411,8 @@ KUBERNETES = Job("kubernetes-programs", conda(
     "kubernetes", "kubernetes-{server,node,client}=1.34 kubernetes-helm etcd coredns"), load=COMPUTES,
     packages="runc containernetworking-plugins containerd:usr/bin/containerd "
              "containerd:usr/bin/containerd-shim-runc-v2 containerd:usr/bin/ctr")
-RELEASED_IMAGE = Job("kubernetes-release", f"""for commit in cffb7522 dd372c75 dda267e8; do
-    {PYTHON} tests/e2e/support/released.py $commit raftfs ctl/raftfsctl http/raftfs-http csi/raftfs-csi
-    done""", load=COMPUTES)
+RELEASED_IMAGE = Job("kubernetes-release", f"""{PYTHON} tests/e2e/support/released.py 96721230 \\
+    raftfs ctl/raftfsctl http/raftfs-http csi/raftfs-csi""", load=COMPUTES)
 
 
 def kubernetes(name: str, part: str, *needs: Job, run: str = "deep") -> Job:
@@ -449,9 +446,8 @@ INSTALLED = [
     kubernetes("four-hosts", "kubernetes", run="release"),
     kubernetes("one-host", "kubernetes"),
     kubernetes("cloud", "kubernetes-cloud"),
-    kubernetes("revisions", "kubernetes-upgrade", RELEASED_IMAGE),
+    kubernetes("revisions", "kubernetes-upgrade", RECENT_RELEASES),
     kubernetes("upgrades", "kubernetes-upgrade", RELEASED_IMAGE),
-    kubernetes("held-level", "kubernetes-upgrade", RELEASED_IMAGE),
     kubernetes("last-release", "kubernetes-upgrade", RELEASED_IMAGE),
     kubernetes("rollbacks", "kubernetes-upgrade"),
     Job("nomad", conda("nomad", "nomad=1.11.3") + f"RAFTFS=$PWD/{PLAIN} tests/kubernetes/isolate.sh {PYTHON} "

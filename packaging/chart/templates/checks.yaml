@@ -12,8 +12,24 @@ Refuses values that do not fit this Kubernetes or the installed release, before 
 {{- $voters := lookup "apps/v1" "StatefulSet" $namespace (print $name "-voter") }}
 {{- $ownClasses := empty .Values.storageClass.name | ternary list (list .Values.storageClass.name (print .Values.storageClass.name "-cached") (print .Values.storageClass.name "-fast")) }}
 
-{{- if regexMatch "^v?0\\.6\\.0" (.Values.image.tag | default "") }}
-{{- fail (printf "This chart uses options that the image 0.6.0 lacks. Add --set image.tag=%s" .Chart.AppVersion) }}
+{{- /* ---- Releases. Only the previous one runs beside this one. ---- */}}
+
+{{- $previous := "0.9.0" }}
+{{- $previousLevel := 8 }}
+{{- $tooOld := `:v?0\.[1-8]\.[^/]*$` }}
+{{- if regexMatch $tooOld (print ":" .Values.image.tag) }}
+{{- fail (printf "This chart needs the image %s or later. Add --set image.tag=%s" $previous .Chart.AppVersion) }}
+{{- end }}
+{{- range $installed := list $members $voters }}
+{{- $pod := dig "spec" "template" "spec" dict $installed }}
+{{- range concat ($pod.initContainers | default list) ($pod.containers | default list) }}
+{{- if and (has .name (list "member" "voter")) (regexMatch $tooOld .image) }}
+{{- fail (printf "%s is installed, and cannot run beside this version. Upgrade to the chart and image %s first" .image $previous) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and .Values.maxLevel (lt (int .Values.maxLevel) $previousLevel) }}
+{{- fail (printf "maxLevel must be 0, or at least %d. If it holds a running cluster, first upgrade with the chart %s and --set maxLevel=%[1]d" $previousLevel $previous) }}
 {{- end }}
 
 {{- /* ---- Hosts ---- */}}
@@ -70,12 +86,8 @@ Refuses values that do not fit this Kubernetes or the installed release, before 
 {{- end }}
 {{- end }}
 
-{{- if and $disks.storageClass $members (not $oldCount) }}
-{{- if not (dig "metadata" "annotations" "raftfs/fs-group" "" $members) }}
-{{- fail "The chart 0.6.0 is installed. Upgrade without disks.storageClass first, and set it in a second upgrade" }}
-{{- else if eq $count 1 }}
+{{- if and $disks.storageClass $members (not $oldCount) (eq $count 1) }}
 {{- fail "A cluster's only vote cannot move to a disk. Add --set voters=3" }}
-{{- end }}
 {{- end }}
 
 {{- /* The limits are those of an address in -join, and of the names of StatefulSets and CronJobs. */}}

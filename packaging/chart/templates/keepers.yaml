@@ -8,8 +8,8 @@ no update replaces a keeper.
 Keep this template the same in every release. Otherwise `helm upgrade --wait` waits in vain for
 updated pods. So a new installation takes the members' image, and an upgrade keeps the installed tag:
 later daemons work with every keeper. The exception is an image that runs on no host, as after a typo.
-A rendering that cannot see Kubernetes may be an upgrade of charts that always took 0.6.0. A chart
-that is packaged for a registry takes its own version there, since that registry may have no other.
+A rendering that cannot see Kubernetes may be an upgrade, so templateTag stays the first chart's tag. A
+chart that is packaged for a registry takes its own version there, since that registry may have no other.
 */ -}}
 {{- $name := include "raftfs.name" . }}
 {{- $repository := include "raftfs.repository" . }}
