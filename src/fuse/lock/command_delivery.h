@@ -2,11 +2,10 @@
 /*
  * command_delivery.h - sends the lock commands that must not fail, until they land.
  *
- * A *delivery* is an UNLOCK, a CANCEL_WAIT, an END_LEASE, or a LOCK for a row of this node's table
- * (node_only_locks.h). It is retried every second until it is applied, or has become needless.
- * Until then its owner gets no new lock on that file, because the old UNLOCK could release it. The
- * end of the lock lease replaces no UNLOCK: a LOCK that has timed out can land afterwards, in a new
- * lease.
+ * A *delivery* is an UNLOCK, a CANCEL_WAIT or an END_LEASE. It is retried every second until it is
+ * applied, or the mount ends; full disks refuse none of them. Until then its owner gets no new lock
+ * on that file, because the old UNLOCK could release it. The end of the lock lease replaces no
+ * UNLOCK: a LOCK that has timed out can land afterwards, in a new lease.
  *
  * Each try of an UNLOCK first waits for its holders' changes (release_wait.h).
  *
@@ -37,16 +36,13 @@ void command_delivery_note_releases(struct mount *m);
 enum unlock_state { UNLOCK_LANDED, UNLOCK_SENT, UNLOCK_FAILED };
 enum unlock_state command_delivery_last_unlock(const struct lock_request *l);
 
-/* The error for l after UNLOCK_FAILED. Full disks refuse a LOCK for a row of this node's table. */
-int command_delivery_error(const struct lock_request *l);
-
 /* Resends a failed UNLOCK now, since the quorum may be back. */
 void command_delivery_retry_unlock(const struct lock_request *l);
 
 /* A gate: GETLK waits for an earlier UNLOCK of the file that close(2) has not waited for. */
 bool command_delivery_hold_test(struct request *r);
 
-/* Those that a successor has to send. A LOCK is not among them: it begins that afresh. */
+/* Those that a successor has to send. */
 void command_delivery_list(const struct mount *m,
                            void (*each)(const struct command *command,
                                         const struct release_order *released, void *ctx),
