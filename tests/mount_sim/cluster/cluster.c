@@ -257,7 +257,7 @@ static void set_options(struct host *host, const struct cluster_options *options
 
 unsigned cluster_level(const struct cluster_options *options)
 {
-    return options->level || options->is_at_level_0 ? options->level : LEVEL_HIGHEST;
+    return options->level ? options->level : LEVEL_HIGHEST;
 }
 
 void cluster_begin(const struct cluster_options *options, uint64_t timing)

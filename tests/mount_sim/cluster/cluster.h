@@ -27,7 +27,6 @@ struct cluster_options {
     bool is_eager;  /* a node takes a delegation at every change, as with RAFTFS_DELEGATE */
     bool has_common_paths; /* no path of base/rare.h is forced */
     unsigned leader;       /* at the start */
-    bool is_at_level_0;
 };
 
 /* At the start. */

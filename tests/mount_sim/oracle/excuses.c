@@ -145,8 +145,6 @@ static const struct excuse {
     {"holder-goes-ahead", "locks.md", "goes ahead of the processes waiting for it"},
     {"crash-ends-the-doubt", "locks.md",
      "After a crash of the daemon, a change that follows the close of the lock may not count."},
-    {"no-queue-yet", "locks.md",
-     "A request that was sent before its node reached that level can go ahead."},
     {"waiter-overtakes", "locks.md",
      "If the queue has not moved for 5 s, waiting processes that conflict with no holder go "
      "ahead."},

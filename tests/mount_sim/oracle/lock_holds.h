@@ -54,14 +54,8 @@ bool lock_call_may_release(const struct call *call, const struct call *take);
 bool lock_calls_conflict(const struct call *take, struct lock_range range, const struct call *call,
                          enum certainty how);
 
-/* Whether its node may have decided it alone: on a special file, or below feature level 1. */
-bool lock_call_may_be_local(const struct call *call);
-
-/* The configuration that raises the feature level to the highest; or NULL. */
-const struct log_entry *lock_find_upgrade(void);
-
-/* The feature level at that index. */
-unsigned lock_level_at(uint64_t index);
+/* Whether its node decides it alone, as on a special file. */
+bool lock_call_is_local(const struct call *call);
 
 /* A node sends such a change to learn the outcome of one that has timed out. */
 static inline bool entry_does_nothing(const struct log_entry *e)

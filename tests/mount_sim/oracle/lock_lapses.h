@@ -14,7 +14,6 @@
 
 enum lapse_kind {
     LAPSE_BY_FILE, /* the node keeps the files that are not taken */
-    LAPSE_WHOLE,   /* below level 8: it keeps all or none */
     LAPSE_ENDED,   /* it keeps none */
     LAPSE_CRASH,   /* likewise, but its daemon has ended, and the log does not matter */
     LAPSE_UNCLEAR, /* it has lost buffered changes, which may cost any lock from then on */

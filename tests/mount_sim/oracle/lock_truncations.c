@@ -100,7 +100,7 @@ static bool has_failed(const struct open_record *file)
 
 static void judge_release(const struct open_record *file, const struct hold *hold)
 {
-    if (!hold->is_granted || lock_call_may_be_local(hold->take) || !hold->release ||
+    if (!hold->is_granted || lock_call_is_local(hold->take) || !hold->release ||
         hold->take->node != file->open->node ||
         file->open->end.order > hold->release->begin.order ||
         hold->certain.from_us >= hold->certain.until_us || !is_of_holder(file, hold) ||

@@ -167,7 +167,7 @@ static bool holds_flock(const struct call *test)
 static void judge_without_quorum(const struct call *call)
 {
     const struct fault_record *cut = find_cut(call);
-    if (!cut || fault_record(1) || lock_call_may_be_local(call))
+    if (!cut || fault_record(1) || lock_call_is_local(call))
         return;
     if (call->lock->action != LOCK_RELEASES && call->result >= 0 && call->end.us < cut->ended_us &&
         call->begin.us > cut->began_us + RAFT_DRIVER_ELECTION_US)
@@ -191,7 +191,7 @@ static bool is_made_under(const struct call *change, const struct hold *hold)
 /* Only a lock's command settles the changes in doubt. */
 static bool may_outlast(const struct action *change, const struct hold *later)
 {
-    return change->is_in_doubt && lock_call_may_be_local(later->take) &&
+    return change->is_in_doubt && lock_call_is_local(later->take) &&
            excused("doubt-outlasts-local-lock");
 }
 

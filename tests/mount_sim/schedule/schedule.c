@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "formats/level.h"
 #include "machine/clock.h"
 #include "schedule/fault_text.h"
 #include "schedule/step_text.h"
@@ -71,9 +72,20 @@ static bool take_ms(struct words *line, uint32_t *ms)
     return true;
 }
 
+static bool take_level(struct words *line, unsigned *level)
+{
+    uint64_t number;
+    if (!take_count(line, "the level", &number))
+        return false;
+    if (number < LEVEL_OLDEST || number > LEVEL_HIGHEST)
+        return words_refuse(line, "a cluster serves at the levels %d to %d", LEVEL_OLDEST,
+                            LEVEL_HIGHEST);
+    *level = (unsigned)number;
+    return true;
+}
+
 static bool parse_option(struct schedule *s, struct words *line)
 {
-    uint64_t level = 0;
     int leader = 0;
     bool is_valid = true;
     if (words_skip(line, "timeout")) {
@@ -83,9 +95,7 @@ static bool parse_option(struct schedule *s, struct words *line)
     } else if (words_skip(line, "preempted")) {
         is_valid = take_ms(line, &s->cluster.preempted_ms);
     } else if (words_skip(line, "level")) {
-        is_valid = take_count(line, "the level", &level);
-        s->cluster.level = (unsigned)level;
-        s->cluster.is_at_level_0 = level == 0;
+        is_valid = take_level(line, &s->cluster.level);
     } else if (words_skip(line, "leader")) {
         is_valid = words_take_node(line, NODES, &leader);
         s->cluster.leader = (unsigned)leader;

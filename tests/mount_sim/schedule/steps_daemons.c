@@ -5,9 +5,9 @@
 #include "formats/level.h"
 #include "machine/fiber.h"
 #include "schedule/actor.h"
+#include "schedule/outcome.h"
 
 enum { UPGRADE_RETRY_US = 30 * MS };
-#include "schedule/outcome.h"
 
 static int64_t step_intervene(struct actor *actor, const struct argument *a)
 {
