@@ -22,10 +22,11 @@ from mutate import mutate, read_mutants  # noqa: E402
 
 def survives(args, number, mutant):
     """Whether the script passes although the rule is broken."""
-    source = args.out / f'{number}-{mutant.file}'
+    source = args.out / f'{number}-{pathlib.Path(mutant.file).name}'
     binary = args.out / f'{number}-run-script'
     source.write_text(mutate((args.core / mutant.file).read_text(), mutant))
     subprocess.run([*args.cc.split(), '-std=gnu23', '-D_GNU_SOURCE', '-w', f'-I{args.include}',
+                    '-ffunction-sections',
                     '-o', str(binary), str(source), '-Wl,--start-group', *args.libraries,
                     '-Wl,--end-group', '-lpthread'], check=True)
     run = subprocess.run([str(binary), f'{mutant.name}.txt'], cwd=HERE, capture_output=True,

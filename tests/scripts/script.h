@@ -91,6 +91,7 @@ void script_crash(struct script_node *n, bool unsynced_survives);
 
 /* A step, and what the disk finishes after it. */
 void script_step(struct script_node *n, struct raft_event *event, const struct sim_entry *entries);
+enum raft_driver_sent script_submit(struct script_node *n, const struct sim_entry *entry);
 void script_arrive(struct script_node *n, const struct sim_packet *packet);
 void script_persist(struct script_node *n, uint32_t most);
 void script_compact(struct script_node *n, uint64_t index);
@@ -115,6 +116,7 @@ void script_check(struct script *s, struct script_node *n);
 /* ---- script_parse.c: false if the text is no such thing ---- */
 bool script_parse_number(const char *text, uint64_t *value);
 bool script_parse_id(const char *text, raft_id *id);
+bool script_parse_level(const char *text, uint32_t *level); /* +N or -N, from LEVEL_OLDEST */
 bool script_parse_duration(const char *text, uint64_t *us);
 bool script_parse_link(const char *text, raft_id *from, raft_id *to);
 bool script_parse_filter(char **words, uint32_t count, struct script_filter *filter);
@@ -153,6 +155,7 @@ script_command script_do_forgotten;
 script_command script_do_compact;
 script_command script_do_install;
 script_command script_do_propose;
+script_command script_do_submit;
 script_command script_do_read;
 script_command script_do_transfer;
 script_command script_do_add;

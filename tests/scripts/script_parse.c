@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "formats/level.h"
+
 #include "base/memory.h"
 
 /* ---- Numbers, durations, links ---- */
@@ -28,6 +30,16 @@ bool script_parse_number(const char *text, uint64_t *value)
 bool script_parse_id(const char *text, raft_id *id)
 {
     return script_parse_number(text, id) && *id > 0 && *id <= SCRIPT_NODES;
+}
+
+bool script_parse_level(const char *text, uint32_t *level)
+{
+    uint64_t distance;
+    if ((*text != '+' && *text != '-') || !script_parse_number(text + 1, &distance) ||
+        distance > LEVEL_OLDEST)
+        return false;
+    *level = (uint32_t)(*text == '+' ? LEVEL_OLDEST + distance : LEVEL_OLDEST - distance);
+    return true;
 }
 
 bool script_parse_duration(const char *text, uint64_t *us)

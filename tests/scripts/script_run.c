@@ -246,6 +246,7 @@ static const struct {
     {"tick", do_tick},
     {"run", do_run},
     {"propose", script_do_propose},
+    {"submit", script_do_submit},
     {"read", script_do_read},
     {"transfer", script_do_transfer},
     {"add", script_do_add},

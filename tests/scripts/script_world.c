@@ -27,6 +27,10 @@ static void on_sent(void *ctx, struct sim_node *node, struct sim_packet *packet)
 {
     struct script *s = ctx;
     (void)node;
+    if (packet->kind != SIM_MESSAGE) { /* a forwarded command is lost */
+        memory_free(packet);
+        return;
+    }
     if (s->packet_count == s->packet_capacity) {
         s->packet_capacity = s->packet_capacity ? 2 * s->packet_capacity : 64;
         s->packets = memory_realloc(s->packets, s->packet_capacity * sizeof(s->packets[0]));
@@ -172,6 +176,13 @@ void script_step(struct script_node *n, struct raft_event *event, const struct s
 {
     sim_node_step(enter(n), event, entries);
     leave(n);
+}
+
+enum raft_driver_sent script_submit(struct script_node *n, const struct sim_entry *entry)
+{
+    const enum raft_driver_sent sent = sim_node_propose(enter(n), entry, 1);
+    leave(n);
+    return sent;
 }
 
 void script_arrive(struct script_node *n, const struct sim_packet *packet)

@@ -12,6 +12,7 @@
  * 13 limits                                  14 the same seed is the same run (sim_main.c)
  * 15 only a log that went back is taken for one (sim_rollback.c)
  * 16 read leases (sim_check_lease.c)        17 the driver (sim_process.c)
+ * 18 nothing is proposed before LEVEL_OLDEST is committed (sim_client.c)
  *
  * Log matching by induction: whoever appends (index, term) must append the payload, and behind the
  * term, that the first to do so did; then equal (index, term) means equal logs up to there.
@@ -296,6 +297,8 @@ static void remember_commit(struct sim_history *h, const struct sim_entry *e, ui
         h->committed = memory_realloc(h->committed, h->commit_capacity * sizeof(h->committed[0]));
     }
     h->committed[h->commit++] = (struct sim_committed){.entry = *e, .leader_term = leader_term};
+    if (e->kind == RAFT_ENTRY_CONFIG)
+        h->level = e->config->decoded.level;
 }
 
 void sim_check_founded(struct sim_world *w, const struct sim_entry *first)

@@ -20,6 +20,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "formats/level.h"
 #include "sim_world.h"
 
 /* ---- Proposals ---- */
@@ -53,7 +54,11 @@ bool sim_client_propose(struct sim_world *w, struct sim_slot *s, uint32_t count)
     sim_slot_enter(w, s);
     enum raft_driver_sent sent = sim_node_propose(&s->node, entries, count);
     sim_slot_leave(w, s);
-    if (sent == RAFT_SENT_APPENDED || sent == RAFT_SENT_FORWARDED)
+    const bool is_sent = sent == RAFT_SENT_APPENDED || sent == RAFT_SENT_FORWARDED;
+    if (is_sent && w->history.level < LEVEL_OLDEST)
+        sim_world_fail(w, "18: node %" PRIu64 " proposes at level %u", s->node.id,
+                       w->history.level);
+    if (is_sent)
         return true;
     sim_client_refused(w, entries[0].payload, count);
     c->op_count -= count; /* nothing happened; the numbers are free */

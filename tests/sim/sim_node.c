@@ -101,6 +101,7 @@ struct raft *__wrap_raft_init(void *memory, const struct raft_options *options)
 {
     struct sim_node *n = sim_running;
     assert(options->id == n->id && options->lease == n->options.lease);
+    n->options.oldest_level = options->oldest_level;      /* no world has its own */
     memset(memory, 0xa5, __real_raft_bytes(&n->options)); /* it must not rely on zeroed memory */
     return __real_raft_init(memory, &n->options);
 }
@@ -284,6 +285,7 @@ static void describe_store(const struct sim_node *n, uint64_t index,
         index--;
     start->config_index = index;
     start->config = index ? sim_payload_new(&n->prefix[index - 1]) : NULL;
+    start->level = index ? n->prefix[index - 1].config->decoded.level : 0;
 }
 
 void sim_node_install(struct sim_node *n, uint64_t index, const struct sim_entry *prefix)

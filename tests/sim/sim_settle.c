@@ -3,11 +3,11 @@
  * sim_settle.c - the liveness phase: once nothing breaks any more, everything must come right.
  *
  * All machines run, all links work, nobody asks for changes. Some logs have just been cut to
- * nothing. Then, each within TIMEOUTS election timeouts: there is a leader; what is proposed is
- * committed and what is read is answered; every member that still has its disk holds the whole log
- * and has applied it; no change of members is left half-way. At last nothing moves: the same leader
- * in the same term for some time. In some worlds a new member has to catch up first while clients
- * go on and bulk is always slower than an election timeout.
+ * nothing. Then, each within TIMEOUTS election timeouts: there is a leader; proposals are accepted
+ * and committed and what is read is answered; every member that still has its disk holds the whole
+ * log and has applied it; no change of members is left half-way. At last nothing moves: the same
+ * leader in the same term for some time. In some worlds a new member has to catch up first while
+ * clients go on and bulk is always slower than an election timeout.
  *
  * The nemesis never takes a majority's disks (sim_faults.c), so there is no excuse.
  */
@@ -133,6 +133,14 @@ static const char *disks_have_room(struct sim_world *w)
     return a_leader_works(w);
 }
 
+static const char *a_proposal_is_accepted(struct sim_world *w)
+{
+    struct sim_slot *l = leader(w);
+    if (!l)
+        return "nobody leads any more";
+    return sim_client_propose(w, l, 1) ? NULL : "the leader accepts no proposal";
+}
+
 static const char *proposals_are_committed(struct sim_world *w)
 {
     struct sim_slot *l = leader(w);
@@ -221,10 +229,8 @@ static void be_busy(struct sim_world *w)
 static void propose(struct sim_world *w)
 {
     for (uint32_t i = 0; i < PROPOSALS && !w->failed; i++) {
-        struct sim_slot *l = leader(w);
-        if (l)
-            sim_client_propose(w, l, 1);
-        sooner_or_later(w, proposals_are_committed);
+        if (sooner_or_later(w, a_proposal_is_accepted))
+            sooner_or_later(w, proposals_are_committed);
     }
 }
 

@@ -19,6 +19,7 @@
  */
 #include <inttypes.h>
 
+#include "formats/level.h"
 #include "sim_world.h"
 
 enum {
@@ -35,6 +36,7 @@ enum {
 static void draw_slow(struct sim_swarm *s, struct sim_rng *rng)
 {
     *s = (struct sim_swarm){.founders = sim_chance(rng, 700) ? 3 : 5,
+                            .level = LEVEL_HIGHEST,
                             .heartbeat_us = 100 * 1000,
                             .election_us = 700 * 1000,
                             .lease_us = sim_chance(rng, 500) ? 130 * 1000 : 0,

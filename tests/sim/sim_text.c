@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "formats/level.h"
+
 /* Appends to a text; what does not fit is cut. */
 __attribute__((format(printf, 2, 3))) static void add(char out[SIM_TEXT_BYTES], const char *format,
                                                       ...)
@@ -156,8 +158,8 @@ void sim_config_text(char out[SIM_TEXT_BYTES], const struct raft_config *config)
     for (uint32_t i = 0; i < config->count; i++)
         if (config->members[i].claim)
             add(out, " %" PRIu64 "=>%" PRIu64, config->members[i].id, config->members[i].lent_to);
-    if (config->level)
-        add(out, " level %u", config->level);
+    if (config->count && config->level != LEVEL_OLDEST) /* relative, so that scripts outlast it */
+        add(out, " level %+d", (int)config->level - LEVEL_OLDEST);
     if (config->voter_limit)
         add(out, " voters %u", config->voter_limit);
     if (config->remove_after_s)

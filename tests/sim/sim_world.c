@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "formats/level.h"
 #include "sim_text.h"
 
 /* ---- The heap of events ---- */
@@ -329,7 +330,8 @@ static void slot_start(struct sim_world *w, struct sim_slot *s)
                                    .term_run_capacity = 512,
                                    .entry_size_capacity = 4096};
     sim_node_init(&s->node, &options, &w->hooks, &w->configs);
-    s->node.peer_level = w->swarm.level;
+    /* Old data is raised without knowing what the other members understand. */
+    s->node.peer_level = w->swarm.level < LEVEL_OLDEST ? -1 : (int64_t)w->swarm.level;
     s->durable_term = 0;
     s->applied = 0;
     s->stored = 0;
@@ -608,6 +610,7 @@ static void found_cluster(struct sim_world *w)
         config.members[i] = sim_world_member(&w->slots[i]);
         config.members[i].voter = i < config.count - w->swarm.learners;
         config.members[i].promote = config.voter_limit && !config.members[i].voter;
+        config.members[i].voter_out = w->swarm.is_joint && config.members[i].voter && i > 0;
     }
     uint8_t bytes[RAFT_MAX_CONFIG_BYTES];
     uint32_t length = (uint32_t)raft_config_encode(&config, bytes, sizeof(bytes));

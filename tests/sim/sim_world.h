@@ -71,7 +71,8 @@ struct sim_swarm {
     uint32_t steps; /* of the core, before everything heals */
     uint32_t founders;
     uint32_t learners; /* of them */
-    uint32_t level;    /* the feature level at first */
+    uint32_t level;    /* the feature level at first; below LEVEL_OLDEST, as in old data */
+    bool is_joint;     /* the first configuration is: it gives the first founder its vote */
     uint32_t slots;
     uint32_t voter_limit; /* not 0: the learners among the founders are standbys */
     uint32_t swap_us;
@@ -237,6 +238,7 @@ struct sim_history {
     struct sim_committed *committed; /* index 1 first */
     uint64_t commit;                 /* the highest that any node knew */
     uint64_t commit_capacity;
+    uint32_t level;                 /* of the last configuration among them */
     struct sim_configured *configs; /* every configuration ever made, oldest first */
     uint32_t config_count;
     uint32_t config_capacity;
