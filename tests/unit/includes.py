@@ -32,9 +32,32 @@ PARTS: dict[str, list[str]] = {
 }
 MAY_INCLUDE = COMMON | {part: [*used, *COMMON] for part, used in PARTS.items()}
 
+# Only the store applies old log entries and reads old snapshots. All else may assume LEVEL_OLDEST.
+OLD_LEVELS = pathlib.Path("store/tables/old_levels.h")
+
+
+def find_old_levels(sources: pathlib.Path) -> list[str]:
+    """Names the files outside the store that include OLD_LEVELS, directly or through headers."""
+    assert (sources / OLD_LEVELS).exists(), f"{sources} has no {OLD_LEVELS}"
+    includers: dict[pathlib.Path, list[pathlib.Path]] = {}
+    for path in sorted(sources.glob("**/*.[ch]")):
+        for name in re.findall(r'^\s*#\s*include\s*["<](.+?)[">]', path.read_text(), re.M):
+            for header in {(path.parent / name).resolve(), (sources / name).resolve()}:
+                includers.setdefault(header, []).append(path)
+    faults = []
+    reached = [sources / OLD_LEVELS]
+    for header in reached:  # grows meanwhile
+        for path in includers.get(header, []):
+            if not path.is_relative_to(sources / "store"):
+                faults.append(f"{path.relative_to(sources)} includes {header.relative_to(sources)}, "
+                              f"but only store/ may see {OLD_LEVELS}")
+            elif path not in reached:
+                reached.append(path)
+    return faults
+
 
 def main() -> int:
-    sources = pathlib.Path(sys.argv[1])
+    sources = pathlib.Path(sys.argv[1]).resolve()
     files = sorted(path.relative_to(sources) for path in sources.glob("*/**/*.[ch]"))
     unlisted = {path.parts[0] for path in files} ^ set(MAY_INCLUDE)
     assert not unlisted, f"MAY_INCLUDE and {sources} differ in {unlisted}"
@@ -42,6 +65,7 @@ def main() -> int:
               for path in files
               for used, header in re.findall(r'^#include "(\w+)/(.+)"', (sources / path).read_text(), re.M)
               if used not in (path.parts[0], *MAY_INCLUDE[path.parts[0]])]
+    faults += find_old_levels(sources)
     for text in faults:
         print(text)
     return 1 if faults else 0
