@@ -302,18 +302,6 @@ void solo_be_leaderless(struct solo *s, bool leaderless)
     s->inside->leaderless = leaderless;
 }
 
-void solo_raise_level(struct solo *s, uint32_t level)
-{
-    struct store_result result;
-    struct store_entry entry = {.index = ++s->inside->index,
-                                .term = 1,
-                                .kind = STORE_ENTRY_CONFIG,
-                                .data = "members",
-                                .bytes = 7,
-                                .level = level};
-    assert_int_equal(store_apply(s->store, &entry, 1, &result), 0);
-}
-
 static unsigned looking(const struct solo_inside *in)
 {
     unsigned count = 0;
