@@ -209,6 +209,7 @@ static void begin(uint64_t seed)
                                          .lease_us = 200,
                                          .renew_us = 10,
                                          .idle_us = 1000,
+                                         .oldest_level = LEVEL_OLDEST,
                                          .lease = seed % 2,
                                          .term_run_capacity = 2 + (uint32_t)below(8),
                                          .entry_size_capacity = 1 + (uint32_t)below(64)};

@@ -26,8 +26,7 @@ enum { SELF = 1, LEADER = 2, OTHER = 3, SECOND_US = 1000 * 1000, PIECE = RAFT_NE
 struct fetching_world {
     uint64_t now_us;
     bool up[4];
-    uint32_t level; /* that the members understand */
-    uint32_t asks;  /* that were sent */
+    uint32_t asks; /* that were sent */
     raft_id asked;
     struct raft_net_snapshot_ask ask;
 
