@@ -10,9 +10,9 @@ struct keyring *keyring;
 unsigned ups;
 static bool closed;
 
-/* What protocol 6 adds: boot ID 300, level 1. */
+/* What protocol 6 adds: boot ID 300, a level that hello() sets, and the build. */
 static const char run_6[] = "\x2c\x01\0\0\0\0\0\0"
-                            "\x01\0\0\0"
+                            "\0\0\0\0"
                             "\x05\0build";
 
 static void on_peer_up(void *ctx, raft_id peer)
