@@ -35,7 +35,7 @@ struct facts_member {
     char fingerprint[32]; /* as text, like in .status */
     char agrees[16];      /* "yes", "no" or "unknown": with this node at that index */
     char scrub[16];       /* a result, a progress such as "42%", or "" if it is not known */
-    char clock[16];       /* "ok", "ahead", "behind", "unknown", or "" before 0.5.0 */
+    char clock[16];       /* "ok", "ahead", "behind", or "unknown" */
     int64_t clock_offset_ms;
 };
 

@@ -3,6 +3,6 @@
 #ifndef RAFTFS_BASE_BUILD_H
 #define RAFTFS_BASE_BUILD_H
 
-extern const char build_text[]; /* version and commit: "0.1.0 (9ea2cd1)" */
+extern const char build_text[]; /* version and commit: "1.2.0 (9ea2cd1)" */
 
 #endif

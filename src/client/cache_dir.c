@@ -156,8 +156,8 @@ uint64_t cache_dir_room_bytes(const char *dir)
 /* ---- DIR/client ---- */
 
 /*
- * A head, WELCOME and CLUSTER as they were sent, and a checksum. Then connect_crc, which 0.3.0
- * neither writes nor reads, and the ID of a revoked key if there is one, which 0.5.0 ignores.
+ * A head, WELCOME and CLUSTER as they were sent, and a checksum. Then connect_crc, which the oldest
+ * files lack, and the ID of a revoked key if there is one.
  */
 struct buf *cache_dir_encode(const struct cache_notes *notes)
 {

@@ -40,7 +40,7 @@ struct claim_size {
 bool claim_create(struct volume *volume, struct claim_size size, struct reply *reply);
 bool claim_expand(struct volume *volume, struct claim_size size, struct reply *reply);
 
-/* Writes kubernetes/.owners/NAME for examples/claims.sh. 0.6.0 allows no more in the record. */
+/* Writes kubernetes/.owners/NAME for examples/claims.sh. */
 bool claim_set_owner(const struct volume *volume, const char *owner, struct reply *reply);
 
 /* Returns when all files are gone. */

@@ -67,7 +67,7 @@ static void print_json(const struct sync *sync)
 
 /* ---- Arguments ---- */
 
-/* Beside the mount point /srv/app, `app` is the whole tree. To 0.3.0 it was the key app. */
+/* Beside the mount point /srv/app, `app` is the whole tree. It might mean the key app. */
 static int confirm_shell_meaning(const struct ctl *ctl, const struct key_path *path)
 {
     char other[2 * CTL_PATH_BYTES];

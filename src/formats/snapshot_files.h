@@ -41,7 +41,7 @@ enum { EXPORT_INLINE_BYTES = 512, EXPORT_READ_BYTES = 1024 * 1024 };
 
 /*
  * Written to .raft/snapshot, these words ask for a snapshot of that purpose, without a barrier. The
- * same descriptor then describes it. A daemon before 0.9.0 takes an ordinary one instead.
+ * same descriptor then describes it.
  */
 #define SNAPSHOT_WORD_RESTORE "for-restore"
 #define SNAPSHOT_WORD_DRY_RUN "for-dry-run"

@@ -21,7 +21,8 @@ static char take(struct env_reader *r)
     return c;
 }
 
-void env_file_squeeze(char *text)
+/* Drops whitespace at both ends, and makes each other run of it one space. */
+static void squeeze(char *text)
 {
     char *out = text;
     for (const char *at = text; *at; at++)
@@ -111,7 +112,7 @@ bool env_file_next(struct env_reader *r, struct env_entry *entry)
     if (take(r) == '=')
         entry->value = take_value(r);
     *end = '\0';
-    env_file_squeeze(name);
+    squeeze(name);
     return true;
 }
 

@@ -28,10 +28,10 @@ bool env_file_next(struct env_reader *reader, struct env_entry *entry);
 /* Whether it has invalid UTF-8 or a noncharacter, for which systemd refuses the whole file. */
 bool env_file_is_refused(const struct env_entry *entry);
 
-/* In place: drops whitespace at both ends, and makes each other run of it one space. */
-void env_file_squeeze(char *text);
-
-/* The same, except where it is quoted or escaped: env_file_split() finds the same words. */
+/*
+ * In place: drops whitespace at both ends, and makes each other run of it one space, except where
+ * it is quoted or escaped. So env_file_split() finds the same words.
+ */
 void env_file_squeeze_between_words(char *text);
 
 /* Appends the words that systemd makes of $NAME on a command line, each with its NUL. */

@@ -6,7 +6,7 @@ foreach unit : ['raftfs@.service', 'raftfs-keeper@.service', 'raftfs-backup.serv
 endforeach
 install_data('raftfs-keeper@.socket', 'raftfs-backup.timer',
   install_dir: get_option('prefix') / 'lib/systemd/system')
-# Not into /usr/local/sbin: the manual of 0.7.0 has users put a copy there, which they may have edited.
+# Not into /usr/local/sbin: users may have an edited copy there.
 install_data('../../examples/backup.sh', rename: 'raftfs-backup', install_dir: get_option('bindir'),
   install_mode: 'rwxr-xr-x')
 install_man('../../docs/man/raftfs-backup.8')

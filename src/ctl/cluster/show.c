@@ -271,7 +271,7 @@ static bool serves_its_replica(const struct facts *f)
     return facts_is_client(f) && (local || strcmp(facts_get(f, "fallback"), "yes") == 0);
 }
 
-/* Stalled housekeeping fails no request. Earlier releases have no such line. */
+/* Stalled housekeeping fails no request. */
 static bool is_stalled(const struct facts *f)
 {
     const char *stalled = facts_get(f, "stalled");

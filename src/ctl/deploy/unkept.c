@@ -35,7 +35,7 @@ bool unkept_has_history(const struct ctl *ctl)
            strcmp(facts_get(&facts, "history"), "on") == 0;
 }
 
-/* That of this node's history. Version 0.3.0 does not say. */
+/* That of this node's history, or the default if it keeps none. */
 static uint64_t read_limit(const struct ctl *ctl)
 {
     static const char metric[] = "raftfs_history_limit_bytes{";

@@ -191,8 +191,8 @@ static bool spells_later_option(const char *word)
 }
 
 /*
- * Scripts for 0.3.0 may have these later options as values. Last in `put KEY --yes`, one is an
- * option only if standard input can supply the value; /dev/null would silently give an empty one.
+ * These options may also be meant as values. Last in `put KEY --yes`, one is an option only if
+ * standard input can supply the value; /dev/null would silently give an empty one.
  */
 static bool is_later_option(char **at)
 {

@@ -140,21 +140,15 @@ static int take_snapshot(const struct ctl *ctl, struct source *s)
     error = status_file_load(ctl, ".status", &facts);
     if (error)
         return ctl_refused(".status", "restore", error);
-    const bool knows_purposes = strverscmp(facts_get(&facts, "version"), "0.9.0") >= 0;
-    if (ctl->dry_run && !knows_purposes)
-        return ctl_fail(CTL_FAILED,
-                        "restore: for a dry run of now, this node would delete an older "
-                        "snapshot; upgrade it to raftfs 0.9.0, or give a backup as SOURCE");
     if (ctl->dry_run)
         return take_temporary(ctl, &facts, s);
     /* Another request's snapshot may replace it before it is held. */
     for (int attempts = 0; attempts == 0 || (attempts < 3 && (error == ENOENT || error == ESTALE));
          attempts++) {
-        int status = knows_purposes ? ctl_take_restore_snapshot(ctl, &facts)
-                                    : ctl_take_snapshot(ctl, &(bool){false}, &facts);
+        int status = ctl_take_restore_snapshot(ctl, &facts);
         if (status != CTL_DONE)
             return status;
-        if (knows_purposes && fnmatch("*" SNAPSHOT_SUFFIX_RESTORE, facts_get(&facts, "file"), 0))
+        if (fnmatch("*" SNAPSHOT_SUFFIX_RESTORE, facts_get(&facts, "file"), 0))
             return fail_for_restart();
         error = take_name(facts_get(&facts, "time"), s) ? hold(ctl, s) : EPROTO;
     }

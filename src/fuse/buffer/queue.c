@@ -232,7 +232,7 @@ static bool inherit_record(void *ctx, uint32_t tag, const void *data, uint32_t b
     const void *session = bytes_take(&record, sizeof(maker.session));
     if (session)
         memcpy(&maker.session, session, sizeof(maker.session));
-    else if (maker.process) /* the batch knows this maker, or 0.8.0 has written the record */
+    else if (maker.process) /* the batch knows this maker */
         maker.session = getsid(maker.process);
     queue_append(q, &c, maker, ++heir->number, 0);
     return true;

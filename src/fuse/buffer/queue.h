@@ -10,7 +10,7 @@
  * With -o linger the queue has a spool (keeper/spool.h), which has each record and knows where the
  * batches begin. So the next daemon sends the same batches, and the store applies each once. A
  * record's tag there has its maker's process. The session follows that maker's first record in each
- * batch, where 0.8.0 ignores it.
+ * batch.
  *
  * One thread.
  */

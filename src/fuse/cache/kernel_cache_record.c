@@ -507,16 +507,8 @@ static struct handover_permissions save_permissions(const struct kernel_permissi
                                          .revoked_index = p->revoked_index};
 }
 
-/* Before 0.6.0 they were recorded only with consistency=local. Otherwise they may be any. */
-static struct kernel_permissions restore_permissions(const struct handover_kernel_inode *record)
+static struct kernel_permissions restore_permissions(const struct handover_permissions *p)
 {
-    const struct handover_permissions *p = &record->permissions;
-    if (!p->mode)
-        return (struct kernel_permissions){.mode = (uint16_t)record->mode,
-                                           .uid = (uint32_t)record->uid,
-                                           .gid = (uint32_t)record->gid,
-                                           .had_xattrs = record->has_xattrs,
-                                           .is_unknown = !record->mode};
     return (struct kernel_permissions){.mode = (uint16_t)p->mode,
                                        .uid = (uint32_t)p->uid,
                                        .gid = (uint32_t)p->gid,
@@ -583,7 +575,7 @@ void kernel_cache_restore(struct kernel_cache *cache, const struct handover *h, 
                                          .uid = (uint32_t)record.uid,
                                          .gid = (uint32_t)record.gid,
                                          .has_xattrs = (uint32_t)record.has_xattrs};
-        *kernel_cache_permissions(cache, record.nodeid) = restore_permissions(&record);
+        *kernel_cache_permissions(cache, record.nodeid) = restore_permissions(&record.permissions);
     }
     handover_for_each (cursor, h, HANDOVER_KERNEL_NAME, name)
         bind_name(cache, find(cache, name.nodeid), (struct kernel_name){name.dir, cursor.data})

@@ -65,8 +65,8 @@ void caller_close(struct command_caller *caller);
 /* ---- Checked requests ---- */
 
 /*
- * Credentials for a command at the cluster's feature level. False: the groups are unknown. Root
- * with its capabilities costs one capget(2), which does not show a user namespace.
+ * Credentials for a command. False: the groups are unknown. Root with its capabilities costs one
+ * capget(2), which does not show a user namespace.
  */
 bool caller_init(struct command_caller *caller, fuse_req_t req);
 

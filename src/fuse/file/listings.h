@@ -8,8 +8,8 @@
  * RELEASEDIR.
  *
  * A later end is never wrong, it only shows more. So an open directory without one takes it when it
- * is read, at any offset, and those that version 0.2.0 opened without a handle share one for each
- * inode.
+ * is read, at any offset. On a mount that was made without handles for directories, and has only
+ * been restarted in place since, they share one for each inode.
  *
  * A snapshot never changes, so a directory in one has no end. Instead it holds its snapshot
  * (store/snapshot/history.h), from OPENDIR to RELEASEDIR. One that an earlier daemon has opened

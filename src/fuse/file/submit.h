@@ -2,7 +2,7 @@
 /*
  * submit.h - the one way by which the mount's commands reach the log.
  *
- *     feature level -> delayed ends are added -> the fence -> the log -> [the orphan] -> done
+ *     delayed ends are added -> the fence -> the log -> [the orphan] -> done
  *
  * A *change* is a command that a program has asked for. It names this node's lock lease
  * (fence/fence.h), and takes along the ends of rewrites that are delayed (rewrite_ending.h). The

@@ -100,7 +100,7 @@ uint64_t keeper_socket_ino(const char *dir)
 /*
  * A keeper whose socket was replaced just after bind(2) would take the new one for its own, and
  * wait for ever. Only a live socket refuses another type with EPROTOTYPE, also before listen(2).
- * A dead one is moved aside and tested again: 0.6.0's keeper may replace it, and takes no lock.
+ * A dead one is moved aside and tested again: an old keeper may replace it, and takes no lock.
  */
 int keeper_listen(const char *dir, uint64_t *socket_ino)
 {

@@ -8,7 +8,7 @@
  * Nothing here makes a system call.
  *
  * The blocks are the table of carried directories. Only clients have those, and only members have
- * queues. So the ledger keeps its size and its version, and earlier releases never read a block.
+ * queues.
  *
  * A record is a struct spool_header and its data, without padding. This is a released format.
  *

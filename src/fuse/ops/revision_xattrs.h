@@ -5,8 +5,8 @@
  *     user.raftfs.changed    INDEX TIME NODE
  *     user.raftfs.revision   store_revision(), in decimal
  *
- * The time is the file's mtime. The node is "-" if it is no member any more, or the change was made
- * before feature level 1. Both can be read by name and are in no list, so that programs which copy
+ * The time is the file's mtime. The node is "-" if it is no member any more, or the store does not
+ * know it. Both can be read by name and are in no list, so that programs which copy
  * attributes skip them; they are read-only.
  */
 #ifndef RAFTFS_FUSE_OPS_REVISION_XATTRS_H

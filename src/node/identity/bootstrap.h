@@ -9,8 +9,8 @@
  * prevents a new cluster, but not joining. The claimant's address is only shown, never dialled: it
  * may be of a cluster that once had this address, and that the operator does not mean.
  *
- * Claim and pledge are in DIR/bootstrap until the node is a member. Earlier releases ignore that
- * file. It is one line, in which `-` stands for an empty text:
+ * Claim and pledge are in DIR/bootstrap until the node is a member. That file is one line, in which
+ * `-` stands for an empty text:
  *
  *     INCARNATION CLAIMANT BALLOT FOUNDER FOUNDER'S-NAME
  *

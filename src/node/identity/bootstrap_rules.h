@@ -3,13 +3,13 @@
  * bootstrap_rules.h - decides whether a node with an empty directory creates a cluster.
  *
  * Such a node asks every address of every name in -join, its own too, in rounds. Only an explicit
- * answer counts as empty (struct raft_net_newcomer): a member, an earlier release and a node that
- * is starting or being repaired give none. A round is *clear* if all its nodes are empty, have the
- * same options and different names, and none is claimed by a cluster. The *founder* creates the
- * cluster once the nodes of a clear round agree on it, and the same incarnations have been found
- * for a second that all have in common. A directory cannot become empty again under its
- * incarnation, so all were empty at the same time. And a cluster that lives on at other addresses
- * has had time to claim its wiped members.
+ * answer counts as empty (struct raft_net_newcomer): a member and a node that is starting or being
+ * repaired give none. A round is *clear* if all its nodes are empty, have the same options and
+ * different names, and none is claimed by a cluster. The *founder* creates the cluster once the
+ * nodes of a clear round agree on it, and the same incarnations have been found for a second that
+ * all have in common. A directory cannot become empty again under its incarnation, so all were
+ * empty at the same time. And a cluster that lives on at other addresses has had time to claim its
+ * wiped members.
  *
  * With -bootstrap, each name must lead to one node. An address that does not answer is ignored only
  * if it is on that node's host, or of a family on which that node does not listen. The founder is

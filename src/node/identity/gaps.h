@@ -4,7 +4,7 @@
  *
  * A gap is the open interval between two consecutive boot IDs. A member that knows a boot ID inside
  * one proves that the directory was rolled back (rollback.h), however often the node has restarted
- * since. A gap stays true when an earlier release, which records none, runs in between.
+ * since.
  *
  * DIR/gaps holds the struct below and is overwritten in place. A file that is missing, torn or
  * another incarnation's is read as empty: that loses evidence, and never invents any.

@@ -7,9 +7,9 @@
  * their last change, and once a second the leader queries those unchanged since that index. The
  * cost depends only on the number of files that are due.
  *
- * A node has no samples from before it started. So, from feature level 2, the leader also
- * replicates elapsed time in ticks (store/apply/elapsed.h), and an index has the greater of the two
- * ages. Ticks are proposed only while files have a TTL.
+ * A node has no samples from before it started. So the leader also replicates elapsed time in ticks
+ * (store/apply/elapsed.h), and an index has the greater of the two ages. Ticks are proposed only
+ * while files have a TTL.
  *
  * A file expires late rather than early: the leader allows for a fast clock. An election resets
  * nothing. EXPIRE from a paused or deposed leader does nothing if the file has changed since.

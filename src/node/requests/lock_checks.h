@@ -14,7 +14,7 @@
  * - It does not answer while it is about to propose one, and counts the note as contact (leases.h).
  * - The read index came first, so any later leader starts counting after the check's start.
  *
- * A leader that cannot answer, as one of version 0.4.0, says nothing, and the barrier decides.
+ * A leader that cannot answer says nothing, and the barrier decides.
  *
  * Thread: the loop's.
  */

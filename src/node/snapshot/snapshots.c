@@ -531,7 +531,7 @@ static void *snapshot_thread(void *arg)
 }
 
 /*
- * Before 0.5.0, --recover left a snapshot that was received but not installed. Terms never fall
+ * An old --recover may have left a snapshot that was received but not installed. Terms never fall
  * along one log, so one with a higher index than the store and a lower term is of the old cluster.
  * Returns how many remain, or a negative errno.
  */

@@ -8,8 +8,7 @@
  * clock. clock_skew.h judges the offsets. Nothing is written to the log of Raft.
  *
  * Requests and replies are notes (raft_net_note()): u8 kind, u64 the asker's CLOCK_BOOTTIME in
- * microseconds, and in a reply u64 the real time in nanoseconds. Releases before 0.5.0 are not
- * asked, and their clocks stay unknown.
+ * microseconds, and in a reply u64 the real time in nanoseconds.
  *
  * Thread: the loop's.
  */

@@ -8,7 +8,7 @@
  *  - a leader whose own disk is full, or that needs a full one for a majority of those that answer,
  *    takes only proposals that free space, so that its callers hear "no space" instead of waiting.
  *    If the others have room it hands over. Where no snapshot would find room, a member that is
- *    catching up goes first: before 0.4.0, no other member's log keeps what it lacks;
+ *    catching up goes first: the other members' logs may lack what it needs;
  *  - while it does so it says so in its appends, and then its followers use their reserve for
  *    whatever it sends;
  *  - a disk counts as full while there is some room still, so that followers with equal disks do

@@ -168,7 +168,7 @@ static void ask_all(struct raft *r, enum raft_msg_kind kind, uint64_t term, uint
     }
 }
 
-/* If two terms gave no leader, give syncs more time: before 0.8.0, nodes do not wait for them. */
+/* If two terms gave no leader, give slow disks more time to sync their votes. */
 static void back_off(struct raft *r)
 {
     if (r->hard.term > logview_last_term(&r->log) + 2)

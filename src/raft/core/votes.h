@@ -2,11 +2,10 @@
 /*
  * votes.h - who owns a vote, and who only holds it; pure functions of a configuration.
  *
- * The operator has put the votes where they are for a reason, such as one in each data centre. So
- * from feature level 6 on, a vote that moves to a standby is only *lent*. Its *owner* becomes a
- * standby with a *claim to the vote*, which names the *borrower*. Every other voter owns its vote.
- * A claim whose borrower was removed or demoted is *vacant*, and the next standby to be promoted
- * borrows it.
+ * The operator has put the votes where they are for a reason, such as one in each data centre. So a
+ * vote that moves to a standby is only *lent*. Its *owner* becomes a standby with a *claim to the
+ * vote*, which names the *borrower*. Every other voter owns its vote. A claim whose borrower was
+ * removed or demoted is *vacant*, and the next standby to be promoted borrows it.
  *
  * Claims have no part in any quorum. standby.c decides when a vote moves.
  */

@@ -30,8 +30,8 @@
  * A disk's physical sector may be a block of 4 KiB, which a power cut can destroy as a whole. So no
  * block is written twice: each batch ends on a block boundary, and an empty one fills the header's
  * block. The padding is the payload of a HARD record that repeats the hard state, which every
- * release reads. Version 0.2.0 and earlier wrote none. A start writes the last batch again only as
- * far as the disk lacks it, or if the filesystem has no direct I/O to tell (replay.c).
+ * release reads. The oldest logs have none. A start writes the last batch again only as far as the
+ * disk lacks it, or if the filesystem has no direct I/O to tell (replay.c).
  *
  * Pure: no I/O, no allocation, any thread.
  */

@@ -18,8 +18,7 @@
  * A change by the replica's own client reveals the file at once, marked as on a member. All files
  * are revealed before it opens a stand-in for writing, or its writes would go to a replaced file.
  *
- * The volume's row counts a withheld file among its marks. So after a downgrade to 0.3.0, which
- * knows nothing of the tables, the file's next record does not fit, and a copy is fetched.
+ * The volume's row counts a withheld file among its marks.
  *
  * Thread: the one that applies. False: an effect does not fit the replica.
  */
