@@ -10,7 +10,7 @@
  *     u8 kind  u8 flags  u64 node  u64 numbers[by kind]  u8 length, name  u32 length, data
  *
  * The volume's root is inode 1 throughout. Records go from members to clients of other releases,
- * which know only this version and these effects: see LEVEL_FEED (formats/level.h).
+ * which know only this version and these effects: see LEVEL_FEED (old_levels.h).
  *
  * Pure; any thread.
  */

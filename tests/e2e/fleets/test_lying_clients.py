@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from cluster import LEVEL_FEED, PATIENCE_S
+from cluster import LEVEL_OLDEST, PATIENCE_S
 from mock_client import (BARRIER, BUSY, COMMAND, DATA, DECLINED, FIND_LOCK, HELLO, ITEM, LOCK_FOUND,
                          LOCK_NEWS, OPEN, PASSED, RESULT, WELCOME, Closed, MockClient, barrier, command,
                          hello, message)
@@ -94,7 +94,7 @@ def test_bad_messages_are_refused(shared):
              (message(HELLO, good[5:-1]), "malformed"), (message(HELLO, bytes(60)), "malformed"),
              (hello(build=b"x" * 64), "malformed"), (hello(versions=(2, 1)), "malformed"),
              (hello(versions=(9, 9)), "feed protocol 9 to 9"),
-             (hello(level=LEVEL_FEED - 1), "feature level"),
+             (hello(level=LEVEL_OLDEST - 1), "too old"),
              (struct.pack("<IB", 2**32 - 1, HELLO), "over 1024 bytes"),
              (good + struct.pack("<IB", 1025, BARRIER), "over 1024 bytes"),
              *((good + message(kind, bytes(30)), "unexpected") for kind in (0, WELCOME, ITEM, DATA, 255)),

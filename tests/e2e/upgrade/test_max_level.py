@@ -47,7 +47,7 @@ def test_the_level_rises_when_the_last_hold_ends(cluster):
 def test_what_is_no_level_is_refused(cluster):
     node = cluster.add()
     for value in "", "0", "-1", "0.6.0", "6x", LEVEL_HIGHEST + 1, 256 + HELD:
-        fails(node.argv(options=holding(value)), 2, f"give a number from 1 to {LEVEL_HIGHEST}")
+        fails(node.argv(options=holding(value)), 2, f"give a number from 8 to {LEVEL_HIGHEST}")
 
 
 @pytest.mark.long

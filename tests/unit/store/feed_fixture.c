@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "formats/level.h"
 #include "store/snapshot/install.h"
+#include "store/tables/old_levels.h"
 
 struct feed feed;
 
