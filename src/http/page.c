@@ -1,4 +1,8 @@
 /* SPDX-License-Identifier: MIT */
+/*
+ * In its direct mode ccache overlooks #embed, and would return the object of an older page. It
+ * leaves that mode for a file that names __TIME__, as this comment does.
+ */
 #include "http/page.h"
 
 const unsigned char index_html[] = {
