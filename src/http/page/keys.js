@@ -6,6 +6,7 @@
 const CHANGES_EVERY_MS = 500;
 const REREAD_EVERY_MS = 3000; // no event reports a volume's use, a lock's holder or an outage
 const KEYS_TIMEOUT_MS = 10000;
+const LOGIN_RETRY_MS = 1000;
 const CHANGES_KEPT = 200;
 const DUMP_BYTES = 4096;
 const EDITED_BYTES = 512 * 1024; // the most that v1/kv takes
@@ -17,6 +18,7 @@ let session = null;
 
 const within = (key, prefix) => prefix === "" || key === prefix || key.startsWith(`${prefix}/`);
 const join = (dir, name) => (dir ? `${dir}/${name}` : name);
+const parentOf = (path) => path.split("/").slice(0, -1).join("/");
 
 // The server writes bytes that are not plain text as \ooo.
 function encodeKey(key) {
@@ -25,14 +27,27 @@ function encodeKey(key) {
   return key.replace(/\\[0-7]{3}|[^\\/]+/g, encode);
 }
 
-// Resolves to { data } or { error, status }.
+// Resolves to { data } or { error, status }. There is no status without an answer of raftfs-http's
+// own. An error in HTML is a proxy's, and says nothing about the key or the token.
 async function ask(url, token, options) {
   try {
     const response = await send(url, KEYS_TIMEOUT_MS, token, options);
-    return response.ok ? { data: await response.json() } : { error: await response.text(), status: response.status };
+    const { ok, status, headers } = response;
+    if (ok) return { data: await response.json() };
+    if (headers.get("Content-Type")?.startsWith("text/html")) return { error: `No answer from raftfs-http (HTTP ${status}).` };
+    return { error: (await response.text()).trim() || `HTTP ${status}.`, status };
   } catch {
     return { error: "No answer from raftfs-http." };
   }
+}
+
+const isTransient = ({ error, status }) => Boolean(error) && (!status || status === 429 || status >= 500);
+
+// By its key, fill() finds a row again wherever it has moved.
+function keyRow(key, ...cells) {
+  const row = element("li", "", ...cells);
+  row.dataset.row = key;
+  return row;
 }
 
 function keyButton(key, text, className = "") {
@@ -51,13 +66,14 @@ function drawCrumbs(key) {
 const dateAndTime = (seconds) => new Date(seconds * 1000).toLocaleString("sv");
 
 function entryRow(directory, { name, type, size: bytes, mtime }) {
-  return element("li", "", keyButton(join(directory, name), type === "directory" ? `${name}/` : name, "grow"),
+  const key = join(directory, name);
+  return keyRow(key, keyButton(key, type === "directory" ? `${name}/` : name, "grow"),
     element("span", "muted", bytes === null ? type : size(bytes)),
     element("span", "muted changed", mtime === null ? "" : dateAndTime(mtime)));
 }
 
 function directoryView({ key, entries, truncated }) {
-  const filter = $("filter").value.trim().toLowerCase();
+  const filter = entries.length ? $("filter").value.trim().toLowerCase() : "";
   const shown = entries.filter(({ name }) => name.toLowerCase().includes(filter));
   const notes = [!entries.length && "Empty.", filter && `${number(shown.length)} of ${number(entries.length)} names match.`,
     truncated && `Only ${number(entries.length)} of its entries are ${filter ? "searched" : "shown"}.`];
@@ -139,7 +155,7 @@ async function readHolder({ consul }, token) {
 function drawKey(content, data, holder = "") {
   session.shown = data;
   $("filter").hidden = !data?.entries?.length;
-  $("stale").hidden = !data?.stale;
+  fill($("stale"), ...(data?.stale ? ["Possibly stale: this is read from this node's replica, since the cluster does not answer."] : []));
   fill($("content"), ...content);
   fill($("volume"), ...(data?.volume ? volumeView(data.volume) : []));
   fill($("holder"), ...(holder ? [holder] : []));
@@ -150,34 +166,68 @@ function drawKey(content, data, holder = "") {
 async function readKey(key, token) {
   const url = `api/keys/${encodeKey(key)}?details`;
   const answer = await ask(url, token);
-  if (answer.data || answer.status < 500) return answer;
+  if (!isTransient(answer)) return answer;
   const { data, status } = await ask(`${url}&stale`, token);
   if (status === 404) return { ...answer, error: "This node's replica has no such key, but it may be stale: the cluster does not answer." };
   return data ? { data: { ...data, stale: true } } : answer;
 }
 
-async function showKey(key) {
-  const own = session, turn = ++own.turn;
-  if (key !== own.key) {
-    $("filter").value = "";
-    drawKey([element("p", "note", "Reading…")]);
-  }
-  own.key = key;
+// The filter and the scroll position that each directory had when it was left.
+const places = new Map();
+const listing = () => $("content").querySelector(".rows");
+
+function rememberPlace() {
+  if (listing()) places.set(session.key, { filter: $("filter").value, top: listing().scrollTop });
+}
+
+// The user has asked for this key. The card comes into view, and the focus stays in it.
+function arrive(key, from) {
+  const crumb = $("crumbs").lastChild;
+  if (document.activeElement !== crumb) return; // the user has moved on
+  $("browser").scrollIntoView({ block: "nearest" });
+  const rows = from === key ? [] : [...$("content").querySelectorAll(".rows button")];
+  (rows.find((row) => within(from, row.dataset.key)) ?? crumb).focus();
+}
+
+async function refreshKey() {
+  const own = session, { key } = own, turn = ++own.turn;
   own.outdated = false;
   own.reading = true;
-  drawCrumbs(key);
-  const { data, error, status } = await readKey(key, own.token);
+  const answer = await readKey(key, own.token), { data, error, status } = answer;
   const holder = data && !data.stale ? await readHolder(data, own.token) : "";
   if (session !== own || own.turn !== turn) return;
   own.reading = false;
   own.rereadAt = Date.now() + REREAD_EVERY_MS;
   own.polls = Boolean(data?.volume || data?.stale || holder);
-  if (!data && !(status < 500)) own.outdated = true;
+  if (isTransient(answer)) own.outdated = true;
+  if (isTransient(answer) && own.shown) return fill($("stale"), `Not current: ${error}`);
   // A token's own prefix may not exist yet, and there is no directory above it to start from.
   const absent = status === 404 && key === own.prefix ? { key, type: "directory" } : undefined;
+  const isFirst = !listing();
   drawKey(data ? view(data) : errorView(key, error), data ?? absent, holder);
-  if (own.isLinked) $("browser").scrollIntoView({ block: "nearest" });
-  own.isLinked = false;
+  if (isFirst && listing()) listing().scrollTop = places.get(key)?.top ?? 0;
+  if (own.cameFrom !== null) arrive(key, own.cameFrom);
+  own.cameFrom = null;
+}
+
+// The caller has it read.
+function selectKey(key, takesFocus) {
+  session.cameFrom = takesFocus ? session.key ?? key : null;
+  if (key !== session.key) {
+    rememberPlace();
+    session.key = key;
+    $("filter").value = places.get(key)?.filter ?? "";
+    drawKey([element("p", "note", "Reading…")]);
+    drawCrumbs(key);
+  }
+  if (!takesFocus) return;
+  $("crumbs").lastChild.tabIndex = 0; // outside the token's prefix it is no button
+  $("crumbs").lastChild.focus();
+}
+
+function showKey(key) {
+  selectKey(key, true);
+  refreshKey();
 }
 
 // ---- The address: #/KEY ----
@@ -197,8 +247,10 @@ function keyFromAddress(prefix) {
   }
 }
 
+const addressOf = (key) => `#/${key.split("/").map(encodeURIComponent).join("/")}`;
+
 function goTo(key) {
-  if (key !== session.key) history.pushState(null, "", `#/${key.split("/").map(encodeURIComponent).join("/")}`);
+  if (key !== session.key) history.pushState(null, "", addressOf(key));
   showKey(key);
 }
 
@@ -220,14 +272,14 @@ function drawChanges({ changes, missed }) {
   while (list.children.length > CHANGES_KEPT) list.lastChild.remove();
 }
 
-const affects = (changed, shown) => within(shown, changed) || changed.split("/").slice(0, -1).join("/") === shown;
+const affects = (changed, shown) => within(shown, changed) || parentOf(changed) === shown;
 
 async function followChanges(own) {
   for (let next = null; session === own; await sleep(CHANGES_EVERY_MS)) {
     const { data, error, status } = await ask(next ? `api/changes?from=${next}` : "api/changes", own.token);
+    if (status === 403) await checkToken(own);
     if (session !== own) return;
-    if (status === 403) return logout(error);
-    fill($("changes-note"), data ? "As this node applies them, newest first." : element("span", "error", `Not current: ${error}`));
+    fill($("changes-note"), data ? "Newest first, with the time at which the page learned of each." : element("span", "error", `Not current: ${error}`));
     // The key is read again once the first cursor is known, so that no change falls in between.
     if (!data || !next || data.missed || data.changes.some(({ key }) => affects(key, own.key))) own.outdated = true;
     if (data) {
@@ -235,7 +287,7 @@ async function followChanges(own) {
       drawChanges(data);
     }
     const isDue = (own.polls || lastNode?.leader === null) && Date.now() > own.rereadAt;
-    if ((own.outdated || isDue) && !own.reading) showKey(own.key);
+    if ((own.outdated || isDue) && !own.reading) refreshKey();
   }
 }
 
@@ -245,15 +297,15 @@ async function followChanges(own) {
 function volumeRow({ path, bytes, quota, files, max_files: most, flags }) {
   const percent = Math.floor(100 * Math.max(bytes / quota, files / most));
   const tone = percent >= 100 ? "bad" : percent >= 90 ? "warn" : "unknown";
-  return element("li", "", element("span", `pill ${tone}`, `${percent >= 90 ? "! " : ""}${percent} %`),
+  return keyRow(path, element("span", `pill ${tone}`, `${percent >= 90 ? "! " : ""}${percent} %`),
     element("span", "grow", keyButton(path, `${path}/`), ...flags.flatMap((flag) => [" ", element("span", "pill leader", flag)])),
     usage(bytes, quota, `${size(bytes)} of ${size(quota)}`), usage(files, most, `${number(files)} of ${number(most)} files`));
 }
 
 function drawVolumes({ data, error }) {
   $("quotas").hidden = data?.count === 0;
-  fill($("volumes"), ...(data?.volumes.map(volumeRow) ?? []));
-  fill($("volumes-note"), !data ? element("span", "error", `Unknown: ${error}`)
+  if (data) fill($("volumes"), ...data.volumes.map(volumeRow));
+  fill($("volumes-note"), !data ? element("span", "error", `${$("volumes").firstChild ? "Not current" : "Unknown"}: ${error}`)
     : data.count > data.volumes.length ? `The fullest ${number(data.volumes.length)} of ${number(data.count)}.`
       : "The fullest first, as this node has them.");
 }
@@ -262,62 +314,96 @@ function drawVolumes({ data, error }) {
 async function followVolumes(own) {
   for (; session === own; await sleep(REREAD_EVERY_MS)) {
     const answer = await ask("api/token/volumes", own.token);
-    if (session !== own || answer.status === 403) return; // followChanges() logs out
+    if (session !== own) return;
     drawVolumes(answer.status === 404 && (!lastNode || lastNode.client) ? { data: { count: 0, volumes: [] } } : answer);
   }
 }
 
 // ---- The token ----
 
-function showPanels() {
-  $("editor").close();
+let loginError = ""; // why there is no session
+let loginTurn = 0;
+
+// The editor outlives a session, and hears of the change by the event.
+function setSession(next, error = "") {
+  if (session) rememberPlace();
+  session = next;
+  loginError = error;
   $("locked").hidden = session !== null;
   $("browser").hidden = $("recent").hidden = session === null;
   $("filter").value = "";
-  $("filter").hidden = $("stale").hidden = $("quotas").hidden = true;
-  for (const id of ["crumbs", "volume", "content", "holder", "actions", "changes", "changes-note", "volumes", "login-error"]) fill($(id));
+  $("filter").hidden = $("quotas").hidden = true;
+  for (const id of ["crumbs", "volume", "stale", "content", "holder", "actions", "changes", "changes-note", "volumes"]) fill($(id));
+  fill($("login-error"), ...(error ? [error] : []));
+  dispatchEvent(new Event("sessionchange"));
 }
 
-function logout(reason = "") {
-  session = null;
+function logout(reason) {
+  loginTurn++;
   sessionStorage.removeItem("token");
-  showPanels();
-  fill($("login-error"), reason);
+  setSession(null, reason);
 }
 
-async function login(token) {
-  const { data, error } = /^[!-~]+$/.test(token) ? await ask("api/token", token) : { error: "unknown token" };
-  if (!data) return logout(error);
-  session = { token, writes: data.access === "rw", prefix: data.prefix, key: keyFromAddress(data.prefix), turn: 0,
-    outdated: true, reading: false, polls: false, rereadAt: Infinity, isLinked: location.hash.startsWith("#/") };
-  sessionStorage.setItem("token", token);
-  showPanels();
+function startSession(token, { access, prefix }, takesFocus) {
+  setSession({ token, writes: access === "rw", prefix, key: null, cameFrom: null, turn: 0,
+    outdated: true, reading: false, polls: false, rereadAt: Infinity });
+  selectKey(keyFromAddress(prefix), takesFocus);
   followChanges(session);
   followVolumes(session);
+  followToken(session);
+}
+
+// Only a refusal forgets the token. After any other failure it is tried again.
+async function login(token, takesFocus) {
+  if (!/^[!-~]+$/.test(token)) return logout("unknown token");
+  const turn = ++loginTurn;
+  sessionStorage.setItem("token", token);
+  setSession(null);
+  for (; turn === loginTurn; await sleep(LOGIN_RETRY_MS)) {
+    const { data, error, status } = await ask("api/token", token);
+    if (turn !== loginTurn) return;
+    if (data) return startSession(token, data, takesFocus);
+    if (status === 403) return logout(error);
+    setSession(null, `The token is not checked yet, and will be tried again. ${error}`);
+  }
+}
+
+// The tokens file may have been edited: the token is gone, or has other rights.
+async function checkToken(own) {
+  const { data, error, status } = await ask("api/token", own.token);
+  if (session !== own) return;
+  if (status === 403) logout(error);
+  else if (data && (data.prefix !== own.prefix || (data.access === "rw") !== own.writes)) startSession(own.token, data, false);
+}
+
+async function followToken(own) {
+  for (await sleep(REREAD_EVERY_MS); session === own; await sleep(REREAD_EVERY_MS)) await checkToken(own);
 }
 
 // A fragment is never sent to a server. It is taken out of the address bar at once.
 function tokenFromAddress() {
   const token = /^#token=(.+)/.exec(location.hash)?.[1];
   if (!token) return null;
-  history.replaceState(null, "", location.pathname);
+  history.replaceState(null, "", session ? addressOf(session.key) : location.pathname);
   return token.replace(/%([0-7][0-9a-f])/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 }
 
 function resume() {
   const token = tokenFromAddress() ?? (session ? null : sessionStorage.getItem("token"));
-  if (token) login(token);
+  if (token) login(token, location.hash.startsWith("#/"));
   else if (session) showKey(keyFromAddress(session.prefix));
 }
 
 $("login").addEventListener("submit", (event) => {
   event.preventDefault();
-  login($("token").value.trim());
+  login($("token").value.trim(), true);
   $("token").value = "";
 });
 $("logout").addEventListener("click", () => {
   history.replaceState(null, "", location.pathname);
   logout();
+  places.clear();
+  $("token").focus();
 });
 $("filter").addEventListener("input", () => fill($("content"), ...view(session.shown)));
 document.addEventListener("click", ({ target }) => {

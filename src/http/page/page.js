@@ -25,16 +25,35 @@ function element(tag, className, ...children) {
 
 const unknown = () => element("span", "muted", "unknown");
 
-// Touches only what differs, so that selections, focus and scroll positions survive.
-function fill(parent, ...children) {
-  const wanted = element("div", "", ...children);
-  const nodes = [...wanted.childNodes];
-  nodes.forEach((node, i) => {
-    const old = parent.childNodes[i];
-    if (!old) parent.append(node);
-    else if (!old.isEqualNode(node)) old.replaceWith(node);
+// Two nodes stand for the same thing if they have the same tag and attributes.
+const identity = (node) => node.cloneNode(false).outerHTML ?? node.nodeName;
+
+function reconcile(old, wanted) {
+  if (old.isEqualNode(wanted)) return old;
+  if (old instanceof Text) old.data = wanted.data;
+  else reconcileChildren(old, [...wanted.childNodes]);
+  return old;
+}
+
+function reconcileChildren(parent, wanted) {
+  const unused = Map.groupBy([...parent.childNodes], identity);
+  const nodes = wanted.map((node) => {
+    const old = unused.get(identity(node))?.shift();
+    return old ? reconcile(old, node) : node;
   });
-  while (parent.childNodes.length > nodes.length) parent.lastChild.remove();
+  for (const node of [...unused.values()].flat()) node.remove();
+  let next = parent.firstChild;
+  for (const node of nodes) {
+    if (node === next) next = node.nextSibling;
+    else parent.insertBefore(node, next);
+  }
+}
+
+// Touches only what differs, at any depth, so that selections, focus and scroll positions survive.
+function fill(parent, ...children) {
+  const focused = document.activeElement;
+  reconcileChildren(parent, [...element("div", "", ...children).childNodes]);
+  if (focused !== document.activeElement) focused?.focus({ preventScroll: true }); // its row has moved
 }
 
 function send(url, timeoutMs, token, options = {}) {

@@ -4,11 +4,10 @@ import os
 
 import pytest
 
-from browser import Browser
+from browser import ESCAPE, Browser
 from cluster import until_done, write_until_done
 from web import APP_TOKEN, APP_WRITER, until
 
-ESCAPE = "\ue00c"
 ODD = "50% \\ #?\u00fc"
 
 
@@ -75,6 +74,8 @@ def check_filter(browser):
     browser.click("#content button", "Port")
     browser.wait("#content pre", "5432")
     browser.click("#crumbs button", "app")
+    browser.wait("#content .note", "1 of 2 names match")
+    browser.type("#filter", "\b" * 4)
     browser.wait("#content", "50%", "Port")
 
 
@@ -96,8 +97,7 @@ def check_escape(browser):
     for answer in "dismiss", "dismiss", "accept":
         assert "1" in browser.run("return document.getElementById('value').value") and not is_closed()
         browser.type("#value", ESCAPE)
-        assert "Discard" in browser.call("GET", "/alert/text")
-        browser.call("POST", f"/alert/{answer}")
+        assert "Discard" in browser.answer(answer)
     until("the end of a discarded edit", is_closed)
     assert not asks_before_reload()
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from browser import MARKUP, Browser
+from browser import ENTER, MARKUP, Browser
 from cluster import Node
 from commands import ctl_ok
 from web import APP_TOKEN, APP_WRITER, until
@@ -42,14 +42,16 @@ class Page:
 
     def enter(self, **fields: str) -> None:
         for field, text in fields.items():
-            self.browser.run("document.getElementById(arguments[0]).value = arguments[1]", field, text)
+            self.browser.run("""const field = document.getElementById(arguments[0]);
+                field.value = arguments[1];
+                field.dispatchEvent(new Event("input"))""", field, text)
 
     def refused(self, button: str, why: str) -> None:
-        self.browser.click("#confirm:enabled", button)
+        self.browser.click("#editor .actions :enabled", button)
         self.browser.wait("#editor-error", why)
 
     def confirm(self, button: str, then_shown: str) -> None:
-        self.browser.click("#confirm:enabled", button)
+        self.browser.click("#editor .actions :enabled", button)
         until("the dialog's end", lambda: self.browser.text("#editor"), lambda text: text == "")
         until(f"the key {then_shown}", lambda: self.browser.text("#crumbs button"),
               lambda text: text == then_shown)
@@ -61,16 +63,16 @@ def create(page: Page) -> None:
     page.enter(name=".#value")
     page.refused("Save", "is reserved")
     page.enter(name="port", value="mine")
-    page.refused("Save", "It exists already. Nothing was saved")
+    page.refused("Save", "app/port exists already. Nothing was saved")
     page.enter(name="port/beneath")
-    page.refused("Overwrite", "app/port exists already (file)")
+    page.refused("Save", "app/port exists already (file)")
     page.enter(name="port")  # its value is no longer shown, so "Save" must not overwrite it
-    page.refused("Save", "It exists already. Nothing was saved")
+    page.refused("Save", "app/port exists already. Nothing was saved")
     assert page.browser.text("#theirs pre") == "5432"
     page.enter(name="", value="")  # the other name's base must not be used
     page.browser.type("#name", f" db/{NAME} ")
     page.browser.type("#value", f"</textarea>{MARKUP}\n")
-    page.confirm("Overwrite", f"app db {SHOWN}")
+    page.confirm("Save", f"app db {SHOWN}")
     assert page.node.read(f"app/db/{NAME}") == f"</textarea>{MARKUP}\n" and page.value("port") == b"5432"
 
 
@@ -190,7 +192,8 @@ def full_volume(page: Page) -> None:
     page.browser.wait("#volume", "4 KiB of 8 KiB")
     page.begin("New key", name="more", value="x" * 9000)
     page.refused("Save", "nothing was changed")
-    page.browser.click("#cancel")
+    page.browser.type("#cancel", ENTER)
+    assert "Discard" in page.browser.answer("accept")
     assert page.value("more") is None
 
 

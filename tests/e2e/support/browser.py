@@ -17,6 +17,7 @@ FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--d
          "--no-proxy-server", "--remote-debugging-pipe",
          "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
 MARKUP = "<img src=x onerror=alert(1)>"
+TAB, ENTER, ESCAPE = "\ue004", "\ue007", "\ue00c"
 
 
 class Browser:
@@ -97,6 +98,20 @@ class Browser:
     def type(self, selector, text):
         (found,) = self.call("POST", "/element", using="css selector", value=selector).values()
         self.call("POST", f"/element/{found}/value", text=text)
+
+    def press(self, keys):
+        """Types wherever the focus is."""
+        self.call("POST", "/actions", actions=[{"type": "key", "id": "keyboard", "actions": [
+            {"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]}])
+
+    def value(self, selector):
+        return self.run("return document.querySelector(arguments[0]).value", selector)
+
+    def answer(self, choice):
+        """Accepts or dismisses the page's question, and returns it."""
+        question = self.call("GET", "/alert/text")
+        self.call("POST", f"/alert/{choice}")
+        return question
 
     def emulate(self, width, height, scheme):
         self.call("POST", "/goog/cdp/execute", cmd="Emulation.setDeviceMetricsOverride",
