@@ -4,9 +4,14 @@
 
     ETCDCTL_ENDPOINTS=10.0.0.9:2379 import-etcd.py /mnt/raft /config/ config --delete
 
-The key /config/db/port becomes the file config/db/port, with the mode that the umask gives. All keys
-are of one revision of etcd; leases are not copied. OPTIONs go to `raftfsctl sync`, so a second run
-changes only what differs. If a key cannot be a file, it is named and nothing is changed.
+The key /config/db/port becomes the file config/db/port. All keys are of one revision of etcd. OPTIONs
+go to `raftfsctl sync`, so a second run changes only what differs. If a key cannot be a file, it is
+named and nothing is changed. A key with a lease is named and left out, since its copy would never expire.
+
+New files and directories are private, and existing ones keep their modes. To let a group read the keys,
+give DEST a default ACL first:
+
+    setfacl -m g:app:rx,d:g:app:rx /mnt/raft/config
 
 As in raftfs-http's Consul API, the key db beside db/port becomes db/.#value, and a value of the key
 db/ becomes db/.#folder.
@@ -20,13 +25,19 @@ import tempfile
 
 
 def read_keys(prefix: str) -> dict[bytes, bytes]:
-    """Values by their keys, without the prefix."""
+    """Values by their keys, without the prefix. Those with a lease are only named."""
     got = subprocess.run(["etcdctl", "get", "--prefix", "-w", "json", "--", prefix],
                          env={**os.environ, "ETCDCTL_API": "3"}, stdout=subprocess.PIPE)
     if got.returncode:
         sys.exit("import-etcd.py: etcdctl has failed; nothing was changed")
-    return {base64.b64decode(pair["key"])[len(os.fsencode(prefix)):]: base64.b64decode(pair.get("value", ""))
-            for pair in json.loads(got.stdout).get("kvs", [])}
+    keys = {}
+    for pair in json.loads(got.stdout).get("kvs", []):
+        key = base64.b64decode(pair["key"])
+        if pair.get("lease"):
+            print(f"import-etcd.py: {os.fsdecode(key)!r}: left out, since it has a lease", file=sys.stderr)
+        else:
+            keys[key.removeprefix(os.fsencode(prefix))] = base64.b64decode(pair.get("value", ""))
+    return keys
 
 
 def write_key(top: bytes, key: bytes, value: bytes) -> str | None:
@@ -53,7 +64,8 @@ def main(mount: str, prefix: str, dest: str, *options: str) -> int:
     prefix += "/" if prefix and not prefix.endswith("/") else ""  # /app must not match /apple
     keys = read_keys(prefix)
     if not keys:
-        sys.exit(f"import-etcd.py: etcd has no key below {prefix!r}; nothing was changed")
+        sys.exit(f"import-etcd.py: etcd has no key below {prefix!r} to import; nothing was changed")
+    os.umask(0o007)  # the most that a default ACL in DEST can grant; without one, sync's umask decides
     with tempfile.TemporaryDirectory() as private:
         top = os.fsencode(f"{private}/tree")
         # In reverse order, a key comes after those below it.
@@ -61,7 +73,8 @@ def main(mount: str, prefix: str, dest: str, *options: str) -> int:
                    for key in sorted(keys, reverse=True) if (why := write_key(top, key, keys[key]))]
         if refused:
             sys.exit("\n".join([*refused, "import-etcd.py: nothing was changed"]))
-        return subprocess.run(["raftfsctl", "-m", mount, "sync", *options, "--", top, dest]).returncode
+        return subprocess.run(["raftfsctl", "-m", mount, "sync", "--no-perms", *options, "--", top, dest],
+                              umask=0o077).returncode
 
 
 if __name__ == "__main__":

@@ -335,6 +335,9 @@ def test_importing_from_etcd(one, top):
                           capture_output=True).returncode:
             raise TimeoutError(110, "etcd does not answer")
 
+    def etcdctl(*words):
+        return subprocess.check_output(["etcdctl", f"--endpoints={client}", *words], text=True)
+
     def run_import(prefix, status):
         return example("import-etcd.py", one.mount, prefix, "config", "--delete", status=status,
                        ETCDCTL_ENDPOINTS=client)
@@ -346,15 +349,23 @@ def test_importing_from_etcd(one, top):
     try:
         for key, value in ("/app/db/port", b"5432"), ("/app/a b", bytes(range(256))), ("/apple", b"no"):
             until_done(lambda key=key, value=value: put(key, value))
+        lease = etcdctl("lease", "grant", "3600").split()[1]
+        etcdctl("put", f"--lease={lease}", "/app/leader", "host")
+        assert "'/app/leader': left out" in run_import("/app", 0).stderr
+        assert tree(one.path("config")) == (
+            0o40700, {"a b": (0o100600, bytes(range(256))), "db": (0o40700, {"port": (0o100600, b"5432")})})
+        os.chmod(one.path("config"), 0o751)
+        os.chmod(one.path("config/a b"), 0o644)
+        etcdctl("put", "/app/a b", "new")
         run_import("/app", 0)
-        imported = (0o40755,
-                    {"a b": (0o100644, bytes(range(256))), "db": (0o40755, {"port": (0o100644, b"5432")})})
+        imported = (0o40751, {"a b": (0o100644, b"new"), "db": (0o40700, {"port": (0o100600, b"5432")})})
         assert tree(one.path("config")) == imported and run_import("/app/", 0).stdout == ""
+        subprocess.run(["setfacl", "-m", "d:g:65534:rx,d:o:rx", one.path("config/db")], check=True)
         assert "no key below" in run_import("/typo", 1).stderr
         for key in "/app/db", "/app/db/":
             until_done(lambda key=key: put(key, key.encode()))
         run_import("/app", 0)
-        imported[1]["db"][1].update({".#value": (0o100644, b"/app/db"), ".#folder": (0o100644, b"/app/db/")})
+        imported[1]["db"][1].update({".#value": (0o100640, b"/app/db"), ".#folder": (0o100640, b"/app/db/")})
         assert tree(one.path("config")) == imported
         for key in "/app/db/.#value", "/app/../x":
             until_done(lambda key=key: put(key, b"v"))
