@@ -9,6 +9,7 @@ shopt -s nullglob
 die() { echo "undo.sh: $*" >&2; exit 1; }
 [ $# = 2 ] || die "usage: undo.sh MOUNT FILE"
 [ -e "$1/.status" ] || die "no raftfs is mounted on $1"
+[ -r "$1/.raft/snapshots" ] || die "only root and the node's user can read its snapshots"
 file=$1/$2
 snapshots=("$1"/.raft/snapshots/*) # by time, the oldest first
 

@@ -12,14 +12,15 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, run
-from commands import ctl, fails_with
+from commands import CTL, as_user, ctl, fails_with
 from disks import MIB, small_disks
-from restarts import restart
+from restarts import bind_mount, restart
 from snapshots import files, newest
 from waiting import eventually
 
 TOP = ".raft/snapshots"
 HOUR_S = 3600
+NOBODY = 65534
 
 
 def take(node):
@@ -126,30 +127,29 @@ def test_nothing_in_it_can_be_changed(cluster):
     assert r.stdout == "both\n", r.stderr
 
 
-def test_permissions_are_those_of_that_time(cluster):
+def test_other_users_cannot_read_snapshots(cluster, top):
     cluster.start(1, ["-o", "allow_other"])
     (node,) = cluster.nodes
     os.chmod(os.path.dirname(node.mount), 0o755)
-
-    def read_as_nobody(path):
-        r = subprocess.run(["cat", path], user=65534, group=65534, extra_groups=[],
-                           capture_output=True, text=True, check=False)
-        return r.stdout or r.stderr.rpartition(": ")[2].strip()
-
-    node.write("was open", "1")
-    node.write("was closed", "2")
-    os.chmod(node.path("was closed"), 0o600)
-    os.mkdir(node.path("dir"), 0o700)
-    node.write("dir/f", "3")
+    node.write("secret", "1")
+    os.setxattr(node.path("secret"), "user.secret", b"2")
+    os.symlink("3", node.path("link"))
     then = take(node)
-    os.chmod(node.path("was open"), 0o600)
-    os.chmod(node.path("was closed"), 0o644)
-    os.chmod(node.path("dir"), 0o755)
-    assert read_as_nobody(f"{then}/was open") == "1"
-    assert read_as_nobody(f"{then}/was closed") == "Permission denied"
-    assert read_as_nobody(f"{then}/dir/f") == "Permission denied"
-    assert read_as_nobody(node.path("was open")) == "Permission denied"
-    assert read_as_nobody(node.path("was closed")) == "2"
+    os.chmod(node.path("secret"), 0o600)
+    assert os.stat(f"{then}/secret").st_mode & 0o777 == 0o644  # and the kernel has the names now
+
+    def is_denied(*argv, **options):
+        r = as_user(NOBODY, *argv, **options)
+        return not r.stdout and "Permission denied" in r.stderr
+
+    assert is_denied("ls", node.path(TOP)) and is_denied("stat", f"{then}/secret")
+    with bind_mount(then, f"{top}/bound") as bound:
+        for reader in "cat secret", "ls", "readlink -v link", "getfattr -n user.secret secret":
+            assert is_denied(*reader.split(), cwd=then) and is_denied(*reader.split(), cwd=bound), reader
+    refusal = as_user(NOBODY, CTL, "-m", node.mount, "restore", "--yes", os.path.basename(then), "secret")
+    assert "only root and the user who runs this node" in refusal.stderr
+    assert run("setpriv", f"--reuid={NOBODY}", "--inh-caps=+dac_read_search",
+               "--ambient-caps=+dac_read_search", "cat", f"{then}/secret").stdout == "1"
 
 
 def test_an_open_file_outlives_its_snapshot(cluster):

@@ -11,7 +11,7 @@ import pytest
 
 import stored
 from cluster import PATIENCE_S, RAFTFS, run, write_until_done
-from commands import ctl
+from commands import as_user, ctl
 from histories import change, log
 from listings import Stream
 from locking import enqueue, is_free, release
@@ -353,3 +353,21 @@ def test_a_lock_record_of_the_release_still_fences(cluster, held, ends):
     assert bystander.communicate("\n", PATIENCE_S)[0] == "0\n"
     assert [job.communicate("\n", PATIENCE_S)[0] for job in stale] == [f"{errno.EIO}\n"] * 2
     assert node.read("data") == "bystander"
+
+
+def test_snapshots_become_private_although_the_kernel_has_cached_them(cluster):
+    (node,) = start_released(cluster, 1)
+    os.chmod(cluster.top, 0o755)
+    node.write("secret", "1")
+    ctl(node, "snapshot")
+    snapshots = node.path(".raft/snapshots")
+    then = f"{snapshots}/{as_user(65534, 'ls', snapshots).stdout.strip()}"
+    assert as_user(65534, "cat", f"{then}/secret").stdout == "1"
+    directory = os.open(then, os.O_RDONLY)
+    try:
+        upgrade(node)
+        assert "Permission denied" in as_user(65534, "cat", "secret", cwd=f"/proc/self/fd/{directory}").stderr
+    finally:
+        os.close(directory)
+    eventually("a private list", lambda: "Permission denied" in as_user(65534, "ls", snapshots).stderr)
+    assert run("cat", f"{then}/secret").stdout == "1"
