@@ -231,7 +231,9 @@ def test_an_old_client_is_refused_until_it_is_upgraded(fleet):
     fleet.nodes[0].write("v/key", "value")
     client.start()
     wait_health(client, f"needs feature level {OLDEST}", "upgrade it")
-    start_as(client, RAFTFS)
+    client.stop()
+    install(client.program, RAFTFS)
+    client.restart()
     client.wait_value("key", "value")
 
 
