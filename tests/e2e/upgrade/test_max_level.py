@@ -100,6 +100,7 @@ def test_a_failed_upgrade_holds_the_level(cluster, top):
     node.program = f"{top}/installed"
     install(node.program, released(PREVIOUS))
     unit = Unit(node)
+    node.wait_level(HELD)
     install(node.program, RAFTFS)
     for hold in holding(), []:
         unit.edit(f"{failing_late(node)} {shlex.join(hold)}")

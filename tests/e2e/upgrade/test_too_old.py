@@ -230,7 +230,7 @@ def test_an_old_client_is_refused_until_it_is_upgraded(fleet):
     client = link(fleet.new_client(fleet.volume("v")), released(V0_7))
     fleet.nodes[0].write("v/key", "value")
     client.start()
-    wait_health(client, f"needs feature level {OLDEST}", "upgrade it")
+    wait_health(client, "too old: upgrade it")
     client.stop()
     install(client.program, RAFTFS)
     client.restart()
@@ -283,6 +283,16 @@ def test_an_old_daemon_restarts_in_place_only_through_the_previous_release(start
         node.wait("the restart", lambda s: s["version"].startswith(VERSIONS[PREVIOUS]))
         install(node.program, RAFTFS)
         restart(node)
+
+
+def test_the_empty_store_of_a_node_that_waits_to_join_is_not_too_old(cluster):
+    first, node = cluster.add(), link(cluster.add(), released(PREVIOUS))
+    node.start(first.address, CALM)
+    install(node.program, RAFTFS)
+    restart(node)
+    first.start(options=CALM)
+    first.write("kept", "value")
+    check_upgraded(cluster)
 
 
 def test_an_old_binary_cannot_take_over_in_place(start_daemon):
