@@ -167,7 +167,8 @@ def test_a_pid_of_another_process_gets_no_signal(lone, top, held):
     """With a copy of .status, as a -nomount node that was killed leaves it."""
     bystander = held.start("cat")
     with open(f"{top}/.status", "w") as f:
-        f.write(f"id: node1\npid: {bystander.pid}\npid_start_ticks: 1\nrestarts: 0\n")
+        f.write(f"id: node1\nversion: {lone.status()['version']}\n"
+                f"pid: {bystander.pid}\npid_start_ticks: 1\nrestarts: 0\n")
     fails([CTL, "-m", top, "restart"], 1, f"is not process {bystander.pid}", "no signal was sent")
     assert bystander.communicate("alive", PATIENCE_S)[0] == "alive"
     fails([CTL, "-m", top, "restart"], 1, "has exited")
