@@ -159,7 +159,7 @@ static struct step *add_step(struct past *p, const struct record *r, uint64_t ru
                         .node = path_tree_node(&p->tree, r->path),
                         .before = state_of(p, &r->head.before, &r->before, run)};
     step.before.until = r->head.first;
-    /* Versions up to 0.4.0 have merged changes across renames, which must be undone first. */
+    /* Records from format 2 may merge changes across renames, which must be undone first. */
     step.index =
         r->head.kind < RECORD_FORGET && r->head.first > p->index ? r->head.first : r->head.index;
     if (r->head.kind == RECORD_APPEND && r->head.before.size_bytes <= STORE_VALUE_BYTES)

@@ -20,7 +20,8 @@ enum { NAME_BYTES = PATH_MAX + NAME_MAX + 16 };
 /* An empty name gives the directory. */
 static const char *path_in(const char *archive_path, const char *name, char path[NAME_BYTES])
 {
-    snprintf(path, NAME_BYTES, "%s-values%s%s", archive_path, name[0] ? "/" : "", name);
+    snprintf(path, NAME_BYTES, "%s" VALUE_FILES_SUFFIX "%s%s", archive_path, name[0] ? "/" : "",
+             name);
     return path;
 }
 

@@ -21,6 +21,8 @@
 
 #include "node/history/archive.h"
 
+#define VALUE_FILES_SUFFIX "-values" /* of the directory, after the archive's path */
+
 enum { VALUE_FILES_LEAST_BYTES = 64 * 1024 }; /* a smaller value is not worth a file */
 
 /* Makes the files agree with the rows, and sets a->value_bytes. */

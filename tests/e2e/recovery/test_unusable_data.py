@@ -1,18 +1,15 @@
 # SPDX-License-Identifier: MIT
 """A node meets an entry or a snapshot that it must not use, and neither applies nor sends it."""
-import contextlib
-import ctypes
 import glob
 import os
 import pathlib
 import shutil
-import sqlite3
 import struct
 
 import pytest
 
 from cluster import free_port, until_done, write_until_done
-from corruption import flip, incarnation
+from corruption import change_database, flip, incarnation
 from faults import FaultyDisk, WrongCheckpoint
 from snapshots import first_index, newest, put_many
 from waiting import eventually
@@ -121,18 +118,6 @@ def test_a_corrupt_snapshot_is_not_sent_but_replaced(cluster):
     assert new.read("large") == LARGE
 
 
-def raise_format(path, scratch):
-    """In place, and with right page checksums (src/store/sqlite/vfs.c)."""
-    xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits_withSeed
-    xxh3.restype, xxh3.argtypes = ctypes.c_uint64, [ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64]
-    shutil.copy(path, scratch)
-    with contextlib.closing(sqlite3.connect(scratch)) as db, db:
-        db.execute("UPDATE meta SET format = 99")
-    with open(scratch, "rb") as changed, open(path, "r+b") as f:
-        for number, page in enumerate(iter(lambda: changed.read(4096), b""), 1):
-            f.write(page[:-8] + struct.pack("=Q", xxh3(page, 4096 - 8, number)))
-
-
 @pytest.mark.long
 def test_a_snapshot_of_a_newer_release_is_neither_installed_nor_taken_for_damage(cluster):
     cluster.start(1, ["-o", "snapshot=10"])
@@ -148,7 +133,7 @@ def test_a_snapshot_of_a_newer_release_is_neither_installed_nor_taken_for_damage
         new.spawn(join=node.address)
         disk.wait_stalled()
         (received,) = glob.glob(f"{new.data}/snapshots/*")
-        raise_format(received, f"{cluster.top}/scratch.db")
+        change_database(received, "UPDATE meta SET format = 99")
     assert new.reap() == 1
     assert any("which this node needs, is from a newer release" in line for line in new.lines)
     assert not any("is installed" in line or "quarantined" in line for line in new.lines)
