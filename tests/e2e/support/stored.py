@@ -12,12 +12,15 @@ From 0.6.0 on, COMMIT-loan.tar.xz holds a third cluster, with a lent vote and -o
 From 0.7.0 on, `data` has CACHED_VOLUME, in which a third killed client holds LAPSED_LOCKS.
 From 0.8.0 on, that client has also lost a taken file. COMMIT-buffered.tar.xz holds a fourth cluster. Both its
 nodes were killed with a delegation, and the first with a WAL claim. Its last snapshot has those too.
+7478b5e-content.tar.xz holds OLD_CONTENT, in the table that only that release had.
+old_logs.py makes the archives of clusters whose stores lag behind their logs.
 A release's archive is made once, by its own daemon and raftfs-http, and never again:
 
     tests/e2e/support/stored.py COMMIT        # as root, after a build; one of the commits in released.py
 """
 import argparse
 import contextlib
+import errno
 import fcntl
 import glob
 import hashlib
@@ -39,8 +42,8 @@ from fleets import volumes
 from histories import index, shell, value_files, wait_written
 from lingering import Programs
 from locking import enqueue
-from released import (HTTP_PROGRAM, LEVELS, V0_1_LEVEL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, released,
-                      since)
+from released import (HTTP_PROGRAM, LEVELS, V0_1_LEVEL_0, V0_1_LEVEL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7,
+                      V0_8, released, since)
 from same_options import wait_voters
 from transactions import commit as commit_transaction
 from waiting import eventually
@@ -62,6 +65,16 @@ ROLES = "voter", "standby"  # of node1 and node2 in the second cluster
 LOAN_ROLES = "stayed", "stopped", "owner", "borrower", "removed"  # of node1 to node5 in the third
 REMOVE_AFTER_S = 3 * 24 * 3600
 LARGE_VALUES = [word * CHUNK for word in ("one", "two", "three")]  # each has a file in the history
+OLD_CONTENT = {f"k{i}": f"{i:08}" for i in range(40)}  # each file repeats its text up to 1 MiB
+
+
+def attribute_names(path):
+    try:
+        return sorted(os.listxattr(path, follow_symlinks=False))
+    except OSError as e:
+        if e.errno != errno.EOPNOTSUPP:  # at feature level 0
+            raise
+        return []
 
 
 def look(path):
@@ -76,7 +89,7 @@ def look(path):
     if stat.S_ISCHR(s.st_mode):
         content = s.st_rdev
     attributes = [[name, os.getxattr(path, name, follow_symlinks=False).hex()]
-                  for name in sorted(os.listxattr(path, follow_symlinks=False))]
+                  for name in attribute_names(path)]
     return [s.st_ino, s.st_mode, s.st_uid, s.st_gid, s.st_nlink, s.st_size, s.st_mtime_ns,
             s.st_ctime_ns, content, *attributes]
 
@@ -102,30 +115,36 @@ def lapsed_locks(node):
     return [lock for lock in ctl_json(node.mount, "locks") if lock["state"] == "lapsed"]
 
 
+def extract(name, top):
+    with tarfile.open(STORED / f"{name}.tar.xz") as tar:
+        tar.extractall(top)
+
+
+def unpack_nodes(name, cluster, directories):
+    """Adds a node to the cluster for each of the archive's data directories."""
+    extract(name, cluster.top)
+    cluster.add_namespaces(len(directories))
+    for node, directory in zip(cluster.nodes, directories):
+        node.data = f"{cluster.top}/{directory}"
+
+
 def unpack(commit, top):
     """The data directory's path and what is expected of it."""
-    with tarfile.open(STORED / f"{commit}.tar.xz") as tar:
-        tar.extractall(top)
+    extract(commit, top)
     with open(f"{top}/expected.json") as f:
         return f"{top}/data", json.load(f)
 
 
 def unpack_loan(commit, cluster):
-    """Adds the nodes of LOAN_ROLES to the cluster."""
-    with tarfile.open(STORED / f"{commit}-loan.tar.xz") as tar:
-        tar.extractall(cluster.top)
-    cluster.add_namespaces(len(LOAN_ROLES))
-    for node, role in zip(cluster.nodes, LOAN_ROLES):
-        node.data = f"{cluster.top}/{role}"
+    unpack_nodes(f"{commit}-loan", cluster, LOAN_ROLES)
 
 
 def unpack_buffered(commit, cluster):
-    """Adds the nodes of WRITERS to the cluster."""
-    with tarfile.open(STORED / f"{commit}-buffered.tar.xz") as tar:
-        tar.extractall(cluster.top)
-    cluster.add_namespaces(len(WRITERS))
-    for node, name in zip(cluster.nodes, WRITERS):
-        node.data = f"{cluster.top}/{name}"
+    unpack_nodes(f"{commit}-buffered", cluster, WRITERS)
+
+
+def old_content():
+    return {key: text * (1024 * 1024 // len(text)) for key, text in OLD_CONTENT.items()}
 
 
 def last_snapshot(node):
@@ -367,6 +386,20 @@ def make_buffered(top, commit):
     return WRITERS
 
 
+def make_content(top, commit):
+    """More content than one step of the migration moves. Returns the names that belong in its archive."""
+    cluster = Cluster(top)
+    try:
+        node = cluster.add()
+        node.program, node.data = released(commit), f"{top}/data"
+        node.start()
+        for key, text in old_content().items():
+            node.write(key, text)
+    finally:
+        cluster.close()
+    return ["data"]
+
+
 def fill_consul(server):
     """Each form that raftfs-http gives a key, a session and a lock. Returns the answers about them."""
     for key, value in [("app/plain?flags=7", b"first"), ("app/plain?flags=7", b"second"), ("app/empty", b""),
@@ -523,6 +556,8 @@ def main():
     parser.add_argument("commit", choices=LEVELS)
     commit = parser.parse_args().commit
     pack(make, commit, STORED / f"{commit}.tar.xz")
+    if commit == V0_1_LEVEL_0:
+        pack(make_content, commit, STORED / f"{commit}-content.tar.xz")
     if commit in since(V0_6):
         pack(make_loan, commit, STORED / f"{commit}-loan.tar.xz")
     if commit in since(V0_8):

@@ -87,6 +87,23 @@ def test_a_snapshot_is_restored(cluster, commit):
     scrub(node)
 
 
+def restorable(tree):
+    """Without inode numbers, ctimes, the root's links, and Consul's sessions and the keys they hold."""
+    return {path: [mode, uid, gid, path == "." or links, size, mtime, *rest]
+            for path, (_, mode, uid, gid, links, size, mtime, _, *rest) in tree.items()
+            if not path.startswith(".#sessions") and "user.consul.session" not in dict(rest[1:])}
+
+
+@pytest.mark.parametrize("commit", list(reversed(LEVELS)))
+def test_a_backup_is_restored_into_a_running_cluster(cluster, commit):
+    data, expected = unpack(commit, cluster.top)
+    (backup,) = glob.glob(f"{data}/snapshots/*.db")
+    cluster.start(1)
+    (node,) = cluster.nodes
+    ctl(node, "restore", backup, "/")
+    assert restorable(describe(node.mount)) == restorable(expected["snapshot"])
+
+
 @pytest.mark.parametrize("commit", since(V0_3))
 def test_history_goes_on(cluster, commit):
     node = cluster.add("node1")
