@@ -18,7 +18,7 @@ from fleets import volumes
 from histories import kinds, log, stored_bytes, value_files
 from lingering import Programs
 from locking import is_free, opened, wait_free
-from released import LEVELS, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, since
+from released import LEVELS, PREVIOUS, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, since
 from same_options import wait_voters
 from stored import (ACCESSES, CACHED_VOLUME, DATABASE, LAPSED_LOCKS, LARGE_VALUES, REMOVE_AFTER_S, ROLES,
                     SYNCED_LINES, VOLUME, WRITERS, describe, describe_consul, lapsed_locks, last_snapshot,
@@ -241,9 +241,10 @@ def test_delegations_and_a_wal_claim_end_with_their_holders(cluster, commit, sec
         use_buffered_volumes_and_database(second)
         cluster.wait_equal()
     else:
-        first.wait_level()
+        first.wait_level(LEVELS[PREVIOUS])  # the absent member holds it there
         use_buffered_volumes_and_database(first)
         os.unlink(first.path(f".raft/members/{second.name}"))
+        first.wait_level()
     scrub(first)
 
 
