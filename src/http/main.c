@@ -39,6 +39,7 @@
 #include "host/unit_conf.h"
 #include "http/certificate.h"
 #include "http/consul/blocking.h"
+#include "http/consul/parameters.h"
 #include "http/consul/prune.h"
 #include "http/listener.h"
 #include "http/monitor.h"
@@ -50,7 +51,7 @@ enum { EXIT_USAGE = 2, PEM_BYTES = 1024 * 1024, GUESSABLE_BYTES = 16 };
 
 static const char help[] =
     "usage: raftfs-http -m DIR [-listen HOST:PORT] [-tokens FILE] [-sessions DIR]\n"
-    "                   [-tls-cert FILE -tls-key FILE]\n"
+    "                   [-datacenter NAME] [-tls-cert FILE -tls-key FILE]\n"
     "\n"
     "Serves a raftfs mount's status page, /health and /metrics; with a token, also its keys,\n"
     "through Consul's key-value API.\n"
@@ -59,6 +60,7 @@ static const char help[] =
     "  -listen HOST:PORT   where to listen (default 127.0.0.1:8500)\n"
     "  -tokens FILE        lines of TOKEN ro|rw [PREFIX]; SIGHUP reloads it\n"
     "  -sessions DIR       keep Consul's sessions in DIR/.#sessions (default: the mount's root)\n"
+    "  -datacenter NAME    the datacenter that Consul's clients may name (default dc1)\n"
     "  -tls-cert FILE      serve HTTPS with this certificate chain (PEM); SIGHUP reloads it\n"
     "  -tls-key FILE       its private key (PEM)\n"
     "  -help, -version\n"
@@ -78,8 +80,9 @@ struct options {
 [[noreturn]] static void refuse_option(const char *word, const struct option *known)
 {
     static const char *const equivalents[][2] = {
-        {"mount", "m"},     {"mountpoint", "m"},  {"addr", "listen"},          {"bind", "listen"},
-        {"port", "listen"}, {"cert", "tls-cert"}, {"certificate", "tls-cert"}, {"key", "tls-key"}};
+        {"mount", "m"},      {"mountpoint", "m"},  {"addr", "listen"},          {"bind", "listen"},
+        {"port", "listen"},  {"cert", "tls-cert"}, {"certificate", "tls-cert"}, {"key", "tls-key"},
+        {"dc", "datacenter"}};
     char name[SPELLING_NAME_BYTES];
     spelling_option_name(word, name);
     const struct option *nearest = spelling_nearest_option(name, known);
@@ -104,17 +107,22 @@ struct options {
     exit(printed ? 0 : EXIT_FAILURE);
 }
 
+/* Consul's rule for the name. */
+static void set_datacenter(const char *name)
+{
+    if (!*name || name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_")])
+        usage_error("-datacenter needs a name of lower-case letters, digits, - and _, not ", name);
+    parameters_set_datacenter(name);
+}
+
 static struct options parse_options(int argc, char **argv)
 {
-    static const struct option known[] = {{"m", required_argument, NULL, 'm'},
-                                          {"listen", required_argument, NULL, 'l'},
-                                          {"tokens", required_argument, NULL, 't'},
-                                          {"tls-cert", required_argument, NULL, 'c'},
-                                          {"tls-key", required_argument, NULL, 'k'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {"version", no_argument, NULL, 'v'},
-                                          {"sessions", required_argument, NULL, 's'},
-                                          {0}};
+    static const struct option known[] = {
+        {"m", required_argument, NULL, 'm'},          {"listen", required_argument, NULL, 'l'},
+        {"tokens", required_argument, NULL, 't'},     {"tls-cert", required_argument, NULL, 'c'},
+        {"tls-key", required_argument, NULL, 'k'},    {"help", no_argument, NULL, 'h'},
+        {"version", no_argument, NULL, 'v'},          {"sessions", required_argument, NULL, 's'},
+        {"datacenter", required_argument, NULL, 'd'}, {0}};
     struct options o = {.listen = "127.0.0.1:8500"};
     for (int option; (option = getopt_long_only(argc, argv, ":", known, NULL)) != -1;) {
         switch (option) {
@@ -129,6 +137,9 @@ static struct options parse_options(int argc, char **argv)
             break;
         case 's':
             o.sessions = optarg;
+            break;
+        case 'd':
+            set_datacenter(optarg);
             break;
         case 'c':
             o.certificate = optarg;

@@ -15,7 +15,8 @@ struct shape {
     size_t operations; /* the values in an outermost list that is not empty */
     size_t depth;
     size_t deepest;
-    bool has_negative;
+    size_t line;
+    size_t negative_line; /* of the first minus sign; 0: there is none */
 };
 
 static void count(struct shape *shape, char byte)
@@ -30,15 +31,17 @@ static void count(struct shape *shape, char byte)
     } else if (byte == ',') {
         shape->operations += shape->depth == 1 && shape->operations > 0;
         shape->values++;
-    } else if (byte == '-') {
-        shape->has_negative = true;
+    } else if (byte == '\n') {
+        shape->line++;
+    } else if (byte == '-' && !shape->negative_line) {
+        shape->negative_line = shape->line;
     }
 }
 
 /* Copies the text, with large numbers wrapped. */
 static struct shape scan(const struct array *body, struct array *out)
 {
-    struct shape shape = {0};
+    struct shape shape = {.line = 1};
     bool quoted = false;
     for (size_t at = 0, bytes; at < body->bytes; at += bytes) {
         const char *next = body->data + at;
@@ -47,7 +50,7 @@ static struct shape scan(const struct array *body, struct array *out)
         while (!quoted && at + bytes < body->bytes && next[bytes] >= '0' && next[bytes] <= '9')
             bytes++;
         if (parameters_parse_number(next, bytes, &number) && number > INT64_MAX) {
-            text_append(out, "%" PRId64, (int64_t)number);
+            text_append(out, "%*" PRId64, (int)bytes, (int64_t)number);
             continue;
         }
         if (!quoted)
@@ -62,8 +65,6 @@ static struct shape scan(const struct array *body, struct array *out)
 
 static struct reply check(const struct shape *shape)
 {
-    if (shape->has_negative)
-        return reply_line(400, "Failed to parse body: a number is negative");
     if (shape->operations > LIMIT_OPERATIONS)
         return reply_line(413, "Transaction contains too many operations (%zu > %d)",
                           shape->operations, LIMIT_OPERATIONS);
@@ -71,6 +72,12 @@ static struct reply check(const struct shape *shape)
         return reply_line(400, "Failed to parse body: it has over %d values, or over %d levels",
                           MOST_VALUES, MOST_DEPTH);
     return (struct reply){0};
+}
+
+struct reply body_refuse(const char *what, const json_error_t *error)
+{
+    return reply_line(400, "%s: line %d, column %d: %s", what, error->line, error->column,
+                      error->text);
 }
 
 struct reply body_parse(const struct array *body, json_t **value)
@@ -83,7 +90,10 @@ struct reply body_parse(const struct array *body, json_t **value)
     if (!refusal.status)
         *value = json_loadb(text.bytes ? text.data : "", text.bytes, JSON_DECODE_ANY, &error);
     if (!refusal.status && !*value)
-        refusal = reply_line(400, "Failed to parse body: %s", error.text);
+        refusal = body_refuse("Failed to parse body", &error);
+    if (!refusal.status && shape.negative_line)
+        refusal = reply_line(400, "Failed to parse body: line %zu: a number is negative",
+                             shape.negative_line);
     array_free(&text);
     return refusal;
 }

@@ -14,7 +14,10 @@
 #include "base/array.h"
 #include "http/reply.h"
 
-/* Returns a refusal; or status 0, and a value for json_decref(). A list is one of operations. */
+/* Returns a refusal or status 0; json_decref() follows either. A list is one of operations. */
 struct reply body_parse(const struct array *body, json_t **value);
+
+/* Status 400, with the place and the cause that Jansson gives. */
+struct reply body_refuse(const char *what, const json_error_t *error);
 
 #endif

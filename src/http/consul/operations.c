@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "http/consul/holders.h"
 #include "http/consul/session.h"
+#include "http/consul/swap.h"
 #include "http/txn_pool.h"
 
 enum { WHY_BYTES = 2 * KEY_BYTES + 200 };
@@ -340,6 +341,13 @@ static struct reply repeat_attempts(struct operations *ops)
 
 struct reply operations_run(struct operations *ops)
 {
+    for (const struct operation *op = ops->all; op < ops->all + ops->count; op++)
+        if (sets(op) && swap_has_name(op->scope.key) &&
+            swap_has_magic(op->value.data, op->value.bytes))
+            return reply_line(400,
+                              "\"%s\" has the name and content of an editor's swap file, which no "
+                              "listing would show: choose another name",
+                              op->scope.key);
     txn_pool_hold();
     struct reply refusal = repeat_attempts(ops);
     txn_pool_release();

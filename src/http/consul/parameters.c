@@ -10,6 +10,8 @@
 
 enum { DEFAULT_WAIT_MS = 5 * 60 * 1000, NS_PER_MS = 1000 * 1000 };
 
+static const char *datacenter = "dc1"; /* Consul's default */
+
 bool parameters_has(const struct request *request, const char *name)
 {
     return request_parameter(request, name) != NULL;
@@ -126,18 +128,39 @@ static struct reply get_duration(const struct request *request, const char *name
 
 /* ---- The shared parameters ---- */
 
-/* A request for another datacenter or namespace must not reach these keys. */
+void parameters_set_datacenter(const char *name)
+{
+    datacenter = name;
+}
+
+const char *parameters_datacenter(void)
+{
+    return datacenter;
+}
+
+static bool names_other(const char *value, const char *own)
+{
+    return value && *value && strcmp(value, own) != 0;
+}
+
+/* A request for another datacenter, namespace or partition must not reach these keys. */
 static struct reply check_destination(const struct request *request)
 {
+    static const char *const headers[] = {"X-Consul-Namespace", "X-Consul-Partition"};
     static const char *const partitions[] = {"ns", "partition"};
-    for (size_t i = 0; i < sizeof(partitions) / sizeof(partitions[0]); i++)
-        if (has_value(request, partitions[i]) &&
-            strcmp(request_parameter(request, partitions[i]), "default") != 0)
+    static const char *const datacenters[] = {"dc", "datacenter"};
+    for (size_t i = 0; i < 2; i++) {
+        if (names_other(request_header(request, headers[i]), "default"))
+            return reply_line(400, "Invalid header \"%s\": there is only \"default\"", headers[i]);
+        if (names_other(request_parameter(request, partitions[i]), "default"))
             return reply_line(400, "Invalid query parameter \"%s\": there is only \"default\"",
                               partitions[i]);
-    if (has_value(request, "dc") &&
-        strcmp(request_parameter(request, "dc"), CONSUL_DATACENTER) != 0)
-        return reply_line(500, "No path to datacenter: this one is called " CONSUL_DATACENTER);
+        if (names_other(request_parameter(request, datacenters[i]), datacenter))
+            return reply_line(500,
+                              "No path to datacenter: this one is called %s; raftfs-http "
+                              "-datacenter gives it another name",
+                              datacenter);
+    }
     return (struct reply){0};
 }
 

@@ -9,8 +9,9 @@
 
 #include "http/request.h"
 
-/* Consul's default, and the only one here. */
-#define CONSUL_DATACENTER "dc1"
+/* Once, before any request. The name needs no escapes, and outlives the program's threads. */
+void parameters_set_datacenter(const char *name);
+const char *parameters_datacenter(void);
 
 struct parameters {
     bool stale;

@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "http/consul/blocking.h"
+#include "http/consul/body.h"
 #include "http/consul/output.h"
 #include "http/consul/parameters.h"
 #include "http/consul/session.h"
@@ -195,7 +196,7 @@ static struct reply parse_body(const struct array *text, struct session *session
     json_t *body =
         text->bytes ? json_loadb(text->data, text->bytes, JSON_DECODE_ANY, &error) : json_null();
     if (!body)
-        return reply_line(400, "Request decode failed: %s", error.text);
+        return body_refuse("Request decode failed", &error);
     struct reply refusal = take_fields(body, fields);
     if (!refusal.status)
         refusal = parse_settings(fields, session);

@@ -46,7 +46,7 @@ static void describe_agent(struct array *out, const struct facts *facts)
         is_member = strcmp(m.name, name) == 0;
     const char *host = is_member ? m.address : "", *port = strrchr(host, ':');
     size_t bytes = port ? (size_t)(port - host) : 0, bracket = bytes >= 2 && *host == '[';
-    text_append(out, "{\"Config\":{\"Datacenter\":\"" CONSUL_DATACENTER "\",\"NodeName\":");
+    text_append(out, "{\"Config\":{\"Datacenter\":\"%s\",\"NodeName\":", parameters_datacenter());
     output_string(out, name, strlen(name));
     text_append(out, "},\"Member\":{\"Name\":");
     output_string(out, name, strlen(name));

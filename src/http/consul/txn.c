@@ -45,9 +45,10 @@ static int find(const char *const *words, const char *word,
     return -1;
 }
 
-static struct reply malformed(const char *what, const char *detail)
+/* The position counts from 0, like OpIndex. */
+static struct reply malformed(size_t position, const char *what, const char *detail)
 {
-    return reply_line(400, "Failed to parse body: %s%s", what, detail);
+    return reply_line(400, "Failed to parse body: operation %zu: %s%s", position, what, detail);
 }
 
 static void add_error(struct transaction *txn, size_t position, const char *what)
@@ -73,7 +74,7 @@ enum field {
 };
 
 /* An unknown field is refused, as in Consul: a misspelt Index would turn `cas` into a creation. */
-static struct reply take_fields(json_t *kv, const json_t *fields[FIELDS])
+static struct reply take_fields(size_t position, json_t *kv, const json_t *fields[FIELDS])
 {
     static const char *const names[] = {"Flags",   "Index",     "Verb",      "Key", "Value",
                                         "Session", "Namespace", "Partition", NULL};
@@ -83,15 +84,16 @@ static struct reply take_fields(json_t *kv, const json_t *fields[FIELDS])
     {
         int field = find(names, name, strcasecmp);
         if (field < 0)
-            return malformed("unknown field ", name);
+            return malformed(position, "unknown field ", name);
         if (json_is_null(value))
             continue;
         if (field <= FIELD_INDEX ? !json_is_integer(value) : !json_is_string(value))
-            return malformed(name, field <= FIELD_INDEX ? " must be a whole number"
-                                                        : " must be a string");
+            return malformed(position, name,
+                             field <= FIELD_INDEX ? " must be a whole number"
+                                                  : " must be a string");
         if (field >= FIELD_NAMESPACE && json_string_length(value) > 0 &&
             strcmp(json_string_value(value), "default") != 0)
-            return malformed(name, " must be \"default\"");
+            return malformed(position, name, " must be \"default\"");
         fields[field] = value;
     }
     return (struct reply){0};
@@ -106,13 +108,17 @@ static struct reply parse_kv(struct transaction *txn, size_t position, json_t *k
 {
     const json_t *fields[FIELDS] = {0};
     struct operation *op = &txn->operations.all[position];
-    struct reply refusal = take_fields(kv, fields);
+    struct reply refusal = take_fields(position, kv, fields);
     if (refusal.status)
         return refusal;
     const char *name = text_of(fields[FIELD_VERB]), *key = text_of(fields[FIELD_KEY]);
     const char *value = text_of(fields[FIELD_VALUE]);
+    if (!*key) /* a delete-tree would erase every key */
+        return reply_line(
+            400, "Invalid key in transaction: empty key name is not allowed, in operation %zu",
+            position);
     if (!base64_decode(&op->value, value, strlen(value)))
-        return malformed("Value must be base64, for the key ", key);
+        return malformed(position, "Value must be base64, for the key ", key);
     if (op->value.bytes > LIMIT_PUT_BYTES)
         return reply_line(413, "Value for key \"%s\" is too large (%zu > %d bytes)", key,
                           op->value.bytes, LIMIT_PUT_BYTES);
@@ -129,10 +135,6 @@ static struct reply parse_kv(struct transaction *txn, size_t position, json_t *k
     op->flags = (uint64_t)json_integer_value(fields[FIELD_FLAGS]);
     op->index = (uint64_t)json_integer_value(fields[FIELD_INDEX]);
     txn->writes = txn->writes || verb_writes(op->verb);
-    if (!*key && op->verb != VERB_DELETE_TREE) {
-        add_error(txn, position, "Must provide key");
-        return refusal;
-    }
     return scope_init(&op->scope, key, strlen(key), verb_takes_prefix(op->verb),
                       &txn->request->grant, verb_writes(op->verb));
 }
@@ -147,12 +149,12 @@ static struct reply parse_operation(struct transaction *txn, size_t position, js
         if (strcasecmp(name, "KV") == 0)
             kv = value;
         else if (find(catalog, name, strcasecmp) < 0)
-            return malformed("unknown field ", name);
+            return malformed(position, "unknown field ", name);
         else if (!json_is_null(value))
             return serve_unknown(txn->request);
     }
     if (!json_is_object(kv))
-        return malformed("each operation must be ", "{\"KV\": {\"Verb\": ..., \"Key\": ...}}");
+        return malformed(position, "expected ", "{\"KV\": {\"Verb\": ..., \"Key\": ...}}");
     return parse_kv(txn, position, kv);
 }
 
@@ -160,7 +162,7 @@ static struct reply parse_list(struct transaction *txn, const json_t *list)
 {
     size_t count = json_array_size(list);
     if (!json_is_array(list) && !json_is_null(list))
-        return malformed("expected a list of operations", "");
+        return reply_line(400, "Failed to parse body: expected a list of operations");
     assert(count <= LIMIT_OPERATIONS);
     txn->operations.all = memory_zalloc((count + 1) * sizeof(*txn->operations.all));
     txn->operations.count = count;

@@ -17,6 +17,7 @@ import consul
 import pytest
 
 from cluster import run, until_done
+from commands import ctl_ok
 from transactions import attempt, check_outage, commit, revision
 from web import APP_TOKEN, APP_WRITER, HTTP, TOKEN, operation, until
 
@@ -160,7 +161,8 @@ def test_transactions_report_as_consul_does(node, server):
         {"OpIndex": 2, "What": 'key "z" doesn\'t exist'}]})
     refused(server.txn(operation("set", "new"), operation("get", "a/b")), 409, '"OpIndex":1,')
     refused(server.txn(operation("set", "new"), operation("move", "a")), 409, "unknown KV verb")
-    refused(server.txn(operation("set", "")), 409, "Must provide key")
+    for keyless in operation("set", ""), operation("delete-tree", ""), {"KV": {"Verb": "delete-tree"}}:
+        refused(server.txn(operation("set", "new"), keyless), 400, "empty key name is not allowed")
     refused(server.txn(operation("set", "new"), operation("lock", "a", Session="s")), 409, "invalid session")
     refused(server.txn({"Node": {"Verb": "get"}}), 501, "catalog")
     refused(server.txn(*[operation("set", "new")] * 129), 413, "(129 > 128)")
@@ -178,6 +180,46 @@ def test_transactions_report_as_consul_does(node, server):
     digits = f'-{2**63}"\\'  # in a string, they are no number
     assert server.txn(operation("set", digits)).json["Results"][0]["KV"]["Key"] == digits
     assert server.txn(*(operation("set", f"many/{i}", Flags=i) for i in range(64))).status == 200
+
+
+def test_a_refusal_of_json_says_where_the_fault_is(server):
+    first = '[{"KV": {"Verb": "set", "Key": "a", "Flags": %d}}' % (2**64 - 1)
+    for rest, cause in [("\n {}]", "line 2, column 2: ']' expected"),
+                        (',\n\n{"KV": {"Verb": delete-tree}}]', "line 3, column 22: invalid token"),
+                        (',\n{"KV": {"Flags": -1}}]', "line 2: a number is negative"),
+                        (',\n{"KV": {"Kye": "a"}}]', "operation 1: unknown field Kye")]:
+        refused(server.ask("/v1/txn", TOKEN, "PUT", body=first + rest), 400, cause)
+    refused(server.session("create", body='{\n"TTL": 15s}'), 400, "line 2, column 10")
+
+
+def test_a_write_for_another_datacenter_or_namespace_changes_nothing(node, serve):
+    server = serve(node.mount, options=("-datacenter", "eu-1"))
+    assert server.ask("/v1/agent/self").json["Config"]["Datacenter"] == "eu-1"
+    assert server.ask("/v1/kv/key?dc=eu-1&datacenter=eu-1&ns=default", TOKEN, "PUT",
+                      {"X-Consul-Partition": "default"}, b"ours").json
+    body = json.dumps([operation("delete", "key")])
+    for method, path in ("PUT", "kv/key"), ("DELETE", "kv/key"), ("PUT", "txn"), ("PUT", "session/create"):
+        for query in "dc=dc1", "datacenter=dc2", "dc=eu-1&datacenter=dc2":
+            refused(server.ask(f"/v1/{path}?{query}", TOKEN, method, body=body), 500, "is called eu-1")
+        for query in "ns", "partition":
+            refused(server.ask(f"/v1/{path}?{query}=team", TOKEN, method, body=body), 400, query)
+        for header in "X-Consul-Namespace", "X-Consul-Partition":
+            refused(server.ask(f"/v1/{path}", TOKEN, method, {header.lower(): "team"}, body), 400, header)
+    assert os.listdir(node.mount) == ["key"] and node.read("key") == "ours"
+
+
+def test_a_key_that_is_put_is_listed_or_refused(node, server):
+    ctl_ok(node, "volume", "create", "v")
+    names = [".a.swp", ".a.swx", "a.swp", "a~", "#a#", ".#a", ".#moving-0", ".#sessions2", ".fuse_hidden01",
+             ".nfs01", ".status", ".raft", ".a.swp/", ".b.swp/a"]
+    keys = [f"{top}{name}" for top in ("", "a/", "v/") for name in names]
+    for value in b"b0VIM 9.0", b"b0nano", b"plain":
+        stored = [key for key in keys if server.put(urllib.parse.quote(key), value).status == 200]
+        assert server.get("?recurse").values == dict.fromkeys(stored, value)
+        assert server.get("?keys").json == sorted(stored) and "a/.#a" in stored
+        assert server.delete("?recurse").json
+    assert "a/.a.swp" in stored
+    refused(server.txn(operation("set", "a"), operation("cas", ".a.swp", b"b0VIM")), 400, "swap file")
 
 
 def test_any_key_and_value_stay_text(node, server):

@@ -39,6 +39,7 @@ def test_errors_at_startup(server, top):
     fails([*start, "-unknown"], 2, "unknown option -unknown")
     fails([*start, "extra"], 2, "unexpected argument extra")
     fails([*start, "-tls-cert", "file"], 2, "together")
+    fails([*start, "-datacenter", 'a"b'], 2, "lower-case letters")
     for address in "8500", ":8500", "127.0.0.1:", "127.0.0.1:65536", "::1:80", "127.0.0.1:http":
         fails([HTTP, "-m", top, "-listen", address], 2, "HOST:PORT")
     fails([HTTP, "-m", top, "-listen", f"127.0.0.1:{server.port}"], 1, "Address already in use")

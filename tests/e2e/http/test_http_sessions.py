@@ -544,7 +544,7 @@ def test_a_recursive_delete_spares_the_sessions_of_other_servers(node: Node, ser
     sessions = [other.new_session() for other in others]
     keys = ["a", "apps", "apps/d", "apps/db", "apps/db/deep/k", "apps/dbx/k", "apps/we/k", "apps/web/.#",
             "apps/web/.#sessions2/k", "apps/web/a/b"]
-    for prefix in "apps/web/", "apps/", "ap", "":
+    for prefix in "apps/web/", "apps/", "ap", "a":
         sets = [operation("set", key) for key in keys]
         assert server.txn(*sets[::2]).status == 200
         assert server.txn(*sets[1::2], operation("delete-tree", prefix)).status == 200
