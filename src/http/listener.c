@@ -29,21 +29,17 @@ bool listener_parse(struct listener *l, const char *address)
     return bytes > 0 && bytes < sizeof(l->host);
 }
 
-/* The socket, or -errno. */
-static int listen_at(const struct addrinfo *address)
+static bool is_loopback(const struct sockaddr_storage *address)
 {
-    int fd = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0)
-        return -errno;
-    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) == 0 &&
-        bind(fd, address->ai_addr, address->ai_addrlen) == 0 && listen(fd, SOMAXCONN) == 0)
-        return fd;
-    int error = errno;
-    close(fd);
-    return -error;
+    const struct in6_addr *ipv6 = &((const struct sockaddr_in6 *)address)->sin6_addr;
+    if (address->ss_family == AF_INET)
+        return ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr) >> 24 ==
+               IN_LOOPBACKNET;
+    return IN6_IS_ADDR_LOOPBACK(ipv6) ||
+           (IN6_IS_ADDR_V4MAPPED(ipv6) && ipv6->s6_addr[12] == IN_LOOPBACKNET);
 }
 
-bool listener_open(struct listener *l)
+bool listener_resolve(struct listener *l)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
     struct addrinfo *found;
@@ -52,18 +48,38 @@ bool listener_open(struct listener *l)
         report_error("cannot resolve %s: %s; check -listen", l->host, gai_strerror(error));
         return false;
     }
-    l->fd = listen_at(found);
+    l->address_bytes = found->ai_addrlen;
+    memcpy(&l->address, found->ai_addr, found->ai_addrlen);
     freeaddrinfo(found);
+    l->loopback = is_loopback(&l->address);
+    return true;
+}
+
+/* The socket, or -errno. */
+static int listen_at(const struct sockaddr *address, socklen_t bytes)
+{
+    int fd = socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0)
+        return -errno;
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) == 0 &&
+        bind(fd, address, bytes) == 0 && listen(fd, SOMAXCONN) == 0)
+        return fd;
+    int error = errno;
+    close(fd);
+    return -error;
+}
+
+bool listener_open(struct listener *l)
+{
+    struct sockaddr *address = (struct sockaddr *)&l->address;
+    l->fd = listen_at(address, l->address_bytes);
     if (l->fd < 0) {
         report_error("cannot listen on %s, port %s: %s; choose another address with -listen",
                      l->host, l->port, strerror(-l->fd));
         return false;
     }
-    struct sockaddr_storage bound;
-    socklen_t bytes = sizeof(bound);
-    if (getsockname(l->fd, (struct sockaddr *)&bound, &bytes) == 0)
-        getnameinfo((struct sockaddr *)&bound, bytes, l->host, sizeof(l->host), l->port,
-                    sizeof(l->port), NI_NUMERICHOST | NI_NUMERICSERV);
-    l->loopback = strncmp(l->host, "127.", 4) == 0 || strcmp(l->host, "::1") == 0;
+    if (getsockname(l->fd, address, &l->address_bytes) == 0)
+        getnameinfo(address, l->address_bytes, l->host, sizeof(l->host), l->port, sizeof(l->port),
+                    NI_NUMERICHOST | NI_NUMERICSERV);
     return true;
 }

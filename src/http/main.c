@@ -17,12 +17,12 @@
  *     events.c     reads .raft/events
  *     tree.c       from a key to its file
  *     mount.c      calls on the mount, with a deadline
- *     tokens.c, token_text.c, key.c, reply.c, base64.c, client_limits.h
+ *     token_file.c  loads the tokens and follows edits; tokens.c and token_text.c parse them
+ *     setting_file.c, key.c, reply.c, base64.c, client_limits.h
  *
  * The program knows only what the mount's files say, and has only its user's rights.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <getopt.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -34,7 +34,6 @@
 #include "base/build.h"
 #include "base/report.h"
 #include "base/spelling.h"
-#include "base/text.h"
 #include "host/service.h"
 #include "host/unit_conf.h"
 #include "http/certificate.h"
@@ -45,30 +44,35 @@
 #include "http/monitor.h"
 #include "http/mount.h"
 #include "http/server.h"
-#include "http/tokens.h"
+#include "http/setting_file.h"
+#include "http/token_file.h"
 
-enum { EXIT_USAGE = 2, PEM_BYTES = 1024 * 1024, GUESSABLE_BYTES = 16 };
+enum { EXIT_USAGE = 2 };
 
 static const char help[] =
     "usage: raftfs-http -m DIR [-listen HOST:PORT] [-tokens FILE] [-sessions DIR]\n"
-    "                   [-datacenter NAME] [-tls-cert FILE -tls-key FILE]\n"
+    "                   [-datacenter NAME] [-tls-cert FILE -tls-key FILE | -no-tls]\n"
+    "                   [-check]\n"
     "\n"
     "Serves a raftfs mount's status page, /health and /metrics; with a token, also its keys,\n"
     "through Consul's key-value API.\n"
     "\n"
     "  -m DIR              the mount point; it need not be mounted yet\n"
     "  -listen HOST:PORT   where to listen (default 127.0.0.1:8500)\n"
-    "  -tokens FILE        lines of TOKEN ro|rw [PREFIX]; SIGHUP reloads it\n"
+    "  -tokens FILE        lines of TOKEN ro|rw [PREFIX]; edits are loaded\n"
     "  -sessions DIR       keep Consul's sessions in DIR/.#sessions (default: the mount's root)\n"
     "  -datacenter NAME    the datacenter that Consul's clients may name (default dc1)\n"
     "  -tls-cert FILE      serve HTTPS with this certificate chain (PEM); SIGHUP reloads it\n"
     "  -tls-key FILE       its private key (PEM)\n"
+    "  -no-tls             accept tokens in clear beyond loopback, as behind a proxy\n"
+    "  -check              check the options and their files, and exit\n"
     "  -help, -version\n"
     "\n"
     "See raftfs-http(8).\n";
 
 struct options {
     const char *mount, *listen, *tokens, *sessions, *certificate, *private_key;
+    bool no_tls, only_checks;
 };
 
 [[noreturn]] static void usage_error(const char *what, const char *detail)
@@ -117,12 +121,18 @@ static void set_datacenter(const char *name)
 
 static struct options parse_options(int argc, char **argv)
 {
-    static const struct option known[] = {
-        {"m", required_argument, NULL, 'm'},          {"listen", required_argument, NULL, 'l'},
-        {"tokens", required_argument, NULL, 't'},     {"tls-cert", required_argument, NULL, 'c'},
-        {"tls-key", required_argument, NULL, 'k'},    {"help", no_argument, NULL, 'h'},
-        {"version", no_argument, NULL, 'v'},          {"sessions", required_argument, NULL, 's'},
-        {"datacenter", required_argument, NULL, 'd'}, {0}};
+    static const struct option known[] = {{"m", required_argument, NULL, 'm'},
+                                          {"listen", required_argument, NULL, 'l'},
+                                          {"tokens", required_argument, NULL, 't'},
+                                          {"tls-cert", required_argument, NULL, 'c'},
+                                          {"tls-key", required_argument, NULL, 'k'},
+                                          {"help", no_argument, NULL, 'h'},
+                                          {"version", no_argument, NULL, 'v'},
+                                          {"sessions", required_argument, NULL, 's'},
+                                          {"datacenter", required_argument, NULL, 'd'},
+                                          {"no-tls", no_argument, NULL, 'n'},
+                                          {"check", no_argument, NULL, 'C'},
+                                          {0}};
     struct options o = {.listen = "127.0.0.1:8500"};
     for (int option; (option = getopt_long_only(argc, argv, ":", known, NULL)) != -1;) {
         switch (option) {
@@ -147,6 +157,12 @@ static struct options parse_options(int argc, char **argv)
         case 'k':
             o.private_key = optarg;
             break;
+        case 'n':
+            o.no_tls = true;
+            break;
+        case 'C':
+            o.only_checks = true;
+            break;
         case 'h':
             print_and_exit("%s", help);
         case 'v':
@@ -163,6 +179,8 @@ static struct options parse_options(int argc, char **argv)
         usage_error("-m DIR is required", "");
     if (!o.certificate != !o.private_key)
         usage_error("-tls-cert and -tls-key must be given together", "");
+    if (o.certificate && o.no_tls)
+        usage_error("-no-tls contradicts -tls-cert: give only one", "");
     return o;
 }
 
@@ -189,86 +207,38 @@ static void set_sessions(const char *mount, const char *argument)
     scope_set_sessions(key);
 }
 
-/* Reads a file of at most `most` bytes, and adds a NUL that is not counted. False after a message.
- */
-static bool read_file(const char *path, size_t most, bool secret, struct array *text)
-{
-    struct stat st;
-    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0 || fstat(fd, &st) < 0) {
-        report_error("cannot open %s: %s", path, strerror(errno));
-        if (fd >= 0)
-            close(fd);
-        return false;
-    }
-    int status = S_ISREG(st.st_mode) ? text_read(text, fd, most + 1) : 0;
-    close(fd);
-    if (!S_ISREG(st.st_mode) || status < 0 || text->bytes > most) {
-        report_error("cannot read %s: %s", path,
-                     status < 0 ? strerror(-status) : "not a regular file of at most 1 MiB");
-        return false;
-    }
-    if (secret && (st.st_mode & S_IROTH))
-        report_warn("%s is readable by all users: run chmod o-r on it", path);
-    return true;
-}
-
-/* The mount may be missing or hung, so its path is not resolved. */
-static void warn_of_prefixes(const struct options *o, const struct tokens *tokens)
-{
-    char directory[PATH_MAX] = "", mount[2 * PATH_MAX];
-    if (*o->mount != '/' && !getcwd(directory, sizeof(directory)))
-        *directory = '\0';
-    snprintf(mount, sizeof(mount), "%s/%s", directory,
-             o->mount + (strncmp(o->mount, "./", 2) == 0 ? 2 : 0));
-    for (size_t k = 0, line; k < tokens_count(tokens); k++) {
-        const char *doubt = tokens_doubt(tokens, k, mount, &line);
-        if (doubt)
-            report_warn("%s, line %zu: %s", o->tokens, line, doubt);
-    }
-}
-
-static bool load_tokens(const struct options *o)
-{
-    const char *path = o->tokens;
-    struct array text = {0};
-    struct tokens *tokens = NULL;
-    char why[TOKENS_WHY_BYTES];
-    if (read_file(path, TOKENS_FILE_BYTES, true, &text)) {
-        tokens = tokens_parse(text.data, text.bytes, why);
-        if (!tokens)
-            report_error("%s, %s", path, why);
-    }
-    array_free(&text);
-    if (!tokens)
-        return false;
-    if (tokens_shortest(tokens) < GUESSABLE_BYTES)
-        report_warn("%s has a token of fewer than %d characters, which could be guessed", path,
-                    GUESSABLE_BYTES);
-    warn_of_prefixes(o, tokens);
-    size_t count = tokens_count(tokens);
-    tokens_install(tokens);
-    report_info("tokens loaded from %s: %zu", path, count);
-    return true;
-}
-
 static bool load_certificate(const struct options *o)
 {
     struct array chain = {0}, key = {0};
-    bool loaded = read_file(o->certificate, PEM_BYTES, false, &chain) &&
-                  read_file(o->private_key, PEM_BYTES, true, &key) &&
+    bool loaded = setting_file_read(o->certificate, false, &chain) &&
+                  setting_file_read(o->private_key, true, &key) &&
                   certificate_install(o->certificate, &chain, &key);
     array_free(&chain);
     array_free(&key);
     return loaded;
 }
 
+/* Returns 0, or the exit status. It reports every refusal, so that one correction is enough. */
+static int load_settings(const struct options *o, struct listener *listener)
+{
+    bool good = !o->tokens || token_file_open(o->tokens, o->mount);
+    good = (!o->certificate || load_certificate(o)) && good;
+    if (!listener_resolve(listener))
+        return good ? EXIT_FAILURE : EXIT_USAGE;
+    if (o->tokens && !o->certificate && !o->no_tls && !listener->loopback) {
+        report_error(
+            "tokens and keys would cross the network unencrypted on %s: give -tls-cert and "
+            "-tls-key, or -no-tls if a proxy or tunnel encrypts them",
+            o->listen);
+        good = false;
+    }
+    return good ? 0 : EXIT_USAGE;
+}
+
 static void reload(const struct options *o)
 {
-    if (o->tokens && !load_tokens(o)) {
-        tokens_mark_outdated();
-        report_warn("tokens not reloaded: the previous ones remain valid");
-    }
+    if (o->tokens)
+        token_file_reload();
     if (o->certificate && !load_certificate(o)) {
         certificate_mark_outdated();
         report_warn("certificate not reloaded: the previous one is still served");
@@ -314,14 +284,13 @@ int main(int argc, char **argv)
     json_set_alloc_funcs(memory_alloc, memory_free);
     json_object_seed(0);
 
-    if (o.tokens && !load_tokens(&o))
-        return EXIT_USAGE;
-    if (o.certificate && !load_certificate(&o))
-        return EXIT_USAGE;
+    int status = load_settings(&o, &listener);
+    if (status != 0 || o.only_checks)
+        return status;
     if (!listener_open(&listener))
         return EXIT_FAILURE;
-    if (o.tokens && !o.certificate && !listener.loopback)
-        report_warn("tokens and keys cross the network unencrypted: give -tls-cert and -tls-key");
+    if (o.tokens)
+        token_file_follow();
     prune_init();
     mount_init(o.mount);
     monitor_start(blocking_note_outage);

@@ -10,7 +10,7 @@
 
 #include "base/array.h"
 
-/* For array_free(). What is not valid UTF-16 becomes a NUL byte, which no line may have. */
+/* For array_free(). UTF-16 that cannot be decoded ends in a NUL byte, which no line may have. */
 struct array token_text_normalize(const char *text, size_t bytes);
 
 #endif

@@ -2,7 +2,6 @@
 #include "http/tokens.h"
 
 #include <pthread.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -108,7 +107,10 @@ static struct tokens *parse_lines(const char *text, size_t bytes, char why[TOKEN
         const char *end = memchr(text + at, '\n', bytes - at);
         size_t length = end ? (size_t)(end - text) - at : bytes - at;
         char *line = memcpy(memory_zalloc(length + 1), text + at, length);
-        const char *fault = strlen(line) < length ? "a NUL byte" : parse_line(tokens, line, number);
+        const char *fault =
+            strlen(line) < length
+                ? "a NUL byte, or text that cannot be decoded: save the file as UTF-8"
+                : parse_line(tokens, line, number);
         memory_free(line);
         if (fault) {
             snprintf(why, TOKENS_WHY_BYTES, "line %zu: %s", number, fault);
@@ -120,20 +122,11 @@ static struct tokens *parse_lines(const char *text, size_t bytes, char why[TOKEN
     return tokens;
 }
 
-/* A file that gives tokens as it is keeps that meaning, although a CR within a line is a blank. */
 struct tokens *tokens_parse(const char *text, size_t bytes, char why[TOKENS_WHY_BYTES])
 {
-    struct tokens *as_it_is = parse_lines(text, bytes, why);
-    if (as_it_is && as_it_is->count > 0)
-        return as_it_is;
-    struct array normal = token_text_normalize(text, bytes);
-    struct tokens *tokens = parse_lines(normal.data, normal.bytes, why);
-    array_free(&normal);
-    if (tokens || as_it_is)
-        *why = '\0'; /* of the attempt that has failed */
-    if (!tokens)
-        return as_it_is;
-    tokens_free(as_it_is);
+    struct array lines = token_text_normalize(text, bytes);
+    struct tokens *tokens = parse_lines(lines.data, lines.bytes, why);
+    array_free(&lines);
     return tokens;
 }
 
@@ -188,13 +181,12 @@ size_t tokens_count(const struct tokens *tokens)
     return tokens->count;
 }
 
-size_t tokens_shortest(const struct tokens *tokens)
+size_t tokens_find_shorter(const struct tokens *tokens, size_t bytes)
 {
-    size_t shortest = SIZE_MAX;
     for (size_t i = 0; i < tokens->count; i++)
-        if (tokens->all[i].bytes < shortest)
-            shortest = tokens->all[i].bytes;
-    return shortest;
+        if (tokens->all[i].bytes < bytes)
+            return tokens->all[i].line;
+    return 0;
 }
 
 void tokens_install(struct tokens *tokens)

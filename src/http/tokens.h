@@ -20,7 +20,6 @@
 enum {
     TOKEN_BYTES = 256,
     TOKENS_MAX = 1000,
-    TOKENS_FILE_BYTES = 1024 * 1024,
     TOKENS_WHY_BYTES = 160,
 };
 
@@ -44,8 +43,8 @@ size_t tokens_count(const struct tokens *tokens);
  */
 const char *tokens_doubt(const struct tokens *tokens, size_t k, const char *mount, size_t *line);
 
-/* The length of the shortest token; SIZE_MAX if there is none. */
-size_t tokens_shortest(const struct tokens *tokens);
+/* The line of the first token that is shorter than that; 0 if there is none. */
+size_t tokens_find_shorter(const struct tokens *tokens, size_t bytes);
 
 /* Makes them the current set, which then owns them. */
 void tokens_install(struct tokens *tokens);

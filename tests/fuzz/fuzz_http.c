@@ -39,7 +39,7 @@ static void try_tokens(const char *input, size_t bytes)
 {
     char why[TOKENS_WHY_BYTES] = "";
     struct tokens *tokens = tokens_parse(input, bytes, why);
-    if ((tokens != NULL) != (*why == '\0') || (tokens && tokens_shortest(tokens) == 0))
+    if ((tokens != NULL) != (*why == '\0') || (tokens && tokens_find_shorter(tokens, 1)))
         abort();
     tokens_free(tokens);
 }

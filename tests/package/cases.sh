@@ -256,9 +256,16 @@ fstab_mounts_again_at_once() {
 }
 
 an_upgrade_restarts_no_node() {
-    local pid
+    local pid server
     pid=$(systemctl show --property MainPID --value raftfs@node1)
+    server=$(systemctl show --property MainPID --value raftfs-http@node1)
+    chmod o+r /etc/raftfs-http/tokens
+    dpkg -i /opt/raftfs-http_*.deb 2>/run/said
+    grep -q 'still runs the previous version' /run/said
+    has raftfs-http@node1 MainPID "$server"
+    chmod o= /etc/raftfs-http/tokens
     dpkg -i /opt/raftfs{,-http}_*.deb
+    fails has raftfs-http@node1 MainPID "$server"
     has raftfs@node1 MainPID "$pid"
     has raftfs@node1 NeedDaemonReload no
     await answers 200 /health

@@ -125,7 +125,7 @@ await "health: ok"
 mkdir /mnt/raft/app
 echo 5432 >/mnt/raft/app/port
 token=0123456789abcdef
-echo "$token rw" >tokens
+(umask 077; echo "$token rw" >tokens)
 raftfs-http -m /mnt/raft -tokens tokens &
 curl -f --retry 30 --retry-connrefused http://127.0.0.1:8500/health
 """

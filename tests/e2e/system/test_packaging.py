@@ -67,7 +67,6 @@ def test_the_maintainer_scripts_reload_systemd_and_restart_no_node():
         nodes="list-units --state=active --plain --no-legend raftfs@*.service"
         test "$(calls raftfs.postinst configure 0.9.0)" = "$reload;$nodes"
         test "$(calls raftfs-http.postinst configure '')" = "$reload"
-        test "$(calls raftfs-http.postinst configure 0.9.0)" = "$reload;try-restart raftfs-http@*.service"
         listing="list-units --state=active --plain --no-legend raftfs@* raftfs-backup.timer"
         test "$(calls raftfs.postrm remove)" = "$reload;$listing"
         test "$(calls raftfs-http.prerm remove)" = "stop raftfs-http@*.service"
@@ -79,6 +78,20 @@ def test_the_maintainer_scripts_reload_systemd_and_restart_no_node():
         test "$(calls raftfs.postinst configure 0.9.0)" = "$asked"
         echo '[ "$1" != is-active ]' >>/run/bin/systemctl  # no keeper runs
         test "$(calls raftfs.postinst configure 0.9.0)" = "$asked;restart raftfs-keeper@node1.socket"
+    """, copied=[f"{SOURCE}/debian"])
+
+
+def test_an_upgrade_restarts_only_the_servers_whose_settings_are_accepted():
+    run_on_machine("""
+        rm /run/bin/systemctl
+        mock() { printf '#!/bin/sh\\n%s\\n' "$2" >/run/bin/$1; chmod +x /run/bin/$1; }
+        mock systemctl '[ $1 != list-units ] || printf "raftfs-http@%s.service loaded\\n" bad good'
+        mock deb-systemd-invoke 'echo "$*" >>/tmp/calls; [ "$*" != "reload raftfs-http@bad.service" ]'
+        mock journalctl 'echo the reason'
+        mkdir -p /run/systemd/system
+        sh /run/debian/raftfs-http.postinst configure 0.9.0 2>/tmp/said
+        test "$(grep restart /tmp/calls)" = "try-restart raftfs-http@good.service"
+        paste -s /tmp/said | grep 'bad.service still runs.*the reason.*systemctl restart raftfs-http@bad'
     """, copied=[f"{SOURCE}/debian"])
 
 

@@ -74,10 +74,7 @@ static void files_are_read_as_editors_save_them(void **state)
         expect_grant("a", true, "app");
         expect_grant("b", false, "");
     }
-    tokens_install(parse("a rw\rapp", why)); /* as 0.4.0 reads it */
-    expect_grant("a", true, "app");
-    tokens_install(parse("# only\ra comment", why));
-    assert_false(tokens_find("a", 1, &(struct grant){0}));
+    assert_null(parse("a rw\rapp", why)); /* it must not get the whole tree */
 
     static const char little[] = "\xff\xfe"
                                  "a\0 \0r\0w\0 \0\xe9\0\xac\x20\x3d\xd8\0\xde\r\0\n\0";
