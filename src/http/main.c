@@ -39,7 +39,7 @@
 #include "http/certificate.h"
 #include "http/consul/blocking.h"
 #include "http/consul/parameters.h"
-#include "http/consul/prune.h"
+#include "http/consul/privacy.h"
 #include "http/listener.h"
 #include "http/monitor.h"
 #include "http/mount.h"
@@ -52,7 +52,7 @@ enum { EXIT_USAGE = 2 };
 static const char help[] =
     "usage: raftfs-http -m DIR [-listen HOST:PORT] [-tokens FILE] [-sessions DIR]\n"
     "                   [-datacenter NAME] [-tls-cert FILE -tls-key FILE | -no-tls]\n"
-    "                   [-check]\n"
+    "                   [-public] [-check]\n"
     "\n"
     "Serves a raftfs mount's status page, /health and /metrics; with a token, also its keys,\n"
     "through Consul's key-value API.\n"
@@ -61,6 +61,7 @@ static const char help[] =
     "  -listen HOST:PORT   where to listen (default 127.0.0.1:8500)\n"
     "  -tokens FILE        lines of TOKEN ro|rw [PREFIX]; edits are loaded\n"
     "  -sessions DIR       keep Consul's sessions in DIR/.#sessions (default: the mount's root)\n"
+    "  -public             let the umask or default ACL give other users access to new keys\n"
     "  -datacenter NAME    the datacenter that Consul's clients may name (default dc1)\n"
     "  -tls-cert FILE      serve HTTPS with this certificate chain (PEM); SIGHUP reloads it\n"
     "  -tls-key FILE       its private key (PEM)\n"
@@ -72,7 +73,7 @@ static const char help[] =
 
 struct options {
     const char *mount, *listen, *tokens, *sessions, *certificate, *private_key;
-    bool no_tls, only_checks;
+    bool is_public, no_tls, only_checks;
 };
 
 [[noreturn]] static void usage_error(const char *what, const char *detail)
@@ -132,6 +133,7 @@ static struct options parse_options(int argc, char **argv)
                                           {"datacenter", required_argument, NULL, 'd'},
                                           {"no-tls", no_argument, NULL, 'n'},
                                           {"check", no_argument, NULL, 'C'},
+                                          {"public", no_argument, NULL, 'p'},
                                           {0}};
     struct options o = {.listen = "127.0.0.1:8500"};
     for (int option; (option = getopt_long_only(argc, argv, ":", known, NULL)) != -1;) {
@@ -156,6 +158,9 @@ static struct options parse_options(int argc, char **argv)
             break;
         case 'k':
             o.private_key = optarg;
+            break;
+        case 'p':
+            o.is_public = true;
             break;
         case 'n':
             o.no_tls = true;
@@ -291,7 +296,7 @@ int main(int argc, char **argv)
         return EXIT_FAILURE;
     if (o.tokens)
         token_file_follow();
-    prune_init();
+    privacy_init(o.is_public);
     mount_init(o.mount);
     monitor_start(blocking_note_outage);
     if (!server_start(listener.fd, o.certificate != NULL)) {

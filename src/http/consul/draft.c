@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "http/consul/privacy.h"
 #include "http/consul/prune.h"
 
 /* Further directories stay unmarked, so that the marks do not make a transaction too large. */
@@ -32,6 +33,7 @@ struct note {
     struct note *next;
     enum note_kind kind;
     const struct item *read; /* the file before the transaction */
+    size_t made_bytes;       /* NOTE_DIRECTORIES: the length of the first new one's path */
     char path[];
 };
 
@@ -166,18 +168,26 @@ static struct note *find_fact(const struct draft *draft, const char *path)
     return above;
 }
 
+static struct note *read_fact(struct draft *draft, const char *path)
+{
+    struct note *fact = find_fact(draft, path);
+    if (fact)
+        return fact;
+    struct readout *readout = readout_new(false);
+    if (*path)
+        readout_add_file(readout, path, READOUT_METADATA);
+    else
+        readout_add(readout, &(struct scope){.kind = SCOPE_KEY}, READOUT_METADATA);
+    const struct section *section = run_read(draft, readout);
+    return add_note(&draft->facts, NOTE_FACT, path, section ? section->items : &absent);
+}
+
 const struct item *draft_file(struct draft *draft, const char *path)
 {
     const struct item *changed = *path ? find_effect(draft, path) : &directory;
     if (changed)
         return changed;
-    struct note *fact = find_fact(draft, path);
-    if (!fact) {
-        struct readout *readout = readout_new(false);
-        readout_add_file(readout, path, READOUT_METADATA);
-        const struct section *section = run_read(draft, readout);
-        fact = add_note(&draft->facts, NOTE_FACT, path, section ? section->items : &absent);
-    }
+    struct note *fact = read_fact(draft, path);
     assume(draft, fact);
     return strcmp(path, fact->path) == 0 ? &fact->item : &absent;
 }
@@ -253,19 +263,58 @@ static bool add_optional(struct draft *draft)
     return draft->has_optional;
 }
 
-static void mark_from(struct draft *draft, const char *path, size_t first_bytes)
+/* The directory from which a new file at that path inherits. With -public, none is read. */
+static const struct item *find_parent(struct draft *draft, const char *path)
+{
+    char parent[PATH_BYTES];
+    if (privacy_is_public())
+        return &directory;
+    cut(parent, path, scope_parent_bytes(path));
+    for (const struct note *note = draft->effects; note; note = note->next)
+        if (note->kind == NOTE_DIRECTORIES && key_is_within(note->path, parent) &&
+            strlen(parent) >= note->made_bytes)
+            return &note->item;
+    return &read_fact(draft, parent)->item;
+}
+
+/* Returns whether that takes a line. An ACL that cannot be read may give others access. */
+static bool close_file(struct draft *draft, const char *path, uint32_t type,
+                       const struct item *parent)
+{
+    uint32_t allowed = S_ISDIR(type) ? 0777 : 0666;
+    uint32_t mode = (parent->denied ? ~privacy_umask() : parent->inherited_mode) & allowed;
+    if (!parent->denied && !(mode & S_IRWXO))
+        return false;
+    change(draft, "chmod", path);
+    txn_words(&draft->readout->script, "%o",
+              (mode & 0770) | (S_ISDIR(type) ? parent->mode & S_ISGID : 0));
+    return true;
+}
+
+void draft_close(struct draft *draft, const char *path, uint32_t type)
+{
+    close_file(draft, path, type, find_parent(draft, path));
+}
+
+/* Closes and marks those from `first` on. Closing the first is enough to keep others out. */
+static void finish_directories(struct draft *draft, const char *path, const char *first,
+                               const struct item *parent)
 {
     char part[PATH_BYTES];
-    for (size_t bytes = strlen(path); bytes >= first_bytes; bytes = scope_parent_bytes(part)) {
+    bool is_closed = close_file(draft, first, S_IFDIR, parent);
+    if (!add_optional(draft))
+        return;
+    for (size_t bytes = strlen(path); bytes >= strlen(first); bytes = scope_parent_bytes(part)) {
         draft->marked_bytes += bytes;
         if (++draft->marks > MOST_MARKS || draft->marked_bytes > MOST_MARKED_BYTES)
             return;
-        prune_mark(&draft->readout->script, cut(part, path, bytes));
+        prune_mark(&draft->readout->script, cut(part, path, bytes), is_closed);
+        if (bytes > strlen(first))
+            close_file(draft, part, S_IFDIR, parent);
     }
 }
 
-/* False: a file is in the way that must not move. */
-static bool make_directory(struct draft *draft, const char *path)
+bool draft_make_directory(struct draft *draft, const char *path)
 {
     char first[PATH_BYTES], aside[PATH_BYTES], value[PATH_BYTES];
     if (S_ISDIR(draft_file(draft, path)->mode))
@@ -279,10 +328,10 @@ static bool make_directory(struct draft *draft, const char *path)
         txn_name(&draft->readout->script, aside);
         add_note(&draft->effects, NOTE_REMOVED, first, &absent);
     }
+    const struct item *parent = find_parent(draft, first);
     change(draft, "mkdirs", path);
-    add_note(&draft->effects, NOTE_DIRECTORIES, path, &absent);
-    if (add_optional(draft))
-        mark_from(draft, path, strlen(first));
+    add_note(&draft->effects, NOTE_DIRECTORIES, path, parent)->made_bytes = strlen(first);
+    finish_directories(draft, path, first, parent);
     if (file->mode) {
         value_file_of(value, first);
         change(draft, "rename", aside);
@@ -341,12 +390,14 @@ struct item *draft_put(struct draft *draft, const struct scope *scope, const cha
 {
     char path[PATH_BYTES], parent[PATH_BYTES];
     const struct item *old = locate(draft, scope, path);
-    if (!old->mode && !make_directory(draft, cut(parent, path, scope_parent_bytes(path))))
+    if (!old->mode && !draft_make_directory(draft, cut(parent, path, scope_parent_bytes(path))))
         return NULL;
     if (!old->mode && strcmp(path, scope->path) != 0)
         prune_later(draft, NOTE_REPLACE, scope->path);
     change(draft, "put", path);
     txn_value(&draft->readout->script, bytes ? value : "", bytes);
+    if (!old->mode)
+        draft_close(draft, path, S_IFREG);
     if (!old->created && old->revision && add_optional(draft)) /* its CreateIndex so far */
         draft_set_number(draft, path, XATTR_CREATED, old->revision);
     if (old->freed)

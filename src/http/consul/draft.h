@@ -53,6 +53,12 @@ void draft_require_revision(struct draft *draft, const struct item *file);
 struct item *draft_put(struct draft *draft, const struct scope *scope, const char *value,
                        size_t bytes);
 
+/* Makes it and those above it, unless it exists. False: a file is in the way that must not move. */
+bool draft_make_directory(struct draft *draft, const char *path);
+
+/* Closes (privacy.h) a file that the caller's line has created. `type` is S_IFREG or S_IFDIR. */
+void draft_close(struct draft *draft, const char *path, uint32_t type);
+
 /* 0 removes the attribute. */
 void draft_set_number(struct draft *draft, const char *path, const char *name, uint64_t number);
 

@@ -9,6 +9,7 @@
  *     session_api.c           /v1/session/; session.h has the design of sessions and locks
  *     holders.c               whether the keys that were read are held; session_end.c frees them
  *     draft.c                 the changes of files that set and delete keys; then prune.c
+ *     privacy.c               the modes of new files
  *     batch.c                 concurrent reads share a transaction
  *     readout.c               one transaction on the mount; swap.c recognizes editors' files
  *     scope.c                 from keys to files, within a token's prefix

@@ -9,23 +9,19 @@
 
 #include "base/random.h"
 #include "formats/consul_files.h"
+#include "http/consul/privacy.h"
 #include "http/mount.h"
 #include "http/tree.h"
 
 enum { MOST_DIRECTORIES = 64 }; /* that a value file replaces */
 
-static mode_t own_umask;
+static const char closed_suffix[] = ":o"; /* of a mark; 0.9.0 ignores it */
 
-void prune_init(void)
-{
-    own_umask = umask(0);
-    umask(own_umask);
-}
-
-void prune_mark(struct txn_script *script, const char *path)
+void prune_mark(struct txn_script *script, const char *path, bool is_closed)
 {
     txn_line(script, "setxattr", path);
-    txn_words(script, XATTR_IMPLICIT " %u:%u:%03o", geteuid(), getegid(), own_umask);
+    txn_words(script, XATTR_IMPLICIT " %u:%u:%03o%s", geteuid(), getegid(), privacy_umask(),
+              is_closed ? closed_suffix : "");
 }
 
 void prune_temporary_path(const char *path, char temporary[PATH_BYTES])
@@ -47,7 +43,7 @@ struct settings {
 static enum attribute attribute_named(const char *name)
 {
     static const char *const names[] = {XATTR_IMPLICIT, "system.posix_acl_access",
-                                        "system.posix_acl_default", XATTR_TTL, XATTR_LEASE};
+                                        XATTR_DEFAULT_ACL, XATTR_TTL, XATTR_LEASE};
     enum attribute attribute = MARK;
     while (attribute < OTHER && strcmp(name, names[attribute]) != 0)
         attribute++;
@@ -61,19 +57,20 @@ static bool same(const struct txn_result *a, const struct txn_result *b)
     return a->bytes == b->bytes && memcmp(a->data, b->data, a->bytes) == 0;
 }
 
-/* A default ACL of three entries, for owner, group and others, gives only a mode. */
+/* A default ACL of three entries gives only a mode. The last entry is that of others. */
 static bool has_inherited_access(const struct settings *own, const struct settings *parent,
-                                 unsigned long mask)
+                                 unsigned long mask, bool is_closed)
 {
-    enum { HEADER = 4, ENTRY = 8, PERMISSIONS = 2 };
+    enum { HEADER = 4, ENTRY = 8 };
     const struct txn_result *acl = &parent->attributes[DEFAULT_ACL];
-    unsigned long mode = 0777 & ~mask;
-    if (acl->bytes > HEADER + 3 * ENTRY)
-        return same(&own->attributes[ACCESS_ACL], acl);
-    if (acl->bytes == HEADER + 3 * ENTRY)
-        for (size_t i = 0; i < 3; i++)
-            mode = (mode << 3 | (acl->data[HEADER + i * ENTRY + PERMISSIONS] & 7)) & 0777;
-    return !own->attributes[ACCESS_ACL].data && (own->entry.mode & 0777) == mode;
+    const struct txn_result *access = &own->attributes[ACCESS_ACL];
+    unsigned long mode = acl->data ? privacy_inherited_mode(acl->data, acl->bytes) : 0777 & ~mask;
+    if ((own->entry.mode & 0777) != (is_closed ? mode & 0770 : mode))
+        return false;
+    if (!acl->data || acl->bytes <= HEADER + 3 * ENTRY)
+        return !access->data;
+    return access->data && access->bytes == acl->bytes &&
+           memcmp(access->data, acl->data, acl->bytes - ENTRY) == 0;
 }
 
 static bool is_as_made(const struct settings *own, const struct settings *parent)
@@ -84,12 +81,18 @@ static bool is_as_made(const struct settings *own, const struct settings *parent
     unsigned long uid = strtoul(own->attributes[MARK].data, &end, 10);
     unsigned long gid = strtoul(end + (*end == ':'), &end, 10);
     unsigned long mask = strtoul(end + (*end == ':'), &end, 8);
+    bool is_closed = strcmp(end, closed_suffix) == 0;
     uint32_t setgid = parent->entry.mode & S_ISGID;
     for (enum attribute inherited = DEFAULT_ACL; inherited <= LEASE; inherited++)
         if (!same(&own->attributes[inherited], &parent->attributes[inherited]))
             return false;
-    return own->entry.uid == uid && own->entry.gid == (setgid ? parent->entry.gid : gid) &&
-           (own->entry.mode & 07000) == setgid && has_inherited_access(own, parent, mask);
+    /* A chmod by a user outside the group clears the set-group-ID bit. */
+    bool has_lost_setgid =
+        is_closed && own->entry.gid == parent->entry.gid && (own->entry.mode & 07000) == 0;
+    bool has_group =
+        own->entry.gid == (setgid ? parent->entry.gid : gid) && (own->entry.mode & 07000) == setgid;
+    return own->entry.uid == uid && (has_group || has_lost_setgid) &&
+           has_inherited_access(own, parent, mask, is_closed);
 }
 
 /* Adds the condition that it stays so. */

@@ -2,9 +2,10 @@
 /*
  * prune.h - removes the directories that PUT has made, once they hold no key.
  *
- * Such a directory has a mark: the user, group and umask that made it. It is pruned only if
- * making it again would give the same owner, mode, ACLs and attributes, so that no setting of an
- * operator is lost. One that holds only its value file (scope.h) becomes that file again.
+ * Such a directory has a mark: the user, group and umask that made it, and whether it was closed
+ * (privacy.h). It is pruned only if making it so again would give the same owner, mode, ACLs and
+ * attributes, so that no setting of an operator is lost. One that holds only its value file
+ * (scope.h) becomes that file again.
  *
  * Pruning follows the deletion in transactions of its own. So of two requests that delete the last
  * two keys at once, at least one finds the directory empty. It changes no key, and a failure only
@@ -17,11 +18,8 @@
 
 #include "http/consul/readout.h"
 
-/* Once, before other threads start: it reads the umask. */
-void prune_init(void);
-
 /* Adds the line that marks a new directory. */
-void prune_mark(struct txn_script *script, const char *path);
+void prune_mark(struct txn_script *script, const char *path, bool is_closed);
 
 /* An unused name beside the path, for a file to have within one transaction. */
 void prune_temporary_path(const char *path, char temporary[PATH_BYTES]);

@@ -22,10 +22,11 @@
 #define XATTR_LOCKS   "user.consul.locks" /* LockIndex */
 #define XATTR_FREED   "user.consul.freed" /* see readout_modify_index() */
 
-#define XATTR_SESSION  "user.consul.session"  /* the ID of the key's holder (session.h) */
-#define XATTR_IMPLICIT "user.consul.implicit" /* PUT has made this directory (prune.h) */
-#define XATTR_TTL      "user.raftfs.ttl"
-#define XATTR_LEASE    "user.raftfs.lease"
+#define XATTR_SESSION     "user.consul.session"  /* the ID of the key's holder (session.h) */
+#define XATTR_IMPLICIT    "user.consul.implicit" /* PUT has made this directory (prune.h) */
+#define XATTR_DEFAULT_ACL "system.posix_acl_default"
+#define XATTR_TTL         "user.raftfs.ttl"
+#define XATTR_LEASE       "user.raftfs.lease"
 
 enum readout_detail {
     READOUT_LEVEL, /* names, but none within subdirectories */
@@ -41,8 +42,9 @@ struct item {
     const char *key; /* or the path of what is no regular file */
     uint32_t mode;   /* 0: absent */
     bool denied;
-    bool implicit; /* it has XATTR_IMPLICIT */
-    bool is_swap;  /* an editor's (swap.h), which no prefix includes */
+    bool implicit;           /* it has XATTR_IMPLICIT */
+    bool is_swap;            /* an editor's (swap.h), which no prefix includes */
+    uint32_t inherited_mode; /* by its default ACL (privacy.h); 0 if it has none */
     uint32_t links;
     uint32_t uid;
     uint64_t revision;

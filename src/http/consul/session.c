@@ -4,10 +4,12 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <xxhash.h>
 
 #include "base/escape.h"
 #include "base/random.h"
+#include "http/consul/draft.h"
 #include "http/monitor.h"
 
 enum { RELATIVE_BYTES = 3 * KEY_BYTES, CREATE_ATTEMPTS = 4 };
@@ -290,21 +292,30 @@ static void put_info(struct txn_script *script, const struct session *session)
     reply_free(&text);
 }
 
-static void add_creation(struct txn_script *script, const struct session *session, bool is_first)
+static struct reply commit_creation(struct draft *draft, const struct session *session,
+                                    bool is_first)
 {
+    struct txn_script *script = &draft->readout->script;
     char path[PATH_BYTES];
     const char *identity = session->id + SESSION_ID_BYTES - SESSION_IDENTITY_BYTES;
     if (is_first)
         txn_if(script, session_identity_path(path), "absent");
     else
         txn_if(script, session_identity_path(path), "equals %s", identity);
-    txn_line(script, "mkdirs", scope_sessions());
+    if (!draft_make_directory(draft, scope_sessions()))
+        return reply_line(500, "a file is in the way of the sessions' directory \"%s\": move it",
+                          scope_sessions());
     put_text(script, path, identity);
+    if (is_first)
+        draft_close(draft, path, S_IFREG);
     forbid_expiry(script, path);
     txn_line(script, "mkdir", session_path(session->id, NULL, path));
+    draft_close(draft, path, S_IFDIR);
     forbid_expiry(script, path); /* its files would inherit that */
     put_info(script, session);
     session_add_timer(script, session_path(session->id, "alive", path), 2 * session->ttl_ms);
+    draft->readout->changes = true;
+    return draft_commit(draft);
 }
 
 /* Each session is a subdirectory, which the link count includes. So few need not be read. */
@@ -350,19 +361,21 @@ static struct reply create_once(struct session *session, int *error)
     char path[PATH_BYTES];
     bool is_first = false;
     struct readout *readout = readout_new(false);
-    readout_add_file(readout, scope_sessions(), READOUT_NAMES);
+    readout_add_file(readout, scope_sessions(), READOUT_METADATA);
     readout_add_file(readout, session_identity_path(path), READOUT_VALUES);
     struct reply refusal = run_read(&readout);
     if (!refusal.status)
         refusal = prepare(session, readout->sections, &is_first);
-    if (!refusal.status) {
-        readout_free(readout);
-        readout = readout_new(false);
-        readout->changes = true;
-        add_creation(&readout->script, session, is_first);
-        refusal = readout_run(&readout);
-    }
     *error = readout ? readout->error : 0;
+    if (!refusal.status) {
+        struct draft draft;
+        draft_init(&draft, "/"); /* no key is within that, so no file is moved */
+        draft.is_minimal = true;
+        draft_learn(&draft, readout->sections);
+        refusal = commit_creation(&draft, session, is_first);
+        *error = draft.readout ? draft.readout->error : 0;
+        draft_free(&draft);
+    }
     readout_free(readout);
     return refusal;
 }

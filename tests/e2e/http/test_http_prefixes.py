@@ -82,7 +82,7 @@ def test_directories_go_with_their_last_key(node: Node, server: Any) -> None:
 
 @pytest.mark.long
 def test_a_directory_with_settings_of_its_own_stays(node: Node, server: Any) -> None:
-    changes = {"mode": "chmod 750", "owner": "chown 12", "group": "chgrp 12", "sticky": "chmod +t",
+    changes = {"mode": "chmod 711", "owner": "chown 12", "group": "chgrp 12", "sticky": "chmod +t",
                "acl": "setfacl -m u:12:r", "default": "setfacl -m d:u:12:r",
                "ttl": "setfattr -n user.raftfs.ttl -v 1h", "note": "setfattr -n user.note", "none": "touch"}
     parents = {"plain": "true", "acls": "setfacl -m d:u:13:rwx", "mask": "setfacl -m d:o::-,d:g::-",
