@@ -40,6 +40,7 @@
 #include "http/consul/blocking.h"
 #include "http/consul/parameters.h"
 #include "http/consul/privacy.h"
+#include "http/consul/session.h"
 #include "http/listener.h"
 #include "http/monitor.h"
 #include "http/mount.h"
@@ -298,7 +299,7 @@ int main(int argc, char **argv)
         token_file_follow();
     privacy_init(o.is_public);
     mount_init(o.mount);
-    monitor_start(blocking_note_outage);
+    monitor_start(blocking_note_outage, session_note_facts);
     if (!server_start(listener.fd, o.certificate != NULL)) {
         report_error("cannot start the server");
         report_flush();

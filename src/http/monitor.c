@@ -59,6 +59,7 @@ static struct {
     double clients; /* NAN: unknown */
 } history;
 static void (*report_outage)(void);
+static void (*report_facts)(const struct facts *facts);
 
 /* ---- One sample, on a call's thread ---- */
 
@@ -166,6 +167,8 @@ static struct reply take_sample(int root, void *argument)
     int status = mount_read_facts(root, &facts);
     struct reply reply = status < 0 ? mount_failure(".status", -status)
                                     : reply_json(node_json(&facts, &sample->period));
+    if (status == 0)
+        report_facts(&facts);
     if (status == 0 && sample->wants_counters)
         sample->has_counters = read_counters(root, &sample->counters);
     return reply;
@@ -237,8 +240,9 @@ static void *run(void *argument)
     return argument;
 }
 
-void monitor_start(void (*on_outage)(void))
+void monitor_start(void (*on_outage)(void), void (*on_facts)(const struct facts *facts))
 {
+    report_facts = on_facts;
     report_outage = on_outage;
     sample_once();
     thread_start_detached("monitor", run, NULL);

@@ -16,11 +16,14 @@
 
 #include <stdint.h>
 
+#include "access/facts.h"
+
 /*
  * Returns after the first sample. The thread runs until the process exits, and calls `on_outage`
- * after each sample without the mount or a quorum.
+ * after each sample without the mount or a quorum. `on_facts` gets each .status, on a call's
+ * thread.
  */
-void monitor_start(void (*on_outage)(void));
+void monitor_start(void (*on_outage)(void), void (*on_facts)(const struct facts *facts));
 
 /* Whether the latest sample had a leader. If not, *lost_ms says since when none has; else 0. */
 bool monitor_has_leader(uint64_t *lost_ms);

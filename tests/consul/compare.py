@@ -68,7 +68,7 @@ class Side:
         if not isinstance(value, dict):
             return value
         if "Node" in value:
-            value = {**value, "Node": value["Node"] == self.node, "NodeChecks": None}  # no serfHealth
+            value = {**value, "Node": value["Node"] == self.node, "NodeChecks": None}  # none with a TTL
         if "ModifyIndex" in value:
             return {**value, "ModifyIndex": None, "CreateIndex": value["CreateIndex"] == value["ModifyIndex"]}
         if "What" in value:

@@ -20,6 +20,14 @@ static bool is_of_this_directory(const struct section *section, const char *id)
            strcmp(identity->value, id + SESSION_ID_BYTES - SESSION_IDENTITY_BYTES) == 0;
 }
 
+static bool is_live(const struct section *section, const char *id)
+{
+    char path[PATH_BYTES];
+    const struct item *info = readout_find(section, session_path(id, "info", path));
+    return info && info->mode && exists(section, session_path(id, "alive", path)) &&
+           !session_has_lost_node(info);
+}
+
 /* A stale read must not wait for a quorum. */
 static struct reply end_session(const char *id, bool stale, bool *outdated)
 {
@@ -52,9 +60,7 @@ static struct reply judge(const struct section *section, struct item **keys, siz
                 keys[i]->session = NULL;
             else
                 *outdated = true;
-        } else if (strcmp(id, handled) != 0 &&
-                   !(exists(section, session_path(id, "info", path)) &&
-                     exists(section, session_path(id, "alive", path)))) {
+        } else if (strcmp(id, handled) != 0 && !is_live(section, id)) {
             handled = id;
             refusal = end_session(id, stale, outdated);
         }
@@ -71,7 +77,7 @@ static struct reply check_some(struct item **keys, size_t count, bool stale, boo
         const char *id = keys[i]->session;
         readout_add_file(readout, keys[i]->path, READOUT_NAMES);
         readout_add_file(readout, session_record_path(id, keys[i]->key, path), READOUT_NAMES);
-        readout_add_file(readout, session_path(id, "info", path), READOUT_NAMES);
+        readout_add_file(readout, session_path(id, "info", path), READOUT_VALUES);
         readout_add_file(readout, session_path(id, "alive", path), READOUT_NAMES);
     }
     struct reply refusal = readout_run(&readout);

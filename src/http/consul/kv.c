@@ -8,6 +8,7 @@
  *     operations.c            PUT, DELETE and the verbs of /v1/txn
  *     session_api.c           /v1/session/; session.h has the design of sessions and locks
  *     holders.c               whether the keys that were read are held; session_end.c frees them
+ *     presence.c              whether a session's node is gone
  *     draft.c                 the changes of files that set and delete keys; then prune.c
  *     privacy.c               the modes of new files
  *     batch.c                 concurrent reads share a transaction

@@ -10,6 +10,7 @@
 #include "base/escape.h"
 #include "base/random.h"
 #include "http/consul/draft.h"
+#include "http/consul/presence.h"
 #include "http/monitor.h"
 
 enum { RELATIVE_BYTES = 3 * KEY_BYTES, CREATE_ATTEMPTS = 4 };
@@ -17,7 +18,8 @@ enum { RELATIVE_BYTES = 3 * KEY_BYTES, CREATE_ATTEMPTS = 4 };
 void session_free(struct session *session)
 {
     json_decref(session->shown);
-    session->shown = NULL;
+    json_decref(session->node);
+    session->shown = session->node = NULL;
 }
 
 /* ---- Names ---- */
@@ -124,6 +126,7 @@ static void parse_info(const struct item *info, struct session *session)
     const char *prefix = json_string_value(json_object_get(stored, "prefix"));
     session->revision = info->revision;
     session->shown = json_is_object(shown) ? json_incref(shown) : json_object();
+    session->node = json_incref(json_object_get(stored, "node"));
     session->ttl_ms = (uint32_t)json_integer_value(json_object_get(stored, "ttl_ms"));
     session->delay_ms = (uint32_t)json_integer_value(json_object_get(stored, "delay_ms"));
     session->term = (uint64_t)json_integer_value(json_object_get(stored, "term"));
@@ -131,6 +134,15 @@ static void parse_info(const struct item *info, struct session *session)
     if (prefix)
         parse_prefix(prefix, session->prefix);
     json_decref(stored);
+}
+
+bool session_has_lost_node(const struct item *info)
+{
+    struct session session = {};
+    parse_info(info, &session);
+    bool is_gone = presence_is_gone(session.node, session.revision);
+    session_free(&session);
+    return is_gone;
 }
 
 /* What follows the sessions' directory in the path, if that begins with an ID. Else NULL. */
@@ -161,9 +173,10 @@ bool session_next(const struct section *section, size_t *cursor, struct session 
     }
     if (!*session->id)
         return false;
-    session->state = !info ? SESSION_ENDING : alive ? SESSION_LIVE : SESSION_DUE;
     if (info || ended)
         parse_info(info ? info : ended, session);
+    alive = alive && !presence_is_gone(session->node, session->revision);
+    session->state = !info ? SESSION_ENDING : alive ? SESSION_LIVE : SESSION_DUE;
     return true;
 }
 
@@ -179,15 +192,14 @@ static struct reply run_read(struct readout **readout)
     return refusal;
 }
 
-struct reply session_read_tree(const char *id, enum readout_detail detail, bool stale,
-                               struct readout **readout)
+struct reply session_read_tree(const char *id, bool stale, struct readout **readout)
 {
     struct scope scope = {.kind = SCOPE_SUBTREE};
     snprintf(scope.path, sizeof(scope.path), "%s%s%s", scope_sessions(), id ? "/" : "",
              id ? id : "");
     *readout = readout_new(stale);
     (*readout)->of_renewal = id != NULL;
-    readout_add(*readout, &scope, detail);
+    readout_add(*readout, &scope, READOUT_VALUES);
     return run_read(readout);
 }
 
@@ -284,10 +296,11 @@ static void put_info(struct txn_script *script, const struct session *session)
     char path[PATH_BYTES], relative[RELATIVE_BYTES];
     snprintf(path, sizeof(path), "%s%s", session->prefix, *session->prefix ? "/" : "");
     make_relative(path, relative);
-    struct reply text = reply_json(json_pack(
-        "{s:O, s:I, s:I, s:I, s:b, s:o}", "shown", session->shown, "ttl_ms",
-        (json_int_t)session->ttl_ms, "delay_ms", (json_int_t)session->delay_ms, "term",
-        (json_int_t)monitor_term(), "deletes", session->deletes, "prefix", reply_string(relative)));
+    struct reply text = reply_json(
+        json_pack("{s:O, s:I, s:I, s:I, s:b, s:o, s:O*}", "shown", session->shown, "ttl_ms",
+                  (json_int_t)session->ttl_ms, "delay_ms", (json_int_t)session->delay_ms, "term",
+                  (json_int_t)monitor_term(), "deletes", session->deletes, "prefix",
+                  reply_string(relative), "node", session->node));
     put_text(script, session_path(session->id, "info", path), text.body);
     reply_free(&text);
 }
@@ -329,7 +342,7 @@ static struct reply check_limits(const char *prefix, const struct item *director
     struct readout *tree;
     struct session other;
     size_t count = 0;
-    struct reply refusal = session_read_tree(NULL, READOUT_VALUES, false, &tree);
+    struct reply refusal = session_read_tree(NULL, false, &tree);
     for (size_t cursor = 0; !refusal.status && session_next(tree->sections, &cursor, &other);) {
         count += strcmp(other.prefix, prefix) == 0;
         session_free(&other);

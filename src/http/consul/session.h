@@ -11,6 +11,9 @@
  *     ID/key-HASH   the record of a lock: the key's name
  *     delay-HASH    expires after the lock delay
  *
+ * A session without a TTL is also due once its node is gone (presence.h), unless it has asked for
+ * no checks. A server of 0.9.0 neither stores a node nor looks at one.
+ *
  * A key is held if it has XATTR_SESSION and that session has its record; a copy of the file has
  * none. A key whose session is of another directory counts as held. Each change of holder gives the
  * key a new ModifyIndex, and is conditional on the previous one. That alone excludes two holders:
@@ -29,6 +32,7 @@
 #ifndef RAFTFS_HTTP_CONSUL_SESSION_H
 #define RAFTFS_HTTP_CONSUL_SESSION_H
 
+#include "access/facts.h"
 #include "http/consul/readout.h"
 #include "http/consul/session_id.h"
 
@@ -41,7 +45,8 @@ struct session {
     enum session_state state;
     uint64_t revision; /* of `info` */
     json_t *shown;     /* the fields that the API shows, but the ID and the indexes */
-    uint64_t ttl_ms;   /* 0: it never becomes due */
+    json_t *node;      /* for presence.h; NULL: it has no check */
+    uint64_t ttl_ms;   /* 0: `alive` never expires */
     uint64_t delay_ms;
     uint64_t term;          /* Raft's, at its creation or before; 0: unknown */
     bool deletes;           /* its keys, when it ends */
@@ -68,12 +73,14 @@ enum session_record { RECORD_KEY, RECORD_OUTSIDE /* of this mount */, RECORD_COR
 /* What a record's content names. Sets the scope of a RECORD_KEY. */
 enum session_record session_recorded_key(const struct item *record, struct scope *scope);
 
+/* Whether the session of this `info`, which was read with its value, has outlived its node. */
+bool session_has_lost_node(const struct item *info);
+
 /* Takes the next session of a section that is the tree of all, or of one. *cursor starts at 0. */
 bool session_next(const struct section *section, size_t *cursor, struct session *session);
 
 /* Reads that tree, which the caller frees; with a NULL `id`, that of all sessions. */
-struct reply session_read_tree(const char *id, enum readout_detail detail, bool stale,
-                               struct readout **readout);
+struct reply session_read_tree(const char *id, bool stale, struct readout **readout);
 
 /* ---- Requests ---- */
 
@@ -107,10 +114,13 @@ struct reply session_destroy(const char *id);
 /* Needs only the ID, and updates the state. If this server may not end it, that is no refusal. */
 struct reply session_end_if_due(struct session *session);
 
-/* Ends all that are due. */
+/* Ends all that are due, and renews those whose node is this client. */
 struct reply session_sweep(void);
 
 /* The same on the thread `sweeper`, which exists only meanwhile. Never waits. */
 void session_sweep_soon(void);
+
+/* Takes a fresh .status, and sweeps soon if that says that a node is gone. Never waits. */
+void session_note_facts(const struct facts *facts);
 
 #endif

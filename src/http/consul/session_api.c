@@ -7,6 +7,7 @@
 #include "http/consul/body.h"
 #include "http/consul/output.h"
 #include "http/consul/parameters.h"
+#include "http/consul/presence.h"
 #include "http/consul/session.h"
 #include "http/mount.h"
 
@@ -18,6 +19,8 @@ enum {
     NS_PER_MS = 1000 * 1000,
     BARE_SECONDS = 1000, /* a LockDelay below it is in seconds, else in nanoseconds */
 };
+
+static const char node_check[] = "serfHealth";
 
 /* Takes over the value. */
 static struct reply render(json_t *value, const struct parameters *parameters)
@@ -83,8 +86,10 @@ static struct reply take_fields(json_t *body, json_t *fields[FIELDS])
             field++;
         if (field == FIELDS)
             return reply_line(400, "Request decode failed: unknown field %s", name);
-        if (json_is_null(value))
+        if (json_is_null(value)) {
+            fields[field] = field == FIELD_CHECKS || field == FIELD_NODE_CHECKS ? value : NULL;
             continue;
+        }
         if (field < FIELD_CHECKS && !json_is_string(value))
             return reply_line(400, "Request decode failed: %s must be a string", name);
         if (field >= FIELD_CHECKS && field <= FIELD_SERVICE_CHECKS && !json_is_array(value))
@@ -131,18 +136,23 @@ static bool parse_delay(const json_t *field, struct session *session, json_int_t
     return true;
 }
 
-/* Nothing here would end a session when its check fails. Clients add serfHealth by default. */
-static struct reply refuse_checks(json_t *const fields[FIELDS], const struct session *session)
+static struct reply refuse_checks(json_t *const fields[FIELDS])
 {
-    for (enum field field = FIELD_CHECKS; field <= FIELD_SERVICE_CHECKS; field++) {
-        for (size_t i = 0; i < json_array_size(fields[field]); i++) {
-            if (strcmp(text_or(json_array_get(fields[field], i), ""), "serfHealth") != 0)
-                return reply_line(400, "raftfs-http has no health checks: use a TTL instead");
-            if (session->ttl_ms == 0)
-                return reply_line(400, "raftfs-http ends no session by serfHealth: add a TTL");
-        }
-    }
+    for (enum field field = FIELD_CHECKS; field <= FIELD_SERVICE_CHECKS; field++)
+        for (size_t i = 0; i < json_array_size(fields[field]); i++)
+            if (strcmp(text_or(json_array_get(fields[field], i), ""), node_check) != 0)
+                return reply_line(400, "raftfs-http has no health checks but %s: use a TTL instead",
+                                  node_check);
     return (struct reply){0};
+}
+
+/* As in Consul, either list turns the default check off if it is given, but empty or null. */
+static bool wants_node_check(json_t *const fields[FIELDS])
+{
+    for (enum field field = FIELD_CHECKS; field <= FIELD_NODE_CHECKS; field++)
+        if (fields[field] && json_array_size(fields[field]) == 0)
+            return false;
+    return true;
 }
 
 static struct reply read_node_name(int root, void *unused)
@@ -152,6 +162,7 @@ static struct reply read_node_name(int root, void *unused)
     int status = mount_read_facts(root, &facts);
     if (status < 0)
         return mount_failure(".status", -status);
+    session_note_facts(&facts);
     const char *name = facts_get(&facts, "id");
     return reply_copy(NULL, name, strlen(name));
 }
@@ -170,18 +181,20 @@ static struct reply parse_settings(json_t *const fields[FIELDS], struct session 
                           behavior);
     struct reply refusal = parse_ttl(fields[FIELD_TTL], session);
     if (!refusal.status)
-        refusal = refuse_checks(fields, session);
+        refusal = refuse_checks(fields);
     if (refusal.status)
         return refusal;
     struct reply node = mount_call(MOUNT_STATUS, read_node_name, NULL, 0);
     if (node.status != 200)
         return node;
     json_t *given = fields[FIELD_NODE];
-    session->shown =
-        json_pack("{s:s, s:o, s:I, s:s, s:s, s:[], s:n}", "Name", text_or(fields[FIELD_NAME], ""),
-                  "Node", json_string_length(given) ? json_incref(given) : reply_string(node.body),
-                  "LockDelay", delay_ns, "Behavior", behavior, "TTL",
-                  text_or(fields[FIELD_TTL], ""), "NodeChecks", "ServiceChecks");
+    if (session->ttl_ms == 0 && wants_node_check(fields))
+        session->node = presence_describe(text_or(given, ""), &session->ttl_ms);
+    session->shown = json_pack(
+        "{s:s, s:o, s:I, s:s, s:s, s:[s*], s:n}", "Name", text_or(fields[FIELD_NAME], ""), "Node",
+        json_string_length(given) ? json_incref(given) : reply_string(node.body), "LockDelay",
+        delay_ns, "Behavior", behavior, "TTL", text_or(fields[FIELD_TTL], ""), "NodeChecks",
+        session->node ? node_check : NULL, "ServiceChecks");
     reply_free(&node);
     return refusal;
 }
@@ -294,7 +307,7 @@ static struct reply collect(const struct grant *grant, const char *id, const cha
     struct session session;
     if (id && !session_id_is_valid(id, strlen(id)))
         return (struct reply){0};
-    struct reply refusal = session_read_tree(id, READOUT_VALUES, stale, &tree);
+    struct reply refusal = session_read_tree(id, stale, &tree);
     for (size_t cursor = 0; !refusal.status && session_next(tree->sections, &cursor, &session);) {
         bool wanted = key_is_within(session.prefix, grant->prefix) && is_on_node(&session, node);
         if (wanted && session.state != SESSION_LIVE && !stale)

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "http/consul/draft.h"
+#include "http/consul/presence.h"
 #include "http/consul/session.h"
 #include "http/monitor.h"
 
@@ -185,7 +186,7 @@ static struct reply take_step(struct ending *ending, bool *more)
 {
     struct session session = {0};
     struct readout *tree;
-    struct reply refusal = session_read_tree(ending->id, READOUT_VALUES, false, &tree);
+    struct reply refusal = session_read_tree(ending->id, false, &tree);
     ending->error = 0;
     if (!refusal.status) {
         session_next(tree->sections, &(size_t){0}, &session);
@@ -261,19 +262,36 @@ struct reply session_end_if_due(struct session *session)
 
 /* ---- Sweeps ---- */
 
+/* Renews four times within `lock_lease`, which is twice the TTL. */
+static struct reply keep_alive(struct session *session, uint64_t previous_us, uint64_t now_us)
+{
+    uint64_t period_us = session->ttl_ms * 1000 / 2 + 1;
+    if (session->state == SESSION_LIVE && previous_us / period_us == now_us / period_us)
+        return (struct reply){0};
+    return session_renew(session);
+}
+
 static struct reply sweep(bool *pending)
 {
+    static _Atomic uint64_t completed_us; /* the start of the last sweep that did not fail */
+    uint64_t now_us = clock_mono_us();
     struct readout *tree;
     struct session session;
-    struct reply refusal = session_read_tree(NULL, READOUT_NAMES, false, &tree);
+    struct reply refusal = session_read_tree(NULL, false, &tree);
     *pending = refusal.status >= 500;
     for (size_t cursor = 0; !refusal.status && session_next(tree->sections, &cursor, &session);) {
-        if (session.state != SESSION_LIVE)
+        if (session_is_valid(&session) && presence_is_own_client(session.node)) {
+            *pending = true;
+            refusal = keep_alive(&session, completed_us, now_us);
+        } else if (session.state != SESSION_LIVE) {
             refusal = end_if_due(&session, pending);
+        }
         if (refusal.status != 503) /* one session's failure is not the others' */
             reply_free(&refusal);
         session_free(&session);
     }
+    if (!refusal.status)
+        completed_us = now_us;
     readout_free(tree);
     return refusal;
 }
@@ -312,4 +330,10 @@ void session_sweep_soon(void)
     if (sweeper != SWEEPER_NONE || thread_try_detached("sweeper", run_sweeper, NULL) == 0)
         sweeper = SWEEPER_WANTED;
     pthread_mutex_unlock(&sweeper_lock);
+}
+
+void session_note_facts(const struct facts *facts)
+{
+    if (presence_note(facts))
+        session_sweep_soon();
 }

@@ -163,7 +163,7 @@ def test_bad_settings_are_refused(node: Node, server: Any) -> None:
             ({"TLL": "15s"}, 400, "unknown field"), ({"Behavior": "keep"}, 500, "Invalid Behavior"),
             ({"Behavior": "keep", "LockDelay": "soon"}, 400, "LockDelay"),
             ({"LockDelay": -1}, 400, "LockDelay"), ({"Checks": ["web"], "TTL": "15s"}, 400, "health checks"),
-            ({"Checks": ["serfHealth"]}, 400, "add a TTL"), ({"Name": "n" * 5000}, 413, "too large")]:
+            ({"NodeChecks": ["web"]}, 400, "health checks"), ({"Name": "n" * 5000}, 413, "too large")]:
         refused(server.session("create", body=json.dumps(fields)), status, cause)
     for body in "[]", "{":
         refused(server.session("create", body=body), 400, "decode failed")
@@ -206,6 +206,8 @@ def test_a_blocked_query_sees_a_session_expire_and_then_the_server_is_idle(node:
 @pytest.mark.long
 def test_keys_without_sessions_cost_nothing_more(node: Node, server: Any) -> None:
     assert server.put("key").json
+    server.wait_status("a sample", lambda status: status["state"] == "leader")
+    until("the end of the first sweep", lambda: not server.threads()["sweeper"])
     before = int(node.status()["commit_index"])
     assert server.put("key").json and server.get("?recurse").values and server.delete("key").json
     assert int(node.status()["commit_index"]) == before + 2

@@ -4,11 +4,11 @@ import os
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, run
 from commands import ctl_ok
 from released import HTTP_PROGRAM, PREVIOUS, released
 from stored import describe_consul, fill_consul
-from web import Server
+from web import Server, until
 
 pytestmark = pytest.mark.long
 
@@ -49,3 +49,21 @@ def test_a_released_server_takes_a_key_that_was_freed_in_a_full_volume(cluster):
             assert server.put(f"app/lock?acquire={session}", b"value").json is True
             assert old.get("app/lock").json == new.get("app/lock").json
             assert (old.holder("app/lock"), old.get("app/lock").json[0]["LockIndex"]) == (session, turn)
+
+
+def test_a_released_servers_sessions_have_no_check_and_its_directories_are_pruned(cluster):
+    cluster.start(3, ["-o", f"lock_lease=3,timeout={PATIENCE_S}"])
+    for node in cluster.nodes:
+        node.wait_level()
+    kept = cluster.leader()
+    lost = cluster.others(kept)[0]
+    run("setfacl", "-m", "d:u:12:rx", kept.mount)
+    with Server(cluster.top, lost.mount, program=released(PREVIOUS, HTTP_PROGRAM)) as old, \
+            Server(cluster.top, lost.mount) as new, Server(cluster.top, kept.mount) as survivor:
+        assert old.put("a/b/key").json and new.delete("a/b/key").json and os.listdir(kept.mount) == []
+        lasting, checked = old.new_session(), new.new_session()
+        assert old.put(f"checked?acquire={checked}").json and new.put(f"lasting?acquire={lasting}").json
+        assert old.session(f"renew/{checked}").status == 200
+        lost.kill()
+        until("the end of the new session", lambda: survivor.holder("checked") is None)
+        assert survivor.holder("lasting") == lasting
