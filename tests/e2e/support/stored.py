@@ -406,9 +406,9 @@ def fill_consul(server):
                        ("app/state?flags=9", b"a key and a prefix"), ("app/state/", b"a folder"),
                        ("app/state/beneath", b"\0\xff"), ("app/implicit/a/key", b"in directories of PUT")]:
         assert server.put(key, value).json is True
-    lasting = server.new_session(Name="lasting")
+    lasting = server.new_session(Name="lasting", NodeChecks=[])  # it must outlive this machine
     renewed = server.new_session(Name="renewed", TTL="24h", LockDelay="60s")
-    deleting = server.new_session(APP_WRITER, Name="deleting", Behavior="delete")
+    deleting = server.new_session(APP_WRITER, Name="deleting", Behavior="delete", NodeChecks=[])
     for key in [f"app/locks/freed?acquire={lasting}", f"app/locks/freed?release={lasting}",
                 f"app/locks/held?acquire={lasting}", f"app/locks/prefix?acquire={lasting}&flags=3",
                 "app/locks/prefix/beneath", f"app/locks/delayed?acquire={renewed}",
