@@ -273,6 +273,8 @@ def test_history_goes_first_when_the_disk_fills_and_comes_back(cluster):
         node.wait_level()
         shell(node, "echo 1 >f; echo 2 >f")
         assert kinds(node, "f") == ["write", "create"]
+        with open(f"{node.data}/history.db.unknown", "w") as f:
+            f.write("a history that was set aside")
         disk = os.statvfs(node.data)
         with open(f"{node.data}/filler", "wb") as f:
             os.posix_fallocate(f.fileno(), 0, disk.f_bavail * disk.f_frsize - 15 * MIB)
