@@ -37,6 +37,8 @@ def test_lagging_stores_catch_up_by_the_old_rules(cluster, level):
     expected = unpack(level, cluster)
     applied, behind, holder = cluster.nodes
     assert stored_index(behind) < stored_index(holder) < stored_index(applied)
+    for node in cluster.nodes:  # it is checked below: a planted bug must fail the test, not its teardown
+        node.never_said.remove("different trees")
     for node in applied, behind:
         node.start(options=OPTIONS)
     for node in applied, behind:
@@ -52,4 +54,5 @@ def test_lagging_stores_catch_up_by_the_old_rules(cluster, level):
     assert_same_fingerprint(*cluster.nodes)
     assert lasting(describe(holder.mount)) | {"key": expected["key"]} == lasting(expected)
     scrub(holder)
-    assert not [line for node in cluster.nodes for line in node.lines if "is installed" in line]
+    said = "\n".join(line for node in cluster.nodes for line in node.lines)
+    assert "different trees" not in said and "is installed" not in said  # a repair would hide a difference
