@@ -35,8 +35,8 @@ static void print_escaped(const uint8_t *data, size_t bytes)
             printf("\\%c", data[at]);
         else if (data[at] == '\n')
             fputs("\\n", stdout);
-        else if (data[at] < ' ')
-            printf("\\u%04x", data[at]);
+        else if (!utf8_is_printable(code))
+            printf("\\u%04x", code);
         else
             fwrite(data + at, 1, taken, stdout);
     }

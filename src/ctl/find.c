@@ -16,6 +16,7 @@
 #include "base/overdue.h"
 #include "base/text.h"
 #include "ctl/ctl.h"
+#include "ctl/paths.h"
 #include "host/mountinfo.h"
 
 enum { LIST_BYTES = 8192 };
@@ -101,12 +102,15 @@ static int use_the_only_one(struct ctl *ctl)
             denied = m;
             continue;
         }
-        text_add(&list, "\n    -m %s", m->dir);
+        text_add(&list, "    -m %s\n", paths_quoted(m->dir));
         last = m;
         count++;
     }
-    if (count > 1)
-        return ctl_fail(CTL_NO_MOUNT, "several raftfs are mounted here; choose one:%s", choices);
+    if (count > 1) {
+        ctl_fail(CTL_NO_MOUNT, "several raftfs are mounted here; choose one:");
+        fputs(choices, stderr);
+        return CTL_NO_MOUNT;
+    }
     if (last || denied)
         return use(ctl, (last ? last : denied)->dir);
     if (mounts_first())

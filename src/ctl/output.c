@@ -1,21 +1,52 @@
 /* SPDX-License-Identifier: MIT */
-/* output.c - errors and progress, on standard error. */
+/* output.c - errors and progress, on standard error, and text that is safe for a terminal. */
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
+#include "base/text.h"
+#include "base/utf8.h"
 #include "ctl/ctl.h"
 
 static bool progress_shown;
 
+const char *ctl_printable(struct array *out, const char *text)
+{
+    out->bytes = 0;
+    for (size_t left = strlen(text), length; left; text += length, left -= length) {
+        uint32_t code;
+        length = utf8_decode(text, left, &code);
+        if (length && utf8_is_printable(code)) {
+            array_append(out, text, length);
+        } else {
+            text_append(out, "\\%03o", (unsigned char)*text);
+            length = 1;
+        }
+    }
+    array_append(out, "", 1);
+    return out->data;
+}
+
+void ctl_report(const char *label, const char *suffix, const char *format, va_list args)
+{
+    struct array shown = {0};
+    char *message;
+    if (vasprintf(&message, format, args) < 0)
+        message = nullptr;
+    ctl_progress("%s", "");
+    fprintf(stderr, "raftfsctl: %s%s%s\n", label, ctl_printable(&shown, message ? message : format),
+            suffix);
+    array_free(&shown);
+    free(message);
+}
+
 int ctl_fail(int status, const char *format, ...)
 {
     va_list args;
-    ctl_progress("%s", "");
     va_start(args, format);
-    fprintf(stderr, "raftfsctl: ");
-    vfprintf(stderr, format, args);
-    fprintf(stderr, "%s\n", status == CTL_USAGE ? " (see raftfsctl --help)" : "");
+    ctl_report("", status == CTL_USAGE ? " (see raftfsctl --help)" : "", format, args);
     va_end(args);
     return status;
 }

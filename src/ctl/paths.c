@@ -7,34 +7,50 @@
 
 #include "base/array.h"
 #include "base/escape.h"
+#include "base/text.h"
 #include "base/utf8.h"
 #include "ctl/question.h"
 
-enum { SHOWN_BYTES = ESCAPE_BYTES * CTL_PATH_BYTES + 1 };
-
 static struct array keys; /* pointers to those that were made; they live until the exit */
 
-static const char *show(const char *path, char shown[SHOWN_BYTES])
+static const char *show(const char *path, struct array *shown)
 {
-    char *out = shown;
-    for (size_t at = 0, bytes = strnlen(path, CTL_PATH_BYTES); at < bytes;) {
-        uint32_t code;
-        size_t length = utf8_decode(path + at, bytes - at, &code);
-        if (length && utf8_is_printable(code)) {
-            out = escape_encode(out, path + at, length);
-            at += length;
-        } else {
-            out += snprintf(out, ESCAPE_BYTES + 1, "\\%03o", (unsigned char)path[at++]);
-        }
-    }
-    *out = '\0';
-    return path[0] ? shown : "/";
+    struct array escaped = {0};
+    escape_append(&escaped, path, strlen(path));
+    array_append(&escaped, "", 1);
+    ctl_printable(shown, path[0] ? escaped.data : "/");
+    array_free(&escaped);
+    return shown->data;
 }
 
 const char *paths_shown(const char *path)
 {
-    static char shown[SHOWN_BYTES];
-    return show(path, shown);
+    static struct array shown;
+    return show(path, &shown);
+}
+
+const char *paths_quoted(const char *text)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_+=:,./@%";
+    static struct array word;
+    const char *quote = text[strspn(text, plain)] ? "'" : "";
+    word.bytes = 0;
+    text_append(&word, "%s", quote);
+    for (size_t left = strlen(text), length; left; text += length, left -= length) {
+        uint32_t code;
+        length = utf8_decode(text, left, &code);
+        if (*text == '\'') {
+            text_append(&word, "'\\''");
+        } else if (length && utf8_is_printable(code)) {
+            array_append(&word, text, length);
+        } else {
+            text_append(&word, "'$'\\%03o''", (unsigned char)*text);
+            length = 1;
+        }
+    }
+    text_append(&word, "%s", quote);
+    return word.data;
 }
 
 bool paths_is_working_directory(const char *path)
@@ -50,7 +66,7 @@ bool paths_is_below(const char *inner, const char *outer)
 }
 
 /* As an absolute path, also if -m is relative. */
-static const char *show_in_mount(const struct ctl *ctl, const char *key, char shown[SHOWN_BYTES])
+static const char *show_in_mount(const struct ctl *ctl, const char *key, struct array *shown)
 {
     char root[PATH_MAX], path[2 * CTL_PATH_BYTES];
     snprintf(path, sizeof(path), "%s/%s", realpath(ctl->mount, root) ? root : ctl->mount, key);
@@ -60,21 +76,21 @@ static const char *show_in_mount(const struct ctl *ctl, const char *key, char sh
 static int report_ambiguity(const struct ctl *ctl, const char *argument, enum path_use use,
                             const struct key_path *path)
 {
-    static char taken[SHOWN_BYTES], other[SHOWN_BYTES], text[4 * SHOWN_BYTES];
-    snprintf(text, sizeof(text),
-             "%s: %s means %s, not %s: keys are relative to the root of the mount", ctl->command,
-             paths_shown(argument), show_in_mount(ctl, path->key, taken),
-             show(path->shell_path, other));
+    static struct array taken, other, text;
+    text.bytes = 0;
+    text_append(&text, "%s: %s means %s, not %s: keys are relative to the root of the mount",
+                ctl->command, paths_shown(argument), show_in_mount(ctl, path->key, &taken),
+                show(path->shell_path, &other));
     if (use == PATH_CHANGE)
-        return question_confirm(ctl, "%s", text);
-    question_warn(ctl, "%s", text);
+        return question_confirm(ctl, "%s", text.data);
+    question_warn(ctl, "%s", text.data);
     return CTL_DONE;
 }
 
 int paths_resolve(const struct ctl *ctl, const char *argument, enum path_use use,
                   struct key_path *out)
 {
-    static char first[SHOWN_BYTES], second[SHOWN_BYTES];
+    static struct array first, second;
     key_path_resolve(ctl->mount, argument, ctl->origin, out);
     array_append(&keys, &out->key, sizeof(out->key));
     switch (out->reading) {
@@ -83,18 +99,18 @@ int paths_resolve(const struct ctl *ctl, const char *argument, enum path_use use
         break;
     case KEY_AS_SHELL:
         return ctl_fail(CTL_DONE, "%s: %s leads into the mount, so it means %s, the key %s",
-                        ctl->command, paths_shown(argument), show(out->shell_path, first),
-                        show(out->key, second));
+                        ctl->command, paths_shown(argument), show(out->shell_path, &first),
+                        show(out->key, &second));
     case KEY_AMBIGUOUS:
         return report_ambiguity(ctl, argument, use, out);
     case KEY_DOTTED:
         return ctl_fail(CTL_USAGE,
-                        "%s: keys are relative to the root of the mount, not to the working "
+                        "%s: %s: keys are relative to the root of the mount, not to the working "
                         "directory; did you mean %s?",
-                        paths_shown(argument), show(out->key, first));
+                        ctl->command, paths_shown(argument), show(out->key, &first));
     case KEY_OTHER_MOUNT:
-        return ctl_fail(CTL_USAGE, "%s is in the mount %s, not in %s; name keys of one mount",
-                        paths_shown(argument), out->mount->dir, ctl->mount);
+        return ctl_fail(CTL_USAGE, "%s: %s is in the mount %s, not in %s; name keys of one mount",
+                        ctl->command, paths_shown(argument), out->mount->dir, ctl->mount);
     case KEY_OUTSIDE:
         return ctl_fail(CTL_USAGE, "%s: %s is not in the raftfs at %s", ctl->command,
                         paths_shown(argument), ctl->mount);

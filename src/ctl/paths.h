@@ -31,4 +31,7 @@ bool paths_is_below(const char *inner, const char *outer);
 /* A path for messages, escaped so that it is safe for a terminal. Valid until the next call. */
 const char *paths_shown(const char *path);
 
+/* The same as one word of a shell's command line, for a command that the user is to run. */
+const char *paths_quoted(const char *text);
+
 #endif

@@ -44,21 +44,13 @@ static bool reads_yes(int terminal)
     return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
 }
 
-__attribute__((format(printf, 1, 0))) static void warn(const char *format, va_list args)
-{
-    ctl_progress("%s", "");
-    fputs("raftfsctl: warning: ", stderr);
-    vfprintf(stderr, format, args);
-    fputc('\n', stderr);
-}
-
 void question_warn(const struct ctl *ctl, const char *format, ...)
 {
     va_list args;
     if (ctl->yes)
         return;
     va_start(args, format);
-    warn(format, args);
+    ctl_report("warning: ", "", format, args);
     va_end(args);
 }
 
@@ -68,7 +60,7 @@ int question_confirm(const struct ctl *ctl, const char *format, ...)
     if (ctl->yes)
         return CTL_DONE;
     va_start(args, format);
-    warn(format, args);
+    ctl_report("warning: ", "", format, args);
     va_end(args);
     int terminal = ctl->dry_run ? -1 : open_terminal();
     if (terminal < 0)

@@ -179,7 +179,8 @@ static void print_client(const struct facts *f)
 
 static void print_all(const struct facts *f)
 {
-    printf("health: %s\n", facts_get(f, "health"));
+    static struct array health; /* it may name files */
+    printf("health: %s\n", ctl_printable(&health, facts_get(f, "health")));
     if (facts_is_client(f))
         print_client(f);
     printf("quorum: %s   term: %s   committed: %s   keys: %s   seen by: %s\n\n",

@@ -7,19 +7,13 @@
 #include <sys/stat.h>
 
 #include "access/json.h"
-#include "base/escape.h"
-#include "ctl/ctl.h"
+#include "ctl/paths.h"
 
 enum { BAR_COLUMNS = 20 };
 
 void results_print_line(const char *word, const char *key, bool is_directory)
 {
-    printf("%s ", word);
-    for (const char *at = key; *at; at++) {
-        char escaped[ESCAPE_BYTES];
-        fwrite(escaped, 1, (size_t)(escape_encode(escaped, at, 1) - escaped), stdout);
-    }
-    puts(is_directory ? "/" : "");
+    printf("%s %s%s\n", word, *key ? paths_shown(key) : "", is_directory ? "/" : "");
 }
 
 void results_print_changes(const struct deploy *d, size_t first, size_t end)

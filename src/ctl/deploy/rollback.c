@@ -9,6 +9,7 @@
 
 #include "base/memory.h"
 #include "ctl/deploy/unkept.h"
+#include "ctl/paths.h"
 #include "ctl/signals.h"
 #include "ctl/streams.h"
 
@@ -31,22 +32,9 @@ void rollback_confirm_completion(const struct ctl *ctl, const struct deploy *d)
                  d->change_count, d->change_count);
 }
 
-/* As one word of a shell's command line. */
 static void print_quoted(const char *text)
 {
-    static const char plain[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_+=:,./@%";
-    const char *quote = text[strspn(text, plain)] ? "'" : "";
-    fputs(quote, stderr);
-    for (const unsigned char *at = (const unsigned char *)text; *at; at++) {
-        if (*at == '\'')
-            fputs("'\\''", stderr);
-        else if (*at < ' ' || *at == 0x7f)
-            fprintf(stderr, "'$'\\%03o''", *at);
-        else
-            fputc(*at, stderr);
-    }
-    fputs(quote, stderr);
+    fputs(paths_quoted(text), stderr);
 }
 
 /* From another directory, a relative path would name a key. realpath() could wait for a quorum. */

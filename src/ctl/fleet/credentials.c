@@ -17,6 +17,7 @@
 #include "base/escape.h"
 #include "ctl/fleet/connections.h"
 #include "ctl/fleet/fleet.h"
+#include "ctl/paths.h"
 #include "ctl/streams.h"
 
 enum { SECRET_BYTES = 32, KEY_BYTES = 2 * SECRET_BYTES + 1, NAME_BYTES = 63 };
@@ -100,14 +101,15 @@ static void print_row(const struct ctl *ctl, char *line)
     char *name = strsep(&line, " "), *volume = strsep(&line, " "), *access = strsep(&line, " ");
     if (!access)
         return;
+    escape_decode_string(volume);
     if (!ctl->json) {
-        printf("%-20s %-6s %s\n", name, access, volume);
+        printf("%-20s %-6s %s\n", name, access, paths_shown(volume));
         connections_print(ctl, name);
         return;
     }
     json_begin_object(NULL);
     json_add_string("name", name);
-    json_add_bytes("volume", volume, escape_decode_string(volume));
+    json_add_bytes("volume", volume, strlen(volume));
     json_add_string("access", access);
     connections_print(ctl, name);
     json_end_object();

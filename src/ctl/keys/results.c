@@ -24,6 +24,14 @@ bool results_print_values(struct txn_reply *reply, bool as_lines)
     return all;
 }
 
+void results_print_lines(struct txn_reply *reply)
+{
+    struct array shown = {0};
+    for (char *rest = reply->text.data; rest && *rest;)
+        puts(ctl_printable(&shown, strsep(&rest, "\n")));
+    array_free(&shown);
+}
+
 /* ---- JSON ---- */
 
 static bool next_is(const struct txn_result *next, enum txn_result_kind kind, const char *path)

@@ -11,4 +11,7 @@ bool results_print_values(struct txn_reply *reply, bool as_lines);
 /* `revision` is that of a put, or 0. */
 void results_print_json(struct txn_reply *reply, uint64_t revision);
 
+/* As .raft/txn gave them, with further escapes for a terminal. It consumes the reply. */
+void results_print_lines(struct txn_reply *reply);
+
 #endif
