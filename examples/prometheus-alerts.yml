@@ -111,7 +111,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The volume with ID {{ $labels.volume }} uses {{ $value | humanizePercentage }} of a quota: see raftfsctl volume list"
+          summary: "The volume with ID {{ $labels.volume }} uses {{ $value | humanizePercentage }} of a quota: find its path with raftfsctl volume list -o json"
 
       - alert: RaftfsSlowDisk
         expr: histogram_quantile(0.99, rate(raftfs_log_sync_duration_seconds_bucket[5m])) > 0.1

@@ -40,7 +40,8 @@ def test_commands(cluster):
         ["0", "1G", "0", "100000", "any", r"a\040b\012"]]
     script = ["script", "-qec", shlex.join([CTL, "-m", node.mount, "volume", "list"]), "/dev/null"]
     on_terminal = subprocess.check_output(script, stdin=subprocess.DEVNULL, text=True)
-    assert [line.split()[6:] for line in on_terminal.splitlines()] == [[], [], ["(cached)"]]
+    assert [line.split()[6:] for line in on_terminal.splitlines()] == [
+        [], ["(ID", "1)"], ["(ID", "2,", "cached)"]]
     assert [line.split()[7:] for line in node.read(".raft/volumes").splitlines()] == [[], ["cached=yes"]]
     df = subprocess.check_output(["df", "-k", "--output=size,used,itotal,iused", node.path("apps/web/key")])
     assert df.split()[-4:] == [b"65536", b"4", b"10000", b"1"]
