@@ -21,6 +21,7 @@
 #include "ctl/keys/large_values.h"
 #include "ctl/keys/prefix.h"
 #include "ctl/keys/results.h"
+#include "ctl/keys/txn_paths.h"
 #include "ctl/paths.h"
 #include "ctl/question.h"
 
@@ -349,6 +350,8 @@ static int transact(struct job *job)
 {
     char what[32] = "txn";
     int status = read_input(job->ctl->args[0], &job->input);
+    if (status == CTL_DONE)
+        status = txn_paths_resolve(job->ctl, &job->input);
     if (status != CTL_DONE)
         return status;
     int error = txn_run_text(job->mount_fd, job->input.data, job->input.bytes, &job->reply);
@@ -359,7 +362,7 @@ static int transact(struct job *job)
     if (job->ctl->json)
         results_print_json(&job->reply, 0);
     else
-        fputs(job->reply.text.data, stdout);
+        results_print_lines(&job->reply);
     return CTL_DONE;
 }
 

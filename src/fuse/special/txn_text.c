@@ -65,6 +65,14 @@ static bool is_word(struct slice word, const char *name)
     return word.data && word.bytes == strlen(name) && strncasecmp(word.data, name, word.bytes) == 0;
 }
 
+static bool is_printable_ascii(struct slice word)
+{
+    for (size_t i = 0; i < word.bytes; i++)
+        if ((unsigned char)word.data[i] < ' ' || (unsigned char)word.data[i] > '~')
+            return false;
+    return true;
+}
+
 /* Empty at the end of the line. */
 static struct slice next_word(struct cursor *line)
 {
@@ -241,7 +249,11 @@ static const struct keyword *parse_head(struct txn_text *text, struct cursor *li
                                         struct slice first, struct slice *path)
 {
     const struct keyword *keyword = find_keyword(operations, first);
-    if (!keyword && !is_word(first, "if"))
+    if (!is_printable_ascii(first))
+        fail(text, -EINVAL,
+             "the keyword has a control or non-ASCII character, such as a colour code or a "
+             "no-break space: save the text as plain UTF-8");
+    else if (!keyword && !is_word(first, "if"))
         fail(text, -EINVAL,
              "expected if, put, delete, mkdir, rename, get, stat, list, tree, mkdirs, rmtree, "
              "chmod, chown, symlink, setxattr, removexattr, mtime, stale or commit");
@@ -326,12 +338,36 @@ static void parse_step(struct txn_text *text)
 
 enum { KEPT_LINE_BYTES = 1024 }; /* a larger buffer is not kept for the next line */
 
+static void fail_bare_cr(struct txn_text *text)
+{
+    fail(text, -EINVAL, "a line ends with CR alone: save the text with LF or CRLF");
+}
+
+/* To its writer, what follows a CR is the next line, which may be a condition. */
+static void check_comment(struct txn_text *text)
+{
+    struct cursor rest = {memchr(text->line.data, '\r', text->line.bytes),
+                          text->line.data + text->line.bytes};
+    if (rest.at && next_word(&rest).bytes)
+        fail_bare_cr(text);
+}
+
+/* Such a text is one endless line, which would be dropped at the close without an error. */
+static bool has_commit_after_cr(const struct txn_text *text)
+{
+    const size_t bytes = strlen("\rcommit");
+    return text->line.bytes >= bytes &&
+           is_word((struct slice){text->line.data + text->line.bytes - bytes, bytes}, "\rcommit");
+}
+
 static void end_line(struct txn_text *text)
 {
     if (text->lines + 1 == STEPS_MAX_LINES)
         fail(text, -E2BIG, "a transaction is limited to 1000 lines, including commit");
     else if (text->line.bytes > 0 && text->line.data[0] != '#')
         parse_step(text);
+    else if (text->line.bytes > 0)
+        check_comment(text);
     if (text->line.capacity > KEPT_LINE_BYTES)
         array_free(&text->line);
     text->line.bytes = 0;
@@ -362,11 +398,13 @@ static bool continues_escape(const struct txn_text *text, char c)
 /* Takes at once the next bytes that take_before_commit() would only count and append. */
 static size_t take_plain(struct txn_text *text, const char *data, size_t bytes)
 {
-    if (text->line.bytes <= strlen("commit") || is_in_escape(text))
+    const size_t back = strlen("commit");
+    if (text->line.bytes <= back || is_in_escape(text) ||
+        memchr(text->line.data + text->line.bytes - back, '\r', back))
         return 0;
     const size_t room = TXN_TEXT_BYTES - text->bytes, most = bytes < room ? bytes : room;
     size_t count = 0;
-    while (count < most && data[count] != '\n' && data[count] != '\\')
+    while (count < most && data[count] != '\n' && data[count] != '\r' && data[count] != '\\')
         count++;
     array_append(&text->line, data, count);
     text->bytes += count;
@@ -383,6 +421,8 @@ static void take_before_commit(struct txn_text *text, char c)
         end_line(text);
     else if (text->line.bytes > 0 || !is_blank(c))
         *(char *)array_extend(&text->line, 1) = c;
+    if (!text->error && has_commit_after_cr(text))
+        fail_bare_cr(text);
     if (text->bytes == strlen(byte_order_mark) && line_is(text, byte_order_mark))
         text->line.bytes = 0;
 }
