@@ -79,44 +79,71 @@ static int confirm_shell_meaning(const struct ctl *ctl, const struct key_path *p
                             path->shell_path, other);
 }
 
-/* With --delete, a local path that is taken for a key would empty the wrong directory. */
-static int find_destination(const struct ctl *ctl, char **key)
+static int find_destination(const struct ctl *ctl, struct key_path *path)
 {
-    const char *dest = ctl->args[1];
-    if (!*dest)
+    if (!*ctl->args[1])
         return ctl_fail(CTL_USAGE, "sync: DEST is empty; the root of the mount is /");
-    struct key_path path;
-    int status = paths_resolve(ctl, dest, PATH_CHANGE, &path);
-    if (status != CTL_DONE)
-        return status;
-    *key = path.key;
-    if (path.reading == KEY_AS_SHELL)
-        return confirm_shell_meaning(ctl, &path);
-    bool local = path.reading == KEY_ROOTED
-                     ? dest[1] && access(dest, F_OK) == 0
-                     : path.reading == KEY_PLAIN && key_path_starts_with_dot(dest) &&
-                           !paths_is_working_directory(ctl->mount);
-    return local ? ctl_fail(CTL_USAGE,
-                            "sync: %s is not in the mount %s; give DEST as a path in it, or as a "
-                            "key without the leading / or ./",
-                            dest, ctl->mount)
-                 : CTL_DONE;
+    int status = paths_resolve(ctl, ctl->args[1], PATH_CHANGE, path);
+    if (status == CTL_DONE && path->reading == KEY_AS_SHELL)
+        return confirm_shell_meaning(ctl, path);
+    return status;
 }
 
-/* The source is read while the destination changes. */
-static int check_overlap(const struct ctl *ctl, const char *dest)
+/* Whether the key's first name is missing in that directory. */
+static bool lacks_top(const char *dir, const char *key)
+{
+    char path[2 * CTL_PATH_BYTES];
+    key += strspn(key, "/");
+    snprintf(path, sizeof(path), "%s/%.*s", dir, (int)strcspn(key, "/"), key);
+    return access(path, F_OK) < 0 && errno == ENOENT;
+}
+
+/*
+ * A local path that is taken for a key would give every node the files that were to stay here, or
+ * with --delete empty the wrong directory. With SRC in the mount, an export is likely meant.
+ */
+static int refuse_local_destination(const struct ctl *ctl, const struct key_path *path,
+                                    bool is_from_mount)
+{
+    const char *dest = ctl->args[1];
+    bool is_local = false;
+    if (path->reading == KEY_ROOTED && dest[1])
+        is_local = is_from_mount || access(dest, F_OK) == 0 ||
+                   (!lacks_top("", dest) && lacks_top(ctl->mount, dest));
+    else if (path->reading == KEY_PLAIN && key_path_starts_with_dot(dest))
+        is_local = !paths_is_working_directory(ctl->mount);
+    if (is_local)
+        return ctl_fail(CTL_USAGE,
+                        "sync: %s is not in the mount %s; give DEST as a path in it, or as a key "
+                        "without the leading / or ./%s",
+                        dest, ctl->mount,
+                        is_from_mount ? ". To copy files out of the mount, use cp -a or rsync"
+                                      : "");
+    if (is_from_mount && path->reading == KEY_PLAIN && *dest != '/' &&
+        !paths_is_working_directory(ctl->mount) && lacks_top(ctl->mount, dest))
+        return question_confirm(ctl,
+                                "sync: %s means %s/%s, which every node gets. To copy files out of "
+                                "the mount, use cp -a or rsync",
+                                dest, ctl->mount, dest);
+    return CTL_DONE;
+}
+
+/* They must not nest, since the source is read while the destination changes. */
+static int check_arguments(const struct ctl *ctl, const struct key_path *dest)
 {
     char *path = realpath(ctl->args[0], NULL);
     char *source = path ? key_path_at(ctl->mount, path) : NULL;
-    char *key = deploy_normalize(dest);
-    bool overlap = source && (paths_is_below(source, key) || paths_is_below(key, source));
+    char *key = deploy_normalize(dest->key);
     if (source) /* it may be in a cached volume; without a quorum the plan fails */
         (void)ctl_barrier(ctl);
+    int status = refuse_local_destination(ctl, dest, source != NULL);
+    if (status == CTL_DONE && source &&
+        (paths_is_below(source, key) || paths_is_below(key, source)))
+        status = ctl_fail(CTL_USAGE, "sync: one of SRC and DEST is inside the other");
     free(path);
     memory_free(source);
     memory_free(key);
-    return overlap ? ctl_fail(CTL_USAGE, "sync: one of SRC and DEST is inside the other")
-                   : CTL_DONE;
+    return status;
 }
 
 /* ---- The command ---- */
@@ -240,16 +267,16 @@ static int scan_and_run(const struct ctl *ctl, const char *key, int mount_fd)
 
 int ctl_sync(const struct ctl *ctl)
 {
-    char *key = NULL;
+    struct key_path dest = {0};
     int mount_fd = -1;
     streams_survive_failure(); /* `| head` must not leave half a deployment */
-    int status = find_destination(ctl, &key);
+    int status = find_destination(ctl, &dest);
     if (status == CTL_DONE)
-        status = check_overlap(ctl, key);
+        status = check_arguments(ctl, &dest);
     if (status == CTL_DONE)
         status = keys_open_mount(ctl, &mount_fd);
     if (status == CTL_DONE)
-        status = scan_and_run(ctl, key, mount_fd);
+        status = scan_and_run(ctl, dest.key, mount_fd);
     if (mount_fd >= 0)
         close(mount_fd);
     return status;

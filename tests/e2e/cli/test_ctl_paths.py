@@ -231,3 +231,10 @@ def test_watching_a_mount_that_mountinfo_does_not_list(node: Node) -> None:
     r = subprocess.run([*hidden, "watch", "app", "--exec", "echo ran; kill $PPID"], capture_output=True,
                        text=True, timeout=PATIENCE_S)
     assert r.stdout == "ran\n", r
+
+
+def test_sync_asks_whether_an_export_is_meant(node: Node, top: str) -> None:
+    status, shown = on_terminal(top, "n\n", "-m", node.mount, "sync", node.path("app"), "today")
+    assert status == 1 and QUESTION in shown and node.path("today") in shown
+    assert not os.path.exists(node.path("today"))
+    assert on_terminal(top, "", "-m", node.mount, "sync", node.path("app"), "staging/app")[0] == 0

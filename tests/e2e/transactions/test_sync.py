@@ -120,7 +120,9 @@ def test_bad_arguments_change_nothing(one, src, top):
         (src, ".raft/x", 1, "special files"),
         (src, "app/../x", 1, "without .."), (src, "", 2, "DEST is empty"), (src, ".", 2, "not in the mount"),
         (src, f"{top}/pipe", 2, "not in the mount"), (one.path("app/sub"), "app", 2, "inside the other"),
-        (one.path("app"), "app/sub/x", 2, "inside the other"),
+        (one.path("app"), "app/sub/x", 2, "inside the other"), (src, f"{top}/new/dir", 2, "not in the mount"),
+        (one.path("app"), f"{top}/export", 2, "use cp -a"),
+        (one.path("app"), "/no-such/export", 2, "use cp -a"),
     ]:
         fails([CTL, "-m", one.mount, "sync", "--delete", source, dest], status, words)
     fails([CTL, "-m", one.mount, "sync", "--delete", f"{top}/special", "/"], 1, "special file", "--exclude",
