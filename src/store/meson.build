@@ -27,6 +27,7 @@ sources = files(
   'tables/body.c', 'tables/config.c', 'tables/content.c', 'tables/credentials.c',
   'tables/dentry.c', 'tables/downtimes.c', 'tables/expiry.c', 'tables/garbage.c', 'tables/inode.c',
   'tables/inode_names.c', 'tables/lease.c', 'tables/list.c', 'tables/lock.c', 'tables/lock_wait.c',
+  'tables/known_schema.c',
   'tables/meta.c', 'tables/paths.c', 'tables/progress.c', 'tables/rewrite.c', 'tables/schema.c',
   'tables/tick.c', 'tables/tree.c', 'tables/volume_record.c', 'tables/volumes.c',
   'tables/withheld.c', 'tables/xattrs.c',

@@ -187,9 +187,7 @@ int source_open(const struct ctl *ctl, const char *argument, struct source *s)
         return ctl_fail(CTL_FAILED,
                         "restore: %s: %s; give a backup file, a name in %s/" SNAPSHOTS ", or now",
                         paths_shown(argument), strerror(error ? error : EISDIR), ctl->mount);
-    /* SQLite would take ":memory:" or "file:x" for something else. */
-    snprintf(s->file, sizeof(s->file), "%s%s",
-             *argument != '/' && strchr(argument, ':') ? "./" : "", argument);
+    snprintf(s->file, sizeof(s->file), "%s", argument);
     return CTL_DONE;
 }
 

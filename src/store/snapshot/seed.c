@@ -27,6 +27,7 @@
 #include "store/sqlite/vfs.h"
 #include "store/tables/config.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/known_schema.h"
 #include "store/tables/progress.h"
 #include "store/tables/schema.h"
 
@@ -126,6 +127,25 @@ static const char *wrong_file_type(const char *path)
     return "it is not an SQLite file; give a snapshot, as written by raftfsctl backup";
 }
 
+/* Before any query of the file. 0, or a negative errno with why. */
+static int refuse_foreign_file(const char *path, char why[STORE_WHY_BYTES])
+{
+    const char *wrong = wrong_file_type(path);
+    int status = wrong ? -EUCLEAN : vfs_register();
+    if (status == 0)
+        status = access(path, R_OK) < 0 ? -errno : known_schema_check(path);
+    if (status == KNOWN_SCHEMA_FOREIGN) {
+        wrong =
+            "it has a table, index, view or trigger that this raftfs does not write; if a newer "
+            "version made it, use that one, and otherwise another backup";
+        status = -EUCLEAN;
+    }
+    if (status < 0)
+        snprintf(why, STORE_WHY_BYTES, "%s cannot be restored: %s%s", path,
+                 wrong ? wrong : strerror(-status), wrong ? "" : advice(status));
+    return status;
+}
+
 /* It is restored all the same: it may be the only copy, and most of it may be right. */
 static void warn_of_mismatch(const char *path)
 {
@@ -148,14 +168,10 @@ int store_restore(const char *path, const char *dir, uint64_t incarnation,
         snprintf(why, STORE_WHY_BYTES, "%s already exists; restore into an empty directory", final);
         return -EEXIST;
     }
-    const char *wrong = wrong_file_type(path);
-    if (wrong) {
-        snprintf(why, STORE_WHY_BYTES, "%s cannot be restored: %s", path, wrong);
-        return -EUCLEAN;
-    }
-    int status = vfs_register();
-    if (status == 0)
-        status = snapshot_look(path, &found);
+    int status = refuse_foreign_file(path, why);
+    if (status < 0)
+        return status;
+    status = snapshot_look(path, &found);
     if (status == 0 && unlink(made) < 0 && errno != ENOENT)
         status = -errno;
     if (status == 0)
@@ -196,14 +212,10 @@ static int read_all_pages(const char *path)
 int store_check_snapshot(const char *path, struct snapshot *found, char why[STORE_WHY_BYTES])
 {
     static const atomic_bool never;
-    const char *wrong = wrong_file_type(path);
-    if (wrong) {
-        snprintf(why, STORE_WHY_BYTES, "%s cannot be restored: %s", path, wrong);
-        return -EUCLEAN;
-    }
-    int status = vfs_register();
-    if (status == 0)
-        status = snapshot_look(path, found);
+    int status = refuse_foreign_file(path, why);
+    if (status < 0)
+        return status;
+    status = snapshot_look(path, found);
     if (status == 0)
         status = read_all_pages(path);
     if (status == 0)

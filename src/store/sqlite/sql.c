@@ -14,6 +14,7 @@
 #include "base/memory.h"
 #include "base/rare.h"
 #include "base/report.h"
+#include "base/text.h"
 #include "base/thread.h"
 #include "store/sqlite/vfs.h"
 #include "store/sqlite/waiting.h"
@@ -81,8 +82,13 @@ static void fail(struct sql *sql, int rc)
 int sql_open(struct sql *sql, const char *path, int flags)
 {
     *sql = (struct sql){.is_reader = flags & SQLITE_OPEN_READONLY};
-    int rc = sqlite3_open_v2(path, &sql->db, flags | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE,
-                             VFS_NAME);
+    /* SQLite would take a user's file "file:x" for a URI, and ":memory:" for no file. */
+    bool is_relative = *path != '/' && !(flags & (SQLITE_OPEN_URI | SQLITE_OPEN_CREATE));
+    struct array name = {0};
+    text_append(&name, "%s%s", is_relative ? "./" : "", path);
+    int rc = sqlite3_open_v2(name.data, &sql->db,
+                             flags | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE, VFS_NAME);
+    array_free(&name);
     if (rc == SQLITE_OK) {
         sqlite3_busy_timeout(sql->db, SQL_BUSY_MS);
         return 0;

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """raftfs --check-backup. test_scrub.py has a backup whose rows are wrong, test_stored.py older ones."""
 import os
+import shutil
 import subprocess
 import time
 from datetime import datetime
@@ -9,7 +10,7 @@ import pytest
 
 from cluster import RAFTFS, run
 from commands import CTL, SOURCE, ctl, fails
-from corruption import flip
+from corruption import change_database, flip
 
 PAGE = 4096
 
@@ -48,6 +49,43 @@ def test_every_page_is_checked_and_nothing_is_written(cluster, top):
     fails([*check, "--check-backup", backup], 2, "takes one file")
     os.mkfifo(f"{top}/pipe")
     fails([RAFTFS, "--check-backup", f"{top}/pipe"], 1, "it is a pipe")
+
+
+def test_a_name_means_that_file(cluster, top):
+    cluster.start(1)
+    (node,) = cluster.nodes
+    node.write("key", "value")
+    ctl(node, "backup", f"{top}/good.db")
+    for name in "file:good.db", ":memory:":
+        shutil.copy(f"{top}/good.db", f"{top}/{name}")
+        check = [os.path.abspath(RAFTFS), "--check-backup", name]
+        assert subprocess.run(check, cwd=top).returncode == 0
+        ctl(node, "restore", name, "key", cwd=top)
+        flip(f"{top}/{name}", 3 * PAGE + 100)
+        assert subprocess.run(check, cwd=top).returncode == 1
+        ctl(node, "restore", name, "key", cwd=top, status=1)
+
+
+def test_a_backup_brings_no_sql_of_its_own(cluster, top):
+    cluster.start(1)
+    (node,) = cluster.nodes
+    node.write("key", "value")
+    backup = f"{top}/backup.db"
+    endless = "WITH RECURSIVE r(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM r) SELECT max(x) FROM r"
+    for sql in ["CREATE TRIGGER t AFTER UPDATE ON meta BEGIN DELETE FROM dentry; END",
+                f"ALTER TABLE meta RENAME TO m; CREATE VIEW meta AS SELECT * FROM m WHERE ({endless})",
+                f"DROP VIEW state; CREATE VIEW state AS {endless}",
+                "CREATE UNIQUE INDEX i ON inode(abs(ino))",
+                "DROP TABLE tick; CREATE TABLE Tick(log_index, elapsed AS (1))"]:
+        ctl(node, "backup", backup)
+        change_database(backup, sql)
+        fails([RAFTFS, "--check-backup", backup], 1, "does not write")
+        fails([RAFTFS, "--restore", backup, "-id", "new", "-data", f"{top}/new"], 1, "does not write")
+        assert "does not write" in ctl(node, "restore", backup, "key", status=1).stderr
+
+    ctl(node, "backup", backup)
+    change_database(backup, "CREATE TABLE of_a_later_release(a); CREATE INDEX i ON of_a_later_release(a)")
+    fails([RAFTFS, "--check-backup", backup], 0, "is sound")
 
 
 @pytest.mark.long
