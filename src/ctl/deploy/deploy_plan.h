@@ -272,6 +272,9 @@ bool deploy_fits(struct deploy *d);
 /* Fills in task.cost. Reads no content. */
 void deploy_measure(struct deploy *d, struct task *task);
 
+/* Once they are ordered: -ENAMETOOLONG if a transaction could not name a task's staged file. */
+int deploy_check_staging(struct deploy *d);
+
 /* Sets task.mode and task.acl from its kind, entry and place, and what was found. */
 void deploy_choose_mode(struct deploy *d, struct task *task, bool keeps_mode);
 

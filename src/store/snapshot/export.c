@@ -179,14 +179,13 @@ static bool add_pending(void *ctx, const char *name, size_t name_bytes, uint64_t
     text_append(&path, "%s%s%.*s", e->dir, *e->dir ? "/" : "", (int)name_bytes, name);
     if (!is_valid_name(name, name_bytes))
         e->listing_error = -EUCLEAN;
-    else if (path.bytes >= PATH_MAX)
-        e->listing_error = -ENAMETOOLONG;
     const struct name_to_print next = {memory_strdup(path.data), *attr};
     array_append(&e->pending, &next, sizeof(next));
     array_free(&path);
     return e->listing_error == 0;
 }
 
+/* It ends at a depth that fits under no path, which raftfsctl then refuses by its name. */
 static int print_tree(struct export *e, const char *path, const struct store_attr *attr)
 {
     struct name_to_print next = {memory_strdup(path), *attr};
@@ -198,7 +197,7 @@ static int print_tree(struct export *e, const char *path, const struct store_att
         e->dir = next.path;
         if (status == 0)
             status = print_entry(e, next.path, strlen(next.path), &next.attr);
-        if (status == 0 && S_ISDIR(next.attr.mode))
+        if (status == 0 && S_ISDIR(next.attr.mode) && strlen(next.path) - strlen(path) < PATH_MAX)
             status = store_readdir(e->store, next.attr.ino, 0, add_pending, e);
         status = status ? status : e->listing_error;
         memory_free(next.path);

@@ -2,6 +2,8 @@
 """raftfsctl restore of a tree with volumes. test_csi_claims.py has the driver's records."""
 import itertools
 import os
+import shlex
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -9,6 +11,7 @@ from commands import ctl, ctl_json
 from random_trees import describe, rsync_differences
 from restores import back_up, is_killed_at, refused, restore, shell
 from snapshots import newest
+from transactions import commit
 
 
 def volumes(node):
@@ -105,3 +108,40 @@ def test_volumes_that_stop_a_restore(one, top):
             assert "keep links/later" in restore(one, backup, path, "--merge")
         ctl(one, "volume", "remove", volume)
     refused(one, backup, "tight", said="raftfsctl volume create --files makes it with a higher one")
+
+
+def test_the_note_gives_the_command_for_a_lost_volume(one, top):
+    key = "the app's"
+    ctl(one, "volume", "create", key, "--quota", "3M", "--files", "500", "--symlinks", "any", "--cached")
+    one.write(f"{key}/file", "v")
+    before, backup = volumes(one), back_up(one, top)
+    ctl(one, "volume", "remove", key)
+    note = ctl(one, "restore", backup, key).stderr
+    ctl(None, *shlex.split(note.rpartition(": raftfsctl ")[2]))
+    assert volumes(one) == before
+
+    ctl(one, "volume", "create", "other")
+    assert "volumes do not nest" in ctl(one, "restore", backup, "other/copy", "--from", key).stderr
+
+
+@pytest.mark.release
+def test_the_limit_of_volumes_is_checked_first(one, top):
+    for key in "lost/a", "lost/b":
+        ctl(one, "volume", "create", key)
+    backup = back_up(one, top)
+    for key in "lost/a", "lost/b":
+        ctl(one, "volume", "remove", key)
+    commit(one.mount, "rmtree lost")
+
+    def create(batch):
+        keys = [f"many/{batch}/{k}" for k in range(101)]
+        commit(one.mount, *(f"mkdirs {key}" for key in keys))
+        for key in keys:
+            with open(one.path(".raft/volumes"), "wb", buffering=0) as requests:
+                requests.write(b"create %d\n" % os.stat(one.path(key)).st_ino)
+
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(create, range(99)))
+    for option in "--dry-run", "--yes":
+        refused(one, backup, "lost", option, said="has 9999 volumes and this would create 2")
+    assert "volume lost/a/" in restore(one, backup, "lost/a")
