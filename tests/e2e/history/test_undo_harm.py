@@ -235,3 +235,14 @@ def test_forgetting_everything_asks(pair):
     listed = json.loads(ctl(b, "-o", "json", "forget", "/", "--dry-run").stdout)
     assert {"path": "/remembered"} in listed["paths"] and log(b) == lines
     assert "erases all history" in ctl(b, "forget", "/").stderr and len(log(b, "remembered")) == 1
+
+
+def test_forget_knows_that_a_secret_was_replaced(pair):
+    a, _ = pair
+    shell(a, "mkdir rotated; cd rotated; for f in written renamed created kept; do echo leaked >$f; done")
+    shell(a, "cd rotated; echo fresh >written; echo fresh >new; mv new renamed")
+    shell(a, "cd rotated; rm created; echo fresh >created")
+    for name in "written", "renamed", "created":
+        said = ctl(a, "forget", f"rotated/{name}").stdout
+        assert f"keeps its present content: /rotated/{name};" in said and "again" not in said
+    assert "still exists: /rotated/kept;" in ctl(a, "forget", "rotated/kept").stdout
