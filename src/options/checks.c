@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/text.h"
 #include "options/message.h"
@@ -57,6 +58,34 @@ static bool has_placeholder(const char *addresses)
     return false;
 }
 
+/* The path is absolute by now. One that exists is meant: a node may have its data there. */
+static bool is_unexpanded(const char *path)
+{
+    /* The last are curly quotes and a no-break space, as copied from a document. */
+    static const char *const marks[] = {"/~", "$", "`",      "%",      "{",
+                                        "<",  "*", "\u2018", "\u201c", "\u00a0"};
+    for (size_t i = 0; path && i < sizeof(marks) / sizeof(*marks); i++)
+        if (strstr(path, marks[i]))
+            return access(path, F_OK) < 0;
+    return false;
+}
+
+static bool has_unexpanded_path(const struct options *o, char why[NODE_WHY_BYTES])
+{
+    const char *const given[][2] = {
+        {"-data", o->node.data_dir}, {"-key", o->key_file}, {"MOUNTPOINT", o->node.mountpoint}};
+    for (size_t i = 0; i < sizeof(given) / sizeof(*given); i++) {
+        if (is_unexpanded(given[i][1])) {
+            snprintf(why, NODE_WHY_BYTES,
+                     "%s means '%.400s': nothing is expanded in a conf file: write the full path "
+                     "in plain characters, or create it if that name is meant",
+                     given[i][0], given[i][1]);
+            return true;
+        }
+    }
+    return false;
+}
+
 bool options_have_placeholder(const struct options *o, char why[NODE_WHY_BYTES])
 {
     const struct node_options *n = &o->node;
@@ -74,7 +103,7 @@ bool options_have_placeholder(const struct options *o, char why[NODE_WHY_BYTES])
             return true;
         }
     }
-    return false;
+    return has_unexpanded_path(o, why);
 }
 
 /* Where others reach this node, if that was not said. */

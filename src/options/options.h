@@ -60,7 +60,7 @@ int options_parse_conf(struct options *options, int argc, char **argv);
 enum options_list { OPTIONS_LIST_GOOD, OPTIONS_LIST_PARTLY_USABLE, OPTIONS_LIST_UNUSABLE };
 enum options_list options_judge_list(const struct options *options, char why[NODE_WHY_BYTES]);
 
-/* Whether an address has something like $HOSTNAME, %H or {{host}}; `why` then names it. */
+/* Whether an address or a new path has something like $HOSTNAME, %H or ~; `why` then names it. */
 bool options_have_placeholder(const struct options *options, char why[NODE_WHY_BYTES]);
 
 /* What one of node.fuse_options, which libfuse has refused, may have meant. False: nothing. */

@@ -35,6 +35,20 @@ static int bad_path(const char *what, const char *path, int status)
     return options_fail(OPTIONS_FAILED, "%s %s: %s%s", what, path, strerror(-status), advice);
 }
 
+/* Neither systemd nor mount(8) expands a tilde, nor does a shell in -data=~/x. */
+static int set_data(struct options *o, const char *data)
+{
+    int status = absolute_path(data, o->text.data_path);
+    if (status < 0)
+        return bad_path("-data", data, status);
+    if (*data == '~' && access(o->text.data_path, F_OK) < 0)
+        return options_fail(OPTIONS_FAILED,
+                            "-data means '%s': nothing is expanded here: write the full path",
+                            o->text.data_path);
+    o->node.data_dir = o->text.data_path;
+    return OPTIONS_RUN;
+}
+
 int options_resolve_data(struct options *o)
 {
     char by_default[ABSOLUTE_BYTES] = "";
@@ -47,11 +61,7 @@ int options_resolve_data(struct options *o)
     }
     if (*data == '\0')
         return options_fail(OPTIONS_USAGE, "-data must be a directory, not ''");
-    int status = absolute_path(data, o->text.data_path);
-    if (status < 0)
-        return bad_path("-data", data, status);
-    o->node.data_dir = o->text.data_path;
-    return OPTIONS_RUN;
+    return set_data(o, data);
 }
 
 /* What to run instead, if the word was meant as a command. A directory of that name is mounted. */
@@ -97,9 +107,5 @@ int options_resolve_offline(struct options *o, bool has_mountpoint)
         return options_fail(OPTIONS_USAGE,
                             "use either --recover or --restore, with -data DIR and no mount "
                             "point: they mount nothing, so start the node afterwards");
-    int status = absolute_path(data, o->text.data_path);
-    if (status < 0)
-        return bad_path("-data", data, status);
-    o->node.data_dir = o->text.data_path;
-    return OPTIONS_RUN;
+    return set_data(o, data);
 }

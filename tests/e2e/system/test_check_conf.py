@@ -70,6 +70,22 @@ def test_an_address_is_not_expanded(top):
 
 
 @pytest.mark.needs_no_mount
+def test_a_path_is_not_expanded(top):
+    os.mkdir(f"{top}/mount")
+    good = {"-data": f"{top}/data", "-key": key_file(top, "key"), "MOUNTPOINT": f"{top}/mount"}
+
+    def conf(paths):
+        return check(top, "MOUNTPOINT={MOUNTPOINT}\nOPTIONS=-data {-data} -key {-key}".format(**paths))
+
+    for name in good:
+        for value in "~/a", "~root/a", "$HOME/a", "${STATE_DIRECTORY}", f"{top}/%i", "\u201c/a\u201d":
+            fails(conf(good | {name: value}), 1, f"{name} means", "nothing is expanded")
+    fails([RAFTFS, "--recover", "-data=~/raftfs"], 1, "nothing is expanded")
+    os.mkdir(f"{top}/100%")
+    run(*conf(good | {"-data": f"{top}/100%"}))
+
+
+@pytest.mark.needs_no_mount
 def test_a_key_of_the_wrong_kind(top):
     members, clients = key_file(top, "cluster.key"), key_file(top, "web1.key", "# raftfs client web1\n")
     os.mkdir(f"{top}/mount")
