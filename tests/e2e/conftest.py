@@ -103,7 +103,24 @@ def pytest_xdist_make_scheduler(config, log):
     return make_scheduler(config, log)
 
 
+class QuietWorkerStart:
+    """
+    With --verbose, xdist first asks each worker for its version. If the worker's main thread has not
+    finished with that question, execnet runs the tests on another thread, where signals cannot be handled.
+    """
+
+    def __init__(self, config):
+        self.option = config.option
+
+    @pytest.hookimpl(hookwrapper=True, optionalhook=True)
+    def pytest_xdist_newgateway(self):
+        verbose, self.option.verbose = self.option.verbose, 0
+        yield
+        self.option.verbose = verbose
+
+
 def pytest_configure(config):
+    config.pluginmanager.register(QuietWorkerStart(config))
     config.stderr = os.dup(sys.__stderr__.fileno())  # while tests run, what stands there is captured
     # A shell that runs this in the background has it ignore SIGINT, and all that it starts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
