@@ -9,7 +9,7 @@
  * gets the files of all later numbers as its output, as 64-bit numbers. The notes end with a probe
  * that names the current number.
  *
- * A mount of 0.7.0 forgets all its locks at any refusal. At level 8 only a client can be one. So
+ * A mount of 0.7.0 forgets all its locks at any refusal. Stored logs have such clients' locks. So
  * a client loses single files only while its last lock or probe had COMMAND_LOCK_BY_FILE.
  *
  * Feature level 8. Thread: the one that applies.
