@@ -231,6 +231,9 @@ bool claim_delete(struct volume *v, struct reply *reply)
     if (v->state == VOLUME_PRESENT &&
         !(in_use_require_none(v, reply) && volume_request(v, "remove", 0, 0, reply)))
         return false;
+    /* A publish writes its record and then looks for the volume, so one of us sees the other. */
+    if (!in_use_require_none(v, reply))
+        return false;
     struct txn_script condition = if_unchanged(&record);
     bool deleted = removal_empty(v, &condition, reply) &&
                    erase(v, &record, "rmtree", reply); /* with what was written meanwhile */

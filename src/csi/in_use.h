@@ -1,32 +1,34 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * in_use.h - which hosts have a claim mounted, so that DeleteVolume can refuse.
+ * in_use.h - what other hosts' mount records (mount_records.h) forbid: a second host for a
+ * single-node volume, and the deletion of a claim.
  *
- * Each driver keeps the directory kubernetes/.mounts/MEMBER@NODE equal to its mount table. It has a
- * *mount record* for each claim that is bound there: a file with the claim's name, which holds the
- * oldest target. One file for each, since a full disk still allows a removal. Binds of an earlier,
- * dead mount do not count.
+ * A publish *takes* a volume by writing its record, on the condition that the other hosts' records
+ * are as it has read them. A silent host's pods can resume, so its record holds the volume for as
+ * long as its member belongs to the cluster.
  *
- * A thread compares the two when the table changes, and every few seconds, since a write may have
- * failed or --restore may have brought old records back. It writes only what differs. Publishing
- * and unpublishing do not involve it, so they never wait for it. The records therefore lag, and the
- * refusal is a best effort.
+ * A deletion ignores the records of a member that the leader reports as down, so a lost host keeps
+ * no claim from being deleted. Both remove the records of former members.
  *
- * Only records of a member that is up count, so a lost host keeps no claim from being deleted. A
- * lock or an ephemeral file would do that too, but would end with the driver, unlike its binds.
+ * Thread: a call's, which has found the volume.
  */
 #ifndef RAFTFS_CSI_IN_USE_H
 #define RAFTFS_CSI_IN_USE_H
 
-#include "csi/volume.h"
+#include "csi/mount_records.h"
 
-/* Starts the thread. Once, before the first call. `node` must last. */
-void in_use_start(const char *node);
+/* Which mounts on other hosts keep a volume from being published. */
+enum in_use_conflict { IN_USE_NONE, IN_USE_WRITERS, IN_USE_ALL };
 
 /*
- * FAILED_PRECONDITION if a host has this claim mounted. Also removes the records of former members.
- * Thread: a call's, which has found the volume.
+ * Before a bind. FAILED_PRECONDITION if there is a conflict. After a success, bind the volume or
+ * give up, and then call mount_records_end_intent().
  */
-bool in_use_require_none(const struct volume *volume, struct reply *reply);
+[[nodiscard]] bool in_use_take(const struct volume *volume, const char *target, bool is_read_only,
+                               enum in_use_conflict conflict, struct intent *intent,
+                               struct reply *reply);
+
+/* FAILED_PRECONDITION if a host has this claim mounted, or is about to mount it. */
+[[nodiscard]] bool in_use_require_none(const struct volume *volume, struct reply *reply);
 
 #endif

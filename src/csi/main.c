@@ -7,7 +7,7 @@
  *       arguments.c    checks their fields
  *       busy.c         one call at a time for a volume or a target
  *       claim.c        creates, expands and deletes; removal.c empties a directory
- *       in_use.c       which hosts have a claim mounted
+ *       in_use.c       heeds other hosts' mounts; mount_records.c records this host's
  *       target.c       bind mounts; group.c applies fsGroup
  *     volume.c       the mount, and what it says about a volume
  *     server.c       gRPC; reply.c has its statuses
@@ -32,7 +32,7 @@
 #include "base/build.h"
 #include "base/report.h"
 #include "base/spelling.h"
-#include "csi/in_use.h"
+#include "csi/mount_records.h"
 #include "csi/services.h"
 #include "csi/volume.h"
 
@@ -195,7 +195,7 @@ int main(int argc, char **argv)
     volume_set_mount(o.mount);
     int stop = catch_stop(), listener = listen_at(o.listen, &ours);
     report_start_writer();
-    in_use_start(o.node);
+    mount_records_start(o.node);
     report_info("serves %s as %s at %s", o.mount, o.name, o.listen);
     server_run(listener, stop, services);
 

@@ -9,7 +9,7 @@ messages_c = configure_file(input: 'csi.proto', output: 'csi.pb-c.c',
     '--c_out=' + meson.current_build_dir(), '@INPUT@'])
 
 raftfs_csi = executable('raftfs-csi', 'arguments.c', 'busy.c', 'claim.c', 'controller.c', 'flush.c', 'group.c',
-  'identity.c', 'in_use.c', 'main.c', 'node.c', 'removal.c', 'reply.c', 'server.c', 'target.c', 'volume.c',
-  messages_c, build_c, '../base/assertion.c', '../base/spelling.c',
+  'identity.c', 'in_use.c', 'main.c', 'mount_records.c', 'node.c', 'removal.c', 'reply.c', 'server.c',
+  'target.c', 'volume.c', messages_c, build_c, '../base/assertion.c', '../base/spelling.c',
   link_with: access, include_directories: inc, dependencies: [nghttp2, protobuf_c, threads],
   install: true)

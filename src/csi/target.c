@@ -139,18 +139,21 @@ static bool attach(const char *path, const struct volume *v, uint64_t attributes
     return attached;
 }
 
-/*
- * The mount table is the only record, so it outlasts the driver. A bind that is in place passes,
- * since propagation can show it under a second path. Nor does a line of the table prove a bind:
- * its directory may have been removed, and another created under that name.
- */
-bool target_require_unused(const char *path, const struct volume *v, struct reply *reply)
+bool target_has_volume(const char *path, const struct volume *v, bool *has, struct reply *reply)
 {
     enum content content;
-    if (!examine(path, v, &content, reply))
-        return false;
-    if (content == CONTENT_VOLUME)
-        return true;
+    const bool known = examine(path, v, &content, reply);
+    *has = content == CONTENT_VOLUME;
+    return known;
+}
+
+/*
+ * The mount table outlasts the driver. But a line of it does not prove a bind: its directory may
+ * have been removed, and another created under that name.
+ */
+bool target_require_unused(const struct volume *v, struct reply *reply)
+{
+    enum content content;
     struct mountinfo mounts;
     int status = mountinfo_open(&mounts);
     bool unused = status == 0 || reply_errno(reply, -status, "find the mounts of", v->id, NULL);

@@ -19,8 +19,12 @@
 bool target_publish(const char *path, const struct volume *volume, uint64_t attributes,
                     struct reply *reply);
 
-/* FAILED_PRECONDITION if the volume is published on this host, and not at this target. */
-bool target_require_unused(const char *path, const struct volume *volume, struct reply *reply);
+/* Finds out whether the volume is published at this target. */
+bool target_has_volume(const char *path, const struct volume *volume, bool *has,
+                       struct reply *reply);
+
+/* FAILED_PRECONDITION if the volume is published on this host. */
+bool target_require_unused(const struct volume *volume, struct reply *reply);
 
 /*
  * Works on a mount that is dead or hangs. But if the volume was buffered when it was published, it

@@ -5,7 +5,7 @@
  * CLAIM_RECORDS/NAME says that the driver made the volume CLAIMS/NAME (csi/claim.h). It holds that
  * directory's inode number and a newline, or is empty while the volume is being made.
  *
- * What is in CLAIM_MOUNTS says which hosts have a claim mounted now (csi/in_use.h).
+ * What is in CLAIM_MOUNTS says which hosts have a volume mounted now (csi/mount_records.h).
  */
 #ifndef RAFTFS_FORMATS_CLAIM_FILES_H
 #define RAFTFS_FORMATS_CLAIM_FILES_H

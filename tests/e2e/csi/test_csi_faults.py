@@ -252,7 +252,7 @@ def test_each_step_can_be_the_last(csi, fault):
             with refused("ABORTED", "until its deletion is complete"):
                 csi.create("pvc")
         check_deletion()
-    assert half_deleted == 3
+    assert half_deleted == 4
 
 
 def test_a_creation_that_is_refused_for_good_leaves_nothing(csi):

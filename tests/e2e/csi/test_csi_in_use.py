@@ -26,6 +26,16 @@ def await_member(node, other, up):
     node.wait(f"up={up}", lambda status: f"up={up}" in status[f"replica.{other.name}"])
 
 
+def await_the_leaders_word(node, lost):
+    def has_it(status):
+        if status["leader"] in ("-", lost.name) or "up=no" not in status[f"replica.{lost.name}"]:
+            return False
+        return status["state"] == "leader" or ("lag=-1" in status[f"member.{lost.name}"]
+                                               and "lag=-1" not in status[f"member.{status['leader']}"])
+
+    node.wait(f"the leader's word on {lost.name}", has_it)
+
+
 def test_a_claim_that_another_host_has_mounted(cluster):
     cluster.start(2)
     with Driver(cluster.nodes[0]) as here, Driver(cluster.nodes[1]) as there:
@@ -45,7 +55,7 @@ def test_a_claim_that_another_host_has_mounted(cluster):
 
         there.start()
         there.unpublish(volume, "first pod")
-        there.await_records(pvc="second")
+        there.await_records(pvc="second (read-only)")
         run("umount", "--lazy", f"{there.pods}/second")
         there.await_records()
         here.delete(volume)
@@ -67,7 +77,7 @@ def test_it_writes_only_what_differs(csi):
     csi.publish("static", "static")
     for name in "a", "b":
         csi.publish(csi.create(name)[0], name)
-    csi.await_records(a="a", b="b")
+    csi.await_records(a="a", b="b", **{".static": "static"})
     record = csi.node.path(f"{MOUNTS}/{csi.node.name}@{csi.node.name}/a")
     before = os.getxattr(record, "user.raftfs.revision")
     csi.kill()
@@ -117,18 +127,59 @@ def test_the_record_of_a_driver_that_is_gone_is_named(csi):
     csi.delete(volume)
 
 
-def test_a_member_that_is_down_and_its_dead_binds_do_not_count(cluster):
+@pytest.mark.parametrize("asked", ["follower", "leader"])
+def test_a_member_that_is_down_and_its_dead_binds_do_not_count(cluster, asked):
     cluster.start(3)
-    with Driver(cluster.nodes[0]) as here, Driver(cluster.nodes[2]) as there:
+    near, far = cluster.others(cluster.leader())
+    with Driver(cluster.leader() if asked == "leader" else near) as here, Driver(far) as there:
         for name in "a", "b":
             there.publish(here.create(name)[0], name)
         there.await_records(a="a", b="b")
         there.node.kill()
-        await_member(here.node, there.node, "no")
+        await_the_leaders_word(here.node, there.node)
         here.delete("kubernetes/a")
         there.node.restart()
         there.await_records()
         there.delete("kubernetes/b")
+
+
+def test_a_host_that_only_the_leader_reaches_counts(cluster):
+    cluster.add_namespaces(3)
+    cluster.start_all()
+    near, far = cluster.others(cluster.leader())
+    with Driver(near) as here, Driver(far) as there:
+        volume, _ = here.create("pvc")
+        file = pathlib.Path(there.publish(volume), "file")
+        for node in near, far:  # isolated ports of a bridge reach only its other ports
+            run("bridge", "link", "set", "dev", node.outside, "isolated", "on")
+        await_member(near, far, "no")
+        file.write_text("kept")
+        with refused("FAILED_PRECONDITION", f"{far.name} has it mounted"):
+            here.delete(volume)
+        assert file.read_text() == "kept"
+
+
+def test_a_pod_counts_on_other_hosts_as_soon_as_it_starts(cluster):
+    cluster.start(2)
+    with Driver(cluster.nodes[0]) as here, Driver(cluster.nodes[1]) as there:
+        volume, _ = here.create("pvc")
+        there.publish(volume)
+        there.kill()
+        with refused("FAILED_PRECONDITION", f"{there.node.name} has it mounted"):
+            here.delete(volume)
+
+
+def test_a_half_deleted_claim_keeps_its_files_while_it_is_mounted(csi):
+    """As if a pod had started between a deletion's check and its first step."""
+    volume, _ = csi.create("pvc")
+    file = pathlib.Path(csi.publish(volume), "file")
+    file.write_text("kept")
+    ctl(csi.node, "volume", "remove", volume)
+    with refused("FAILED_PRECONDITION", "is in use"):
+        csi.delete(volume)
+    assert file.read_text() == "kept"
+    csi.unpublish(volume)
+    csi.delete(volume)
 
 
 def test_a_pod_ends_without_a_quorum(cluster):

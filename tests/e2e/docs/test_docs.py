@@ -970,6 +970,7 @@ SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "
                                 "Installing", "A claim", "Backup", "Replacing hosts", "Upgrading",
                                 "Without disks", "Uninstalling"],  # tests/kubernetes runs these two pages
          "docs/reference/kubernetes.md": ["The cluster key", "The keepers", "An existing volume",
+                                          "Claims for one host",
                                           "Moving to disks", "Backups", "Restoring"],
          "docs/reference/nomad.md": ["Nomad's plugin", "A volume in Nomad",  # tests/nomad runs these two
                                      "Swarm"],

@@ -18,7 +18,7 @@ from waiting import eventually
 
 CSI = os.path.abspath(f"{os.path.dirname(RAFTFS)}/csi/raftfs-csi")
 MIB = 1 << 20
-MANY_READERS, MANY_WRITERS, ONE_POD, ONE_HOST = 3, 5, 6, 7
+ONE_HOST_WRITER, ONE_HOST_READER, MANY_READERS, ONE_WRITER, MANY_WRITERS, ONE_POD, ONE_HOST = range(1, 8)
 
 
 def capability(mode=MANY_WRITERS, flags=(), fs_type=None, group=None):
@@ -55,13 +55,13 @@ def mounts_below(folder):
 class Driver(Node):
     """Its own directory, `pods`, has the socket and the targets."""
 
-    def __init__(self, node, name="csi"):
+    def __init__(self, node, name="csi", program=CSI):
         super().__init__(os.path.dirname(node.mount), f"{node.name}-{name}", None)
         self.node, self.pods, self.socket = node, self.mount, f"{self.mount}/socket"
-        self.wrapper, self.channel = [], None
+        self.wrapper, self.channel, self.driver_program = [], None, program
 
     def argv(self, join=None, options=()):
-        return [*self.wrapper, CSI, "-m", self.node.mount, "-listen", self.socket,
+        return [*self.wrapper, self.driver_program, "-m", self.node.mount, "-listen", self.socket,
                 "-node", self.node.name, *options]
 
     def start(self, join=None, options=()):

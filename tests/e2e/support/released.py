@@ -33,6 +33,7 @@ VERSIONS = {V0_8: "0.8.0", V0_9: "0.9.0"}
 PREVIOUS = V0_9  # runs beside this version, and -o max_level leads back to it
 TOO_OLD = V0_8  # the newest that is refused. CI builds no earlier one, and only opens its stored data
 HTTP_PROGRAM = "http/raftfs-http"
+CSI_PROGRAM = "csi/raftfs-csi"
 SHORT = "RAFTFS_SHORT_TEST"  # set during a test that is part of the short run
 IN_CI = "RAFTFS_CI_TEST"  # set during one that is not marked `release`
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
@@ -88,7 +89,7 @@ def main(arguments):
         wanted = [(arguments[0], program) for program in arguments[1:]]
     elif arguments in ([], ["--all"]):
         commits = list(LEVELS) if arguments else since(TOO_OLD)
-        wanted = [(c, "raftfs") for c in commits] + [(PREVIOUS, HTTP_PROGRAM)]
+        wanted = [(c, "raftfs") for c in commits] + [(PREVIOUS, HTTP_PROGRAM), (PREVIOUS, CSI_PROGRAM)]
     else:
         sys.exit("usage: released.py [--all | COMMIT PROGRAM...]")
     for commit, program in wanted:
