@@ -18,7 +18,7 @@ from protobuf_wire import decode, encode
 USER = "system:serviceaccount:raftfs:raftfs-controller"
 DRIVER = "raftfs.csi"
 # Messages are by the numbers of CSI's specification.
-MODES = {"ReadWriteMany": 5, "ReadWriteOncePod": 6}
+MODES = {"ReadWriteMany": 5, "ReadWriteOncePod": 6, "ReadWriteOnce": 7}
 
 
 def size(quantity: str) -> int:

@@ -445,6 +445,7 @@ INSTALLED = [
         inputs=".github"),
     kubernetes("four-hosts", "kubernetes", run="release"),
     kubernetes("one-host", "kubernetes"),
+    kubernetes("moving-claim", "kubernetes"),
     kubernetes("cloud", "kubernetes-cloud"),
     kubernetes("revisions", "kubernetes-upgrade", RECENT_RELEASES),
     kubernetes("upgrades", "kubernetes-upgrade", RELEASED_IMAGE),
