@@ -6,7 +6,7 @@ sources = files(
   'apply/apply_volumes.c', 'apply/apply_xattrs.c', 'apply/change_set.c', 'apply/command.c',
   'apply/confine.c', 'apply/elapsed.c', 'apply/events.c', 'apply/expiry.c', 'apply/operations.c',
   'apply/permit.c', 'apply/claim_table.c', 'apply/rewrites.c', 'apply/session.c', 'apply/session_table.c',
-  'apply/setter.c', 'apply/tmpfile.c', 'apply/work.c',
+  'apply/pinned_dirs.c', 'apply/setter.c', 'apply/tmpfile.c', 'apply/work.c',
   'cache/cache.c', 'cache/unsaved.c',
   'capture/capture.c', 'capture/effects.c', 'capture/record.c',
   'locks/conflicts.c', 'locks/local_locks.c', 'locks/lock_leases.c', 'locks/lock_queue.c',

@@ -14,8 +14,21 @@
 typedef bool parse_fn(struct fleet_request *request, const char *data, size_t bytes,
                       char why[FLEET_WHY_BYTES]);
 
+static void print_place(FILE *out, uint64_t parent, const char *name, size_t bytes)
+{
+    char escaped[ESCAPE_BYTES * COMMAND_NAME_BYTES];
+    const char *end = escape_encode(escaped, name, bytes);
+    fprintf(out, " %" PRIu64 " %.*s", parent, (int)(end - escaped), escaped);
+}
+
 static void print_volume(FILE *out, const struct command *c)
 {
+    if (c->op == COMMAND_MOVE_VOLUME) {
+        fputs("move", out);
+        print_place(out, c->parent, c->name, c->name_bytes);
+        print_place(out, c->new_parent, c->new_name, c->new_name_bytes);
+        return;
+    }
     const char *verb = c->op == COMMAND_CREATE_VOLUME ? "create" : "set";
     fprintf(out, "%s %" PRIu64, c->op == COMMAND_REMOVE_VOLUME ? "remove" : verb, c->ino);
     if (c->size)

@@ -15,6 +15,7 @@
 #include "ctl/ctl.h"
 
 #define FLEET_CLIENTS ".raft/clients"
+#define FLEET_VOLUMES ".raft/volumes"
 
 enum { FLEET_TEXT_BYTES = 512 };
 
@@ -45,8 +46,15 @@ struct volume_dir {
 /* Warns if the volume is buffered, and has a credential that keeps it from buffering. */
 void volume_warn_if_unbuffered(const struct ctl *ctl, const struct volume_dir *dir);
 
-/* `path` is a key, and is taken apart in place. With `create`, as mkdir -p. */
+/* The key is taken apart in place. With `create`, as mkdir -p. */
+int volume_dir_walk(const struct ctl *ctl, char *key, bool create, const char *what,
+                    struct volume_dir *dir);
+
+/* The same for a command's argument. */
 int volume_dir_find(const struct ctl *ctl, char *path, bool create, const char *what,
                     struct volume_dir *dir);
+
+/* Undoes `create`. */
+void volume_dir_remove_created(struct volume_dir *dir);
 
 #endif

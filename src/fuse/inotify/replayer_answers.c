@@ -314,6 +314,7 @@ static bool is_expected(const struct replay *replay, enum command_op op)
     case COMMAND_SETXATTR:
     case COMMAND_REMOVEXATTR:
     case COMMAND_EXPIRE:
+    case COMMAND_MOVE_VOLUME:
     case COMMAND_TRANSACTION:
     case COMMAND_TRANSACTION_NO_GROWTH:
     case COMMANDS_OF_NO_FILE:

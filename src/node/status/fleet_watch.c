@@ -63,7 +63,7 @@ static void add_volume(void *ctx, const struct store_volume *v, const char *raw_
     const char *old_path = before ? l->before->paths.data + before->path_at : path;
     if (v->credentials && strcmp(old_path, path) != 0)
         report_warn("the volume %s was renamed to %s, and its clients follow it: deleting its "
-                    "files empties them all. To deploy, rename it back and use raftfsctl sync",
+                    "files empties them all. To deploy, use raftfsctl sync instead",
                     old_path, path);
     bool had_warned = before && before->warned_full;
     now.warned_full = fullness(v) >= (had_warned ? no_longer_full : nearly_full);

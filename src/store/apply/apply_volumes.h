@@ -36,6 +36,9 @@ int apply_set_volume(struct txn *t, const struct command *c, struct store_result
 /* Likewise; -EBUSY: credentials name it. */
 int apply_remove_volume(struct txn *t, const struct command *c, struct store_result *r);
 
+/* Feature level 9. RENAME, with its fields, but also of a pinned directory (pinned_dirs.h). */
+int apply_move_volume(struct txn *t, const struct command *c, struct store_result *r);
+
 /*
  * `name` is the credential's, `data` its secret, and `mode` 1 if it may write. -ENOENT as above;
  * -EEXIST: the name is taken; -EKEYREJECTED: the secret is; -ENOSPC: there are too many.

@@ -61,8 +61,8 @@ _raftfsctl() {
         ;;
     *:volume)
         case ${#args[@]}:${args[0]-} in
-        0:) words='create list set remove -m -o' ;;
-        1:create | 1:set | 1:remove) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
+        0:) words='create list set move remove -m -o' ;;
+        1:create | 1:set | [12]:move | 1:remove) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
         *:create) words='--quota --files --symlinks --cached --buffered --if-absent' ;;
         *:set) words='--quota --files --symlinks --cached --buffered' ;;
         esac

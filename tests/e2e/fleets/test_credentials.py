@@ -57,7 +57,7 @@ def test_credentials(cluster, top):
         r = subprocess.run(script, shell=True, cwd=one.mount, user=1000, capture_output=True, text=True)
         assert "Permission denied" in r.stderr
 
-    os.rename(one.path("apps/my web"), one.path("web"))
+    ctl_ok(one, "volume", "move", "apps/my web", "web")
     refused(one, "client add web1 web rw", 1, "has this name")
     refused(one, "client add web2 apps ro", 1, "not a volume")
     refused(one, "client add web2 missing ro", 1, "No such file")

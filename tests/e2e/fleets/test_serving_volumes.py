@@ -132,9 +132,9 @@ def test_the_log_and_the_metrics_tell_of_volumes(shared):
         rf'raftfs_volume_(\w+)\{{.*volume="{number}"\}} (\d+)', member.read(".raft/metrics"))))
     assert "secret" not in member.read(".raft/metrics")
 
-    os.rename(member.path("secret/app"), member.path("secret/app.old"))
+    shared.ctl("volume", "move", "secret/app", "secret/app.old")
     member.hear("the volume secret/app was renamed to secret/app.old, and its clients follow it")
-    os.rename(member.path("secret"), member.path("new\nline"))
+    shared.ctl("volume", "move", "secret", "new\nline")
     member.hear("the volume secret/app.old was renamed to new\\012line/app.old")
     shared.ctl("client", "remove", "web")
     member.hear(f"the credential web (rw, volume ID {number}) was revoked through node1")

@@ -268,6 +268,8 @@ def use_every_feature(fleet):
     ctl(node, "restore", "now", "restored", "--from", "etc")
     stored.fill_level_7(node)
     stored.fill_level_8(node)
+    fleet.volume("to-move")
+    ctl(node, "volume", "move", "to-move", "moved-volume")
     return clients
 
 
