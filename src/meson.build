@@ -4,6 +4,7 @@ daemon_sources = files('base/buf.c', 'base/crc32c.c', 'base/duration.c', 'base/e
   'base/report.c',
   'base/report_sink.c', 'base/shrink.c', 'base/spare_blocks.c', 'base/spelling.c', 'base/stretch.c',
   'base/text.c', 'base/thread.c', 'disk/disk_error.c', 'disk/disk_watch.c', 'disk/file.c',
+  'disk/journal.c',
   'disk/pace.c', 'disk/keep_free.c', 'disk/space.c', 'formats/handover.c', 'host/degraded.c',
   'host/env_file.c', 'host/misconfig.c', 'host/mountinfo.c', 'host/service.c', 'host/unit_conf.c',
   'load/admission.c')

@@ -21,6 +21,7 @@
 #include "base/inbox.h"
 #include "base/list.h"
 #include "daemon/node_options.h"
+#include "disk/journal.h"
 #include "fuse/mount.h"
 #include "node/identity/datadir.h"
 #include "raft/driver/driver.h"
@@ -48,7 +49,8 @@ struct node {
     char *why;
     uint64_t started_us;
     struct datadir dir;
-    bool claimed; /* a cluster that we are not in calls us its member */
+    enum journal_state journal; /* of its disk, at the start */
+    bool claimed;               /* a cluster that we are not in calls us its member */
 
     enum node_phase phase;
     atomic_bool stopping; /* the loop transfers leadership, and then closes */

@@ -70,6 +70,12 @@ static void add_space(struct metrics_page *p, const struct metrics_source *s)
          s->history.fault == RECORDER_DISK_FULL || s->history.fault == RECORDER_FAILED},
     };
     metric_add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+    const struct metric_number journal = {"disk_journal_missing", "gauge",
+                                          "Whether the data directory is on ext4 without a "
+                                          "journal, where a power cut can destroy it.",
+                                          s->journal == JOURNAL_MISSING};
+    if (s->journal != JOURNAL_UNKNOWN)
+        metric_add_numbers(p, &journal, 1);
 }
 
 static void add_scrub(struct metrics_page *p, const struct scrub_state *scrub)

@@ -13,6 +13,7 @@
 #include "base/histogram.h"
 #include "daemon/timeouts.h"
 #include "disk/file.h"
+#include "disk/journal.h"
 #include "fuse/request/op_stats.h"
 #include "node/clients/clients.h"
 #include "node/history/usage.h"
@@ -36,9 +37,10 @@ struct metrics_source {
     uint32_t level; /* as applied */
     uint64_t uptime_ms;
     uint64_t log_bytes;
-    struct disk_space disk;  /* of the data directory */
-    uint64_t stored_bytes;   /* in use in store.db */
-    uint64_t writable_bytes; /* as `df` shows it */
+    struct disk_space disk;     /* of the data directory */
+    enum journal_state journal; /* likewise */
+    uint64_t stored_bytes;      /* in use in store.db */
+    uint64_t writable_bytes;    /* as `df` shows it */
     const struct histogram *changes_took;
     const struct histogram *log_took;
     uint64_t overdue_rewrites; /* ended by this node as the leader */

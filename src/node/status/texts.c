@@ -122,6 +122,7 @@ size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size
                                     .uptime_ms = (clock_mono_us() - n->started_us) / 1000,
                                     .log_bytes = raft_driver_log_bytes(n->driver),
                                     .disk = disk_space(n->dir.path),
+                                    .journal = n->journal,
                                     .stored_bytes = store_stored_bytes(n->store),
                                     .writable_bytes = texts_free_bytes(n),
                                     .changes_took = changes_took(n->requests->changes),

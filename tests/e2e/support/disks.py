@@ -28,14 +28,14 @@ def with_free(mib, kind):
     return mib + (0 if kind == "tmpfs" else 90), kind
 
 
-def mount_image(path, kind, mib, image=None):
+def mount_image(path, kind, mib, image=None, options=()):
     """The image has no name once it is mounted, so it goes with the mount, as its loop device does."""
     image = image or f"{path}.image"
     if not shutil.which(f"mkfs.{kind}"):
         pytest.skip(f"mkfs.{kind} is not installed")
     with open(image, "wb") as f:
         f.truncate(mib * MIB)
-    run(f"mkfs.{kind}", "-q", *MKFS_OPTIONS[kind], image)
+    run(f"mkfs.{kind}", "-q", *MKFS_OPTIONS[kind], *options, image)
     mount = run("mount", "-t", kind, "-o", "loop", image, path, check=False)
     os.unlink(image)
     if mount.returncode != 0:
