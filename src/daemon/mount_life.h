@@ -88,6 +88,7 @@ enum life_stop {
     LIFE_STOP_SOUND,
     LIFE_STOP_UNSOUND, /* no successor could continue this run */
     LIFE_STOP_FAULT,   /* likewise, and the mount lingers also without -o stop=linger */
+    LIFE_STOP_REMOVAL, /* the mount never lingers: other members' programs may have taken over */
 };
 
 void mount_life_stop(struct mount_life *life, struct mount *mount, enum life_stop stop);

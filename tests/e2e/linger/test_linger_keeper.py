@@ -13,6 +13,7 @@ import pytest
 from clients import restore
 from cluster import PATIENCE_S, PLAIN, STRETCH, run
 from commands import ctl
+from corruption import damage_log
 from inotify import is_guard
 from key_files import put_keys
 from lingering import LINGER, crash, own_keepers, resume, standalone_keeper, take_over, wait_keeper
@@ -325,15 +326,45 @@ def test_a_restart_in_place_fills_a_new_ledger(cluster, lone, program):
 @pytest.mark.long
 def test_the_mount_stays_while_its_member_starts_over(cluster, program):
     voter, standby = cluster.add(), cluster.add()
-    voter.start(options=["-o", "voters=1,remove_after=5s"])
+    voter.start(options=["-o", "voters=1"])
     standby.start(voter.address, ["-o", f"{LINGER},timeout={PATIENCE_S}"])
+    p = program(standby.mount, OPEN_LOG)
+    standby.kill()
+    damage_log(standby)
+    take_over(standby)
+    standby.hear("were quarantined")
+    assert p("write(log, b'b'), cat('log')") == (1, b"ab")
+
+
+@pytest.mark.long
+def test_the_mount_of_a_member_that_returns_after_its_removal_is_new(cluster, program):
+    """Its programs' work, such as a claim for one host, may have passed to others."""
+    voter, standby = cluster.add(), cluster.add()
+    voter.start(options=["-o", "voters=1,remove_after=5s"])
+    standby.start(voter.address, ["-o", f"{LINGER},stop=linger,timeout={PATIENCE_S}"])
     p = program(standby.mount, OPEN_LOG)
     standby.pause()
     voter.wait("the removal", lambda s: f"member.{standby.name}" not in s)
     standby.resume()
     standby.hear("were set aside")
-    standby.hear("took over the lingering mount")
-    assert p("write(log, b'b'), cat('log')") == (1, b"ab")
+    eventually("a new mount", lambda: os.path.ismount(standby.mount))
+    assert p("write(log, b'b')") in ENDED and p("cat('log')") in ENDED
+    standby.wait("its new mount", lambda s: s["health"] == "ok")
+    assert standby.read("log") == "a"
+    wait_keeper(standby, "own")
+
+
+@pytest.mark.long
+def test_the_mount_of_a_removed_member_does_not_linger(cluster, program):
+    voter, standby = cluster.add(), cluster.add()
+    voter.start(options=["-o", "voters=1"])
+    standby.start(voter.address, ["-o", f"{LINGER},stop=linger"])
+    standby.wait("health", lambda s: s["health"] == "ok")
+    p = program(standby.mount, OPEN_LOG)
+    assert ctl(voter, "members", "remove", standby.name).returncode == 0
+    standby.hear("was removed from its cluster")
+    assert standby.reap() == 1
+    assert p("write(log, b'b')") in ENDED
 
 
 @pytest.mark.long
