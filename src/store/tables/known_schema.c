@@ -53,8 +53,10 @@ static int compare(struct sql *file, struct sql *known)
     if (rc == SQLITE_OK)
         rc = sqlite3_prepare_v2(file->db, list_objects, -1, &objects, nullptr);
     while (objects && !is_foreign && (rc = sqlite3_step(objects)) == SQLITE_ROW) {
+        /* Up to a NUL, as SQLite reads them when it loads the schema. */
         for (int i = 0; i < sqlite3_column_count(objects); i++)
-            sqlite3_bind_value(judge, i + 1, sqlite3_column_value(objects, i));
+            sqlite3_bind_text(judge, i + 1, (const char *)sqlite3_column_text(objects, i), -1,
+                              SQLITE_TRANSIENT);
         is_foreign = sqlite3_step(judge) != SQLITE_ROW || !sqlite3_column_int(judge, 0);
         sqlite3_reset(judge);
     }

@@ -76,6 +76,8 @@ def test_a_backup_brings_no_sql_of_its_own(cluster, top):
                 f"ALTER TABLE meta RENAME TO m; CREATE VIEW meta AS SELECT * FROM m WHERE ({endless})",
                 f"DROP VIEW state; CREATE VIEW state AS {endless}",
                 "CREATE UNIQUE INDEX i ON inode(abs(ino))",
+                "CREATE INDEX i ON inode(abs(ino)); PRAGMA writable_schema=ON;"
+                "UPDATE sqlite_schema SET tbl_name = 'inode' || char(0) || 'x' WHERE name = 'i'",
                 "DROP TABLE tick; CREATE TABLE Tick(log_index, elapsed AS (1))"]:
         ctl(node, "backup", backup)
         change_database(backup, sql)
