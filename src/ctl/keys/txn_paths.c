@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 #include "ctl/keys/txn_paths.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
 #include "base/escape.h"
 #include "base/memory.h"
+#include "base/text.h"
 #include "ctl/paths.h"
 #include "ctl/question.h"
 
@@ -98,6 +100,20 @@ static bool has_invisible_character(struct span word)
     return false;
 }
 
+/* As after <<'EOF'. A $ inside a name, as in Java's Outer$Inner.class, is left alone. */
+static bool is_unexpanded(struct span word)
+{
+    static const char *const all[] = {"~/*", "$[A-Za-z_0-9]*", "*/$[A-Za-z_0-9]*", "*$[{(]*",
+                                      "*{*,*}*"};
+    struct array text = {};
+    bool found = false;
+    text_append(&text, "%.*s", (int)length_of(word), word.at);
+    for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
+        found |= fnmatch(all[i], text.data, 0) == 0;
+    array_free(&text);
+    return found;
+}
+
 static int check_name(const struct rewriting *r, struct span word)
 {
     if (has_invisible_character(word))
@@ -108,6 +124,10 @@ static int check_name(const struct rewriting *r, struct span word)
         return refuse(r, word,
                       "there are no wildcards: for the entries of a directory, write DIRECTORY "
                       "prefix [NAME] after rmtree, list or tree. A * in a name is \\052");
+    if (is_unexpanded(word))
+        return refuse(r, word,
+                      "variables, ~ and braces are not expanded: write the path out. In a name, $ "
+                      "is \\044, ~ is \\176 and { is \\173");
     return refuse_quotes(r, word);
 }
 

@@ -39,6 +39,9 @@ def test_a_shells_syntax_is_refused(one):
             ('rmtree app/keys prefix "o"', "not quoted"), ('symlink link "app"', "not quoted"),
             ("rmtree app/keys/*", "no wildcards"), ("if app/froz* absent", "no wildcards"),
             ("tree app values prefix k*", "no wildcards"),
+            ("if $mount/app/frozen absent", "not expanded"), ("rmtree app/$1", "not expanded"),
+            ("rmtree app/k${s}", "not expanded"), ("if ~/app/frozen absent", "not expanded"),
+            ("rmtree app/{keys,frozen}", "not expanded"),
             ("rmtree app/keys\u00a0", "invisible"), ("rmtree app/keys\x1b[0m", "invisible"),
             ("rmtree\u00a0app/keys", "no-break space"), ("\x1b[1mrmtree app/keys", "colour code"),
             ("rmtree app/keys/.", "end in a dot"), ("rmtree app/./", "end in a dot")]:
@@ -47,8 +50,9 @@ def test_a_shells_syntax_is_refused(one):
     assert os.listdir(one.mount) == ["app"] and one.read("app/keys/old") == "secret"
 
     ctl(one, "txn", input="# it's *\nput \\042\\052\\047 1\nput v1. 2\ncommit # \"done\"\n")
+    txn(one, "put \\044a $b", "put ~a$b{c} 4")
     commit(one.mount, "put * 3")
-    assert sorted(os.listdir(one.mount)) == ["\"*'", "*", "app", "v1."]
+    assert sorted(os.listdir(one.mount)) == ["\"*'", "$a", "*", "app", "v1.", "~a$b{c}"]
 
 
 def test_blanks_at_the_end_of_a_value_are_reported(one):
