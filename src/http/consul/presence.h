@@ -10,8 +10,8 @@
  * A silence that no server has seen would keep a dead holder's lock. So a member's own servers also
  * know it as gone once its machine has rebooted.
  *
- * No .status shows a client. A session of one has `lock_lease` as a hidden TTL, and the servers of
- * that client renew it.
+ * No .status shows a client. A session of one has `lock_lease` as a hidden TTL, and each server of
+ * that client renews it from the first sweep that finds it.
  *
  * Any thread.
  */

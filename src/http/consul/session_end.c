@@ -278,7 +278,7 @@ static struct reply sweep(bool *pending)
     struct readout *tree;
     struct session session;
     struct reply refusal = session_read_tree(NULL, false, &tree);
-    *pending = refusal.status >= 500;
+    *pending = refusal.status >= 500 || refusal.status == 429;
     for (size_t cursor = 0; !refusal.status && session_next(tree->sections, &cursor, &session);) {
         if (session_is_valid(&session) && presence_is_own_client(session.node)) {
             *pending = true;

@@ -2,12 +2,14 @@
 """A session without a TTL ends with its node, and with nothing less."""
 import contextlib
 import json
+import os
 
 import pytest
 
 from clients import Fleet
 from cluster import run
 from commands import ctl_ok
+from transactions import write_text
 from web import Server, receive, send, until
 
 SHORT_LEASE = "-o", "lock_lease=3,timeout=30"
@@ -93,3 +95,25 @@ def test_on_a_client_it_lasts_while_a_server_runs_there(top):
                 outwait_lease(outside)
                 assert sessions(outside) == {session}
             until("its end", lambda: not sessions(outside))
+
+
+@pytest.mark.long
+def test_a_client_goes_on_renewing_after_its_user_had_too_many_requests(top):
+    user = 65534
+    os.chmod(top, 0o755)
+    with contextlib.closing(Fleet(top)) as fleet:
+        fleet.start(1, SHORT_LEASE)
+        client = fleet.client(fleet.volume("web", "rw"))
+        os.chown(client.mount, user, -1)
+        with Server(top, client.mount, user=user) as server:
+            made = [create(server, Name="x" * 3500) for _ in range(4)]  # no small result any more
+            alive = client.path(f".#sessions/{made[0]}/alive")
+            with contextlib.ExitStack() as stack:
+                os.seteuid(user)
+                stack.callback(os.seteuid, 0)
+                for _ in range(64):  # all of that user's allowance
+                    fd = os.open(client.path(".raft/txn"), os.O_RDWR)
+                    stack.callback(os.close, fd)
+                    assert write_text(fd, f"put k {'x' * (1024 * 1024 - 100)}\n") is None
+                until("a missed renewal", lambda: not os.path.exists(alive))
+            until("the next one", lambda: os.path.exists(alive))
