@@ -193,6 +193,13 @@ def test_reading_needs_no_log_entry_and_is_never_stale(cluster):
     assert commit(b.mount, "stale", "get k").values() == {"k": b"49"}
 
 
+def test_a_node_without_a_replica_gives_no_stale_answer(cluster):
+    first, late = cluster.add(), cluster.add()
+    late.start(first.address, ("-o", "timeout=1"))
+    for line in "get k", "tree /":
+        assert attempt(late.mount, "stale", line).error == "ETIMEDOUT"
+
+
 def test_listed_values_are_whole(three):
     a, b, _ = three.nodes
     commit(a.mount, "mkdir d", "put d/k old")
