@@ -190,7 +190,8 @@ static void on_forward_done(void *ctx, uint64_t seq, uint32_t count,
                             enum raft_net_forward_status status)
 {
     struct sim_node *n = ctx;
-    if (status != RAFT_FORWARD_APPENDED && n->hooks->forward_refused)
+    (void)status;
+    if (n->hooks->forward_refused)
         n->hooks->forward_refused(n->hooks->ctx, seq, count);
 }
 

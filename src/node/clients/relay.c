@@ -39,11 +39,10 @@ bool clients_forwarded(struct clients *c, uint64_t seq, enum raft_net_forward_st
 {
     if (seq >> 62 != 1)
         return false;
-    if (status != RAFT_FORWARD_APPENDED)
-        clients_post(c, (struct news){.kind = NEWS_DECLINED,
-                                      .declined = {.session = (seq - RELAYED_SEQ) >> 32,
-                                                   .seq = (uint32_t)seq,
-                                                   .full = status == RAFT_FORWARD_FULL}});
+    clients_post(c, (struct news){.kind = NEWS_DECLINED,
+                                  .declined = {.session = (seq - RELAYED_SEQ) >> 32,
+                                               .seq = (uint32_t)seq,
+                                               .full = status == RAFT_FORWARD_FULL}});
     return true;
 }
 
