@@ -12,7 +12,8 @@ from lingering import LINGER, Programs, resume, take_over
 from locking import is_free, opened
 from released import LEVELS, PREVIOUS, TOO_OLD, V0_6, V0_7, VERSIONS, released
 from rereads import undisturbed
-from restarts import install, restart
+from restarts import children, install, proc_text, restart
+from waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -285,6 +286,18 @@ def test_an_old_daemon_restarts_in_place_only_through_the_previous_release(start
         restart(node)
 
 
+def test_no_member_is_upgraded_in_place_beside_an_old_one(cluster):
+    old, node = link(cluster.add(), released(TOO_OLD)), link(cluster.add(), released(PREVIOUS))
+    cluster.start_all(CALM)
+    node.wait("the other's version", lambda s: s[f"version.{old.name}"].startswith(VERSIONS[TOO_OLD]))
+    install(node.program, RAFTFS)
+    fails([CTL, "-m", node.mount, "restart"], 1, old.name, "no signal was sent",
+          f"all members to {VERSIONS[PREVIOUS]} first")
+    start_as(old, released(PREVIOUS))
+    node.wait("the upgrade", lambda s: s[f"version.{old.name}"].startswith(VERSIONS[PREVIOUS]))
+    restart(node)
+
+
 def test_the_empty_store_of_a_node_that_waits_to_join_is_not_too_old(cluster):
     first, node = cluster.add(), link(cluster.add(), released(PREVIOUS))
     node.start(first.address, CALM)
@@ -327,3 +340,20 @@ def test_the_planned_stop_of_an_old_daemon_counts_as_a_crash(start_daemon):
             assert not is_free(fd)
     finally:
         programs.close([node])
+
+
+def test_the_previous_release_is_recognized_where_proc_is_of_an_outer_pid_namespace(cluster):
+    """There, the daemon's own PID names another program."""
+    node = link(cluster.add(), released(PREVIOUS))
+    unshare = ["unshare", "--pid", "--fork", "--kill-child"]
+    node.start_argv = [*unshare, "--mount-proc", *unshare, *node.argv()[:-1], "-nomount"]
+    node.respawn()
+    node.hear("serves")
+    eventually("its level", lambda: f"feature_level: {OLDEST}\n" in proc_text(f"{node.data}/.status"))
+    (inner,) = children(node.process.pid)
+    (daemon,) = children(inner)
+    install(node.program, RAFTFS)
+    os.kill(daemon, signal.SIGUSR2)
+    restarted = node.hear_either("restarted in place", "not restarted")
+    os.kill(daemon, signal.SIGTERM)  # unshare ignores it
+    assert node.reap() == 0 and restarted, node.lines
