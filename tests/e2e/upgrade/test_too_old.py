@@ -308,6 +308,13 @@ def test_the_empty_store_of_a_node_that_waits_to_join_is_not_too_old(cluster):
     check_upgraded(cluster)
 
 
+def test_a_waiting_node_with_a_low_hold_is_not_replaced_by_one_that_would_exit(cluster):
+    first, node = cluster.add(), link(cluster.add(), released(PREVIOUS))
+    node.start(first.address, LOW_HOLD)
+    install(node.program, RAFTFS)
+    fails([CTL, "-m", node.mount, "restart"], 1, "keeps serving", "without -o max_level")
+
+
 def test_an_old_binary_cannot_take_over_in_place(start_daemon):
     node = start_daemon(RAFTFS)
     with undisturbed(node):
