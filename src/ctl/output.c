@@ -60,7 +60,9 @@ void ctl_progress(const char *format, ...)
     va_end(args);
     if (!isatty(STDERR_FILENO) || (!line[0] && !progress_shown))
         return;
-    fprintf(stderr, "\r\033[K%s", line);
+    struct array shown = {0};
+    fprintf(stderr, "\r\033[K%s", ctl_printable(&shown, line));
+    array_free(&shown);
     fflush(stderr);
     progress_shown = line[0] != '\0';
 }

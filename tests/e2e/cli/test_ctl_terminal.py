@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """No command of raftfsctl prints a name that could steer a terminal."""
+import fcntl
 import json
 import os
 import subprocess
 
 from cluster import readable
 from commands import CTL, ctl
+from histories import on_a_terminal
 
 NAME = b"a\x1b[1m\xc2\x9b\x9b\xe2\x80\xae\xc3\xa9"
 SHOWN = "a\\033[1m\\302\\233\\233\\342\\200\\256é"
@@ -32,6 +34,11 @@ def test_names_are_escaped(fleet, top):
         r = ctl(node, *args, status=None, **options)
         said = r.stdout + r.stderr
         assert SHOWN in said and said.replace("\n", "").isprintable(), r
+
+    with open(node.path(os.fsdecode(key) + "/f")) as held:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        _, shown = on_a_terminal(node, "", "-t", "1", "lock", held.name, "--", "true")
+    assert f"{SHOWN}/f …" in shown and shown.replace("\r\033[K", "").strip("\r\n\0").isprintable()
 
     ctl(node, "put", "\x9b\u202e", "v")
     text = ctl(node, "-o", "json", "get", "\x9b\u202e").stdout
