@@ -29,6 +29,9 @@ void history_close(struct history_path *h);
 /* Opens @NAME of the path; -1 with errno. */
 int history_open_file(const struct history_path *h, const char *name, int flags);
 
+/* Whether the path has a wildcard or leads through a symbolic link. Neither is resolved. */
+bool history_is_indirect(const struct history_path *h);
+
 /* Says that no change of the path is recorded, and the likely cause. */
 int history_report_unrecorded(const struct history_path *h, int status);
 

@@ -126,10 +126,15 @@ def test_an_answer_that_could_mislead_says_so(pair):
     a, b = pair
     shell(a, "mkdir real; ln -s real alias; echo 1 >'alias/a b'; head -c 1100000 /dev/zero >real/large;"
              "head -c 1048576 /dev/zero >real/fits; rm real/large real/fits")
-    for command, status in ("log", 0), ("diff", 1), ("undo", 1), ("forget", 0):
+    for command, status in ("log", 0), ("diff", 1), ("undo", 1), ("forget", 1):
         assert "/alias is a symbolic link" in ctl(b, command, "alias/a b", status=status).stderr
     assert "the character itself" in ctl(b, "log", "real/a\\040b").stderr
     assert "no change of it is recorded" in ctl(b, "forget", "real/mistyped").stderr
+    for pattern in "real/*", "real/*", "real/fit?", "real/[fl]its":
+        assert "no wildcards" in ctl(b, "forget", pattern, status=1).stderr
+    shell(a, "echo 1 >'real/*'; rm 'real/*'")
+    for _ in range(2):  # as after a member was unreachable
+        assert ctl(b, "forget", "real/*").stderr == ""
     assert ctl(b, "forget", "real/a b").stderr == ""
     assert "give --to" in ctl(b, "diff", "real").stderr
     assert "another member" not in ctl(b, "undo", "real/large", status=1).stderr
