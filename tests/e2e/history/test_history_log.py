@@ -132,6 +132,8 @@ def test_an_answer_that_could_mislead_says_so(pair):
     assert "no change of it is recorded" in ctl(b, "forget", "real/mistyped").stderr
     for pattern in "real/*", "real/*", "real/fit?", "real/[fl]its":
         assert "no wildcards" in ctl(b, "forget", pattern, status=1).stderr
+    index = log(b, "real")[0]["index"]
+    assert "no wildcards" in ctl(b, "undo", "real/*", "--to", str(index), status=1).stderr
     shell(a, "echo 1 >'real/*'; rm 'real/*'")
     for _ in range(2):  # as after a member was unreachable
         assert ctl(b, "forget", "real/*").stderr == ""
