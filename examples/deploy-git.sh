@@ -6,6 +6,7 @@
 #
 # REVISION is a commit, or COMMIT:DIRECTORY. What it lacks is deleted from DEST. OPTIONs go to
 # `raftfsctl sync`. To roll back, deploy the earlier commit. Modes are 644 and 755, less the umask.
+# Without a terminal, a REVISION that has no files empties DEST only with the option --yes.
 set -euo pipefail
 die() { echo "deploy-git.sh: $*" >&2; exit 1; }
 [ $# -ge 4 ] || die "usage: deploy-git.sh MOUNT REPOSITORY REVISION DEST [OPTION...]"

@@ -53,7 +53,7 @@ const struct flag_row flag_table[FLAG_END] = {
     [FLAG_OUTPUT] = {.letter = 'o', .argument = "json", .set = set_output, .is_common = true,
         .explanation = "print the result as JSON, with null for what is unknown"},
     [FLAG_YES] = {.name = "yes", IN(yes), .is_common = true,
-        .explanation = "do not ask or warn before what may be a mistake"},
+        .explanation = "do what may be a mistake, without a question or warning"},
     [FLAG_HELP] = {.name = "help", .letter = 'h', IN(help), .is_common = true,
         .explanation = "print this help"},
     [FLAG_VERSION] = {.name = "version", .set = print_version, .is_common = true,

@@ -82,7 +82,7 @@ static int report_ambiguity(const struct ctl *ctl, const char *argument, enum pa
                 ctl->command, paths_shown(argument), show_in_mount(ctl, path->key, &taken),
                 show(path->shell_path, &other));
     if (use == PATH_CHANGE)
-        return question_confirm(ctl, "%s", text.data);
+        return question_confirm(ctl, "%s. An absolute path needs no confirmation", text.data);
     question_warn(ctl, "%s", text.data);
     return CTL_DONE;
 }

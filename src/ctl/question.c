@@ -62,9 +62,12 @@ int question_confirm(const struct ctl *ctl, const char *format, ...)
     va_start(args, format);
     ctl_report("warning: ", "", format, args);
     va_end(args);
-    int terminal = ctl->dry_run ? -1 : open_terminal();
-    if (terminal < 0)
+    if (ctl->dry_run)
         return CTL_DONE;
+    int terminal = open_terminal();
+    if (terminal < 0)
+        return ctl_fail(CTL_FAILED, "nothing was changed; there is no terminal to ask on, so add "
+                                    "--yes if this is meant");
     fputs("Continue? [y/N] ", stderr);
     bool confirmed = reads_yes(terminal);
     close(terminal);

@@ -2,8 +2,8 @@
 /*
  * question.h - confirmation before a change that may not be what was meant.
  *
- * A person at a terminal is asked. A script cannot answer and must keep working, so it gets a
- * warning and the command goes on. --yes skips both.
+ * A person at a terminal is asked. A script cannot answer, so its command fails. --yes gives the
+ * answer in advance.
  */
 #ifndef RAFTFS_CTL_QUESTION_H
 #define RAFTFS_CTL_QUESTION_H

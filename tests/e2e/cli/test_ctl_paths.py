@@ -73,12 +73,18 @@ def first_event(cwd: str, node: Node, path: str, key: str) -> tuple[str, str]:
         return json.loads(line)["path"], watch.stderr.read()
 
 
+def run_checked(node: Node, args: tuple[str, ...], says: list[str], **options: Any) -> str:
+    """Standard error has `says`, or nothing. A change that is warned of is only made with --yes."""
+    needs_yes = "warning" in says and args[0] != "get"
+    r = ctl(node, *args, status=int(needs_yes), **options)
+    assert all(words in r.stderr for words in says) and bool(r.stderr) == bool(says), r
+    return ctl(node, "--yes", *args, **options).stdout if needs_yes else r.stdout
+
+
 def check_file_commands(node: Node, cwd: str, path: str, key: str, says: list[str], **user: Any) -> None:
     """PATH, from CWD, is KEY to every command that needs no member. Standard error has `says`, or nothing."""
     def run(*args: str) -> str:
-        r = ctl(node, *args, cwd=cwd, **user)
-        assert all(words in r.stderr for words in says) and bool(r.stderr) == bool(says), r
-        return r.stdout
+        return run_checked(node, args, says, cwd=cwd, **user)
 
     run("put", path, "v")
     assert node.read(key) == run("get", path) == "v"
@@ -95,9 +101,7 @@ def check_file_commands(node: Node, cwd: str, path: str, key: str, says: list[st
 
 def check_fleet_commands(node: Node, cwd: str, path: str, key: str, says: list[str]) -> None:
     def run(*args: str) -> Any:
-        r = ctl(node, "-o", "json", *args, cwd=cwd)
-        assert all(words in r.stderr for words in says) and bool(r.stderr) == bool(says), r
-        return json.loads(r.stdout)
+        return json.loads(run_checked(node, ("-o", "json", *args), says, cwd=cwd))
 
     assert run("volume", "create", path) == run("volume", "set", path, "--files", "9") == {"path": key}
     run("client", "add", "c", path, "ro")
@@ -156,7 +160,8 @@ def test_every_command_from_everywhere(node: Node, top: str) -> None:
 def test_unprivileged(node: Node, top: str) -> None:
     os.symlink(node.path("app"), f"{top}/link")
     check_file_commands(node, top, "link/x", "app/x", ["leads into the mount"], **USER)
-    check_file_commands(node, node.path("staging"), "app/x", "app/x", [node.path("staging/app/x")], **USER)
+    check_file_commands(node, node.path("staging"), "app/x", "app/x", ["warning", node.path("staging/app/x")],
+                        **USER)
 
 
 @pytest.mark.long
@@ -166,7 +171,7 @@ def test_on_a_client_and_between_mounts(fleet: Fleet, top: str) -> None:
     client = fleet.client(fleet.volume("web", "rw"))
     client.shell(f"mkdir app; mkdir {top}/source; echo new >{top}/source/f")
     check_file_commands(client, top, "client1/app/x", "app/x", ["leads into the mount"])
-    check_file_commands(client, client.path("app"), "x", "x", [client.path("x"), client.path("app/x")])
+    check_file_commands(client, client.path("app"), "x", "x", ["warning", client.path("x"), client.path("app/x")])
     ctl(None, "put", "client1/k", "v", cwd=top)  # the path chooses the mount
     assert member.read("web/k") == ctl(None, "get", "node1/web/k", cwd=top).stdout == "v"
     r = ctl(member, "get", "client1/k", cwd=top, status=1)
@@ -187,11 +192,15 @@ def test_a_terminal_is_asked(node: Node, top: str) -> None:
         status, shown = on_terminal(cwd, "n\n", *args)
         assert status == 1 and QUESTION in shown, shown
         assert node.path(path) in shown and f"{cwd}/{path}" in shown, shown
+        said = ctl(None, *args, cwd=cwd, status=1).stderr
+        assert node.path(path) in said and f"{cwd}/{path}" in said and "add --yes" in said, said
+    assert "add --yes" in ctl(None, "txn", input="delete cfg\ncommit\n", cwd=cwd, status=1).stderr
     for refusal in "\n", "\x04", "yesterday\n":
         assert on_terminal(cwd, refusal, "put", "cfg", piped="2")[0] == 1
     for args in ["get", "cfg"], ["sync", f"{top}/source", "web", "--dry-run"]:
         status, shown = on_terminal(cwd, "", *args)
         assert status == 0 and "warning" in shown and QUESTION not in shown, shown
+        assert "warning" in ctl(None, *args, cwd=cwd).stderr
     assert node.status()["fingerprint"] == before
 
     assert (on_terminal(cwd, " Yes\n", "put", "cfg", piped="2")[0], node.read("cfg")) == (0, "2")

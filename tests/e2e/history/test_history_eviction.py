@@ -81,7 +81,7 @@ def test_other_changes_outlast_a_bulk_deletion(cluster, count, size):
         ctl(node, "undo", path)
     assert (node.read("d/conf"), node.read("d/deleted")) == ("old", "x" * 5000)
     assert "was not kept" in ctl(node, "undo", "d/bulk", "--to", then, status=1).stderr
-    ctl(node, "undo", "d/bulk", "--to", then, "--skip-missing")
+    ctl(node, "undo", "d/bulk", "--to", then, "--skip-missing", "--yes")
     restored = os.listdir(node.path("d/bulk"))
     assert restored and all(node.read(f"d/bulk/{name}") == name.rjust(size, "x") for name in restored[:20])
 

@@ -286,7 +286,7 @@ def test_sync_says_beforehand_what_undo_cannot_restore(node, top, name, spoil, i
         assert bool(re.search("warning: .*/app.1 .*for good", said.split("in batches")[0])) == is_lost, said
     assert "--skip-missing" not in said and ("undo cannot take this back" in said) == is_lost
     assert bool(printed(said, "take it back")) != is_lost
-    ctl(node, "undo", f"/{name}", "--to", then, "--delete", status=int(is_lost))
+    ctl(node, "undo", f"/{name}", "--to", then, "--delete", "--yes", status=int(is_lost))
     assert sorted(os.listdir(node.path(name))) == [node.read(f"{name}/index"), "index"]
 
 
@@ -329,7 +329,7 @@ def test_sync_prints_no_undo_that_the_history_would_refuse(cluster, top):
         said = ctl(node, "sync", source, key).stderr
         assert "sure to keep" in said and ("has not kept all of it" in said) != is_kept, said
         assert ("raftfsctl undo" in said) == is_kept, said
-        ctl(node, "undo", key, "--to", then, "--delete", status=int(not is_kept))
+        ctl(node, "undo", key, "--to", then, "--delete", "--yes", status=int(not is_kept))
 
 
 def test_the_printed_undo_works_in_another_directory(node, top):
@@ -373,8 +373,8 @@ def test_undo_checks_the_names_that_a_new_volume_reserves(node):
 def test_failed_output_is_reported_once_with_its_cause(node, top, redirection, why):
     key = "/output"
     shell(node, f"mkdir {top}/src; cd {top}/src; truncate -s 1500000 large; touch f")
-    for args in (f"sync {top}/src {key}", f"get {key}/large", f"log {key}", f"undo {key}/f", f"forget {key}",
-                 "members", "watch", "--version"):
+    for args in (f"sync {top}/src {key}", f"get {key}/large", f"log {key}", f"undo {key}/f --yes",
+                 f"forget {key}", "members", "watch", "--version"):
         r = subprocess.run(f"{shlex.join([CTL, '-m', node.mount])} {args} {redirection}", shell=True,
                            stderr=subprocess.PIPE, text=True, timeout=2 * PATIENCE_S)
         assert r.returncode == 1 and re.findall("standard output: (.*)", r.stderr) == [why], r

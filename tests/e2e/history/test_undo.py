@@ -52,7 +52,7 @@ def test_a_mistake_is_undone_and_so_is_the_undo(pair, mistake, lines):
     assert describe(path) == after and printed.endswith(f" /{name}/f\n")
     assert ctl(b, "undo", path).stdout == printed
     assert describe(path) == before
-    ctl(a, "undo", f"{name}/f")
+    ctl(a, "undo", f"{name}/f", *([] if after else ["--yes"]))
     assert describe(path) == after
 
 
@@ -189,7 +189,7 @@ def test_the_appends_of_each_node_are_undone(pair, name, later):
     shell(a, f"cd {name}; {later}")
     for then, state in states:
         assert b.read(f".raft/history/{name}/f/@{then}").encode() == state[-1]
-    ctl(b, "undo", f"{name}/f", "--to", states[2][0])
+    ctl(b, "undo", f"{name}/f", "--to", states[2][0], *["--yes"] * (name == "grown"))
     assert describe(a.path(f"{name}/f")) == states[2][1]
 
 
@@ -297,7 +297,7 @@ def test_undo_gives_the_tree_of_any_index(pair, seed):
             trees[index(a)] = describe(a.path(top))
         now, then = describe(a.path(top)), rng.choice(list(trees))
         names = rng.choices("abc", k=rng.choice([0, 0, 1]))
-        r = ctl(rng.choice(pair), "undo", "/".join([top, *names]), "--to", then, "--delete",
+        r = ctl(rng.choice(pair), "undo", "/".join([top, *names]), "--to", then, "--delete", "--yes",
                 status=None if appends else 0)
         result = describe(a.path(top))
         if r.returncode == 0:

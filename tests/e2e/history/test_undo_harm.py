@@ -25,6 +25,8 @@ def test_undo_asks_before_a_loss(pair, name, mistake, options, words):
     status, shown = on_a_terminal(b, "n", "undo", *options)
     assert status == 1 and words in shown and describe(a.path(name)) == before
     assert words in ctl(b, "undo", "--dry-run", *options).stderr
+    refusal = ctl(b, "undo", *options, status=1).stderr
+    assert words in refusal and "add --yes" in refusal and describe(a.path(name)) == before
     said = ctl(b, "undo", "--dry-run", "--yes", *options).stderr.splitlines()
     assert len(said) == (2 if name == "all" else 0) and all(" deletion" in line for line in said)  # of all/f
     assert on_a_terminal(b, "y", "undo", *options)[0] == 0 and describe(a.path(name)) != before
@@ -234,7 +236,9 @@ def test_forgetting_everything_asks(pair):
     assert status == 1 and "erases all history" in shown
     listed = json.loads(ctl(b, "-o", "json", "forget", "/", "--dry-run").stdout)
     assert {"path": "/remembered"} in listed["paths"] and log(b) == lines
-    assert "erases all history" in ctl(b, "forget", "/").stderr and len(log(b, "remembered")) == 1
+    assert "add --yes" in ctl(b, "forget", "/", status=1).stderr and log(b) == lines
+    ctl(b, "forget", "/", "--yes")
+    assert len(log(b, "remembered")) == 1
 
 
 def test_forget_knows_that_a_secret_was_replaced(pair):

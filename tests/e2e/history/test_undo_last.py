@@ -71,7 +71,7 @@ def test_it_takes_back_a_run_of_deletions(pair):
     before = describe(a.path("series"))
     shell(a, "rm -r series")
     assert ctl(b, "undo", "series", "--last").stderr == "" and describe(a.path("series")) == before
-    ctl(b, "undo", "series", "--last")
+    ctl(b, "undo", "series", "--last", "--yes")
     assert describe(a.path("series")) is None
 
 
@@ -126,7 +126,7 @@ def test_it_names_the_index_before_the_batches_of_a_sync(pair, top, name, script
         assert "in batches" in ctl(a, "sync", f"{top}/src", f"/{name}", "--delete").stderr
     advice = re.search(r"batches of one sync.* (--to .*)", ctl(b, "undo", name, "--last").stderr)
     assert advice
-    ctl(b, "undo", name, *advice[1].split())
+    ctl(b, "undo", name, *advice[1].split(), *["--yes"] * (name == "staged"))
     assert describe(a.path(name)) == before
 
 

@@ -164,7 +164,7 @@ def test_the_deletion_of_the_only_file_is_named(pair):
     shell(b, "mkdir only; echo 1 >only/state")
     shell(a, "rm only/state")
     shell(b, "echo 1 >only/pid")
-    run_named(a, ctl(a, "undo", "only", "--last").stderr)
+    run_named(a, ctl(a, "undo", "only", "--last", "--yes").stderr)
     assert os.listdir(a.path("only")) == ["state"]
 
 

@@ -71,7 +71,8 @@ def test_diff_shows_what_undo_then_does(pair, seed):
         now, then, node = look(), rng.choice(list(trees)[-10:]), rng.choice(pair)
         shown = ctl(node, "-o", "json", "diff", top, "--to", then, status=None)
         text = ctl(node, "diff", top, "--to", then, status=shown.returncode).stdout
-        done = ctl(node, "-o", "json", "undo", top, "--to", then, "--delete", status=shown.returncode)
+        done = ctl(node, "-o", "json", "undo", top, "--to", then, "--delete", "--yes",
+                   status=shown.returncode)
         if done.returncode:
             lacking = re.findall(r"undo (/\S+): (.*)", done.stderr)
             assert lacking and look() == now and "nothing was changed" in done.stderr, done
@@ -130,7 +131,7 @@ def test_a_command_that_is_printed_works(pair, top, seed):
         last = ctl(b, "undo", dest, "--last", "--dry-run", "--skip-missing", "-o", "json")
         partly = {f"/{c['key']}" for c in json.loads(last.stdout)["changes"]}
         assert partly >= differing(before, after) or "--to" in last.stderr, (said, last)
-        ctl(a, *printed[1].split())
+        ctl(a, *printed[1].split(), "--yes")
         assert flatten(describe(a.mount + dest), dest) == before, said
         followed += 1
         ctl(a, "sync", f"{top}/src", dest, "--delete")

@@ -91,7 +91,7 @@ class Save:
     def is_undone(self):
         assert self.process.wait(STRETCH_FACTOR + 4 * PATIENCE_S) == 0, self.name
         assert describe(self.path)[-1] != (self.before[-1] if self.before else b""), self.name
-        r = ctl(self.node, "undo", self.path, status=None)
+        r = ctl(self.node, "undo", self.path, *([] if self.before else ["--yes"]), status=None)
         return r.returncode == 0 and describe(self.path) == self.before
 
 
@@ -134,7 +134,7 @@ def test_an_earlier_change_is_no_part_of_the_save(pair, top, earlier, last):
     shell(a, f"cd {name}; {earlier}")
     before = describe(a.path(f"{name}/f"))
     shell(a, f"cd {name}; {last}")
-    ctl(b, "undo", f"{name}/f")
+    ctl(b, "undo", f"{name}/f", *([] if before else ["--yes"]))
     assert describe(a.path(f"{name}/f")) == before
 
 
@@ -148,7 +148,7 @@ def test_a_slow_first_byte_and_a_late_chmod(cluster):
     time.sleep(1.1)
     os.chmod(node.path("f"), 0o600)
     assert ctl(node, "diff", "f").stdout == "/f: mode 100644 -> 100600\n"
-    assert ctl(node, "undo", "new").stdout == "delete /new\n"
+    assert ctl(node, "undo", "new", "--yes").stdout == "delete /new\n"
     with open(node.path("f"), "w") as f:
         eventually("the truncation", lambda: log(node, "f")[0]["size"] == 0)
         f.write("newer")

@@ -215,7 +215,7 @@ def test_an_open_directory_keeps_its_snapshot(cluster):
         restart(node)
         displace(node)
         assert read_in(directory) == node.read(f"{TOP}/{os.path.basename(then)}/app/key") == "old"
-        ctl(node, "restore", os.path.basename(then), "app")
+        ctl(node, "restore", "--yes", os.path.basename(then), "app")
         assert node.read("app/key") == "old"
         os.close(directory)
         await_removal(node, then)

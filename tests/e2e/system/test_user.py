@@ -314,7 +314,7 @@ def test_a_user_restores_attributes_that_need_write_permission(user, top):
         diff <(describe mnt/app) <(describe mnt/copy)
         setfacl -m u::rwX,u:6:r mnt/copy/own/*
         setfattr -n user.note -v new mnt/copy/own/*
-        ctl restore now /copy --from /app
+        ctl restore --yes now /copy --from /app
         diff <(describe mnt/app) <(describe mnt/copy)
         getfattr --only-values -n user.note mnt/copy/own/small
     """)

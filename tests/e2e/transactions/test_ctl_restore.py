@@ -137,7 +137,7 @@ def test_a_hard_link_is_deleted_first_only_if_that_is_said(one, top):
     shell(one, "echo old >v/a; ln v/a v/b")
     backup, saved = back_up(one, top), describe(one.path("v"))
     one.write("v/a", "new")
-    assert "deleting comes first" in ctl(one, "restore", backup, "v").stderr
+    assert "deleting comes first" in ctl(one, "restore", "--yes", backup, "v").stderr
     assert describe(one.path("v")) == saved
 
 
@@ -191,7 +191,7 @@ def test_merging_and_missing_parents(one, top):
     assert restore(one, backup, "hidden/app", "--merge") == [
         "attributes hidden/app/", "update hidden/app/key", "attributes hidden/app/sub/",
         "keep hidden/app/later", "keep hidden/app/sub/y-wal"]
-    assert ctl_json(one, "restore", backup, "/hidden/app/", "--merge") == {
+    assert ctl_json(one, "restore", backup, "/hidden/app/", "--merge", "--yes") == {
         "snapshot": None, "dry_run": False, "remaining": 0, "changes": [],
         "kept": [{"key": "hidden/app/later"}, {"key": "hidden/app/sub/y-wal"}]}
     shell(one, "rm hidden/app/key; mkdir -p hidden/app/key/full")
@@ -212,7 +212,7 @@ def test_live_state_is_left_alone(one, top):
     shell(one, """cd app; rm .#sessions/old gone held peers/lasting; mkdir later
         touch .#sessions/new peers/new later/taken; setfattr -n user.consul.session -v id later/taken""")
     before = os.stat(one.path("app/short"))
-    said = ctl(one, "restore", backup, "app").stderr
+    said = ctl(one, "restore", "--yes", backup, "app").stderr
     assert "ephemeral" in said and "Consul session" in said
     assert sorted(shell(one, "cd app; find -type f").split()) == [
         "./.#sessions/new", "./later/taken", "./peers/lasting", "./peers/new", "./short"]
@@ -284,7 +284,7 @@ def test_snapshots_and_a_clone_of_a_volume(one):
     assert volumes(one)["clone"] | {"bytes": 0} == settings | {"bytes": 0}
     for source in name, one.path(f".raft/snapshots/{name}/"):
         one.write("live/key", "second")
-        assert ctl_json(one, "restore", source, "live")["snapshot"] == name
+        assert ctl_json(one, "restore", "--yes", source, "live")["snapshot"] == name
         assert one.read("live/key") == "first\n"
     assert "an ordinary directory" in ctl(one, "restore", name, "plain", "--from", "live").stderr
     refused(one, "2001-01-01T00:00:00Z", "live", said="no snapshot 2001")
@@ -344,6 +344,7 @@ def test_refusals(one, top):
     for args in ["sub"], ["."], ["/app", "--from", "sub"]:
         refused(one, backup, *args, "--yes", said="give an absolute path", status=2, cwd=one.path("app"))
     refused(one, backup, "app", said="would remove 2 names that the source lacks: add --yes")
+    refused(one, backup, "app", "--merge", said="add --yes")
     os.chmod(top, 0o755)
     assert "only root" in as_user(4242, CTL, "-m", one.mount, "restore", backup, "app").stderr
 

@@ -302,7 +302,7 @@ def test_random_trees(one, src):
         shutil.rmtree(src)
         os.mkdir(src)
         fill(src, 2)
-        assert ctl_json(one.mount, "sync", src, "/", "--delete")["transactions"] <= 1
+        assert ctl_json(one.mount, "sync", src, "/", "--delete", "--yes")["transactions"] <= 1
         assert tree(one.mount) == tree(src) and sync(one, src, "--delete", dest="/") == []
 
 

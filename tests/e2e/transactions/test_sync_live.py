@@ -67,7 +67,7 @@ def test_batches_add_then_replace_then_delete_and_can_be_undone(one: Node, src: 
     flipped = max(at for (_, path), at in index.items() if path.endswith("/current"))
     assert flipped < index["delete", f"/{dest}/releases/1/f"]  # a reader may have just followed the link
     command = r.stderr.split("to take it back: ")[1]
-    shell(src, f"PATH={os.path.dirname(src)}:$PATH; {command}")
+    shell(src, f"PATH={os.path.dirname(src)}:$PATH; {command.strip()} --yes")  # it destroys `large`
     assert listing(one.path(dest)) == before and one.read(f"{dest}/index") == "1\n"
 
 
@@ -227,10 +227,14 @@ def test_an_empty_source_asks(one: Node, src: str) -> None:
         assert (r.returncode, len(os.listdir(one.path("app")))) == (status, status)
     os.close(ours)
     os.close(terminal)
-    for options, warns in ([], True), (["--yes"], False):
-        one.write("app/f", "")
-        assert ("has no files" in sync(one, src, "--delete", *options).stderr) == warns
-        assert os.listdir(one.path("app")) == []
+
+
+def test_a_script_empties_a_directory_only_with_yes(one: Node, src: str) -> None:
+    one.shell("mkdir app; touch app/f")
+    assert "has no files" in sync(one, src, "--delete", "--dry-run").stderr
+    said = sync(one, src, "--delete", status=1, stdin=subprocess.DEVNULL).stderr
+    assert "has no files" in said and "add --yes" in said and os.listdir(one.path("app")) == ["f"]
+    assert sync(one, src, "--delete", "--yes").stderr == "" and os.listdir(one.path("app")) == []
 
 
 @pytest.mark.long
@@ -285,7 +289,8 @@ def test_undo_spares_excluded_files(one: Node, src: str) -> None:
     shell(src, "echo 2 > index; mkdir new; truncate -s 2M new/large")
     r = sync(one, src, "--delete", "--exclude", "/up/", "--exclude", "*.log")
     one.shell("echo 2 | tee app/up/old app/up/photo app/a.log app/new/b.log")
-    shell(src, f"PATH={os.path.dirname(src)}:$PATH; {r.stderr.split('to take it back: ')[1]}")
+    command = r.stderr.split("to take it back: ")[1]
+    shell(src, f"PATH={os.path.dirname(src)}:$PATH; {command.strip()} --yes")  # it destroys `large`
     assert shell(one.path("app"), "grep -r '' | sort; ls new").split() == [
         "a.log:2", "index:1", "new/b.log:2", "up/old:2", "up/photo:2", "b.log"]
 

@@ -100,7 +100,7 @@ def test_a_backup_is_restored_into_a_running_cluster(cluster, commit):
     (backup,) = glob.glob(f"{data}/snapshots/*.db")
     cluster.start(1)
     (node,) = cluster.nodes
-    ctl(node, "restore", backup, "/")
+    ctl(node, "restore", "--yes", backup, "/")
     assert restorable(describe(node.mount)) == restorable(expected["snapshot"])
 
 
