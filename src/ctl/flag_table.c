@@ -94,6 +94,8 @@ const struct flag_row flag_table[FLAG_END] = {
                        "batches"},
     [FLAG_NO_PERMS] = {.name = "no-perms", IN(no_perms),
         .explanation = "do not copy modes: existing files keep theirs"},
+    [FLAG_OWNERS] = {.name = "owners", IN(owners), .generation = 3,
+        .explanation = "also copy owners, groups and ACLs"},
     [FLAG_EXCLUDE] = {.name = "exclude", .argument = "PATTERN", .set = add_exclude, .generation = 1},
     [FLAG_TO] = {.name = "to", .argument = "WHEN", IN(to)},
     [FLAG_LAST] = {.name = "last", IN(last)},

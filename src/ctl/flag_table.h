@@ -39,6 +39,7 @@ enum flag {
     FLAG_DRY_RUN,
     FLAG_ATOMIC,
     FLAG_NO_PERMS,
+    FLAG_OWNERS,
     FLAG_EXCLUDE,
     FLAG_TO,
     FLAG_LAST,

@@ -186,6 +186,24 @@ static void print_notes(struct sync *sync)
         ctl_fail(CTL_DONE, "sync: %s", notes[sync->notes_printed++]);
 }
 
+static void name_changed_hands(const struct deploy *d)
+{
+    const char *first = nullptr;
+    size_t count = 0;
+    char more[64] = "";
+    for (size_t i = 0; i < d->change_count; i++)
+        if (d->changes[i].changes_hands && count++ == 0)
+            first = d->changes[i].key;
+    if (count > 1)
+        snprintf(more, sizeof(more), " and %zu more", count - 1);
+    if (first)
+        ctl_fail(
+            CTL_DONE,
+            "sync: %s%s: without the source's owner, group or ACL, the copy loses readers or a "
+            "set-ID bit; --owners keeps them",
+            paths_shown(first), more);
+}
+
 static int apply(struct sync *sync)
 {
     const struct ctl *ctl = sync->ctl;
@@ -221,6 +239,7 @@ static int run(struct sync *sync)
         return ctl_fail(CTL_FAILED, "sync: the difference does not fit one transaction "
                                     "(1000 lines, 1 MiB); " NOT_ATOMIC);
     print_notes(sync);
+    name_changed_hands(d);
     unkept_warn(ctl, d);
     int status = confirm_emptying(sync);
     if (status != CTL_DONE)
@@ -243,7 +262,7 @@ static int scan_and_run(const struct ctl *ctl, const char *key, int mount_fd)
     struct stat mount;
     if (fstat(mount_fd, &mount) < 0)
         return ctl_fail(keys_exit_status(-errno, false), "%s: %s", ctl->mount, strerror(errno));
-    int status = source_tree_scan(&tree, ctl->args[0], mount.st_dev, ctl->excludes);
+    int status = source_tree_scan(&tree, ctl->args[0], mount.st_dev, ctl->excludes, !ctl->no_perms);
     struct sync sync = {.ctl = ctl,
                         .deploy = {.mount_fd = mount_fd,
                                    .root = key,
@@ -252,6 +271,7 @@ static int scan_and_run(const struct ctl *ctl, const char *key, int mount_fd)
                                    .delete_extra = ctl->delete_extra,
                                    .keeps_root_type = true,
                                    .keeps_modes = ctl->no_perms,
+                                   .copies_owners = ctl->owners,
                                    .on_client = status_file_of_client(ctl) != NULL,
                                    .excludes = ctl->excludes,
                                    .applied = on_applied,
@@ -269,6 +289,8 @@ int ctl_sync(const struct ctl *ctl)
 {
     struct key_path dest = {0};
     int mount_fd = -1;
+    if (ctl->owners && ctl->no_perms)
+        return ctl_fail(CTL_USAGE, "sync: --owners copies modes too, so give it or --no-perms");
     streams_survive_failure(); /* `| head` must not leave half a deployment */
     int status = find_destination(ctl, &dest);
     if (status == CTL_DONE)

@@ -68,6 +68,7 @@ struct place {
     const struct deploy_xattr *default_acl; /* or NULL */
     const struct deploy_xattr *expiry[2];   /* the TTL and lease that it hands down, or NULL */
     bool is_writable;                       /* false: unknown */
+    bool has_source_group; /* it is set-group-ID as its source is, and for the same group */
     bool knows_volume;
     struct volume *volume; /* NULL: in none */
 };
@@ -128,6 +129,7 @@ struct task {
     struct place *place;               /* its directory; for the root, the nearest that exists */
     struct place *self;                /* if it is a directory that exists */
     const char *linked_key;            /* of TASK_LINK: a name that the file has by then */
+    bool changes_hands;                /* for its change */
     bool defers_xattrs;                /* deploy_defers_xattr() */
     bool by_calls;                     /* of TASK_FINISH: a transaction cannot do it */
     struct deploy_change change;       /* without a key: none is shown */
@@ -277,6 +279,13 @@ int deploy_check_staging(struct deploy *d);
 
 /* Sets task.mode and task.acl from its kind, entry and place, and what was found. */
 void deploy_choose_mode(struct deploy *d, struct task *task, bool keeps_mode);
+
+/* The group's and others' permission bits that give no named entry of its ACL more than it has. */
+uint32_t deploy_acl_limit(const struct deploy_entry *entry);
+
+/* A copy that sets its owner and ACLs, and the other attributes that its path has or inherits. */
+const struct deploy_entry *deploy_with_owner(struct deploy *d, const struct deploy_entry *entry,
+                                             const struct found *found, const struct place *place);
 
 /* The permission bits that its default ACL, or else the umask, leaves to a new inode. */
 uint32_t deploy_allowed_mode(const struct deploy *d, const struct place *place);

@@ -5,8 +5,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/limits.h>
+#include <linux/xattr.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/array.h"
@@ -14,10 +17,11 @@
 #include "ctl/deploy/exclude.h"
 
 struct scan {
-    struct array entries; /* each owns `source`, of which `path` is the end, and `data` */
+    struct array entries; /* each owns `source`, of which `path` is the end, `data` and `xattrs` */
     size_t top_bytes;
     dev_t avoided; /* 0: none */
     const char *const *excludes;
+    bool reads_acls;
 };
 
 static int fail(const char *path, const char *why)
@@ -28,6 +32,8 @@ static int fail(const char *path, const char *why)
 static void describe(struct deploy_entry *entry, const struct stat *st)
 {
     entry->mode = st->st_mode;
+    entry->uid = st->st_uid;
+    entry->gid = st->st_gid;
     entry->bytes = (uint64_t)st->st_size;
     entry->source_device = st->st_dev;
     entry->source_inode = st->st_ino;
@@ -55,6 +61,31 @@ static int inspect(const struct scan *scan, int dir, const char *name, struct de
     entry->data = memory_strdup(target);
     entry->bytes = (uint64_t)bytes;
     return CTL_DONE;
+}
+
+static int read_acls(const struct scan *scan, struct deploy_entry *entry)
+{
+    static const char *const names[] = {XATTR_NAME_POSIX_ACL_ACCESS, XATTR_NAME_POSIX_ACL_DEFAULT};
+    static char value[XATTR_SIZE_MAX];
+    size_t count = !scan->reads_acls ? 0 : S_ISDIR(entry->mode) ? 2 : S_ISREG(entry->mode);
+    struct array acls = {};
+    int status = CTL_DONE;
+    for (size_t i = 0; status == CTL_DONE && i < count; i++) {
+        /* The kernel clears a buffer of the size that it is given, so ask for the size first. */
+        ssize_t bytes = getxattr(entry->source, names[i], nullptr, 0);
+        if (bytes > 0)
+            bytes = getxattr(entry->source, names[i], value, sizeof(value));
+        if (bytes < 0 && errno != ENODATA && errno != ENOTSUP)
+            status = fail(entry->source, strerror(errno));
+        if (bytes <= 0)
+            continue;
+        const struct deploy_xattr acl = {
+            names[i], memcpy(memory_alloc((size_t)bytes), value, (size_t)bytes), (size_t)bytes};
+        array_append(&acls, &acl, sizeof(acl));
+    }
+    entry->xattrs = (void *)acls.data;
+    entry->xattr_count = acls.bytes / sizeof(*entry->xattrs);
+    return status;
 }
 
 static bool is_excluded(const struct scan *scan, int dir, const char *name, const char *path)
@@ -96,6 +127,8 @@ static int add_names(struct scan *scan, const struct deploy_entry *parent)
         }
         status = bytes > PATH_MAX ? fail(path, strerror(ENAMETOOLONG))
                                   : inspect(scan, dirfd(dir), d->d_name, &entry);
+        if (status == CTL_DONE)
+            status = read_acls(scan, &entry);
         array_append(&scan->entries, &entry, sizeof(entry));
     }
     closedir(dir);
@@ -104,7 +137,7 @@ static int add_names(struct scan *scan, const struct deploy_entry *parent)
 
 /* The entries are also the queue of directories to read. */
 int source_tree_scan(struct source_tree *tree, const char *top, dev_t device,
-                     const char *const *excludes)
+                     const char *const *excludes, bool reads_acls)
 {
     struct stat st;
     *tree = (struct source_tree){0};
@@ -114,10 +147,11 @@ int source_tree_scan(struct source_tree *tree, const char *top, dev_t device,
         return fail(top, strerror(ENOTDIR));
     struct scan scan = {.top_bytes = strlen(top),
                         .avoided = st.st_dev == device ? 0 : device,
-                        .excludes = excludes};
+                        .excludes = excludes,
+                        .reads_acls = reads_acls};
     struct deploy_entry entry = {.path = "", .source = memory_strdup(top)};
-    int status = CTL_DONE;
     describe(&entry, &st);
+    int status = read_acls(&scan, &entry);
     array_append(&scan.entries, &entry, sizeof(entry));
     for (size_t at = 0; status == CTL_DONE && at < scan.entries.bytes; at += sizeof(entry)) {
         memcpy(&entry, scan.entries.data + at, sizeof(entry));
@@ -132,6 +166,9 @@ void source_tree_free(struct source_tree *tree)
     for (size_t i = 0; i < tree->count; i++) {
         memory_free((void *)tree->entries[i].source);
         memory_free((void *)tree->entries[i].data);
+        for (size_t k = 0; k < tree->entries[i].xattr_count; k++)
+            memory_free((void *)tree->entries[i].xattrs[k].value);
+        memory_free((void *)tree->entries[i].xattrs);
     }
     memory_free(tree->entries);
     *tree = (struct source_tree){0};

@@ -18,7 +18,7 @@ struct source_tree {
 
 /* Fails if the tree leads into a mount of `device`. Returns the exit status; free it either way. */
 int source_tree_scan(struct source_tree *tree, const char *top, dev_t device,
-                     const char *const *excludes);
+                     const char *const *excludes, bool reads_acls);
 void source_tree_free(struct source_tree *tree);
 
 #endif

@@ -69,7 +69,7 @@ _raftfsctl() {
         ;;
     *:sync)
         if [[ $word == -* ]]; then
-            words='--delete --dry-run --atomic --exclude --no-perms -m -o'
+            words='--delete --dry-run --atomic --exclude --no-perms --owners --yes -m -o'
         elif [[ ${#args[@]} -eq 0 ]]; then
             mapfile -t COMPREPLY < <(compgen -d -- "$word") && return
         else
