@@ -171,7 +171,8 @@ def test_on_a_client_and_between_mounts(fleet: Fleet, top: str) -> None:
     client = fleet.client(fleet.volume("web", "rw"))
     client.shell(f"mkdir app; mkdir {top}/source; echo new >{top}/source/f")
     check_file_commands(client, top, "client1/app/x", "app/x", ["leads into the mount"])
-    check_file_commands(client, client.path("app"), "x", "x", ["warning", client.path("x"), client.path("app/x")])
+    check_file_commands(client, client.path("app"), "x", "x",
+                        ["warning", client.path("x"), client.path("app/x")])
     ctl(None, "put", "client1/k", "v", cwd=top)  # the path chooses the mount
     assert member.read("web/k") == ctl(None, "get", "node1/web/k", cwd=top).stdout == "v"
     r = ctl(member, "get", "client1/k", cwd=top, status=1)
