@@ -125,7 +125,7 @@ def test_a_member_cannot_go_back_further_than_the_previous_release(cluster):
         start_as(member, RAFTFS, HOLD)
         cluster.wait_whole()
     start_as(node, released(TOO_OLD))
-    node.hear("too old")
+    node.hear(f"{node.name} runs raftfs {VERSIONS[TOO_OLD]}")
     wait_health(first, node.name, "too old", VERSIONS[PREVIOUS])
     write_until_done(first, "meanwhile", "served")
     start_as(node, released(PREVIOUS))
