@@ -273,7 +273,9 @@ def test_an_old_daemon_restarts_in_place_only_through_the_previous_release(start
     advice = f"to {VERSIONS[PREVIOUS]} first"
     with undisturbed(node):
         install(node.program, RAFTFS)
-        fails([CTL, "-m", node.mount, "restart"], 1, "too old", "no signal was sent", advice)
+        together = ", on all members together" if f"member.{node.name}" in node.status() else ""
+        fails([CTL, "-m", node.mount, "restart"], 1, "too old", "no signal was sent", advice,
+              f"start the new version{together}\n")
         assert node.status()["restart_failures"] == "0"
         node.process.send_signal(signal.SIGUSR2)
         status = node.wait("the answer", lambda s: (s["restarts"], s["restart_failures"]) != ("0", "0"))
