@@ -5,7 +5,8 @@
  * A new node writes a segment of 16 MiB and reads it again, which is most of a short test's disk
  * traffic. A log does not record the size, so every daemon that opens it needs the same setting.
  *
- * It also shortens the 30 s after which a silent voter is swapped for a standby.
+ * It also shortens the 30 s after which a silent voter is swapped for a standby, and the ten
+ * minutes after which differing cluster keys are reported.
  *
  * Any thread.
  */

@@ -147,10 +147,6 @@ static int check_client_options(const struct options *o)
         return options_fail(OPTIONS_USAGE,
                             "-connect needs -key FILE: make that file on a member, with "
                             "raftfsctl client add NAME VOLUME ro");
-    if (n->client_address[0] && !o->key_file)
-        return options_fail(OPTIONS_USAGE,
-                            "-client-addr needs -key: without it, a client could join as a "
-                            "member and read everything");
     if (strcmp(n->client_address, n->address) == 0)
         return options_fail(OPTIONS_USAGE,
                             "-client-addr and -addr are both %s: give clients another port",

@@ -15,7 +15,7 @@ enum { OPTIONS_LIST_BYTES = 2 * RAFT_MAX_MEMBERS * RAFT_ADDRESS_BYTES, OPTIONS_F
 
 struct options {
     struct node_options node;  /* paths are absolute; its strings live as long as this */
-    const char *key_file;      /* absolute; NULL: no key */
+    const char *key_file;      /* absolute; without -key, the default one of a node that runs */
     const char *member_option; /* one that was given and means nothing to a client */
     struct keep_free keep_free;
     bool debug_log;

@@ -25,6 +25,29 @@ static int default_data(char out[ABSOLUTE_BYTES], const char *name)
     return OPTIONS_RUN;
 }
 
+int options_resolve_key(struct options *o)
+{
+    const char *config = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
+    char *out = o->text.key_path;
+    int bytes;
+    if (o->key_file)
+        return OPTIONS_RUN;
+    if (geteuid() == 0)
+        bytes = snprintf(out, ABSOLUTE_BYTES, "/etc/raftfs/key");
+    else if (config && *config == '/')
+        bytes = snprintf(out, ABSOLUTE_BYTES, "%s/raftfs/key", config);
+    else if (home && *home == '/')
+        bytes = snprintf(out, ABSOLUTE_BYTES, "%s/.config/raftfs/key", home);
+    else
+        return options_fail(OPTIONS_USAGE,
+                            "HOME is not set: give the cluster's key file with -key");
+    if (bytes >= ABSOLUTE_BYTES)
+        return options_fail(OPTIONS_FAILED,
+                            "the path of the default key file is too long: give one with -key");
+    o->key_file = out;
+    return OPTIONS_RUN;
+}
+
 static int bad_path(const char *what, const char *path, int status)
 {
     const char *advice =

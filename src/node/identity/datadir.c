@@ -315,6 +315,15 @@ bool datadir_owner(const char *path, char name[RAFT_NAME_BYTES])
     return owned;
 }
 
+int datadir_peers(const char *path, char peers[DATADIR_PEERS_BYTES], char why[DATADIR_WHY_BYTES])
+{
+    struct datadir dir = {.path = memory_strdup(path), .lock_fd = -1};
+    const int status = load(&dir, why);
+    memcpy(peers, dir.peers, sizeof(dir.peers));
+    datadir_close(&dir);
+    return status == -ENOENT ? 0 : status;
+}
+
 uint64_t datadir_cluster(const char *path)
 {
     char why[DATADIR_WHY_BYTES];

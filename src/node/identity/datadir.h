@@ -90,6 +90,9 @@ bool datadir_has_run(const char *path);
 /* Whose directory that is; false: nobody's, or of one that was removed from its cluster. */
 bool datadir_owner(const char *path, char name[RAFT_NAME_BYTES]);
 
+/* The other members that it knows; "" if it is new. An error is as for datadir_open(). */
+int datadir_peers(const char *path, char peers[DATADIR_PEERS_BYTES], char why[DATADIR_WHY_BYTES]);
+
 /* Its cluster; 0 if it has none, or cannot be read. */
 uint64_t datadir_cluster(const char *path);
 

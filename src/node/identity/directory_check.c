@@ -8,7 +8,6 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/identity/identity_state.h"
-#include "node/identity/keyed.h"
 #include "node/node_state.h"
 #include "node/requests/requests.h"
 #include "raft/driver/member_details.h"
@@ -36,9 +35,7 @@ static bool is_gone(const struct node *n, size_t k, uint64_t *inode)
 
 void node_check_directory(struct node *n)
 {
-    char key_file[PATH_MAX];
     struct directory_check *check = &n->identity->directory;
-    check->key_dropped = !keyring_path(n->options->keyring) && keyed_lookup(n->dir.path, key_file);
     for (size_t i = 0; i < NODE_WATCHED_FILES && !check->missing_file; i++)
         if (is_gone(n, i, &check->inodes[i]))
             check->missing_file = watched[i].name;

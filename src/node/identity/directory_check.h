@@ -28,7 +28,6 @@ struct directory_check {
     const char *_Atomic missing_file;    /* other than the log; NULL: none */
     enum directory_loss loss;            /* as far as the loop has acted on it */
     uint64_t loss_us;                    /* when that last rose */
-    atomic_bool key_dropped;             /* the directory ran with -key, and now does not */
 };
 
 /* The main thread, once a second. May wait for the disk. */

@@ -27,8 +27,7 @@ void keyed_record(const char *data_dir, struct keyring *keyring)
 {
     char recorded[PATH_MAX], path[PATH_MAX];
     const char *key_file = keyring_path(keyring);
-    if (!key_file || keyring_left_open(keyring) ||
-        (keyed_lookup(data_dir, recorded) && strcmp(recorded, key_file) == 0))
+    if (!key_file || (keyed_lookup(data_dir, recorded) && strcmp(recorded, key_file) == 0))
         return;
     file_join(data_dir, "keyed", path);
     FILE *file = fopen(path, "we");
@@ -39,6 +38,6 @@ void keyed_record(const char *data_dir, struct keyring *keyring)
     if (file)
         fclose(file);
     if (status < 0)
-        report_warn("cannot write %s/keyed: %s; a later start without -key may not be reported",
+        report_warn("cannot write %s/keyed: %s; a later start without -key may create a new key",
                     data_dir, strerror(-status));
 }

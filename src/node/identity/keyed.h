@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * keyed.h - records that a data directory has run with a cluster key.
+ * keyed.h - records the key file with which a data directory has last run.
  *
- * A node that is later started without -key admits anyone, which is rarely intended. DIR/keyed
- * holds the path of the key file, never a key. It is written when the node requires a key, and only
- * the operator removes it. It is not part of DIR/identity, whose format earlier releases must read.
+ * A node whose -key was dropped by mistake must not get a new key (default_key.h), and --recover
+ * needs the key to ask the other members. DIR/keyed holds the path of the key file, never a key. It
+ * is not part of DIR/identity, whose format earlier releases must read.
  *
  * Any thread that may wait for the disk.
  */
@@ -15,7 +15,7 @@
 
 #include "raft/net/keyring.h"
 
-/* Writes DIR/keyed if these keys exclude nodes without one. A failure is logged. */
+/* Writes DIR/keyed if the keys are from a file. A failure is logged. */
 void keyed_record(const char *data_dir, struct keyring *keyring);
 
 /* The key file that the directory last ran with, "" if unreadable; false: there is no record. */

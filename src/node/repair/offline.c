@@ -148,5 +148,6 @@ void offline_report_next_steps(const struct datadir *dir, const struct node_opti
                     "another, give them that one in -join",
                     dir->identity.address);
     if (!key_file)
-        report_info("these options admit anyone; if the cluster had a key, add -key FILE to both");
+        report_info("without -key, each uses its default key file: copy this node's to the other "
+                    "machines once it has started");
 }

@@ -9,6 +9,7 @@
 #include "disk/file.h"
 #include "node/history/recorder.h"
 #include "node/identity/datadir.h"
+#include "node/identity/default_key.h"
 #include "node/identity/keyed.h"
 #include "node/repair/offline.h"
 #include "node/repair/probe.h"
@@ -22,7 +23,9 @@ static int check_majority_is_lost(const struct datadir *dir, const char *key_fil
     struct keyring *keyring;
     if (dir->peers[0] == '\0')
         return 0;
-    int status = keyring_open(&keyring, key_file, reason);
+    /* The key may be lost with its machine. A member that still runs then refuses the probe. */
+    const bool has_key = key_file && !default_key_is_missing(key_file);
+    int status = keyring_open(&keyring, has_key ? key_file : nullptr, reason);
     if (status == 0) {
         status = probe_for_leader(dir, keyring, reason);
         keyring_close(keyring);

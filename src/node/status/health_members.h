@@ -28,6 +28,7 @@ bool health_member_disk(const struct health_facts *f, struct text *t);
 bool health_member_times_out(const struct health_facts *f, struct text *t);
 bool health_voter_catching_up(const struct health_facts *f, struct text *t);
 bool health_wrong_clock(const struct health_facts *f, struct text *t);
+bool health_keys_differ(const struct health_facts *f, struct text *t);
 bool health_upgrade_not_over(const struct health_facts *f, struct text *t);
 
 /* The members' full or stalled disks, but only if they leave no sound majority. */

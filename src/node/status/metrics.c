@@ -8,6 +8,7 @@
 #include "base/build.h"
 #include "base/number.h"
 #include "daemon/exposition.h"
+#include "node/status/key_watch.h"
 #include "node/status/status.h"
 
 enum { LABELS_BYTES = 128 };
@@ -180,6 +181,16 @@ static void add_clocks(struct metrics_page *p, const struct metrics_source *s)
                      (double)s->clocks->members[i].offset_ms / 1000);
 }
 
+static void add_keys(struct metrics_page *p, const struct metrics_source *s)
+{
+    metric_begin(p, "member_keys_differ", "gauge",
+                 "Whether a member that is up accepts other cluster keys than this node.");
+    for (uint32_t i = 0; i < s->raft->member_count; i++)
+        if (is_shown(&s->raft->members[i]) && s->details[i].keys)
+            metric_add_labelled(p, "member_keys_differ", "member", s->raft->members[i].member.name,
+                                key_watch_differ(s->own_keys, s->details[i].keys));
+}
+
 /* ---- What happened ---- */
 
 /* `labels`: of this histogram alone, with a comma in front, or empty. */
@@ -242,6 +253,7 @@ size_t metrics_format(const struct metrics_source *s, char *out, size_t out_byte
     add_consensus(&p, s);
     add_members(&p, s->raft);
     add_clocks(&p, s);
+    add_keys(&p, s);
     add_space(&p, s);
     add_scrub(&p, &s->scrub);
     if (s->clients)

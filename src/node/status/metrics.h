@@ -19,7 +19,7 @@
 #include "node/history/usage.h"
 #include "node/repair/scrub_state.h"
 #include "node/status/clock_skew.h"
-#include "raft/driver/driver.h"
+#include "raft/driver/member_details.h"
 #include "store/snapshot/snapshot.h"
 #include "store/store.h"
 
@@ -27,7 +27,9 @@
 struct metrics_source {
     const struct raft_net_identity *identity;
     const struct raft_driver_status *raft;
-    const struct clock_skew *clocks; /* of its members */
+    const struct clock_skew *clocks;      /* of its members */
+    const struct member_details *details; /* likewise */
+    const struct key_ids *own_keys;
     const struct store_totals *store;
     const struct snapshot *snapshot; /* the newest; index 0: there is none */
     bool healthy;

@@ -7,6 +7,7 @@
 #include "node/status/event_lines.h"
 #include "node/status/fleet_watch.h"
 #include "node/status/health_watch.h"
+#include "node/status/key_watch.h"
 #include "node/status/progress_watch.h"
 #include "node/status/quorum_watch.h"
 #include "node/status/recall_watch.h"
@@ -18,6 +19,7 @@ struct status_state {
     struct event_lines events;
     struct fleet_watch fleet;
     struct health_watch health;
+    struct key_watch keys;
     struct progress_watch progress;
     struct quorum_watch quorum;
     struct recall_watch recalls;

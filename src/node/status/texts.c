@@ -110,7 +110,12 @@ size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size
     struct array volumes = fleet_watch_shown(&n->status->fleet);
     struct clock_skew clocks;
     clock_watch_skew(n, raft, &clocks);
+    struct member_details details[RAFT_MAX_MEMBERS];
+    raft_driver_member_details(n->driver, raft, details);
+    const struct details *own = raft_net_details(raft_driver_net(n->driver), n->dir.identity.id);
     struct metrics_source source = {.identity = &n->dir.identity,
+                                    .details = details,
+                                    .own_keys = &own->keys,
                                     .raft = raft,
                                     .store = &totals,
                                     .snapshot = &snapshot,

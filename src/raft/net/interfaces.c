@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * interfaces.c - tells a bootstrapping peer which addresses of a name cannot be another node's:
- * those of this host, and those of a family on which this node does not listen.
+ * interfaces.c - compares addresses with those of this host's interfaces.
+ *
+ * A bootstrapping peer is told which addresses of a name cannot be another node's: those of this
+ * host, and those of a family on which this node does not listen.
  */
 #include <ifaddrs.h>
+#include <netdb.h>
 #include <string.h>
 
 #include "raft/net/net_state.h"
+#include "raft/net/resolver.h"
 
 enum { MAPPED_AT = 12, LOOPBACK_NET = 127 };
 
@@ -34,12 +38,14 @@ uint8_t net_listened_families(const struct raft_net *net)
     return IN6_IS_ADDR_UNSPECIFIED(&ip) ? RAFT_NET_IPV4 | RAFT_NET_IPV6 : net_family_of(&ip);
 }
 
-/* A loopback address means the host of the node that has resolved it. */
-static bool is_own(const struct net_conn *c, const struct ifaddrs *all, const struct in6_addr *ip)
+static bool is_loopback(const struct in6_addr *ip)
 {
-    if (IN6_IS_ADDR_V4MAPPED(ip) ? ip->s6_addr[MAPPED_AT] == LOOPBACK_NET
-                                 : IN6_IS_ADDR_LOOPBACK(ip))
-        return net_conn_is_local(c);
+    return IN6_IS_ADDR_V4MAPPED(ip) ? ip->s6_addr[MAPPED_AT] == LOOPBACK_NET
+                                    : IN6_IS_ADDR_LOOPBACK(ip);
+}
+
+static bool is_of_interface(const struct ifaddrs *all, const struct in6_addr *ip)
+{
     for (; all; all = all->ifa_next) {
         const struct sockaddr *a = all->ifa_addr;
         if (!a || (a->sa_family != AF_INET && a->sa_family != AF_INET6))
@@ -49,6 +55,43 @@ static bool is_own(const struct net_conn *c, const struct ifaddrs *all, const st
             return true;
     }
     return false;
+}
+
+/* A loopback address means the host of the node that has resolved it. */
+static bool is_own(const struct net_conn *c, const struct ifaddrs *all, const struct in6_addr *ip)
+{
+    return is_loopback(ip) ? net_conn_is_local(c) : is_of_interface(all, ip);
+}
+
+/* Not by bind(2), which accepts any address under net.ipv4.ip_nonlocal_bind. */
+static bool is_on_this_host(const struct sockaddr *address)
+{
+    const struct in6_addr ip = net_ip_of(address);
+    struct ifaddrs *all;
+    if (is_loopback(&ip))
+        return true;
+    if (getifaddrs(&all) < 0)
+        return false;
+    const bool found = is_of_interface(all, &ip);
+    freeifaddrs(all);
+    return found;
+}
+
+bool raft_net_is_on_this_host(const char *address)
+{
+    struct sockaddr_storage numeric;
+    struct lookup *lookup = nullptr;
+    const struct addrinfo *found;
+    if (raft_net_is_wildcard(address)) /* connecting to it reaches this host */
+        return true;
+    const int status = net_begin_lookup(address, nullptr, &numeric, &lookup);
+    if (!lookup)
+        return status == 0 && is_on_this_host((struct sockaddr *)&numeric);
+    bool is_here = lookup_result(lookup, UINT64_MAX, &found) == 0;
+    for (; is_here && found; found = found->ai_next)
+        is_here = is_on_this_host(found->ai_addr);
+    lookup_free(lookup);
+    return is_here;
 }
 
 void net_describe_host(const struct net_conn *c, const struct raft_net_join *join,

@@ -73,10 +73,6 @@ static int read_file(const char *path, int fd, struct keys *keys, bool *is_of_cl
 int keyring_reread(struct keyring *ring, char why[KEYRING_WHY_BYTES])
 {
     struct keys keys;
-    if (!ring->path) {
-        snprintf(why, KEYRING_WHY_BYTES, "this node was started without -key FILE");
-        return -ENOENT;
-    }
     int fd = open(ring->path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return fail(-errno, ring->path, strerror(errno), why);
@@ -174,11 +170,11 @@ void keyring_describe(struct keyring *ring, char out[KEYRING_TEXT_BYTES])
     keyring_get(ring, &keys);
     text_add(&t,
              keys_take_none(&keys) ? "anyone who reaches this node's port" : "nodes with a key");
-    for (unsigned i = 0; ring->path && i < keys.count; i++) {
+    for (unsigned i = 0; i < keys.count; i++) {
         key_name(&keys.list[i], name);
         text_add(&t, "%s%s", i ? ", " : " (", name);
     }
-    text_add(&t, ring->path ? ")" : "");
+    text_add(&t, ")");
     explicit_bzero(&keys, sizeof(keys));
 }
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * keyring.h - the keys that were last loaded from the file of -key.
+ * keyring.h - the keys that were last loaded from the key file.
  *
  * The file is read at startup and on SIGHUP. If a reload fails, the previous keys stay in use. A
- * world-readable file is refused, as ssh refuses such a private key. A node without -key has the
- * single key `none`.
+ * world-readable file is refused, as ssh refuses such a private key. Only --restore and
+ * --recover may have no file, and then have the single key `none`.
  *
  * The net polls the version, and copies the keys when it has changed. Any thread.
  */
@@ -21,7 +21,7 @@ enum { KEYRING_WHY_BYTES = 512, KEYRING_TEXT_BYTES = 512 };
 int keyring_open(struct keyring **out, const char *path, char why[KEYRING_WHY_BYTES]);
 void keyring_close(struct keyring *ring);
 
-/* As keyring_open(); it is also an error if there is no file. */
+/* As keyring_open(), of a ring that has a file. */
 int keyring_reread(struct keyring *ring, char why[KEYRING_WHY_BYTES]);
 
 /*

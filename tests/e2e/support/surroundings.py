@@ -12,6 +12,7 @@ import locale
 import os
 import pathlib
 import re
+import secrets
 import shutil
 import stat
 import sys
@@ -19,6 +20,7 @@ import tempfile
 import time
 
 SETTLED = "RAFTFS_SETTLED"
+KEY_FILE = "RAFTFS_TEST_KEY"  # names the cluster key of this run
 # The settings of the tests, and what it takes to build an earlier release from a user's clone.
 KEPT = re.compile(r"RAFTFS(?!_QUICKSTART|_UNIT).*|BENCH|PYTEST_.*|[A-Z]+SAN_.*|TMPDIR"
                   r"|CC|CCACHE_.*|PKG_CONFIG_PATH|LD_LIBRARY_PATH|SUDO_UID")
@@ -79,6 +81,12 @@ def plain_daemon(daemon, copy):
     return f"{copy}/src/{name}"
 
 
+def make_key_file(path):
+    with open(path, "x", opener=lambda name, flags: os.open(name, flags, 0o600)) as f:
+        print(secrets.token_hex(32), file=f)
+    return path
+
+
 def settle():
     """A child keeps what its parent has given it."""
     if SETTLED in os.environ:
@@ -89,6 +97,7 @@ def settle():
     directory = make_directory()
     os.mkdir(f"{directory}/home")
     os.environ.update({"HOME": f"{directory}/home", SETTLED: "1"})
+    os.environ[KEY_FILE] = make_key_file(f"{directory}/cluster.key")
     os.environ.setdefault("RAFTFS", "build/none/src/raftfs")
     for name in "RAFTFS", "RAFTFS_PLAIN":
         if name in os.environ:

@@ -83,8 +83,8 @@ class Machine(Node):
         self.mount: str = host.root + self.mount_point
 
     def argv(self, join: str | None = None, options: Sequence[str] = ()) -> list[str]:
-        return [*self.host.enter, self.program, "-f", "-data", self.data, *self.own_options,
-                *(["-join", join] if join else []), *options,
+        return [*self.host.enter, self.program, "-f", "-data", self.data, *self.default_key(options),
+                *self.own_options, *(["-join", join] if join else []), *options,
                 *([] if "-nomount" in options else [self.mount_point])]
 
     def ctl(self, *args: str) -> str:
