@@ -13,7 +13,7 @@ import pytest
 
 from buffering import paused
 from clients import Client, random_command, tree
-from cluster import PATIENCE_S, RAFTFS, free_port
+from cluster import KEYED, PATIENCE_S, RAFTFS, free_port
 from commands import CTL, ctl_json, fails, fails_with
 from corruption import flip
 from inotify import Watcher
@@ -188,7 +188,6 @@ def test_bad_options(shared, top):
     for option in "-join a:1", "-addr a:1", "-client-addr a:1", "-nomount", "-o keep=1d":
         fails([*connect, *client.key_options, *option.split(), *rest], 2, "is for members")
     serve = [RAFTFS, "-f", "-addr", f"127.0.0.1:{free_port()}", "-client-addr"]
-    fails([*serve, member.client_address, *rest], 2, "-client-addr needs -key")
     fails([*serve, serve[3], *client.key_options, *rest], 2, "another port")
     fails([*serve, member.client_address, *put_keys(client, new_key()), *rest], 1,
           "cannot listen for clients")
@@ -199,7 +198,7 @@ def test_the_directories_of_members_and_clients_are_not_confused(shared, top):
     client = shared.client(shared.volume("confused"))
     fails(client.start_argv[:-1] + [top], 1, "in use by another raftfs")
     client.stop()
-    fails([RAFTFS, "-f", "-addr", f"127.0.0.1:{free_port()}", "-data", client.data, client.mount], 1,
+    fails([RAFTFS, "-f", "-addr", f"127.0.0.1:{free_port()}", *KEYED, "-data", client.data, client.mount], 1,
           "no identity")
 
     shutil.rmtree(client.data)

@@ -59,6 +59,20 @@ def test_recover_prints_the_key_of_the_directory(cluster, top):
     start_as_printed(recover(first).stderr, first, second)
 
 
+def test_recover_needs_no_key(cluster, top):
+    cluster.start(2, key_options(f"{top}/key"))
+    first, second = cluster.nodes
+    first.write("k", "v")
+    first.stop()
+    os.unlink(f"{top}/key")
+    done = recover(first)
+    assert done.returncode == 1 and "a node is running" in done.stderr and "-key FILE" in done.stderr, done
+    second.stop()
+    assert recover(first).returncode == 0
+    first.start()
+    assert first.read("k") == "v"
+
+
 def test_restore_prints_key_and_advertised_address(cluster, top):
     old, first, second = cluster.add(), cluster.add(), cluster.add()
     old.start()
@@ -68,22 +82,6 @@ def test_restore_prints_key_and_advertised_address(cluster, top):
     assert "warning" not in done.stderr
     assert f"-join {advertised}" in done.stderr
     assert f"-advertise {advertised}" in " ".join(start_as_printed(done.stderr, first, second))
-
-
-def test_a_dropped_key_is_reported_until_it_is_confirmed(cluster, top):
-    node = cluster.add()
-    keyed = key_options(f"{top}/key")
-    for options in [], keyed, [], [], keyed:
-        had_key = os.path.exists(f"{node.data}/keyed")
-        node.start(options=options)
-        if had_key and not options:
-            wait_health(node, "without its key")
-        else:
-            wait_healthy(node)
-        node.stop()
-    node.start()
-    os.unlink(re.search(r"rm (\S+)$", wait_health(node, "without its key"))[1])
-    wait_healthy(node)
 
 
 # ---- -join --------------------------------------------------------------------------------------

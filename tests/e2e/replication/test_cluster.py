@@ -126,7 +126,8 @@ def test_options_with_two_dashes_and_a_mount_point_behind_a_symlink(cluster):
     first.start()
     os.symlink(node.name, f"{cluster.top}/link")
     argv = [RAFTFS, f"--id={node.name}", "--addr", node.address, "--data", node.data, "--nonvoter",
-            f"--join={first.address}", "-o", "special=visible,timeout=9", f"{cluster.top}/link/."]
+            f"--join={first.address}", f"--key={node.key_file}", "-o", "special=visible,timeout=9",
+            f"{cluster.top}/link/."]
     r = subprocess.run(argv, capture_output=True, text=True, timeout=PATIENCE_S)
     # It may have joined, and said so, before it went to the background.
     assert r.returncode == 0 and all(": info: " in line for line in r.stderr.splitlines()), r

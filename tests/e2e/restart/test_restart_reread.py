@@ -59,8 +59,9 @@ def test_the_file_is_read_as_systemd_reads_it(cluster, top):
 
 def test_refusals_name_the_cause(cluster, top):
     node = cluster.add()
-    unit = Unit(node, f"{CALM} -o fsname=one")
     key, secret = put_keys(node, new_key())[1], new_key()
+    node.key_file = key
+    unit = Unit(node, f"{CALM} -o fsname=one")
     os.mkdir(f"{top}/elsewhere")
     with undisturbed(node), socket.create_server(("127.0.0.1", 0)) as busy:
         port = busy.getsockname()[1]
@@ -83,18 +84,17 @@ def test_refusals_name_the_cause(cluster, top):
                 ("--version", "--version runs no node"),
                 ("--new-key", "--new-key runs no node"),
                 ("--recover", "--recover runs no node"),
-                ("-client-addr 127.0.0.1:1", "-client-addr needs -key"),
-                (f"-o fsname=one -key {top}/missing", f"{top}/missing"),
-                (f"-o fsname=one -key {top}/link", "is inside the mount"),
-                (f"-o fsname=one -key {node.path('link')}", "is inside the mount"),
-                (f"-o fsname=one -key {key} -client-addr 127.0.0.1:{port}",
-                 f"-client-addr 127.0.0.1:{port}: address")]:
+                (f"-o fsname=one -client-addr 127.0.0.1:{port}", f"-client-addr 127.0.0.1:{port}: address")]:
             unit.edit(more)
             unit.fails(words)
         for old, new, words in [("-id node1", "-id other", "-id cannot change"),
                                 (node.data, f"{top}/elsewhere", "-data cannot change"),
                                 (node.address, f"127.0.0.1:{port}", f"-addr 127.0.0.1:{port}: address"),
-                                (f"-addr {node.address}", f"-key {key} -connect a:1", "-connect cannot")]:
+                                (key, f"{top}/missing", f"{top}/missing"),
+                                (key, f"{top}/link", "is inside the mount"),
+                                (key, node.path("link"), "is inside the mount"),
+                                (f"-key {key}", "", f"-key is missing: put -key {key} back"),
+                                (f"-addr {node.address}", "-connect a:1", "-connect cannot")]:
             unit.write(f"OPTIONS={unit.options.replace(old, new)} -o fsname=one\nMOUNTPOINT={node.mount}\n")
             unit.fails(words)
         for lines, words in [("TZ=Asia/Tokyo", "line 3: TZ= cannot change"),
@@ -132,12 +132,12 @@ def test_a_successor_that_cannot_start_goes_back(cluster, top):
     key, port = put_keys(node, "none", new_key())[1], node.address.split(":")[1]
     with undisturbed(node):
         # Only the successor can try a port that the daemon has now.
-        unit.edit(f"{CALM} -key {key} -client-addr 0.0.0.0:{port} -o history=off")
+        unit.edit(f"{CALM} -client-addr 0.0.0.0:{port} -o history=off")
         assert "returned to its old options" in unit.fails("cannot listen for clients", restarts=1)
         with socket.create_server(("127.0.0.2", int(port))):
             unit.write(f"OPTIONS={unit.options.replace('127.0.0.1', '127.0.0.2')}\nMOUNTPOINT={node.mount}\n")
             unit.fails(f"cannot listen on 127.0.0.2:{port}", restarts=1)
-        unit.edit(f"{CALM} -key {key}")
+        unit.write(f"OPTIONS={unit.options.replace(node.key_file, key)} {CALM}\nMOUNTPOINT={node.mount}\n")
         install(node.program, script=f'[ "$1" = --preflight-reread ] || rm {key}\nexec {real} "$@"')
         unit.fails(key, restarts=1)
         install(node.program, real)
@@ -147,20 +147,16 @@ def test_a_successor_that_cannot_start_goes_back(cluster, top):
         assert unit.reread(f"{CALM} -o history=off")["restart_error"] == "-"
 
 
-def test_a_relative_key_is_found_and_dropped_only_on_purpose(cluster, top, monkeypatch):
+def test_a_relative_key_is_found(cluster, top, monkeypatch):
     monkeypatch.chdir(top)
     node = cluster.add()
     unit = Unit(node)
-    name = os.path.relpath(put_keys(node, new_key())[1])
-    access = unit.reread(f"{CALM} -key {name}")["access"]
-    assert "key" in access
+    before = node.status()["access"]
+    unit.replace(node.key_file, os.path.relpath(put_keys(node, new_key())[1]))
+    access = unit.reread()["access"]
+    assert access != before
     restart(node)
     assert node.status()["access"] == access
-    unit.edit(CALM)
-    assert f"rm {node.data}/keyed" in unit.fails("-key is missing")
-    assert node.status()["access"] == access
-    os.unlink(f"{node.data}/keyed")
-    assert unit.reread()["access"] != access
     node.wait("health", lambda s: s["health"] == "ok")
 
 

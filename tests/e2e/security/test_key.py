@@ -2,8 +2,10 @@
 """A cluster with a key: nodes without it are refused, and it is rotated while the cluster serves."""
 import os
 import random
+import re
 import socket
 import subprocess
+import time
 
 import pytest
 
@@ -11,6 +13,7 @@ from cluster import PATIENCE_S, RAFTFS, Node, free_port
 from commands import fails
 from key_files import hang_up, new_key, put_keys, set_keys
 from released import PREVIOUS, released
+from waiting import eventually
 from writers import Writers
 
 
@@ -42,6 +45,11 @@ def kept_out(cluster, node, options):
         node.stop()
 
 
+def keyless_is_kept_out(cluster):
+    node = outsider(cluster, "keyless")
+    kept_out(cluster, node, put_keys(node, "none"))
+
+
 def test_only_nodes_with_the_key_are_admitted(cluster):
     key = new_key()
     start(cluster, key)
@@ -51,7 +59,7 @@ def test_only_nodes_with_the_key_are_admitted(cluster):
         assert status["access"].startswith("nodes with a key (")
     assert len({node.status()["access"] for node in cluster.nodes}) == 1
     cluster.wait_equal()
-    kept_out(cluster, outsider(cluster, "keyless"), [])
+    keyless_is_kept_out(cluster)
     other = outsider(cluster, "other")
     kept_out(cluster, other, put_keys(other, new_key()))
     late = cluster.add()
@@ -77,17 +85,11 @@ def test_another_key_under_load(cluster):
 @pytest.mark.long
 def test_from_none_to_a_key_under_load(cluster):
     key = new_key()
-    cluster.start(3)
+    start(cluster, "none")
     for node in cluster.nodes:
-        assert node.status()["access"] == "anyone who reaches this node's port"
-        node.wait("health", lambda s: s["health"] == "ok")
+        assert node.status()["access"] == "anyone who reaches this node's port (none)"
     with Writers(cluster) as writers:
-        for node in cluster.nodes:
-            writers.wait_progress()
-            node.stop()
-            node.start(options=put_keys(node, "none", key))
-            cluster.wait_whole()
-        for lines in [(key, "none"), (key,)]:
+        for lines in [("none", key), (key, "none"), (key,)]:
             for node in cluster.nodes:
                 writers.wait_progress()
                 node.wait("a warning", lambda s: "lists `none`" in s["health"])
@@ -96,7 +98,7 @@ def test_from_none_to_a_key_under_load(cluster):
     cluster.wait_whole()
     for node in cluster.nodes:
         node.wait("health", lambda s: s["health"] == "ok")
-    kept_out(cluster, outsider(cluster, "keyless"), [])
+    keyless_is_kept_out(cluster)
 
 
 @pytest.mark.release
@@ -161,10 +163,34 @@ def test_a_bad_file_changes_nothing(cluster):
     cluster.wait_whole()
 
 
-def test_sighup_without_a_key(cluster):
-    cluster.start(1)
-    hang_up(cluster.nodes[0], "keys not reloaded")
-    cluster.nodes[0].write("k", "v")
+def wait_differing(node, *names):
+    def differing():
+        return re.findall(r'^raftfs_member_keys_differ{.*member="(\w+)"} 1$', node.read(".raft/metrics"), re.M)
+    eventually(f"{node.name}: other keys on {names}", differing, lambda found: found == list(names))
+
+
+@pytest.mark.parametrize("outwait", [False, pytest.param(True, marks=pytest.mark.release)])
+def test_a_half_changed_key_is_reported(cluster, outwait):
+    old, new = new_key(), new_key()
+    for _ in range(3):
+        cluster.add().environment["RAFTFS_SHRINK"] = "1"  # health: waits 75 s instead of ten minutes
+    for node in cluster.nodes:
+        node.own_options = put_keys(node, new, old)
+    cluster.start_all()
+    first, second, forgotten = cluster.nodes
+    for node in first, second:
+        set_keys(node, new)
+    wait_differing(first, "node3")
+    wait_differing(forgotten, "node1", "node2")
+    first.wait("no report yet", lambda s: s["health"] == "ok")
+    if outwait:
+        time.sleep(70)
+        first.wait("a report", lambda s: "keys differ between this node and node3," in s["health"])
+        forgotten.wait("a report", lambda s: "keys differ between this node and node1, node2," in s["health"])
+    set_keys(forgotten, new)
+    for node in cluster.nodes:
+        wait_differing(node)
+        node.wait("health", lambda s: s["health"] == "ok")
 
 
 def hello(dice):

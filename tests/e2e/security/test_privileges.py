@@ -77,7 +77,7 @@ def test_the_options_as_fstab_has_them(three, top):
     joined = three.add()
     argv = [joined.program, "-f", "-o", f"rw,_netdev,nofail,x-systemd.automount,id={joined.name},"
             f"addr={joined.address},join={three.nodes[1].address},join={three.nodes[2].address},"
-            f"data={joined.data},fsname=cluster", joined.mount]
+            f"data={joined.data},key={joined.key_file},fsname=cluster", joined.mount]
     joined.start_argv = argv
     joined.respawn()
     joined.hear("serves")

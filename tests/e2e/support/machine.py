@@ -33,6 +33,7 @@ export PATH=/run/bin:$PATH HOME=/run/home RAFTFS_UNIT=/run/raftfs@.service
 mount -t overlay overlay -o "lowerdir=/run/bin:$(readlink -f /sbin)" "$(readlink -f /sbin)"
 mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work /etc
 for dir in /mnt /var/lib /tmp; do mount -t tmpfs tmpfs $dir; done
+mount -t tmpfs -o mode=755 tmpfs /etc/raftfs  # hides the host's cluster key
 cd /tmp
 bash -euxo pipefail -c "$script"
 """

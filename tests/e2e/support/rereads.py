@@ -16,6 +16,8 @@ class ConfFile:
 
     def __init__(self, node, more, join=None):
         self.node, self.path = node, f"{node.data}.conf"
+        if "-key" in shlex.split(more):
+            node.key_file = None
         argv = node.argv(join)
         self.options = shlex.join(argv[argv.index("-f") + 1:-1])
         self.edit(more)

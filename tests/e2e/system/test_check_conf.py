@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from cluster import RAFTFS, run
+from cluster import KEY_FILE, RAFTFS, run
 from commands import SOURCE, fails
 from key_files import new_key, put_keys
 from rereads import Unit
@@ -22,8 +22,9 @@ def check(top, text, name="node1.conf"):
 def test_a_good_file_starts_nothing(top):
     os.mkdir(f"{top}/mount point")
     for name, text in [("node1.conf", f"# a node\nTZ=UTC\nMOUNTPOINT=\"'{top}/mount point'\"\n"
-                                      f"OPTIONS=-data {top}/data \\\n  -o ro,history=1Gi -join a:1\n"),
-                       (".any draft", f"OPTIONS=-nomount -data {top}/data")]:
+                                      f"OPTIONS=-data {top}/data \\\n  -o ro,history=1Gi -join a:1 "
+                                      f"-key {KEY_FILE}\n"),
+                       (".any draft", f"OPTIONS=-nomount -data {top}/data -key {KEY_FILE}")]:
         done = run(*check(top, text, name))
         assert (done.stdout, done.stderr) == (f"{top}/{name}: no mistake found\n", "")
     assert not os.path.exists(f"{top}/data") and not os.listdir(f"{top}/mount point")

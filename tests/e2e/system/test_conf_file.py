@@ -79,8 +79,8 @@ def test_a_member_starts_and_says_so_beside_other_faults(cluster, top):
     node.stop()
     text = "OPTIONS=-o ro\n -key /k\n" + "".join(f"SETTING{i}=x\n" for i in range(20))
     under_unit(node, text)
-    node.start()
-    wait_health(node, r"^running without its key.*line 2: this line \(-key\).* more in the log$")
+    node.start(options=put_keys(node, "none"))
+    wait_health(node, r"^anyone who reaches.*line 2: this line \(-key\).* more in the log$")
     node.hear("line 22: SETTING19= has no effect")
     assert node.metric("healthy") == 0
 
@@ -132,6 +132,7 @@ def test_a_key_file_that_the_next_start_would_refuse(cluster):
 
 def test_a_key_from_a_pipe_is_not_read_again(cluster):
     node = cluster.add()
+    node.key_file = None
     node.start_argv = ["bash", "-c", f'exec "$@" -key <(echo {new_key()})', "bash", *node.argv()]
     node.restart()
     assert node.wait("some seconds", lambda s: int(s["uptime_ms"]) > 2500)["health"] == "ok"
