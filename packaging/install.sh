@@ -54,6 +54,8 @@ if [ $# = 0 ]; then
         systemd-sysusers /usr/local/lib/sysusers.d/raftfs-http.conf
     fi
     echo "Installed in /usr/local. Running nodes keep their version until: raftfsctl restart"
+    echo "A member that runs without a cluster key needs one before its next start:" \
+        "see \"Adding a cluster key\" in docs/reference/members.md"
 else
     for_each_file remove
     rm -rf /usr/local/lib/raftfs /usr/local/share/doc/raftfs # with what earlier versions had there

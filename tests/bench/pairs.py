@@ -3,7 +3,7 @@
 """pairs.py OLD NEW [ROUNDS [FIGURE...]] - two builds of raftfs, or two ways to start it, side by side.
 
 OLD and NEW are raftfs programs, each with options of its own if they stand in the same quotes, such
-as "build/none/src/raftfs -key /etc/raftfs/key". Each gets a cluster of three nodes; both stay up, and
+as "build/none/src/raftfs -o lease=off". Each gets a cluster of three nodes; both stay up, and
 are measured in turns, the first of a round second in the next one. So what the machine does meanwhile
 meets both. Printed for each figure: the median of each, and the median of the rounds' ratios NEW / OLD
 with its 95 % confidence interval, which takes at least six rounds.

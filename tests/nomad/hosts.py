@@ -78,6 +78,7 @@ def install(build: Path) -> None:
     for program in "raftfs", "ctl/raftfsctl", "csi/raftfs-csi":
         shutil.copy(build / program, "/run/bin")
     shutil.copy(shutil.which("nomad") or "nomad", "/run/bin")
+    subprocess.run("/run/bin/raftfs --new-key >/run/cluster.key", shell=True, check=True)
 
 
 def api(path: str) -> Any:
@@ -117,7 +118,8 @@ class Host:
     def start_raftfs(self) -> None:
         join = "" if self.is_first else "-join 127.0.0.1:8001"
         self.raftfs = self.start("raftfs", f"-f -id {self.name} -data data -addr {self.address}:8001 {join} "
-                                           "-o linger=15min,stop=linger,timeout=600 /mnt/raft")
+                                           "-key /run/cluster.key -o linger=15min,stop=linger,timeout=600 "
+                                           "/mnt/raft")
         eventually("the mount", lambda: self.attempt("raftfsctl -m /mnt/raft wait").returncode == 0,
                    pause_s=0.1)
 

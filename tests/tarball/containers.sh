@@ -172,8 +172,8 @@ write_as_this_process() { echo stale >>"$1"; }
 a_node_that_waits_for_its_peers_stops_cleanly() {
     podman run --detach --name alone --network none --device /dev/fuse --cap-add SYS_ADMIN \
         --security-opt apparmor=unconfined localhost/raftfs \
-        raftfs -f -join localhost:8001,localhost:8002 -bootstrap /mnt/raft
-    await podman exec alone grep -qs '^health: .*localhost:8002' /mnt/raft/.status
+        raftfs -f -join 127.0.0.1:8001,127.0.0.1:8002 -bootstrap /mnt/raft
+    await podman exec alone grep -qs '^health: .*127.0.0.1:8002' /mnt/raft/.status
     fails podman exec alone raftfsctl -t 1 wait
     stops_cleanly alone
     podman rm alone

@@ -110,7 +110,7 @@ int default_key_create(const char *path, const struct node_options *node, char w
         return status;
     snprintf(copy, sizeof(copy), "%s", path);
     const char *dir = dirname(copy);
-    /* /etc/raftfs also has files for other users, such as raftfs-http's. */
+    /* /etc/raftfs gets the mode that the package would give it. */
     status = make_directories(dir, geteuid() == 0 ? 0755 : 0700);
     if (status == 0)
         status = publish_key(path);

@@ -81,7 +81,7 @@ echo OPTIONS=-key /etc/raftfs/web1.key -connect 10.0.0.1:8100 >>/etc/raftfs/web.
 command systemctl start raftfs@web
 """
 # Three nodes under the unit. Only node1 has a mount, so the others' units do not wait for a quorum.
-# If the script has set `key` to nothing, they run without a cluster key.
+# If the script has set `keyless`, they run without -key, and the default key file lists only `none`.
 THREE_UNITS = NETWORK + """
 pid_of() { cat "/run/raftfs-test/${1#raftfs@}.pid"; }
 systemctl() {
@@ -94,8 +94,8 @@ systemctl() {
 }
 await_all() { until raftfsctl status | grep "quorum: yes 3/3"; do sleep 0.1; done; }
 raftfs --new-key >/etc/raftfs/key
-key=${key--key /etc/raftfs/key}
-options="$key -o linger=15min"
+options="-o linger=15min"
+if [ "${keyless-}" ]; then echo none >/etc/raftfs/key; else options="-key /etc/raftfs/key $options"; fi
 printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=%s\\n' "$options -addr 10.0.0.1:8001" >/etc/raftfs/node1.conf
 for k in 2 3; do
     echo "OPTIONS=$options -addr 10.0.0.$k:8001 -join 10.0.0.1:8001 -nomount" >/etc/raftfs/node$k.conf
@@ -768,8 +768,8 @@ SCRIPTS = {
             BLOCK 0
             test "$(ls /mnt/raft/.raft/members | xargs)" = "node1 node2"
             """,
-        "Adding a cluster key later": "key=" + THREE_UNITS + RELOADS + """
-            mv /etc/raftfs/key /etc/raftfs/key.new
+        "Adding a cluster key": "keyless=yes" + THREE_UNITS + RELOADS + """
+            raftfs --new-key >/etc/raftfs/key.new
             BLOCK 0
             for k in 2 3; do
                 await "quorum: yes 3/3"

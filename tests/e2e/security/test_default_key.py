@@ -5,6 +5,7 @@ import shlex
 
 import pytest
 
+from commands import SOURCE
 from key_files import new_key, put_keys, set_keys
 from machine import run_on_machine
 from released import PREVIOUS, released
@@ -129,6 +130,27 @@ def test_where_the_key_file_is():
         XDG_CONFIG_HOME=/tmp/home/config start 1
         [ "$(stat -c %a /etc/raftfs $key | xargs)" = "755 600" ]
     """)
+
+
+def test_the_package_names_keyless_members():
+    run_on_machine(r"""
+        configure() { sh /run/raftfs.postinst configure "$1" 2>&1; }
+        cd /etc/raftfs
+        echo 'OPTIONS=-key /k' >a.conf
+        echo 'OPTIONS="-nomount -o ro,key=/k"' >b.conf
+        printf 'OPTIONS=-nomount \\\n--key=/k\n' >c.conf
+        printf '%s\n' 'x /mnt/a raftfs id=a,key=/k 0 0' '#x /mnt/b raftfs id=b' 'x /mnt/c ext4 ro' >/etc/fstab
+        mkdir -p /var/lib/raftfs/{a,keyed,open}
+        touch /var/lib/raftfs/{a/identity,keyed/{identity,keyed}}
+        [ -z "$(configure 0.9.0)" ]
+
+        printf '# -key /k\nOPTIONS=-o keep=1d\n' >d.conf
+        echo 'x /mnt/d raftfs id=d 0 0' >>/etc/fstab
+        touch /var/lib/raftfs/open/identity
+        [ "$(configure 0.9.0+deb12 | grep '^ ' | xargs)" = \
+            "/etc/raftfs/d.conf /mnt/d in /etc/fstab /var/lib/raftfs/open" ]
+        [ -z "$(configure '')$(configure 0.10.0+deb12)" ]
+    """, copied=[f"{SOURCE}/debian/raftfs.postinst"])
 
 
 @pytest.mark.long
