@@ -105,7 +105,8 @@ def test_from_none_to_a_key_under_load(cluster):
 def test_the_previous_release_is_admitted_while_the_key_file_lists_none(cluster):
     key = new_key()
     for _ in range(3):
-        cluster.add().program = released(PREVIOUS)
+        node = cluster.add()
+        node.program, node.key_file = released(PREVIOUS), None
     cluster.start_all()
     with Writers(cluster, nodes=cluster.nodes[:1]) as writers:
         for lines, node in zip([("none", key), (key, "none")], cluster.nodes[1:]):
