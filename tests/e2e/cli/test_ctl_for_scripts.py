@@ -72,7 +72,7 @@ def test_beside_another_users_mount():
         mknod -m 666 /mnt/dev/fuse c 10 229
         mount --bind /mnt/dev/fuse /dev/fuse
         cd /
-        user raftfs -id own -addr 127.0.0.1:8002 -data /mnt/home/data /mnt/home/mnt
+        HOME=/mnt/home user raftfs -id own -addr 127.0.0.1:8002 -data /mnt/home/data /mnt/home/mnt
         if raftfsctl status 2>/tmp/said; then false; fi
         grep "/mnt/home/mnt: Permission denied" /tmp/said
         raftfs -id node1 /mnt/raft

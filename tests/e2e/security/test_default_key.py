@@ -167,7 +167,8 @@ def test_a_keyless_cluster_gets_a_key_with_its_upgrade(cluster, top):
         for unit in units:
             for how in [], ["--reread"]:
                 r = try_restart(unit.node.mount, *how)
-                assert r.returncode == 1 and "needs -key" in r.stderr and "Adding a cluster key" in r.stderr, r
+                assert r.returncode == 1 and "needs -key" in r.stderr, r
+                assert "Adding a cluster key" in r.stderr, r
             unit.reread(f"{CALM} {shlex.join(put_keys(unit.node, 'none', key))}")
             cluster.wait_whole()
         for lines in (key, "none"), (key,):

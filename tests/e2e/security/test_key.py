@@ -166,7 +166,8 @@ def test_a_bad_file_changes_nothing(cluster):
 
 def wait_differing(node, *names):
     def differing():
-        return re.findall(r'^raftfs_member_keys_differ{.*member="(\w+)"} 1$', node.read(".raft/metrics"), re.M)
+        metrics = node.read(".raft/metrics")
+        return re.findall(r'^raftfs_member_keys_differ{.*member="(\w+)"} 1$', metrics, re.M)
     eventually(f"{node.name}: other keys on {names}", differing, lambda found: found == list(names))
 
 

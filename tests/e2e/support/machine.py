@@ -15,6 +15,7 @@ script=$1 raftfs=$2 source=$3
 mount -t tmpfs tmpfs "$4"
 cd "$4"
 mkdir -p bin etc/raftfs home work
+setfattr -n trusted.overlay.opaque -v y etc/raftfs  # hides the host's cluster key and conf files
 cp "$raftfs" "$(dirname "$raftfs")/ctl/raftfsctl" "$source/src/system/mount.raftfs" bin/
 ln -s mount.raftfs bin/mount.fuse.raftfs
 cp "$(dirname "$raftfs")/http/raftfs-http" bin/
@@ -33,7 +34,6 @@ export PATH=/run/bin:$PATH HOME=/run/home RAFTFS_UNIT=/run/raftfs@.service
 mount -t overlay overlay -o "lowerdir=/run/bin:$(readlink -f /sbin)" "$(readlink -f /sbin)"
 mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work /etc
 for dir in /mnt /var/lib /tmp; do mount -t tmpfs tmpfs $dir; done
-mount -t tmpfs -o mode=755 tmpfs /etc/raftfs  # hides the host's cluster key
 cd /tmp
 bash -euxo pipefail -c "$script"
 """

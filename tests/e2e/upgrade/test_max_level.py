@@ -9,7 +9,6 @@ import pytest
 from cluster import LEVEL_HIGHEST, PATIENCE_S, RAFTFS, run, write_until_done
 from commands import ctl, fails
 from histories import log
-from key_files import new_key, put_keys
 from lingering import LINGER, Programs, take_over, wait_keeper
 from released import LEVELS, PREVIOUS, VERSIONS, released
 from rereads import CALM, Unit
@@ -80,7 +79,7 @@ def test_a_plain_restart_is_refused_only_for_a_stricter_hold(cluster):
 def failing_late(node):
     """Options that pass the preflight, and with which the successor cannot start."""
     busy = node.address.replace("127.0.0.1", "0.0.0.0")
-    return f"{shlex.join(put_keys(node, new_key()))} -client-addr {busy}"
+    return f"-client-addr {busy}"
 
 
 @pytest.mark.long
