@@ -777,6 +777,7 @@ SCRIPTS = {
                 raftfsctl -m /var/lib/raftfs/node$k restart --reread
             done
             await "quorum: yes 3/3"
+            reload_others
             cat /etc/raftfs/key.new /etc/raftfs/key.old >/etc/raftfs/key
             systemctl reload raftfs@node1
             reload_others

@@ -10,6 +10,7 @@ import pytest
 
 from blocked_logs import blocked_log
 from cluster import no_quorum, until_done
+from key_files import new_key, put_keys
 from waiting import eventually
 
 LINE = re.compile(r"(\S+Z) raftfs node1: (info|warning|error): \S.*")
@@ -24,8 +25,9 @@ def toggle_debug(node, state):
 def test_each_line_has_utc_time_and_level(cluster):
     node = cluster.add()
     node.environment["TZ"] = "XXX-9"
-    node.start()
-    node.process.send_signal(signal.SIGHUP)  # an error, since it has no key file
+    node.start(options=put_keys(node, new_key()))
+    put_keys(node, "mistyped")
+    node.process.send_signal(signal.SIGHUP)
     node.hear("error: keys not reloaded")
     node.stop()
     now = datetime.datetime.now(datetime.timezone.utc)
@@ -36,11 +38,13 @@ def test_each_line_has_utc_time_and_level(cluster):
 
 
 def test_a_blocked_log_holds_up_nothing(cluster):
-    node = cluster.add()
-    node.start()
+    node, key = cluster.add(), new_key()
+    node.start(options=put_keys(node, key))
     with blocked_log(node):
-        node.process.send_signal(signal.SIGHUP)  # an error, since it has no key file
+        put_keys(node, "mistyped")
+        node.process.send_signal(signal.SIGHUP)
         eventually("the error", lambda: 'priority="error"} 1' in node.read(".raft/metrics"))
+        put_keys(node, key)
         node.write("k", "v")
         node.process.send_signal(signal.SIGUSR2)
         node.wait("a restart in place", lambda s: s["restarts"] == "1")
@@ -80,7 +84,7 @@ def test_sigusr1_toggles_debug_lines(cluster):
     toggle_debug(one, "off")
     until_done(lambda: os.listdir(one.mount))  # a debug line that was being written is out now
     one.process.send_signal(signal.SIGHUP)
-    one.hear("keys not reloaded")
+    one.hear("keys reloaded")
     seen = len(one.lines)
     two.kill()
     one.wait("no quorum", lambda s: s["quorum"].startswith("no"))

@@ -131,6 +131,7 @@ def test_they_are_told_of_files_that_they_may_not_write(user, top, cluster, cons
                    chown -R nobody own""").check_returncode()
     shutil.copyfile(f"{os.path.dirname(__file__)}/../support/inotify.py", f"{top}/inotify.py")
     pathlib.Path(top, "watcher.py").write_text(WATCHER)
+    shutil.chown(shutil.copy(there.key_file, f"{top}/key"), "nobody")
     for name in "orders", "answers":
         os.mkfifo(f"{top}/{name}")
         os.chmod(f"{top}/{name}", 0o666)
@@ -156,7 +157,7 @@ def test_they_are_told_of_files_that_they_may_not_write(user, top, cluster, cons
         result = pool.submit(user, f"""
             set -e
             exec <../orders >../answers
-            start n2 -join {there.address} -o consistency={consistency} </dev/null >/dev/null
+            start n2 -key ../key -join {there.address} -o consistency={consistency} </dev/null >/dev/null
             trap 'fusermount3 -uz mnt; flock -w 60 ~/.local/state/raftfs/n2/lock true' EXIT
             until [ -O mnt/own/closed -a -O mnt/own ]; do sleep 0.01; done
             PYTHONDONTWRITEBYTECODE=1 python3 ../watcher.py
