@@ -101,7 +101,7 @@ for k in 2 3; do
     echo "OPTIONS=$options -addr 10.0.0.$k:8001 -join 10.0.0.1:8001 -nomount" >/etc/raftfs/node$k.conf
 done
 for k in 1 2 3; do systemctl start raftfs@node$k; done
-await_all
+if [ "${keyless-}" ]; then await "quorum: yes 3/3"; else await_all; fi # health: reports `none`
 echo value >/mnt/raft/key
 """
 # The nodes share one key file here. A step is complete when all three report the same new key IDs.
