@@ -31,7 +31,8 @@ def test_the_whole_cluster(three):
     assert seen["id"] == one.name and seen["health"] == "ok" and isinstance(seen["term"], int)
     assert [m["name"] for m in seen["members"]] == [n.name for n in three.nodes]
     assert all(m["up"] == "yes" for m in seen["members"]), seen
-    assert seen["members"][0]["key_ids"] == ["none"]
+    (key_id,) = seen["members"][0]["key_ids"]
+    assert seen["access"] == f"nodes with a key ({key_id})"
     assert all(m["lag"] >= 0 for m in json.loads(ctl_ok(leader, "members", "-o", "json")))
     members = "".join(f"{n.name} {n.address} voter\n" for n in three.nodes)
     assert ctl_ok(three_, "members") == members
