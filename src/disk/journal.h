@@ -5,8 +5,10 @@
  * There fsync(2) writes a file's data and its block of the inode table. It leaves out the bitmaps
  * and group descriptors, freed inodes, and the extent blocks of the other inodes in that block. So
  * after a power cut, synced files own inodes and blocks that count as free or as another file's.
- * Only syncfs(2) writes those, in no order, and with every other program's dirty data. That is too
- * slow for each commit and still not atomic, so the node only reports such a disk.
+ *
+ * syncfs(2) writes those, but is no cure, even before and after every sync. An inode can still
+ * reach the disk before the extent block that it points to, and after a power cut between the two,
+ * e2fsck clears extents that were synced long before. So the node only reports such a disk.
  *
  * Any thread.
  */
