@@ -100,18 +100,24 @@ static bool has_invisible_character(struct span word)
     return false;
 }
 
+static bool matches(struct span word, const char *pattern)
+{
+    struct array text = {};
+    text_append(&text, "%.*s", (int)length_of(word), word.at);
+    bool found = fnmatch(pattern, text.data, 0) == 0;
+    array_free(&text);
+    return found;
+}
+
 /* As after <<'EOF'. A $ inside a name, as in Java's Outer$Inner.class, is left alone. */
 static bool is_unexpanded(struct span word)
 {
     static const char *const all[] = {"~/*", "$[A-Za-z_0-9]*", "*/$[A-Za-z_0-9]*", "*$[{(]*",
                                       "*{*,*}*"};
-    struct array text = {};
-    bool found = false;
-    text_append(&text, "%.*s", (int)length_of(word), word.at);
     for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
-        found |= fnmatch(all[i], text.data, 0) == 0;
-    array_free(&text);
-    return found;
+        if (matches(word, all[i]))
+            return true;
+    return false;
 }
 
 static int check_name(const struct rewriting *r, struct span word)
@@ -120,10 +126,11 @@ static int check_name(const struct rewriting *r, struct span word)
         return refuse(r, word,
                       "it has an invisible character, such as a no-break space or a colour code: "
                       "remove that, or write its bytes in octal");
-    if (contains(word, "*"))
+    if (matches(word, "*[*?]*") || matches(word, "*[[]?*]*"))
         return refuse(r, word,
                       "there are no wildcards: for the entries of a directory, write DIRECTORY "
-                      "prefix [NAME] after rmtree, list or tree. A * in a name is \\052");
+                      "prefix [NAME] after rmtree, list or tree. In a name, * is \\052, ? is "
+                      "\\077 and [ is \\133");
     if (is_unexpanded(word))
         return refuse(r, word,
                       "variables, ~ and braces are not expanded: write the path out. In a name, $ "
@@ -131,11 +138,17 @@ static int check_name(const struct rewriting *r, struct span word)
     return refuse_quotes(r, word);
 }
 
+static struct span without_last_slashes(struct span word)
+{
+    while (length_of(word) > 1 && word.end[-1] == '/')
+        word.end--;
+    return word;
+}
+
 /* To cp and rsync, DIRECTORY/. is its entries. Here it would be the directory itself. */
 static bool ends_in_dot(struct span word)
 {
-    while (word.end > word.at && word.end[-1] == '/')
-        word.end--;
+    word = without_last_slashes(word);
     return word.end > word.at && word.end[-1] == '.' &&
            (word.end - 1 == word.at || word.end[-2] == '/');
 }
@@ -216,7 +229,13 @@ static int take_line(struct rewriting *r, struct span keyword, struct span line)
     if (!changes && !is_keyword(keyword, "if get stat list tree"))
         return CTL_DONE;
     r->changes |= changes;
-    int status = take_path(r, next_word(&line));
+    struct span path = next_word(&line), rest = line;
+    if (is_keyword(keyword, "if") && is_keyword(next_word(&rest), "absent") &&
+        length_of(without_last_slashes(path)) < length_of(path))
+        return refuse(r, path,
+                      "with a slash at its end, a path is absent even if a file has that name: "
+                      "remove the slash");
+    int status = take_path(r, path);
     if (status != CTL_DONE)
         return status;
     if (is_keyword(keyword, "rename"))

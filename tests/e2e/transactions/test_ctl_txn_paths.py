@@ -38,7 +38,8 @@ def test_a_shells_syntax_is_refused(one):
             ("if \u201capp/frozen\u201d absent", "not quoted"), ('rename app/frozen "x"', "not quoted"),
             ('rmtree app/keys prefix "o"', "not quoted"), ('symlink link "app"', "not quoted"),
             ("rmtree app/keys/*", "no wildcards"), ("if app/froz* absent", "no wildcards"),
-            ("tree app values prefix k*", "no wildcards"),
+            ("tree app values prefix k*", "no wildcards"), ("if app/froze? absent", "no wildcards"),
+            ("if app/[ef]rozen absent", "no wildcards"), ("if app/frozen/ ABSENT\r", "remove the slash"),
             ("if $mount/app/frozen absent", "not expanded"), ("rmtree app/$1", "not expanded"),
             ("rmtree app/k${s}", "not expanded"), ("if ~/app/frozen absent", "not expanded"),
             ("rmtree app/{keys,frozen}", "not expanded"),
@@ -50,7 +51,7 @@ def test_a_shells_syntax_is_refused(one):
     assert os.listdir(one.mount) == ["app"] and one.read("app/keys/old") == "secret"
 
     ctl(one, "txn", input="# it's *\nput \\042\\052\\047 1\nput v1. 2\ncommit # \"done\"\n")
-    txn(one, "put \\044a $b", "put ~a$b{c} 4")
+    txn(one, "put \\044a $b", "put ~a$b{c} 4", "if app/ exists", "if \\133a]\\077[] absent")
     commit(one.mount, "put * 3")
     assert sorted(os.listdir(one.mount)) == ["\"*'", "$a", "*", "app", "v1.", "~a$b{c}"]
 
