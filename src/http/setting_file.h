@@ -12,4 +12,8 @@
  */
 [[nodiscard]] bool setting_file_read(const char *path, bool is_secret, struct array *text);
 
+/* The same, but the message is appended to `why`. */
+[[nodiscard]] bool setting_file_try(const char *path, bool is_secret, struct array *text,
+                                    struct array *why);
+
 #endif

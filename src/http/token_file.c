@@ -27,6 +27,7 @@ struct version {
 static const char *file_path, *mount_path;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* one load at a time, and what follows */
 static struct version tried;                             /* by the last load, even if it failed */
+static bool was_read;                                    /* by that load; if not, it is retried */
 static struct array loaded;                              /* the text of the current tokens */
 
 static struct version find_version(void)
@@ -87,7 +88,8 @@ static bool load(void)
 {
     struct array text = {};
     tried = find_version();
-    bool done = setting_file_read(file_path, true, &text) && install(&text);
+    was_read = setting_file_read(file_path, true, &text);
+    bool done = was_read && install(&text);
     array_free(&text);
     return done;
 }
@@ -122,7 +124,8 @@ static bool check_complete(const struct array *text)
         (text->bytes == 0 || memcmp(text->data, loaded.data, text->bytes) == 0))
         return true;
     struct array lines = token_text_normalize(text->data, text->bytes);
-    bool complete = lines.bytes > 0 && lines.data[lines.bytes - 1] == '\n';
+    bool complete = lines.bytes > 0 && (lines.data[lines.bytes - 1] == '\n' ||
+                                        !lines.data[lines.bytes - 1]); /* the parser says why not */
     if (!complete)
         report_error("%s %s, so it may be half written: complete it, or load it as it is with "
                      "SIGHUP (systemctl reload)",
@@ -131,16 +134,22 @@ static bool check_complete(const struct array *text)
     return complete;
 }
 
+/* A failure to read is reported once for each version. */
 static void load_edit(struct version settled)
 {
-    struct array text = {};
-    bool is_read = setting_file_read(file_path, true, &text);
-    if (is_same(settled, find_version())) { /* else the next edit has begun */
+    struct array text = {}, why = {};
+    bool is_read = setting_file_try(file_path, true, &text, &why);
+    bool is_news = is_read || !is_same(settled, tried);
+    if (is_news && is_same(settled, find_version())) { /* else the next edit has begun */
         tried = settled;
+        was_read = is_read;
+        if (!is_read)
+            report_error("%s", why.data);
         if (!is_read || !check_complete(&text) || !install(&text))
             keep_previous();
     }
     array_free(&text);
+    array_free(&why);
 }
 
 static void *poll_file(void *unused)
@@ -152,7 +161,7 @@ static void *poll_file(void *unused)
             since_us = clock_mono_us();
         last = now;
         pthread_mutex_lock(&lock);
-        if (!is_same(now, tried) && clock_mono_us() - since_us >= SETTLE_US)
+        if (!(was_read && is_same(now, tried)) && clock_mono_us() - since_us >= SETTLE_US)
             load_edit(now);
         pthread_mutex_unlock(&lock);
     }

@@ -2,6 +2,7 @@
 """Tokens that others could learn are refused, and an edit of their file takes effect."""
 import os
 import pathlib
+import resource
 import signal
 
 import pytest
@@ -55,6 +56,21 @@ def test_an_edit_is_loaded_without_a_signal(serve, top):
     os.rename(f"{top}/new", server.tokens)
     server.wait("/api/token", 403, token=TOKEN)
     assert server.ask("/api/token", OTHER).status == 200
+
+
+@pytest.mark.long
+def test_an_edit_that_could_not_be_read_is_tried_again(serve, top):
+    server = serve(f"{top}/absent")
+    limits = resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+    write(pathlib.Path(server.tokens), f"{OTHER} ro\n")
+    server.hear("tokens not reloaded")
+    resource.prlimit(server.process.pid, resource.RLIMIT_NOFILE, limits)
+    server.wait("/api/token", 403, token=TOKEN)
+    assert server.log().count("tokens not reloaded") == 1
+
+    pathlib.Path(server.tokens).write_bytes("\ud800 ro\n".encode("utf-16", "surrogatepass"))
+    server.hear("save the file as UTF-8")
 
 
 @pytest.mark.long
