@@ -296,12 +296,45 @@ void draft_close(struct draft *draft, const char *path, uint32_t type)
     close_file(draft, path, type, find_parent(draft, path));
 }
 
-/* Closes and marks those from `first` on. Closing the first is enough to keep others out. */
-static void finish_directories(struct draft *draft, const char *path, const char *first,
-                               const struct item *parent)
+/*
+ * A chmod by a user outside the group would clear the set-group-ID bit. So the directory is made in
+ * a temporary one whose default ACL is closed, and is then moved into place.
+ */
+static void make_closed(struct draft *draft, const char *path, const struct item *parent)
+{
+    char outer[PATH_BYTES], inner[PATH_BYTES];
+    struct txn_script *script = &draft->readout->script;
+    size_t bytes = parent->default_acl_bytes;
+    char *acl = memcpy(memory_alloc(bytes), parent->default_acl, bytes);
+    privacy_close_acl(acl, bytes);
+    prune_temporary_path(path, outer);
+    join(inner, outer, "d", 1);
+    change(draft, "mkdir", outer);
+    change(draft, "setxattr", outer);
+    txn_name(script, XATTR_DEFAULT_ACL);
+    txn_value(script, acl, bytes);
+    change(draft, "mkdir", inner);
+    change(draft, "rename", inner);
+    txn_name(script, path);
+    change(draft, "delete", outer);
+    memory_free(acl);
+}
+
+/* Makes, closes and marks those from `first` on. Closing the first is enough to keep others out. */
+static void add_directories(struct draft *draft, const char *path, const char *first)
 {
     char part[PATH_BYTES];
-    bool is_closed = close_file(draft, first, S_IFDIR, parent);
+    const struct item *above = find_parent(draft, first);
+    struct note *note = add_note(&draft->effects, NOTE_DIRECTORIES, path, above);
+    struct item *parent = &note->item;
+    note->made_bytes = strlen(first);
+    bool is_closed = (above->mode & S_ISGID) && (above->inherited_mode & S_IRWXO);
+    if (is_closed) {
+        make_closed(draft, first, above);
+        parent->inherited_mode &= 0770;
+    }
+    change(draft, "mkdirs", path);
+    is_closed |= close_file(draft, first, S_IFDIR, parent);
     if (!add_optional(draft))
         return;
     for (size_t bytes = strlen(path); bytes >= strlen(first); bytes = scope_parent_bytes(part)) {
@@ -328,10 +361,7 @@ bool draft_make_directory(struct draft *draft, const char *path)
         txn_name(&draft->readout->script, aside);
         add_note(&draft->effects, NOTE_REMOVED, first, &absent);
     }
-    const struct item *parent = find_parent(draft, first);
-    change(draft, "mkdirs", path);
-    add_note(&draft->effects, NOTE_DIRECTORIES, path, parent)->made_bytes = strlen(first);
-    finish_directories(draft, path, first, parent);
+    add_directories(draft, path, first);
     if (file->mode) {
         value_file_of(value, first);
         change(draft, "rename", aside);

@@ -45,3 +45,10 @@ mode_t privacy_inherited_mode(const char *acl, size_t bytes)
     }
     return owner << 6 | group << 3 | other;
 }
+
+/* Theirs is the last entry. */
+void privacy_close_acl(char *acl, size_t bytes)
+{
+    struct posix_acl_xattr_entry entry;
+    memset(acl + bytes - sizeof(entry) + offsetof(typeof(entry), e_perm), 0, sizeof(entry.e_perm));
+}

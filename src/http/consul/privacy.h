@@ -4,7 +4,7 @@
  *
  * The umask does that. A default ACL counts instead of the umask, so where one gives others access,
  * the transaction that creates a file also *closes* it with `chmod` (draft.h). That changes no
- * other entry of its ACL.
+ * other entry of its ACL. A set-group-ID directory inherits a closed ACL instead.
  *
  * Any thread.
  */
@@ -22,5 +22,8 @@ mode_t privacy_umask(void);
 
 /* The permission bits that a directory gets from this value of system.posix_acl_default. */
 mode_t privacy_inherited_mode(const char *acl, size_t bytes);
+
+/* Takes all access from others in such a value. */
+void privacy_close_acl(char *acl, size_t bytes);
 
 #endif

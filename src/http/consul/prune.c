@@ -73,6 +73,21 @@ static bool has_inherited_access(const struct settings *own, const struct settin
            memcmp(access->data, acl->data, acl->bytes - ENTRY) == 0;
 }
 
+static bool has_inherited_default(const struct settings *own, const struct settings *parent)
+{
+    struct txn_result closed = parent->attributes[DEFAULT_ACL];
+    if (same(&own->attributes[DEFAULT_ACL], &closed))
+        return true;
+    if (!closed.data || !(parent->entry.mode & S_ISGID))
+        return false;
+    char *acl = memcpy(memory_alloc(closed.bytes), closed.data, closed.bytes);
+    privacy_close_acl(acl, closed.bytes);
+    closed.data = acl;
+    bool is_same = same(&own->attributes[DEFAULT_ACL], &closed);
+    memory_free(acl);
+    return is_same;
+}
+
 static bool is_as_made(const struct settings *own, const struct settings *parent)
 {
     if (!own->attributes[MARK].data || own->attributes[OTHER].data)
@@ -83,7 +98,7 @@ static bool is_as_made(const struct settings *own, const struct settings *parent
     unsigned long mask = strtoul(end + (*end == ':'), &end, 8);
     bool is_closed = strcmp(end, closed_suffix) == 0;
     uint32_t setgid = parent->entry.mode & S_ISGID;
-    for (enum attribute inherited = DEFAULT_ACL; inherited <= LEASE; inherited++)
+    for (enum attribute inherited = TTL; inherited <= LEASE; inherited++)
         if (!same(&own->attributes[inherited], &parent->attributes[inherited]))
             return false;
     /* A chmod by a user outside the group clears the set-group-ID bit. */
@@ -92,7 +107,7 @@ static bool is_as_made(const struct settings *own, const struct settings *parent
     bool has_group =
         own->entry.gid == (setgid ? parent->entry.gid : gid) && (own->entry.mode & 07000) == setgid;
     return own->entry.uid == uid && (has_group || has_lost_setgid) &&
-           has_inherited_access(own, parent, mask, is_closed);
+           has_inherited_default(own, parent) && has_inherited_access(own, parent, mask, is_closed);
 }
 
 /* Adds the condition that it stays so. */

@@ -45,6 +45,8 @@ struct item {
     bool implicit;           /* it has XATTR_IMPLICIT */
     bool is_swap;            /* an editor's (swap.h), which no prefix includes */
     uint32_t inherited_mode; /* by its default ACL (privacy.h); 0 if it has none */
+    uint32_t default_acl_bytes;
+    const char *default_acl;
     uint32_t links;
     uint32_t uid;
     uint64_t revision;

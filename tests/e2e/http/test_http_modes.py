@@ -66,3 +66,11 @@ def test_a_default_acl_lets_a_group_of_readers_in(node, serve, top):
             assert server.put(key).json and reads(key, READERS) and not reads(key, READER)
             assert server.delete(key).json
         assert name == "unlisted" or os.listdir(node.path(name)) == []
+
+    os.chown(node.path("setgid"), -1, READER)
+    keys = "setgid/a/key", "setgid/a/b/c/key", "setgid/d/e/1", "setgid/d/f/2", "setgid/g", "setgid/g/3"
+    assert server.put(keys[0]).json and server.txn(*(operation("set", key) for key in keys[1:])).status == 200
+    for path in pathlib.Path(node.path("setgid")).rglob("*"):
+        assert (path.stat().st_gid, path.stat().st_mode & 0o7007) == (READER, stat.S_ISGID * path.is_dir())
+    assert reads(keys[1], READER)
+    assert all(server.delete(key).json for key in keys) and os.listdir(node.path("setgid")) == []
