@@ -30,6 +30,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct view {
     uint64_t sampled_us;
     uint64_t index; /* applied; 0: the leader's opinion is unknown */
+    uint64_t term;
     uint64_t lease_ms;
     bool is_client;
     bool had_quorum;  /* in any sample so far */
@@ -41,9 +42,11 @@ static struct view {
 
 static pthread_once_t boot_once = PTHREAD_ONCE_INIT;
 static char boot[sizeof("01234567-0123-0123-0123-0123456789ab")]; /* "" if /proc/sys is hidden */
+static char host[HOST_NAME_MAX + 1];
 
 static void read_boot(void)
 {
+    gethostname(host, sizeof(host));
     int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return;
@@ -92,7 +95,7 @@ static bool is_silent(const struct facts *facts, const struct facts_member *m)
 static bool note_silence(struct member *member, const struct view *now)
 {
     const struct member *before = find_member(&view, member->name);
-    if (before && now->sampled_us - view.sampled_us < GAP_US)
+    if (before && now->term == view.term && now->sampled_us - view.sampled_us < GAP_US)
         *member = *before;
     bool ends = member->silent_us && now->sampled_us - member->silent_us >= now->lease_ms * 1000;
     if (ends)
@@ -111,6 +114,7 @@ bool presence_note(const struct facts *facts)
     uint64_t lease_ms = number(facts, "lock_lease_ms");
     struct view now = {.sampled_us = clock_boot_us(),
                        .index = knows_leaders_view(facts) ? number(facts, "applied_index") : 0,
+                       .term = number(facts, "term"),
                        .lease_ms = lease_ms ? lease_ms : DEFAULT_LEASE_MS,
                        .is_client = facts_is_client(facts),
                        .started = (json_int_t)number(facts, "pid_start_ticks")};
@@ -141,10 +145,13 @@ bool presence_note(const struct facts *facts)
 
 /* ---- Sessions' nodes ---- */
 
-/* Machines share a credential, and a machine may have several clients. */
+/*
+ * Containers share a boot ID, and a host may have several clients. A client's name is of no use:
+ * hosts share it, and it changes at the first connection and with the credential.
+ */
 static json_t *own_client(void)
 {
-    return json_pack("{s:s, s:o, s:o}", "boot", boot, "client", reply_string(view.id), "mount",
+    return json_pack("{s:s, s:o, s:o}", "boot", boot, "host", reply_string(host), "mount",
                      reply_string(mount_point()));
 }
 
@@ -185,6 +192,14 @@ bool presence_is_gone(const json_t *node, uint64_t revision)
                 (!view.is_client && strcmp(name, view.id) == 0 && has_rebooted(node));
     pthread_mutex_unlock(&lock);
     return gone;
+}
+
+bool presence_is_client(void)
+{
+    pthread_mutex_lock(&lock);
+    bool is_client = view.is_client;
+    pthread_mutex_unlock(&lock);
+    return is_client;
 }
 
 bool presence_is_own_client(const json_t *node)

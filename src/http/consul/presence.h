@@ -32,6 +32,9 @@ bool presence_note(const struct facts *facts);
  */
 json_t *presence_describe(const char *name, uint64_t *ttl_ms);
 
+/* Whether this server's node is one. */
+bool presence_is_client(void);
+
 /* Both take NULL, or any other value. `revision` is that of the session's creation. */
 bool presence_is_gone(const json_t *node, uint64_t revision);
 bool presence_is_own_client(const json_t *node);

@@ -216,7 +216,7 @@ struct reply session_read(const char *id, const struct grant *grant, struct sess
     readout_add_file(readout, session_path(id, "alive", path), READOUT_NAMES);
     struct reply refusal = run_read(&readout);
     if (!refusal.status && session_next(readout->sections, &(size_t){0}, session) &&
-        !key_is_within(session->prefix, grant->prefix))
+        session->shown && !key_is_within(session->prefix, grant->prefix))
         refusal = reply_line(403, "Permission denied: the session belongs to a token whose prefix "
                                   "is outside this token's");
     readout_free(readout);
@@ -432,4 +432,45 @@ struct reply session_renew(struct session *session)
     }
     readout_free(readout);
     return refusal;
+}
+
+/*
+ * No line depends on a session's existence, or each that ends meanwhile would cancel the others'
+ * renewal. Such a one gets a directory without `info`, which the next sweep removes.
+ */
+static struct reply renew_together(const struct session *sessions, size_t count)
+{
+    char path[PATH_BYTES];
+    struct readout *readout = readout_new(false);
+    readout->changes = true;
+    readout->of_renewal = true;
+    txn_if(&readout->script, scope_sessions(), "exists");
+    for (const struct session *session = sessions; session < sessions + count; session++) {
+        txn_line(&readout->script, "mkdirs", session_path(session->id, NULL, path));
+        session_add_timer(&readout->script, session_path(session->id, "alive", path),
+                          2 * session->ttl_ms);
+    }
+    struct reply refusal = readout_run(&readout);
+    readout_free(readout);
+    return refusal;
+}
+
+/* One session's failure is not the others', so a batch that is refused is halved. */
+struct reply session_renew_all(const struct session *sessions, size_t count)
+{
+    constexpr size_t BATCH = (TXN_LINES - 2) / 4;
+    for (size_t done = 0, most = BATCH; done < count;) {
+        size_t taken = count - done < most ? count - done : most;
+        struct reply refusal = renew_together(sessions + done, taken);
+        if (refusal.status == 503 || refusal.status == 429)
+            return refusal;
+        if (refusal.status && taken > 1) {
+            most = taken / 2;
+        } else {
+            done += taken;
+            most = refusal.status ? 1 : 2 * most < BATCH ? 2 * most : BATCH;
+        }
+        reply_free(&refusal);
+    }
+    return (struct reply){0};
 }

@@ -96,6 +96,9 @@ struct reply session_explain_denial(void);
 /* Sets the state to SESSION_ABSENT if it came too late. */
 struct reply session_renew(struct session *session);
 
+/* Renews hundreds in each transaction. Needs only their IDs and TTLs. A sweep must follow. */
+struct reply session_renew_all(const struct session *sessions, size_t count);
+
 /* ---- Lines for another transaction ---- */
 
 void session_require(struct txn_script *script, const char *id);

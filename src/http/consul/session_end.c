@@ -262,36 +262,64 @@ struct reply session_end_if_due(struct session *session)
 
 /* ---- Sweeps ---- */
 
-/* Renews four times within `lock_lease`, which is twice the TTL. */
-static struct reply keep_alive(struct session *session, uint64_t previous_us, uint64_t now_us)
+static bool is_renewed_here(const struct session *session)
 {
-    uint64_t period_us = session->ttl_ms * 1000 / 2 + 1;
-    if (session->state == SESSION_LIVE && previous_us / period_us == now_us / period_us)
-        return (struct reply){0};
-    return session_renew(session);
+    return session_is_valid(session) && presence_is_own_client(session->node);
 }
 
-static struct reply sweep(bool *pending)
+/* Renews four times within `lock_lease`, which is twice the TTL. */
+static struct reply keep_alive(const struct section *tree, uint64_t now_us, bool *pending)
 {
-    static _Atomic uint64_t completed_us; /* the start of the last sweep that did not fail */
-    uint64_t now_us = clock_mono_us();
-    struct readout *tree;
+    static _Atomic uint64_t completed_us; /* the start of the last sweep that has renewed */
+    struct array wanted = {};
     struct session session;
-    struct reply refusal = session_read_tree(NULL, false, &tree);
-    *pending = refusal.status >= 500 || refusal.status == 429;
-    for (size_t cursor = 0; !refusal.status && session_next(tree->sections, &cursor, &session);) {
-        if (session_is_valid(&session) && presence_is_own_client(session.node)) {
-            *pending = true;
-            refusal = keep_alive(&session, completed_us, now_us);
-        } else if (session.state != SESSION_LIVE) {
-            refusal = end_if_due(&session, pending);
+    for (size_t cursor = 0; session_next(tree, &cursor, &session);) {
+        uint64_t period_us = session.ttl_ms * 1000 / 2 + 1;
+        bool is_own = is_renewed_here(&session);
+        session_free(&session);
+        *pending |= is_own;
+        if (is_own &&
+            (session.state == SESSION_DUE || completed_us / period_us != now_us / period_us))
+            array_append(&wanted, &session, sizeof(session));
+    }
+    struct reply refusal =
+        session_renew_all((const struct session *)wanted.data, wanted.bytes / sizeof(session));
+    if (!refusal.status)
+        completed_us = now_us;
+    array_free(&wanted);
+    return refusal;
+}
+
+/* Each end takes round trips, so a client leaves the rest for after its next renewals. */
+static struct reply end_due(const struct section *tree, bool *pending)
+{
+    uint64_t until_us = presence_is_client() ? clock_mono_us() + SWEEP_US / 2 : UINT64_MAX;
+    struct reply refusal = {};
+    struct session session;
+    for (size_t cursor = 0; !refusal.status && session_next(tree, &cursor, &session);) {
+        if (session.state != SESSION_LIVE && !is_renewed_here(&session)) {
+            if (clock_mono_us() < until_us)
+                refusal = end_if_due(&session, pending);
+            else
+                *pending = true;
         }
         if (refusal.status != 503) /* one session's failure is not the others' */
             reply_free(&refusal);
         session_free(&session);
     }
+    return refusal;
+}
+
+static struct reply sweep(bool *pending)
+{
+    uint64_t now_us = clock_mono_us();
+    struct readout *tree;
+    struct reply refusal = session_read_tree(NULL, false, &tree);
+    *pending = refusal.status >= 500 || refusal.status == 429;
     if (!refusal.status)
-        completed_us = now_us;
+        refusal = keep_alive(tree->sections, now_us, pending);
+    if (!refusal.status)
+        refusal = end_due(tree->sections, pending);
     readout_free(tree);
     return refusal;
 }

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A session without a TTL ends with its node, and with nothing less."""
 import contextlib
+import glob
 import json
 import os
 
@@ -9,7 +10,7 @@ import pytest
 from clients import Fleet
 from cluster import run
 from commands import ctl_ok
-from transactions import write_text
+from transactions import revision, write_text
 from web import Server, receive, send, until
 
 SHORT_LEASE = "-o", "lock_lease=3,timeout=30"
@@ -95,6 +96,20 @@ def test_on_a_client_it_lasts_while_a_server_runs_there(top):
                 outwait_lease(outside)
                 assert sessions(outside) == {session}
             until("its end", lambda: not sessions(outside))
+
+
+@pytest.mark.long
+def test_a_client_renews_many_in_one_commit(top):
+    def commits():
+        return {revision(path) // 1000 for path in glob.glob(client.path(".#sessions/*/alive"))}
+
+    with contextlib.closing(Fleet(top)) as fleet:
+        fleet.start(1)
+        client = fleet.client(fleet.volume("web", "rw"))
+        with Server(top, client.mount) as server:
+            made = {create(server) for _ in range(260)}  # more than fit in one
+            until("their renewal", commits, lambda indexes: len(indexes) == 2)
+            assert sessions(server) == made
 
 
 @pytest.mark.long

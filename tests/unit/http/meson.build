@@ -7,3 +7,9 @@ foreach name : ['change_tree', 'rates', 'tokens']
     include_directories: inc, link_with: [parts_of_http, common], dependencies: [cmocka, threads])
   test('http-' + name, exe, suite: 'unit')
 endforeach
+
+if microhttpd.found() and jansson.found()
+  exe = executable('test-http-presence', 'test_presence.c', '../../../src/http/consul/presence.c',
+    include_directories: inc, link_with: [access, common], dependencies: [cmocka, jansson, threads])
+  test('http-presence', exe, suite: 'unit')
+endif
