@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "access/txn_client.h"
@@ -25,10 +26,10 @@ static char *key_at(const struct ctl *ctl, const char *path)
 }
 
 /*
- * The path is no link that the caller could follow; EPERM is for special files. After the last two
- * errors the watch looks again: a directory above has become a link, or the daemon was replaced.
+ * EPERM is for special files. After the last two errors the watch looks again: a directory above
+ * has become a link, or the daemon was replaced.
  */
-static bool is_no_link(int error)
+bool route_is_no_link(int error)
 {
     return error == -ENOENT || error == -ENOTDIR || error == -EACCES || error == -EPERM ||
            error == -ENAMETOOLONG || error == -ELOOP || error == -ESTALE;
@@ -49,7 +50,7 @@ static int read_link(const struct ctl *ctl, const char *key, char target[PATH_MA
     while (error == 0 && txn_next(&reply, &result))
         if (result.kind == TXN_TARGET)
             snprintf(target, PATH_MAX, "%s", result.data);
-    if (error && !is_no_link(error))
+    if (error && !route_is_no_link(error))
         status = ctl_fail(keys_exit_status(error, reply.read_only), "watch: %s", reply.why);
     txn_script_free(&script);
     txn_reply_free(&reply);
@@ -111,6 +112,33 @@ int route_find(struct route *route, const struct ctl *ctl, const char *path)
         route->target = key_at(ctl, reached.bytes ? reached.data : "/");
     array_free(&reached);
     array_free(&rest);
+    return status;
+}
+
+/* Users get no events for a path that they may not list. A link itself needs no such right. */
+static int check_dirs(const struct ctl *ctl, const char *key, bool is_link)
+{
+    struct array dir = {0};
+    struct stat st;
+    int status = CTL_DONE;
+    text_append(&dir, "%s%s%s", ctl->mount, *key ? "/" : "", key);
+    for (char *end = strrchr(dir.data, is_link ? '/' : '\0');
+         status == CTL_DONE && end && end >= dir.data + strlen(ctl->mount);
+         end = strrchr(dir.data, '/')) {
+        *end = '\0';
+        if (stat(dir.data, &st) == 0 && S_ISDIR(st.st_mode) && access(dir.data, R_OK | X_OK) != 0)
+            status = ctl_fail(CTL_FAILED, "%s: watching requires permission to list this directory",
+                              dir.data);
+    }
+    array_free(&dir);
+    return status;
+}
+
+int route_check_rights(const struct route *route, const struct ctl *ctl)
+{
+    int status = route->target ? check_dirs(ctl, route->target, false) : CTL_DONE;
+    for (size_t i = 0; status == CTL_DONE && i < route->link_count; i++)
+        status = check_dirs(ctl, route->links[i], true);
     return status;
 }
 

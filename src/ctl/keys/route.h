@@ -23,6 +23,12 @@ struct route {
 /* Replaces the route by that of an absolute path. Returns an exit status, and has reported. */
 [[nodiscard]] int route_find(struct route *route, const struct ctl *ctl, const char *path);
 
+/* Whether the user gets the events of all its keys. Returns an exit status, and has reported. */
+[[nodiscard]] int route_check_rights(const struct route *route, const struct ctl *ctl);
+
+/* Whether a listing's error only means that the path is no link that the user could follow. */
+bool route_is_no_link(int error);
+
 void route_free(struct route *route);
 
 #endif
