@@ -29,7 +29,13 @@ void history_close(struct history_path *h);
 /* Opens @NAME of the path; -1 with errno. */
 int history_open_file(const struct history_path *h, const char *name, int flags);
 
-/* Whether the path has a wildcard or leads through a symbolic link. Neither is resolved. */
+/* Says that the path's target is not meant, if it is a symbolic link. */
+void history_note_link(const struct history_path *h);
+
+/*
+ * Whether the path is a pattern or leads through a symbolic link, and the log has no change under
+ * that very name. Neither is resolved.
+ */
 bool history_is_indirect(const struct history_path *h);
 
 /* Says that no change of the path is recorded, and the likely cause. */

@@ -225,6 +225,9 @@ static int compare(const struct history_path *h, struct past *past, struct past_
     int status = past_read_content(h, past, entry);
     if (entry->kind == PAST_ABSENT)
         entry->version.data = "";
+    if (status == CTL_DONE && entry == past->entries && entry->kind == PAST_ABSENT &&
+        history_is_indirect(h))
+        status = history_report_unrecorded(h, CTL_FAILED);
     if (status == CTL_DONE && entry->kind != PAST_MISSING)
         status = read_present(mount_fd, entry->path, entry == past->entries, &now);
     if (status == CTL_DONE && entry->kind != PAST_MISSING && h->ctl->json)
@@ -280,6 +283,8 @@ int ctl_diff(const struct ctl *ctl)
                  "diff %s: this is the last change of the directory itself; for its files, give "
                  "--to WHEN or --last",
                  paths_shown(h.path));
+    if (status == CTL_DONE)
+        history_note_link(&h);
     bool prints_json = status == CTL_DONE && ctl->json;
     if (prints_json)
         json_begin_array(NULL);

@@ -397,9 +397,10 @@ static int report_outcome(const struct undo *u)
     bool is_absent = u->past.entries[0].kind == PAST_ABSENT;
     if (u->left && is_absent)
         return fail(u, CTL_FAILED, "it did not exist then; --delete removes it");
-    if (u->deploy.change_count == 0 && is_absent && history_is_indirect(&u->history) &&
-        history_is_unrecorded(&u->history))
+    if (u->deploy.change_count == 0 && is_absent && history_is_indirect(&u->history))
         return history_report_unrecorded(&u->history, CTL_FAILED);
+    if (u->deploy.change_count == 0)
+        history_note_link(&u->history);
     if (u->left)
         ctl_fail(CTL_DONE, "undo: left %zu newer path%s in place; --delete removes them", u->left,
                  u->left == 1 ? "" : "s");

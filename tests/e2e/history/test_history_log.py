@@ -128,6 +128,13 @@ def test_an_answer_that_could_mislead_says_so(pair):
              "head -c 1048576 /dev/zero >real/fits; rm real/large real/fits")
     for command, status in ("log", 0), ("diff", 1), ("undo", 1), ("forget", 1):
         assert "/alias is a symbolic link" in ctl(b, command, "alias/a b", status=status).stderr
+    index = str(log(b, "real")[0]["index"])
+    shell(a, "echo 2 >alias/small; ln -s real next; mv -T next alias; mkdir old; mv old cfg")
+    for command in ["undo", "--to", index], ["diff", "--to", index], ["forget"]:
+        for path in "alias/", "alias/.", "alias/small":
+            assert "/alias is a symbolic link" in ctl(b, *command, path, status=1).stderr
+        assert "/alias is a symbolic link" in ctl(b, *command, "alias").stderr
+        assert "no wildcards" in ctl(b, *command, "cfg/*", status=1).stderr
     assert "the character itself" in ctl(b, "log", "real/a\\040b").stderr
     assert "no change of it is recorded" in ctl(b, "forget", "real/mistyped").stderr
     for pattern in "real/*", "real/*", "real/fit?", "real/[fl]its":
