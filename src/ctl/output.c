@@ -12,13 +12,13 @@
 
 static bool progress_shown;
 
-const char *ctl_printable(struct array *out, const char *text)
+static void append_printable(struct array *out, const char *text, size_t bytes, bool keeps_layout)
 {
-    out->bytes = 0;
-    for (size_t left = strlen(text), length; left; text += length, left -= length) {
+    for (size_t length; bytes; text += length, bytes -= length) {
         uint32_t code;
-        length = utf8_decode(text, left, &code);
-        if (length && utf8_is_printable(code)) {
+        length = utf8_decode(text, bytes, &code);
+        if (length &&
+            (utf8_is_printable(code) || (keeps_layout && (code == '\n' || code == '\t')))) {
             array_append(out, text, length);
         } else {
             text_append(out, "\\%03o", (unsigned char)*text);
@@ -26,7 +26,25 @@ const char *ctl_printable(struct array *out, const char *text)
         }
     }
     array_append(out, "", 1);
+}
+
+const char *ctl_printable(struct array *out, const char *text)
+{
+    out->bytes = 0;
+    append_printable(out, text, strlen(text), false);
     return out->data;
+}
+
+void ctl_print_value(const char *data, size_t bytes)
+{
+    struct array shown = {};
+    if (!isatty(STDOUT_FILENO)) {
+        fwrite(data, 1, bytes, stdout);
+        return;
+    }
+    append_printable(&shown, data, bytes, true);
+    fputs(shown.data, stdout);
+    array_free(&shown);
 }
 
 void ctl_report(const char *label, const char *suffix, const char *format, va_list args)

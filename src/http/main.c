@@ -183,6 +183,9 @@ static struct options parse_options(int argc, char **argv)
         usage_error("unexpected argument ", argv[optind]);
     if (!o.mount || !*o.mount)
         usage_error("-m DIR is required", "");
+    /* Neither systemd nor a shell expands the tilde in -m=~/x. */
+    if (*o.mount == '~' && access(o.mount, F_OK) < 0)
+        usage_error("-m: nothing is expanded here: write the full path, not ", o.mount);
     if (!o.certificate != !o.private_key)
         usage_error("-tls-cert and -tls-key must be given together", "");
     if (o.certificate && o.no_tls)
@@ -205,7 +208,7 @@ static void set_sessions(const char *mount, const char *argument)
         path += bytes + strspn(path + bytes, "/");
     else if (strncmp(path, "./", 2) == 0)
         path += 2;
-    if (key_from_path(path, strlen(path), key) || strlen(key) + sizeof(SESSIONS_NAME) >= KEY_BYTES)
+    if (*argument == '~' || key_from_path(path, strlen(path), key) || strlen(key) + sizeof(SESSIONS_NAME) >= KEY_BYTES)
         usage_error("-sessions needs a directory in the mount, such as app, not ", argument);
     const char *slash = strrchr(key, '/');
     if (strcmp(slash ? slash + 1 : key, SESSIONS_NAME) != 0)

@@ -19,6 +19,7 @@
 #include "access/json.h"
 #include "access/txn_client.h"
 #include "base/escape.h"
+#include "base/text.h"
 #include "ctl/deploy/deploy_plan.h"
 #include "ctl/history/history.h"
 #include "ctl/history/latest.h"
@@ -110,7 +111,7 @@ static int to_descriptor(const struct deploy_entry *v)
 }
 
 /* 0 or an errno. */
-static int run_diff(char labels[2][LABEL_BYTES], const int fds[2])
+static int run_diff(char labels[2][LABEL_BYTES], const int fds[2], int output)
 {
     char files[2][32], program[] = "diff", unified[] = "-au", label[] = "--label";
     char *argv[] = {program, unified, label, labels[0], label, labels[1], files[0], files[1], NULL};
@@ -118,13 +119,32 @@ static int run_diff(char labels[2][LABEL_BYTES], const int fds[2])
     int status;
     for (int i = 0; i < 2; i++)
         snprintf(files[i], sizeof(files[i]), "/proc/self/fd/%d", fds[i]);
-    fflush(stdout);
-    int error = posix_spawnp(&pid, program, NULL, NULL, argv, environ);
+    posix_spawn_file_actions_t actions;
+    posix_spawn_file_actions_init(&actions);
+    int error = posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
+    if (!error)
+        error = posix_spawnp(&pid, program, &actions, NULL, argv, environ);
+    posix_spawn_file_actions_destroy(&actions);
     if (error || waitpid(pid, &status, 0) < 0)
         return error ? error : errno;
-    if (WIFSIGNALED(status) && WTERMSIG(status) == SIGPIPE)
-        raise(SIGPIPE);
     return WIFEXITED(status) && WEXITSTATUS(status) <= 1 ? 0 : EIO;
+}
+
+/* 0 or an errno. */
+static int print_diff(char labels[2][LABEL_BYTES], const int fds[2])
+{
+    struct array text = {};
+    int output = memfd_create("difference", MFD_CLOEXEC);
+    if (output < 0)
+        return errno;
+    int error = run_diff(labels, fds, output);
+    if (!error)
+        error = lseek(output, 0, SEEK_SET) < 0 ? errno : -text_read(&text, output, SIZE_MAX);
+    if (!error)
+        ctl_print_value(text.data, text.bytes);
+    array_free(&text);
+    close(output);
+    return error;
 }
 
 static int print_lines(const struct past *past, const char *path, const struct deploy_entry *old,
@@ -137,7 +157,7 @@ static int print_lines(const struct past *past, const char *path, const struct d
     int fds[2] = {to_descriptor(old), -1};
     if (fds[0] >= 0)
         fds[1] = to_descriptor(now);
-    int error = fds[1] < 0 ? errno : run_diff(labels, fds);
+    int error = fds[1] < 0 ? errno : print_diff(labels, fds);
     for (int i = 0; i < 2; i++)
         if (fds[i] >= 0)
             close(fds[i]);

@@ -107,7 +107,7 @@ static void print_text(const struct attempt *a)
 {
     for (const struct txn_result *f = (void *)a->files.data; f != files_end(a); f++) {
         puts(paths_shown(f->path));
-        fwrite(f->data, 1, f->bytes, stdout);
+        ctl_print_value(f->data, f->bytes);
         if (f->bytes == 0 || f->data[f->bytes - 1] != '\n')
             putchar('\n');
     }

@@ -13,7 +13,9 @@ bool results_print_values(struct txn_reply *reply, bool as_lines)
     bool all = true;
     while (txn_next(reply, &r)) {
         all = all && r.data;
-        if (r.data)
+        if (r.data && as_lines)
+            ctl_print_value(r.data, r.bytes);
+        else if (r.data) /* like cat */
             fwrite(r.data, 1, r.bytes, stdout);
         else
             ctl_fail(CTL_FAILED, "get %s: no such key", r.path);

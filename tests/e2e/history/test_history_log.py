@@ -3,6 +3,7 @@
 import errno
 import mmap
 import os
+import pty
 import shutil
 import subprocess
 
@@ -120,6 +121,21 @@ def test_a_relative_path_never_turns_into_the_root(pair, top):
         assert r.returncode == 2 and "is not in the raftfs" in r.stderr, r
     shell(a, f"echo 2 >outside-cwd; cd cwd/sub; rm -r ../sub; '{program}' undo . --to {then} --delete")
     assert (b.read("cwd/sub/f"), b.read("outside-cwd")) == ("1\n", "2\n")
+
+
+def test_values_do_not_steer_a_terminal(pair):
+    a, b = pair
+    shell(a, r"echo 1 >steers; printf '\033[2J\tx\n' >steers")
+    for command in ["diff", "steers"], ["get", "--prefix", "steers"], ["get", "steers", "steers"], ["get", "steers"]:
+        assert "\033[2J\tx\n" in ctl(b, *command).stdout
+        ours, theirs = pty.openpty()
+        with open(ours, "rb", buffering=0) as terminal, open(theirs, "wb", buffering=0) as output:
+            subprocess.run([CTL, "-m", b.mount, *command], stdout=output, cwd=b.mount, check=True)
+            output.write(b"\0")
+            shown = b""
+            while not shown.endswith(b"\0"):
+                shown += terminal.read(4096)
+        assert (b"\033" if command == ["get", "steers"] else b"\\033") + b"[2J\tx\r\n" in shown
 
 
 def test_an_answer_that_could_mislead_says_so(pair):

@@ -41,6 +41,7 @@ def test_secrets_that_others_could_learn_are_refused(top):
             run(*start, address, "-check")
         run(*start, "0.0.0.0:0", *tls.options, "-check")
         run(HTTP, "-m", top, "-listen", "0.0.0.0:0", "-check")
+        fails([HTTP, "-m", "~/m", "-check"], 2, "nothing is expanded")
         fails([*start, "0.0.0.0:0", *tls.options, "-no-tls"], 2, "only one")
 
         server = Server(top, top)
