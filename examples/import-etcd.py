@@ -7,6 +7,7 @@
 The key /config/db/port becomes the file config/db/port. All keys are of one revision of etcd. OPTIONs
 go to `raftfsctl sync`, so a second run changes only what differs. If a key cannot be a file, it is
 named and nothing is changed. A key with a lease is named and left out, since its copy would never expire.
+If DEST has a file for such a key, it is named too, and not even --delete touches it.
 
 New files and directories are private, and existing ones keep their modes. To let a group read the keys,
 give DEST a default ACL first:
@@ -19,25 +20,48 @@ db/ becomes db/.#folder.
 import base64
 import json
 import os
+import pathlib
+import re
 import subprocess
 import sys
 import tempfile
 
 
-def read_keys(prefix: str) -> dict[bytes, bytes]:
-    """Values by their keys, without the prefix. Those with a lease are only named."""
+def read_keys(prefix: str) -> tuple[dict[bytes, bytes], list[bytes]]:
+    """Values by their keys, and the keys that have a lease. All are without the prefix."""
     got = subprocess.run(["etcdctl", "get", "--prefix", "-w", "json", "--", prefix],
                          env={**os.environ, "ETCDCTL_API": "3"}, stdout=subprocess.PIPE)
     if got.returncode:
         sys.exit("import-etcd.py: etcdctl has failed; nothing was changed")
-    keys = {}
+    keys, leased = {}, []
     for pair in json.loads(got.stdout).get("kvs", []):
-        key = base64.b64decode(pair["key"])
+        key = base64.b64decode(pair["key"]).removeprefix(os.fsencode(prefix))
         if pair.get("lease"):
-            print(f"import-etcd.py: {os.fsdecode(key)!r}: left out, since it has a lease", file=sys.stderr)
+            leased.append(key)
         else:
-            keys[key.removeprefix(os.fsencode(prefix))] = base64.b64decode(pair.get("value", ""))
-    return keys
+            keys[key] = base64.b64decode(pair.get("value", ""))
+    return keys, leased
+
+
+def files_of(key: bytes) -> list[str]:
+    """The paths below DEST at which its value can be."""
+    path = os.fsdecode(key)
+    if "\0" in path:
+        return []
+    return [path, f"{path}/.#value"] if os.path.basename(path) else [f"{path}.#folder"]
+
+
+def exclusions(file: str) -> list[str]:
+    """Options of sync that protect the file, but not a directory of that name."""
+    pattern = re.sub(r"[*?[\\]", r"\\\g<0>", file) if re.search(r"[*?[]", file) else file
+    return [f"--exclude=+ /{pattern}/", f"--exclude=/{pattern}"]
+
+
+def report_leased(name: str, files: list[str]) -> None:
+    print(f"import-etcd.py: {name!r}: left out, since it has a lease", file=sys.stderr)
+    for file in filter(os.path.isfile, files):
+        print(f"import-etcd.py: {file!r} stays as it is; delete it if it is from an earlier import",
+              file=sys.stderr)
 
 
 def write_key(top: bytes, key: bytes, value: bytes) -> str | None:
@@ -62,7 +86,12 @@ def write_key(top: bytes, key: bytes, value: bytes) -> str | None:
 
 def main(mount: str, prefix: str, dest: str, *options: str) -> int:
     prefix += "/" if prefix and not prefix.endswith("/") else ""  # /app must not match /apple
-    keys = read_keys(prefix)
+    keys, leased = read_keys(prefix)
+    is_key = not pathlib.Path(dest).resolve().is_relative_to(os.path.realpath(mount))
+    directory = f"{mount}/{dest.lstrip('/')}" if is_key else dest
+    for key in leased:
+        report_leased(prefix + os.fsdecode(key), [f"{directory}/{file}" for file in files_of(key)])
+    excludes = [option for key in leased for file in files_of(key) for option in exclusions(file)]
     if not keys:
         sys.exit(f"import-etcd.py: etcd has no key below {prefix!r} to import; nothing was changed")
     os.umask(0o007)  # the most that a default ACL in DEST can grant; without one, sync's umask decides
@@ -73,8 +102,8 @@ def main(mount: str, prefix: str, dest: str, *options: str) -> int:
                    for key in sorted(keys, reverse=True) if (why := write_key(top, key, keys[key]))]
         if refused:
             sys.exit("\n".join([*refused, "import-etcd.py: nothing was changed"]))
-        return subprocess.run(["raftfsctl", "-m", mount, "sync", "--no-perms", *options, "--", top, dest],
-                              umask=0o077).returncode
+        return subprocess.run(["raftfsctl", "-m", mount, "sync", "--no-perms", *options, *excludes,
+                               "--", top, dest], umask=0o077).returncode
 
 
 if __name__ == "__main__":

@@ -356,6 +356,14 @@ def test_importing_from_etcd(one, top):
         assert "'/app/leader': left out" in run_import("/app", 0).stderr
         assert tree(one.path("config")) == (
             0o40700, {"a b": (0o100600, bytes(range(256))), "db": (0o40700, {"port": (0o100600, b"5432")})})
+        os.mkdir(one.path("config/svc"))
+        for name in "leader", "svc/[a]\\*", "svc/stale":
+            one.write(f"config/{name}", "live")
+        etcdctl("put", f"--lease={lease}", "/app/svc/[a]\\*", "host")
+        r = run_import("/app", 0)
+        assert r.stdout == "delete config/svc/stale\n" and "config/leader' stays as it is" in r.stderr
+        shutil.rmtree(one.path("config/svc"))
+        os.unlink(one.path("config/leader"))
         os.chmod(one.path("config"), 0o751)
         os.chmod(one.path("config/a b"), 0o644)
         etcdctl("put", "/app/a b", "new")
