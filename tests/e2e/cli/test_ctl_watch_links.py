@@ -60,6 +60,30 @@ def test_the_command_follows_a_switched_link(node, path):
         lines_until("edited")
 
 
+def test_the_command_follows_links_below_its_path(node):
+    ctl(node, "txn", input="mkdirs shared/d\nput shared/s first\nput shared/d/t other\n"
+        "symlink app/v1/site ../../shared/s\nsymlink shared/d/up ../../app/v1\nsymlink app/v1/loop loop\ncommit\n")
+    with watch(node, "live", "--exec", f"cat {shlex.quote(node.path('live/site'))} 2>&1; echo") as lines_until:
+        lines_until("first")
+        node.write("shared/s", "edited")
+        lines_until("edited")
+        switch(node, "shared/s", "d/t")
+        lines_until("other")
+        node.write("shared/d/t", "chained")
+        lines_until("chained")
+        os.rename(node.path("shared"), node.path("moved"))
+        lines_until("No such file or directory")
+        os.unlink(node.path("app/v1/site"))
+        os.symlink("../../moved/d", node.path("app/v1/dir"))
+        os.symlink("dir/far", node.path("app/v1/site"))
+        node.write("moved/d/far", "plain")
+        lines_until("plain")
+        ctl(node, "txn", input="rmtree moved/d/far\nsymlink moved/d/far ../../app/v2/conf\ncommit\n")
+        lines_until("v2")
+        node.write("app/v2/conf", "last")
+        lines_until("last")
+
+
 def test_events_are_those_of_the_present_route(node, top):
     os.symlink(node.path("app/v1"), f"{top}/outside")
     with watch(node, "live") as lines_until:
