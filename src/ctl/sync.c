@@ -11,6 +11,7 @@
 
 #include "access/json.h"
 #include "ctl/deploy/deploy.h"
+#include "ctl/deploy/exclude_check.h"
 #include "ctl/deploy/results.h"
 #include "ctl/deploy/rollback.h"
 #include "ctl/deploy/source_tree.h"
@@ -235,6 +236,8 @@ static int run(struct sync *sync)
     int error = deploy_plan(d);
     if (error)
         return report_failure(sync, error);
+    if (exclude_check(ctl, d, ctl->args[0]) != CTL_DONE)
+        return CTL_USAGE;
     if (!d->atomic && ctl->atomic)
         return ctl_fail(CTL_FAILED, "sync: the difference does not fit one transaction "
                                     "(1000 lines, 1 MiB); " NOT_ATOMIC);

@@ -22,6 +22,7 @@
 #include "access/txn_client.h"
 #include "ctl/deploy/deploy_plan.h"
 #include "ctl/deploy/exclude.h"
+#include "ctl/deploy/exclude_check.h"
 #include "ctl/deploy/results.h"
 #include "ctl/deploy/rollback.h"
 #include "ctl/history/history.h"
@@ -573,6 +574,8 @@ static int restore(struct undo *u)
         return rename_back(u);
     u->removes_all = !error && u->latest.clearing.deleted && losses_remove_all(&u->history, d);
     int status = error ? report_error(u, error) : check_log(u);
+    if (status == CTL_DONE)
+        status = exclude_check(u->ctl, d, nullptr);
     if (status == CTL_DONE && d->change_count)
         status = latest_confirm(&u->history, &u->latest);
     if (status == CTL_DONE)
