@@ -147,7 +147,7 @@ static int get(struct job *job)
         return status != CTL_DONE ? status : report_key(job, (size_t)job->ctl->arg_count, error);
     if (job->ctl->json)
         results_print_json(&job->reply, 0);
-    else if (!results_print_values(&job->reply, job->ctl->args[1] || isatty(STDOUT_FILENO)))
+    else if (!results_print_values(&job->reply, job->ctl->args[1] != nullptr))
         return CTL_FAILED;
     return CTL_DONE;
 }

@@ -3,17 +3,18 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "access/json.h"
 #include "ctl/ctl.h"
 
-bool results_print_values(struct txn_reply *reply, bool as_lines)
+bool results_print_values(struct txn_reply *reply, bool are_several)
 {
     struct txn_result r;
-    bool all = true;
+    bool all = true, as_lines = are_several || isatty(STDOUT_FILENO);
     while (txn_next(reply, &r)) {
         all = all && r.data;
-        if (r.data && as_lines)
+        if (r.data && are_several)
             ctl_print_value(r.data, r.bytes);
         else if (r.data) /* like cat */
             fwrite(r.data, 1, r.bytes, stdout);

@@ -5,8 +5,8 @@
 
 #include "access/txn_client.h"
 
-/* With `as_lines`, each value ends with a newline. False: it has reported absent keys. */
-bool results_print_values(struct txn_reply *reply, bool as_lines);
+/* Each of several values ends with a newline, as does one on a terminal. False: keys are absent. */
+bool results_print_values(struct txn_reply *reply, bool are_several);
 
 /* `revision` is that of a put, or 0. */
 void results_print_json(struct txn_reply *reply, uint64_t revision);

@@ -126,7 +126,7 @@ def test_a_relative_path_never_turns_into_the_root(pair, top):
 def test_values_do_not_steer_a_terminal(pair):
     a, b = pair
     shell(a, r"echo 1 >steers; printf '\033[2J\tx\n' >steers")
-    for command in ["diff", "steers"], ["get", "--prefix", "steers"], ["get", "steers", "steers"], ["get", "steers"]:
+    for command in map(str.split, ["diff steers", "get --prefix steers", "get steers steers", "get steers"]):
         assert "\033[2J\tx\n" in ctl(b, *command).stdout
         ours, theirs = pty.openpty()
         with open(ours, "rb", buffering=0) as terminal, open(theirs, "wb", buffering=0) as output:
@@ -148,7 +148,7 @@ def test_an_answer_that_could_mislead_says_so(pair):
     shell(a, "echo 2 >alias/small; ln -s real next; mv -T next alias; mkdir old; mv old cfg")
     for command in ["undo", "--to", index], ["diff", "--to", index], ["forget"]:
         for path in "alias/", "alias/.", "alias/small":
-            assert "/alias is a symbolic link" in ctl(b, *command, path, status=1).stderr
+            assert "not followed" in ctl(b, *command, path, status=1).stderr
         assert "/alias is a symbolic link" in ctl(b, *command, "alias").stderr
         assert "no wildcards" in ctl(b, *command, "cfg/*", status=1).stderr
     assert "the character itself" in ctl(b, "log", "real/a\\040b").stderr
