@@ -208,7 +208,8 @@ static void set_sessions(const char *mount, const char *argument)
         path += bytes + strspn(path + bytes, "/");
     else if (strncmp(path, "./", 2) == 0)
         path += 2;
-    if (*argument == '~' || key_from_path(path, strlen(path), key) || strlen(key) + sizeof(SESSIONS_NAME) >= KEY_BYTES)
+    if (*argument == '~' || key_from_path(path, strlen(path), key) ||
+        strlen(key) + sizeof(SESSIONS_NAME) >= KEY_BYTES)
         usage_error("-sessions needs a directory in the mount, such as app, not ", argument);
     const char *slash = strrchr(key, '/');
     if (strcmp(slash ? slash + 1 : key, SESSIONS_NAME) != 0)

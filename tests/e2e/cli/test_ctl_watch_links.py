@@ -62,8 +62,9 @@ def test_the_command_follows_a_switched_link(node, path):
 
 def test_the_command_follows_links_below_its_path(node):
     ctl(node, "txn", input="mkdirs shared/d\nput shared/s first\nput shared/d/t other\n"
-        "symlink app/v1/site ../../shared/s\nsymlink shared/d/up ../../app/v1\nsymlink app/v1/loop loop\ncommit\n")
-    with watch(node, "live", "--exec", f"cat {shlex.quote(node.path('live/site'))} 2>&1; echo") as lines_until:
+        "symlink app/v1/site ../../shared/s\nsymlink shared/d/up ../../app/v1\n"
+        "symlink app/v1/loop loop\ncommit\n")
+    with watch(node, "live", "--exec", f"cat {shlex.quote(node.path('live/site'))}; echo") as lines_until:
         lines_until("first")
         node.write("shared/s", "edited")
         lines_until("edited")

@@ -328,16 +328,15 @@ def test_deploying_from_git(one, src):
     assert tree(one.path("my app")) == (0o40755, {"port": (0o100755, b"2\n")})
 
 
-def test_a_pattern_that_is_written_as_a_path_is_refused(one, top):
-    src, dest = f"{top}/source", one.path("guarded")
+def test_a_pattern_that_is_written_as_a_path_is_refused(one, src):
+    dest = one.path("guarded")
     os.makedirs(f"{dest}/sub")
-    os.mkdir(src)
     os.symlink("sub", f"{src}/link")
     for pattern in "guarded/sub", "/guarded/sub", f"{dest}/sub", f"{src}/sub", "./sub":
-        r = ctl(one, "sync", src, "guarded", "--delete", "--exclude", pattern, status=2)
+        r = run(CTL, "-m", one.mount, "sync", src, "guarded", "--delete", "--exclude", pattern, status=2)
         assert "did you mean --exclude /sub?" in r.stderr and os.listdir(dest) == ["sub"]
     os.makedirs(f"{src}/guarded/sub")  # now the pattern has its own meaning
-    ctl(one, "sync", src, "guarded", "--delete", "--exclude", "guarded/sub")
+    sync(one, src, "--delete", "--exclude", "guarded/sub", dest="guarded")
     assert sorted(os.listdir(dest)) == ["guarded", "link"] and not os.listdir(f"{dest}/guarded")
 
 
