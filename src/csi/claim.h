@@ -14,8 +14,7 @@
  *              3. a transaction            INODE     volume
  *     delete   4. `remove` the volume      INODE     plain     refused while it has credentials,
  *                                                              or is mounted (in_use.h)
- *              5. many transactions        INODE     plain     removal.h; refused while it is
- * mounted
+ *              5. many transactions        INODE     plain     removal.h; refused if it is mounted
  *              6. a transaction            none      none
  *
  * Only a volume is ever published, so never a claim that is half made or half deleted. Transactions

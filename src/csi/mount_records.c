@@ -13,7 +13,6 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "access/mounts.h"
 #include "base/report.h"
 #include "base/text.h"
 #include "base/thread.h"
@@ -52,8 +51,7 @@ void mount_records_directory(const struct facts *status, char dir[MOUNT_RECORD_D
         *slash = '_';
 }
 
-/* Paths that differ only beyond the length of a name share a record, which errs on the safe side.
- */
+/* Paths that differ only beyond NAME_MAX share a record, which errs on the safe side. */
 void mount_records_name(const char *id, char name[NAME_MAX + 1])
 {
     struct text t = {.out = name, .bytes = NAME_MAX + 1};
@@ -112,7 +110,9 @@ static void add_bind(struct array *entries, const struct bind *bind)
         entry->bind = *bind;
 }
 
-/* False for what is no volume: the whole tree, the directory of all claims, or a part of a claim.
+/*
+ * False for the whole tree and the directory of all claims. A pod's subPath gets a record too,
+ * since only a lookup could tell it from a static volume.
  */
 static bool take_mount(const struct mountinfo *mount, struct bind *bind)
 {
@@ -122,7 +122,7 @@ static bool take_mount(const struct mountinfo *mount, struct bind *bind)
     *bind = (struct bind){.is_read_only = mount->read_only};
     mount_records_name(id, bind->name);
     snprintf(bind->target, sizeof(bind->target), "%s", mount->dir);
-    return claim_is_id(id) || !mounts_is_beneath(id, CLAIMS);
+    return strcmp(id, CLAIMS) != 0;
 }
 
 /* One entry for each volume. Free them also after a failure. */

@@ -177,3 +177,16 @@ def test_a_claim_is_not_taken_without_room_for_its_record(cluster):
             with refused("RESOURCE_EXHAUSTED", "delete files"):
                 csi.publish(late, mode=ONE_HOST)
             assert len(mounts_below(csi.pods)) == 2
+
+
+def test_a_static_volume_among_the_claims_stays_on_one_host(hosts):
+    """Its path looks like a pod's subPath. The unpublishing makes the driver compare its records."""
+    old, new = hosts
+    ctl(old.node, "volume", "create", "kubernetes/team/db")
+    claim, _ = old.create("pvc")
+    old.publish(claim, "other")
+    old.publish("kubernetes/team/db", "db", mode=ONE_HOST)
+    old.unpublish(claim, "other")
+    old.await_records(**{".kubernetes%2Fteam%2Fdb": "db"})
+    with held_by(old):
+        new.publish("kubernetes/team/db", mode=ONE_HOST)
