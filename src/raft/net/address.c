@@ -58,6 +58,13 @@ int net_begin_lookup(const char *text, uv_async_t *wake, struct sockaddr_storage
     return LOOKUP_PENDING;
 }
 
+int net_lookup_now(const char *text, struct addrinfo **found)
+{
+    char host[RAFT_ADDRESS_BYTES];
+    const char *port;
+    return split(text, host, &port) ? lookup_now(host, port, found) : UV_EINVAL;
+}
+
 /* ---- Dialling ---- */
 
 /* Each peer and each RPC has at most one. */

@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "raft/net/net_state.h"
-#include "raft/net/resolver.h"
 
 enum { MAPPED_AT = 12, LOOPBACK_NET = 127 };
 
@@ -77,20 +76,19 @@ static bool is_on_this_host(const struct sockaddr *address)
     return found;
 }
 
+/* It starts no thread, which might still be running when the daemon forks into the background. */
 bool raft_net_is_on_this_host(const char *address)
 {
     struct sockaddr_storage numeric;
-    struct lookup *lookup = nullptr;
-    const struct addrinfo *found;
+    struct addrinfo *all = nullptr;
     if (raft_net_is_wildcard(address)) /* connecting to it reaches this host */
         return true;
-    const int status = net_begin_lookup(address, nullptr, &numeric, &lookup);
-    if (!lookup)
-        return status == 0 && is_on_this_host((struct sockaddr *)&numeric);
-    bool is_here = lookup_result(lookup, UINT64_MAX, &found) == 0;
-    for (; is_here && found; found = found->ai_next)
+    if (net_numeric(address, &numeric))
+        return is_on_this_host((struct sockaddr *)&numeric);
+    bool is_here = net_lookup_now(address, &all) == 0;
+    for (const struct addrinfo *found = all; is_here && found; found = found->ai_next)
         is_here = is_on_this_host(found->ai_addr);
-    lookup_free(lookup);
+    uv_freeaddrinfo(all);
     return is_here;
 }
 

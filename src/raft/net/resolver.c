@@ -28,17 +28,17 @@ static void destroy(struct lookup *l)
 }
 
 /* Through libuv, for its error codes and international names; without a callback it waits. */
-static int get_addresses(struct lookup *l)
+int lookup_now(const char *host, const char *port, struct addrinfo **found)
 {
     static const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
     uv_loop_t loop;
     uv_getaddrinfo_t request = {0};
     int status = uv_loop_init(&loop);
     if (status == 0) {
-        status = uv_getaddrinfo(&loop, &request, NULL, l->host, l->port, &hints);
+        status = uv_getaddrinfo(&loop, &request, NULL, host, port, &hints);
         uv_loop_close(&loop);
     }
-    l->found = status == 0 ? request.addrinfo : NULL;
+    *found = status == 0 ? request.addrinfo : NULL;
     return status;
 }
 
@@ -56,7 +56,8 @@ static void finish(struct lookup *l, int status)
 
 static void *run(void *arg)
 {
-    finish(arg, get_addresses(arg));
+    struct lookup *l = arg;
+    finish(l, lookup_now(l->host, l->port, &l->found));
     return NULL;
 }
 

@@ -26,4 +26,7 @@ void lookup_free(struct lookup *lookup); /* or NULL */
 enum { LOOKUP_PENDING = 1 };
 int lookup_result(struct lookup *lookup, uint64_t until_us, const struct addrinfo **found);
 
+/* On the caller's thread. Returns an error of libuv, or 0 with a list for uv_freeaddrinfo(). */
+int lookup_now(const char *host, const char *port, struct addrinfo **found);
+
 #endif
