@@ -54,9 +54,9 @@ static int check_removal(struct deploy *d, const struct task *task)
     int error = task->self ? deploy_find_volume(d, task->self) : 0;
     if (error == 0 && task->self && task->self->volume &&
         strcmp(task->self->volume->key, task->key) == 0)
-        return deploy_fail(
-            d, -EBUSY, task->key,
-            "that would delete a volume's directory: run raftfsctl volume remove first");
+        return deploy_fail(d, -EBUSY, task->key,
+                           "that would delete a volume's directory: run raftfsctl volume remove "
+                           "first, or take back a rename with volume move");
     return error;
 }
 

@@ -88,7 +88,7 @@ def test_undo_and_sync_leave_it_in_place(shared, tmp_path):
     ctl_ok(node, "volume", "move", "site/first", "site/second")
     (tmp_path / "second").write_text("a file instead")
     for args in ("undo", node.path("site"), "--last"), ("sync", tmp_path, "site", "--delete"):
-        assert "raftfsctl volume" in ctl(node, *args, "--yes", status=1).stderr
+        assert "volume move" in ctl(node, *args, "--yes", status=1).stderr
         assert os.listdir(node.path("site")) == ["second"] and node.read("site/second/conf") == "value"
 
 
