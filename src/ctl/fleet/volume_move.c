@@ -3,7 +3,7 @@
  * volume_move.c - volume move: renames a volume, or a directory above one, also if it has clients.
  *
  * rename(2) comes first. It checks the caller's rights and the new path, and gives EBUSY only if
- * nothing else is wrong. Then the daemon is asked through .raft/volumes.
+ * they are good or that path is in another volume. Then the daemon is asked through .raft/volumes.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -3,10 +3,11 @@
 import errno
 import os
 import struct
+import subprocess
 
 import pytest
 
-from cluster import LEVEL_OLDEST
+from cluster import LEVEL_OLDEST, PATIENCE_S
 from commands import ctl, ctl_json, ctl_ok, fails_with
 from fleets import refused, volumes
 from histories import exchange
@@ -45,6 +46,19 @@ def test_only_volume_move_renames_it(shared, kind):
 
     ctl_ok(node, "client", "remove", kind)
     os.rename(node.path(f"{kind}-moved"), node.path(above))
+
+
+def test_mv_into_another_volume_does_not_empty_it(shared):
+    (node,) = shared.nodes
+    shared.volume("archive")
+    ctl_ok(node, "volume", "create", "live/web")
+    shared.credential("live", "live/web")
+    node.write("live/web/conf", "value")
+    for key in "live/web", "live":
+        mv = subprocess.run(["mv", key, "archive"], cwd=node.mount, capture_output=True, timeout=PATIENCE_S)
+        assert mv.returncode == 1 and os.listdir(node.path("live/web")) == ["conf"]
+        refused(node, f"volume move {key} archive/made/old", 1, "into or out of a volume")
+    assert os.listdir(node.path("archive")) == []
 
 
 def test_watchers_on_each_member_see_the_move(fleet):
