@@ -21,11 +21,13 @@ bool setting_file_try(const char *path, bool is_secret, struct array *text, stru
             close(fd);
         return false;
     }
+    size_t before = text->bytes;
     int status = S_ISREG(st.st_mode) ? text_read(text, fd, MOST_BYTES + 1) : 0;
     close(fd);
     if (!S_ISREG(st.st_mode) || status < 0 || text->bytes > MOST_BYTES) {
         text_append(why, "cannot read %s: %s", path,
                     status < 0 ? strerror(-status) : "not a regular file of at most 1 MiB");
+        text->bytes = before;
         return false;
     }
     if (is_secret && (st.st_mode & (S_IROTH | S_IWOTH))) {

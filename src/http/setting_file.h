@@ -8,7 +8,7 @@
 
 /*
  * Appends the content, and a NUL that is not counted. A secret is refused if other users may read
- * or write it. False after a message.
+ * or write it. False after a message; the content is appended only if the mode is the sole fault.
  */
 [[nodiscard]] bool setting_file_read(const char *path, bool is_secret, struct array *text);
 

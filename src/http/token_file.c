@@ -84,35 +84,48 @@ static bool install(const struct array *text)
     return true;
 }
 
-static bool load(void)
+static bool load(struct array *text)
 {
-    struct array text = {};
     tried = find_version();
-    was_read = setting_file_read(file_path, true, &text);
-    bool done = was_read && install(&text);
-    array_free(&text);
-    return done;
+    was_read = setting_file_read(file_path, true, text);
+    return was_read && install(text);
 }
 
-static void keep_previous(void)
+/* A file that is refused only for its mode or a short token still revokes. */
+static void refuse(const struct array *text)
 {
+    char why[TOKENS_WHY_BYTES];
+    struct array lines =
+        text->bytes ? token_text_normalize(text->data, text->bytes) : (struct array){};
+    bool is_complete = lines.bytes > 0 && lines.data[lines.bytes - 1] == '\n';
+    struct tokens *limit = is_complete ? tokens_parse(text->data, text->bytes, why) : nullptr;
+    if (limit)
+        tokens_restrict(limit);
     tokens_mark_outdated();
-    report_warn("tokens not reloaded: the previous ones remain valid");
+    report_warn("tokens not reloaded: the previous ones remain valid%s",
+                limit ? ", but only as far as the file still grants them" : "");
+    tokens_free(limit);
+    array_free(&lines);
 }
 
 bool token_file_open(const char *path, const char *mount)
 {
     file_path = path;
     mount_path = mount;
-    return load();
+    struct array text = {};
+    bool done = load(&text);
+    array_free(&text);
+    return done;
 }
 
 void token_file_reload(void)
 {
+    struct array text = {};
     pthread_mutex_lock(&lock);
-    if (!load())
-        keep_previous();
+    if (!load(&text))
+        refuse(&text);
     pthread_mutex_unlock(&lock);
+    array_free(&text);
 }
 
 /* ---- The thread `tokens` ---- */
@@ -146,7 +159,7 @@ static void load_edit(struct version settled)
         if (!is_read)
             report_error("%s", why.data);
         if (!is_read || !check_complete(&text) || !install(&text))
-            keep_previous();
+            refuse(&text);
     }
     array_free(&text);
     array_free(&why);

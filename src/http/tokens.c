@@ -200,6 +200,36 @@ void tokens_install(struct tokens *tokens)
     tokens_free(previous);
 }
 
+/* False: the two have no key in common. */
+static bool narrow(struct token *token, const struct token *limit)
+{
+    token->writes = token->writes && limit->writes;
+    if (key_is_within(limit->prefix, token->prefix)) {
+        memory_free(token->prefix);
+        token->prefix = memory_strdup(limit->prefix);
+    }
+    return key_is_within(token->prefix, limit->prefix);
+}
+
+void tokens_restrict(const struct tokens *limit)
+{
+    size_t kept = 0;
+    pthread_mutex_lock(&lock);
+    for (size_t i = 0; i < current->count; i++) {
+        struct token token = current->all[i];
+        size_t found = search(limit, token.secret, token.bytes);
+        if (found && narrow(&token, &limit->all[found - 1])) {
+            current->all[kept++] = token;
+        } else {
+            memory_free(token.prefix);
+            memory_free(token.typed);
+        }
+    }
+    current->count = kept;
+    generation++;
+    pthread_mutex_unlock(&lock);
+}
+
 void tokens_mark_outdated(void)
 {
     outdated = true;

@@ -49,6 +49,9 @@ size_t tokens_find_shorter(const struct tokens *tokens, size_t bytes);
 /* Makes them the current set, which then owns them. */
 void tokens_install(struct tokens *tokens);
 
+/* Takes from the current set whatever `limit` does not grant, and adds nothing. */
+void tokens_restrict(const struct tokens *limit);
+
 /* After a failed reload, until the next set is installed: the file may have revoked a token. */
 void tokens_mark_outdated(void);
 bool tokens_are_outdated(void);

@@ -77,7 +77,7 @@ def test_health_says_that_tokens_were_not_reloaded(serve, node):
     reload("another-0123456789 wr\n")
     server.hear("tokens not reloaded")
     reply = server.ask("/health")
-    assert reply.status == 503 and "revoked tokens still work" in reply.text
+    assert reply.status == 503 and "revoked tokens may still work" in reply.text
     server.wait("/health?quorum", 200)
     reload("another-0123456789 rw\n")
     server.wait("/health", 200)

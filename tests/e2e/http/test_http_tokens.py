@@ -74,13 +74,31 @@ def test_an_edit_that_could_not_be_read_is_tried_again(serve, top):
     server.hear("save the file as UTF-8")
 
 
+def test_a_refused_file_revokes_but_grants_nothing(serve, top):
+    server = serve(f"{top}/absent")
+    tokens, added = pathlib.Path(server.tokens), "added-0123456789"
+    write(tokens, f"{TOKEN} rw\n{OTHER} rw app\n")
+    server.process.send_signal(signal.SIGHUP)
+    server.wait("/api/token", 200, token=OTHER)
+    before = server.ask("/api/token", OTHER).json
+    tokens.chmod(0o644)
+    write(tokens, f"{OTHER} rw\n{added} rw\n")
+    server.wait("/api/token", 403, token=TOKEN)
+    assert server.ask("/api/token", added).status == 403 and server.ask("/api/token", OTHER).json == before
+    write(tokens, f"{OTHER} rw elsewhere\nshort rw\n")
+    tokens.chmod(0o600)
+    server.process.send_signal(signal.SIGHUP)
+    server.wait("/api/token", 403, token=OTHER)
+
+
 @pytest.mark.long
 def test_a_file_that_may_be_half_written_is_reported_and_needs_a_signal(server):
     tokens = pathlib.Path(server.tokens)
-    for text, said in ("", "is empty"), ("admin rw\n", "fewer than 16"), (f"{OTHER} rw", "last newline"):
+    for text, said in [("", "is empty"), (f"{TOKEN} rw\nadmin rw\n", "fewer than 16"),
+                       (f"{OTHER} rw", "last newline")]:
         write(tokens, text)
         server.hear(said)
-        server.wait("/health", 503, "revoked tokens still work")
+        server.wait("/health", 503, "revoked tokens may still work")
         assert [server.ask("/api/token", t).status for t in (TOKEN, OTHER, "admin")] == [200, 403, 403]
     server.process.send_signal(signal.SIGHUP)
     server.wait("/health", 200)
