@@ -53,7 +53,8 @@ static struct reply judge(const struct section *section, struct item **keys, siz
     for (size_t i = 0; i < count && !refusal.status; i++) {
         const char *id = keys[i]->session;
         const struct item *now = readout_find(section, keys[i]->path);
-        if (!is_of_this_directory(section, id))
+        keys[i]->is_held_apart = !is_of_this_directory(section, id);
+        if (keys[i]->is_held_apart)
             continue;
         if (!exists(section, session_record_path(id, keys[i]->key, path))) {
             if (now && now->tag == keys[i]->tag)

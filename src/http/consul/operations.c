@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 #include "http/consul/operations.h"
+#include "base/escape.h"
+#include "base/report.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -152,6 +155,27 @@ static bool is_delayed(struct draft *draft, const char *key)
     return draft_file(draft, path)->mode != 0;
 }
 
+#define HELD_APART                                                                       \
+    "by a session of another directory, which this server cannot end: use the holder's " \
+    "-sessions, "                                                                        \
+    "or delete the key once its holder is dead"
+
+/* A refused ?acquire has only `false` as its answer, so the log gives the cause too. */
+static void refuse_held_apart(struct operation *op)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    static uint64_t reported_us;
+    struct array shown = {};
+    fail(op, VERDICT_FALSE, "failed to lock key \"%s\", lock is already held " HELD_APART,
+         op->scope.key);
+    escape_append(&shown, op->scope.key, strlen(op->scope.key));
+    pthread_mutex_lock(&lock);
+    if (report_is_due(&reported_us))
+        report_warn("the key %.*s is locked " HELD_APART, (int)shown.bytes, shown.data);
+    pthread_mutex_unlock(&lock);
+    array_free(&shown);
+}
+
 static void decide_lock(struct operations *ops, struct operation *op, const struct item *file)
 {
     const char *key = op->scope.key, *holder = holder_of(file);
@@ -174,6 +198,8 @@ static void decide_lock(struct operations *ops, struct operation *op, const stru
                  key);
     } else if (!is_valid_session(ops, op)) {
         fail(op, VERDICT_NO_SESSION, "invalid session \"%s\"", op->session);
+    } else if (*holder && !holds && file->is_held_apart) {
+        refuse_held_apart(op);
     } else if (*holder && !holds) {
         fail(op, VERDICT_FALSE, "failed to lock key \"%s\", lock is already held", key);
     }

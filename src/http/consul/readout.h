@@ -57,6 +57,7 @@ struct item {
     int locks_digits; /* with leading zeros */
     uint64_t freed;
     const char *session; /* NULL: the key is free */
+    bool is_held_apart;  /* by a session of another directory, which cannot be judged */
     const char *value;   /* NULL: not asked for, or too large */
     size_t bytes;
 };

@@ -236,6 +236,7 @@ def test_copies_hold_nothing_and_other_directories_sessions_hold(node: Node, ser
     server, apart = serve(node.mount), serve(node.mount, options=("-sessions", node.path("a/b/sessions")))
     session, foreign = server.new_session(Behavior="delete"), apart.new_session()
     assert server.put(f"lock?acquire={session}").json and apart.put(f"lock?acquire={foreign}").json is False
+    apart.hear("the key lock is locked by a session of another directory")
     run("cp", "-a", node.path("lock"), node.path("copy"))
     assert server.holder("copy") is None and server.put(f"copy?release={session}").json is False
     assert server.put(f"copy?acquire={server.new_session()}").json
