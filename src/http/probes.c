@@ -37,7 +37,8 @@ struct reply serve_health(const struct request *request)
     if (quorum_is_enough)
         return reply;
     if (tokens_are_outdated())
-        reply = add_fault(reply, "the tokens file was not reloaded, so revoked tokens may still work");
+        reply =
+            add_fault(reply, "the tokens file was not reloaded, so revoked tokens may still work");
     if (certificate_is_outdated())
         reply = add_fault(reply, "the certificate was not reloaded, so the previous one is served");
     return reply;
