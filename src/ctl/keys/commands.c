@@ -272,9 +272,9 @@ static int put(struct job *job)
     const struct ctl *ctl = job->ctl;
     const char *value = ctl->value ? ctl->value : ctl->args[1];
     int status = add_condition(job);
-    if (status == CTL_DONE && value && strcmp(value, "-") == 0 && has_input())
-        question_warn(ctl, "put: the value is a dash, and standard input is ignored; to store the "
-                           "input, leave the dash out");
+    if (status == CTL_DONE && value && strcmp(value, "-") == 0 && has_input() && !ctl->yes)
+        return ctl_fail(CTL_USAGE, "put: to store standard input, leave the dash out; to store a "
+                                   "dash, add --yes");
     if (value)
         array_append(&job->input, value, strlen(value));
     else if (status == CTL_DONE)

@@ -36,9 +36,11 @@ def test_sizes_as_in_kubernetes(cluster):
 def test_a_word_that_was_meant_otherwise_gets_a_warning(cluster, top):
     cluster.start(1)
     (node,) = cluster.nodes
-    assert "leave the dash out" in ctl(node, "put", "key", "-", input="value").stderr
-    assert node.read("key") == "-"
+    node.write("key", "kept")
+    assert "leave the dash out" in ctl(node, "put", "key", "-", input="value", status=2).stderr
+    assert node.read("key") == "kept"
     assert ctl(node, "put", "key", "-").stderr == ctl(node, "put", "--yes", "key", "-", input="").stderr == ""
+    assert node.read("key") == "-"
     said = ctl(node, "backup", "restore", cwd=top).stderr
     assert "into the file ./restore" in said and "--restore FILE" in said
     assert os.path.exists(f"{top}/restore") and ctl(node, "backup", "./restore", cwd=top).stderr == ""

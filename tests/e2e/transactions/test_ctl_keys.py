@@ -157,7 +157,7 @@ def test_the_arguments_of_put(one):
     pem = "-----BEGIN KEY-----\nsecret\n-----END KEY-----\n"
     for value in "-Xmx1g", "-1", "-", "--verbose", "-trace", "-march=native", pem:
         for args in ["k", value], ["-p", "k", value, "-o", "json"], ["k", "-o", "json", value]:
-            assert ctl(one, "put", *args).stderr == ""  # with a pipe, a dash would get a warning
+            assert ctl(one, "put", *args).stderr == ""  # with a pipe, a dash would be refused
             assert one.read("k") == value
     piped(one, "put", "k", "--", "-p")
     for args, words in [([pem], "unknown option -----BEGIN"), (["k", "a", "secret"], "unexpected argument"),
