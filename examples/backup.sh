@@ -33,11 +33,9 @@ began=$(date +%s) cluster=
 if [ "$mount" = - ]; then
     cat >"$work/backup.db"
 else
-    # Without a quorum, `backup` succeeds with this node's replica, which may be stale.
     raftfsctl -m "$mount" -t 60 wait >&2
     cluster=$(sed -n 's/^cluster: //p' "$mount/.status")
-    result=$(raftfsctl -m "$mount" -o json backup "$work/backup.db")
-    [[ $result == *'"may_be_stale":false'* ]] || die "the quorum was lost, so the backup may be stale"
+    raftfsctl -m "$mount" backup "$work/backup.db"
 fi
 
 verdict=$(raftfs --check-backup "$work/backup.db" 2>&1) || die "$verdict"

@@ -74,7 +74,9 @@ def answers(path, status, text=""):
 
 
 def backup_may_be_stale(outage):
-    answer = run_line(outage, "member", "-o json backup backup.db")
+    refused = run_line(outage, "member", "backup -")
+    assert (refused.returncode, refused.stdout) == (NO_QUORUM, "") and "--yes" in refused.stderr, refused
+    answer = run_line(outage, "member", "-o json backup --yes backup.db")
     assert json.loads(answer.stdout)["may_be_stale"] and "may be stale" in answer.stderr, answer
 
 

@@ -110,7 +110,7 @@ def test_a_cluster_survives_the_loss_of_all_logs(cluster):
     for each in cluster.nodes:
         wait_health(each, "log lost")
         fails_with(errno.EROFS, lambda each=each: each.write("k", "refused"))
-        ctl(each, "backup", backup := f"{cluster.top}/{each.name}.backup")
+        ctl(each, "backup", "--yes", backup := f"{cluster.top}/{each.name}.backup")
         run(RAFTFS, "--check-backup", backup)
     for each in cluster.nodes:
         each.kill()
@@ -187,5 +187,5 @@ def test_a_member_that_asks_for_lost_entries_does_not_end_the_leader(cluster):
         wait_health(node, "log lost")
     lags.restart()
     leader.hear("which a member needs, cannot be read back")
-    ctl(leader, "backup", f"{cluster.top}/backup")
+    ctl(leader, "backup", "--yes", f"{cluster.top}/backup")
     assert leader.read(".raft/local/k") == "w"
