@@ -172,6 +172,16 @@ def test_a_backup_makes_a_new_cluster(cluster, top):
         assert new.read("key") == "value"
 
 
+def test_no_backup_goes_into_a_file_that_others_can_read(cluster, top):
+    cluster.start(1)
+    with open(f"{top}/theirs.db", "wb") as out:
+        os.fchmod(out.fileno(), 0o644)
+        os.fchown(out.fileno(), 65534, 65534)
+        r = subprocess.run(["setpriv", "--bounding-set=-fowner", "--inh-caps=-fowner", CTL, "-m",
+                            cluster.nodes[0].mount, "backup", "-"], stdout=out, stderr=subprocess.PIPE)
+        assert (r.returncode, os.fstat(out.fileno()).st_size) == (1, 0) and b"umask 077" in r.stderr, r
+
+
 def test_progress_on_a_terminal(cluster, top):
     cluster.start(1)
     ours, theirs = os.openpty()
