@@ -19,8 +19,8 @@ mount=$1 directory=$2 count=$3 metrics=${4:-}
 
 mkdir -p "$directory"
 if [[ $mount != - && $(stat -Lc %d "$directory") = "$(stat -Lc %d "$mount")" ]]; then
-    echo "${0##*/}: warning: $directory is in the mount, so each backup contains the earlier ones," \
-        "and all are lost with the cluster; choose a directory on another disk" >&2
+    die "$directory is in the mount, so each backup would contain the earlier ones," \
+        "and all would be lost with the cluster; choose a directory on another disk"
 fi
 # What a killed run has left would fill the disk.
 for old in "$directory"/.unchecked.??????; do

@@ -130,11 +130,12 @@ def test_the_script_deletes_only_its_own_clusters_backups(cluster, top):
     assert len(kept) == 3
 
 
-def test_the_script_warns_of_backups_in_the_mount(cluster, top):
+def test_the_script_refuses_backups_in_the_mount(cluster, top):
     cluster.start(1)
     (node,) = cluster.nodes
     path = f"{os.path.dirname(RAFTFS)}:{os.path.dirname(CTL)}:{os.environ['PATH']}"
-    for directory, warns in (f"{top}/backups", False), (node.path("backups"), True):
+    for directory, refused in (f"{top}/backups", False), (node.path("backups"), True):
         r = subprocess.run([f"{SOURCE}/examples/backup.sh", node.mount, directory, "1"], text=True,
                            env={**os.environ, "PATH": path}, capture_output=True)
-        assert r.returncode == 0 and ("is in the mount" in r.stderr) == warns, r
+        assert r.returncode == refused and ("is in the mount" in r.stderr) == refused, r
+        assert len(os.listdir(directory)) == (0 if refused else 1)
