@@ -345,7 +345,7 @@ def test_forget_removes_a_secret_from_every_member_and_backups_never_had_it(thre
         assert not any("SECRET" in line or "534543524554" in line for line in db.iterdump())
     c.stop()
     b.wait("noticing", lambda s: s["quorum"] == "yes 2/3" and s["leader"] not in ("-", "node3"))
-    assert "node3 is unreachable" in ctl(b, "forget", "d").stderr
+    assert "node3 is unreachable" in ctl(b, "forget", "d", status=1).stderr
     assert b"SECRET" not in stored_bytes(b)
     c.restart()
     three.wait_whole()
