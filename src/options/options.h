@@ -23,7 +23,7 @@ struct options {
     bool protect;             /* make the directory beneath the mount immutable */
     bool no_mount;            /* node.mountpoint is NULL */
     bool recover;             /* then only data_dir and perhaps the name are set */
-    bool force;               /* recover without asking the other members */
+    bool force;               /* recover without asking the others, or restore a corrupt file */
     bool cut_log;             /* recover even if that takes cutting a corrupt tail of the log */
     const char *restore;      /* a snapshot file, or NULL; then there is no mount point */
     const char *check_backup; /* a snapshot file, or NULL; then nothing else counts */

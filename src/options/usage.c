@@ -46,6 +46,7 @@ const char options_usage[] =
     "  --recover           after permanent loss of the majority, make this stopped node a\n"
     "                      cluster of one; writes that it had not received are lost\n"
     "  --force             with --recover: proceed even if the other members have a leader\n"
+    "                      with --restore: proceed even if the backup is corrupt\n"
     "  --cut-log           with --recover: cut a corrupt end of the log, and lose its writes\n"
     "  --restore FILE      create a new cluster from the snapshot FILE, in an empty DIR\n"
     "  --check-backup FILE read all of a backup, and exit with status 1 unless it is sound\n"

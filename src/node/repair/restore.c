@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/repair/restore.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -8,12 +9,33 @@
 #include "node/identity/datadir.h"
 #include "node/identity/keyed.h"
 #include "node/repair/offline.h"
+#include "store/scrub.h"
 #include "store/snapshot/install.h"
 #include "store/snapshot/snapshot.h"
 
-static int restore(struct datadir *dir, const char *snapshot_path, char why[NODE_WHY_BYTES])
+/* A corrupt backup may be the only copy, and most of it may be right: hence `force`. */
+static int check_fingerprint(const char *path, bool force, char why[NODE_WHY_BYTES])
+{
+    static const atomic_bool never;
+    if (scrub_snapshot(path, &never) != SCRUB_MISMATCH)
+        return 0;
+    snprintf(why, NODE_WHY_BYTES,
+             "%.600s is corrupt: its rows do not match its fingerprint. %s: the node then serves "
+             "wrong data until its first scrub, so copy the files out of .raft/local, and check "
+             "them",
+             path, force ? "It is restored" : "Restore another backup, or add --force");
+    if (!force)
+        return -EUCLEAN;
+    report_warn("%s", why);
+    return 0;
+}
+
+static int restore(struct datadir *dir, const char *snapshot_path, bool force,
+                   char why[NODE_WHY_BYTES])
 {
     int status = store_restore(snapshot_path, dir->path, dir->identity.id, why);
+    if (status == 0)
+        status = check_fingerprint(snapshot_path, force, why);
     if (status == 0)
         status = offline_stand_alone(dir, true, why);
     if (status == 0)
@@ -23,13 +45,14 @@ static int restore(struct datadir *dir, const char *snapshot_path, char why[NODE
     return status;
 }
 
-int node_restore(const char *snapshot_path, const struct node_options *o, char why[NODE_WHY_BYTES])
+int node_restore(const char *snapshot_path, const struct node_options *o, bool force,
+                 char why[NODE_WHY_BYTES])
 {
     struct datadir dir;
     int status = datadir_open_empty(&dir, o->data_dir, o->name, o->advertise, why);
     if (status < 0)
         return status;
-    status = restore(&dir, snapshot_path, why);
+    status = restore(&dir, snapshot_path, force, why);
     if (status == 0) {
         keyed_record(dir.path, o->keyring);
         report_info("restored %s into %s: node %s is the only member of a new cluster",

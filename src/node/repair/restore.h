@@ -16,9 +16,10 @@
 
 /*
  * Makes options->data_dir, which must be empty, the directory of options->name at options->address.
+ * Only with `force` may the rows differ from the fingerprint.
  * 0, or a negative errno with a line in `why`, and the directory as empty as it was.
  */
-int node_restore(const char *snapshot_path, const struct node_options *options,
+int node_restore(const char *snapshot_path, const struct node_options *options, bool force,
                  char why[NODE_WHY_BYTES]);
 
 /*

@@ -43,8 +43,8 @@ int store_restore(const char *snapshot_path, const char *dir, uint64_t incarnati
 struct snapshot;
 
 /*
- * Whether store_restore() would take the file without a warning: all pages pass their checksums,
- * and the rows match the fingerprint. 0 with what it holds, or a negative errno and `why`.
+ * Whether the file is sound: store_restore() would take it, all pages pass their checksums, and the
+ * rows match the fingerprint. 0 with what it holds, or a negative errno and `why`.
  */
 int store_check_snapshot(const char *snapshot_path, struct snapshot *found,
                          char why[STORE_WHY_BYTES]);

@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/number.h"
-#include "base/report.h"
 #include "disk/file.h"
 #include "store/apply/claim_table.h"
 #include "store/apply/delegation.h"
@@ -146,17 +145,6 @@ static int refuse_foreign_file(const char *path, char why[STORE_WHY_BYTES])
     return status;
 }
 
-/* It is restored all the same: it may be the only copy, and most of it may be right. */
-static void warn_of_mismatch(const char *path)
-{
-    static const atomic_bool never;
-    if (scrub_snapshot(path, &never) == SCRUB_MISMATCH)
-        report_warn("%s is corrupt: its rows do not match its fingerprint. The restored node stops "
-                    "serving at its first scrub. Restore another backup, or copy the files out of "
-                    ".raft/local into a new cluster",
-                    path);
-}
-
 int store_restore(const char *path, const char *dir, uint64_t incarnation,
                   char why[STORE_WHY_BYTES])
 {
@@ -184,8 +172,6 @@ int store_restore(const char *path, const char *dir, uint64_t incarnation,
         snprintf(why, STORE_WHY_BYTES, "%s cannot be restored into %s: %s%s", path, dir,
                  strerror(-status), advice(status));
         unlink(made);
-    } else {
-        warn_of_mismatch(path);
     }
     return status;
 }

@@ -164,15 +164,16 @@ def test_a_lone_node_stops_serving_and_discards_nothing(cluster):
     assert node.status()["health"] == "ok"
 
 
-def test_restoring_a_corrupt_backup_warns(cluster):
+def test_restoring_a_corrupt_backup_needs_force(cluster):
     cluster.start(1)
     (node,) = cluster.nodes
     lose_a_write(node, "k")
     node.restart()
     backup, new = f"{cluster.top}/backup.db", cluster.add()
     subprocess.run([CTL, "-m", node.mount, "backup", backup], check=True)
-    r = subprocess.run([RAFTFS, "--restore", backup, "-id", new.name, "-addr", new.address,
-                        "-data", new.data], capture_output=True, text=True)
+    restore = [RAFTFS, "--restore", backup, "-id", new.name, "-addr", new.address, "-data", new.data]
+    fails(restore, 1, "or add --force")
+    r = subprocess.run([*restore, "--force"], capture_output=True, text=True)
     assert r.returncode == 0 and "rows do not match its fingerprint" in r.stderr, r
     fails([RAFTFS, "--check-backup", backup], 1, "rows do not match its fingerprint")
 
