@@ -163,6 +163,16 @@ static uint32_t mode_of_copy(const struct deploy_entry *source, struct owner own
     return (mode & ~(uint32_t)(S_IRWXG | S_IRWXO)) | group << 3 | other;
 }
 
+bool deploy_admits_more(const struct deploy *d, const struct task *task)
+{
+    const struct found *old = task->found;
+    const struct owner owner = {old->entry.uid, old->entry.gid};
+    const uint32_t has = group_bits(old->entry.mode, old->xattrs, old->xattr_count) << 3 |
+                         (old->entry.mode & S_IRWXO);
+    return has & (S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH) &
+           ~mode_of_copy(task->wanted, owner, chosen_bits(d, task->place, old, owner));
+}
+
 /* Root reads anything, and an old file that keeps its owner and its readers changes no hands. */
 static bool changes_hands(const struct deploy_entry *source, const struct found *old,
                           struct owner owner, uint32_t mode)

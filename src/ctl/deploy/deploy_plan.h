@@ -283,6 +283,9 @@ void deploy_choose_mode(struct deploy *d, struct task *task, bool keeps_mode);
 /* The group's and others' permission bits that give no named entry of its ACL more than it has. */
 uint32_t deploy_acl_limit(const struct deploy_entry *entry);
 
+/* Whether the found directory lets its group or others list or enter it, and a copy would not. */
+bool deploy_admits_more(const struct deploy *d, const struct task *task);
+
 /* A copy that sets its owner and ACLs, and the other attributes that its path has or inherits. */
 const struct deploy_entry *deploy_with_owner(struct deploy *d, const struct deploy_entry *entry,
                                              const struct found *found, const struct place *place);

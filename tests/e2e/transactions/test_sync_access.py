@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S
-from commands import CTL
+from commands import CTL, ctl_ok
 
 USER = ("setpriv", "--reuid=4242", "--regid=4242", "--groups=77")
 SIZES = ["1", "1100K"]  # the second is staged
@@ -126,9 +126,24 @@ def test_a_root_that_keeps_its_mode(one, src, options):
     assert "the ACL of SRC shuts out" in sync(one, src, *options, dest="/", status=1)
     assert os.listdir(one.mount) == []
     before = shell(one.mount, "getfacl -n .")
-    shell(src, "setfacl -b .; chmod 700 .")
+    for mode in 700, 750, 705, 711:
+        shell(src, f"setfacl -b .; chmod {mode} .")
+        assert "the mode of SRC shuts out" in sync(one, src, *options, dest="/", status=1)
+    assert os.listdir(one.mount) == []
+    shell(src, "chmod 555 .")
     assert "keeps its mode" in sync(one, src, *options, dest="/")
     assert shell(one.mount, "getfacl -n .") == before
+
+
+def test_a_private_source_and_a_volume(one, src):
+    ctl_ok(one, "volume", "create", "app")
+    shell(src, "touch f; chmod 700 .")
+    assert "--no-perms" in sync(one, src, status=1)
+    assert os.listdir(one.path("app")) == []
+    sync(one, src, "--no-perms")
+    shell(one.mount, "rm app/f; chmod 700 app")
+    sync(one, src)
+    assert modes(one.mount) == {"app": "700 0:0", "app/f": "644 0:0"}
 
 
 @pytest.mark.long

@@ -181,9 +181,12 @@ def test_a_volume_and_a_shared_directory_keep_their_modes(one: Node, src: str) -
     one.shell("install -d -m 2775 -g 77 shared")
     shell(src, "touch f; chown -R 4242 .; chmod 700 .")
     for dest, user in ("volume", ()), ("shared", USER):
+        assert "the mode of SRC shuts out" in sync(one, src, dest=dest, user=user, status=1).stderr
+    shell(src, "chmod 555 .")
+    for dest, user in ("volume", ()), ("shared", USER):
         assert "keeps its mode" in sync(one, src, dest=dest, user=user).stderr
     sync(one, src, dest="own")
-    assert shell(one.mount, "stat -c %a volume shared own; ls shared").split() == ["755", "2775", "700", "f"]
+    assert shell(one.mount, "stat -c %a volume shared own; ls shared").split() == ["755", "2775", "555", "f"]
 
 
 @pytest.mark.long
