@@ -33,17 +33,15 @@ static bool find_remote(const char *list, char address[RAFT_ADDRESS_BYTES])
     return false;
 }
 
+static bool has_run_keyless(const struct node_options *node)
+{
+    char recorded[PATH_MAX];
+    return datadir_has_run(node->data_dir) && !keyed_lookup(node->data_dir, recorded);
+}
+
 int default_key_check(const char *path, const struct node_options *node, char why[NODE_WHY_BYTES])
 {
-    char recorded[PATH_MAX], peers[DATADIR_PEERS_BYTES], remote[RAFT_ADDRESS_BYTES];
-    const bool had_key = keyed_lookup(node->data_dir, recorded);
-    if (had_key && strcmp(recorded, path) != 0) {
-        snprintf(why, NODE_WHY_BYTES,
-                 "-key is missing: this node last ran with the key file %.400s. Give that with "
-                 "-key, or copy it to %.400s",
-                 *recorded ? recorded : "of its cluster", path);
-        return -ENOKEY;
-    }
+    char peers[DATADIR_PEERS_BYTES], remote[RAFT_ADDRESS_BYTES];
     const int status = datadir_peers(node->data_dir, peers, why);
     if (status < 0)
         return status;
@@ -53,7 +51,7 @@ int default_key_check(const char *path, const struct node_options *node, char wh
              "the key file %.400s is missing, and %s is not an address of this machine: copy the "
              "cluster's key file there from a member (scp -p), or give it with -key. %s",
              path, remote,
-             !had_key && datadir_has_run(node->data_dir)
+             has_run_keyless(node)
                  ? "If the cluster has run without a key, see " DEFAULT_KEY_PROCEDURE
                  : "For a new cluster, make one with raftfs --new-key, and copy it to every node");
     return -ENOKEY;

@@ -3,8 +3,8 @@
  * default_key.h - creates the key file of a member that is started without -key.
  *
  * A new key is of use only if every peer will read the same file. So it is created only if all
- * known members and -join addresses are on this machine, and the data directory has not run with
- * another key file (keyed.h).
+ * known members and -join addresses are on this machine. The caller has checked that the data
+ * directory has not run with another key file (keyed.h).
  *
  * Called before the node starts. Both functions may wait for the disk and for DNS. They return 0,
  * or a negative errno with a line in `why`.

@@ -2,7 +2,7 @@
 /*
  * keyed.h - records the key file with which a data directory has last run.
  *
- * A node whose -key was dropped by mistake must not get a new key (default_key.h), and --recover
+ * A node whose -key was dropped by mistake must not change to the default key, and --recover
  * needs the key to ask the other members. DIR/keyed holds the path of the key file, never a key. It
  * is not part of DIR/identity, whose format earlier releases must read.
  *

@@ -74,16 +74,21 @@ def test_no_key_is_created_that_a_peer_would_lack():
     """)
 
 
-def test_a_dropped_key_option_gets_no_new_key():
+def test_a_dropped_key_option_changes_no_key():
     run_on_machine(HELPERS + r"""
         raftfs --new-key >own.key
         start 1 -key own.key
         stop 1
-        refused "last ran with the key file /tmp/own.key" start 1
+        echo OPTIONS=-nomount >node1.conf
+        refused "put -key /tmp/own.key back" start 1
         [ ! -e $key ]
-        cp -p own.key $key
-        start 1
+        raftfs --new-key >$key
+        refused "put -key /tmp/own.key back.*give -key $key" start 1
+        refused "put -key /tmp/own.key back.*give -key $key" raftfs --check-conf node1.conf
+        grep -x /tmp/own.key /var/lib/raftfs/node1/keyed
+        start 1 -key $key
         stop 1
+        raftfs --check-conf node1.conf
         echo none >$key
         start 1
         await /mnt/node1/.status "^health: anyone who reaches.*$key"
