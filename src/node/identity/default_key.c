@@ -21,12 +21,12 @@ bool default_key_is_missing(const char *path)
 }
 
 /* The first address of a comma-separated list that is not known to be on this machine. */
-static bool find_remote(const char *list, char address[RAFT_ADDRESS_BYTES])
+static bool find_remote(const char *list, bool may_grow, char address[RAFT_ADDRESS_BYTES])
 {
     while (list && *list) {
         const size_t bytes = strcspn(list, ",");
         snprintf(address, RAFT_ADDRESS_BYTES, "%.*s", (int)bytes, list);
-        if (!raft_net_is_on_this_host(address))
+        if (!raft_net_is_on_this_host(address, may_grow))
             return true;
         list += bytes + (list[bytes] == ',');
     }
@@ -45,11 +45,12 @@ int default_key_check(const char *path, const struct node_options *node, char wh
     const int status = datadir_peers(node->data_dir, peers, why);
     if (status < 0)
         return status;
-    if (!find_remote(peers, remote) && !find_remote(node->join, remote))
+    if (!find_remote(peers, false, remote) &&
+        !find_remote(node->join, node->bootstrap_expect != 0, remote))
         return 0;
     snprintf(why, NODE_WHY_BYTES,
-             "the key file %.400s is missing, and %s is not an address of this machine: copy the "
-             "cluster's key file there from a member (scp -p), or give it with -key. %s",
+             "the key file %.400s is missing, and %s is not known to be only this machine: copy "
+             "the cluster's key file there from a member (scp -p), or give it with -key. %s",
              path, remote,
              has_run_keyless(node)
                  ? "If the cluster has run without a key, see " DEFAULT_KEY_PROCEDURE

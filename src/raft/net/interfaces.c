@@ -77,7 +77,7 @@ static bool is_on_this_host(const struct sockaddr *address)
 }
 
 /* It starts no thread, which might still be running when the daemon forks into the background. */
-bool raft_net_is_on_this_host(const char *address)
+bool raft_net_is_on_this_host(const char *address, bool may_grow)
 {
     struct sockaddr_storage numeric;
     struct addrinfo *all = nullptr;
@@ -86,8 +86,10 @@ bool raft_net_is_on_this_host(const char *address)
     if (net_numeric(address, &numeric))
         return is_on_this_host((struct sockaddr *)&numeric);
     bool is_here = net_lookup_now(address, &all) == 0;
-    for (const struct addrinfo *found = all; is_here && found; found = found->ai_next)
-        is_here = is_on_this_host(found->ai_addr);
+    for (const struct addrinfo *found = all; is_here && found; found = found->ai_next) {
+        const struct in6_addr ip = net_ip_of(found->ai_addr);
+        is_here = may_grow ? is_loopback(&ip) : is_on_this_host(found->ai_addr);
+    }
     uv_freeaddrinfo(all);
     return is_here;
 }

@@ -62,6 +62,11 @@ def test_no_key_is_created_that_a_peer_would_lack():
         [ ! -e /var/lib/raftfs/node1 ]
 
         ip address add 192.0.2.1/32 dev lo
+        printf '192.0.2.1 all\n127.0.0.1 here\n' >/etc/hosts
+        refused "$key is missing, and all:8001.*--new-key" \
+            raftfs -id node1 -addr 192.0.2.1:8001 -join all:8001 -bootstrap-expect 3 /mnt/node1
+        echo OPTIONS=-nomount -addr 127.0.0.1:8001 -join here:8001 -bootstrap-expect 3 >here.conf
+        raftfs --check-conf here.conf
         raftfs -id node1 -addr 192.0.2.1:8001 /mnt/node1
         raftfs -id node2 -addr 192.0.2.1:8002 -join 192.0.2.1:8001 /mnt/node2
         await /var/lib/raftfs/node2/identity '^peers 192.0.2.1:8001'
