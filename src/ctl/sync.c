@@ -200,8 +200,8 @@ static void name_changed_hands(const struct deploy *d)
     if (first)
         ctl_fail(
             CTL_DONE,
-            "sync: %s%s: without the source's owner, group or ACL, the copy loses readers or a "
-            "set-ID bit; --owners keeps them",
+            "sync: %s%s: without the source's owner, group or ACL, the copy has other readers "
+            "or loses a set-ID bit; --owners copies them",
             paths_shown(first), more);
 }
 

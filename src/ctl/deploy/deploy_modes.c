@@ -173,10 +173,16 @@ bool deploy_admits_more(const struct deploy *d, const struct task *task)
            ~mode_of_copy(task->wanted, owner, chosen_bits(d, task->place, old, owner));
 }
 
-/* Root reads anything, and an old file that keeps its owner and its readers changes no hands. */
-static bool changes_hands(const struct deploy_entry *source, const struct found *old,
-                          struct owner owner, uint32_t mode)
+/*
+ * Root reads anything, and the caller has read the source. Any other owner is a new reader of a
+ * private file. Apart from that, an old file that keeps its owner and its readers changes no hands.
+ */
+static bool changes_hands(const struct deploy *d, const struct deploy_entry *source,
+                          const struct found *old, struct owner owner, uint32_t mode)
 {
+    if (!(mode & S_IROTH) && owner.uid != source->uid && owner.uid != 0 &&
+        owner.uid != d->plan->uid)
+        return true;
     uint32_t watched = S_IRGRP | S_IROTH | (S_ISDIR(mode) ? 0 : S_ISUID | S_ISGID);
     uint32_t lost = source->mode & ~mode & watched;
     if (old && old->entry.uid == owner.uid && old->entry.gid == owner.gid)
@@ -229,9 +235,17 @@ void deploy_choose_mode(struct deploy *d, struct task *task, bool keeps_mode)
         return;
     }
     const struct owner owner = owner_of_copy(d, task->place, found, new_inode);
+    const struct deploy_xattr *own = extended_acl(task->wanted->xattrs, task->wanted->xattr_count);
+    if (found && own && owner.gid == task->wanted->gid &&
+        deploy_has_xattr(found->xattrs, found->xattr_count, own)) { /* as after --owners */
+        task->acl = own;
+        task->mode &= owner.uid == task->wanted->uid ? ~0u : ~(uint32_t)S_ISUID;
+        task->changes_hands = changes_hands(d, task->wanted, found, owner, task->mode);
+        return;
+    }
     mode = task->mode =
         mode_of_copy(task->wanted, owner, chosen_bits(d, task->place, found, owner));
-    task->changes_hands = changes_hands(task->wanted, found, owner, mode);
+    task->changes_hands = changes_hands(d, task->wanted, found, owner, mode);
     bool inherits = !found;
     const struct deploy_xattr *acl =
         inherits ? task->place->default_acl

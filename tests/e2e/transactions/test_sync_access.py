@@ -83,6 +83,21 @@ def test_set_id_bits_and_group_bits_go_with_the_owner(one, src, size):
     assert modes(one.path("app")) == {**modes(src), "own": "2755 0:0", "theirs": "6700 5:77"}
 
 
+def test_a_private_file_that_gets_another_owner_is_named(one, src):
+    shell(one.mount, "mkdir app; touch app/{key,public}; chown 1001 app/*")
+    shell(src, "echo new | tee key public; chmod 600 key")
+    assert "app/key: without the source's owner" in sync(one, src)
+
+
+@pytest.mark.parametrize("size", SIZES)
+def test_an_acl_that_equals_the_sources_is_not_narrowed(one, src, size):
+    shell(src, "mkdir d; touch f run; chmod 755 run; setfacl -m u:6:- d f run")
+    sync(one, src, "--owners")
+    shell(src, f"truncate -s {size} f run")
+    assert sync(one, src) == ""
+    assert shell(one.path("app"), "getfacl -n *") == shell(src, "getfacl -n *")
+
+
 def test_the_destinations_own_groups_and_acls_keep_their_access(one, src):
     shell(one.mount, """install -d -m 2775 -g 77 shared; mkdir app; install -m 640 -g 77 /dev/null app/key
         touch app/named; setfacl -m u:4242:r app/named""")
