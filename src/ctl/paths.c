@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 #include "ctl/paths.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/array.h"
 #include "base/escape.h"
@@ -58,6 +60,23 @@ bool paths_is_working_directory(const char *path)
     struct stat here, there;
     return stat(".", &here) == 0 && stat(path, &there) == 0 && here.st_dev == there.st_dev &&
            here.st_ino == there.st_ino;
+}
+
+bool paths_lacks_top(const char *dir, const char *key)
+{
+    char path[2 * CTL_PATH_BYTES];
+    key += strspn(key, "/");
+    snprintf(path, sizeof(path), "%s/%.*s", dir, (int)strcspn(key, "/"), key);
+    return access(path, F_OK) < 0 && errno == ENOENT;
+}
+
+bool paths_looks_local(const struct ctl *ctl, const char *argument, const struct key_path *path)
+{
+    if (path->reading == KEY_ROOTED && argument[1])
+        return access(argument, F_OK) == 0 ||
+               (!paths_lacks_top("", argument) && paths_lacks_top(ctl->mount, argument));
+    return path->reading == KEY_PLAIN && key_path_starts_with_dot(argument) &&
+           !paths_is_working_directory(ctl->mount);
 }
 
 bool paths_is_below(const char *inner, const char *outer)

@@ -25,6 +25,12 @@ int paths_to_file(const struct ctl *ctl, const char *argument, enum path_use use
 
 bool paths_is_working_directory(const char *path);
 
+/* Whether the key's first name is missing in that directory. */
+bool paths_lacks_top(const char *dir, const char *key);
+
+/* Whether a destination that was taken for a key is more likely a path outside the mount. */
+bool paths_looks_local(const struct ctl *ctl, const char *argument, const struct key_path *path);
+
 /* Whether a normalized key is strictly below another, which may be the root. */
 bool paths_is_below(const char *inner, const char *outer);
 

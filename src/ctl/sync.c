@@ -90,15 +90,6 @@ static int find_destination(const struct ctl *ctl, struct key_path *path)
     return status;
 }
 
-/* Whether the key's first name is missing in that directory. */
-static bool lacks_top(const char *dir, const char *key)
-{
-    char path[2 * CTL_PATH_BYTES];
-    key += strspn(key, "/");
-    snprintf(path, sizeof(path), "%s/%.*s", dir, (int)strcspn(key, "/"), key);
-    return access(path, F_OK) < 0 && errno == ENOENT;
-}
-
 /*
  * A local path that is taken for a key would give every node the files that were to stay here, or
  * with --delete empty the wrong directory. With SRC in the mount, an export is likely meant.
@@ -107,13 +98,8 @@ static int refuse_local_destination(const struct ctl *ctl, const struct key_path
                                     bool is_from_mount)
 {
     const char *dest = ctl->args[1];
-    bool is_local = false;
-    if (path->reading == KEY_ROOTED && dest[1])
-        is_local = is_from_mount || access(dest, F_OK) == 0 ||
-                   (!lacks_top("", dest) && lacks_top(ctl->mount, dest));
-    else if (path->reading == KEY_PLAIN && key_path_starts_with_dot(dest))
-        is_local = !paths_is_working_directory(ctl->mount);
-    if (is_local)
+    if (paths_looks_local(ctl, dest, path) ||
+        (is_from_mount && path->reading == KEY_ROOTED && dest[1]))
         return ctl_fail(CTL_USAGE,
                         "sync: %s is not in the mount %s; give DEST as a path in it, or as a key "
                         "without the leading / or ./%s",
@@ -121,7 +107,7 @@ static int refuse_local_destination(const struct ctl *ctl, const struct key_path
                         is_from_mount ? ". To copy files out of the mount, use cp -a or rsync"
                                       : "");
     if (is_from_mount && path->reading == KEY_PLAIN && *dest != '/' &&
-        !paths_is_working_directory(ctl->mount) && lacks_top(ctl->mount, dest))
+        !paths_is_working_directory(ctl->mount) && paths_lacks_top(ctl->mount, dest))
         return question_confirm(ctl,
                                 "sync: %s means %s/%s, which every node gets. To copy files out of "
                                 "the mount, use cp -a or rsync",

@@ -28,9 +28,16 @@ struct side {
 static int find_side(const struct ctl *ctl, char *argument, bool create, const char *what,
                      struct side *side)
 {
-    int status = paths_to_key(ctl, &argument, PATH_CHANGE);
+    struct key_path path;
+    int status = paths_resolve(ctl, argument, PATH_CHANGE, &path);
     if (status != CTL_DONE)
         return status;
+    if (create && paths_looks_local(ctl, argument, &path))
+        return ctl_fail(CTL_USAGE,
+                        "%s: %s is not in the mount %s; give NEW_PATH as a path below the mount "
+                        "point, or as a key without the leading / or ./",
+                        what, paths_shown(argument), ctl->mount);
+    argument = path.key;
     for (size_t end = strlen(argument); end > 0 && argument[end - 1] == '/';)
         argument[--end] = '\0';
     char *slash = strrchr(argument, '/');

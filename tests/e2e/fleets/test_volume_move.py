@@ -86,6 +86,8 @@ def test_a_refused_move_changes_nothing(shared):
     refused(node, "volume move missing made/new", 1, "No such file")
     refused(node, "volume move file new", 1, "not a directory")
     refused(node, "volume move stays .", 2, "below the mount point")
+    for local in "/tmp/elsewhere", "/tmp", "./elsewhere":
+        refused(node, f"volume move stays {local}", 2, "is not in the mount")
     with open(node.path(".raft/volumes"), "wb", buffering=0) as f:
         for names in b"stays 1", b"stays 1 a/b", b"stays 1 ..", b"stays 1 a\\0", b"stays 1 " + b"n" * 256:
             fails_with(errno.EINVAL, f.write, b"move 1 " + names)
