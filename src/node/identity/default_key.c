@@ -116,6 +116,9 @@ int default_key_create(const char *path, const struct node_options *node, char w
     if (status == 0)
         report_info("created the cluster key %s: nodes of other machines or users need a copy",
                     path);
+    if (status == 0 && has_run_keyless(node))
+        report_warn("members that still run without a key cannot reach this node: see %s",
+                    DEFAULT_KEY_PROCEDURE);
     if (status == 0 || status == -EEXIST)
         status = file_sync_dir(dir);
     if (status < 0)

@@ -33,6 +33,7 @@ def test_nodes_that_start_together_share_a_key_that_other_users_lack():
         await /mnt/node1/.status '^quorum: yes 3/3'
         grep '^access: nodes with a key' /mnt/node1/.status
         [ "$(cat said? | grep -c "created the cluster key $key")" = 1 ]
+        [ "$(cat said? | grep -c 'Adding a cluster key')" = 0 ]
         [ "$(stat -c '%n %a' /etc/raftfs/*)" = "$key 600" ]
 
         install -d -o nobody home
@@ -117,7 +118,8 @@ def test_checks_and_repairs_create_no_key():
         raftfs --recover -data /var/lib/raftfs/node1
         raftfs --restore backup.db -id node2 -addr 127.0.0.1:8002 -data /var/lib/raftfs/node2
         [ ! -e $key ]
-        start 2
+        start 2 2>said
+        grep 'without a key.*Adding a cluster key' said
         [ -s $key ]
         grep value /mnt/node2/file
     """)
