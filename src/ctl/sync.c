@@ -184,11 +184,10 @@ static void name_changed_hands(const struct deploy *d)
     if (count > 1)
         snprintf(more, sizeof(more), " and %zu more", count - 1);
     if (first)
-        ctl_fail(
-            CTL_DONE,
-            "sync: %s%s: without the source's owner, group or ACL, the copy has other readers "
-            "or loses a set-ID bit; --owners copies them",
-            paths_shown(first), more);
+        ctl_fail(CTL_DONE,
+                 "sync: %s%s: without the source's owner, group or ACL, the copy has other readers "
+                 "or loses a set-ID bit; --owners copies them",
+                 paths_shown(first), more);
 }
 
 static int apply(struct sync *sync)

@@ -101,6 +101,16 @@ def test_a_dropped_key_option_changes_no_key():
     """)
 
 
+def test_a_member_that_ran_without_a_key_is_told_the_procedure():
+    run_on_machine(HELPERS + r"""
+        start 1
+        stop 1
+        rm $key /var/lib/raftfs/node1/keyed
+        start 1 2>said
+        grep 'without a key.*Adding a cluster key' said
+    """)
+
+
 def test_checks_and_repairs_create_no_key():
     run_on_machine(HELPERS + r"""
         echo OPTIONS=-nomount >alone.conf
@@ -118,8 +128,7 @@ def test_checks_and_repairs_create_no_key():
         raftfs --recover -data /var/lib/raftfs/node1
         raftfs --restore backup.db -id node2 -addr 127.0.0.1:8002 -data /var/lib/raftfs/node2
         [ ! -e $key ]
-        start 2 2>said
-        grep 'without a key.*Adding a cluster key' said
+        start 2
         [ -s $key ]
         grep value /mnt/node2/file
     """)

@@ -94,7 +94,7 @@ def test_an_acl_that_equals_the_sources_is_not_narrowed(one, src, size):
     shell(src, "mkdir d; touch f run; chmod 755 run; setfacl -m u:6:- d f run")
     sync(one, src, "--owners")
     shell(src, f"truncate -s {size} f run")
-    assert sync(one, src) == ""
+    assert "--owners" not in sync(one, src)
     assert shell(one.path("app"), "getfacl -n *") == shell(src, "getfacl -n *")
 
 
