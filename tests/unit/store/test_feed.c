@@ -100,7 +100,7 @@ static void nothing_from_outside_is_sent(void **state)
     const uint64_t outside[] = {result.attr.ino, new_volume(MARKER "-volume", 0, 0)};
     assert_int_equal(add_credential(MARKER "-client", outside[1], true), 0);
     feed_install_copy();
-    assert_int_equal(do_rename(ROOT, "v", outside[0], MARKER "-root", 0, root_user), 0);
+    assert_int_equal(move_volume(ROOT, "v", outside[0], MARKER "-root"), 0);
     for (int i = 0; i < 2; i++) {
         assert_int_equal(do_put(outside[i], MARKER "-name", MARKER "-value"), 0);
         assert_int_equal(do_write(result.attr.ino, 0, large, sizeof(large), 0), 0);

@@ -48,4 +48,7 @@ void random_remember(uint64_t ino);
 /* Any change of the tree, often a valid one. Its pointers are valid until the next call. */
 struct command random_command(struct sender *sender);
 
+/* Also if it has a credential. */
+int move_volume(uint64_t parent, const char *name, uint64_t new_parent, const char *new_name);
+
 #endif
