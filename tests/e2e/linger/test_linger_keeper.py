@@ -605,7 +605,7 @@ def test_an_ordinary_user_in_the_background():
         install -d -o nobody /tmp/home /tmp/home/mnt
         cd /tmp/home
         export -f survives
-        setpriv --reuid nobody --regid nogroup --clear-groups bash -exc '
+        HOME=/tmp/home setpriv --reuid nobody --regid nogroup --clear-groups bash -exc '
             start() { said=$(raftfs -id node1 -addr 127.0.0.1:8001 -data data -o linger=60 mnt 2>&1); }
             survives start
             kill "$(sed -n "s/^pid: //p" mnt/.status)"
