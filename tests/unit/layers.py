@@ -19,7 +19,7 @@ LAYERS = {
     "ctl": ["raftfsctl", "dispatch usage help parser", "command_table flag_table", "sync restore", "history",
             "deploy", "keys", "cluster", "fleet", "."],
     "csi": ["main", "services identity controller node", "arguments busy claim group target",
-            "flush in_use removal", "server volume", "claim_paths reply"],
+            "flush in_use removal", "mount_records", "server volume", "claim_paths reply"],
     "fuse": ["mount keeper/planned_stop", "keeper/takeover", "connection mount_handover",
              "keeper/takeover_admission keeper/waiting_at_crash keeper/supervisor",
              "epoch_change suspension keeper/keeper", "held_requests", "channel", "ops", "special inotify",
