@@ -122,7 +122,7 @@ static const struct excuse {
      "A non-blocking call fails only if it conflicts with a holder, or with a waiting process "
      "whose turn has already come."},
     {"deadlock", "locks.md", "a deadlock among fcntl(2) locks gives EDEADLK"},
-    {"doubt-outlasts-local-lock", "locks.md",
+    {"doubt-outlasts-local-lock", "posix.md",
      "A change that has timed out under such a lock can still take effect under the next holder."},
     {"two-unlocks", "locks.md",
      "If two threads or processes release the same lock at once, it may be held until both calls "
