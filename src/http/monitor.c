@@ -268,7 +268,7 @@ uint64_t monitor_term(void)
 uint64_t monitor_since_outage_ms(uint64_t known_term)
 {
     pthread_mutex_lock(&lock);
-    uint64_t outage_us = history.outage_us;
+    uint64_t outage_us = history.period_count ? history.outage_us : clock_boot_us();
     if (!outage_us && (!known_term || known_term != history.term))
         outage_us = history.first_us;
     pthread_mutex_unlock(&lock);

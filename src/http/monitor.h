@@ -34,7 +34,7 @@ uint64_t monitor_term(void);
 /*
  * Since the latest sample without a leader or the mount, or with a new term. What preceded the
  * first sample is unknown, so that one counts too, unless `known_term`, an earlier monitor_term()
- * of any server, still lasts. UINT64_MAX if there was none.
+ * of any server, still lasts. 0 until the first sample is complete. UINT64_MAX if there was none.
  */
 uint64_t monitor_since_outage_ms(uint64_t known_term);
 

@@ -12,4 +12,8 @@ if microhttpd.found() and jansson.found()
   exe = executable('test-http-presence', 'test_presence.c', '../../../src/http/consul/presence.c',
     include_directories: inc, link_with: [access, common], dependencies: [cmocka, jansson, threads])
   test('http-presence', exe, suite: 'unit')
+  exe = executable('test-http-monitor', 'test_monitor.c', '../../../src/http/monitor.c',
+    '../../../src/http/reply.c', include_directories: inc,
+    link_with: [parts_of_http, access, common], dependencies: [cmocka, jansson, threads])
+  test('http-monitor', exe, suite: 'unit')
 endif
