@@ -20,8 +20,8 @@ struct reply mount_call(enum mount_lane, mount_fn *run, void *argument, size_t)
 
 int mount_read_facts(int, struct facts *facts)
 {
-    *facts = (struct facts){.count = 3,
-                            .all = {{"term", "2"}, {"leader", "a"}, {"quorum", "yes 1/1"}}};
+    *facts =
+        (struct facts){.count = 3, .all = {{"term", "2"}, {"leader", "a"}, {"quorum", "yes 1/1"}}};
     return 0;
 }
 
