@@ -4,6 +4,7 @@
  * arrives byte by byte; and printed as text again, they parse to the same. The input is also tried
  * as encoded steps, which is how they come out of the log.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -100,14 +101,15 @@ static void expect_round_trip(const struct txn_text *text)
     array_free(&printed);
 }
 
-/* Only "commitx" differs: in pieces it has committed before it fails. */
+/* Only text after `commit` differs, also "commitx": in pieces it has committed before it fails. */
 static void expect_same_in_pieces(const struct txn_text *whole, const char *input, size_t bytes)
 {
     struct txn_text pieces = {0};
     for (size_t i = 0; i < bytes; i++)
         txn_text_parse(&pieces, input + i, 1);
     bool differs = pieces.committed && !whole->committed;
-    if (!differs && (pieces.error != whole->error || pieces.committed != whole->committed ||
+    const int error = whole->committed && whole->error ? -EALREADY : whole->error;
+    if (!differs && (pieces.error != error || pieces.committed != whole->committed ||
                      pieces.lines != whole->lines || pieces.bytes != whole->bytes))
         abort();
     expect_same_steps(whole, &pieces);

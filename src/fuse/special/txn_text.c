@@ -427,18 +427,20 @@ static void take_before_commit(struct txn_text *text, char c)
         text->line.bytes = 0;
 }
 
-static void take_after_commit(struct txn_text *text, char c)
+static void take_after_commit(struct txn_text *text, char c, int error)
 {
     text->in_comment = c == '#' || (text->in_comment && c != '\n');
     if (!text->in_comment && !is_blank(c) && c != '\n' && c != '\f' && c != '\v')
-        fail(text, -EINVAL, "text after commit: open the file again for another transaction");
+        fail(text, error, "text after commit: open the file again for another transaction");
 }
 
 int txn_text_parse(struct txn_text *text, const char *data, size_t bytes)
 {
+    /* EINVAL promises that nothing was applied, and an earlier piece's `commit` has run. */
+    const int excess_error = text->committed ? -EALREADY : -EINVAL;
     for (size_t i = 0; i < bytes && text->error == 0; i++) {
         if (text->committed) {
-            take_after_commit(text, data[i]);
+            take_after_commit(text, data[i], excess_error);
             continue;
         }
         i += take_plain(text, data + i, bytes - i - 1);

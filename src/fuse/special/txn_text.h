@@ -38,7 +38,10 @@ struct txn_text {
     uint64_t parse_us; /* not yet charged (load/bulk.h); kept by the caller */
 };
 
-/* Returns text->error: -EINVAL, -E2BIG, or that of a bad path, target or attribute name. */
+/*
+ * Returns text->error: -EINVAL, -E2BIG, or that of a bad path, target or attribute name. Text after
+ * `commit` gives -EINVAL in the same piece, and -EALREADY in a later one.
+ */
 int txn_text_parse(struct txn_text *text, const char *data, size_t bytes);
 
 void txn_text_free(struct txn_text *text);

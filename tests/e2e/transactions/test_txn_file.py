@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from commands import as_user
+from commands import as_user, ctl
 from inotify import Watcher
 from locking import opened
 from restarts import restart
@@ -92,7 +92,7 @@ def test_text_as_people_type_it(one):
             assert write_text(fd, character) is None
         assert one.read("d/a b") == " two  words " and one.read("d/empty") == ""
         assert write_text(fd, " \r\n\n# done\n") is None
-        assert write_text(fd, "put again 1\ncommit\n") == write_text(fd, "\n") == "EINVAL"
+        assert write_text(fd, "put again 1\ncommit\n") == write_text(fd, "\n") == "EALREADY"
         assert read_text(fd).startswith("index ")
     assert commit(one.mount, "get d/bytes").values() == {"d/bytes": b"\x00\xff\r\\#"}
     assert commit(one.mount, "if d/a\\040b equals  two\\040 words ", "if d/empty equals")
@@ -137,6 +137,28 @@ def test_errors_name_their_line_and_are_final(one):
             text = read_text(fd)
             assert text.startswith(f"error 3 {error} ") and words in text and text.count("\n") == 1
     assert not os.path.exists(one.path("first"))
+
+
+def test_text_after_commit_tells_whether_the_transaction_was_applied(one):
+    for first, second, error, applied in [
+        ("commit\nput extra 1\n", "commit\n", "EINVAL", False),
+        ("comm", "it\nput extra 1\n", "EINVAL", False),
+        ("commit\n", "put extra 1\ncommit\n", "EALREADY", True),
+        ("commit", "ted\n", "EALREADY", True),
+        ("if k absent\ncommit\n", "put extra 1\n", "ECANCELED", False),
+    ]:
+        one.write("k", "old")
+        with opened(one.path(".raft/txn")) as fd:
+            write_text(fd, f"put k new\n{first}")
+            assert write_text(fd, second) == error, first
+            assert read_text(fd).startswith("index " if applied else "error "), first
+        assert one.read("k") == ("new" if applied else "old"), first
+    assert os.listdir(one.mount) == ["k"]
+
+    split_by_the_kernel = "put k large\ncommit\n" + "\n" * 2 * MIB + "put extra 1\n"
+    result = ctl(one, "txn", input=split_by_the_kernel, status=1)
+    assert "the transaction was applied" in result.stderr
+    assert one.read("k") == "large"
 
 
 def test_limits(one):
