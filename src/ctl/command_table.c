@@ -58,7 +58,8 @@ const struct command command_table[] = {
 
     {.name = "log", .operands = "[PATH]", .most = 1, .path = 1,
      .origin = KEY_FROM_WORKING_DIRECTORY,
-     .flags = {{.flag = FLAG_LINES}, {.flag = FLAG_SINCE}},
+     .flags = {{.flag = FLAG_LINES}, {.flag = FLAG_SINCE}, {.flag = FLAG_UNTIL},
+               {.flag = FLAG_USER}, {.flag = FLAG_NODE}},
      .run = ctl_log, .traits = COMMAND_NEEDS_MEMBER | COMMAND_MAY_BE_STALE,
      .catch_up = CATCH_UP_FOR_READS,
      .summary = "list who changed what, newest first",

@@ -102,6 +102,12 @@ const struct flag_row flag_table[FLAG_END] = {
     [FLAG_SINCE] = {.name = "since", .argument = "WHEN", IN(since),
         .explanation = "only changes from WHEN on: an index, a duration ago such as 10m, or a time "
                        "such as 09:30"},
+    [FLAG_UNTIL] = {.name = "until", .argument = "WHEN", IN(until), .generation = 3,
+        .explanation = "only changes up to WHEN"},
+    [FLAG_USER] = {.name = "user", .argument = "USER", IN(user), .generation = 3,
+        .explanation = "only changes by this user: a name, a number, or USER:LABEL"},
+    [FLAG_NODE] = {.name = "node", .argument = "NAME", IN(node), .generation = 3,
+        .explanation = "only changes that were made on this member or client"},
     [FLAG_SKIP_MISSING] = {.name = "skip-missing", IN(skip_missing),
         .explanation = "if the history lacks some files, restore the others"},
     [FLAG_LINES] = {.letter = 'n', .argument = "LINES", IN(lines),

@@ -60,6 +60,9 @@ struct history_line {
 int history_read_log(const struct history_path *h, uint64_t lines,
                      bool (*each)(void *ctx, struct history_line *line), void *ctx);
 
+/* Whether the line stands for changes that the history lacks: unrecorded, evicted or erased. */
+bool history_line_is_lack(const struct history_line *line);
+
 /* Whether its log can be read, and has no change. It prints nothing. */
 bool history_is_unrecorded(const struct history_path *h);
 

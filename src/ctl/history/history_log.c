@@ -13,14 +13,20 @@
 #include "ctl/history/moment.h"
 #include "ctl/paths.h"
 
-enum { USERS = 64, USER_BYTES = 64 };
+enum { USERS = 64, USER_BYTES = 64, MS_NS = 1000000 };
 
 struct listing {
-    bool json;
-    uint64_t left; /* lines */
+    const struct ctl *ctl;
+    uint64_t most; /* lines */
     uint64_t printed;
     struct moment since; /* older lines end it */
-    bool has_older;
+    struct moment until;
+    struct array node; /* of --node, escaped as in the log */
+    bool is_recorded;
+
+    /* One that ends after `until`, or without a kind. Only the next line tells when it began. */
+    struct history_line gap;
+    char gap_time[32];
 };
 
 static bool is_known(const char *field)
@@ -131,30 +137,100 @@ static void print_json(struct history_line *line)
     json_end_object();
 }
 
-/* The log's times are truncated to milliseconds. */
-static bool is_older(const struct history_line *line, struct moment since)
+static void print_line(struct listing *listing, struct history_line *line)
 {
-    struct moment time;
-    if (since.is_index)
-        return line->index < since.number;
-    return !moment_parse(line->time, INT64_MAX, &time) && time.number < since.number;
-}
-
-static bool print_line(void *ctx, struct history_line *line)
-{
-    struct listing *listing = ctx;
-    listing->has_older = is_older(line, listing->since);
-    if (listing->has_older)
-        return false;
-    if (listing->json && listing->printed == 0)
+    if (listing->ctl->json && listing->printed == 0)
         json_begin_array(NULL);
-    if (listing->json)
+    if (listing->ctl->json)
         print_json(line);
     else
         print_text(line);
     listing->printed++;
-    return --listing->left > 0 && !ferror(stdout);
 }
+
+/* ---- Filters ---- */
+
+/* The log's times are truncated to milliseconds: this is the last nanosecond of the line's. */
+static uint64_t time_of(const struct history_line *line)
+{
+    struct moment time;
+    return moment_parse(line->time, INT64_MAX, &time) ? INT64_MAX : time.number;
+}
+
+static bool is_older(const struct history_line *line, struct moment since)
+{
+    return (since.is_index ? line->index : time_of(line)) < since.number;
+}
+
+static bool is_newer(const struct history_line *line, struct moment until)
+{
+    return (until.is_index ? line->index : time_of(line) / MS_NS * MS_NS) > until.number;
+}
+
+/* A user without a label matches with any label. */
+static bool is_by_user(const struct history_line *line, const char *wanted)
+{
+    const char *label = strchrnul(wanted, ':'), *name = user_of(line);
+    const char *own_label = strchrnul(line->user, ':');
+    const size_t bytes = (size_t)(label - wanted);
+    const bool has_name = name && strlen(name) == bytes && strncmp(name, wanted, bytes) == 0;
+    const bool has_uid = line->user + bytes == own_label && strncmp(line->user, wanted, bytes) == 0;
+    return (has_name || has_uid) && (!*label || strcmp(label, own_label) == 0);
+}
+
+/* What the history lacks may have been by anybody, and at any time before the line's own. */
+static bool is_wanted(const struct listing *listing, const struct history_line *line)
+{
+    const struct ctl *ctl = listing->ctl;
+    return history_line_is_lack(line) ||
+           (!is_newer(line, listing->until) && (!ctl->user || is_by_user(line, ctl->user)) &&
+            (!ctl->node || strcmp(line->node, listing->node.data) == 0));
+}
+
+static bool has_room(const struct listing *listing)
+{
+    return listing->printed < listing->most && !ferror(stdout);
+}
+
+static void hold_gap(struct listing *listing, const struct history_line *line)
+{
+    static char none[] = "-", kind[] = "gap", root[] = "/";
+    snprintf(listing->gap_time, sizeof(listing->gap_time), "%s", line->time);
+    listing->gap = (struct history_line){.index = line->index,
+                                         .count = line->count,
+                                         .time = listing->gap_time,
+                                         .node = none,
+                                         .user = none,
+                                         .kind = kind,
+                                         .size = none,
+                                         .path = root};
+}
+
+static void release_gap(struct listing *listing, bool may_reach_back)
+{
+    const struct history_line *gap = &listing->gap;
+    if (gap->kind && (listing->until.is_index ? gap->index - gap->count < listing->until.number
+                                              : may_reach_back))
+        print_line(listing, &listing->gap);
+    listing->gap.kind = nullptr;
+}
+
+static bool take_line(void *ctx, struct history_line *line)
+{
+    struct listing *listing = ctx;
+    const bool is_late = is_newer(line, listing->until);
+    listing->is_recorded = true;
+    release_gap(listing, !is_late);
+    if (!has_room(listing) || is_older(line, listing->since))
+        return false;
+    if (is_late && is_gap(line))
+        hold_gap(listing, line);
+    else if (is_wanted(listing, line))
+        print_line(listing, line);
+    return has_room(listing);
+}
+
+/* ---- The command ---- */
 
 static bool parse_count(const char *text, uint64_t *count)
 {
@@ -164,26 +240,60 @@ static bool parse_count(const char *text, uint64_t *count)
     return *count > 0 && digits && !text[digits + strspn(text + digits, " \t\r\n")];
 }
 
+/* A mistyped name must not look like a user who has changed nothing. */
+static int check_user(const char *wanted)
+{
+    char name[USER_BYTES];
+    snprintf(name, sizeof(name), "%.*s", (int)strcspn(wanted, ":"), wanted);
+    if (!is_known(name) || (name[0] && !name[strspn(name, "0123456789")]) || getpwnam(name))
+        return CTL_DONE;
+    return ctl_fail(CTL_USAGE, "--user %s: this machine has no such user; give a name or a number",
+                    wanted);
+}
+
+static int read_options(const struct ctl *ctl, struct listing *listing)
+{
+    const uint64_t now_ns = clock_real_ns();
+    const char *wrong;
+    if (ctl->lines && !parse_count(ctl->lines, &listing->most))
+        return ctl_fail(CTL_USAGE, "-n %s: give a number of lines, such as 20", ctl->lines);
+    if (ctl->since && (wrong = moment_parse_start(ctl->since, now_ns, &listing->since)))
+        return ctl_fail(CTL_USAGE, "--since %s: %s", ctl->since, wrong);
+    if (ctl->until && (wrong = moment_parse(ctl->until, now_ns, &listing->until)))
+        return ctl_fail(CTL_USAGE, "--until %s: %s", ctl->until, wrong);
+    if (listing->since.is_index == listing->until.is_index &&
+        listing->since.number > listing->until.number)
+        return ctl_fail(CTL_USAGE, "log: --since %s is later than --until %s; swap them",
+                        ctl->since, ctl->until);
+    if (ctl->node) {
+        escape_append(&listing->node, ctl->node, strlen(ctl->node));
+        array_append(&listing->node, "", 1);
+    }
+    return ctl->user ? check_user(ctl->user) : CTL_DONE;
+}
+
 int ctl_log(const struct ctl *ctl)
 {
-    struct history_path h;
-    struct listing listing = {.json = ctl->json, .left = UINT64_MAX, .since.is_index = true};
-    if (ctl->lines && !parse_count(ctl->lines, &listing.left))
-        return ctl_fail(CTL_USAGE, "-n %s: give a number of lines, such as 20", ctl->lines);
-    const char *wrong =
-        ctl->since ? moment_parse_start(ctl->since, clock_real_ns(), &listing.since) : NULL;
-    if (wrong)
-        return ctl_fail(CTL_USAGE, "--since %s: %s", ctl->since, wrong);
-    int status = history_open(&h, ctl, ctl->args[0]);
+    struct history_path h = {.fd = -1};
+    struct listing listing = {.ctl = ctl,
+                              .most = UINT64_MAX,
+                              .since = {.is_index = true},
+                              .until = {.is_index = true, .number = UINT64_MAX}};
+    int status = read_options(ctl, &listing);
     if (status == CTL_DONE)
-        status = history_read_log(&h, listing.left, print_line, &listing);
+        status = history_open(&h, ctl, ctl->args[0]);
+    if (status == CTL_DONE)
+        status = history_read_log(&h, listing.most, take_line, &listing);
+    if (status == CTL_DONE)
+        release_gap(&listing, true);
     if (status == CTL_DONE && ctl->json) {
         if (listing.printed == 0)
             json_begin_array(NULL);
         json_end_array();
-    } else if (status == CTL_DONE && listing.printed == 0 && !listing.has_older) {
+    } else if (status == CTL_DONE && !listing.is_recorded) {
         history_report_unrecorded(&h, CTL_DONE);
     }
+    array_free(&listing.node);
     history_close(&h);
     return status;
 }

@@ -24,7 +24,7 @@ _raftfsctl() {
     for ((i = 1; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
         -m) mount=${COMP_WORDS[++i]} ;;
-        -o | -t | -n | --to | --since | --exclude | --quota | --files | --symlinks | --if-revision | --ttl | --from) ((++i)) ;;
+        -o | -t | -n | --to | --since | --until | --user | --node | --exclude | --quota | --files | --symlinks | --if-revision | --ttl | --from) ((++i)) ;;
         -*) ;;
         *) if [ -z "$command" ]; then command=${COMP_WORDS[i]}; else args+=("${COMP_WORDS[i]}"); fi ;;
         esac
@@ -39,8 +39,10 @@ _raftfsctl() {
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
     --from:*) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
+    --user:*) mapfile -t COMPREPLY < <(compgen -u -- "$word") && return ;;
+    --node:*) words=$(_raftfsctl_members "$mount") ;;
     --symlinks:*) words='inside any' ;;
-    -t:* | -n:* | --to:* | --since:* | --exclude:* | --quota:* | --files:* | --if-revision:* | --ttl:*) return ;;
+    -t:* | -n:* | --to:* | --since:* | --until:* | --exclude:* | --quota:* | --files:* | --if-revision:* | --ttl:*) return ;;
     *:) words="$commands -m -o -t --yes --help --version" ;;
     *:help) words=$commands ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
@@ -86,7 +88,7 @@ _raftfsctl() {
             mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
         fi
         ;;
-    *:log) mapfile -t COMPREPLY < <(compgen -f -W '-n --since -m -o' -- "$word") && return ;;
+    *:log) mapfile -t COMPREPLY < <(compgen -f -W '-n --since --until --user --node -m -o' -- "$word") && return ;;
     *:diff) mapfile -t COMPREPLY < <(compgen -f -W '--to --last -m' -- "$word") && return ;;
     *:undo) mapfile -t COMPREPLY < <(compgen -f -W '--to --last --dry-run --delete --skip-missing --exclude -m -o' -- "$word") && return ;;
     *:forget) mapfile -t COMPREPLY < <(compgen -f -W '--dry-run --yes' -- "$word") && return ;;

@@ -38,6 +38,30 @@ def test_a_line_has_index_time_node_user_kind_size_and_path(pair):
     assert log(a, "who/none") == []
 
 
+def test_filters_by_user_node_and_period(pair):
+    a, b = pair
+    shell(a, "mkdir -m 777 audit; echo 1 >audit/first")
+    subprocess.run(["sh", "-c", "echo 2 >audit/second"], cwd=b.mount, check=True, **NOBODY)
+    shell(b, "echo 3 >audit/third")
+    third, second, first, _ = lines = log(a, "audit")
+
+    def names(*flags):
+        return [os.path.basename(line["path"]) for line in log(a, "audit", *flags)]
+
+    assert names("--user", "nobody") == names("--user", 65534) == ["second"]
+    assert names("--user", 6553) == names("--user", "nobody:label") == names("--node", "node") == []
+    assert names("--node", "node2") == ["third", "second"]
+    assert names("--node", "node2", "--user", "root") == ["third"]
+    assert names("--node", "node1", "-n", 1) == ["first"]
+    assert names("--since", first["index"], "--until", second["index"]) == ["second", "first"]
+    assert log(a, "audit", "--until", second["time"]) == [x for x in lines if x["time"] <= second["time"]]
+    assert not ctl(a, "log", "audit", "--until", "1d").stderr
+    assert "no such user" in ctl(a, "log", "--user", "nobdoy", status=2).stderr
+    assert "swap them" in ctl(a, "log", "--since", "1d", "--until", "7d", status=2).stderr
+    ctl(a, "forget", "audit/second")
+    assert [x["kind"] for x in log(a, "audit", "--user", "nobody", "--until", third["index"])] == ["forget"]
+
+
 def test_a_rewrite_of_many_writes_is_one_version_and_appends_are_merged(pair):
     a, b = pair
     shell(a, "echo old >merged; (for i in $(seq 50); do echo $i; done) >merged")
