@@ -44,6 +44,9 @@ void txn_words(struct txn_script *script, const char *format, ...) /* not escape
 void txn_name(struct txn_script *script, const char *name); /* a second path, or any other name */
 void txn_value(struct txn_script *script, const void *data, size_t bytes); /* ends the line */
 
+/* Adds the line `label LABEL`, unless that is "". It is valid (formats/label.h). */
+void txn_label(struct txn_script *script, const char *label);
+
 /* Whether it is within the limits of one transaction. */
 bool txn_fits(const struct txn_script *script);
 

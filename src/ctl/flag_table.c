@@ -118,5 +118,7 @@ const struct flag_row flag_table[FLAG_END] = {
         .explanation = "keep the names that SOURCE lacks, and list them"},
     [FLAG_FORCE] = {.name = "force", IN(force), .generation = 2,
         .explanation = "go on although files are locked, or a database's later journal would stay"},
+    [FLAG_VALUES] = {.name = "values", IN(values), .generation = 4,
+        .explanation = "erase only the values, and keep who changed them and when"},
 };
 /* clang-format on */

@@ -52,6 +52,7 @@ enum flag {
     FLAG_FROM,
     FLAG_MERGE,
     FLAG_FORCE,
+    FLAG_VALUES,
 
     FLAG_END
 };

@@ -24,6 +24,7 @@ enum history_when {
 struct history_query {
     enum history_kind kind;
     enum history_when when;
+    bool only_values; /* of HISTORY_FORGET */
     uint64_t index;
     uint64_t time_ns;
     uint64_t lines;

@@ -2,6 +2,7 @@
 /* probes.c - /health and /metrics. Each request reads the mount; nothing is cached. */
 #include "http/certificate.h"
 #include "http/mount.h"
+#include "http/refusals.h"
 #include "http/request.h"
 
 static struct reply read_health(int root, void *argument)
@@ -50,6 +51,7 @@ static struct reply read_metrics(int root, void *argument)
     struct array text = {0};
     int status = mount_read_metrics(root, &text);
     certificate_append_metrics(&text);
+    refusals_append_metrics(&text);
     struct reply reply =
         status < 0 ? mount_failure(".raft/metrics", -status)
                    : reply_copy("text/plain; version=0.0.4; charset=utf-8", text.data, text.bytes);

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "http/page.h"
+#include "http/refusals.h"
 #include "http/request.h"
 
 static struct reply serve_page(const struct request *request)
@@ -38,6 +39,7 @@ enum {
     TOKEN = 1 << 1,
     /* 500 replaces 503, as in Consul. Patroni and Go's client give up a lock at any other error. */
     CONSUL = 1 << 2,
+    KEYS = 1 << 3, /* the rest of the path is a key */
 };
 
 static const char reading[] = "GET, HEAD";
@@ -61,8 +63,8 @@ static const struct route {
     {"/api/token", reading, TOKEN, serve_token},
     {"/api/token/volumes", reading, TOKEN, serve_volumes},
     {"/api/changes", reading, TOKEN, serve_changes},
-    {"/api/keys", reading, TOKEN | SUBTREE, serve_keys},
-    {"/v1/kv", "GET, HEAD, PUT, DELETE", TOKEN | CONSUL | SUBTREE, serve_kv},
+    {"/api/keys", reading, TOKEN | SUBTREE | KEYS, serve_keys},
+    {"/v1/kv", "GET, HEAD, PUT, DELETE", TOKEN | CONSUL | SUBTREE | KEYS, serve_kv},
     {"/v1/txn", "PUT", TOKEN | CONSUL, serve_txn},
     {"/v1/session/create", "PUT", TOKEN | CONSUL, serve_session_create},
     {"/v1/session/destroy", "PUT", TOKEN | CONSUL | SUBTREE, serve_session_destroy},
@@ -109,29 +111,51 @@ static const char *token_in_header(const struct request *request)
     return token + strspn(token, " ");
 }
 
-/* The sources have Consul's precedence. Returns NULL, or why access is denied. */
-static const char *authenticate(struct request *request)
+/* The sources have Consul's precedence. NULL: there is none. `?token=` is still encoded. */
+static const char *find_token(const struct request *request, bool *is_encoded)
 {
-    static const char unknown[] = "unknown token";
     const char *token = request_parameter(request, "token");
-    if (token && *token) {
-        char decoded[TOKEN_BYTES];
-        size_t bytes;
-        if (key_percent_decode(token, decoded, sizeof(decoded), &bytes))
-            return unknown;
-        return tokens_find(decoded, bytes, &request->grant) ? NULL : unknown;
-    }
-    token = token_in_header(request);
-    if (!token)
-        return "a token is required: send it as Authorization: Bearer TOKEN, or set "
-               "CONSUL_HTTP_TOKEN";
-    return tokens_find(token, strlen(token), &request->grant) ? NULL : unknown;
+    *is_encoded = token && *token;
+    token = *is_encoded ? token : token_in_header(request);
+    return token && *token ? token : nullptr;
+}
+
+/* A wrong token gets nothing, not even what `anonymous` has. */
+static bool authenticate(struct request *request)
+{
+    char decoded[TOKEN_BYTES];
+    size_t bytes;
+    bool is_encoded;
+    const char *token = find_token(request, &is_encoded);
+    token = token ? token : TOKEN_ANONYMOUS;
+    if (!is_encoded)
+        return tokens_find(token, strlen(token), &request->grant);
+    return !key_percent_decode(token, decoded, sizeof(decoded), &bytes) &&
+           tokens_find(decoded, bytes, &request->grant);
+}
+
+/* Without a valid token the log gets only the route: a mistyped URL has its token in the path. */
+static struct reply refuse_token(const struct request *request, const struct route *route)
+{
+    const bool has_token = find_token(request, &(bool){});
+    refusals_add(request, has_token ? REFUSAL_UNKNOWN_TOKEN : REFUSAL_NO_TOKEN, route->path);
+    return reply_line(403, has_token ? "unknown token"
+                                     : "a token is required: send it as Authorization: Bearer "
+                                       "TOKEN, or set CONSUL_HTTP_TOKEN");
+}
+
+/* Only the keys' routes have a path that an auditor needs. That of a session has its ID. */
+static void note_denial(const struct request *request, const struct route *route)
+{
+    const char *token = find_token(request, &(bool){});
+    const bool shows_path = (route->flags & KEYS) && token && !strstr(request->path, token);
+    refusals_add(request, REFUSAL_DENIED, shows_path ? request->path : route->path);
 }
 
 bool request_needs_body(struct request *request)
 {
     const struct route *route = strcmp(request->method, "PUT") == 0 ? find_route(request) : NULL;
-    return route && allows(route, "PUT") && (route->flags & TOKEN) && !authenticate(request);
+    return route && allows(route, "PUT") && (route->flags & TOKEN) && authenticate(request);
 }
 
 /* A blocking query can outlast its token. */
@@ -140,7 +164,7 @@ static bool is_still_granted(struct request *request)
     if (tokens_is_current(&request->grant))
         return true;
     struct grant before = request->grant;
-    return !authenticate(request) && key_is_within(before.prefix, request->grant.prefix);
+    return authenticate(request) && key_is_within(before.prefix, request->grant.prefix);
 }
 
 struct reply request_route(struct request *request)
@@ -155,15 +179,16 @@ struct reply request_route(struct request *request)
     }
     if (!(route->flags & TOKEN))
         return route->handler(request);
-    const char *denied = authenticate(request);
-    if (denied)
-        return reply_line(403, "%s", denied);
+    if (!authenticate(request))
+        return refuse_token(request, route);
     struct reply reply = route->handler(request);
     if (reply.status == 503 && (route->flags & CONSUL))
         reply.status = 500;
     if (request_only_reads(request) && !is_still_granted(request)) {
         reply_free(&reply);
-        return reply_line(403, "the token was revoked or narrowed during the request");
+        reply = reply_line(403, "the token was revoked or narrowed during the request");
     }
+    if (reply.status == 403)
+        note_denial(request, route);
     return reply;
 }

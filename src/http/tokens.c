@@ -14,6 +14,7 @@ struct token {
     char secret[TOKEN_BYTES]; /* padded with zeros */
     size_t bytes;
     bool writes;
+    char name[LABEL_BYTES + 1];
     char *prefix;
     char *typed; /* the prefix as the file has it; "" if there is none */
     size_t line;
@@ -49,8 +50,6 @@ static size_t search(const struct tokens *tokens, const char *token, size_t byte
 static const char *decode_prefix(char *word, char key[KEY_BYTES])
 {
     size_t bytes = strlen(word);
-    if (*word == '#') /* were it taken for a comment, the token would get the whole tree */
-        return "a comment needs a line of its own; in a prefix, write a leading # as \\043";
     if (!escape_decode(word, &bytes))
         return "a backslash in the prefix must be followed by three octal digits";
     size_t slash = bytes > 0 && *word == '/';
@@ -65,22 +64,48 @@ static const char *parse_prefix(const char *word, char key[KEY_BYTES])
     return why;
 }
 
+static const char blanks[] = " \t\r";
+
+/* The words after the access, in any order. Each stays NULL if the line lacks it. */
+static const char *parse_rest(char **save, const char **prefix, const char **name)
+{
+    static const char keyword[] = "name=";
+    for (const char *word; (word = strtok_r(nullptr, blanks, save));) {
+        const bool is_name = strncasecmp(word, keyword, strlen(keyword)) == 0;
+        if (*word == '#') /* were it taken for a comment, the token might get the whole tree */
+            return "a comment needs a line of its own; in a prefix, write a leading # as \\043";
+        if (is_name ? *name : *prefix)
+            return "too many words for TOKEN ro|rw [PREFIX] [name=NAME]; in a prefix, write a "
+                   "space as \\040";
+        *(is_name ? name : prefix) = is_name ? word + strlen(keyword) : word;
+    }
+    return !*name || label_is_valid(*name, strlen(*name)) ? nullptr : "a name has " LABEL_RULE;
+}
+
+static bool is_anonymous(const struct token *token)
+{
+    return token->bytes == strlen(TOKEN_ANONYMOUS) && strcmp(token->secret, TOKEN_ANONYMOUS) == 0;
+}
+
 static const char *parse_line(struct tokens *tokens, char *line, size_t number)
 {
-    static const char blanks[] = " \t\r";
     char *save, key[KEY_BYTES] = "";
     char *secret = strtok_r(line, blanks, &save);
     if (!secret || *secret == '#')
         return NULL;
-    char *access = strtok_r(NULL, blanks, &save), *prefix = strtok_r(NULL, blanks, &save);
+    if (strcasecmp(secret, TOKEN_ANONYMOUS) == 0)
+        strcpy(secret, TOKEN_ANONYMOUS);
+    const char *access = strtok_r(NULL, blanks, &save), *prefix = nullptr, *name = nullptr;
     size_t bytes = strlen(secret);
     if (!access || (strcasecmp(access, "ro") != 0 && strcasecmp(access, "rw") != 0))
-        return "expected TOKEN ro|rw [PREFIX]";
-    const char *why = prefix ? parse_prefix(prefix, key) : NULL;
+        return "expected TOKEN ro|rw [PREFIX] [name=NAME]";
+    const char *why = parse_rest(&save, &prefix, &name);
+    if (!why && prefix)
+        why = parse_prefix(prefix, key);
     if (why)
         return why;
-    if (strtok_r(NULL, blanks, &save))
-        return "more than three words; in a prefix, write a space as \\040";
+    if (name && strstr(name, secret) && strcmp(secret, TOKEN_ANONYMOUS) != 0)
+        return "the name has the token in it, and logs would show it";
     if (bytes > TOKEN_BYTES)
         return "the token is longer than 256 characters";
     for (size_t i = 0; i < bytes; i++)
@@ -94,6 +119,10 @@ static const char *parse_line(struct tokens *tokens, char *line, size_t number)
     memcpy(token->secret, secret, bytes);
     token->bytes = bytes;
     token->writes = strcasecmp(access, "rw") == 0;
+    snprintf(token->name, sizeof(token->name), "%s",
+             name                  ? name
+             : is_anonymous(token) ? TOKEN_ANONYMOUS
+                                   : "");
     token->prefix = memory_strdup(key);
     token->typed = memory_strdup(prefix ? prefix : "");
     token->line = number;
@@ -184,7 +213,7 @@ size_t tokens_count(const struct tokens *tokens)
 size_t tokens_find_shorter(const struct tokens *tokens, size_t bytes)
 {
     for (size_t i = 0; i < tokens->count; i++)
-        if (tokens->all[i].bytes < bytes)
+        if (tokens->all[i].bytes < bytes && !is_anonymous(&tokens->all[i]))
             return tokens->all[i].line;
     return 0;
 }
@@ -251,7 +280,9 @@ bool tokens_find(const char *token, size_t bytes, struct grant *grant)
     size_t found = current ? search(current, token, bytes) : 0;
     if (found) {
         grant->generation = generation;
+        grant->line = current->all[found - 1].line;
         grant->writes = current->all[found - 1].writes;
+        memcpy(grant->name, current->all[found - 1].name, sizeof(grant->name));
         snprintf(grant->prefix, sizeof(grant->prefix), "%s", current->all[found - 1].prefix);
     }
     pthread_mutex_unlock(&lock);

@@ -2,7 +2,8 @@
 /*
  * tokens.h - the token file, and what a token grants.
  *
- * A line is `TOKEN ro|rw [PREFIX]`, blank, or a comment that begins with #. No message quotes a
+ * A line is `TOKEN ro|rw [PREFIX] [name=NAME]`, blank, or a comment that begins with #. The token
+ * TOKEN_ANONYMOUS stands for requests without one, as in Consul. No message quotes a
  * line, since any word of a mistyped line may be a token. token_text.h has the encodings.
  *
  * A lookup compares every byte of every token, so its time says nothing about their content or
@@ -15,7 +16,10 @@
 
 #include <stddef.h>
 
+#include "formats/label.h"
 #include "http/key.h"
+
+#define TOKEN_ANONYMOUS "anonymous"
 
 enum {
     TOKEN_BYTES = 256,
@@ -25,8 +29,10 @@ enum {
 
 struct grant {
     unsigned generation; /* of the set that gave it */
+    size_t line;         /* of the file */
     bool writes;
-    char prefix[KEY_BYTES]; /* a key; "" for the whole tree */
+    char name[LABEL_BYTES + 1]; /* the label of its changes; or "" */
+    char prefix[KEY_BYTES];     /* a key; "" for the whole tree */
 };
 
 struct tokens;
@@ -43,7 +49,7 @@ size_t tokens_count(const struct tokens *tokens);
  */
 const char *tokens_doubt(const struct tokens *tokens, size_t k, const char *mount, size_t *line);
 
-/* The line of the first token that is shorter than that; 0 if there is none. */
+/* The line of the first secret token that is shorter than that; 0 if there is none. */
 size_t tokens_find_shorter(const struct tokens *tokens, size_t bytes);
 
 /* Makes them the current set, which then owns them. */

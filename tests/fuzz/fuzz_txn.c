@@ -73,7 +73,7 @@ static void print_step(struct array *out, const struct step *step)
 {
     static const char *const names[] = {
         "",      " exists", " absent", " revision", " equals",     "get",  "put",    "delete",
-        "mkdir", "rename",  "",        "",          " tag",        "stat", "rmtree", "mkdirs",
+        "mkdir", "rename",  "label",   "",          " tag",        "stat", "rmtree", "mkdirs",
         "chmod", "chown",   "symlink", "setxattr",  "removexattr", "mtime"};
     const char *name = names[step->kind];
     if (step->kind == STEP_LIST && (step_options(step) & STEP_NAMES))
@@ -90,9 +90,11 @@ static void expect_round_trip(const struct txn_text *text)
     struct array printed = {0};
     struct txn_text again = {0};
     struct step step;
-    for (unsigned line = 1; steps_next(&steps, &step); print_step(&printed, &step))
-        for (; line < step.line; line++)
+    for (unsigned line = 1; steps_next(&steps, &step); print_step(&printed, &step)) {
+        /* A label has no line number, and may stand in any free line. */
+        for (unsigned own = step.line ? step.line : line + (printed.bytes > 0); line < own; line++)
             print(&printed, "\n");
+    }
     print(&printed, "\n");
     if (txn_text_parse(&again, printed.data, printed.bytes) < 0)
         abort();

@@ -50,6 +50,7 @@ struct history_line {
     char *time;
     char *node;
     char *user;
+    char *label; /* of its transaction; or NULL */
     char *kind;
     char *size;
     char *path;

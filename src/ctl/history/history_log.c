@@ -13,7 +13,7 @@
 #include "ctl/history/moment.h"
 #include "ctl/paths.h"
 
-enum { USERS = 64, USER_BYTES = 64, MS_NS = 1000000 };
+enum { USERS = 64, USER_BYTES = 64, USER_COLUMNS = 8, MS_NS = 1000000 };
 
 struct listing {
     const struct ctl *ctl;
@@ -103,7 +103,11 @@ static void print_text(struct history_line *line)
     const char *user = user_of(line);
     printf("%-8" PRIu64 " ", line->index);
     print_time(line->time);
-    printf(" %-8s %-8s %-10s %7s ", line->node, user ? paths_shown(user) : line->user, line->kind,
+    printf(" %-8s ", line->node);
+    int width = printf("%s", user ? paths_shown(user) : line->user);
+    if (line->label)
+        width += printf(":%s", line->label);
+    printf("%*s %-10s %7s ", width < USER_COLUMNS ? USER_COLUMNS - width : 0, "", line->kind,
            line->size);
     if (!is_gap(line))
         fputs(shown(line->path), stdout);
@@ -128,6 +132,7 @@ static void print_json(struct history_line *line)
     json_add_string("node", is_known(line->node) ? line->node : NULL);
     json_add_string("user", user_of(line));
     json_add_number_if("uid", is_known(line->user), strtoull(line->user, NULL, 10));
+    json_add_string("label", line->label);
     json_add_string("kind", line->kind);
     json_add_number_if("size", is_known(line->size), strtoull(line->size, NULL, 10));
     json_add_number("count", line->count);
@@ -171,11 +176,10 @@ static bool is_newer(const struct history_line *line, struct moment until)
 static bool is_by_user(const struct history_line *line, const char *wanted)
 {
     const char *label = strchrnul(wanted, ':'), *name = user_of(line);
-    const char *own_label = strchrnul(line->user, ':');
     const size_t bytes = (size_t)(label - wanted);
     const bool has_name = name && strlen(name) == bytes && strncmp(name, wanted, bytes) == 0;
-    const bool has_uid = line->user + bytes == own_label && strncmp(line->user, wanted, bytes) == 0;
-    return (has_name || has_uid) && (!*label || strcmp(label, own_label) == 0);
+    const bool has_uid = strlen(line->user) == bytes && strncmp(line->user, wanted, bytes) == 0;
+    return (has_name || has_uid) && (!*label || (line->label && strcmp(label + 1, line->label) == 0));
 }
 
 /* What the history lacks may have been by anybody, and at any time before the line's own. */

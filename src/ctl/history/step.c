@@ -15,7 +15,8 @@ void step_start(struct step *step, const struct history_path *h, struct history_
     *step = (struct step){.index = line->index, .file = *h, .source = *h};
     step->time_ns = moment_parse(line->time, clock_real_ns(), &moment) ? 0 : moment.number;
     step->is_file = line->path[strlen(line->path) - 1] != '/' && strcmp(line->kind, "forget") != 0;
-    snprintf(step->author, sizeof(step->author), "%s %s", line->node, line->user);
+    snprintf(step->author, sizeof(step->author), "%s %s %s", line->node, line->user,
+             line->label ? line->label : "");
     bool is_renamed = line->other && strcmp(line->kind, "moved_to") == 0;
     snprintf(step->source.path, sizeof(step->source.path), "%s",
              is_renamed ? history_decode_path(line->other) : "");

@@ -5,7 +5,7 @@
 
 #include "ctl/history/history.h"
 
-enum { FIRST_LINES = 16, AUTHOR_BYTES = 96 };
+enum { FIRST_LINES = 16, AUTHOR_BYTES = 160 };
 enum {
     SAVE_MS = 10000,   /* between the steps of one save */
     AT_ONCE_MS = 1000, /* too soon for a person's next command */

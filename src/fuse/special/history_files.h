@@ -5,7 +5,7 @@
  *     .raft/history/PATH/@log[.LINES[.INDEX]]
  *     .raft/history/PATH/@WHEN                  WHEN: INDEX, nsNANOSECONDS or previous
  *     .raft/history/PATH/@changes.WHEN
- *     .raft/history/PATH/@forget
+ *     .raft/history/PATH/@forget[.values]
  *     .raft/history/@value.RUN.INODE.REVISION
  *
  * PATH need not exist: each of its names is an empty directory here, and one that starts with @ is

@@ -63,6 +63,7 @@ bool history_name_parse(const char *file, struct history_query *query)
                 take_number(&file, &query->revision);
     } else if (skip(&file, "forget")) {
         query->kind = HISTORY_FORGET;
+        query->only_values = skip(&file, ".values");
     } else {
         query->kind = skip(&file, "changes.") ? HISTORY_CHANGES : HISTORY_VERSION;
         valid = take_when(&file, query);

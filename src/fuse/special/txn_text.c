@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "base/escape.h"
+#include "formats/label.h"
 #include "store/apply/command.h"
 
 enum { NS_PER_SECOND = 1000 * 1000 * 1000 };
@@ -256,7 +257,7 @@ static const struct keyword *parse_head(struct txn_text *text, struct cursor *li
     else if (!keyword && !is_word(first, "if"))
         fail(text, -EINVAL,
              "expected if, put, delete, mkdir, rename, get, stat, list, tree, mkdirs, rmtree, "
-             "chmod, chown, symlink, setxattr, removexattr, mtime, stale or commit");
+             "chmod, chown, symlink, setxattr, removexattr, mtime, label, stale or commit");
     if (text->error || !parse_path(text, line, path))
         return NULL;
     if (!keyword)
@@ -311,6 +312,17 @@ static bool parse_end(struct txn_text *text, struct cursor *line)
            fail(text, -EINVAL, "too many words: write a space in a path as \\040");
 }
 
+static void parse_label(struct txn_text *text, struct cursor *line)
+{
+    const struct slice label = next_word(line);
+    if (!label_is_valid(label.data, label.bytes) || next_word(line).bytes)
+        fail(text, -EINVAL, "a label has " LABEL_RULE);
+    else if (text->steps.bytes && steps_label(text->steps.data, text->steps.bytes).bytes)
+        fail(text, -EINVAL, "a transaction has only one label");
+    else
+        steps_add_label(&text->steps, label);
+}
+
 static void parse_step(struct txn_text *text)
 {
     struct cursor line = {text->line.data, text->line.data + text->line.bytes};
@@ -320,6 +332,10 @@ static void parse_step(struct txn_text *text)
     struct slice first = next_word(&line);
     if (is_word(first, "stale")) {
         text->kinds |= parse_end(text, &line) ? TXN_TEXT_STALE : 0;
+        return;
+    }
+    if (is_word(first, "label")) {
+        parse_label(text, &line);
         return;
     }
     const struct keyword *keyword = parse_head(text, &line, first, &step.path);

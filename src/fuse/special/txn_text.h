@@ -7,7 +7,7 @@
  *     mkdirs PATH         rmtree PATH [prefix [NAME]]      chmod PATH MODE     chown PATH UID:GID
  *     setxattr PATH NAME VALUE             removexattr PATH NAME               mtime PATH SECONDS
  *     get PATH            stat | list | tree PATH [values] [xattrs] [prefix [NAME]]
- *     stale               commit
+ *     label LABEL         stale            commit
  *
  * Words are separated by spaces or tabs. A value starts after exactly one separator, so that it may
  * itself begin with a space. The text arrives in pieces, and where they are cut makes no

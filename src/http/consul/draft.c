@@ -40,9 +40,9 @@ struct note {
 static const struct item absent = {.path = "", .key = ""};
 static const struct item directory = {.path = "", .key = "", .mode = S_IFDIR, .implicit = true};
 
-void draft_init(struct draft *draft, const char *prefix)
+void draft_init(struct draft *draft, const char *prefix, const char *label)
 {
-    *draft = (struct draft){.readout = readout_new(false), .prefix = prefix};
+    *draft = (struct draft){.readout = readout_new(false), .prefix = prefix, .label = label};
 }
 
 static void free_notes(struct note *note)
@@ -612,9 +612,10 @@ struct reply draft_commit(struct draft *draft)
 {
     if (draft->refusal.status)
         return reply_clone(&draft->refusal);
+    txn_label(&draft->readout->script, draft->label);
     struct reply refusal = readout_run(&draft->readout);
     for (const struct note *note = draft->to_prune; note && !refusal.status; note = note->next)
-        if (!prune(note->path, draft->prefix, note->kind == NOTE_REPLACE))
+        if (!prune(note->path, draft->prefix, draft->label, note->kind == NOTE_REPLACE))
             break;
     return refusal;
 }

@@ -26,13 +26,17 @@ struct draft {
     bool has_optional; /* something was, such as a directory's mark or a key's CreateIndex */
 
     const char *prefix;
+    const char *label;
     struct note *facts, *effects, *to_prune; /* the latest first */
     struct array reads;                      /* of struct readout * */
     size_t marks, marked_bytes;
 };
 
-/* No file outside `prefix` is moved, and no directory from there upwards is pruned. */
-void draft_init(struct draft *draft, const char *prefix);
+/*
+ * No file outside `prefix` is moved, and no directory from there upwards is pruned. The
+ * history shows `label`, which may be "".
+ */
+void draft_init(struct draft *draft, const char *prefix, const char *label);
 
 /* Takes a draft that is all zero, and leaves it so. */
 void draft_free(struct draft *draft);

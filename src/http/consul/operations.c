@@ -327,7 +327,7 @@ static struct reply attempt(struct operations *ops, bool is_minimal, bool lacks_
     if (refusal.status)
         return refusal;
     bool writes = false;
-    draft_init(&ops->commit, ops->grant->prefix);
+    draft_init(&ops->commit, ops->grant->prefix, ops->grant->name);
     ops->commit.is_minimal = is_minimal;
     ops->commit.lacks_quota = lacks_quota;
     for (const struct operation *op = ops->all; op < ops->all + ops->count; op++) {

@@ -178,6 +178,7 @@ static bool read_names(int root, struct contents *contents, size_t which, size_t
 
 struct pruning {
     char path[KEY_BYTES];
+    char label[LABEL_BYTES + 1];
     size_t prefix_bytes;
     bool replace;
 };
@@ -205,8 +206,10 @@ static void add_removal(struct txn_script *script, const struct contents *conten
 }
 
 /* Whether its name is gone. */
-static bool remove_one(int root, const char *path, bool replace)
+static bool remove_one(int root, const struct pruning *pruning)
 {
+    const char *path = pruning->path;
+    const bool replace = pruning->replace;
     struct contents contents = {.count = 1, .directories = {memory_strdup(path)}};
     struct txn_script script = {0};
     struct txn_reply reply = {0};
@@ -216,6 +219,7 @@ static bool remove_one(int root, const char *path, bool replace)
     due = due && (replace ? contents.has_value : require_as_made(root, path, &script));
     if (due)
         add_removal(&script, &contents);
+    txn_label(&script, pruning->label);
     bool removed = due && txn_run(root, &script, &reply) == 0;
     txn_reply_free(&reply);
     txn_script_free(&script);
@@ -228,17 +232,18 @@ static struct reply remove_upwards(int root, void *argument)
 {
     struct pruning *pruning = argument;
     char *path = pruning->path;
-    while (strlen(path) > pruning->prefix_bytes && remove_one(root, path, pruning->replace))
+    while (strlen(path) > pruning->prefix_bytes && remove_one(root, pruning))
         path[scope_parent_bytes(path)] = '\0';
     return (struct reply){0};
 }
 
-bool prune(const char *path, const char *prefix, bool replace)
+bool prune(const char *path, const char *prefix, const char *label, bool replace)
 {
     struct pruning pruning = {.prefix_bytes = replace ? 0 : strlen(prefix), .replace = replace};
     if (strlen(path) <= pruning.prefix_bytes)
         return true;
     snprintf(pruning.path, sizeof(pruning.path), "%s", path);
+    snprintf(pruning.label, sizeof(pruning.label), "%s", label);
     struct reply failure = mount_call(MOUNT_WRITES, remove_upwards, &pruning, sizeof(pruning));
     bool available = !failure.status;
     reply_free(&failure);

@@ -29,6 +29,6 @@ void prune_temporary_path(const char *path, char temporary[PATH_BYTES]);
  * way to its value file even if it is unmarked or holds empty directories.
  * False: the mount is unavailable.
  */
-bool prune(const char *path, const char *prefix, bool replace);
+bool prune(const char *path, const char *prefix, const char *label, bool replace);
 
 #endif

@@ -382,7 +382,7 @@ static struct reply create_once(struct session *session, int *error)
     *error = readout ? readout->error : 0;
     if (!refusal.status) {
         struct draft draft;
-        draft_init(&draft, "/"); /* no key is within that, so no file is moved */
+        draft_init(&draft, "/", ""); /* no key is within that, so no file is moved */
         draft.is_minimal = true;
         draft_learn(&draft, readout->sections);
         refusal = commit_creation(&draft, session, is_first);

@@ -112,7 +112,7 @@ void session_add_timer(struct txn_script *script, const char *path, uint64_t ms)
 
 /* ---- session_end.c ---- */
 
-struct reply session_destroy(const char *id);
+struct reply session_destroy(const char *id, const char *label);
 
 /* Needs only the ID, and updates the state. If this server may not end it, that is no refusal. */
 struct reply session_end_if_due(struct session *session);

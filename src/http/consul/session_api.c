@@ -251,7 +251,7 @@ struct reply serve_session_destroy(const struct request *request)
     struct session session = {0};
     struct reply reply = read_to_change(request, &parameters, &session);
     if (!reply.status && session.state != SESSION_ABSENT)
-        reply = session_destroy(session.id);
+        reply = session_destroy(session.id, request->grant.name);
     session_free(&session);
     return reply.status ? reply : render(json_true(), &parameters);
 }

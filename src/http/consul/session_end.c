@@ -34,6 +34,7 @@ enum omission { OMIT_NOTHING, OMIT_OPTIONAL, OMIT_DELAY };
 
 struct ending {
     const char *id;
+    const char *label; /* of the token that destroys it; an expiry is nobody's, and has "" */
     bool destroy;
     size_t most_keys; /* of a step */
     size_t skipped;   /* the first records: their keys cannot be freed */
@@ -118,7 +119,7 @@ static struct reply commit_step(struct ending *ending, const struct session *ses
 {
     char path[PATH_BYTES];
     struct draft draft;
-    draft_init(&draft, session->prefix);
+    draft_init(&draft, session->prefix, ending->label);
     struct txn_script *script = &draft.readout->script;
     bool delays = session->delay_ms >= SHORTEST_DELAY_MS && ending->omits < OMIT_DELAY;
     draft.readout->changes = true;
@@ -230,9 +231,9 @@ static struct reply end(struct ending *ending)
     return outcome;
 }
 
-struct reply session_destroy(const char *id)
+struct reply session_destroy(const char *id, const char *label)
 {
-    struct reply refusal = end(&(struct ending){.id = id, .destroy = true});
+    struct reply refusal = end(&(struct ending){.id = id, .label = label, .destroy = true});
     if (refusal.status >= 500)
         session_sweep_soon();
     return refusal;
@@ -241,7 +242,7 @@ struct reply session_destroy(const char *id)
 /* Sets *pending if a later attempt may end it. */
 static struct reply end_if_due(struct session *session, bool *pending)
 {
-    struct ending ending = {.id = session->id, .state = session->state};
+    struct ending ending = {.id = session->id, .label = "", .state = session->state};
     struct reply refusal = *session->id ? end(&ending) : (struct reply){0};
     session->state = ending.state;
     if (refusal.status == 403)

@@ -25,7 +25,9 @@ void eviction_run(struct archive *a);
  * content and extended attributes under any other name, and so do the files that editors have put
  * beside it (formats/editor_files.h). Renaming a directory leaves no record of the files in it, so
  * the records of the places that they came from and went to count as mentions too.
+ *
+ * With `only_values` the path's own records stay, and lose only what the others lose.
  */
-void eviction_forget(struct archive *a, const char *path);
+void eviction_forget(struct archive *a, const char *path, bool only_values);
 
 #endif

@@ -36,7 +36,7 @@ struct writer {
 
 static struct record record_at(const struct array *records, size_t offset)
 {
-    struct record r = {0};
+    struct record r = {.label = ""};
     struct bytes_reader in = bytes_reader(records->data + offset, records->bytes - offset);
     record_next(&in, &r);
     return r;
@@ -49,11 +49,12 @@ static bool is_partial(const struct record_head *h)
     return h->kind == RECORD_APPEND || h->kind == RECORD_IN_PLACE;
 }
 
-static bool may_merge(const struct record_head *last, const struct record_head *next)
+static bool may_merge(const struct record *earlier, const struct record *later)
 {
+    const struct record_head *last = &earlier->head, *next = &later->head;
     bool made_value = last->kind == RECORD_CREATE || last->kind == RECORD_WRITE;
     if (last->node != next->node || last->after.ino != next->before.ino ||
-        last->after.revision != next->before.revision)
+        last->after.revision != next->before.revision || strcmp(earlier->label, later->label) != 0)
         return false;
     if (next->kind == RECORD_ATTRIB)
         return last->index == next->index && (made_value || last->kind == RECORD_ATTRIB);
@@ -166,8 +167,9 @@ static struct run *run_of(struct writer *w, const struct record *r)
 }
 
 /* Takes the path's last run out of the archive, if `next` merges into it or makes it transient. */
-static void reopen(struct writer *w, struct run *run, const struct record_head *next)
+static void reopen(struct writer *w, struct run *run, const struct record *r)
 {
+    const struct record_head *next = &r->head;
     struct archive *a = w->archive;
     if (!is_partial(next) && !(next->flags & RECORD_CONTINUES) && next->after.mode)
         return;
@@ -180,8 +182,7 @@ static void reopen(struct writer *w, struct run *run, const struct record_head *
     struct bytes_reader in = bytes_reader(run->records.data, run->records.bytes);
     for (size_t at = 0; record_next(&in, &last); at = run->records.bytes - bytes_left(&in))
         run->last = at;
-    if ((may_merge(&last.head, next) && !renames_since(&w->renames, &last)) ||
-        is_brief(&first.head, next))
+    if ((may_merge(&last, r) && !renames_since(&w->renames, &last)) || is_brief(&first.head, next))
         archive_remove(a, id);
     else
         run->records.bytes = 0;
@@ -191,12 +192,11 @@ static void add_change(struct writer *w, const struct record *r)
 {
     struct run *run = run_of(w, r);
     if (run->records.bytes == 0)
-        reopen(w, run, &r->head);
+        reopen(w, run, r);
     struct record last = run->records.bytes ? record_at(&run->records, run->last) : *r;
     if (r->head.flags & RECORD_SUBTREE)
         renames_note(&w->renames, r);
-    if (run->records.bytes && may_merge(&last.head, &r->head) &&
-        !renames_since(&w->renames, &last)) {
+    if (run->records.bytes && may_merge(&last, r) && !renames_since(&w->renames, &last)) {
         struct record merged = merge(last, r);
         w->scratch.bytes = 0;
         record_append(&w->scratch, &merged);
@@ -246,7 +246,7 @@ static void add(struct writer *w, struct record *r, struct bytes_reader encoded,
     }
     if (r->head.kind == RECORD_FORGET) {
         put_all(w);
-        eviction_forget(a, r->path);
+        eviction_forget(a, r->path, r->head.flags & RECORD_ONLY_VALUES);
     }
     add_change(w, r);
 }

@@ -7,6 +7,8 @@
  *     appends or writes in place by one user, within a minute     one record
  *     a transaction's change of a file and of its attributes      one record
  *
+ * Records with different labels never merge.
+ *
  * A merge may reach back into the path's last run in the archive, but never across the rename of a
  * directory above the path: the file may have changed under its other name in between.
  *

@@ -34,7 +34,8 @@ struct line {
     struct record_head head;
     uint64_t run;
     bool is_above; /* the record concerns an ancestor of the path */
-    char *path;    /* followed by the other path */
+    char *path;    /* followed by the other path and the label */
+    const char *label;
 };
 
 /* The newest `wanted` lines up to the index `newest`, and all others of their oldest index. */
@@ -84,9 +85,12 @@ static void trim(struct lines *lines)
 static void add_line(struct lines *lines, const struct record *r, uint64_t run, bool is_above)
 {
     size_t path_bytes = strlen(r->path) + 1, other_bytes = strlen(r->other) + 1;
-    struct line line = {r->head, run, is_above, memory_alloc(path_bytes + other_bytes)};
+    size_t label_bytes = strlen(r->label) + 1;
+    struct line line = {.head = r->head, .run = run, .is_above = is_above};
+    line.path = memory_alloc(path_bytes + other_bytes + label_bytes);
     memcpy(line.path, r->path, path_bytes);
     memcpy(line.path + path_bytes, r->other, other_bytes);
+    line.label = memcpy(line.path + path_bytes + other_bytes, r->label, label_bytes);
     array_append(&lines->array, &line, sizeof(line));
     lines->count++;
     if (lines->count >= lines->wanted && lines->count >= 2 * lines->trimmed_count)
@@ -167,7 +171,8 @@ static void add_gaps(struct lines *lines)
                                             .time_ns = (int64_t)archive_number(s, 2),
                                             .uid = RECORD_NO_USER},
                                    .path = "",
-                                   .other = ""};
+                                   .other = "",
+                                   .label = ""};
         add_line(lines, &gap, 0, true);
     }
 }
@@ -233,8 +238,8 @@ static void print_line(struct archive *a, struct array *text, const struct line 
     text_append(text, "%" PRIu64 " ", h->index);
     print_time(text, h->time_ns);
     print_node(a, text, h->node);
-    text_append(text, h->uid == RECORD_NO_USER ? "- " : "%" PRIu32 " ", h->uid);
-    text_append(text, "%s ", kinds[h->kind]);
+    text_append(text, h->uid == RECORD_NO_USER ? "-" : "%" PRIu32, h->uid);
+    text_append(text, "%s%s %s ", line->label[0] ? ":" : "", line->label, kinds[h->kind]);
     text_append(text, version->mode && !S_ISDIR(version->mode) ? "%" PRIu64 " " : "- ",
                 version->size_bytes);
     text_append(text, "%" PRIu64 " ", h->kind == RECORD_GAP ? h->index - h->first + 1 : h->count);
@@ -312,6 +317,11 @@ static bool is_own(const struct lines *lines, size_t i)
     return i < lines->count && !line_at(lines, i)->is_above;
 }
 
+static bool has_same_label(const struct lines *lines, size_t i)
+{
+    return strcmp(line_at(lines, i)->label, line_at(lines, i + 1)->label) == 0;
+}
+
 /*
  * Whether line i is by the same program as line i + 1, as far as one can tell. Evicted records may
  * have been: the save's start is then unknown.
@@ -321,7 +331,8 @@ static bool follows_within(const struct lines *lines, size_t i, uint64_t ms)
     if (!is_own(lines, i) || !is_own(lines, i + 1))
         return false;
     const struct record_head *later = head_at(lines, i), *earlier = head_at(lines, i + 1);
-    bool same_author = later->node == earlier->node && later->uid == earlier->uid;
+    bool same_author =
+        later->node == earlier->node && later->uid == earlier->uid && has_same_label(lines, i);
     return (same_author || earlier->kind == RECORD_DROPPED) &&
            !(later->flags & RECORD_TRANSACTION) &&
            later->first_ns - earlier->time_ns < (int64_t)stretched(ms) * 1000000;
@@ -362,7 +373,8 @@ static size_t find_opening(const struct lines *lines, size_t i)
         if (!continues && (k == i || later->kind != RECORD_ATTRIB))
             break;
         if (earlier->kind != RECORD_DROPPED &&
-            (later->node != earlier->node || later->before.ino != earlier->after.ino))
+            (later->node != earlier->node || later->before.ino != earlier->after.ino ||
+             !has_same_label(lines, k)))
             break;
         i = earlier->kind == RECORD_ATTRIB ? i : k + 1;
     }

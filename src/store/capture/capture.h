@@ -50,6 +50,9 @@ void capture_truncate(struct txn *t, size_t mark);
 
 /* ---- Rules ---- */
 
+/* Of the transaction that is about to run; none has 0 bytes. Ignored below LEVEL_AUDIT. */
+void capture_set_label(struct txn *t, const char *label, size_t bytes);
+
 /* `c` is about to change the content or attributes of `inode`. It may still fail. */
 void capture_prepare(struct txn *t, const struct command *c, const struct inode *inode);
 
@@ -62,7 +65,7 @@ void capture_name(struct txn *t, bool added, uint64_t dir, struct name name,
 void capture_rename(struct txn *t, const struct rename_end *from, const struct rename_end *to,
                     bool exchange);
 
-/* The rule of FORGET_HISTORY, whose data is a path as records have it. It changes no row. */
+/* The rule of FORGET_HISTORY and FORGET_VALUES, whose data is a record's path. No row changes. */
 int capture_forget(struct txn *t, const struct command *c, struct store_result *r);
 
 #endif

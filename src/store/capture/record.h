@@ -43,6 +43,8 @@ enum record_flags {
     RECORD_FILLS = 1 << 6,       /* a whole value for an empty file whose rewrite is still open */
     RECORD_DELETED = 1 << 7,     /* a RECORD_VALUE whose file is deleted, not replaced */
     RECORD_SAME_SIZE = 1 << 8, /* its first change has truncated the file to the size that it had */
+    RECORD_LABELED = 1 << 9,   /* a label follows its paths; set by record_append() */
+    RECORD_ONLY_VALUES = 1 << 10, /* a RECORD_FORGET that has kept the records */
 };
 
 #define RECORD_NO_USER COMMAND_NO_USER
@@ -87,6 +89,7 @@ struct record {
     struct record_head head;
     const char *path;  /* "/a/b"; the root is "" */
     const char *other; /* the other end of a rename; else "" or NULL */
+    const char *label; /* of its transaction (formats/label.h); else "" or NULL */
     struct record_parts before;
     struct record_parts after;
 };

@@ -135,6 +135,13 @@ bool step_takes_root(const struct step *step);
 /* The step is valid. */
 void steps_add(struct array *steps, const struct step *step);
 
+/*
+ * A label (formats/label.h) is the path of a STEP_HOLDS of file 0, which every level ignores. So a
+ * sender need not know the cluster's level, as a client cannot. steps_label() is empty for none.
+ */
+void steps_add_label(struct array *steps, struct slice label);
+struct slice steps_label(const void *data, size_t bytes);
+
 /* Takes the next step. False at the end, or with steps->bad at one that is malformed. */
 bool steps_next(struct bytes_reader *steps, struct step *step);
 

@@ -91,7 +91,7 @@ _raftfsctl() {
     *:log) mapfile -t COMPREPLY < <(compgen -f -W '-n --since --until --user --node -m -o' -- "$word") && return ;;
     *:diff) mapfile -t COMPREPLY < <(compgen -f -W '--to --last -m' -- "$word") && return ;;
     *:undo) mapfile -t COMPREPLY < <(compgen -f -W '--to --last --dry-run --delete --skip-missing --exclude -m -o' -- "$word") && return ;;
-    *:forget) mapfile -t COMPREPLY < <(compgen -f -W '--dry-run --yes' -- "$word") && return ;;
+    *:forget) mapfile -t COMPREPLY < <(compgen -f -W '--dry-run --values --yes' -- "$word") && return ;;
     *:restart) words='--reread -m -t' ;;
     *:verify) words='--deep -m -t' ;;
     *:get | *:put | *:rm)

@@ -45,7 +45,7 @@ def node(cluster):
     return node
 
 
-@pytest.mark.parametrize("script", ["UPDATE meta SET format = 4; DROP TABLE trace",
+@pytest.mark.parametrize("script", ["UPDATE meta SET format = 5; DROP TABLE trace",
                                     "UPDATE meta SET format = 1",
                                     "ALTER TABLE meta RENAME TO header"], ids=["later", "earlier", "no meta"])
 def test_an_unknown_format_is_set_aside_unchanged(node, script):

@@ -264,7 +264,7 @@ def use_every_feature(fleet):
     assert sum(change(rng, node, "random", appends=True) for _ in range(200)) > 20
     ctl(node, "undo", node.path("deleted"))
     for mount in node.mount, clients[1].mount:
-        commit(mount, "put stamped 1", "mtime stamped 1")
+        commit(mount, "put stamped 1", "mtime stamped 1", "label held")
     ctl(node, "restore", "now", "restored", "--from", "etc")
     stored.fill_level_7(node)
     stored.fill_level_8(node)

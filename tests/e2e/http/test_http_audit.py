@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: MIT
+"""Who has changed a key, who was refused, and what a request without a token may do."""
+import pathlib
+import re
+
+import pytest
+
+from commands import ctl, fails
+from histories import index, log
+from web import HTTP, TOKEN, operation
+
+BILLING, OTHER = "billing-0123456789", "another-0123456789"
+TOKENS = f"{TOKEN} rw\n{BILLING} rw app name=billing\n{OTHER} RW Name=büro:1 app\n"
+
+
+def labels_since(node, first):
+    return [line["label"] for line in log(node, "/app", "--since", first + 1)]
+
+
+def test_each_change_shows_its_token_on_every_member(cluster, serve):
+    cluster.start(2, ("-o", "timeout=30"))
+    node, other = cluster.nodes
+    node.wait_level()
+    server = serve(node.mount, tokens=TOKENS)
+    assert server.put("app/kept", b"0").status == 200
+    assert set(labels_since(node, index(node) - 1)) <= {None}
+    first = index(node)
+    session = server.new_session(BILLING, Behavior="delete")
+    for reply in (server.put("app/a/b?flags=3", b"1", BILLING),
+                  server.put("app/a/b/c", b"moves a value", BILLING),
+                  server.delete("app/a/b/c", BILLING),  # and back
+                  server.txn(operation("set", "app/x/y", b"2"), operation("delete", "app/a/b"), token=BILLING),
+                  server.delete("app/x?recurse", BILLING),
+                  server.put(f"app/lock?acquire={session}", b"", BILLING),
+                  server.session(f"destroy/{session}", BILLING)):
+        assert reply.status == 200, reply
+    assert server.get("app/?keys").json == ["app/kept"]
+    for member in node, other:
+        labels = labels_since(member, first)
+        assert len(labels) > 10 and set(labels) == {"billing"}
+    server.put("app/kept", b"1", OTHER)
+    assert [line["path"] for line in log(other, "/app", "--since", first, "--user", "root:büro:1")] == ["/app/kept"]
+    assert re.search(r" node1 +root:büro:1 write +1 /app/kept\n", ctl(other, "log", "/app/kept", "-n", 1).stdout)
+
+
+def test_a_named_token_works_at_a_held_level(cluster, serve):
+    cluster.start(1, ("-o", "timeout=30,max_level=8"))
+    (node,) = cluster.nodes
+    server = serve(node.mount, tokens=TOKENS)
+    assert server.put("app/key", b"1", BILLING).status == 200
+    assert (node.read("app/key"), log(node, "/app/key")[0]["label"]) == ("1", None)
+
+
+@pytest.mark.parametrize("rest, why", [("name=", "a name has 1 to 64 bytes"), ("name=a\x1b[2J", "printable"),
+                                       (f"name={'x' * 65}", "64 bytes"), ("name=a name=b", "too many words"),
+                                       ("name=a #note", "a comment"), (f"name={TOKEN}", "has the token")])
+@pytest.mark.each_parameter
+def test_a_bad_name_is_refused(top, rest, why):
+    tokens = pathlib.Path(top, "tokens")
+    tokens.touch(0o600)
+    tokens.write_text(f"{TOKEN} rw {rest}\n")
+    assert TOKEN not in fails([HTTP, "-m", top, "-tokens", tokens, "-check"], 2, "line 1", why)
+
+
+def refusals(server):
+    return {reason: int(count) for reason, count in re.findall(
+        r'(?m)^raftfs_http_refused_requests_total\{reason="(\w+)"\} (\d+)$', server.ask("/metrics").text)}
+
+
+def test_refusals_are_counted_and_logged_without_tokens(node, serve):
+    server = serve(node.mount, tokens=TOKENS + "reader-0123456789 ro\n")
+    assert refusals(server) == {"no_token": 0, "unknown_token": 0, "denied": 0}
+    for _ in range(100):
+        assert server.get("app/key", "wrong-0123456789").status == 403
+    for reply in (server.get(f"app&token={BILLING}", None), server.put("etc/%1b%0a", token=BILLING),
+                  server.get(f"etc&token={BILLING}", BILLING), server.put("key", token="reader-0123456789"),
+                  server.txn(operation("get", "etc"), token=BILLING)):
+        assert reply.status == 403
+    assert server.get("app/absent", BILLING).status == 404
+    assert refusals(server) == {"no_token": 1, "unknown_token": 100, "denied": 4}
+    for line in ("GET /v1/kv from 127.0.0.1: unknown token", "GET /v1/kv from 127.0.0.1: no token",
+                 "PUT /v1/kv/etc/%1b%0a from 127.0.0.1: denied to billing",
+                 "PUT /v1/kv/key from 127.0.0.1: denied to the token of line 4",
+                 "PUT /v1/txn from 127.0.0.1: denied to billing"):
+        server.hear(f"refused {line}\n")
+    assert server.log().count("unknown token") < 100 and "0123456789" not in server.log()
+
+
+def test_anonymous_has_only_what_its_line_grants(node, serve):
+    server = serve(node.mount, tokens=f"{TOKENS}Anonymous rw app\n")
+    assert server.put("app/key", b"1", None).status == 200
+    assert log(node, "/app/key")[0]["label"] == "anonymous"
+    assert server.put("etc", b"secret").status == 200
+    assert [server.get("etc", None).status, server.get("app/key", "wrong-0123456789").status] == [403, 403]
+    session = server.new_session(None, TTL="1h")  # python-consul sends no token for these
+    assert server.put(f"app/lock?acquire={session}", b"", BILLING).json is True
+    assert [server.session(f"{action}/{session}", None).status for action in ("renew", "destroy")] == [200, 200]
+    pathlib.Path(server.tokens).write_text("anonymous ro app\n")
+    server.hear("tokens loaded", 2)
+    assert [server.get("app/key", None).status, server.put("app/key", b"2", None).status] == [200, 403]
+    pathlib.Path(server.tokens).write_text(TOKENS)
+    server.hear("tokens loaded", 3)
+    assert [server.get("app/key", token).status for token in (None, "anonymous")] == [403, 403]
