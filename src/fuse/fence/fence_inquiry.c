@@ -24,7 +24,7 @@ static void copy_handles(struct lost_files *files, const struct inode *inode,
             *array_add(struct open_file, h->lost ? &files->lost : &files->sound) =
                 (struct open_file){.id = h->id.key,
                                    .nodeid = h->nodeid,
-                                   .ino = nodeid_tree(h->nodeid) | handle_ino(h),
+                                   .ino = handle_st_ino(h),
                                    .access = h->flags & O_ACCMODE,
                                    .opener = handle_opener(h),
                                    .opened_us = h->opened_us,

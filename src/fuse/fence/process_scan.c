@@ -59,7 +59,7 @@ bool process_scan_has_ancestor(const struct process_scan *scan, const struct sca
 /* /proc shows either number of an alias (file/inode.h). */
 static uint64_t other_number(const struct handle *handle)
 {
-    return nodeid_tree(handle->nodeid) | handle_ino(handle);
+    return handle_st_ino(handle);
 }
 
 bool process_scan_has_file(const struct process_scan *scan, const struct scanned_process *p,

@@ -128,8 +128,7 @@ static void start_pass(struct mount *m, struct settings settings, const struct s
         pass->first = copy_arrays(first);
     list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
         if (settings.is_full || h->is_locked || h->lost || h->deferred || handle_may_be_mapped(h))
-            array_append(&pass->wanted,
-                         (uint64_t[]){h->nodeid, nodeid_tree(h->nodeid) | handle_ino(h)},
+            array_append(&pass->wanted, (uint64_t[]){h->nodeid, handle_st_ino(h)},
                          2 * sizeof(uint64_t));
     if (pass->wanted.bytes)
         qsort(pass->wanted.data, array_count(uint64_t, &pass->wanted), sizeof(uint64_t),
