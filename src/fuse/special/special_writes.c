@@ -141,7 +141,7 @@ static void order_snapshot(struct request *r)
     const bool accepts_stale = says(r, "stale") || op->order.purpose != SNAPSHOT_ORDINARY;
     op->must_be_current = says(r, "current");
     request_keep_data(r);
-    if (op->must_be_current || store_applied_index(r->store) == 0)
+    if (op->must_be_current || request_lacks_tree(r))
         request_confirm(r, accepts_stale ? send_order : recall_all);
     else if (accepts_stale)
         send_order(r);
