@@ -29,7 +29,11 @@ struct replica {
     struct replica_options options;
     char incoming[PATH_MAX];
     pthread_t thread;
-    size_t pending_bytes; /* the loop's */
+
+    /* The loop's. */
+    size_t pending_bytes;
+    uint64_t jobs_added;
+    uint64_t jobs_done;
 
     pthread_mutex_t lock;
     pthread_cond_t added;
@@ -249,6 +253,7 @@ static void on_done(struct inbox_item *item)
     struct replica *r = job->replica;
     assert(r->pending_bytes >= job_bytes(job));
     r->pending_bytes -= job_bytes(job);
+    r->jobs_done++;
     r->options.done(r->options.ctx, job);
     job_free(job);
 }
@@ -351,6 +356,7 @@ void replica_add(struct replica *r, struct job *job)
     debug_assert_thread("loop");
     job->replica = r;
     r->pending_bytes += job_bytes(job);
+    r->jobs_added++;
     pthread_mutex_lock(&r->lock);
     list_push_back(&r->jobs, &job->link);
     pthread_mutex_unlock(&r->lock);
@@ -360,6 +366,16 @@ void replica_add(struct replica *r, struct job *job)
 size_t replica_pending_bytes(const struct replica *r)
 {
     return r->pending_bytes;
+}
+
+uint64_t replica_jobs_added(const struct replica *r)
+{
+    return r->jobs_added;
+}
+
+uint64_t replica_jobs_done(const struct replica *r)
+{
+    return r->jobs_done;
 }
 
 void replica_resume(struct replica *r)

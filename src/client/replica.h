@@ -76,6 +76,10 @@ void replica_end_mounting(struct replica *replica);
 /* The memory of the jobs that are not done; 0: there are none. */
 size_t replica_pending_bytes(const struct replica *replica);
 
+/* Counts since it was opened. Jobs are done in order. */
+uint64_t replica_jobs_added(const struct replica *replica);
+uint64_t replica_jobs_done(const struct replica *replica);
+
 /* With no job pending. */
 void replica_resume(struct replica *replica);
 

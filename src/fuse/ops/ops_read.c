@@ -15,6 +15,7 @@
 #include "fuse/buffer/buffer.h"
 #include "fuse/file/pins.h"
 #include "fuse/keeper/ledger.h"
+#include "fuse/lock/optimistic_locks.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/data_request.h"
 #include "fuse/ops/ops.h"
@@ -210,6 +211,16 @@ static bool take_value(struct request *r)
     return true;
 }
 
+/* A read from the view has no attributes. A view is of the locked version, or it is dropped. */
+static void check_locked_version(struct request *r)
+{
+    if (r->status < 0 || !r->result.attr.ino || !optimistic_locks_refuse_read(r, is_direct(r)))
+        return;
+    if (is_direct(r))
+        pins_drop(&r->mount->files.pins, &r->handle->view);
+    r->status = -ESTALE;
+}
+
 /* ---- A copy ---- */
 
 /* The request is a WRITE from here on. */
@@ -292,6 +303,7 @@ static int run_read(struct request *r, int step)
     case READ_REPLY:
         break;
     }
+    check_locked_version(r);
     if (state_of(r)->target)
         copy_what_was_read(r);
     else

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/lock/optimistic_locks.h"
+
+#include "fuse/file/handle.h"
+#include "fuse/lock/lock_owner.h"
+#include "fuse/nodeid.h"
+#include "fuse/request/flow.h"
+
+/* No file has it, so the holder reads nothing. */
+static constexpr uint64_t UNKNOWN_VERSION = UINT64_MAX;
+
+bool optimistic_locks_are_used(const struct lock_request *l)
+{
+    return l->request.mount->backend->is_read_only && !nodeid_is_own(l->request.nodeid);
+}
+
+static int version_query(const struct request *r, struct query_result *result)
+{
+    return store_getattr_versioned(r->store, r->ino, &result->attr);
+}
+
+static void take_version(struct request *r)
+{
+    lock_request_of(r)->version = r->status == 0 ? r->result.attr.version + 1 : UNKNOWN_VERSION;
+    r->status = 0;
+    flow_resume(r);
+}
+
+void optimistic_locks_find_version(struct lock_request *l)
+{
+    l->request.ino = handle_ino(l->request.handle);
+    request_ask(&l->request, version_query, take_version);
+}
+
+void optimistic_locks_note_grant(struct lock_request *l)
+{
+    struct lock_owner *o = *lock_owner_of(l);
+    if (!o->version)
+        o->version = l->version;
+    request_barrier(&l->request, (struct backend_barrier){.need_applied = true}, flow_resume);
+}
+
+bool optimistic_locks_refuse_read(const struct request *r, bool is_direct)
+{
+    if (!r->mount->backend->is_read_only)
+        return false;
+    for (const struct lock_owner *o = r->handle->inode->locks; o; o = o->next) {
+        const bool may_see = !is_direct || o->handle == r->handle || o->owner == r->fi.lock_owner;
+        if (may_see && o->version && o->version != r->result.attr.version + 1)
+            return true;
+    }
+    return false;
+}
