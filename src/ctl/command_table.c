@@ -8,17 +8,27 @@
 #define WHEN "an index from log, a duration ago such as 10m, or a time such as 09:30"
 #define VOLUME_FLAGS {.flag = FLAG_QUOTA}, {.flag = FLAG_FILES}, {.flag = FLAG_SYMLINKS}, \
                      {.flag = FLAG_CACHED}, {.flag = FLAG_BUFFERED}
+#define VIEW_FLAGS {.flag = FLAG_AT}, {.flag = FLAG_BACKUP, .style = STYLE_ALTERNATIVE}
 
 const struct command command_table[] = {
     {.name = "get", .operands = "KEY…", .least = 1, .most = INT_MAX, .path = 1,
-     .run = ctl_get, .traits = COMMAND_EXPLAINS_OUTAGE,
+     .flags = {VIEW_FLAGS}, .check = ctl_check_view,
+     .run = ctl_get, .traits = COMMAND_EXPLAINS_OUTAGE | COMMAND_VIEWS_BACKUP,
      .summary = "print values, all as of one moment",
      .example = "get --prefix app/"},
     /* It refuses a second prefix itself. */
     {.name = "get", .operands = "PREFIX", .least = 1, .most = INT_MAX, .path = 1,
-     .flags = {{.flag = FLAG_PREFIX, .style = STYLE_REQUIRED}},
-     .run = ctl_get, .traits = COMMAND_EXPLAINS_OUTAGE | COMMAND_SHOWS_FLAGS_FIRST,
+     .flags = {{.flag = FLAG_PREFIX, .style = STYLE_REQUIRED}, VIEW_FLAGS},
+     .check = ctl_check_view, .run = ctl_get,
+     .traits = COMMAND_EXPLAINS_OUTAGE | COMMAND_VIEWS_BACKUP | COMMAND_SHOWS_FLAGS_FIRST,
      .summary = "print each key that starts with PREFIX, and on the next line its value"},
+
+    {.name = "ls", .operands = "[PATH]", .most = 1, .path = 1,
+     .flags = {{.flag = FLAG_LONG}, {.flag = FLAG_RECURSIVE}, VIEW_FLAGS},
+     .check = ctl_check_view,
+     .run = ctl_ls, .traits = COMMAND_EXPLAINS_OUTAGE | COMMAND_VIEWS_BACKUP,
+     .summary = "list a directory: now, at an earlier moment, or in a backup",
+     .example = "ls app -l --at 10m"},
 
     {.name = "put", .operands = "KEY [VALUE]", .least = 1, .most = 2, .path = 1,
      .flags = {{.flag = FLAG_PARENTS},
@@ -69,7 +79,9 @@ const struct command command_table[] = {
      .origin = KEY_FROM_WORKING_DIRECTORY,
      .flags = {{.flag = FLAG_TO, .explanation = "compare with the value at WHEN: " WHEN},
                {.flag = FLAG_LAST, .style = STYLE_ALTERNATIVE,
-                .explanation = "show the latest change in a directory, such as a sync or an rm -r"}},
+                .explanation = "show the latest change in a directory, such as a sync or an rm -r"},
+               {.flag = FLAG_BACKUP, .style = STYLE_ALTERNATIVE,
+                .explanation = "compare with what this backup has"}},
      .check = ctl_check_moment,
      .run = ctl_diff, .traits = COMMAND_NEEDS_MEMBER, .catch_up = CATCH_UP_FOR_STATS,
      .summary = "compare with the previous value, or with an earlier one",
@@ -172,6 +184,11 @@ const struct command command_table[] = {
     {.name = "watch", .operands = "PATH", .least = 1, .most = 1, .path = 1,
      .run = ctl_watch,
      .summary = "print changes to a file or directory tree, made on any node"},
+    {.name = "watch", .operands = "[PATH]", .most = 1, .path = 1,
+     .flags = {{.flag = FLAG_SINCE, .style = STYLE_REQUIRED,
+                .explanation = "start after this index, at a time such as 09:30, or a duration ago"}},
+     .run = ctl_watch_since, .traits = COMMAND_NEEDS_MEMBER, .catch_up = CATCH_UP_FOR_STATS,
+     .summary = "print the changes since WHEN from the history, and then live ones"},
     {.name = "watch", .operands = "[PATH]", .most = 1, .path = 1,
      .flags = {{.flag = FLAG_EXEC, .style = STYLE_REQUIRED}},
      .run = ctl_watch,

@@ -22,6 +22,7 @@ enum command_trait {
     COMMAND_SHOWS_FLAGS_FIRST = 1 << 6, /* help has them before the operands */
     COMMAND_NEEDS_FLAG = 1 << 7,        /* at least one of those that it lists */
     COMMAND_IS_HELP = 1 << 8,
+    COMMAND_VIEWS_BACKUP = 1 << 9, /* with --backup, it needs no mount */
 };
 
 /*

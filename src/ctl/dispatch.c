@@ -44,7 +44,7 @@ static int run_on_mount(const struct ctl *ctl, const struct command *form)
 {
     if (ctl->is_data_dir && !(form->traits & COMMAND_TAKES_DATA_DIR))
         return ctl_fail(CTL_FAILED, "%s: run this on a node that has a mount", form->name);
-    if ((form->traits & COMMAND_NEEDS_MEMBER) && status_file_of_client(ctl))
+    if (((form->traits & COMMAND_NEEDS_MEMBER) || ctl->at) && status_file_of_client(ctl))
         return ctl_fail(CTL_FAILED, "%s: %s is a client's mount; run this on a member", form->name,
                         ctl->mount);
     int status = catch_up(ctl, form->catch_up);
@@ -64,6 +64,8 @@ int dispatch_command(struct ctl *ctl, const struct command *form)
     if (form->path)
         ctl->near = ctl->args[form->action ? form->path : form->path - 1];
     int status = form->check ? form->check(ctl) : CTL_DONE;
+    if (status == CTL_DONE && ctl->backup && (form->traits & COMMAND_VIEWS_BACKUP))
+        return form->run(ctl);
     if (status == CTL_DONE)
         status = ctl_find_mount(ctl);
     return status == CTL_DONE ? run_on_mount(ctl, form) : status;

@@ -102,6 +102,15 @@ const struct flag_row flag_table[FLAG_END] = {
     [FLAG_SINCE] = {.name = "since", .argument = "WHEN", IN(since),
         .explanation = "only changes from WHEN on: an index, a duration ago such as 10m, or a time "
                        "such as 09:30"},
+    [FLAG_AT] = {.name = "at", .argument = "WHEN", IN(at), .generation = 3,
+        .explanation = "as it was at WHEN: an index from log, a duration ago such as 10m, or a time "
+                       "such as 09:30"},
+    [FLAG_BACKUP] = {.name = "backup", .argument = "FILE", IN(backup), .generation = 3,
+        .explanation = "as it is in this backup; needs no mount and no cluster"},
+    [FLAG_LONG] = {.letter = 'l', IN(long_format),
+        .explanation = "also print mode, owner, group, size, time and a link's target"},
+    [FLAG_RECURSIVE] = {.letter = 'R', IN(recursive),
+        .explanation = "also list all that is below its directories"},
     [FLAG_UNTIL] = {.name = "until", .argument = "WHEN", IN(until), .generation = 3,
         .explanation = "only changes up to WHEN"},
     [FLAG_USER] = {.name = "user", .argument = "USER", IN(user), .generation = 3,

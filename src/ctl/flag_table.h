@@ -44,6 +44,10 @@ enum flag {
     FLAG_TO,
     FLAG_LAST,
     FLAG_SINCE,
+    FLAG_AT,
+    FLAG_BACKUP,
+    FLAG_LONG,
+    FLAG_RECURSIVE,
     FLAG_UNTIL,
     FLAG_USER,
     FLAG_NODE,
@@ -72,7 +76,8 @@ struct flag_row {
 
     /*
      * An abbreviation that fits several flags means the one of the lowest generation. So give a new
-     * flag a higher one than any released flag has, and scripts keep working.
+     * flag a higher one than any released flag has, and scripts keep working. If its whole name
+     * is such an abbreviation, that keeps its meaning in the commands of the older flag.
      */
     int generation;
 

@@ -15,12 +15,36 @@
 
 enum { LONG_FLAG = UCHAR_MAX + 1 }; /* getopt returns a letter, or this plus a flag */
 
+/* Of the command whose flags are being read; NULL before its name. */
+static const struct command *command;
+
+static bool may_take(enum flag flag)
+{
+    for (const struct command *form = command; form; form = command_next_form(form))
+        if (command_flag(form, flag))
+            return true;
+    return !command;
+}
+
+/* Whether its name means an older flag here, as --at means --atomic to sync. */
+static bool is_hidden(const struct flag_row *row)
+{
+    for (enum flag flag = FLAG_FIRST; flag < FLAG_END; flag++) {
+        const struct flag_row *older = &flag_table[flag];
+        if (older->name && older->generation < row->generation &&
+            strncmp(older->name, row->name, strlen(row->name)) == 0 && may_take(flag))
+            return true;
+    }
+    return false;
+}
+
 /* Whether an abbreviation of that flag also fits later flags, and no others. */
 static bool wins_abbreviation(const struct flag_row *row, size_t bytes)
 {
     bool is_shared = false;
     for (const struct flag_row *other = flag_table; other < flag_table + FLAG_END; other++) {
-        if (other == row || !other->name || strncmp(other->name, row->name, bytes) != 0)
+        if (other == row || !other->name || strncmp(other->name, row->name, bytes) != 0 ||
+            is_hidden(other))
             continue;
         if (other->generation <= row->generation || !other->name[bytes])
             return false;
@@ -44,17 +68,19 @@ static void add_long_option(struct array *options, enum flag flag, size_t bytes)
 /* getopt accepts only unique abbreviations, so the others that have a meaning become names. */
 static const struct option *long_options(void)
 {
-    static struct array options; /* until the exit */
-    if (options.data)
-        return (void *)options.data;
+    static struct array tables[2]; /* before and after the command's name; until the exit */
+    struct array *options = &tables[command != nullptr];
+    if (options->data)
+        return (void *)options->data;
     for (enum flag flag = FLAG_FIRST; flag < FLAG_END; flag++) {
         const char *name = flag_table[flag].name;
-        for (size_t bytes = name ? strlen(name) : 0; bytes > 0; bytes--)
+        for (size_t bytes = name && !is_hidden(&flag_table[flag]) ? strlen(name) : 0; bytes > 0;
+             bytes--)
             if (!name[bytes] || wins_abbreviation(&flag_table[flag], bytes))
-                add_long_option(&options, flag, bytes);
+                add_long_option(options, flag, bytes);
     }
-    array_append(&options, &(struct option){0}, sizeof(struct option));
-    return (void *)options.data;
+    array_append(options, &(struct option){0}, sizeof(struct option));
+    return (void *)options->data;
 }
 
 static void add_letters(struct text *letters)
@@ -135,13 +161,15 @@ static int store(struct ctl *ctl, const struct flag_row *row, const char *value)
     return CTL_DONE;
 }
 
-int parser_read_flags(struct ctl *ctl, bool anywhere, bool given[FLAG_END])
+int parser_read_flags(struct ctl *ctl, const struct command *of, bool given[FLAG_END])
 {
+    const bool anywhere = of && !(of->traits & COMMAND_RUNS_PROGRAM);
     char letters[2 * FLAG_END + 1], **argv = ctl->args;
     struct text text = {.out = letters, .bytes = sizeof(letters)};
     text_add(&text, "%s:", anywhere ? "" : "+");
     add_letters(&text);
     int option, status = CTL_DONE;
+    command = of;
     optind = 0;
     while (status == CTL_DONE &&
            (option = getopt_long(ctl->arg_count, argv, letters, long_options(), NULL)) != -1) {

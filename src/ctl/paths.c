@@ -84,6 +84,18 @@ bool paths_is_below(const char *inner, const char *outer)
     return strcmp(inner, outer) != 0 && (!*outer || mounts_is_beneath(inner, outer));
 }
 
+static int rank_of(char c)
+{
+    return c == '\0' ? 0 : c == '/' ? 1 : (unsigned char)c + 1;
+}
+
+int paths_compare(const char *a, const char *b)
+{
+    for (; *a && *a == *b; a++)
+        b++;
+    return rank_of(*a) - rank_of(*b);
+}
+
 /* As an absolute path, also if -m is relative. */
 static const char *show_in_mount(const struct ctl *ctl, const char *key, struct array *shown)
 {

@@ -34,6 +34,9 @@ bool paths_looks_local(const struct ctl *ctl, const char *argument, const struct
 /* Whether a normalized key is strictly below another, which may be the root. */
 bool paths_is_below(const char *inner, const char *outer);
 
+/* As strcmp(), but what is below a directory follows it at once. */
+int paths_compare(const char *a, const char *b);
+
 /* A path for messages, escaped so that it is safe for a terminal. Valid until the next call. */
 const char *paths_shown(const char *path);
 

@@ -23,7 +23,7 @@ static int help(const struct ctl *ctl, const char *name)
 static int run(struct ctl *ctl)
 {
     bool given[FLAG_END] = {false};
-    int status = parser_read_flags(ctl, false, given);
+    int status = parser_read_flags(ctl, nullptr, given);
     if (status != CTL_DONE)
         return status;
 
@@ -39,7 +39,7 @@ static int run(struct ctl *ctl)
     if (command->before_flags)
         status = command->before_flags(ctl);
     if (status == CTL_DONE)
-        status = parser_read_flags(ctl, !(command->traits & COMMAND_RUNS_PROGRAM), given);
+        status = parser_read_flags(ctl, command, given);
     if (status != CTL_DONE)
         return status;
     if (ctl->help)

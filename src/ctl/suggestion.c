@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-static const char list[] = "use ls on the mount, or raftfsctl get --prefix PREFIX";
 static const char undo[] = "use raftfsctl undo PATH, with --last or --to WHEN for a directory";
 static const char check[] = "use raftfs --check-backup FILE";
 static const char restore[] = "use raftfsctl restore FILE PATH for one directory, or raftfs "
@@ -14,8 +13,7 @@ static const struct equivalent {
     const char *next; /* NULL: any */
     const char *advice;
 } equivalents[] = {
-    {"ls", NULL, list},
-    {"list", NULL, list},
+    {"list", NULL, "use raftfsctl ls PATH, or raftfsctl get --prefix PREFIX"},
     {"cat", NULL, "use raftfsctl get KEY"},
     {"set", NULL, "use raftfsctl put KEY VALUE"},
     {"kv", NULL, "use raftfsctl get, put or rm"},
@@ -66,7 +64,7 @@ const char *suggestion_option(const char *name)
         {"write-out", "-o json"},  {"mount", "-m DIR"},     {"mountpoint", "-m DIR"},
         {"mount-point", "-m DIR"}, {"endpoints", "-m DIR"}, {"timeout", "-t SECONDS"},
         {"lines", "-n LINES"},     {"limit", "-n LINES"},   {"y", "--yes"},
-        {"recurse", "--prefix"},
+        {"recurse", "--prefix"},   {"rev", "--at INDEX"},   {"revision", "--at INDEX"},
     };
     for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++)
         if (strcasecmp(options[i][0], name) == 0)

@@ -109,6 +109,8 @@ static int refuse_flag(enum flag flag)
     const struct command *previous = NULL, *next;
     for (const struct command *form = find_user(command_table, flag); form; form = next) {
         next = find_user(form + 1, flag);
+        while (next && !form->action && strcmp(next->name, form->name) == 0)
+            next = find_user(next + 1, flag);
         if (previous)
             text_add(&text, "%s", next ? "," : " and");
         if (!previous || !form->action || strcmp(previous->name, form->name) != 0)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * history.h - reads .raft/history (see raftfs-files(7)), for log, diff, undo and forget.
+ * history.h - reads .raft/history (see raftfs-files(7)), for the commands of this folder.
  *
  * Functions that return an int return an exit status, and have reported a failure.
  */
@@ -67,10 +67,16 @@ bool history_line_is_lack(const struct history_line *line);
 /* Whether its log can be read, and has no change. It prints nothing. */
 bool history_is_unrecorded(const struct history_path *h);
 
+/* The last index that is known not to be after that time. */
+int history_index_at(const struct history_path *h, uint64_t time_ns, uint64_t *index);
+
 /* Unescapes a path in place, and removes its trailing slash. */
 char *history_decode_path(char *field);
 
 /* ---- An earlier state ---- */
+
+/* As the last name of a PAST_MISSING entry: any name may have been in that directory. */
+#define PAST_ANY_NAME "*"
 
 enum past_kind { PAST_ABSENT, PAST_PRESENT, PAST_MISSING };
 
@@ -80,6 +86,9 @@ struct past_entry {
     const char *missing; /* why it is */
     const char *content; /* the line's field */
     struct deploy_entry version;
+    const char *moved_to, *moved_from; /* moves.h: the other end; else NULL */
+    bool is_recorded;                  /* view.h: it is from the history */
+    uint64_t revision;                 /* view.h: of the file that has the path now */
 };
 
 struct past {
@@ -94,6 +103,8 @@ struct past {
 
 /* As of --to, or else its last version that differs from the present one. Without content. */
 int past_read(const struct history_path *h, struct past *past);
+int past_read_when(const struct history_path *h, const char *flag, const char *when,
+                   struct past *past);
 int past_read_previous(const struct history_path *h, struct past *past);
 int past_read_at(const struct history_path *h, uint64_t index, struct past *past);
 
@@ -106,5 +117,8 @@ int past_report_gap(const struct history_path *h, const struct past *past, int s
 
 void *past_own(struct past *past, void *block);
 void past_free(struct past *past);
+
+/* Frees what it has got since owned.bytes was `mark`. */
+void past_free_since(struct past *past, size_t mark);
 
 #endif

@@ -11,9 +11,10 @@
 #include "base/escape.h"
 #include "ctl/history/history.h"
 #include "ctl/history/moment.h"
+#include "ctl/history/owners.h"
 #include "ctl/paths.h"
 
-enum { USERS = 64, USER_BYTES = 64, USER_COLUMNS = 8, MS_NS = 1000000 };
+enum { USER_COLUMNS = 8, MS_NS = 1000000 };
 
 struct listing {
     const struct ctl *ctl;
@@ -34,27 +35,9 @@ static bool is_known(const char *field)
     return strcmp(field, "-") != 0;
 }
 
-/* NULL: this machine does not know it. Each lookup may ask a directory service. */
-static const char *user_name(uid_t uid)
-{
-    static struct {
-        bool filled;
-        uid_t uid;
-        char name[USER_BYTES];
-    } users[USERS];
-    unsigned slot = uid % USERS;
-    if (!users[slot].filled || users[slot].uid != uid) {
-        const struct passwd *entry = getpwuid(uid);
-        snprintf(users[slot].name, USER_BYTES, "%s", entry ? entry->pw_name : "");
-        users[slot].filled = true;
-        users[slot].uid = uid;
-    }
-    return users[slot].name[0] ? users[slot].name : NULL;
-}
-
 static const char *user_of(const struct history_line *line)
 {
-    return is_known(line->user) ? user_name((uid_t)strtoul(line->user, NULL, 10)) : NULL;
+    return is_known(line->user) ? owners_user((uid_t)strtoul(line->user, NULL, 10)) : NULL;
 }
 
 static bool is_gap(const struct history_line *line)
@@ -247,7 +230,7 @@ static bool parse_count(const char *text, uint64_t *count)
 /* A mistyped name must not look like a user who has changed nothing. */
 static int check_user(const char *wanted)
 {
-    char name[USER_BYTES];
+    char name[OWNERS_NAME_BYTES];
     snprintf(name, sizeof(name), "%.*s", (int)strcspn(wanted, ":"), wanted);
     if (!is_known(name) || (name[0] && !name[strspn(name, "0123456789")]) || getpwnam(name))
         return CTL_DONE;

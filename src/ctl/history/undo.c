@@ -6,8 +6,8 @@
  * read is never overwritten: until the plan is made the log shows it, and from then on the
  * conditions of the plan's transactions do.
  *
- * A plan writes copies. Where --last is to reverse a rename of something that cannot be copied from
- * the history, or not in one transaction within the quota, it renames that back instead.
+ * A plan writes copies. Where only one rename is to be reversed, of a directory or of something
+ * that cannot be copied from the history within the quota, it renames that back instead.
  */
 #include "ctl/history/undo.h"
 
@@ -28,6 +28,7 @@
 #include "ctl/history/history.h"
 #include "ctl/history/latest.h"
 #include "ctl/history/losses.h"
+#include "ctl/history/moves.h"
 #include "ctl/history/related.h"
 #include "ctl/keys/keys.h"
 #include "ctl/paths.h"
@@ -484,13 +485,28 @@ static bool can_rename(const struct undo *u)
     return false;
 }
 
-static bool lacks_copy(const struct undo *u)
+/* For --to with --delete: notes it as --last does, if one rename is all that has happened. */
+static int find_only_rename(struct undo *u)
+{
+    size_t lines = 0;
+    const int status = moves_mark(&u->history, &u->past, &lines);
+    for (size_t i = 0; lines == 2 && i < u->past.count; i++) {
+        const struct past_entry *entry = &u->past.entries[i];
+        if (entry->moved_to) {
+            snprintf(u->latest.source, sizeof(u->latest.source), "%s", entry->path);
+            snprintf(u->latest.target, sizeof(u->latest.target), "%s", entry->moved_to);
+        }
+    }
+    return status;
+}
+
+static bool is_costly_to_copy(const struct undo *u)
 {
     for (size_t i = 0; i < u->past.count; i++) {
         const struct past_entry *entry = &u->past.entries[i];
         uint32_t mode = entry->version.mode;
         if (mode && mounts_is_beneath(entry->path, u->latest.source) &&
-            (entry->kind == PAST_MISSING || !(S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode))))
+            (entry->kind == PAST_MISSING || !(S_ISREG(mode) || S_ISLNK(mode))))
             return true;
     }
     return false;
@@ -617,8 +633,10 @@ int ctl_undo(const struct ctl *ctl)
     if (status == CTL_DONE)
         status = ctl->last ? latest_read(&u->history, &u->latest, &u->past)
                            : past_read(&u->history, &u->past);
+    if (status == CTL_DONE && ctl->to && ctl->delete_extra)
+        status = find_only_rename(u);
     if (status == CTL_DONE) {
-        bool renames = can_rename(u) && lacks_copy(u);
+        bool renames = can_rename(u) && is_costly_to_copy(u);
         status = renames ? rename_back(u) : want_all(u);
         if (status == CTL_DONE && !renames)
             status = restore(u);

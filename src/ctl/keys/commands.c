@@ -157,12 +157,11 @@ static int get_by_prefix(struct job *job)
     return prefix_get(job->ctl, job->mount_fd, job->ctl->args[0]);
 }
 
-int ctl_get(const struct ctl *ctl)
+int ctl_get_present(const struct ctl *ctl)
 {
     size_t count = (size_t)ctl->arg_count;
     if (ctl->prefix)
-        return count == 1 ? run_job(ctl, 1, PATH_READ, get_by_prefix)
-                          : ctl_fail(CTL_USAGE, "get: --prefix takes one prefix");
+        return run_job(ctl, 1, PATH_READ, get_by_prefix);
     if (count >= TXN_LINES)
         return ctl_fail(CTL_FAILED, "get: at most %d keys can be read at once", TXN_LINES - 1);
     return run_job(ctl, count, PATH_READ, get);

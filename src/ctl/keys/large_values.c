@@ -13,7 +13,7 @@
 #include "base/text.h"
 #include "ctl/ctl.h"
 
-enum { MOST_MIB = 64, MIB = 1024 * 1024 };
+enum { MIB = 1024 * 1024 };
 
 static const char *add_file(struct large_values *v, int fd, char *revision)
 {
@@ -30,7 +30,7 @@ static const char *add_file(struct large_values *v, int fd, char *revision)
     text_append(&v->lines, " %s ", revision);
     while ((got = read(fd, piece, sizeof(piece))) > 0) {
         v->value_bytes += (size_t)got;
-        if (v->value_bytes > (size_t)MOST_MIB * MIB)
+        if (v->value_bytes > LARGE_VALUES_BYTES)
             return "the values exceed 64 MiB; read them as files";
         escape_append(&v->lines, piece, (size_t)got);
     }

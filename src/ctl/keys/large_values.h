@@ -13,6 +13,7 @@
 struct ctl;
 
 enum { LARGE_VALUES_REVISION_BYTES = 24, LARGE_VALUES_ATTEMPTS = 50 };
+constexpr size_t LARGE_VALUES_BYTES = 64 << 20; /* together */
 
 /* All zero: none. */
 struct large_values {

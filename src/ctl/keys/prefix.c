@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "access/json.h"
 #include "access/txn_client.h"
 #include "ctl/keys/keys.h"
 #include "ctl/keys/large_values.h"
+#include "ctl/keys/results.h"
 #include "ctl/paths.h"
 
 enum { CHANGED = -1 }; /* instead of an exit status: try again */
@@ -103,32 +103,6 @@ static int read_large_values(struct attempt *a)
     return CTL_DONE;
 }
 
-static void print_text(const struct attempt *a)
-{
-    for (const struct txn_result *f = (void *)a->files.data; f != files_end(a); f++) {
-        puts(paths_shown(f->path));
-        ctl_print_value(f->data, f->bytes);
-        if (f->bytes == 0 || f->data[f->bytes - 1] != '\n')
-            putchar('\n');
-    }
-}
-
-static void print_json(const struct attempt *a)
-{
-    json_begin_object(NULL);
-    json_add_number("index", a->listing.index);
-    json_begin_array("keys");
-    for (const struct txn_result *f = (void *)a->files.data; f != files_end(a); f++) {
-        json_begin_object(NULL);
-        json_add_bytes("key", f->path, strlen(f->path));
-        json_add_number("revision", f->revision);
-        json_add_bytes("value", f->data, f->bytes);
-        json_end_object();
-    }
-    json_end_array();
-    json_end_object();
-}
-
 static int try_once(const struct ctl *ctl, int mount_fd, const char *prefix)
 {
     struct attempt a = {.ctl = ctl, .mount_fd = mount_fd, .is_complete = true};
@@ -137,8 +111,11 @@ static int try_once(const struct ctl *ctl, int mount_fd, const char *prefix)
         status = take_files(&a);
     if (status == CTL_DONE)
         status = read_large_values(&a);
-    if (status == CTL_DONE)
-        (ctl->json ? print_json : print_text)(&a);
+    const struct txn_result *files = (void *)a.files.data;
+    if (status == CTL_DONE && ctl->json)
+        results_print_files_json(&a.listing.index, files, a.files.bytes / sizeof(*files));
+    else if (status == CTL_DONE)
+        results_print_files(files, a.files.bytes / sizeof(*files));
     txn_reply_free(&a.listing);
     txn_reply_free(&a.large_reply);
     txn_script_free(&a.conditions);

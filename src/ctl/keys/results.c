@@ -6,25 +6,36 @@
 #include <unistd.h>
 
 #include "access/json.h"
-#include "ctl/ctl.h"
+#include "ctl/paths.h"
+
+bool results_print_value(const struct txn_result *r, bool are_several)
+{
+    if (r->data && are_several)
+        ctl_print_value(r->data, r->bytes);
+    else if (r->data) /* like cat */
+        fwrite(r->data, 1, r->bytes, stdout);
+    else
+        ctl_fail(CTL_FAILED, "get %s: no such key", r->path);
+    bool ends_line = r->data && r->bytes && r->data[r->bytes - 1] == '\n';
+    if (!ends_line && (are_several || isatty(STDOUT_FILENO)))
+        putchar('\n');
+    return r->data != nullptr;
+}
 
 bool results_print_values(struct txn_reply *reply, bool are_several)
 {
-    struct txn_result r;
-    bool all = true, as_lines = are_several || isatty(STDOUT_FILENO);
-    while (txn_next(reply, &r)) {
-        all = all && r.data;
-        if (r.data && are_several)
-            ctl_print_value(r.data, r.bytes);
-        else if (r.data) /* like cat */
-            fwrite(r.data, 1, r.bytes, stdout);
-        else
-            ctl_fail(CTL_FAILED, "get %s: no such key", r.path);
-        bool ends_line = r.data && r.bytes && r.data[r.bytes - 1] == '\n';
-        if (as_lines && !ends_line)
-            putchar('\n');
-    }
+    bool all = true;
+    for (struct txn_result r; txn_next(reply, &r);)
+        all &= results_print_value(&r, are_several);
     return all;
+}
+
+void results_print_files(const struct txn_result *files, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        puts(paths_shown(files[i].path));
+        results_print_value(&files[i], true);
+    }
 }
 
 void results_print_lines(struct txn_reply *reply)
@@ -101,6 +112,22 @@ void results_print_json(struct txn_reply *reply, uint64_t revision)
             add_entry(reply, &r, &next);
         else
             json_add_bytes("value", r.data, r.bytes);
+        json_end_object();
+    }
+    json_end_array();
+    json_end_object();
+}
+
+void results_print_files_json(const uint64_t *index, const struct txn_result *files, size_t count)
+{
+    json_begin_object(NULL);
+    json_add_number_if("index", index != nullptr, index ? *index : 0);
+    json_begin_array("keys");
+    for (size_t i = 0; i < count; i++) {
+        json_begin_object(NULL);
+        json_add_bytes("key", files[i].path, strlen(files[i].path));
+        json_add_number_if("revision", files[i].revision != 0, files[i].revision);
+        json_add_bytes("value", files[i].data, files[i].bytes);
         json_end_object();
     }
     json_end_array();

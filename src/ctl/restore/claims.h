@@ -15,7 +15,7 @@
 #define RAFTFS_CTL_RESTORE_CLAIMS_H
 
 #include "ctl/ctl.h"
-#include "ctl/restore/backup_reader.h"
+#include "ctl/history/backup_reader.h"
 
 /* All zero at first. */
 struct claims {

@@ -8,7 +8,7 @@
 #define RAFTFS_CTL_RESTORE_REFUSALS_H
 
 #include "ctl/ctl.h"
-#include "ctl/restore/backup_reader.h"
+#include "ctl/history/backup_reader.h"
 
 /* The restore would destroy its own source, and could not be repeated. */
 int refuse_backup_in_path(const struct ctl *ctl, const char *file, const char *path);

@@ -24,7 +24,7 @@ _raftfsctl() {
     for ((i = 1; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
         -m) mount=${COMP_WORDS[++i]} ;;
-        -o | -t | -n | --to | --since | --until | --user | --node | --exclude | --quota | --files | --symlinks | --if-revision | --ttl | --from) ((++i)) ;;
+        -o | -t | -n | --to | --at | --backup | --since | --until | --user | --node | --exclude | --quota | --files | --symlinks | --if-revision | --ttl | --from) ((++i)) ;;
         -*) ;;
         *) if [ -z "$command" ]; then command=${COMP_WORDS[i]}; else args+=("${COMP_WORDS[i]}"); fi ;;
         esac
@@ -34,15 +34,16 @@ _raftfsctl() {
     --y*) mapfile -t COMPREPLY < <(compgen -W --yes -- "$word") && return ;;
     --h*) mapfile -t COMPREPLY < <(compgen -W --help -- "$word") && return ;;
     esac
-    local words='' commands='get put rm txn sync log diff undo forget status members volume client watch wait lead restart snapshot backup restore verify lock locks help'
+    local words='' commands='get ls put rm txn sync log diff undo forget status members volume client watch wait lead restart snapshot backup restore verify lock locks help'
     case $before:$command in
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
     --from:*) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
+    --backup:*) mapfile -t COMPREPLY < <(compgen -f -- "$word") && return ;;
     --user:*) mapfile -t COMPREPLY < <(compgen -u -- "$word") && return ;;
     --node:*) words=$(_raftfsctl_members "$mount") ;;
     --symlinks:*) words='inside any' ;;
-    -t:* | -n:* | --to:* | --since:* | --until:* | --exclude:* | --quota:* | --files:* | --if-revision:* | --ttl:*) return ;;
+    -t:* | -n:* | --to:* | --at:* | --since:* | --until:* | --exclude:* | --quota:* | --files:* | --if-revision:* | --ttl:*) return ;;
     *:) words="$commands -m -o -t --yes --help --version" ;;
     *:help) words=$commands ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
@@ -89,16 +90,18 @@ _raftfsctl() {
         fi
         ;;
     *:log) mapfile -t COMPREPLY < <(compgen -f -W '-n --since --until --user --node -m -o' -- "$word") && return ;;
-    *:diff) mapfile -t COMPREPLY < <(compgen -f -W '--to --last -m' -- "$word") && return ;;
+    *:diff) mapfile -t COMPREPLY < <(compgen -f -W '--to --last --backup -m' -- "$word") && return ;;
     *:undo) mapfile -t COMPREPLY < <(compgen -f -W '--to --last --dry-run --delete --skip-missing --exclude -m -o' -- "$word") && return ;;
     *:forget) mapfile -t COMPREPLY < <(compgen -f -W '--dry-run --values --yes' -- "$word") && return ;;
     *:restart) words='--reread -m -t' ;;
     *:verify) words='--deep -m -t' ;;
-    *:get | *:put | *:rm)
+    *:get | *:ls | *:put | *:rm)
         if [[ $command:$word == put:-* ]]; then
             words='--if-revision --if-absent --ttl -p -m -o'
         elif [[ $command:$word == get:-* ]]; then
-            words='--prefix -m -o'
+            words='--prefix --at --backup -m -o'
+        elif [[ $command:$word == ls:-* ]]; then
+            words='-l -R --at --backup -m -o'
         elif [[ $command:$word == rm:-* ]]; then
             words='--if-revision -m -o'
         elif [[ $command != put || ${#args[@]} -eq 0 ]]; then
@@ -107,7 +110,7 @@ _raftfsctl() {
         ;;
     *:locks) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
     *:backup | *:txn) mapfile -t COMPREPLY < <(compgen -f -- "$word") && return ;;
-    *:watch) mapfile -t COMPREPLY < <(compgen -f -W '--exec -m' -- "$word") && return ;;
+    *:watch) mapfile -t COMPREPLY < <(compgen -f -W '--exec --since -m' -- "$word") && return ;;
     *) words='-m -o -t' ;;
     esac
     mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word")

@@ -24,7 +24,7 @@ def node(cluster: Cluster) -> Node:
 @pytest.mark.parametrize("line, said", [
     ("stauts", "did you mean status?"), ("gte key", "did you mean get?"), ("PUT k v", "did you mean put?"),
     ("hlep", "did you mean help?"), ("xyzzy", "unknown command xyzzy (see"), ("x" * 99, "x (see"),
-    ("ls app", "get --prefix"), ("del key", "raftfsctl rm KEY"), ("member list", "raftfsctl members"),
+    ("list app", "raftfsctl ls"), ("del key", "raftfsctl rm KEY"), ("member list", "raftfsctl members"),
     ("snapshot save f.db", "raftfsctl backup FILE"), ("snapshot now", "argument 'now' (see"),
     ("snapshot restore f.db", "raftfs --restore FILE"),
     ("set k v", "raftfsctl put KEY"), ("cat k", "raftfsctl get KEY"), ("list", "get --prefix"),

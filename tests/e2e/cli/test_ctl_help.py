@@ -19,7 +19,7 @@ SAMPLES = {"HOST:PORT": "host.invalid:1", "ro|rw": "ro", "inside|any": "any"}
 
 
 def flags_in(text):
-    return set(re.findall(r"(?<![\w-])(?:--[a-z][a-z-]+|-[a-z]\b)", text))
+    return set(re.findall(r"(?<![\w-])(?:--[a-z][a-z-]+|-[a-zA-Z]\b)", text))
 
 
 def entries(text):
@@ -101,7 +101,8 @@ def test_help_has_every_flag_of_the_table(terms):
 def test_a_command_accepts_the_flags_that_it_shows(synopses, terms):
     for form in map(form_of, synopses):
         for flag in form.flags:
-            ctl(NOWHERE, *form.shortest, *typed(flag, terms), status=3)
+            needs_mount = flag != "--backup" or form.words == "diff"
+            ctl(NOWHERE, *form.shortest, *typed(flag, terms), status=3 if needs_mount else 1)
 
 
 @pytest.mark.release
@@ -110,8 +111,9 @@ def test_a_command_refuses_the_flags_that_it_does_not_show(synopses, terms):
     for words, form in {form.words: form for form in map(form_of, synopses)}.items():
         others = {terms[flag] for flag in terms} - {terms[flag] for flag in shown[words]}
         for flag in (re.match(r"[\w-]+", term)[0] for term in others if words != "help"):
-            said = ctl(NOWHERE, *typed(flag, terms), *form.shortest, status=2).stderr
-            assert f" {flag} applies only to " in said
+            if flag != "--at":  # before the command it is short for --atomic
+                said = ctl(NOWHERE, *typed(flag, terms), *form.shortest, status=2).stderr
+                assert f" {flag} applies only to " in said
 
 
 def test_each_example_is_accepted(topics):

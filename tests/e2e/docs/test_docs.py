@@ -904,6 +904,18 @@ SCRIPTS = {
             """,
     },
     "docs/reference/history.md": {
+        "Reading the past": IN_MOUNT + """
+            await "feature_level: [^0]"
+            mkdir app && echo old >app/config && echo 5432 >app/port
+            then=$(raftfsctl log app -n 1 | cut -d' ' -f1)
+            raftfsctl backup - >../backup.db
+            echo new >app/config
+            raftfsctl() { set -- "${@/10m/$then}"; command raftfsctl "${@/backup.db/../backup.db}"; }
+            {
+            BLOCK 0
+            } >../shown
+            test "$(grep -cx -- '-\\?old' ../shown)" = 3
+            """,
         "The files": IN_MOUNT + """
             mkdir app && echo 1 >app/config && echo 2 >app/config
             BLOCK 0

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "ctl/restore/backup_reader.h"
+#include "ctl/history/backup_reader.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -292,19 +292,21 @@ static int seek_content(void *ctx, const struct deploy_entry *entry, uint64_t of
 
 /* ---- The reader ---- */
 
-int backup_reader_open(struct backup_reader *r, const char *file, const char *key)
+int backup_reader_open(struct backup_reader *r, const char *command, const char *file,
+                       const char *key)
 {
+    const char *outcome = strcmp(command, "restore") == 0 ? "; nothing was changed" : "";
     int error = start(r, file, key);
     if (error)
-        return ctl_fail(CTL_FAILED, "restore: cannot start raftfs: %s", strerror(error));
+        return ctl_fail(CTL_FAILED, "%s: cannot start raftfs: %s", command, strerror(error));
     if (!read_listing(r)) {
         int status = stop(r);
         if (status == NOT_EXECUTED || status == CTL_USAGE)
             return ctl_fail(CTL_FAILED,
-                            "restore: this needs the program raftfs, of the same release, beside "
-                            "raftfsctl or in PATH; nothing was changed");
-        return ctl_fail(CTL_FAILED, "restore: %s cannot be read; nothing was changed",
-                        paths_shown(file));
+                            "%s: this needs the program raftfs, of the same release, beside "
+                            "raftfsctl or in PATH%s",
+                            command, outcome);
+        return ctl_fail(CTL_FAILED, "%s: %s cannot be read%s", command, paths_shown(file), outcome);
     }
     qsort(r->entries, r->count, sizeof(*r->entries), compare_paths);
     join_hard_links(r);

@@ -7,8 +7,8 @@
  *
  * The main thread: the kernel kills the child when the thread that started it ends.
  */
-#ifndef RAFTFS_CTL_RESTORE_BACKUP_READER_H
-#define RAFTFS_CTL_RESTORE_BACKUP_READER_H
+#ifndef RAFTFS_CTL_BACKUP_READER_H
+#define RAFTFS_CTL_BACKUP_READER_H
 
 #include <stdio.h>
 #include <sys/types.h>
@@ -41,7 +41,8 @@ struct backup_reader {
  * `key` is normalized. If the backup lacks it, so do the entries. Returns an exit status, and has
  * reported a failure. Close it either way.
  */
-int backup_reader_open(struct backup_reader *reader, const char *file, const char *key);
+int backup_reader_open(struct backup_reader *reader, const char *command, const char *file,
+                       const char *key);
 void backup_reader_close(struct backup_reader *reader);
 
 /* NULL: there is none. */
