@@ -34,10 +34,22 @@ void optimistic_locks_find_version(struct lock_request *l)
 
 void optimistic_locks_note_grant(struct lock_request *l)
 {
-    struct lock_owner *o = *lock_owner_of(l);
-    if (!o->version)
-        o->version = l->version;
+    struct handle *handle = l->request.handle;
+    struct lock_owner *own = *lock_owner_of(l);
+    if (!own->version)
+        own->version = l->version;
+    if (!handle->lost)
+        handle->locked_version = own->version;
+    for (const struct lock_owner *o = handle->inode->locks; o; o = o->next)
+        if (o->handle == handle && o->version && o->version < handle->locked_version)
+            handle->locked_version = o->version;
+    handle_record(handle);
     request_barrier(&l->request, (struct backend_barrier){.need_applied = true}, flow_resume);
+}
+
+static bool is_outdated(uint64_t locked_version, const struct request *r)
+{
+    return locked_version && locked_version != r->result.attr.version + 1;
 }
 
 bool optimistic_locks_refuse_read(const struct request *r, bool is_direct)
@@ -46,8 +58,12 @@ bool optimistic_locks_refuse_read(const struct request *r, bool is_direct)
         return false;
     for (const struct lock_owner *o = r->handle->inode->locks; o; o = o->next) {
         const bool may_see = !is_direct || o->handle == r->handle || o->owner == r->fi.lock_owner;
-        if (may_see && o->version && o->version != r->result.attr.version + 1)
+        if (may_see && is_outdated(o->version, r))
             return true;
     }
+    list_for_each_entry (const struct handle, h, &r->mount->files.lost, of_lost)
+        if ((is_direct ? h == r->handle : h->inode == r->handle->inode) &&
+            is_outdated(h->locked_version, r))
+            return true;
     return false;
 }

@@ -5,6 +5,9 @@
  * An owner's first lock notes the file's version. Until it has released its last one, its reads of
  * any other version fail with ESTALE. So all that it reads is of one version, as under a real lock.
  *
+ * A crash ends the locks, but their holders do not know. So with -o linger, a descriptor that was
+ * locked stays bound to its version until it is closed.
+ *
  * The page cache is shared, and the daemon does not see who uses a cached page. So while any holder
  * is outdated, every READ for the page cache fails, whoever has caused it. A mapping gets SIGBUS.
  *

@@ -13,6 +13,7 @@ import pytest
 
 from cluster import PATIENCE_S
 from commands import fails_with
+from lingering import LINGER, Programs, crash
 from locking import opened
 from restarts import try_restart
 from waiting import eventually
@@ -23,12 +24,12 @@ MIB = 1024 * 1024
 class Pair:
     """A file that a member changes in place, and a read-only client shows."""
 
-    def __init__(self, fleet, volume):
+    def __init__(self, fleet, volume, options=()):
         (member,) = fleet.nodes
         key = fleet.volume(volume)
         self.source = member.path(f"{volume}/file")
         member.write(f"{volume}/file", "")
-        self.client = fleet.client(key)
+        self.client = fleet.client(key, options=options)
         self.path = self.client.path("file")
 
     def wait(self):
@@ -80,6 +81,25 @@ def test_a_holder_reads_nothing_once_the_content_has_changed(pair, lock):
         os.unlink(pair.source)
         pair.wait()
         assert os.pread(fd, 1, 50) == b"b"
+
+
+def test_a_crash_ends_the_lock_but_not_the_check(fleet):
+    fleet.start(1)
+    pair = Pair(fleet, "v", ["-o", LINGER])
+    pair.fill(b"a", 100)
+    programs = Programs()
+    try:
+        holder = programs(pair.client.mount, "fd = open('file', O_RDONLY)")
+        holder.do("fcntl.flock(fd, fcntl.LOCK_SH)")
+        crash(pair.client)
+        assert holder("pread(fd, 1, 50)") == b"a"
+        pair.fill(b"b", 100)
+        assert holder("pread(fd, 1, 50)") == "ESTALE"
+        assert try_restart(pair.client.mount).returncode == 0
+        assert holder("pread(fd, 1, 50)") == "ESTALE"
+        assert pair.client.read("file") == "b" * 100
+    finally:
+        programs.close([pair.client])
 
 
 MAPPER = """

@@ -441,6 +441,16 @@ def test_without_a_quorum_only_stale_reads_work(cluster, serve):
     assert sorted(server.ask("/v1/status/peers").json) == sorted([kept.address, lost.address])
 
 
+def test_a_member_that_has_never_caught_up_gives_no_stale_answer(cluster, serve):
+    absent, new = cluster.add(), cluster.add()
+    new.start(absent.address, ("-o", "timeout=1"))
+    server = serve(new.mount)
+    for query in "key?stale", "?keys&stale":
+        refused(server.get(query), 500, "No cluster leader")
+    for query in "key?stale", "?stale":
+        assert server.key(query).status == 503, query
+
+
 def test_a_read_only_mount_serves_reads(cluster, node, serve):
     node.write("key", "value")
     reader = cluster.add()
