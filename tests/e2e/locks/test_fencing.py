@@ -392,3 +392,17 @@ def test_only_former_lock_holders_are_fenced(scene, last_bytes):
         assert finish(jobs.start(sys.executable, "-c", OPENED_BY_THREAD)) == (0, "", "")
         status, _, error = finish(unlocked)
         assert (status, "Input/output error" in error) == ((0, False) if last_bytes == 10 else (1, True))
+
+
+@pytest.mark.long
+def test_a_lock_taken_in_the_local_tree_is_fenced_too(scene):
+    """There /proc shows another inode number than the kernel's requests have."""
+    lost, other, lose = scene
+    other.write("local.lock", "")
+    assert lost.read("local.lock") == ""
+    with Jobs(lost) as jobs:
+        job = jobs.start("bash", "-c", "exec 9< .raft/local/local.lock; flock 9; echo ready; read line;"
+                         "echo stale > data")
+        lose(["data"])
+        assert finish(job)[0] != 0
+    assert other.read("data") == "newer\n"
