@@ -36,6 +36,7 @@ struct kernel_permissions {
                                (permission_revocation.h) */
     uint32_t uid;
     uint32_t gid;
+    uint32_t answered_gid; /* `gid` also follows changes that no answer has had yet */
     uint16_t mode;        /* 0: none yet */
     uint16_t older_modes; /* the union of their bits; 0: none */
     bool has_older_owner; /* or group */

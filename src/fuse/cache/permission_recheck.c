@@ -86,12 +86,18 @@ static void give(struct kernel_permissions *p, const struct store_attr *attr)
     p->had_xattrs = p->had_xattrs || attr->has_xattrs;
 }
 
+static void answer(struct kernel_permissions *p, const struct store_attr *attr)
+{
+    give(p, attr);
+    p->answered_gid = attr->gid;
+}
+
 void recheck_note_entry(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
 {
     struct kernel_permissions *p = lock_permissions(m, nodeid);
     if (!p)
         return;
-    give(p, attr);
+    answer(p, attr);
     unlock_permissions(m);
 }
 
@@ -100,7 +106,7 @@ bool recheck_note_getattr(struct mount *m, uint64_t nodeid, const struct store_a
     struct kernel_permissions *p = lock_permissions(m, nodeid);
     if (!p)
         return true;
-    give(p, attr);
+    answer(p, attr);
     if (is_uncertain(p) && !p->is_answered)
         p->is_answered = !is_open(m, nodeid);
     const bool may_be_cached = !is_uncertain(p) || p->is_answered;
@@ -132,7 +138,7 @@ void recheck_note_setattr(struct mount *m, uint64_t nodeid, const struct store_a
         p->gid = set & COMMAND_SET_GID ? attr->gid : p->gid;
     }
     if (attr)
-        give(p, attr);
+        answer(p, attr);
     disturb(p);
     unlock_permissions(m);
 }
@@ -204,6 +210,19 @@ bool recheck_is_due(const struct request *r, uint64_t nodeid, unsigned want)
     const bool is_due = may_grant_more(p, want);
     unlock_permissions(m);
     return is_due;
+}
+
+enum recheck_group recheck_group(const struct request *r, const struct store_attr *attr)
+{
+    const struct kernel_permissions *p = r->replays ? NULL : lock_permissions(r->mount, r->nodeid);
+    if (!p)
+        return RECHECK_GROUP_SURE;
+    enum recheck_group group = p->has_older_owner ? RECHECK_GROUP_UNCERTAIN : RECHECK_GROUP_SURE;
+    if (p->mode && p->answered_gid != (attr ? attr->gid : p->gid) &&
+        p->answered_gid != fuse_req_ctx(r->fuse)->gid)
+        group = RECHECK_GROUP_OLD;
+    unlock_permissions(r->mount);
+    return group;
 }
 
 /* A program cannot be open for writing, so one answer while it is closed will do. */

@@ -12,6 +12,7 @@
 #include "base/thread.h"
 #include "fuse/cache/permission_recheck.h"
 #include "fuse/caller/caller.h"
+#include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/failed_write.h"
 #include "fuse/file/handle.h"
@@ -24,6 +25,7 @@
 
 enum setattr_step {
     SETATTR_FAILED_WRITE,
+    SETATTR_MODE,
     SETATTR_DEFERRED,
     SETATTR_EMPTYING,
     SETATTR_EMPTIED,
@@ -31,10 +33,12 @@ enum setattr_step {
     SETATTR_COMMAND,
     SETATTR_ORPHAN,
     SETATTR_REPLY,
+    SETATTR_LATE_MODE,
 };
 
 static const char *const setattr_steps[] = {
     [SETATTR_FAILED_WRITE] = "caller's system call",
+    [SETATTR_MODE] = "caller's mode",
     [SETATTR_DEFERRED] = "deferred changes",
     [SETATTR_EMPTYING] = "truncation",
     [SETATTR_EMPTIED] = "result",
@@ -42,6 +46,7 @@ static const char *const setattr_steps[] = {
     [SETATTR_COMMAND] = "command",
     [SETATTR_ORPHAN] = "removed file",
     [SETATTR_REPLY] = "reply",
+    [SETATTR_LATE_MODE] = "late mode",
 };
 
 struct setattr_request {
@@ -49,6 +54,7 @@ struct setattr_request {
     struct stat stat;
     uint32_t to_set; /* FUSE's bits */
     bool claims;
+    enum recheck_group group; /* the worst that the caller's mode was asked for */
     struct truncation_doubt doubt;
 };
 
@@ -178,6 +184,42 @@ static int take_emptied(struct request *r, int status, const struct store_result
     return status == REWRITES_QUEUED ? SETATTR_TURN : reply_setattr(r, status, result);
 }
 
+/* ---- The set-group-ID bit ---- */
+
+/*
+ * The kernel takes that bit out of a new mode unless the caller is in the group that it has cached.
+ * If another node has changed the group, the system call tells whether the bit was wanted, and the
+ * store decides. A call that /proc does not show gets ESTALE, so the kernel looks up its path again.
+ */
+static void on_system_call(void *ctx, struct system_call call)
+{
+    struct request *r = ctx;
+    struct setattr_request *op = setattr_of(r);
+    if (call.sets_sgid)
+        op->stat.st_mode |= S_ISGID;
+    if (call.kind == SYSTEM_CALL_UNKNOWN && op->group == RECHECK_GROUP_OLD &&
+        fuse_req_ctx(r->fuse)->uid != 0)
+        request_reply(r, -ESTALE);
+    else
+        flow_resume(r);
+}
+
+/* False: there is no new reason to. `attr`: the command's result, which may show a new group. */
+static bool ask_for_mode(struct request *r, const struct store_attr *attr)
+{
+    struct setattr_request *op = setattr_of(r);
+    if (to_set_bits(op->to_set) != COMMAND_SET_MODE || (op->stat.st_mode & S_ISGID))
+        return false;
+    const enum recheck_group group = recheck_group(r, attr);
+    if (group <= op->group)
+        return false;
+    op->group = group;
+    if (attr)
+        r->result.attr = *attr;
+    system_call_ask(r->mount->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, on_system_call, r);
+    return true;
+}
+
 /* ---- The steps ---- */
 
 static int run_setattr(struct request *r, int step)
@@ -189,6 +231,8 @@ static int run_setattr(struct request *r, int step)
             return FLOW_NEXT;
         failed_write_check(r, &op->doubt);
         return FLOW_WAITS;
+    case SETATTR_MODE:
+        return flow_wait_if(ask_for_mode(r, NULL));
     case SETATTR_DEFERRED:
         flow_retry_at(r, SETATTR_DEFERRED);
         r->ino = inode_resolve(r->mount, r->nodeid);
@@ -218,9 +262,17 @@ static int run_setattr(struct request *r, int step)
         send_setattr(r, SUBMIT_ORPHAN);
         return FLOW_WAITS;
     case SETATTR_REPLY:
+        if (r->flow.status == 0 && ask_for_mode(r, &r->flow.result->attr))
+            return FLOW_WAITS;
+        return reply_setattr(r, r->flow.status, r->flow.result);
+
+    /* Only the result has shown that the group had changed. */
+    case SETATTR_LATE_MODE:
         break;
     }
-    return reply_setattr(r, r->flow.status, r->flow.result);
+    if (op->stat.st_mode & S_ISGID)
+        return SETATTR_DEFERRED;
+    return reply_setattr(r, 0, &(struct store_result){.attr = r->result.attr});
 }
 
 static void loop_setattr(struct request *r, int step)
