@@ -168,11 +168,11 @@ static int set(struct txn *t, const struct command *c, struct inode *inode)
     int error = expires ? expiry_check(t, c, inode) : 0;
     if (error == 0)
         error = xattrs_admit(t, inode, name, c->data_bytes);
+    if (error == 0 && expires)
+        error = setter_record(t, inode, name, &c->caller);
     if (error)
         return error;
     xattrs_put(t, inode, name, c->data, c->data_bytes);
-    if (expires)
-        setter_record(t, inode, name, &c->caller);
     return 0;
 }
 

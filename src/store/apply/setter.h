@@ -23,15 +23,19 @@
 #include "store/tables/tree.h"
 
 /*
- * In a volume, only this many names of a file are checked, and this many directories above them;
- * further ones count as closed to the setter. No path is that deep, but a client can nest 100,000
- * directories by renames, and one command may expire many files.
+ * In a volume, only this many directories are checked for each name of a file that is due; further
+ * ones count as closed to the setter. No path is that deep, but a client can nest 100,000
+ * directories by renames. Setting the attribute can be repeated at will, so it is refused beyond
+ * this many in all.
+ *
+ * Below LEVEL_EXPIRY_OF_MANY_NAMES nothing is refused. A file stays if it has more names than this,
+ * or more directories above all of them.
  */
 enum { SETTER_CHECKS = 2048 };
 
 /* In all of these, `attribute` is EXPIRY_TTL or EXPIRY_LEASE, and the caller updates the inode. */
-void setter_record(struct txn *t, struct inode *inode, struct name attribute,
-                   const struct command_caller *setter);
+[[nodiscard]] int setter_record(struct txn *t, struct inode *inode, struct name attribute,
+                                const struct command_caller *setter); /* 0 or -E2BIG */
 void setter_forget(struct txn *t, struct inode *inode, struct name attribute);
 void setter_inherit(struct txn *t, const struct inode *dir, struct inode *inode,
                     struct name attribute);

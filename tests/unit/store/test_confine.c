@@ -492,6 +492,29 @@ static void many_names_in_a_deep_tree_cost_little(void **state)
     array_free(&steps);
 }
 
+static int make_ephemeral(uint64_t ino)
+{
+    return CLIENT(.op = COMMAND_SETXATTR, .ino = ino, ATTRIBUTE(EXPIRY_LEASE), .caller = alice);
+}
+
+static void a_file_with_names_in_many_directories_expires(void **state)
+{
+    (void)state;
+    const uint64_t file = new_file(feed.root, "f", 0666);
+    assert_int_equal(make_ephemeral(file), 0);
+    for (int i = 0; i <= SETTER_CHECKS; i++) {
+        char name[16];
+        const uint8_t bytes = (uint8_t)snprintf(name, sizeof(name), "%d", i);
+        assert_int_equal(CLIENT(.op = COMMAND_MKDIR, .parent = feed.root, .name = name,
+                                .name_bytes = bytes, .mode = 0777),
+                         0);
+        const uint64_t dir = result.attr.ino;
+        assert_int_equal(CLIENT(.op = COMMAND_LINK, .ino = file, .parent = dir, NAMED("f")), 0);
+    }
+    assert_int_equal(MEMBER(.op = COMMAND_END_LEASE, .owner = client.session, .ended = 1), 0);
+    assert_int_equal(ino_of(feed.root, "f"), 0);
+}
+
 static void expiry_gives_up_beyond_any_path(void **state)
 {
     (void)state;
@@ -501,12 +524,17 @@ static void expiry_gives_up_beyond_any_path(void **state)
         assert_int_equal(CLIENT(.op = COMMAND_MKDIR, .parent = dir, NAMED("d"), .mode = 0777), 0);
         dir = result.attr.ino;
     }
+    assert_int_equal(make_ephemeral(dir), -E2BIG);
+    const uint64_t too_deep = new_file(dir, "refused", 0666);
+    assert_int_equal(make_ephemeral(too_deep), -E2BIG);
+    assert_false(attr_of(too_deep).has_xattrs);
     for (int i = 0; i < 2; i++) {
-        files[i] = new_file(i ? dir : parent, "f", 0666);
-        assert_int_equal(CLIENT(.op = COMMAND_SETXATTR, .ino = files[i], ATTRIBUTE(EXPIRY_LEASE),
-                                .caller = alice),
-                         0);
+        files[i] = new_file(parent, i ? "g" : "f", 0666);
+        assert_int_equal(make_ephemeral(files[i]), 0);
     }
+    assert_int_equal(CLIENT(.op = COMMAND_RENAME, .parent = parent, NAMED("g"), .new_parent = dir,
+                            .new_name = "f", .new_name_bytes = 1),
+                     0);
     assert_int_equal(MEMBER(.op = COMMAND_END_LEASE, .owner = client.session, .ended = 1), 0);
     assert_int_equal(ino_of(parent, "f"), 0);
     assert_int_equal(ino_of(dir, "f"), files[1]);
@@ -783,6 +811,7 @@ int main(void)
         TEST(many_names_in_a_deep_tree_cost_little),
         TEST(only_a_regular_file_gets_a_stream),
         TEST(a_number_that_others_still_claim_is_not_new),
+        TEST(a_file_with_names_in_many_directories_expires),
         TEST(expiry_gives_up_beyond_any_path),
         TEST(a_transaction_reaches_limited_attributes),
         TEST(a_full_disk_takes_no_growing_transaction),
