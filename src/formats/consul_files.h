@@ -10,6 +10,11 @@
 
 #define SESSIONS_NAME ".#sessions"
 
+/* The attributes of a key's file. http/consul/readout.h has the others. */
+#define XATTR_CONSUL  "user.consul."
+#define XATTR_SESSION "user.consul.session" /* the ID of the key's holder */
+#define XATTR_FREED   "user.consul.freed"   /* see readout_modify_index() */
+
 /* A value has a name with this prefix within the transaction that moves it to or from .#value. */
 #define MOVING_PREFIX ".#moving-"
 

@@ -13,6 +13,7 @@
 #define RAFTFS_HTTP_CONSUL_READOUT_H
 
 #include "access/txn_client.h"
+#include "formats/consul_files.h"
 #include "http/client_limits.h"
 #include "http/consul/scope.h"
 
@@ -20,9 +21,7 @@
 #define XATTR_FLAGS   "user.consul.flags"
 #define XATTR_CREATED "user.consul.created"
 #define XATTR_LOCKS   "user.consul.locks" /* LockIndex */
-#define XATTR_FREED   "user.consul.freed" /* see readout_modify_index() */
 
-#define XATTR_SESSION     "user.consul.session"  /* the ID of the key's holder (session.h) */
 #define XATTR_IMPLICIT    "user.consul.implicit" /* PUT has made this directory (prune.h) */
 #define XATTR_DEFAULT_ACL "system.posix_acl_default"
 #define XATTR_TTL         "user.raftfs.ttl"

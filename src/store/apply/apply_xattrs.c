@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "formats/consul_files.h"
+#include "formats/level.h"
 #include "store/apply/acl.h"
 #include "store/apply/apply.h"
 #include "store/apply/change_set.h"
@@ -189,6 +191,19 @@ static int remove_one(struct txn *t, const struct command *c, struct inode *inod
     return 0;
 }
 
+/*
+ * Consul's attributes are part of a key's value, so blocking queries and compare-and-set need a new
+ * revision. A rewrite or an earlier step has given one already. raftfs-http changes a key's holder
+ * in transactions, and sees to its index itself.
+ */
+static bool changes_key(const struct txn *t, struct name name, const struct store_attr *attr)
+{
+    const bool is_holder =
+        xattrs_is_named(name, XATTR_SESSION) || xattrs_is_named(name, XATTR_FREED);
+    return t->level >= LEVEL_CONSUL_REVISIONS && is_in(name, XATTR_CONSUL) && S_ISREG(attr->mode) &&
+           !attr->rewriting && !(t->dropped && (is_holder || attr->version == t->index));
+}
+
 typedef int change_fn(struct txn *t, const struct command *c, struct inode *inode);
 
 static int change(struct txn *t, const struct command *c, struct store_result *r, change_fn *how)
@@ -197,7 +212,11 @@ static int change(struct txn *t, const struct command *c, struct store_result *r
     if (!tree_get(t, c->ino, &before))
         return -ESTALE;
     struct inode after = before;
-    capture_prepare(t, c, &before);
+    const bool revises = changes_key(t, name_of(c), &before.attr);
+    /* The history must keep the content of the old revision, as for a truncation to the same size. */
+    const struct command same_size = {
+        .op = COMMAND_SETATTR, .set = COMMAND_SET_SIZE, .size = before.attr.size_bytes};
+    capture_prepare(t, revises ? &same_size : c, &before);
     int error = check_space(t, c, &before);
     if (error == 0)
         error = how(t, c, &after);
@@ -208,8 +227,13 @@ static int change(struct txn *t, const struct command *c, struct store_result *r
     if (is_in(name_of(c), EXPIRY_SPACE))
         expiry_follow(t, &after, xattrs_is_named(name_of(c), EXPIRY_LEASE));
     after.attr.ctime_ns = t->stamp;
+    if (revises) {
+        after.attr.version = t->index;
+        after.attr.ordinal = t->ordinal;
+        tree_note_writer(t, &after);
+    }
     tree_update(t, &before, &after);
-    change_set_classify(t, STORE_CHANGE_ATTRIB, &after);
+    change_set_classify(t, revises ? STORE_CHANGE_WRITE : STORE_CHANGE_ATTRIB, &after);
     r->attr = after.attr;
     return 0;
 }

@@ -38,6 +38,30 @@ def test_no_change_is_missed_during_a_query_or_between_two(node, server):
                 assert key.values == tree.values == server.get(watched[0]).values != before[0].values, change
 
 
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("blocks_first", [True, False])
+def test_a_change_of_consuls_attributes_is_a_change_of_the_key(node, server, blocks_first):
+    session = server.new_session()
+    assert server.put(f"key?flags=1&acquire={session}", b"value").json
+    written = os.stat(node.path("key")).st_mtime_ns
+    for change, field, value in [("setfattr -n user.consul.flags -v 2 key", "Flags", 2),
+                                 ("setfattr -x user.consul.session key", "Session", None),
+                                 ("printf 'setxattr key user.consul.flags 3\\ncommit\\n' >.raft/txn", "Flags", 3),
+                                 ("setfattr -x user.consul.flags key", "Flags", 0)]:
+        index = server.get("key").consul_index
+        if blocks_first:
+            waiting = send(server, "key", index)
+            server.wait_blocked(1)
+        node.shell(change).check_returncode()
+        reply = receive(waiting if blocks_first else send(server, "key", index))
+        assert reply.json[0].get(field) == value and reply.values == {"key": b"value"}, change
+        assert reply.consul_index == reply.json[0]["ModifyIndex"] > index, change
+        assert server.put(f"key?cas={index}", b"lost update").json is False, change
+    assert os.stat(node.path("key")).st_mtime_ns == written
+    node.shell("chmod 600 key; setfattr -n user.other key").check_returncode()
+    assert server.get("key").consul_index == reply.consul_index
+
+
 def test_other_changes_leave_a_query_and_its_index_alone(node, server):
     server.get("?keys")  # from now on the events are known
     server.put("app/key", b"value")
