@@ -4,7 +4,7 @@
  *
  * Programs that parse every value beneath their prefix would fail while a key is open in an editor.
  * A key may have such a name too, so the content decides: it must begin with the editor's magic.
- * A PUT of such a file is refused.
+ * Such a file is no key, so a PUT or a GET of it is refused.
  *
  * Thread: a call's (mount.h).
  */

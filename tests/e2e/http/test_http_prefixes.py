@@ -131,5 +131,10 @@ def test_a_prefix_has_no_swap_files_of_editors(node, server):
         results = server.txn(operation("get-tree", "db/"), *others).json["Results"]
         assert [result["KV"]["Key"] for result in results] == list(keys)
     assert server.get("db/only/?recurse").status == 404
-    assert server.get("db/.config.swp?raw").body == swaps["db/.config.swp"]
+    for path, value in keys.items():
+        assert server.get(path).values == {path: value}
+    for path in swaps:  # what a listing leaves out is no key
+        status, words = (413, "larger than 1 MiB") if "large" in path else (403, "swap file")
+        refused(server.get(path), status, words)
+        refused(server.txn(operation("get", path)), status, words)
     assert server.delete("db/?recurse").json and os.listdir(node.path("db")) == []
