@@ -199,15 +199,52 @@ def test_the_doubt_lasts_as_long_as_the_copy_and_through_a_restart(cluster):
         assert call("opens(os.O_RDONLY)") == "ok"
 
 
+def hide_callers(cluster, node):
+    node.program = f"{cluster.top}/in-namespace"
+    install(node.program, script=f'exec unshare --pid --fork --kill-child {RAFTFS} "$@"')
+
+
+def hold_as_owner(there, here, call):
+    """The user's `fd` is open on its own file, in a group that it is not in."""
+    grant(there, here, f"chown {USER}:0 f; chmod 755 f")
+    assert call("globals().update(fd=os.open('dir/f', os.O_RDONLY))") == "ok"
+
+
+def mode_of(node):
+    return os.stat(node.path("dir/f")).st_mode & 0o7777
+
+
+def test_chmod_keeps_the_set_group_id_bit_by_the_group_that_the_file_has_now(cluster):
+    there, here = start(cluster)
+    with user(here, [GROUP]) as call:
+        for group, mode, result in [(GROUP, 0o2750, 0o2750), (GROUP, 0o750, 0o750), (GROUP + 1, 0o2750, 0o750)]:
+            hold_as_owner(there, here, call)
+            os.chown(there.path("dir/f"), -1, group)
+            assert call(f"os.fchmod(fd, {mode})") == "ok"
+            assert mode_of(there) == result
+
+
+def test_chmod_by_a_caller_that_cannot_be_seen_never_drops_the_set_group_id_bit(cluster):
+    there, here = start(cluster, prepare=lambda node: hide_callers(cluster, node))
+    try:
+        with user(here, [GROUP]) as call:
+            for refused, repeated in [("os.fchmod(fd, 0o2750)", "os.fstat(fd) and os.fchmod(fd, 0o2750)"),
+                                      (None, "os.chmod('dir/f', 0o2750)")]:
+                hold_as_owner(there, here, call)
+                change(there, here, f"chgrp {GROUP} f")
+                until_done(lambda: os.getxattr(here.path(".status"), "trusted.raftfs.current"))
+                if refused:
+                    assert (call(refused), mode_of(there)) == ("ESTALE", 0o755)
+                assert (call(repeated), mode_of(there)) == ("ok", 0o2750)
+    finally:
+        here.kill()  # unshare passes no other signal on
+
+
 @pytest.mark.long
 @pytest.mark.in_cached_volume
 @pytest.mark.in_buffered_volume
 def test_a_caller_that_cannot_be_seen_is_refused_what_no_group_allows(cluster):
-    def hide_callers(node):
-        node.program = f"{cluster.top}/in-namespace"
-        install(node.program, script=f'exec unshare --pid --fork --kill-child {RAFTFS} "$@"')
-
-    there, here = start(cluster, prepare=hide_callers)
+    there, here = start(cluster, prepare=lambda node: hide_callers(cluster, node))
     try:
         with user(here, [GROUP]) as call:
             for script, result in [("chmod 600 f", "EACCES"), (f"chmod 640 f; chgrp {GROUP} f", "ok"),

@@ -202,6 +202,37 @@ static void who_is_current_needs_none(void **state)
     assert_int_equal(solo_barriers(s), before);
 }
 
+/* The kernel has cleared the bit by the old group, and only the command's result shows the new. */
+static void a_chmod_that_follows_an_unknown_chgrp_keeps_set_group_id(void **state)
+{
+    NEEDS_MOUNT(s);
+    struct store_attr attr;
+    solo_unmount(s);
+    solo_mount(s, "allow_other");
+    solo_create_elsewhere(s, "f", "value");
+    struct solo_child *child = solo_start(s, "python3",
+                                          "import os\n"
+                                          "f = os.open('f', os.O_RDONLY)\n"
+                                          "os.fchown(f, 1000, 0)\n"
+                                          "os.setgid(1000); os.setgroups([]); os.setuid(1000)\n"
+                                          "print('ready', flush=True); input()\n"
+                                          "os.fchmod(f, 0o2750)\n");
+    assert_string_equal(solo_hear(child), "ready");
+    assert_int_equal(store_lookup(s->store, STORE_ROOT_INO, "f", 1, &attr), 0);
+    const struct command chgrp = {.op = COMMAND_SETATTR,
+                                  .ino = attr.ino,
+                                  .set = COMMAND_SET_GID,
+                                  .gid = 1000};
+    solo_hold(s, true);
+    solo_say(child, "");
+    solo_await_waiting(s, 1);
+    assert_int_equal(solo_elsewhere(s, &chgrp).status, 0);
+    solo_hold(s, false);
+    assert_int_equal(solo_wait(child), 0);
+    assert_int_equal(store_getattr(s->store, attr.ino, &attr), 0);
+    assert_int_equal(attr.mode & 07777, 02750);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -211,6 +242,7 @@ int main(void)
         ON_A_MOUNT(a_replaced_tree_has_another_root),
         ON_A_MOUNT(each_request_that_looks_has_its_barrier),
         ON_A_MOUNT(who_is_current_needs_none),
+        ON_A_MOUNT(a_chmod_that_follows_an_unknown_chgrp_keeps_set_group_id),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
