@@ -135,6 +135,6 @@ def test_a_prefix_has_no_swap_files_of_editors(node, server):
         assert server.get(path).values == {path: value}
     for path in swaps:  # what a listing leaves out is no key
         status, words = (413, "larger than 1 MiB") if "large" in path else (403, "swap file")
-        refused(server.get(path), status, words)
-        refused(server.txn(operation("get", path)), status, words)
+        for reply in server.get(path), server.txn(operation("get", path)):
+            assert reply.status == status and words in reply.text
     assert server.delete("db/?recurse").json and os.listdir(node.path("db")) == []

@@ -524,7 +524,8 @@ static void expiry_gives_up_beyond_any_path(void **state)
         assert_int_equal(CLIENT(.op = COMMAND_MKDIR, .parent = dir, NAMED("d"), .mode = 0777), 0);
         dir = result.attr.ino;
     }
-    assert_int_equal(make_ephemeral(dir), -E2BIG);
+    assert_int_equal(CLIENT(.op = COMMAND_MKDIR, .parent = dir, NAMED("d"), .mode = 0777), 0);
+    assert_int_equal(make_ephemeral(result.attr.ino), -E2BIG);
     const uint64_t too_deep = new_file(dir, "refused", 0666);
     assert_int_equal(make_ephemeral(too_deep), -E2BIG);
     assert_false(attr_of(too_deep).has_xattrs);
