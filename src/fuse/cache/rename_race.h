@@ -53,7 +53,7 @@
  * With an entry, the LOOKUP waits for a *directory probe*: an invalidation of the target, which
  * needs that lock. Once it has ended, no rename holds the source. If it is blocked, all are refused
  * as above, which the kernel hides from a revalidation. Meanwhile no walk begins there: its GETATTR
- * is held.
+ * is held. Should one begin all the same, its LOOKUP waits for the probe again.
  *
  * A decoy would need no thread ID, but O_PATH, inotify and bind mounts would keep it without any
  * request. A new generation would fail the file's descriptors with EIO.
