@@ -189,7 +189,7 @@ static int take_emptied(struct request *r, int status, const struct store_result
 /*
  * The kernel takes that bit out of a new mode unless the caller is in the group that it has cached.
  * If another node has changed the group, the system call tells whether the bit was wanted, and the
- * store decides. A call that /proc does not show gets ESTALE, so the kernel looks up its path again.
+ * store decides. A call that /proc does not show gets ESTALE, so its path is looked up again.
  */
 static void on_system_call(void *ctx, struct system_call call)
 {

@@ -213,7 +213,7 @@ static int change(struct txn *t, const struct command *c, struct store_result *r
         return -ESTALE;
     struct inode after = before;
     const bool revises = changes_key(t, name_of(c), &before.attr);
-    /* The history must keep the content of the old revision, as for a truncation to the same size. */
+    /* The history must keep the old revision's content, as for a truncation to the same size. */
     const struct command same_size = {
         .op = COMMAND_SETATTR, .set = COMMAND_SET_SIZE, .size = before.attr.size_bytes};
     capture_prepare(t, revises ? &same_size : c, &before);

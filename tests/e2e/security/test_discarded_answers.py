@@ -217,7 +217,8 @@ def mode_of(node):
 def test_chmod_keeps_the_set_group_id_bit_by_the_group_that_the_file_has_now(cluster):
     there, here = start(cluster)
     with user(here, [GROUP]) as call:
-        for group, mode, result in [(GROUP, 0o2750, 0o2750), (GROUP, 0o750, 0o750), (GROUP + 1, 0o2750, 0o750)]:
+        for group, mode, result in [(GROUP, 0o2750, 0o2750), (GROUP, 0o750, 0o750),
+                                    (GROUP + 1, 0o2750, 0o750)]:
             hold_as_owner(there, here, call)
             os.chown(there.path("dir/f"), -1, group)
             assert call(f"os.fchmod(fd, {mode})") == "ok"

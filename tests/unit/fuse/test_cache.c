@@ -219,10 +219,8 @@ static void a_chmod_that_follows_an_unknown_chgrp_keeps_set_group_id(void **stat
                                           "os.fchmod(f, 0o2750)\n");
     assert_string_equal(solo_hear(child), "ready");
     assert_int_equal(store_lookup(s->store, STORE_ROOT_INO, "f", 1, &attr), 0);
-    const struct command chgrp = {.op = COMMAND_SETATTR,
-                                  .ino = attr.ino,
-                                  .set = COMMAND_SET_GID,
-                                  .gid = 1000};
+    const struct command chgrp = {
+        .op = COMMAND_SETATTR, .ino = attr.ino, .set = COMMAND_SET_GID, .gid = 1000};
     solo_hold(s, true);
     solo_say(child, "");
     solo_await_waiting(s, 1);
