@@ -157,6 +157,7 @@ def test_a_key_has_its_volume_and_what_consul_calls_it(node, server):
     for wrong in b"", b"1\0", b"-1", b"9" * 36, b"9" * 1000:
         for name in "flags", "freed", "session":
             os.setxattr(node.path("outside"), f"user.consul.{name}", wrong)
+        index["outside"] = os.getxattr(node.path("outside"), "user.raftfs.revision").decode()
         assert server.key("outside").json["consul"] == {
             "key": "outside", "index": index["outside"], "flags": "0", "has_session": False}
 
