@@ -25,6 +25,15 @@ int events_open(struct events *events, int root, uint64_t from)
     return events_open_file(events, root, name);
 }
 
+int events_open_timed(struct events *events, int root, uint64_t from)
+{
+    char name[48];
+    snprintf(name, sizeof(name), ".raft/timed-events@%" PRIu64, from);
+    const int status = events_open_file(events, root, name);
+    events->is_timed = true;
+    return status;
+}
+
 void events_close(struct events *events)
 {
     close(events->fd);
@@ -78,8 +87,11 @@ int events_next(struct events *events, struct event *event)
         if (end) {
             *end = '\0';
             events->taken += (size_t)(end + 1 - line);
-            if (parse(line, event))
+            const int64_t time_ns = events->is_timed ? strtoll(line, &line, 10) : 0;
+            if (parse(line, event)) {
+                event->time_ns = time_ns;
                 return 0;
+            }
         } else {
             int status = read_more(events);
             if (status < 0)

@@ -108,7 +108,7 @@ const struct command command_table[] = {
      .origin = KEY_FROM_WORKING_DIRECTORY,
      .flags = {{.flag = FLAG_DRY_RUN,
                 .explanation = "print what would be erased, and erase nothing"},
-               {FLAG_VALUES}},
+               {.flag = FLAG_VALUES}},
      .run = ctl_forget, .traits = COMMAND_NEEDS_MEMBER, .catch_up = CATCH_UP_FOR_READS,
      .summary = "remove a path, such as a deleted secret, from every member's history",
      .example = "forget /app/password"},

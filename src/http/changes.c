@@ -2,9 +2,10 @@
 /*
  * changes.c - /api/changes?from=INDEX: the changes beneath a token's prefix, from that index on.
  *
- * Each request opens .raft/events@INDEX, reads what is there and closes it. The daemon's ring is
- * the only buffer and the client holds the cursor, so nothing stays open on the mount, and a
- * revoked token gets nothing more. A request without `from` returns only a cursor.
+ * Each request opens .raft/timed-events@INDEX, reads what is there and closes it. The daemon's ring
+ * is the only buffer and the client holds the cursor, so nothing stays open on the mount, and a
+ * revoked token gets nothing more. A request without `from` returns only a cursor, or with
+ * `recent` all that the ring has.
  *
  * The cursor advances only past events that were read: .status can show an index as applied before
  * its events are in the ring.
@@ -16,14 +17,18 @@
 #include <unistd.h>
 
 #include "access/events.h"
+#include "base/clock.h"
+#include "base/thread.h"
 #include "http/client_limits.h"
+#include "http/monitor.h"
 #include "http/mount.h"
 #include "http/request.h"
 
-enum { INDEX_DIGITS = 18 };
+enum { INDEX_DIGITS = 18, CHECK_US = 1000 * 1000 };
 
 struct query {
-    uint64_t from; /* 0: the present */
+    uint64_t from;  /* 0: the present */
+    bool is_recent; /* earlier changes are not asked for, so none is missed */
     char prefix[KEY_BYTES];
 };
 
@@ -47,10 +52,11 @@ static void add_change(struct scan *scan, const struct event *event)
         scan->missed = true;
     }
     json_t *by = strcmp(event->node, "-") == 0 ? json_null() : reply_string(event->node);
-    json_array_append_new(scan->changes,
-                          json_pack("{s:I, s:o, s:o, s:o, s:b}", "index", (json_int_t)event->index,
-                                    "kind", reply_string(event->kind), "node", by, "key",
-                                    reply_string(event->path), "directory", event->directory));
+    json_array_append_new(
+        scan->changes,
+        json_pack("{s:I, s:I, s:o, s:o, s:o, s:b}", "index", (json_int_t)event->index, "time_ms",
+                  (json_int_t)(event->time_ns / 1000000), "kind", reply_string(event->kind), "node",
+                  by, "key", reply_string(event->path), "directory", event->directory));
 }
 
 static int scan_events(struct scan *scan, struct events *events)
@@ -103,7 +109,7 @@ static int continue_at_cursor(int root, struct scan *scan)
         scan->missed = true;
         return start_at_present(root, scan);
     }
-    status = events_open(&events, root, scan->next);
+    status = events_open_timed(&events, root, scan->next);
     if (status < 0)
         return status;
     status = scan_events(scan, &events);
@@ -121,7 +127,33 @@ static struct reply read_changes(int root, void *argument)
         return mount_failure(".raft/events", -status);
     }
     return reply_json(json_pack("{s:I, s:b, s:o}", "next", (json_int_t)scan.next, "missed",
-                                scan.missed, "changes", scan.changes));
+                                scan.missed && !query->is_recent, "changes", scan.changes));
+}
+
+static struct reply start_recording(int root, void *)
+{
+    const int status = start_at_present(root, &(struct scan){});
+    return status < 0 ? mount_failure(".raft/events", -status) : (struct reply){};
+}
+
+/* An outage may have been a new daemon. */
+static void *keep_recording(void *)
+{
+    for (uint64_t started_us = 0;; clock_sleep_us(CHECK_US)) {
+        const uint64_t now_us = clock_mono_us();
+        if (!monitor_has_leader(&(uint64_t){}) ||
+            (started_us && monitor_since_outage_ms(0) >= (now_us - started_us) / 1000))
+            continue;
+        struct reply failure = mount_call(MOUNT_KEYS, start_recording, nullptr, 0);
+        started_us = failure.status ? 0 : now_us;
+        reply_free(&failure);
+    }
+    return nullptr;
+}
+
+void changes_record(void)
+{
+    thread_start_detached("changes", keep_recording, nullptr);
 }
 
 struct reply serve_changes(const struct request *request)
@@ -134,6 +166,8 @@ struct reply serve_changes(const struct request *request)
         if (from[digits] != '\0' || digits > INDEX_DIGITS || query.from == 0)
             return reply_line(400, "from must be a log index, such as an earlier reply's next");
     }
+    query.is_recent = !from && request_parameter(request, "recent");
+    query.from += query.is_recent;
     snprintf(query.prefix, sizeof(query.prefix), "%s", request->grant.prefix);
     return mount_call(MOUNT_KEYS, read_changes, &query, sizeof(query));
 }

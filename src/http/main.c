@@ -44,6 +44,7 @@
 #include "http/listener.h"
 #include "http/monitor.h"
 #include "http/mount.h"
+#include "http/request.h"
 #include "http/server.h"
 #include "http/setting_file.h"
 #include "http/token_file.h"
@@ -304,6 +305,8 @@ int main(int argc, char **argv)
     privacy_init(o.is_public);
     mount_init(o.mount);
     monitor_start(blocking_note_outage, session_note_facts);
+    if (o.tokens)
+        changes_record();
     if (!server_start(listener.fd, o.certificate != NULL)) {
         report_error("cannot start the server");
         report_flush();

@@ -19,9 +19,9 @@ static struct tally {
     uint64_t minute_us;
     unsigned lines; /* in that minute */
 } tallies[REFUSAL_REASONS] = {
-    [REFUSAL_NO_TOKEN] = {"no_token"},
-    [REFUSAL_UNKNOWN_TOKEN] = {"unknown_token"},
-    [REFUSAL_DENIED] = {"denied"},
+    [REFUSAL_NO_TOKEN] = {.label = "no_token"},
+    [REFUSAL_UNKNOWN_TOKEN] = {.label = "unknown_token"},
+    [REFUSAL_DENIED] = {.label = "denied"},
 };
 
 /* Whether this one is logged; then *skipped is how many before it were not. */

@@ -48,6 +48,9 @@ handler_fn serve_session_create, serve_session_destroy, serve_session_renew; /* 
 handler_fn serve_session_info, serve_session_list, serve_session_node;
 handler_fn serve_leader, serve_peers, serve_agent, serve_unknown; /* consul/status.c */
 
+/* changes.c: has the daemon keep events, for a page that is opened later. After monitor_start(). */
+void changes_record(void);
+
 /* routes.c: whether the body is worth keeping, since the route takes one and the token is valid. */
 bool request_needs_body(struct request *request);
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/number.h"
 #include "store/sqlite/waiting.h"
 #include "store/store_state.h"
 
@@ -122,6 +123,16 @@ uint64_t store_events_from(const struct store *s)
     return atomic_load(&s->events_from);
 }
 
+bool store_continue_events(struct store *s, uint64_t from, uint64_t through)
+{
+    pthread_mutex_lock(&s->writer_lock);
+    const bool continues = s->events_from == 0 && store_applied_index(s) == through;
+    if (continues)
+        s->changes.quiet_after = from - 1;
+    pthread_mutex_unlock(&s->writer_lock);
+    return continues;
+}
+
 int store_start_events(struct store *s, uint64_t *from)
 {
     *from = store_events_from(s);
@@ -134,7 +145,7 @@ int store_start_events(struct store *s, uint64_t *from)
     atomic_store(&s->events_wanted, true);
     int error = find_some_more(s);
     if (s->paths.state == PATHS_ALL && s->events_from == 0)
-        s->events_from = store_applied_index(s) + 1;
+        s->events_from = min_of(s->changes.quiet_after, store_applied_index(s)) + 1;
     *from = s->events_from;
     pthread_mutex_unlock(&s->writer_lock);
     if (*from == 0)

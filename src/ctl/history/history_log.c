@@ -162,7 +162,8 @@ static bool is_by_user(const struct history_line *line, const char *wanted)
     const size_t bytes = (size_t)(label - wanted);
     const bool has_name = name && strlen(name) == bytes && strncmp(name, wanted, bytes) == 0;
     const bool has_uid = strlen(line->user) == bytes && strncmp(line->user, wanted, bytes) == 0;
-    return (has_name || has_uid) && (!*label || (line->label && strcmp(label + 1, line->label) == 0));
+    return (has_name || has_uid) &&
+           (!*label || (line->label && strcmp(label + 1, line->label) == 0));
 }
 
 /* What the history lacks may have been by anybody, and at any time before the line's own. */

@@ -6,8 +6,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/debug_assert.h"
 #include "base/memory.h"
+#include "base/stretch.h"
 #include "base/thread.h"
 #include "fuse/caller/credentials.h"
 #include "fuse/file/handle.h"
@@ -21,6 +23,7 @@ enum {
     RING_BYTES = 4 * 1024 * 1024,
     TAKEN_BYTES = 64 * 1024, /* by one READ; more than any event has */
     COMPACTED_BYTES = 40,
+    RESTORE_US = 500 * 1000, /* for the index of names; the node is silent meanwhile */
 };
 
 /* A READ's. */
@@ -161,7 +164,7 @@ static void take_events(struct request *r)
         }
         reader->place++;
     }
-    r->out = memory_alloc(op->taken_bytes + 1); /* a line is shorter than its event */
+    r->out = memory_alloc(op->taken_bytes + 1); /* a line and its time are shorter than its event */
 }
 
 /* ---- Filtering by the caller's permissions ---- */
@@ -194,6 +197,9 @@ static int keep_lines(const struct request *r, const struct command_caller *call
             status = check_dirs(r->mount->store, special_opener(r->handle), event);
         if (status < 0 && status != -EACCES)
             return status;
+        if (status == 0 && special_is_timed(r->nodeid))
+            result->bytes +=
+                (size_t)sprintf(r->out + result->bytes, "%jd ", (intmax_t)event->time_ns);
         if (status == 0) {
             memcpy(r->out + result->bytes, event_line(event), event->line_bytes);
             result->bytes += event->line_bytes;
@@ -416,10 +422,64 @@ void event_file_init(struct events *events)
 
 /* ---- A restart in place ---- */
 
+void event_file_save_ring(struct mount *m, struct handover *h)
+{
+    struct event_ring *ring = &m->special.events.ring;
+    const uint64_t from = store_events_from(m->store);
+    if (from == 0)
+        return;
+    event_ring_miss(ring, from);
+    const struct handover_event_ring record = {.from = ring->from,
+                                               .through = store_applied_index(m->store),
+                                               .first = ring->first,
+                                               .left = m->special.events.left};
+    handover_add(h, HANDOVER_EVENT_RING, record);
+    for (uint64_t place = ring->first; place < ring->next; place++) {
+        struct event *event = event_ring_at(ring, place);
+        const struct handover_event head = {event->index, event->hidden, event->dir_count,
+                                            event->time_ns};
+        handover_add(h, HANDOVER_EVENT, head);
+        handover_add_data(h, event->dirs, event->dir_count * sizeof(uint64_t) + event->line_bytes);
+    }
+}
+
+/* If the tree is too large for that, a READ goes on, and finds whether it has missed a change. */
+static void restart_events(struct store *store)
+{
+    const uint64_t until_us = clock_mono_us() + stretched(RESTORE_US);
+    uint64_t from = 0;
+    while (store_start_events(store, &from) == 0 && from == 0 && clock_mono_us() < until_us)
+        continue;
+}
+
+static bool restore_ring(struct mount *m, const struct handover *h)
+{
+    struct event_ring *ring = &m->special.events.ring;
+    struct handover_event_ring record;
+    struct handover_event head;
+    if (!handover_get(h, HANDOVER_EVENT_RING, record) ||
+        !store_continue_events(m->store, record.from, record.through))
+        return false;
+    ring->from = record.from;
+    ring->first = ring->next = record.first;
+    m->special.events.left = record.left;
+    handover_for_each (cursor, h, HANDOVER_EVENT, head) {
+        const size_t line_bytes = cursor.data_bytes - head.dir_count * sizeof(uint64_t);
+        struct event *event = event_new(head.index, (uint32_t)head.dir_count, (uint32_t)line_bytes);
+        event->hidden = (uint16_t)head.hidden;
+        event->time_ns = head.time_ns;
+        memcpy(event->dirs, cursor.data, cursor.data_bytes);
+        event_ring_add(ring, event);
+    }
+    restart_events(m->store);
+    return true;
+}
+
 void event_file_save(const struct handle *handle, struct handover *h)
 {
     const struct event_reader *reader = handle->events;
-    const struct handover_event_reader record = {.handle = handle->id.key, .from = reader->from};
+    const struct handover_event_reader record = {
+        .handle = handle->id.key, .from = reader->from, .place = reader->place};
     handover_add(h, HANDOVER_EVENT_READER, record);
     if (reader->rest)
         handover_add_data(h, reader->rest + reader->rest_start,
@@ -429,11 +489,12 @@ void event_file_save(const struct handle *handle, struct handover *h)
 void event_file_restore_all(struct mount *m, const struct handover *h)
 {
     struct handover_event_reader record;
+    const bool has_ring = restore_ring(m, h);
     handover_for_each (cursor, h, HANDOVER_EVENT_READER, record) {
         struct handle *handle = handle_find(m, record.handle);
         handle->events = new_reader(m, handle->nodeid);
         handle->events->from = record.from;
-        handle->events->place = 0;
+        handle->events->place = has_ring ? record.place : 0;
         if (cursor.data_bytes)
             keep_rest(handle->events, cursor.data, cursor.data_bytes);
         m->special.events.readers++;

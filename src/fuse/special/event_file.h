@@ -5,6 +5,7 @@
  *     mount_event() -> the ring -> READ, now or once there is something to read
  *
  * .raft/updates is another view of the same ring, in which a rewrite has one line, at its end.
+ * .raft/timed-events@INDEX begins each line with its time.
  *
  * Each descriptor has its own position in the ring. If that was evicted, the reader gets `compacted
  * INDEX` and continues with the oldest remaining event. A READ returns as many lines as fit; the
@@ -71,7 +72,8 @@ bool event_file_is_ready(const struct mount *m, struct event_reader *reader);
 /* At unmount: blocked READs get end of file. */
 void event_file_leave(struct mount *m);
 
-/* The ring is not handed over, so each reader is told `compacted`. */
+/* A restart in place keeps the ring, and each reader's place in it. */
+void event_file_save_ring(struct mount *m, struct handover *h);
 void event_file_save(const struct handle *handle, struct handover *h);
 void event_file_restore_all(struct mount *m, const struct handover *h);
 

@@ -50,6 +50,7 @@ struct event *event_line_of_change(const struct store_event *change, const char 
     *end = '\0';
     struct event *event = new_line(change->index, change->dir_count, text);
     memory_free(text);
+    event->time_ns = change->time_ns;
     if (change->partial)
         event->hidden = EVENT_NOT_IN_UPDATES;
     else if (change->kind == STORE_EVENT_REWRITE_END)

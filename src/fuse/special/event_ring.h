@@ -22,6 +22,7 @@ enum event_hidden { EVENT_SHOWN, EVENT_NOT_IN_EVENTS, EVENT_NOT_IN_UPDATES, EVEN
 /* One allocation, of event_bytes(). */
 struct event {
     uint64_t index;
+    int64_t time_ns;    /* of a change; else 0 */
     uint16_t hidden;    /* enum event_hidden */
     uint16_t dir_count; /* directories that a reader must be able to list */
     uint32_t line_bytes;

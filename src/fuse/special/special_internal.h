@@ -25,6 +25,7 @@ enum { SPECIAL_MEMBER_TEXT_BYTES = 256 };
 #define SPECIAL_SNAPSHOT    (NODEID_SPECIAL | 5)
 #define SPECIAL_SCRUB       (NODEID_SPECIAL | 6)
 #define SPECIAL_METRICS     (NODEID_SPECIAL | 7)
+#define SPECIAL_AUDIT       (NODEID_SPECIAL | 32)
 
 /* An open file. Its handle owns it. */
 struct special_file {

@@ -15,6 +15,7 @@
 #include "base/thread.h"
 #include "fuse/buffer/buffer.h"
 #include "fuse/request/request.h"
+#include "fuse/special/audit.h"
 #include "fuse/special/fleet_file.h"
 #include "fuse/special/history_files.h"
 #include "fuse/special/special_internal.h"
@@ -77,6 +78,32 @@ struct order_request {
     struct array answer;
 };
 
+static void log_order(fuse_req_t req, const struct backend_order *order, int status)
+{
+    switch (order->kind) {
+    case BACKEND_ORDER_SNAPSHOT:
+        audit_log(req, status, "take a snapshot");
+        break;
+    case BACKEND_ORDER_TRANSFER:
+        audit_log(req, status, "make %s the leader", order->name);
+        break;
+    case BACKEND_ORDER_MEMBER:
+        audit_log(req, status, "change the member %s to %s", order->name, order->text);
+        break;
+    case BACKEND_ORDER_REMOVE:
+        audit_log(req, status, "remove the member %s", order->name);
+        break;
+    case BACKEND_ORDER_ADD:
+        audit_log(req, status, "add the member %s as %s", order->name, order->text);
+        break;
+    case BACKEND_ORDER_SCRUB:
+        audit_log(req, status, "start a scrub");
+        break;
+    case BACKEND_ORDER_CONNECTIONS:
+        break;
+    }
+}
+
 static void on_order(struct backend_order *order, int status)
 {
     debug_assert_thread("loop");
@@ -88,6 +115,7 @@ static void on_order(struct backend_order *order, int status)
         op->file->has_answer = true;
     }
     array_free(&op->answer);
+    log_order(r->fuse, order, status);
     if (status < 0 || order->kind == BACKEND_ORDER_REMOVE)
         request_reply(r, status);
     else
@@ -233,6 +261,8 @@ void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t byt
         refuse_writeback(req, nodeid);
     else if (special_is_txn(nodeid))
         txn_file_write(req, data, bytes, fi);
+    else if (nodeid == SPECIAL_AUDIT)
+        audit_write(req, data, bytes);
     else if (special_is_list(nodeid))
         fleet_file_write(req, nodeid, data, bytes, fi);
     else if (history_files_has(nodeid))

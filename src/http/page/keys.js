@@ -256,9 +256,14 @@ function goTo(key) {
 
 // ---- Changes ----
 
-function changeRow({ index, kind, node, key, directory }) {
+function moment(ms) {
+  const day = new Date(ms).toLocaleDateString("sv-SE"); // as in ISO 8601
+  return day === new Date().toLocaleDateString("sv-SE") ? clock(ms) : `${day} ${clock(ms)}`;
+}
+
+function changeRow({ index, time_ms: time, kind, node, key, directory }) {
   const tone = { create: "good", delete: "bad", modify: "leader" }[kind] ?? "unknown";
-  const row = element("li", "", element("span", "muted", clock(Date.now())),
+  const row = element("li", "", element("span", "muted", moment(time)),
     element("span", `pill ${tone}`, kind.replace("_", " ")),
     keyButton(key, directory ? `${key}/` : key, "grow"), element("span", "muted", node ?? ""));
   row.title = `log index ${index}`;
@@ -276,10 +281,10 @@ const affects = (changed, shown) => within(shown, changed) || parentOf(changed) 
 
 async function followChanges(own) {
   for (let next = null; session === own; await sleep(CHANGES_EVERY_MS)) {
-    const { data, error, status } = await ask(next ? `api/changes?from=${next}` : "api/changes", own.token);
+    const { data, error, status } = await ask(next ? `api/changes?from=${next}` : "api/changes?recent", own.token);
     if (status === 403) await checkToken(own);
     if (session !== own) return;
-    fill($("changes-note"), data ? "Newest first, with the time at which the page learned of each." : element("span", "error", `Not current: ${error}`));
+    fill($("changes-note"), data ? "Newest first, by the leader's clock." : element("span", "error", `Not current: ${error}`));
     // The key is read again once the first cursor is known, so that no change falls in between.
     if (!data || !next || data.missed || data.changes.some(({ key }) => affects(key, own.key))) own.outdated = true;
     if (data) {

@@ -23,6 +23,11 @@ static void put_here(struct node *n, const char *text)
     mount_event(n->mount, event_line_of_text(applied > from ? applied : from, text));
 }
 
+void event_lines_start(struct node *n)
+{
+    n->status->events.applied_index = store_applied_index(n->store);
+}
+
 /* ---- Commands ---- */
 
 const char *event_lines_author(const struct node *n, uint64_t incarnation, const char *client)

@@ -37,4 +37,7 @@ void event_lines_snapshot(struct node *node, uint64_t snapshot_index);
 /* The member's name, else `client` (store_event.client), else "-". History uses it too. */
 const char *event_lines_author(const struct node *node, uint64_t incarnation, const char *client);
 
+/* Before the loop runs: a local event must not be dated before those of an inherited ring. */
+void event_lines_start(struct node *n);
+
 #endif

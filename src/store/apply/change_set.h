@@ -34,8 +34,9 @@ struct change_set {
 
     struct store_event **next_event;      /* the end of the entry's events; NULL: none are wanted */
     const struct store_event *last_event; /* or NULL; no rename has changed its directories */
-    size_t event_bytes;                   /* of the batch (events.h) */
-    uint32_t event_lookups;               /* likewise; a rollback does not take them back */
+    uint64_t quiet_after;   /* no later entry has had an event, or the mount has them all */
+    size_t event_bytes;     /* of the batch (events.h) */
+    uint32_t event_lookups; /* likewise; a rollback does not take them back */
 
     struct store_rewrite_end *ends; /* which own their values */
     uint32_t end_count;

@@ -33,6 +33,7 @@ static void append(struct txn *t, const struct store_event *head, const struct p
     t->changes->event_bytes += bytes;
     *event = *head;
     event->index = t->index;
+    event->time_ns = t->stamp;
     event->dir_count = dirs;
     char *text = (char *)&event->dirs[dirs];
     if (path)
@@ -69,9 +70,16 @@ static void add(struct txn *t, const struct store_change *change, enum store_eve
     }
 }
 
+void events_note(struct txn *t)
+{
+    if (t->changes)
+        t->changes->quiet_after = t->index;
+}
+
 void events_add(struct txn *t, const struct store_change *change)
 {
     uint32_t mode = change->attr.mode;
+    events_note(t);
     if (!is_wanted(t))
         return;
     switch (change->kind) {
@@ -106,6 +114,7 @@ void events_add(struct txn *t, const struct store_change *change)
 
 void events_add_session_end(struct txn *t, uint64_t node)
 {
+    events_note(t);
     if (is_wanted(t))
         append(t, &(struct store_event){.kind = STORE_EVENT_SESSION_END, .node = node}, NULL);
 }

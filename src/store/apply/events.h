@@ -5,7 +5,7 @@
  * Paths are those of the moment of the change: they cannot be found later, because a directory
  * above may have been renamed by then. A change to a file without a name is no event.
  *
- * Both functions append to the entry's events, and do nothing if none are wanted.
+ * The events_add functions append to the entry's events, and do nothing if none are wanted.
  *
  * Thread: the one that applies.
  */
@@ -13,6 +13,9 @@
 #define RAFTFS_STORE_APPLY_EVENTS_H
 
 #include "store/tables/tree.h"
+
+/* The entry may have events, whether or not they are wanted. */
+void events_note(struct txn *t);
 
 void events_add(struct txn *t, const struct store_change *change);
 

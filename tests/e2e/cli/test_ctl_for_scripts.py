@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import signal
 import subprocess
 from pathlib import Path
 
@@ -11,6 +12,8 @@ import pytest
 from cluster import PATIENCE_S, readable, run
 from commands import CTL, ctl, ctl_json, fails
 from machine import run_on_machine
+from transactions import commit
+from waiting import eventually
 
 
 @pytest.mark.real_deadlines
@@ -56,7 +59,14 @@ def test_events_as_json(cluster):
             assert events[-2] == {"index": events[-2]["index"], "kind": "create", "node": "node1",
                                   "path": '/a "b"', "is_directory": True}
             assert 0 < events[-2]["index"] < events[-1]["index"]
-            ctl_json(node.mount, "restart")
+            watch.send_signal(signal.SIGSTOP)
+            eventually("a stopped watcher",
+                       lambda: set(run("ps", "-To", "s=", str(watch.pid)).stdout.split()) == {"T"})
+            deep = "/".join(["x" * 250] * 15)
+            os.makedirs(node.path(deep))
+            for _ in range(6):  # over 4 MiB of events
+                commit(node.mount, *[f"put {deep}/flood v"] * 250)
+            watch.send_signal(signal.SIGCONT)
             lost = json.loads(watch.stdout.readline())
             assert (lost["kind"], lost["path"], type(lost["index"])) == ("compacted", None, int)
         finally:

@@ -464,6 +464,33 @@ SCRIPTS = {
             test "$(ls -A)" = "$kept"
             test "$(stat -Lc %y $metrics)" = "$written"
             """,
+        "Encrypting backups": ONE + """
+            for own in /var/backups /etc/systemd/system; do mkdir -p $own; mount -t tmpfs tmpfs $own; done
+            systemctl() {
+                [ "$1" = start ] || return 0
+                mkdir -p "/var/lib/$(sed -n s/^StateDirectory=//p "/run/$2")"
+                env $(sed -n s/^Environment=//p "/run/$2" "/etc/systemd/system/$2.d"/*.conf) \\
+                    sh -c "$(sed -n s/^ExecStart=//p "/run/$2")"
+            }
+            echo hunter2 >/mnt/raft/password
+            id=$(sed -n "s/^cluster: //p" /mnt/raft/.status)
+            mkdir /var/backups/raftfs
+            touch /var/backups/raftfs/raftfs-20000101T033000Z-$id.db
+            touch /var/backups/raftfs/raftfs-200001{10..22}T033000Z-$id.db.age
+            BLOCK 0
+            kept=$(ls -A /var/backups/raftfs)
+            test "$(grep -c 'age$' <<<"$kept")/$(wc -l <<<"$kept")" = 14/14
+            if grep -r hunter2 /var/backups /var/lib/raftfs-backup; then false; fi
+            rm /mnt/raft/password
+            BLOCK 1
+            raftfsctl restore backup.db /mnt/raft/password
+            grep hunter2 /mnt/raft/password
+            # Without a usable key there is no backup, least of all a plain one.
+            cp backup.key /etc/raftfs/backup.pub
+            if systemctl start raftfs-backup.service 2>/tmp/said; then false; fi
+            grep "cannot encrypt" /tmp/said
+            test "$(ls -A /var/backups/raftfs)" = "$kept"
+            """,
         "Checking a backup": ONE + """
             raftfsctl backup backup.db
             {

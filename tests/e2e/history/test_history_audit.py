@@ -32,7 +32,8 @@ def test_labels_begin_at_level_9_and_the_history_stays(cluster, top):
     commit(node.mount, "put key 2", "LABEL late")
     assert format_of(node, top) == 4
     node.restart()
-    assert [(line["kind"], line["label"]) for line in log(node, "/key")][:2] == [("write", "late"), ("create", None)]
+    lines = log(node, "/key")[:2]
+    assert [(line["kind"], line["label"]) for line in lines] == [("write", "late"), ("create", None)]
     assert node.read(".raft/history/key/@previous") == "1"
 
 
@@ -50,14 +51,15 @@ def test_a_label_belongs_to_its_transaction_alone(node):
         f.write(b"chmod key 600\ncommit\n")
     os.chmod(node.path("key"), 0o640)
     commit(node.mount, "put other 1")
-    assert [(line["uid"], line["label"]) for line in log(node, "/")[:3]] == [(0, None), (0, None), (0, "deploy-7")]
+    lines = log(node, "/")[:3]
+    assert [(line["uid"], line["label"]) for line in lines] == [(0, None), (0, None), (0, "deploy-7")]
     ctl(node, "undo", "/key")  # the chmod is no part of the labeled save
     assert os.stat(node.path("key")).st_mode & 0o777 == 0o600
 
 
 def test_a_label_is_one_printable_word(node):
-    for lines in (b"label", b"label a b", b"label a\\012", b"label \x1b[2J", b"label \xff", b"label " + b"x" * 65,
-                  "label a\u00a0write".encode(), b"label a\nlabel b"):
+    for lines in (b"label", b"label a b", b"label a\\012", b"label \x1b[2J", b"label \xff",
+                  b"label " + b"x" * 65, "label a\u00a0write".encode(), b"label a\nlabel b"):
         with open(node.path(".raft/txn"), "r+b", buffering=0) as f:
             with pytest.raises(OSError) as error:
                 f.write(lines + b"\nput key 1\ncommit\n")
@@ -73,7 +75,8 @@ def test_forgetting_values_keeps_who_and_when(cluster):
     commit(node.mount, "label billing", "put app/key SECRET", "setxattr app/key user.a SECRET", "put kept 1")
     leaked = index(node)
     node.write("app/key", "SECRET" * 20_000)
-    shell(node, "echo SECRET >app/new; mv app/new app/key; ln -s SECRET app/link; rm app/link app/key; echo 2 >kept")
+    shell(node, "echo SECRET >app/new; mv app/new app/key; ln -s SECRET app/link")
+    shell(node, "rm app/link app/key; echo 2 >kept")
     node.write("app/key", "fresh")
     before = [log(member, "/app") for member in cluster.nodes]
     assert "forget the values of /app/key\n" in ctl(node, "forget", "--values", "--dry-run", "/app").stdout

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Who has changed a key, who was refused, and what a request without a token may do."""
+import os
 import pathlib
 import re
 
@@ -7,6 +8,8 @@ import pytest
 
 from commands import ctl, fails
 from histories import index, log
+from restarts import restart
+from transactions import commit
 from web import HTTP, TOKEN, operation
 
 BILLING, OTHER = "billing-0123456789", "another-0123456789"
@@ -29,7 +32,8 @@ def test_each_change_shows_its_token_on_every_member(cluster, serve):
     for reply in (server.put("app/a/b?flags=3", b"1", BILLING),
                   server.put("app/a/b/c", b"moves a value", BILLING),
                   server.delete("app/a/b/c", BILLING),  # and back
-                  server.txn(operation("set", "app/x/y", b"2"), operation("delete", "app/a/b"), token=BILLING),
+                  server.txn(operation("set", "app/x/y", b"2"), operation("delete", "app/a/b"),
+                             token=BILLING),
                   server.delete("app/x?recurse", BILLING),
                   server.put(f"app/lock?acquire={session}", b"", BILLING),
                   server.session(f"destroy/{session}", BILLING)):
@@ -39,8 +43,8 @@ def test_each_change_shows_its_token_on_every_member(cluster, serve):
         labels = labels_since(member, first)
         assert len(labels) > 10 and set(labels) == {"billing"}
     server.put("app/kept", b"1", OTHER)
-    assert [line["path"] for line in log(other, "/app", "--since", first, "--user", "root:büro:1")] == ["/app/kept"]
-    assert re.search(r" node1 +root:büro:1 write +1 /app/kept\n", ctl(other, "log", "/app/kept", "-n", 1).stdout)
+    text = ctl(other, "log", "/app", "--since", first, "--user", "root:büro:1").stdout
+    assert re.fullmatch(r".* node1 +root:büro:1 write +1 /app/kept\n", text)
 
 
 def test_a_named_token_works_at_a_held_level(cluster, serve):
@@ -60,6 +64,18 @@ def test_a_bad_name_is_refused(top, rest, why):
     tokens.touch(0o600)
     tokens.write_text(f"{TOKEN} rw {rest}\n")
     assert TOKEN not in fails([HTTP, "-m", top, "-tokens", tokens, "-check"], 2, "line 1", why)
+
+
+def test_recent_changes_keep_their_own_times(node, serve):
+    server = serve(node.mount, tokens=TOKENS)
+    os.mkdir(node.path("app"))
+    assert server.ask("/api/changes?recent", TOKEN).status == 200  # the recording has begun
+    commit(node.mount, "put app/key 1", "put secret 1")
+    stamp_ms = os.stat(node.path("app/key")).st_ctime_ns // 10**6
+    restart(node)
+    reply = serve(node.mount, tokens=TOKENS).wait("/api/changes?recent", 200, "app/key", BILLING).json
+    assert not reply["missed"] and "secret" not in str(reply)
+    assert {change["time_ms"] for change in reply["changes"] if change["key"] == "app/key"} == {stamp_ms}
 
 
 def refusals(server):
@@ -94,7 +110,8 @@ def test_anonymous_has_only_what_its_line_grants(node, serve):
     assert [server.get("etc", None).status, server.get("app/key", "wrong-0123456789").status] == [403, 403]
     session = server.new_session(None, TTL="1h")  # python-consul sends no token for these
     assert server.put(f"app/lock?acquire={session}", b"", BILLING).json is True
-    assert [server.session(f"{action}/{session}", None).status for action in ("renew", "destroy")] == [200, 200]
+    for action in "renew", "destroy":
+        assert server.session(f"{action}/{session}", None).status == 200
     pathlib.Path(server.tokens).write_text("anonymous ro app\n")
     server.hear("tokens loaded", 2)
     assert [server.get("app/key", None).status, server.put("app/key", b"2", None).status] == [200, 403]

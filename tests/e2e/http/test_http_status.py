@@ -77,7 +77,8 @@ def test_metrics_and_write_rates(node, server):
 
     reply = server.wait("/metrics", 200)
     assert reply.headers["Content-Type"].startswith("text/plain; version=0.0.4")
-    assert names(reply.text) == names(node.read(".raft/metrics")) and reply.text.endswith("\n")
+    assert names(reply.text) == names(node.read(".raft/metrics")) | {"raftfs_http_refused_requests_total"}
+    assert reply.text.endswith("\n")
 
     def busy_points():
         node.write("secret-name", "value")
@@ -145,7 +146,7 @@ def test_a_stopped_daemon_gives_503_and_holds_few_threads(node, server, serve):
     server.wait("/api/status", 503, "does not answer")
     assert server.ask("/").status == 200
     tasks = f"/proc/{server.process.pid}/task"
-    until("the end of the connections' threads", lambda: len(os.listdir(tasks)), lambda n: n <= 2 * 16 + 6)
+    until("the end of the connections' threads", lambda: len(os.listdir(tasks)), lambda n: n <= 2 * 16 + 7)
 
     late = serve(node.mount)  # it starts, answers and frees its port while the mount hangs
     assert late.ask("/health").status == 503
@@ -156,4 +157,4 @@ def test_a_stopped_daemon_gives_503_and_holds_few_threads(node, server, serve):
     late.stop()
     server.wait("/health", 200)
     server.wait("/api/keys/key", 200, "value", TOKEN)
-    until("the end of the abandoned calls", lambda: len(os.listdir(tasks)), lambda n: n <= 6)
+    until("the end of the abandoned calls", lambda: len(os.listdir(tasks)), lambda n: n <= 7)

@@ -96,15 +96,32 @@ def test_readers_of_events_continue(pair, held):
 
     restart_twice(node)
 
-    assert read_until(blocked, "\n")[0].startswith("compacted ")
     os.mkdir(other.path("after"))
-    read_until(blocked, f" create {other.name} /after/\n")
+    assert "compacted" not in "".join(read_until(blocked, f" create {other.name} /after/\n"))
     text = b""
     while b" /after/\n" not in text:
         assert readable(polled)
         text += os.read(polled, 65536)
+    assert b"compacted" not in text and text.count(b" /before/\n") == 1
     killed.terminate()
     assert killed.wait(PATIENCE_S) == -signal.SIGTERM
+
+
+def test_a_reader_of_events_misses_no_change_made_during_restarts(pair, held):
+    node, other = pair
+    os.close(os.open(node.path(".raft/events"), os.O_RDONLY))
+    first = int(node.status()["applied_index"]) + 1
+    writer = held.start("sh", "-c", 'until [ -e "$0/stop" ]; do mkdir "$0/d$((i += 1))"; sleep 0.02; done',
+                        other.mount)
+    restart_twice(node)
+    os.mkdir(other.path("stop"))
+    assert writer.wait(PATIENCE_S) == 0
+    os.mkdir(other.path("end"))
+    lines = read_until(held.start("cat", node.path(f".raft/events@{first}")), " /end/\n")
+    indexes = [int(line.split()[0]) for line in lines]  # `compacted` is no number
+    assert indexes == sorted(indexes)
+    assert sorted(line.split()[3].strip("/") for line in lines if " create " in line) == sorted(
+        name for name in os.listdir(other.mount) if os.path.isdir(other.path(name)))
 
 
 def test_raftfsctl_watch_continues(pair, held):

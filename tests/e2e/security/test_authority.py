@@ -542,8 +542,6 @@ def test_no_more_than_the_opener_had(node):
         assert writes(plain[1], "put group/k v", [GROUP]) == "EACCES"
         assert writes(member[0], "put group/k v", []) == "EACCES"
         assert writes(member[1], "put group/k v", [GROUP]) is None
-        for fd in events:
-            assert os.read(fd, 65536).startswith(b"compacted ")
         make_events(node)
         assert read_events(events[0]) == ["/public/end/"]
         assert read_events(events[1])[-2:] == ["/group/b/", "/public/end/"]

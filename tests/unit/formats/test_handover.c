@@ -56,7 +56,9 @@ static void test_released_fields_stay_in_place(void **state)
     ASSERT_FIELD(handover_lock_command, releaser, 11);
     ASSERT_FIELD(handover_lock_release, session, 1);
     ASSERT_FIELD(handover_special_file, seen, 1);
-    ASSERT_FIELD(handover_event_reader, from, 1);
+    ASSERT_FIELD(handover_event_reader, place, 2);
+    ASSERT_FIELD(handover_event_ring, left, 3);
+    ASSERT_FIELD(handover_event, time_ns, 3);
     ASSERT_FIELD(handover_transaction, output_bytes, 15);
     assert_int_equal(sizeof(struct handover_attr), 15 * sizeof(uint64_t)); /* it is embedded */
     assert_int_equal(HANDOVER_TRANSACTION, 24);

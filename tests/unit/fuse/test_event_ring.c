@@ -44,10 +44,10 @@ static void events_of_one_index_are_evicted_together(void **state)
     struct event_ring ring;
     event_ring_init(&ring, CAPACITY_BYTES);
     add(&ring, 1, 10);
-    add(&ring, 2, 1900);
+    add(&ring, 2, 1884);
     add(&ring, 2, 10);
     add(&ring, 3, 10);
-    add(&ring, 4, 1900);
+    add(&ring, 4, 1884);
     assert_int_equal(ring.from, 0);
     add(&ring, 5, 100);
     assert_int_equal(event_ring_at(&ring, ring.first)->index, 2);

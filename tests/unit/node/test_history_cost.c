@@ -196,7 +196,10 @@ static void change(const char *path, const char *other, struct record_head head)
     head.first = head.index = ++last_index;
     head.first_ns = head.time_ns = (int64_t)last_index;
     head.count = 1;
-    record_append(&records, &(struct record){head, path, other, {.data = data}, {.data = data}});
+    record_append(
+        &records,
+        &(struct record){
+            .head = head, .path = path, .other = other, .before.data = data, .after.data = data});
 }
 
 /* Their order is not that of the index. */

@@ -43,7 +43,7 @@ static bool notify_some(void)
 {
     uint64_t from;
     assert_int_equal(store_start_events(store, &from), 0);
-    assert_int_equal(from, from ? store_applied_index(store) + 1 : 0);
+    assert_true(from <= store_applied_index(store) + 1);
     return from;
 }
 
@@ -241,6 +241,18 @@ static void events_stop_after_the_last_reader(void **state)
     assert_string_equal(events(), "M /b");
 }
 
+static void events_begin_after_the_last_change(void **state)
+{
+    (void)state;
+    assert_int_equal(do_put(ROOT, "a", "value"), 0);
+    assert_int_equal(do_write(ino_of(ROOT, "a"), 0, "v", 1, 0), 0);
+    const uint64_t changed = store_applied_index(store);
+    assert_int_equal(do_rename(ROOT, "absent", ROOT, "b", 0, root_user), -ENOENT);
+    assert_false(store_continue_events(store, 1, changed));
+    tell();
+    assert_int_equal(store_events_from(store), changed + 1);
+}
+
 static int setup_replica(void **state)
 {
     (void)state;
@@ -273,6 +285,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(all_names_are_found, harness_setup, harness_teardown),
         cmocka_unit_test_setup_teardown(a_path_that_is_too_long, harness_setup, harness_teardown),
         cmocka_unit_test_setup_teardown(events_stop_after_the_last_reader, harness_setup,
+                                        harness_teardown),
+        cmocka_unit_test_setup_teardown(events_begin_after_the_last_change, harness_setup,
                                         harness_teardown),
         cmocka_unit_test_setup_teardown(a_snapshot_brings_its_own_names, setup_replica,
                                         replica_teardown),
