@@ -14,14 +14,9 @@
  *
  * A process is an ID and a start time, so a child of a victim is none, unless it had inherited a
  * file before the loss. One that has started in the clock tick of the loss counts as older. But the
- * later commands in a maker's session fail for a while too.
+ * later commands in a maker's session fail for a while too (loss_jobs.h).
  *
- *     loss_record.c       what is remembered, also by the next daemon
- *     loss_reports.c      who has got EIO, which is recorded after the reply
- *     loss_processes.c    finds the victims and takes their locks; verdicts wait for that *survey*
- *     loss_jobs.c         the rule for the makers' sessions
- *     loss_paths.c        calls that may have come by a lost name
- *     loss_directories.c  directories whose removal is lost
+ * Verdicts wait for the *survey* that finds the victims (loss_processes.h).
  *
  * A volume may be BUFFER_ANY_VOLUME, as for a file whose creation is lost. That stands for each.
  *
@@ -42,9 +37,9 @@ void loss_note(struct buffer *b, uint32_t volume, const struct queue *queue, con
 /* Whether the checks below have to wait. The tick runs afterwards. */
 bool loss_awaits_verdict(struct buffer *b, uint32_t volume, pid_t caller);
 
-/* These give 0 or -EIO. `caller` waits for a reply, or is 0; `handle` may be NULL. */
+/* These give 0 or -EIO. `caller` waits for a reply, or is 0; the pointers may be NULL. */
 int loss_check_change(struct buffer *b, uint32_t volume, pid_t caller, const struct handle *handle);
-int loss_check_removal(struct buffer *b, pid_t caller);
+int loss_check_removal(struct buffer *b, pid_t caller, const struct buf *command);
 int loss_check_sync(const struct request *r, uint32_t volume);
 
 /* Whether a program gets the unlock's result. */

@@ -3,6 +3,7 @@
 
 #include <unistd.h>
 
+#include "base/array_items.h"
 #include "base/clock.h"
 #include "base/number.h"
 #include "base/stretch.h"
@@ -17,35 +18,8 @@ enum {
     NO_JOB = -1,
 };
 
-/* The lowest bit of a job's `told_us`, and of a sole maker's: it needs no further error. */
+/* The lowest bit of a job's `told_us`: it needs no further error. */
 enum { IS_SETTLED = 1 };
-
-/* ---- Hit sessions ---- */
-
-void loss_jobs_note_maker(struct buffer *b, struct ledger_loss *loss, struct maker maker)
-{
-    struct ledger_losses *record = losses_record(b);
-    if (maker.session < 0)
-        return;
-    const bool was_hit = loss_record_find(record, loss, WITNESS_SESSION | maker.session);
-    struct ledger_witness *sole = loss_record_find(record, loss, WITNESS_SOLE | maker.session);
-    const uint64_t untold = (uint64_t)maker.process << 1;
-    if (!was_hit || (sole && (sole->told_us & IS_SETTLED)))
-        loss_record_put(record, loss, WITNESS_SOLE | maker.session, untold);
-    else if (sole && sole->told_us != untold)
-        loss_record_forget(sole);
-    if (!loss_record_put(record, loss, WITNESS_SESSION | maker.session, loss->at_us))
-        loss->all_victims_us = loss->at_us;
-    loss_jobs_watch(b);
-}
-
-void loss_jobs_note_told(struct buffer *b, const struct ledger_loss *loss, pid_t thread)
-{
-    const pid_t id = WITNESS_SOLE | getsid(thread);
-    const struct ledger_witness *sole = loss_record_find(losses_record(b), loss, id);
-    if (sole && sole->told_us >> 1 == (uint64_t)process_id(thread))
-        loss_reports_add(b, loss, id, sole->told_us | IS_SETTLED);
-}
 
 /* When the session was last hit; 0: never. */
 static uint64_t hit_at(struct buffer *b, const struct ledger_loss *loss, pid_t session)
@@ -110,7 +84,7 @@ static struct job_member *member_of(struct buffer *b, pid_t thread, pid_t sessio
         *member =
             (struct job_member){.ancestry = {.self = {process, started_us}, .leader.id = session}};
         map_insert(&b->losses->job_members, (uint64_t)process, &member->link);
-        loss_jobs_watch(b);
+        loss_sweep_start(b);
     }
     member->checked_us = now_us;
     return member;
@@ -196,19 +170,15 @@ static pid_t find_job(const struct job_member *member, uint64_t hit_us, bool is_
         return a->leader.id;
     if (a->self.started_us <= hit_us || member->state != ANCESTORS_READ)
         return a->self.id;
-    const struct relative *ancestors = (const struct relative *)a->ancestors.data;
-    for (size_t i = 0; i < a->ancestors.bytes / sizeof(*ancestors); i++)
-        if (ancestors[i].started_us && ancestors[i].started_us <= hit_us)
-            return ancestors[i].id;
+    array_for_each (const struct relative, ancestor, &a->ancestors)
+        if (ancestor->started_us && ancestor->started_us <= hit_us)
+            return ancestor->id;
     return is_named && a->leader.started_us <= hit_us ? a->leader.id : NO_JOB;
 }
 
-static bool is_spared(struct buffer *b, const struct ledger_loss *loss, pid_t session, pid_t job)
+static uint64_t told_now(uint64_t hit_us)
 {
-    const struct ledger_witness *sole =
-        loss_record_find(losses_record(b), loss, WITNESS_SOLE | session);
-    return sole && !loss->all_victims_us && (sole->told_us & IS_SETTLED) &&
-           sole->told_us >> 1 != (uint64_t)job;
+    return (max_of(clock_boot_us(), hit_us) | IS_SETTLED) + 1;
 }
 
 static bool is_failing(uint64_t told_us)
@@ -225,15 +195,35 @@ bool loss_jobs_tell(struct buffer *b, const struct ledger_loss *loss, pid_t thre
         return false;
     const bool is_named = loss_record_find(record, loss, WITNESS_SESSION | session);
     const pid_t job = find_job(member_of(b, thread, session), hit_us, is_named);
-    if (job == NO_JOB || is_spared(b, loss, session, job))
+    if (job == NO_JOB)
         return false;
     const struct ledger_witness *w = loss_record_find(record, loss, WITNESS_JOB | job);
-    const uint64_t told_us =
-        w && w->told_us > hit_us ? w->told_us : (max_of(clock_boot_us(), hit_us) | IS_SETTLED) + 1;
+    const uint64_t told_us = w && w->told_us > hit_us ? w->told_us : told_now(hit_us);
     if ((told_us & IS_SETTLED) || !(is_sync || is_failing(told_us)))
         return false;
     loss_reports_add(b, loss, WITNESS_JOB | job, told_us | (is_sync ? IS_SETTLED : 0));
     return true;
+}
+
+/* A collision of keys only leaves one file out. */
+static bool is_first_removal(struct buffer *b, const struct loss_report *report, uint64_t ino)
+{
+    const uint64_t key = ino + (report->at_us + (uint64_t)report->id) * 0x9e3779b97f4a7c15;
+    if (map_find(&b->losses->removals, key))
+        return false;
+    map_insert(&b->losses->removals, key, memory_alloc(sizeof(struct map_link)));
+    return true;
+}
+
+/* Files have no birth time, but only utimes(2) changes the atime. */
+void loss_jobs_note_removal(struct buffer *b, const struct store_attr *file)
+{
+    if (file && file->atime_ns > b->losses->stamp && file->ctime_ns > b->losses->stamp)
+        return;
+    array_for_each (struct loss_report, report, &b->losses->reports)
+        if ((report->id & ~WITNESS_ID_BITS) == WITNESS_JOB &&
+            (!file || is_first_removal(b, report, file->ino)))
+            report->told_us = told_now(report->told_us);
 }
 
 bool loss_jobs_are_failing(struct buffer *b, const struct ledger_loss *loss)
@@ -245,115 +235,22 @@ bool loss_jobs_are_failing(struct buffer *b, const struct ledger_loss *loss)
     return false;
 }
 
-/* ---- Until they have exited ---- */
-
-struct job_sweep {
-    struct inquiry inquiry;
-    struct buffer *buffer;
-    struct array witnesses; /* copies; the key of one that has a process becomes 0 */
-};
-
-static bool is_running(pid_t process)
+void loss_jobs_forget_exited(struct buffer *b)
 {
-    return !process_has_exited(process) && !process_is_zombie(process_live_thread(process));
-}
-
-/* A leader's job lasts as long as its session. */
-static bool keep_session_of(void *ctx, pid_t process)
-{
-    const struct job_sweep *s = ctx;
-    struct ledger_witness *all = (struct ledger_witness *)s->witnesses.data;
-    const pid_t session = getsid(process);
-    for (size_t i = 0; i < s->witnesses.bytes / sizeof(*all); i++)
-        if (all[i].key && witness_process(&all[i]) == session && is_running(process))
-            all[i].key = 0;
-    return false;
-}
-
-static void find_ended(struct inquiry *inquiry)
-{
-    struct job_sweep *s = (struct job_sweep *)inquiry;
-    struct ledger_witness *all = (struct ledger_witness *)s->witnesses.data;
-    bool has_doubts = false;
-    for (size_t i = 0; i < s->witnesses.bytes / sizeof(*all); i++) {
-        const pid_t id = witness_process(&all[i]);
-        if (!id || (is_running(id) && process_started_us(id) <= all[i].told_us))
-            all[i].key = 0;
-        has_doubts |= all[i].key != 0;
-    }
-    if (has_doubts && (!process_ids_match_proc() || process_find(keep_session_of, s) < 0))
-        s->witnesses.bytes = 0;
-}
-
-static void forget_ended(struct ledger_losses *record, const struct ledger_witness *ended)
-{
-    const uint64_t sole = ended->key ^ WITNESS_SESSION ^ WITNESS_SOLE;
-    bool is_forgotten = false;
-    loss_record_for_each_witness (w, record)
-        if (w->key == ended->key && w->told_us == ended->told_us) {
-            loss_record_forget(w);
-            is_forgotten = true;
-        }
-    loss_record_for_each_witness (w, record)
-        if (is_forgotten && witness_kind(ended) == WITNESS_SESSION && w->key == sole)
-            loss_record_forget(w);
-}
-
-static void on_swept(struct inquiry *inquiry, bool known)
-{
-    const struct job_sweep *s = (struct job_sweep *)inquiry;
-    const struct ledger_witness *all = (const struct ledger_witness *)s->witnesses.data;
-    for (size_t i = 0; known && i < s->witnesses.bytes / sizeof(*all); i++)
-        if (all[i].key)
-            forget_ended(losses_record(s->buffer), &all[i]);
-    loss_jobs_watch(s->buffer);
-    mount_ran(s->buffer->mount);
-}
-
-static void destroy_sweep(struct inquiry *inquiry)
-{
-    array_free(&((struct job_sweep *)inquiry)->witnesses);
-}
-
-static void on_sweep_due(struct timer *timer)
-{
-    struct buffer *b = map_entry(timer, struct losses, job_sweep)->buffer;
-    struct array witnesses = {0};
     map_for_each (link, &b->losses->job_members)
         if (!link->key || process_has_exited((pid_t)link->key))
             free_member(b, map_entry(link, struct job_member, link));
-    if (b->mount->leaving || b->mount->intake.is_at_rest) {
-        loss_jobs_watch(b);
-        return;
-    }
-    loss_record_for_each_witness (w, losses_record(b))
-        if (witness_kind(w) == WITNESS_SESSION || witness_kind(w) == WITNESS_JOB)
-            array_append(&witnesses, w, sizeof(*w));
-    if (witnesses.bytes == 0) {
-        if (b->losses->job_members.count)
-            loss_jobs_watch(b);
-        return;
-    }
-    struct job_sweep *s = memory_alloc(sizeof(*s));
-    *s = (struct job_sweep){
-        .inquiry = {.ask = find_ended, .answered = on_swept, .destroy = destroy_sweep},
-        .buffer = b,
-        .witnesses = witnesses};
-    b->mount->running++;
-    inquiry_start(&s->inquiry, b->mount->inbox, INQUIRY_FOR_SURVIVORS);
-}
-
-void loss_jobs_watch(struct buffer *b)
-{
-    b->losses->job_sweep.expired = on_sweep_due;
-    if (!timer_runs(&b->losses->job_sweep))
-        timer_start(&b->mount->timers, &b->losses->job_sweep, TIMER_1_S);
+    loss_record_for_each (loss, losses_record(b))
+        if (loss_jobs_are_failing(b, loss))
+            return;
+    map_free_all(&b->losses->removals, 0);
+    map_init(&b->losses->removals);
 }
 
 void loss_jobs_free_all(struct buffer *b)
 {
-    timer_stop(&b->losses->job_sweep);
     for (struct map_link *link; (link = map_any(&b->losses->job_members));)
         free_member(b, map_entry(link, struct job_member, link));
     map_close(&b->losses->job_members);
+    map_free_all(&b->losses->removals, 0);
 }

@@ -10,9 +10,9 @@
  *
  * 1. Each job is told separately, so none can take the error that another needs.
  * 2. Its changes and unlocks fail until 10 s after the first such error. That end is for
- *    supervisors, which share a session with their services and never call fsync.
+ *    supervisors, which share a session with their services and never call fsync. The first
+ *    refused removal of each older file starts that time afresh, or `rm -r` would outlast it.
  * 3. Its next fsync fails, and ends its errors at once.
- * 4. If the session has a single maker, and that has got EIO itself, other jobs are not told.
  *
  * A caller's job follows from the start times of its ancestors. Reading those can block
  * (caller/caller.h), so an inquiry does it, once for each process. If that is abandoned, the
@@ -26,13 +26,7 @@
 #define RAFTFS_FUSE_BUFFER_LOSS_JOBS_H
 
 #include "fuse/buffer/loss_record.h"
-#include "fuse/buffer/queue.h"
 #include "fuse/buffer/state.h"
-
-void loss_jobs_note_maker(struct buffer *b, struct ledger_loss *loss, struct maker maker);
-
-/* A victim has got EIO. */
-void loss_jobs_note_told(struct buffer *b, const struct ledger_loss *loss, pid_t thread);
 
 /*
  * Whether a call in this volume has to wait until its job is known. The tick runs afterwards.
@@ -43,12 +37,13 @@ bool loss_jobs_await(struct buffer *b, uint32_t volume, pid_t thread);
 /* After that: whether the call fails. */
 bool loss_jobs_tell(struct buffer *b, const struct ledger_loss *loss, pid_t thread, bool is_sync);
 
+/* That call would have removed, renamed or replaced this file. NULL: it is unknown. */
+void loss_jobs_note_removal(struct buffer *b, const struct store_attr *file);
+
 /* Whether a job has had its first error, and would get more. */
 bool loss_jobs_are_failing(struct buffer *b, const struct ledger_loss *loss);
 
-/* From now on, those that exit are forgotten. */
-void loss_jobs_watch(struct buffer *b);
-
+void loss_jobs_forget_exited(struct buffer *b);
 void loss_jobs_free_all(struct buffer *b);
 
 #endif

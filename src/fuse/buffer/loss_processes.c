@@ -3,10 +3,10 @@
 
 #include <stdlib.h>
 
+#include "base/array_items.h"
 #include "base/clock.h"
 #include "base/number.h"
 #include "fuse/buffer/buffer.h"
-#include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/fence/fenced_handles.h"
 #include "fuse/fence/handle_users.h"
@@ -39,12 +39,6 @@ struct survey {
     uint64_t first_us, last_us; /* of its losses */
 };
 
-/* NOLINTBEGIN(bugprone-macro-parentheses): a type and a name cannot have any */
-#define for_each_in(type, item, array)              \
-    for (type *item = (type *)(void *)(array).data; \
-         item && (char *)item < (array).data + (array).bytes; item++)
-/* NOLINTEND(bugprone-macro-parentheses) */
-
 static bool is_in_volume(const struct candidate *c)
 {
     return c->found == c->volume || (c->found == BUFFER_ANY_VOLUME && c->may_be_unmade);
@@ -68,7 +62,7 @@ static void add_handle_users(const struct survey *s, const struct process_scan *
         handle->lost_volume = c->volume;
     if (c->opener_has_it || !opener || opener->is_hidden || !opener->shows_mappings)
         loss_record_add_victim(record, loss, c->opener, at_us);
-    for_each_in (const struct closing, closing, s->closings)
+    array_for_each (const struct closing, closing, &s->closings)
         if (closing->handle == c->handle)
             loss_record_add_victim(record, loss, closing->process, at_us);
     for (size_t i = 0; handle && i < scan->count; i++)
@@ -81,11 +75,10 @@ static void add_handle_users(const struct survey *s, const struct process_scan *
 static bool is_victim(const struct survey *s, pid_t process)
 {
     struct ledger_losses *record = losses_record(s->buffer);
-    loss_record_for_each (loss, record) {
-        const struct ledger_witness *w = process ? loss_record_find(record, loss, process) : NULL;
-        if ((w && w->victim_us >= s->first_us) || (process && loss->all_victims_us >= s->first_us))
+    loss_record_for_each (loss, record)
+        if (loss_record_victim_us(record, loss, process) >= s->first_us ||
+            (process && loss->all_victims_us >= s->first_us))
             return true;
-    }
     return false;
 }
 
@@ -118,7 +111,7 @@ static void take_locks(const struct survey *s, const struct process_scan *scan)
 {
     struct mount *m = s->buffer->mount;
     bool any = false;
-    for_each_in (const struct candidate, c, s->candidates) {
+    array_for_each (const struct candidate, c, &s->candidates) {
         struct handle *handle = is_in_volume(c) ? handle_find(m, c->handle) : NULL;
         any |= handle && lose_locks(handle);
     }
@@ -159,7 +152,7 @@ static void on_scan(struct mount *m, const struct process_scan *scan)
     struct buffer *b = m->buffer;
     struct survey *s = b->losses->running;
     loss_record_for_each (loss, losses_record(b))
-        for_each_in (const struct candidate, c, s->candidates)
+        array_for_each (const struct candidate, c, &s->candidates)
             if (c->volume == loss->volume && is_in_volume(c))
                 add_handle_users(s, scan, loss, c);
     if (!m->leaving) /* which ends all locks */
@@ -169,7 +162,7 @@ static void on_scan(struct mount *m, const struct process_scan *scan)
     b->losses->noted_us = clock_mono_us();
     free_survey(s);
     start_next(b->losses);
-    loss_processes_watch(b);
+    loss_sweep_start(b);
     buffer_wake(b);
     mount_ran(m);
 }
@@ -177,7 +170,7 @@ static void on_scan(struct mount *m, const struct process_scan *scan)
 static void find_volumes(uv_work_t *work)
 {
     const struct survey *s = work->data;
-    for_each_in (struct candidate, c, s->candidates)
+    array_for_each (struct candidate, c, &s->candidates)
         if (!c->is_found)
             buffer_find_volume(s->buffer->mount->store, c->ino, &c->found);
 }
@@ -186,7 +179,7 @@ static void on_volumes_found(uv_work_t *work, int status)
 {
     (void)status;
     const struct survey *s = work->data;
-    for_each_in (const struct candidate, c, s->candidates)
+    array_for_each (const struct candidate, c, &s->candidates)
         if (is_in_volume(c))
             fence_pages(handle_find(s->buffer->mount, c->handle));
     scan_passes_start_full(s->buffer->mount, on_scan);
@@ -297,8 +290,8 @@ void loss_processes_inherit_handles(struct buffer *b, const struct ledger_loss *
 static void add_late_victim(struct buffer *b, struct ledger_loss *loss, pid_t thread)
 {
     const pid_t process = process_id(thread);
-    const struct ledger_witness *w = loss_record_find(losses_record(b), loss, process);
-    const uint64_t started_us = w && w->victim_us ? 0 : loss_start_of(thread);
+    const bool is_known = loss_record_victim_us(losses_record(b), loss, process) >= loss->at_us;
+    const uint64_t started_us = is_known ? 0 : loss_start_of(thread);
     const uint64_t now_us = clock_boot_us();
     if (!started_us || started_us > loss->at_us)
         return;
@@ -323,68 +316,4 @@ void buffer_note_close(const struct handle *handle, pid_t thread)
     array_append(&b->losses->running->closings, &closing, sizeof(closing));
     if (b->losses->next)
         array_append(&b->losses->next->closings, &closing, sizeof(closing));
-}
-
-/* ---- Until they have exited ---- */
-
-struct sweep {
-    struct inquiry inquiry;
-    struct buffer *buffer;
-    struct array victims; /* copies; the key of a running one becomes 0 */
-};
-
-static void find_exited(struct inquiry *inquiry)
-{
-    for_each_in (struct ledger_witness, w, ((struct sweep *)inquiry)->victims) {
-        const pid_t process = witness_process(w);
-        if (!process_has_exited(process) && !process_is_zombie(process_live_thread(process)) &&
-            process_started_us(process) <= w->victim_us)
-            w->key = 0;
-    }
-}
-
-static void on_swept(struct inquiry *inquiry, bool known)
-{
-    const struct sweep *s = (struct sweep *)inquiry;
-    if (known)
-        for_each_in (const struct ledger_witness, exited, s->victims)
-            loss_record_for_each_witness (w, losses_record(s->buffer))
-                if (w->key == exited->key && w->victim_us == exited->victim_us)
-                    loss_record_forget(w);
-    loss_processes_watch(s->buffer);
-    mount_ran(s->buffer->mount);
-}
-
-static void destroy_sweep(struct inquiry *inquiry)
-{
-    array_free(&((struct sweep *)inquiry)->victims);
-}
-
-static void on_sweep_due(struct timer *timer)
-{
-    struct buffer *b = map_entry(timer, struct losses, sweep)->buffer;
-    struct array victims = {0};
-    if (b->mount->leaving || b->mount->intake.is_at_rest) {
-        loss_processes_watch(b);
-        return;
-    }
-    loss_record_for_each_witness (w, losses_record(b))
-        if (w->victim_us)
-            array_append(&victims, w, sizeof(*w));
-    if (victims.bytes == 0)
-        return;
-    struct sweep *s = memory_alloc(sizeof(*s));
-    *s = (struct sweep){
-        .inquiry = {.ask = find_exited, .answered = on_swept, .destroy = destroy_sweep},
-        .buffer = b,
-        .victims = victims};
-    b->mount->running++;
-    inquiry_start(&s->inquiry, b->mount->inbox, INQUIRY_FOR_SURVIVORS);
-}
-
-void loss_processes_watch(struct buffer *b)
-{
-    b->losses->sweep.expired = on_sweep_due;
-    if (!timer_runs(&b->losses->sweep))
-        timer_start(&b->mount->timers, &b->losses->sweep, TIMER_1_S);
 }

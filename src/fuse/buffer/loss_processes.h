@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * loss_processes.h - finds the processes that had a file open or mapped at a loss (loss.h), takes
- * the victims' locks, and notices when they have exited.
+ * loss_processes.h - finds the processes that had a file open or mapped at a loss (loss.h), and
+ * takes the victims' locks.
  *
  *     the volume's old handles -> a scan (fence/process_scan.h) -> locks are lost -> callers go on
  *
@@ -33,9 +33,10 @@ struct losses {
     uint64_t noted_us;            /* clock_mono_us() at the last one, or at the end of its survey */
     struct survey *running;       /* or NULL */
     struct survey *next;          /* likewise */
-    struct timer sweep;           /* for victims that have exited */
-    struct timer job_sweep;       /* loss_jobs.c */
-    struct map job_members;       /* likewise */
+    struct timer sweep;           /* loss_sweep.c */
+    struct map job_members;       /* loss_jobs.c */
+    struct map removals;          /* likewise */
+    int64_t stamp;                /* likewise: the leader's time at the last loss, or later */
     struct timer directory_sweep; /* loss_directories.c */
     struct walk lookups;          /* loss_paths.c: the clock_boot_us() of each thread's last */
     struct array reports;         /* loss_reports.c */
@@ -68,7 +69,7 @@ void loss_processes_find(struct buffer *b, struct ledger_loss *loss, const struc
 /* An earlier daemon has surveyed the loss, but the FLUSH of an old handle may still come. */
 void loss_processes_inherit_handles(struct buffer *b, const struct ledger_loss *loss);
 
-/* From now on, those that exit are forgotten. */
-void loss_processes_watch(struct buffer *b);
+/* From now on, the record's processes are forgotten once they have exited (loss_sweep.c). */
+void loss_sweep_start(struct buffer *b);
 
 #endif

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/buffer/loss_record.h"
 
+#include <unistd.h>
+
 #include "base/number.h"
 #include "fuse/caller/process.h"
 
@@ -18,7 +20,7 @@ void loss_record_forget(struct ledger_witness *w)
 bool loss_record_has_victim(struct ledger_losses *record, const struct ledger_loss *loss)
 {
     loss_record_for_each_witness (w, record)
-        if (w->victim_us && witness_volume(w) == loss->volume)
+        if (witness_is_victim(w) && witness_volume(w) == loss->volume)
             return true;
     return false;
 }
@@ -79,7 +81,23 @@ struct ledger_witness *loss_record_find(struct ledger_losses *record,
     return find_key(record, key_of(loss, process));
 }
 
-/* NULL: all are running victims, or hit sessions. */
+/* The first victim of a session gives it its entry, so a kill in between forgets nobody. */
+static void widen_to_session(struct ledger_losses *record, struct ledger_witness *victim)
+{
+    const pid_t id = getsid(witness_process(victim));
+    if (id < 0)
+        return;
+    const uint64_t key = (uint64_t)witness_volume(victim) << 32 | WITNESS_SESSION | (uint32_t)id;
+    struct ledger_witness *session = find_key(record, key);
+    if (!session)
+        ledger_publish(&(session = victim)->key, key);
+    raise_to(&session->victim_us, victim->victim_us);
+    raise_to(&session->told_us, victim->victim_us);
+    if (session != victim)
+        loss_record_forget(victim);
+}
+
+/* NULL: each entry has another session. */
 static struct ledger_witness *make_room(struct ledger_losses *record)
 {
     struct ledger_witness *room = find_key(record, 0);
@@ -93,7 +111,10 @@ static struct ledger_witness *make_room(struct ledger_losses *record)
     loss_record_for_each_witness (w, record)
         if (!room && !w->victim_us && witness_kind(w) != WITNESS_SESSION)
             loss_record_forget(room = w);
-    return room;
+    loss_record_for_each_witness (w, record)
+        if (!room && witness_is_victim(w))
+            widen_to_session(record, w);
+    return find_key(record, 0);
 }
 
 static struct ledger_witness *place_witness(struct ledger_losses *record, uint64_t key)
@@ -111,6 +132,17 @@ void loss_record_add_victim(struct ledger_losses *record, struct ledger_loss *lo
         return;
     struct ledger_witness *w = place_witness(record, key_of(loss, process));
     raise_to(w ? &w->victim_us : &loss->all_victims_us, at_us);
+}
+
+uint64_t loss_record_victim_us(struct ledger_losses *record, const struct ledger_loss *loss,
+                               pid_t process)
+{
+    if (!process)
+        return 0;
+    const struct ledger_witness *own = loss_record_find(record, loss, process);
+    const struct ledger_witness *session =
+        loss_record_find(record, loss, WITNESS_SESSION | getsid(process));
+    return max_of(own ? own->victim_us : 0, session ? session->victim_us : 0);
 }
 
 bool loss_record_put(struct ledger_losses *record, const struct ledger_loss *loss, pid_t id,

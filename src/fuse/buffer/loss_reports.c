@@ -5,12 +5,6 @@
 #include "fuse/buffer/buffer.h"
 #include "fuse/buffer/loss_processes.h"
 
-struct loss_report {
-    uint64_t volume, at_us; /* of its loss */
-    pid_t id;
-    uint64_t told_us;
-};
-
 void loss_reports_add(struct buffer *b, const struct ledger_loss *loss, pid_t id, uint64_t told_us)
 {
     *array_add(struct loss_report, &b->losses->reports) =

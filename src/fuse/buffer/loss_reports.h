@@ -16,6 +16,12 @@
 #include "fuse/buffer/loss_record.h"
 #include "fuse/buffer/state.h"
 
+struct loss_report {
+    uint64_t volume, at_us; /* of its loss */
+    pid_t id;
+    uint64_t told_us;
+};
+
 /* The loss will count as reported. Unless `told_us` is 0, it goes to loss_record_put() too. */
 void loss_reports_add(struct buffer *b, const struct ledger_loss *loss, pid_t id, uint64_t told_us);
 

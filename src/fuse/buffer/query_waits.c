@@ -390,7 +390,9 @@ static void check_volumes(struct request *r)
         request_park(r, &r->mount->buffer->waiters, check_volumes);
         return;
     }
-    r->status = r->buffering.volume ? loss_check_removal(r->mount->buffer, r->caller) : 0;
+    r->status = r->buffering.volume ? loss_check_removal(r->mount->buffer, r->caller, nullptr) : 0;
+    if (r->status < 0 && r->result.attr.mode)
+        loss_jobs_note_removal(r->mount->buffer, &r->result.attr);
     for (uint32_t at = 0, volume; volumes && r->status == 0 && at < volumes->bytes;
          at += sizeof(volume)) {
         memcpy(&volume, volumes->data + at, sizeof(volume));

@@ -44,8 +44,9 @@ struct buffer {
     struct {
         uint64_t disclaimed; /* no delegation up to this number may accept a change */
         uint64_t pushed_us, pause_us;
-        uint32_t in_flight;
-    } lag; /* lagging_store.c */
+        uint32_t in_flight, unlocks; /* the commands of the push, and the copies behind it */
+        bool is_unsent;              /* one of the push's is in no log */
+    } lag;                           /* lagging_store.c */
 
     struct array cached_looks; /* lock_recalls.c */
     struct array causes;       /* recall_wait.c */

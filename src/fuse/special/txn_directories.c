@@ -78,6 +78,15 @@ static int add_volume(struct store *store, struct slice path, struct array *volu
     return status == -ENOENT || status == -ESTALE ? 0 : status;
 }
 
+static int note_if_older(struct store *store, struct slice path, struct store_attr *oldest)
+{
+    struct store_attr attr;
+    const int status = resolve(store, path, &attr);
+    if (attr.mode && (!oldest->mode || attr.atime_ns < oldest->atime_ns))
+        *oldest = attr;
+    return status;
+}
+
 /* No rename leaves a volume, so its source tells. */
 int txn_directories_find_volumes(struct store *store, const struct txn_text *text,
                                  struct query_result *result)
@@ -86,9 +95,14 @@ int txn_directories_find_volumes(struct store *store, const struct txn_text *tex
     struct step step;
     struct array volumes = {0};
     int status = 0;
-    while (status == 0 && steps_next(&steps, &step))
+    while (status == 0 && steps_next(&steps, &step)) {
         if (step_changes(&step))
             status = add_volume(store, step.path, &volumes);
+        if (status == 0 && (step.kind == STEP_RENAME || (STEPS_REMOVING & 1u << step.kind)))
+            status = note_if_older(store, step.path, &result->attr);
+        if (status == 0 && step.kind == STEP_RENAME)
+            status = note_if_older(store, step.argument, &result->attr);
+    }
     if (status == 0 && volumes.bytes)
         result->value = buf_copy(volumes.data, (uint32_t)volumes.bytes);
     array_free(&volumes);

@@ -29,7 +29,10 @@ enum {
 int txn_directories_find(struct store *store, const struct txn_text *text, bool with_files,
                          struct query_result *result);
 
-/* Likewise. result->value: the u32 volumes that the steps change, with 0 for outside any. */
+/*
+ * Likewise. result->value: the u32 volumes that the steps change, with 0 for outside any.
+ * result->attr: the oldest file that they remove, rename or replace; its mode is 0 without one.
+ */
 int txn_directories_find_volumes(struct store *store, const struct txn_text *text,
                                  struct query_result *result);
 

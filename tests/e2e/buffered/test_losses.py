@@ -678,21 +678,22 @@ def test_each_job_of_a_session_is_told_separately(cluster: Cluster, program: Sta
     assert script("other.communicate(), other.returncode")[1] == 1
 
 
-def test_a_sole_maker_that_has_got_the_error_spares_its_session(cluster: Cluster, program: Start) -> None:
-    """As a service beside others under one supervisor."""
+def test_a_maker_that_has_got_the_error_still_fails_its_script(cluster: Cluster, program: Start) -> None:
+    """It may have ignored the error, as curl does that of utimes(2)."""
     node = start(cluster)
-    supervisor = start_script(node, program)
-    supervisor.do("service = subprocess.Popen([sys.executable, '-I', '-S', '-c', "
-                  f"{INTERPRETER!r}, '/'], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)")
-    supervisor.do("ask = lambda line: (print(line, file=service.stdin, flush=True), "
-                  "eval(service.stdout.readline()))[1]")
-    queue(node, supervisor, "assert ask(f'mkdir({name!r})') is None")
+    script = start_script(node, program)
+    script.do("maker = subprocess.Popen([sys.executable, '-I', '-S', '-c', "
+              f"{INTERPRETER!r}, '/'], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)")
+    script.do("ask = lambda line: (print(line, file=maker.stdin, flush=True), "
+              "eval(maker.stdout.readline()))[1]")
+    queue(node, script, "assert ask(f'mkdir({name!r})') is None")
     forfeit(node)
-    assert supervisor("ask('mkdir(\"a\")'), ask('system(\"mkdir b\") == 0')") == ("EIO", False)
-    assert succeeds(supervisor, "mkdir c") == [True]
+    assert script("ask('mkdir(\"a\")'), ask('system(\"mkdir b\") == 0')") == ("EIO", False)
+    assert succeeds(script, "rm ../lock", "sync .", "rm ../lock") == [False, False, True]
 
 
 @pytest.mark.long
+@pytest.mark.common_paths  # after a miss in the cache, any file counts as older than the loss
 def test_a_job_that_never_calls_fsync_recovers(cluster: Cluster, program: Start,
                                                monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(STRETCH, "2")
@@ -701,7 +702,9 @@ def test_a_job_that_never_calls_fsync_recovers(cluster: Cluster, program: Start,
     queue_by_command(node, supervisor)
     forfeit(node)
     assert succeeds(supervisor, "mkdir a") == [False]
-    node.wait("the end of its errors", lambda status: status["health"] == "ok")
+    heartbeat = "new=$(mktemp ../new.XXXXXX) && mv $new ../lock"
+    eventually("the end of its errors", lambda: succeeds(supervisor, heartbeat) == [True], pause_s=0.5)
+    assert node.status()["health"] == "ok"
     assert succeeds(supervisor, "mkdir a", "sync .", "sync .") == [True, False, True]
 
 
@@ -812,7 +815,7 @@ def test_a_loss_after_a_crash_fails_its_job_and_revives_its_directory(
 @pytest.mark.long
 @pytest.mark.common_paths
 def test_a_release_takes_the_record_of_jobs_and_returns_it(cluster: Cluster, program: Start) -> None:
-    """The record has a victim, a session, a sole maker, a job and a directory."""
+    """The record has a victim, a session, a job and a directory."""
     node = cluster.add()
     node.program = f"{cluster.top}/raftfs"
     install(node.program, RAFTFS)

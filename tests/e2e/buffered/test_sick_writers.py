@@ -14,6 +14,7 @@ from cluster import DELEGATE, STRETCH, Cluster, Node, readable, until_done
 from commands import ctl, ctl_ok
 from faults import FaultyDisk
 from lingering import Program
+from locking import opened, wait_free
 from snapshots import OFTEN, first_index, put_many
 from waiting import PATIENCE_S, eventually
 
@@ -65,7 +66,7 @@ def test_a_writer_with_a_failing_store_lands_its_queue(cluster: Cluster, program
                                                        has_timed_out: bool) -> None:
     """After a timeout, a node refuses its callers' changes at once."""
     here, there, disk = start_with_faulty_disk(cluster, "store.db-wal", *["-o", "timeout=4"] * has_timed_out)
-    writer, outsider = program(here), program(here)
+    writer, outsider = (until_done(lambda: program(here)) for _ in range(2))
     until_done(lambda: here.write("outside", "x"))
     eventually("the open", lambda: outsider("fd = open('../outside', O_WRONLY)") is None)
     name = queue_three_batches(here, writer)
@@ -77,6 +78,21 @@ def test_a_writer_with_a_failing_store_lands_its_queue(cluster: Cluster, program
     eventually("the fsync", lambda: writer("fsync(fd)") is None)
     assert until_done(lambda: here.read("web/later")) == "x"
     assert here.metric("buffered_losses_total") == 0
+
+
+def test_a_writer_with_a_failing_store_releases_its_locks(cluster: Cluster, program: Start) -> None:
+    """The first unlock waits before the writer sends its queue, and the second comes afterwards."""
+    here, there, disk = start_with_faulty_disk(cluster, "store.db-wal")
+    holders = {name: program(here, f"fcntl.flock(fd := open('../{name}', O_RDWR | O_CREAT), fcntl.LOCK_EX)")
+               for name in ("first", "second")}
+    name = queue_three_batches(here, program(here))
+    with failing_store(here, there, disk):
+        for lock, holder in holders.items():
+            holder.start("fcntl.flock(fd, fcntl.LOCK_UN)")
+            with opened(there.path(lock)) as fd:
+                wait_free(fd)
+            assert os.stat(there.path(f".raft/local/web/{name}")).st_size == 2700000
+    assert [holder.result() for holder in holders.values()] == [None, None]
 
 
 def test_a_delegation_its_writer_has_never_seen_blocks_nothing(cluster: Cluster, program: Start) -> None:

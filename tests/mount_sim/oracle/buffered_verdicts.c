@@ -171,7 +171,7 @@ static enum truth is_exposed(const struct loss *loss, const struct call *call)
 {
     if (is_idle_rename(call))
         return TRUTH_NO;
-    if (call_removes(call))
+    if (call_may_remove(call))
         return TRUTH_YES;
     if (call->kind == CALL_FSYNC && may_be_removed(call->file, call->end))
         return TRUTH_MAYBE; /* its volume may be unknown */

@@ -236,6 +236,28 @@ static void supervisor(struct plan_program *shell)
     }
 }
 
+/* It goes on after errors: as rm -r with one file after another, or as a service with the same. */
+static void remover(struct plan_program *shell)
+{
+    const char *directory = plan_chance(3) ? any_volume() : "/d/";
+    const struct path same = old_file(directory);
+    const bool repeats = plan_chance(2);
+    run_some(shell, buffered_command);
+    linger(shell);
+    for (unsigned i = 3 + plan_below(2); i > 0; i--) {
+        const struct path path = repeats ? same : old_file(directory);
+        struct plan_program *p = plan_child(shell, "run");
+        if (plan_chance(2)) {
+            plan_step(p, "unlink %s", path.text);
+        } else {
+            const struct path temporary = new_path(directory);
+            plan_step(p, "put %s %s", temporary.text, plan_token());
+            plan_step(p, "&& rename %s %s", temporary.text, path.text);
+        }
+        plan_step(shell, "sleep %ums", PLAN_ONE_OF(4000, 6000, 9000));
+    }
+}
+
 /* One process makes the changes and learns of the loss, and its session goes on. */
 static void service(struct plan_program *shell)
 {
@@ -322,9 +344,9 @@ static void stranger(struct plan_program *shell)
 }
 
 static void (*const sessions[])(struct plan_program *p) = {
-    script, parallel_scripts, supervisor, service, holder, locker, bystander, stranger,
+    script, parallel_scripts, supervisor, remover, service, holder, locker, bystander, stranger,
 };
-enum { WRITING_SESSIONS = 4, SESSIONS = sizeof(sessions) / sizeof(sessions[0]) };
+enum { WRITING_SESSIONS = 5, SESSIONS = sizeof(sessions) / sizeof(sessions[0]) };
 
 /* ---- A seed ---- */
 

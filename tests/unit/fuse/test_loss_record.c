@@ -17,6 +17,32 @@ bool __wrap_process_has_exited(pid_t thread)
     return thread == exited;
 }
 
+/* Each process has a session of its own, unless this is set. */
+static pid_t shared_session;
+
+pid_t __wrap_getsid(pid_t process);
+pid_t __wrap_getsid(pid_t process)
+{
+    return shared_session && process >= shared_session ? shared_session : process;
+}
+
+static void many_victims_are_replaced_by_their_sessions(void **state)
+{
+    (void)state;
+    record = (struct ledger_losses){0};
+    exited = 0;
+    shared_session = 10;
+    struct ledger_loss *loss = loss_record_add(&record, 1, 100);
+    loss_record_add_victim(&record, loss, 2, 100);
+    for (pid_t process = 10; process < 5000; process++)
+        loss_record_add_victim(&record, loss, process, 100);
+    for (pid_t process = 1; process < 5000; process++)
+        assert_int_equal(loss_record_victim_us(&record, loss, process),
+                         process == 2 || process >= 10 ? 100 : 0);
+    assert_int_equal(loss->all_victims_us, 0);
+    shared_session = 0;
+}
+
 static void a_full_record_errs_towards_eio(void **state)
 {
     (void)state;
@@ -26,13 +52,13 @@ static void a_full_record_errs_towards_eio(void **state)
     for (pid_t process = 2; process <= LEDGER_WITNESSES + 1; process++)
         loss_record_add_victim(&record, loss, process, 100);
     assert_null(loss_record_find(&record, loss, 1));
-    loss_record_put(&record, loss, 1, loss->at_us);
-    assert_null(loss_record_find(&record, loss, 1));
 
     exited = 7;
     loss_record_add_victim(&record, loss, 5000, 100);
     assert_null(loss_record_find(&record, loss, 7));
     assert_int_equal(loss_record_find(&record, loss, 5000)->victim_us, 100);
+    assert_false(loss_record_put(&record, loss, 1, loss->at_us));
+    assert_int_equal(loss_record_victim_us(&record, loss, 5000), 100);
     assert_int_equal(loss->all_victims_us, 0);
     loss_record_add_victim(&record, loss, 5001, 100);
     assert_int_equal(loss->all_victims_us, 100);
@@ -72,6 +98,7 @@ static void a_settled_loss_makes_room_first(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(many_victims_are_replaced_by_their_sessions),
         cmocka_unit_test(a_full_record_errs_towards_eio),
         cmocka_unit_test(a_hit_session_stays_when_its_leader_has_exited),
         cmocka_unit_test(a_settled_loss_makes_room_first),
