@@ -10,7 +10,7 @@ import re
 import pytest
 
 from buffering import LONG, Start, buffer_one, control, is_applied, start
-from cluster import DELEGATE, Cluster, Node, readable
+from cluster import DELEGATE, STRETCH, Cluster, Node, readable
 from commands import ctl, ctl_ok
 from lingering import LINGER, Program, crash, wait_keeper
 from restarts import restart
@@ -163,7 +163,9 @@ def test_a_read_that_checks_for_revoked_access_waits(cluster: Cluster, program: 
     assert is_applied(node, f"web/{name}")
 
 
-def test_the_queue_shows_no_part_of_another_descriptors_value(cluster: Cluster, program: Start) -> None:
+def test_the_queue_shows_no_part_of_another_descriptors_value(cluster: Cluster, program: Start,
+                                                              monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(STRETCH, "1000")  # no rewrite ends by time
     node, = start(cluster, 1)
     reader, writer = program(node, "fd = open('key', O_RDWR | O_CREAT); fsync(fd)"), program(node)
     writer.do("fd = open('key', O_WRONLY | O_TRUNC); write(fd, b'first,')")

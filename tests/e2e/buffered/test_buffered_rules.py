@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from buffering import LONG, buffer_one, control, is_applied, paused, stalled, start
-from cluster import DELEGATE, STRETCH, STRETCH_FACTOR, Cluster, Node, readable, until_done
+from cluster import DELEGATE, STRETCH, Cluster, Node, readable, until_done
 from commands import ctl_ok
 from disks import small_disks
 from faults import WrongClock
@@ -29,9 +29,16 @@ def be_lazy(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def program(cluster: Cluster) -> Iterator[Start]:
-    """In the volume. Its `fd` is a new file of that name."""
+    """In the volume. Its `fd` is a new file of that name. Some nodes have a short timeout."""
     programs = Programs()
-    yield lambda node, name: programs(node.path("web"), f"fd = open('{name}', O_RDWR | O_CREAT); fsync(fd)")
+
+    def start_program(node: Node, name: str) -> Program:
+        started: Program = until_done(lambda: programs(node.path("web")))
+        line = f"fd = open('{name}', O_RDWR | O_CREAT); fsync(fd); pass"
+        error = eventually("the open", lambda: started(line), lambda e: e not in ("ETIMEDOUT", "EROFS"))
+        assert error is None
+        return started
+    yield start_program
     programs.close(cluster.nodes)
 
 
@@ -80,7 +87,7 @@ def has_parked(node: Node) -> bool:
 @pytest.mark.long
 def test_a_rewrite_waits_for_a_turn_that_another_node_has_not_used_yet(
         cluster: Cluster, program: Start, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(STRETCH, str(STRETCH_FACTOR))
+    monkeypatch.setenv(STRETCH, "1000")  # no rewrite ends by time
     monkeypatch.delenv(DELEGATE)  # or the node that is paused would ask for the volume too
     slow, here, leader = start(cluster, 3)
     first, second, third = (program(node, "key") for node in (leader, slow, here))
@@ -105,7 +112,7 @@ def test_a_rewrite_waits_for_a_turn_that_another_node_has_not_used_yet(
 def test_a_waiting_read_gets_the_last_change_of_a_rewrite(cluster: Cluster, program: Start, path: str,
                                                           monkeypatch: pytest.MonkeyPatch) -> None:
     """The file has two descriptors, so its first write is never buffered. A poll may hide a wrong result."""
-    monkeypatch.setenv(STRETCH, str(STRETCH_FACTOR))
+    monkeypatch.setenv(STRETCH, "1000")  # no rewrite ends by time
     (node,) = start(cluster, 1)
     writer, reader = program(node, "other"), program(node, path)
     endings = {"write(fd, b'second')": b"first,second", "ftruncate(fd, 5)": b"first",
@@ -269,7 +276,7 @@ def test_an_unknown_outcome_ends_the_trust(cluster: Cluster) -> None:
     ctl_ok(there, "volume", "create", "web", "--buffered")
     programs = Programs()
     try:
-        writer = programs(here.mount)
+        writer = until_done(lambda: programs(here.mount))
         for line in ["synced = open('web/synced', O_WRONLY | O_CREAT | O_DSYNC); fsync(synced)",
                      "fd = open('web/file', O_WRONLY | O_CREAT); fsync(fd); pwrite(fd, b'x', 0); fsync(fd)"]:
             eventually("calls without a timeout", lambda: writer(line) is None)

@@ -15,7 +15,7 @@ from collections.abc import Callable
 
 import pytest
 
-from buffering import LONG, Start, control, is_applied, paused, stall
+from buffering import LONG, Start, buffer_one, control, is_applied, paused, stall
 from cluster import LEVEL_HIGHEST, RAFTFS, STRETCH, Cluster, Node
 from commands import ctl_ok
 from inotify import Watcher
@@ -585,14 +585,23 @@ def test_a_reader_gets_the_value_that_a_crashed_writer_has_finished(
         stall(here)
         return "" if is_applied(here, f"web/{name}") else name
 
-    writer.do("fd = open('file', O_WRONLY | O_TRUNC); write(fd, b'first,')")
-    name = eventually("a delegation", delegate)
-    reader.put_in_flight(there, call)
-    control(here, "keep")
-    eventually("the recall", lambda: is_applied(there, f"web/{name}"))
-    eventually("the next delegation", delegate)
-    writer.do("write(fd, b'second'); close(fd)")
-    assert reader.waits() and here.read(".raft/local/web/file") == "first,"
+    def queue_the_rest() -> bool:
+        """A waiting reader recalls every 250 ms, so a write to a stalled queue might never return."""
+        writer.do("fd = open('file', O_WRONLY | O_TRUNC); write(fd, b'first,')")
+        name = eventually("a delegation", delegate)
+        reader.put_in_flight(there, call)
+        control(here, "keep")
+        eventually("the recall", lambda: is_applied(there, f"web/{name}"))
+        buffer_one(here, writer, f"{name}-")
+        writer.do("write(fd, b'second'); close(fd)")
+        stall(here)
+        if here.read(".raft/local/web/file") == "first,":
+            return True
+        control(here, "keep")
+        assert reader.result() == b"first,second"
+        return False
+    eventually("half a value in the queue", queue_the_rest)
+    assert reader.waits()
     crash(here)
     assert reader.result() == b"first,second"
 
