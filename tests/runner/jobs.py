@@ -286,7 +286,7 @@ def sweep(name: str, options: str) -> Job:
 
 def services(name: str, options: str, needs: tuple[Job, ...] = (BUILD,), run: str = "deep") -> Job:
     """
-    All jobs share a session. Another's exiting process could pass for a lost lock's holder, and the
+    All jobs share a session. Another's slowly exiting process could pass for a lost lock's holder, and the
     services' waiting changes would then fail, as docs/reference/locks.md allows.
     """
     return search(name, "services", f"tests/faults/services.py {options}", needs, ALONE, run=run, packages=(

@@ -81,7 +81,6 @@ void fence_release(struct handle *handle)
     handle->lost = false;
     handle->released = true;
     lock_owner_record(handle);
-    lock_owner_review_twins(handle->inode);
 }
 
 bool fence_file_is_lost(const struct handle *handle)
@@ -187,7 +186,7 @@ static void on_examined(struct fence_inquiry *q, bool known)
     const struct examination *e = (struct examination *)q;
     const struct check *check = &e->check;
     const bool is_fenced = !known || e->holder.answer == ANSWER_YES;
-    if (known && is_fenced && e->kind == SEARCH_ALL)
+    if (known && e->holder.process && e->kind == SEARCH_ALL)
         fenced_processes_note(check->mount, e->holder.process, e->holder.ino);
     if (!known && e->kind == SEARCH_ALL)
         start_examination(check, SEARCH_AT_LOSS);
@@ -237,7 +236,7 @@ bool fence_refuses_pages(const struct inode *inode)
 
 static bool awaits_scans(const struct fence *fence, const struct fence_origin *origin)
 {
-    if (origin->caller && !origin->is_repeated)
+    if ((origin->caller || origin->is_foreign) && !origin->is_repeated)
         return fence->expects_loss;
     return (origin->handle || origin->caller) && fence->scans;
 }
@@ -276,13 +275,14 @@ static void run_check(const struct check *check)
     const struct fence_origin *origin = &check->origin;
     const struct handle *handle = origin->handle;
     const bool awaits = awaits_scans(&m->fencing.fence, origin);
-    if ((handle && handle->lost) || (!awaits && is_suspected(check))) {
+    const bool may_be_holder = origin->is_foreign && fence_has_foreign_holder(m);
+    if ((handle && handle->lost) || may_be_holder || (!awaits && is_suspected(check))) {
         check->done(check->ctx, -EIO);
     } else if (awaits) {
         await_scans(check);
     } else if (origin->caller && fence_has_losses(m)) {
         start_examination(check, SEARCH_ALL);
-    } else if (origin->caller || !handle) {
+    } else if (origin->caller || origin->is_foreign || !handle) {
         check->done(check->ctx, 0);
     } else if (origin->writeback) {
         check_pages(check);
@@ -302,8 +302,6 @@ static void on_request_checked(void *ctx, int status)
     struct request *r = ctx;
     watchdog_wait_end(&r->own_wait);
     r->status = status;
-    if (status == 0 && r->handle)
-        r->handle->closed_since_check = false;
     flow_resume(r);
 }
 
@@ -311,6 +309,7 @@ void fence_check_request(struct request *r)
 {
     const struct fence_origin origin = {.handle = r->handle,
                                         .caller = r->fi.writepage || r->replays ? 0 : r->caller,
+                                        .is_foreign = !r->caller && !r->fi.writepage,
                                         .writeback = r->fi.writepage,
                                         .locks =
                                             r->opcode == FUSE_SETLK || r->opcode == FUSE_SETLKW};

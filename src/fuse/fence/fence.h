@@ -49,7 +49,7 @@ void fence_close(struct mount *m);
 /* Whether any process may have lost a lock. */
 bool fence_has_losses(const struct mount *m);
 
-/* Whether a process in another PID namespace has. */
+/* Whether a process in another PID namespace has. All of those are then fenced. */
 bool fence_has_foreign_holder(const struct mount *m);
 
 /* Calls `done`, at once or later, with 0 or -EIO. */

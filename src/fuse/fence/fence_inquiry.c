@@ -29,9 +29,8 @@ static void copy_handles(struct lost_files *files, const struct inode *inode,
                                    .opener = handle_opener(h),
                                    .opened_us = h->opened_us,
                                    .is_locked = lock_owner_through(h),
-                                   .is_newer_than_loss = h->is_newer_than_loss,
+                                   .was_closed = h->flushed,
                                    .may_be_spare = h->may_be_spare,
-                                   .closed_since_check = h->closed_since_check,
                                    .is_used = h == through && h->opened};
 }
 
@@ -133,7 +132,6 @@ void fence_inquiry_announce(struct handle *handle, struct waiter *waiter)
     const struct fence *fence = &handle->mount->fencing.fence;
     struct fence_inquiry *newest = inquiry_at(list_last(&fence->inquiries));
     handle->announced_loss = fence->loss;
-    handle->is_newer_than_loss = true;
     if (newest)
         waiters_add(&newest->opens, waiter);
     else

@@ -9,6 +9,8 @@
 
 static enum standing judge_changes(const struct handle_users *u, const struct handle *h)
 {
+    if (!h->opener && fence_has_foreign_holder(h->mount))
+        return FENCED;
     const enum answer is_fenced = handle_users_are_fenced(u, h);
     if (is_fenced != ANSWER_NO)
         return is_fenced == ANSWER_YES || h->inode->paged ? FENCED : SUSPECT;

@@ -17,6 +17,9 @@
 
 enum { MOST_NAMED = 16, SCANS_TO_NAME_A_HANDLE = 2, USER_TEXT_BYTES = 32 };
 
+static const char FOREIGN_HOLDER[] =
+    " (outside the daemon's PID namespace: all processes there get EIO until it closes the file)";
+
 struct member {
     struct map_link link;
     struct mount *mount;
@@ -57,8 +60,9 @@ static void name(struct member *member)
     member->is_named = true;
     member->mount->requests.op_stats.fenced_processes++;
     report_warn("process %d is fenced: it has lost its lock on inode %" PRIu64
-                ", so its changes fail with EIO. Restart it",
-                (int)member->fenced.process, member->fenced.ino);
+                ", so its changes fail with EIO. Restart it%s",
+                (int)member->fenced.process, member->fenced.ino,
+                member->fenced.process ? "" : FOREIGN_HOLDER);
 }
 
 /* ---- Until it is no longer fenced ---- */
@@ -315,7 +319,7 @@ bool mount_describe_fenced(struct mount *m, struct text *t)
     map_for_each (link, &m->fencing.fenced.members)
         if (map_entry(link, struct member, link)->is_named && named < MOST_NAMED)
             text_add(t, "%s %" PRIu64 "%s", named++ ? "," : "", link->key,
-                     link->key ? "" : " (in another PID namespace)");
+                     link->key ? "" : FOREIGN_HOLDER);
     if (count > named)
         text_add(t, " and %" PRIu64 " more, which the log names", count - named);
     return true;

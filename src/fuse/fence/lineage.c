@@ -73,7 +73,7 @@ static bool examine_all(struct walk *w, pid_t thread)
         return true;
     for (pid_t process = process_table_id(t, thread); process;) {
         if (w->count == PROCESS_MAX_GENERATIONS) {
-            w->found.answer = ANSWER_UNKNOWN;
+            w->found.answer = ANSWER_YES;
             return false;
         }
         w->below[w->count++] = process;

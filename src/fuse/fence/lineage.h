@@ -6,7 +6,8 @@
  * whose parent has exited, and only its session still connects it with the service.
  *
  * An ancestor does not count if a process below it has taken the same lock again. Where /proc hides
- * a process's descriptors, it counts if it has opened a lost handle.
+ * a process's descriptors, it counts if it has opened a lost handle. A process with more ancestors
+ * than a search follows is fenced, since one of the others may be a holder.
  *
  * Thread: an inquiry's. It reads only its arguments.
  */
@@ -17,7 +18,7 @@
 
 struct lost_holder {
     enum answer answer; /* unknown: none is found, but one of the processes is hidden */
-    pid_t process;      /* 0: none */
+    pid_t process;      /* 0: none is found */
     uint64_t ino;       /* of one of its lost descriptors */
 };
 

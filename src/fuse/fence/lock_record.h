@@ -29,7 +29,7 @@ struct lock_record_entry {
     uint64_t nodeid;
     uint64_t ino;    /* differs for an alias (file/inode.h); /proc shows either */
     uint32_t access; /* O_ACCMODE */
-    int32_t opener;  /* thread id; or 0 (previous_holders.h) */
+    uint32_t unused;
 };
 
 struct lock_record;

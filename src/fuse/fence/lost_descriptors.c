@@ -85,9 +85,7 @@ static const struct descriptors *parents_descriptors(const struct holder_search 
                                      DESCRIPTORS_ALL);
 }
 
-/*
- * What is known of one descriptor, of all of a process that look like one lost handle and are not
- * inherited, or of a lost handle's witness.
+/* Of one descriptor, or of all of a process that look like one lost handle and are not inherited.
  */
 struct verdict {
     struct map_link link;
@@ -112,37 +110,10 @@ static uint64_t key_of(pid_t thread, int number)
     return (uint64_t)thread << 32 | (uint32_t)number;
 }
 
-/* Without a thread, for its witness. */
 static uint64_t key_of_lost(const struct holder_search *s, pid_t thread,
                             const struct open_file *lost)
 {
     return key_of(thread, -1 - (int)(lost - array_items(const struct open_file, &s->files->lost)));
-}
-
-static bool has_witness(struct holder_search *s, const struct open_file *lost, pid_t thread)
-{
-    const uint64_t key = key_of_lost(s, 0, lost);
-    const struct verdict *known = find_verdict(s, key);
-    if (known)
-        return known->is_sound;
-    return add_verdict(s, key,
-                       lost_descriptors_is_opener(s, lost, thread) &&
-                           !lost_descriptors_opened(s, &s->files->sound, thread));
-}
-
-/* Whether `other` has all that the opener of `lost` shows of it. Unknown if that is nothing. */
-static enum answer shares_with_opener(struct holder_search *s, const struct descriptors *other,
-                                      const struct open_file *lost)
-{
-    const pid_t thread = process_table_live_thread(s->table, lost->opener);
-    if (!has_witness(s, lost, thread))
-        return ANSWER_UNKNOWN;
-    const struct descriptors *shown = process_table_descriptors(s->table, thread, DESCRIPTORS_ALL);
-    enum answer shares = ANSWER_UNKNOWN;
-    for (int i = 0, at; shares != ANSWER_NO && i < shown->count; i++)
-        if (may_be(s, &shown->items[i], lost))
-            shares = process_table_shares(shown, i, other, &at);
-    return shares;
 }
 
 static bool looks_like(const struct open_file *file, const struct open_file *lost)
@@ -151,48 +122,14 @@ static bool looks_like(const struct open_file *file, const struct open_file *los
            (open_file_is(file, lost->nodeid) || open_file_is(file, lost->ino));
 }
 
-/* Whether it has one of the lost handles that look like `lost`, as their witnesses tell. */
-static enum answer ask_witnesses(struct holder_search *s, const struct descriptors *own,
-                                 const struct open_file *lost)
-{
-    enum answer has_lost = ANSWER_NO;
-    pid_t asked = -1;
-    array_for_each (const struct open_file, file, &s->files->lost) {
-        if (looks_like(file, lost) && file->opener != asked) {
-            has_lost = answer_or(has_lost, shares_with_opener(s, own, file));
-            asked = file->opener;
-        }
-    }
-    return has_lost;
-}
-
-/* A shell must not get EIO for `exec 9> lock` or `echo $$ >&9`, nor for a restart of the daemon. */
-static bool is_spare(const struct open_file *file, enum answer has_lost)
-{
-    if (has_lost != ANSWER_UNKNOWN)
-        return has_lost == ANSWER_YES;
-    const bool is_trusted = file->is_locked || file->is_newer_than_loss;
-    return file->closed_since_check && (!is_trusted || file->opener_had_lost == ANSWER_YES);
-}
-
 /* The sound handles that look like `lost`, and of which the process has a descriptor. */
-static int count_own_handles(struct holder_search *s, const struct descriptors *own,
+static int count_own_handles(const struct holder_search *s, const struct descriptors *own,
                              const struct open_file *lost)
 {
     const pid_t process = process_table_id(s->table, own->thread);
-    enum answer has_lost = ANSWER_NO;
-    bool has_asked = false;
     int count = 0;
-    array_for_each (const struct open_file, file, &s->files->sound) {
-        if (!looks_like(file, lost) || !explains(s, file, process))
-            continue;
-        const bool is_kept = file->is_used || !file->may_be_spare;
-        if (!is_kept && !has_asked) {
-            has_lost = ask_witnesses(s, own, lost);
-            has_asked = true;
-        }
-        count += is_kept || !is_spare(file, has_lost);
-    }
+    array_for_each (const struct open_file, file, &s->files->sound)
+        count += looks_like(file, lost) && !file->may_be_spare && explains(s, file, process);
     return count;
 }
 
@@ -272,9 +209,11 @@ static pid_t trace_mapping(struct process_table *t, pid_t thread, const struct m
 static bool is_mapping_lost(const struct holder_search *s, pid_t thread,
                             const struct mapping *mapping)
 {
-    bool looks_lost = false;
-    array_for_each (const struct open_file, file, &s->files->lost)
+    bool looks_lost = false, may_be_inherited = false;
+    array_for_each (const struct open_file, file, &s->files->lost) {
         looks_lost |= may_map(s, file, mapping);
+        may_be_inherited |= may_map(s, file, mapping) && file->was_closed;
+    }
     if (!looks_lost)
         return false;
     const pid_t highest = trace_mapping(s->table, thread, mapping);
@@ -282,7 +221,8 @@ static bool is_mapping_lost(const struct holder_search *s, pid_t thread,
         if (may_map(s, file, mapping) && process_table_id(s->table, file->opener) == highest)
             return true;
     array_for_each (const struct open_file, file, &s->files->sound)
-        if (may_map(s, file, mapping) && explains(s, file, highest))
+        if (may_map(s, file, mapping) && (file->is_locked || !may_be_inherited) &&
+            explains(s, file, highest))
             return false;
     return true;
 }
@@ -310,7 +250,7 @@ static struct finding search(struct holder_search *s, pid_t thread, bool with_ma
     const struct descriptors *own = process_table_descriptors(s->table, thread, DESCRIPTORS_ALL);
     array_for_each (const struct dead_lock, lock, &s->files->dead_locks) {
         int number = EVIDENCE_MAPPING;
-        if (previous_holders_held(s->table, lock, thread, with_mappings, &number) == ANSWER_YES)
+        if (previous_holders_held(s->table, lock, thread, with_mappings, &number))
             add_evidence(&f, lock->entry.ino, number);
     }
     for (int k = 0; k < own->count; k++) {

@@ -13,18 +13,18 @@
  * counts only if it has a lock, or if the request in question has come through it. The count is
  * never too low (fence_inquiry.h).
  *
- * An opener that has closed a descriptor of its handle may have a duplicate left, as after
- * `exec 9> lock`. Or it is a *spare handle*: only a child still has it, and it would explain away a
- * lost descriptor. The lost handles' openers are the *witnesses* of that: it is spare if this
- * process shares all that one of them shows. If one shows nothing, it is spare unless it has a
- * lock, was opened after the loss, or has passed a check since that close.
- *
  * What cannot be traced counts as lost: a descriptor that came over a socket, or whose opener has
- * exited or closed its copy.
+ * exited. So does one whose opener has closed any descriptor of its handle. It may have a duplicate
+ * left, as after `exec 9> lock`. But /proc shows the same for a *spare handle*, which only a child
+ * still has, and which would explain away a lost descriptor.
+ *
+ * A copy from pidfd_getfd(2) could be asked for its handle. But that needs the right to attach a
+ * debugger, and closing the copy waits for the file's writebacks, which wait for this search.
  *
  * A mapping keeps its handle open too, but kcmp(2) cannot compare mappings. So a mapping of a file
  * with a lost handle is traced to the highest ancestor that has it at the same address, and is
- * sound if that one has opened a sound handle of the file, and no lost one.
+ * sound if that one has opened a sound handle of the file, and no lost one. Once a lost descriptor
+ * of the file has been closed, an heir may have only the mapping, so that handle needs a lock.
  *
  * Thread: an inquiry's. It reads only its arguments.
  */
@@ -44,10 +44,9 @@ struct open_file {
     pid_t opener;       /* a thread */
     uint64_t opened_us; /* 0: unknown */
     bool is_locked;
-    bool is_newer_than_loss;     /* so its opener was searched at the OPEN */
     bool is_used;                /* by the request in question */
-    bool may_be_spare;           /* its opener may have closed a descriptor of it, */
-    bool closed_since_check;     /* and has done so since a check through it last passed */
+    bool was_closed;             /* one of its descriptors, */
+    bool may_be_spare;           /* and perhaps by its opener */
     enum answer opener_had_lost; /* a lost descriptor, when it was last searched */
 };
 

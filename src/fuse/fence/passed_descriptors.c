@@ -41,8 +41,10 @@ static void note_sound_close(struct handle *closed, pid_t thread)
 {
     const bool looks_lost = fence_has_losses(closed->mount) && fence_file_is_lost(closed);
     const pid_t process = looks_lost || closed->inode->locks ? process_id(thread) : thread;
-    if (thread == closed->opener || process == handle_opener(closed))
-        closed->may_be_spare = closed->closed_since_check = true;
+    if (!closed->may_be_spare && (thread == closed->opener || process == handle_opener(closed))) {
+        closed->may_be_spare = true;
+        handle_record(closed);
+    }
     if (looks_lost)
         search_cache_note_close(process);
 }

@@ -69,8 +69,8 @@ static bool matches(const struct dead_lock *lock, const struct descriptors *list
            (d->file.device == lock->device || (list->executes && !d->file.device));
 }
 
-static bool has_file(struct process_table *t, const struct dead_lock *lock, pid_t thread,
-                     bool with_mappings, int *number)
+bool previous_holders_held(struct process_table *t, const struct dead_lock *lock, pid_t thread,
+                           bool with_mappings, int *number)
 {
     const struct descriptors *list = process_table_descriptors(t, thread, DESCRIPTORS_ALL);
     for (int i = 0; i < list->count; i++) {
@@ -85,37 +85,6 @@ static bool has_file(struct process_table *t, const struct dead_lock *lock, pid_
         if (is_of(lock, maps->items[i].file.ino) && maps->items[i].file.device == lock->device)
             return true;
     return false;
-}
-
-/* Such a descriptor is not the one that it has opened, which it may have passed on. */
-static bool has_inherited(struct process_table *t, const struct dead_lock *lock,
-                          const struct descriptors *openers)
-{
-    const pid_t parent = process_table_live_thread(t, process_table_parent(t, openers->thread));
-    const struct descriptors *parents = process_table_descriptors(t, parent, DESCRIPTORS_ALL);
-    for (int k = 0, at; k < openers->count; k++)
-        if (matches(lock, openers, k) &&
-            process_table_shares(openers, k, parents, &at) == ANSWER_YES)
-            return true;
-    return false;
-}
-
-enum answer previous_holders_held(struct process_table *t, const struct dead_lock *lock,
-                                  pid_t thread, bool with_mappings, int *number)
-{
-    const pid_t opener = lock->entry.opener;
-    const struct descriptors *own = process_table_descriptors(t, thread, DESCRIPTORS_ALL);
-    int at;
-    if (!has_file(t, lock, thread, with_mappings, number))
-        return own->extent == DESCRIPTORS_HIDDEN ? ANSWER_UNKNOWN : ANSWER_NO;
-    if (process_table_id(t, thread) == process_table_id(t, opener) ||
-        !has_file(t, lock, opener, with_mappings, &at))
-        return ANSWER_YES;
-    const struct descriptors *openers = process_table_descriptors(t, opener, DESCRIPTORS_ALL);
-    for (int k = 0; k < own->count; k++)
-        if (matches(lock, own, k) && process_table_shares(own, k, openers, &at) != ANSWER_NO)
-            return ANSWER_YES;
-    return has_inherited(t, lock, openers) ? ANSWER_YES : ANSWER_NO;
 }
 
 /* ---- All holders ---- */
@@ -133,7 +102,7 @@ static uint64_t find_dead_lock(const struct search *s, pid_t process)
     const pid_t thread = process_table_live_thread(s->table, process);
     int number;
     array_for_each (const struct dead_lock, lock, s->dead_locks)
-        if (previous_holders_held(s->table, lock, thread, true, &number) == ANSWER_YES)
+        if (previous_holders_held(s->table, lock, thread, true, &number))
             return lock->entry.ino;
     return 0;
 }

@@ -6,13 +6,8 @@
  * when that mount's daemon ended (lock_record.h). That descriptor is lost (fence.h).
  *
  * /proc shows a descriptor's device, file and access mode. The dead mount's other handles are not
- * known. So a descriptor that matches an entry of the record is lost, unless the entry's opener
- * still has the file, and kcmp(2) tells their descriptors apart. That proves nothing if the opener
- * has passed the lost descriptor on, and kept another. So an entry names no opener that has a
- * second handle of the file, and one that shares the file with its parent does not count.
- *
- * One that it has received cannot be told from its own. To distrust every opener that has closed a
- * descriptor would fence the standbys of a shell, whose `exec 9> lock` closes one.
+ * known. So every descriptor that matches an entry of the record is lost. That costs a waiter
+ * little, since it has to close the dead descriptor anyway.
  *
  * No RELEASE says when the last of them has gone, so fenced_processes.h searches /proc for them.
  * That misses a descriptor in a socket. But to keep the locks without a holder would make every
@@ -44,12 +39,9 @@ bool previous_holders_had_locked(const struct array *dead_locks, uint64_t ino);
 /* Whether it is one of the locked files, on its dead mount. */
 bool previous_holders_concern(const struct array *dead_locks, struct file_id file);
 
-/*
- * Whether a live thread's process held the lock. If a descriptor shows that, *number is set to it.
- * Unknown if its descriptors are hidden.
- */
-enum answer previous_holders_held(struct process_table *t, const struct dead_lock *lock,
-                                  pid_t thread, bool with_mappings, int *number);
+/* Whether a live thread's process may have held it. *number is set if a descriptor shows that. */
+bool previous_holders_held(struct process_table *t, const struct dead_lock *lock, pid_t thread,
+                           bool with_mappings, int *number);
 
 struct previous_holder {
     pid_t process;

@@ -53,7 +53,7 @@ bool process_scan_has_ancestor(const struct process_scan *scan, const struct sca
         if (p && matches(p, ctx))
             return true;
     }
-    return false;
+    return p != nullptr;
 }
 
 /* /proc shows either number of an alias (file/inode.h). */

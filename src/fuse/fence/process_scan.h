@@ -69,7 +69,10 @@ const struct scanned_process *process_scan_parent(const struct process_scan *sca
 bool process_scan_descends(const struct process_scan *scan, const struct scanned_process *p,
                            pid_t ancestor);
 
-/* Whether `matches` holds for an ancestor, or for the leader of its or an ancestor's session. */
+/*
+ * Whether `matches` holds for an ancestor, or for the leader of its or an ancestor's session. Also
+ * true if it has too many ancestors to tell.
+ */
 bool process_scan_has_ancestor(const struct process_scan *scan, const struct scanned_process *p,
                                bool (*matches)(const struct scanned_process *p, const void *ctx),
                                const void *ctx);

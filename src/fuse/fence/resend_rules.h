@@ -11,7 +11,7 @@
  *   - the processes that were fenced by the scan after the loss (fenced_handles.h);
  *   - if a holder has released or closed the lost lock since the mount could last trust it, the
  *     members of its session, in the sense of setsid(2), and their descendants. If no holder is
- *     seen, each exiting process counts as one;
+ *     seen, each process that is stuck in its exit counts as one;
  *   - callers that are dying, or cannot be seen.
  *
  * Each command of `flock lock script` closes the lock's descriptor, and a crash would make the

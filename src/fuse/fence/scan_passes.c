@@ -4,11 +4,12 @@
 #include <stdlib.h>
 
 #include "base/array_items.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/fence/fence_inquiry.h"
 #include "fuse/file/handle.h"
 
-enum { MOST_FIRST_PASSES = 5, MOST_SKIPPED = 4 };
+enum { MOST_FIRST_PASSES = 5, MOST_SKIPPED = 4, EXIT_POLLS = 50, EXIT_POLL_US = 5000 };
 
 /* The processes at which passes were abandoned; 0 stands for any other place. */
 struct skipped {
@@ -34,6 +35,7 @@ struct pass {
     struct array wanted; /* inode numbers, sorted */
     struct scan_reader reader;
     bool is_listed;
+    bool awaits_exits;
 };
 
 /* ---- The inquiries ---- */
@@ -58,11 +60,33 @@ static void skip_obstacles(const struct pass *pass, struct process_table *t)
         process_table_skip(t, pass->settings.skipped.processes[i]);
 }
 
+/*
+ * A process whose exit completes has sent the FLUSH of each descriptor, which tells whether it was
+ * a holder. Only one that is stuck, perhaps behind this scan, has to be suspected (note_closes()).
+ */
+static void await_exits(struct scan_reader *r)
+{
+    unsigned polls = 0;
+    array_for_each (struct scanned_process, p, &r->found.processes) {
+        r->reading = p->id;
+        while (p->is_exiting) {
+            p->is_exiting = !process_source_fact(p->id, FACT_HAS_EXITED) &&
+                            !process_source_fact(p->id, FACT_IS_ZOMBIE);
+            if (!p->is_exiting || polls++ >= EXIT_POLLS)
+                break;
+            clock_sleep_us(EXIT_POLL_US);
+        }
+    }
+    r->reading = 0;
+}
+
 static void ask_first(struct fence_inquiry *q, struct holder_search *search)
 {
     struct pass *pass = (struct pass *)q;
     skip_obstacles(pass, search->table);
     pass->is_listed = process_scan_read_descriptors(&pass->reader, search);
+    if (pass->awaits_exits)
+        await_exits(&pass->reader);
 }
 
 static void ask_second(struct fence_inquiry *q, struct holder_search *search)
@@ -103,7 +127,7 @@ static uint64_t hash_lost_files(const struct mount *m)
     list_for_each_entry (const struct handle, lost, &m->files.lost, of_lost)
         list_for_each_entry (const struct handle, h, &lost->inode->handles, of_inode)
             if (h->opened && !h->released)
-                hash = (hash + 2 * h->id.key + h->flushed) * 0x9e3779b97f4a7c15u;
+                hash = (hash + 3 * h->id.key + h->flushed + h->may_be_spare) * 0x9e3779b97f4a7c15u;
     return hash;
 }
 
@@ -123,6 +147,7 @@ static void start_pass(struct mount *m, struct settings settings, const struct s
                           .settings = settings,
                           .handles = hash_lost_files(m),
                           .device = m->device,
+                          .awaits_exits = m->fencing.fence.expects_loss,
                           .reader.wanted = wanted};
     if (first)
         pass->first = copy_arrays(first);
@@ -170,7 +195,7 @@ static bool may_be_closing(const struct process_scan *scan, const struct handle 
 
 /*
  * An exit closes one descriptor after another, and may wait behind a child's write before it
- * reaches the lock's. So a holder that is not seen may be any exiting process.
+ * reaches the lock's. So a holder that is not seen may be any process whose exit is stuck.
  */
 static void note_closes(const struct mount *m, const struct process_scan *scan)
 {

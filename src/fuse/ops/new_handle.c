@@ -3,14 +3,12 @@
 
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
-#include "fuse/lock/lock_owner.h"
 #include "fuse/nodeid.h"
 #include "store/apply/permit.h"
 
 void new_handle_open(struct request *r, uint64_t nodeid, request_fn *abandon)
 {
     r->handle = handle_open(r->mount, nodeid, r->fi.flags, r->caller);
-    lock_owner_review_twins(r->handle->inode);
     r->handle->opener_user = r->raw->uid;
     if (!r->replays && !nodeid_is_local(nodeid))
         inode_note_named(r->mount, handle_ino(r->handle));

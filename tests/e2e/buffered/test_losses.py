@@ -17,7 +17,7 @@ import pytest
 
 from buffering import LONG, Start, buffer_one, control, is_applied, paused, stall
 from cluster import LEVEL_HIGHEST, RAFTFS, STRETCH, Cluster, Node
-from commands import ctl_ok
+from commands import ctl_json, ctl_ok
 from inotify import Watcher
 from lingering import (INTERPRETER, LINGER, Program, Programs, crash, drain_requests, resume, take_over,
                        wait_keeper, waits_for_mount)
@@ -439,11 +439,14 @@ def test_callers_in_another_pid_namespace(cluster: Cluster) -> None:
             stall(node)
             return not is_applied(node, f"web/{name}")
         eventually("a change by a process that the daemon sees", queues)
-        forfeit(node)
-        with opened(node.path("web/file")) as fd:
-            wait_free(fd)
-        assert [unseen(call) for call in ("write(fd, b'x')", "fcntl.flock(fd, fcntl.LOCK_UN)")] == ["EIO"] * 2
+        control(node, "forfeit")
+        node.hear("process 0 is fenced")
+        eventually("the end of its lock",
+                   lambda: [row["state"] for row in ctl_json(node.mount, "locks")] == ["lost"])
+        calls = "write(fd, b'x')", "fcntl.flock(fd, fcntl.LOCK_UN)", "mkdir('../outside')"
+        assert [unseen(call) for call in calls] == ["EIO"] * 3
         unseen.do("close(fd)")
+        node.hear("process 0 is no longer fenced")
         assert [role(unseen), role(unseen)] == ["bystander", "none"]
     finally:
         programs.close([])

@@ -391,16 +391,24 @@ def test_holders_in_another_pid_namespace_count_as_one(cluster):
     try:
         node.wait_level()
         holders = [programs(node.mount, HOLD.replace("'lock'", repr(name))) for name in ("lock", "second")]
+        node.write("data", "old")
+        holders[0].do("import mmap; data = open('data', O_RDWR)")
+        stranger = programs(node.mount, "data = open('data', O_WRONLY)")
         os.kill(daemon, signal.SIGSTOP)
         with opened(other.path("lock")) as fd:
             wait_free(fd)
         os.kill(daemon, signal.SIGCONT)
         node.hear("process 0 is fenced")
         assert [holder("write(fd, b'x')") for holder in holders] == ["EIO"] * 2
+        assert [program("pwrite(data, b'new', 0)") for program in (holders[0], stranger)] == ["EIO"] * 2
+        assert holders[0](f"exec({MAP!r}) or {STORE}") == "EIO"
+        assert (holders[0]("unlink('data')"), other.read("data")) == ("EIO", "old")
+        node.wait("the reason", lambda s: "outside the daemon's PID namespace" in s["health"])
         assert node.metric("fenced_processes") == 1
         for holder in holders:
             holder.do("close(fd)")
         node.hear("process 0 is no longer fenced")
+        assert stranger("mkdir('directory')") is None
     finally:
         os.kill(daemon, signal.SIGCONT)
         programs.close([])

@@ -234,7 +234,7 @@ def test_a_child_without_the_descriptor_is_free_once_it_has_the_lock(scene):
 
 
 def start_mapped(jobs):
-    """A bystander maps the same file as a holder."""
+    """The last one has no lock, but looks like an heir of the first one's mapping."""
     node = jobs.node
     for key in "holder.lock", "orphan.lock":
         node.write(key, "x")
@@ -246,7 +246,7 @@ def start_mapped(jobs):
 
 
 def check_mapped(node, started):
-    assert [finish(job)[1] for job in reversed(started)] == ["0 0\n", *[f"{errno.EIO} 0\n"] * 2]
+    assert [finish(job)[1] for job in reversed(started)] == [f"{errno.EIO} 0\n"] * 3
     assert node.read("holder") == node.read("orphan") == "unmapped\n"
 
 
@@ -279,7 +279,9 @@ def test_a_job_that_outlives_its_daemon_changes_nothing(cluster, ends):
         orphan = jobs.start("flock", "f", "sh", "-c", f"exec 8<&0; ({wait} rm data; echo $?) <&8 &")
         assert orphan.wait(PATIENCE_S) == 0
         sound = [
-            jobs.start("sh", "-c", "exec 9< a;" + wait + "echo 1 > bystander"),
+            jobs.start("sh", "-c", "exec 9>> a;" + wait + "echo 1 > bystander"),
+            jobs.start("sh", "-c", "exec 9< a;" + wait + "(echo stale > data) && exit 1;"
+                       "exec 9<&-; echo 1 > lookalike"),
             jobs.start("sh", "-c", "exec 9> g; flock 9; flock -u 9;" + wait + "echo 1 > released"),
             jobs.start("bash", "-c", "exec 9> h; flock 9;" + wait + "echo stale > data && exit 1;"
                        "exec 9> h; flock 9 && echo 1 > reopened"),
@@ -305,7 +307,7 @@ def test_a_job_that_outlives_its_daemon_changes_nothing(cluster, ends):
             assert finish(job)[0] != 0, job.args
         assert finish(orphan)[1] == "1\n"
     assert node.read("data") == node.read("c") == "newer\n" and not os.path.exists(node.path("new"))
-    for key in "bystander", "released", "reopened", "child", "next":
+    for key in "bystander", "lookalike", "released", "reopened", "child", "next":
         assert node.read(key) == "1\n"
 
     def has_noticed(_):

@@ -345,7 +345,7 @@ def test_a_lock_record_of_the_release_still_fences(cluster, held, ends):
     node.write("data", "")
     stale = [start("flock", "flock", node.path("a")),
              start("lockf", "sh", "-c", 'exec "$@" 9<> "$0"', node.path("b"), sys.executable, "-c", lockf)]
-    bystander = start("bystander", "sh", "-c", 'exec "$@" 9< "$0"', node.path("a"))
+    bystander = start("bystander", "sh", "-c", 'exec "$@" 9>> "$0"', node.path("a"))
     if "upgrade" in ends:
         upgrade(node)
     node.kill()

@@ -130,14 +130,13 @@ static const struct excuse {
     {"move-meets-old-lock", "locks.md",
      "That unlock gives ENOLCK if the previous holder's unlock has not reached the cluster yet. "
      "It can also do so just after a lapse has given another node's waiter its turn."},
-    {"dead-lock-forgotten", "locks.md",
+    {"dead-lock-forgotten", "posix.md",
      "After a mount has ended, a later receiver can escape if the next daemon has seen no holder"},
-    {"opener-has-swapped", "locks.md",
-     "After a mount has ended, a holder can escape if the opener has closed the lost descriptor"},
-    {"receiver-is-opening", "locks.md",
+    {"receiver-is-opening", "posix.md",
      "Any receiver may write while another of its threads is opening that file."},
-    {"spare-handle", "locks.md",
-     "A process can escape with a lost descriptor that its opener no longer shows"},
+    {"beside-a-foreign-holder", "locks.md",
+     "While one of them has a lost descriptor, the changes and locks of all of them fail with "
+     "EIO."},
     {"lock-without-a-process", "locks.md",
      "An fcntl(2) lock of such a process is also lost if a fenced process has its descriptor."},
     {"orphan-named-later", "locks.md",
@@ -162,8 +161,8 @@ static const struct excuse {
     {"waiting-beside-untraced-lock", "locks.md",
      "They may fail in a lock's session if the daemon cannot tell who has its descriptor"},
     {"waiting-beside-an-exit", "locks.md",
-     "they may also fail in the session of any process that is exiting. After a crash, it is "
-     "enough that the opener has left the descriptor to another process."},
+     "they may also fail in the session of any process whose exit takes over 250 ms. After a "
+     "crash, it is enough that the opener has left the descriptor to another process."},
     {"waiting-unseen", "locks.md", "They may fail for a process that the daemon [cannot see]"},
 
     {"search-waits", "locks.md", "A process that blocks this search adds a few seconds"},

@@ -5,6 +5,7 @@
  * A change must fail, and leave nothing behind,
  *
  *   - if its process is fenced throughout the call (lost_locks.h);
+ *   - if it is outside the daemon's PID namespace, like a lost descriptor's opener;
  *   - if it was still waiting when the node returned, and a holder of its session had let go of the
  *     taken lock. It must have begun under that lock, unless the holder kept that until the node
  *     could no longer trust it.
@@ -195,6 +196,7 @@ static bool must_be_refused(const struct call *call)
     const struct call_request *request = last_request(call);
     const struct span span = {request->sent_us, call->end.us};
     return is_fenced_throughout(call, span) ||
+           process_is_beside_foreign_holder(call->process, span, CERTAINLY) ||
            has_waited_under_lost_lock(call, span, request->read_us);
 }
 
@@ -219,7 +221,8 @@ static bool must_fail(const struct call *call)
 {
     if (takes_lock(call))
         return file_is_lost(call->file, span_of(call), CERTAINLY) ||
-               process_has_lost(call->process, span_of(call), CERTAINLY);
+               process_has_lost(call->process, span_of(call), CERTAINLY) ||
+               process_is_beside_foreign_holder(call->process, span_of(call), CERTAINLY);
     if (call->kind == CALL_LOCK)
         return call->lock->action == LOCK_TESTS && must_fail_check(call);
     return must_be_refused(call);
@@ -444,6 +447,8 @@ static const char *find_excuse_of(const struct process_record *p, struct span sp
         return "fenced";
     if (may_block_search(p, span))
         return "search-blocked";
+    if (process_is_beside_foreign_holder(p, span, POSSIBLY))
+        return "beside-a-foreign-holder";
     lapses_for_each (lapse)
         if (!excuse && lapse->node == p->node &&
             span_overlaps((struct span){lapse->lapsed_us, lapse->known_us}, span))
@@ -510,9 +515,9 @@ static const char *find_excuse(const struct call *call)
         return "fenced";
     if (takes_lock(call) && may_block_search(call->process, span))
         return "search-blocked";
-    const bool has_lookalike =
-        process_has_lookalike(call->process, span) || file_is_foreign_lookalike(call->file, span);
-    return takes_lock(call) && has_lookalike ? "lookalike" : NULL;
+    if (takes_lock(call) && process_is_beside_foreign_holder(call->process, span, POSSIBLY))
+        return "beside-a-foreign-holder";
+    return takes_lock(call) && process_has_lookalike(call->process, span) ? "lookalike" : NULL;
 }
 
 /* The kernel repeats an open once. After the file's last close, its inode can change again. */

@@ -78,99 +78,11 @@ static bool is_alike(const struct open_record *file, const struct open_record *o
            !((file->open->flags ^ other->open->flags) & O_ACCMODE);
 }
 
-/* Whether its opener has had another descriptor of that file and mode by then. */
-static bool has_had_twin(const struct open_record *lost, uint64_t until_us)
+static bool has_opener_closed(const struct open_record *file, uint64_t until_us)
 {
-    list_for_each_entry (const struct open_record, file, &history.files, link)
-        list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
-            if (is_alike(file, lost) && d->process == lost->open->process &&
-                min_of(d->since.us, file->open->process == d->process ? file->open->begin.us
-                                                                      : NEVER) <= until_us)
-                return true;
-    return false;
-}
-
-/* Whether the daemon can tell a descriptor from the lost one by comparing it with the opener's. */
-static bool has_witness(const struct open_record *lost, struct span span)
-{
-    const struct process_record *opener = lost->open->process;
-    return tree_is_visible(opener) && tree_has_file(opener, lost, span, CERTAINLY) &&
-           !has_had_twin(lost, span.until_us);
-}
-
-/* The opener's last close of a descriptor of it that has begun by then; or NULL. */
-static const struct call *find_openers_close(const struct open_record *file, uint64_t until_us)
-{
-    const struct call *last = NULL;
     list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
-        if (d->process == file->open->process && d->close && d->close->begin.us <= until_us &&
-            (!last || d->close->begin.us > last->begin.us))
-            last = d->close;
-    return last;
-}
-
-/* It is locked or newer than a loss, or the daemon has missed the close or seen a lock call since.
- */
-static bool seems_kept(const struct open_record *file, const struct call *close, struct span span)
-{
-    lost_files_for_each (lost)
-        if (lost->file->ino == file->ino && lost->lapse->node == close->node &&
-            lost->lapse->lapsed_us <= file->open->end.us)
+        if (d->process == file->open->process && d->close && d->close->begin.us <= until_us)
             return true;
-    list_for_each_entry (const struct call, call, &history.calls, link)
-        if (call->file == file && call->kind == CALL_LOCK && call->lock->action == LOCK_TAKES &&
-            call->begin.us <= span.until_us &&
-            (call->result == 0 || call->end.us >= close->begin.us))
-            return true;
-    return restarts_paused_between(close->node, close->begin.us, span.until_us);
-}
-
-/* Whether its opener has had `file`, from elsewhere, in its place. `span` follows the mount's end.
- */
-static bool may_stand_in(const struct open_record *file, const struct open_record *lost,
-                         struct span span)
-{
-    const struct process_record *opener = lost->open->process;
-    const struct process_record *parent = tree_parent(opener, span, CERTAINLY);
-    return is_alike(file, lost) && file->open->process != opener &&
-           file->opened_us <= span.from_us && tree_has_file(opener, file, span, POSSIBLY) &&
-           !tree_has_file(opener, lost, span, CERTAINLY) &&
-           !(parent && tree_is_visible(parent) && tree_has_file(parent, file, span, CERTAINLY));
-}
-
-/* A dead mount's descriptors are compared with the opener's, and the result is remembered. */
-static bool may_differ_from_opener(const struct process_record *p, const struct open_record *lost,
-                                   struct span span)
-{
-    list_for_each_entry (const struct gap, gap, &gaps, link) {
-        if (gap->node != p->node || gap->keeps_mount || gap->served_us < lost->opened_us ||
-            gap->served_us > span.until_us || p == lost->open->process)
-            continue;
-        const struct span since = {gap->served_us, span.until_us};
-        list_for_each_entry (const struct open_record, file, &history.files, link)
-            if (may_stand_in(file, lost, since) && !tree_has_file(p, file, since, CERTAINLY))
-                return excused("opener-has-swapped");
-    }
-    return false;
-}
-
-/* A descriptor is traced to the highest ancestor that shares it. */
-bool process_may_hide(const struct process_record *p, const struct open_record *lost,
-                      struct span span)
-{
-    if (may_differ_from_opener(p, lost, span))
-        return true;
-    for (; p && tree_has_file(p, lost, span, POSSIBLY); p = tree_parent(p, span, POSSIBLY)) {
-        list_for_each_entry (const struct open_record, file, &history.files, link) {
-            if (file->open->process != p || !is_alike(file, lost) || p == lost->open->process ||
-                us_after(file_closed_us(file), CALM_MOMENT_US) < span.from_us ||
-                restarts_unmounted_between(p->node, lost->opened_us, span.until_us))
-                continue;
-            const struct call *close = find_openers_close(file, span.until_us);
-            if (close && !has_witness(lost, span) && seems_kept(file, close, span))
-                return excused("spare-handle");
-        }
-    }
     return false;
 }
 
@@ -229,7 +141,7 @@ static bool counts_as_having(const struct process_record *p, const struct open_r
         (!is_opener || has_got_back(file, span.until_us)))
         span.from_us = us_before(span.from_us, RECEIVER_US);
     return tree_has_file(p, file, span, how) && !may_be_forgotten(file, span.until_us) &&
-           !process_may_hide(p, file, span) && !receives_beside_an_open(p, file, span);
+           !receives_beside_an_open(p, file, span);
 }
 
 bool process_has_lost(const struct process_record *p, struct span span, enum certainty how)
@@ -278,17 +190,6 @@ static bool is_traceable(const struct process_record *p, const struct open_recor
     return !may_have_had_lost(opener) || holds_through(file, span, CERTAINLY);
 }
 
-/* The daemon may believe that its opener has left it to others, and has the lost one instead. */
-static bool may_seem_spare(const struct open_record *file, const struct open_record *lost,
-                           struct span span)
-{
-    if (find_openers_close(file, span.until_us))
-        return !has_witness(lost, span);
-    return restarts_paused_between(file->open->node, file->opened_us, span.until_us) &&
-           tree_has_file(lost->open->process, file, span, POSSIBLY) &&
-           !tree_has_file(lost->open->process, lost, span, CERTAINLY);
-}
-
 /* The handle of a removed file ends at a crash, so it explains no descriptor. */
 static bool may_have_ended_in_crash(const struct open_record *file, uint64_t until_us)
 {
@@ -307,7 +208,7 @@ static bool looks_lost(const struct process_record *p, const struct open_record 
     if (restarts_unmounted_between(p->node, lost->opened_us, span.until_us))
         return restarts_unmounted_between(p->node, file->opened_us, span.until_us);
     return calm_settled_us(p->node, file_closed_us(lost)) >= span.from_us &&
-           (!is_traceable(p, file, span) || may_seem_spare(file, lost, span) ||
+           (!is_traceable(p, file, span) || has_opener_closed(file, span.until_us) ||
             may_have_ended_in_crash(file, span.until_us));
 }
 
@@ -329,15 +230,25 @@ bool process_has_lookalike(const struct process_record *p, struct span span)
     return false;
 }
 
-bool file_is_foreign_lookalike(const struct open_record *file, struct span span)
+static bool is_open_throughout(const struct open_record *file, struct span span)
 {
-    if (file->open->process->obstacles.visibility != TASK_FOREIGN)
+    list_for_each_entry (const struct descriptor_record, d, &file->descriptor_records, link)
+        if (tree_has_file(d->process, file, span, CERTAINLY))
+            return !restarts_unmounted_between(file->open->node, file->opened_us, span.until_us);
+    return false;
+}
+
+bool process_is_beside_foreign_holder(const struct process_record *p, struct span span,
+                                      enum certainty how)
+{
+    if (p->obstacles.visibility != TASK_FOREIGN)
         return false;
     lost_files_for_each (lost)
-        if (is_alike(file, lost->file) && lost->lapse->lapsed_us <= span.until_us &&
-            file->open->begin.us <= lost->lapse->known_us &&
-            !tree_has_file(lost->file->open->process, lost->file,
-                           (struct span){lost->lapse->lapsed_us, lost->lapse->known_us}, CERTAINLY))
+        if (lost->lapse->node == p->node && is_lost_during(lost, span, how) &&
+            lost->file->open->process->obstacles.visibility == TASK_FOREIGN &&
+            (how == CERTAINLY
+                 ? is_open_throughout(lost->file, span)
+                 : calm_settled_us(p->node, file_closed_us(lost->file)) >= span.from_us))
             return true;
     return false;
 }

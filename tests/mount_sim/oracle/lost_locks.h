@@ -38,17 +38,15 @@ bool hold_may_exclude(const struct hold *hold, int node, struct span span);
 /* Whether the process has a lost descriptor itself. */
 bool process_has_lost(const struct process_record *p, struct span span, enum certainty how);
 
-/* Whether the daemon may take its descriptor of `lost` for another one of that file. */
-bool process_may_hide(const struct process_record *p, const struct open_record *lost,
-                      struct span span);
-
 /* Whether it has one of a sound open file that the daemon cannot tell from a lost one. */
 bool process_has_lookalike(const struct process_record *p, struct span span);
 
-/* The search after a loss may take it for the lost one, and its opener cannot be examined later. */
-bool file_is_foreign_lookalike(const struct open_record *file, struct span span);
+/* Whether it is outside the daemon's PID namespace, like the opener of an open lost descriptor. */
+bool process_is_beside_foreign_holder(const struct process_record *p, struct span span,
+                                      enum certainty how);
 
-/* Whether it has either, or an ancestor or the leader of their sessions has. */
+/* Whether it has a lost descriptor or a lookalike, or an ancestor or the leader of their sessions
+ * has. */
 bool process_is_fenced(const struct process_record *p, struct span span, enum certainty how);
 
 /* The same, by a lock that may or may not be lost yet. */

@@ -25,6 +25,7 @@ enum { LOCK = 10, DATA = 11, OTHER = 12, ALICE = 5001, BOB = 5002, WORLDS = 400 
 static struct {
     bool is_lost[WORLD_FILES];
     bool is_locked[WORLD_FILES];
+    bool was_closed[WORLD_FILES];
     struct process_table *table;
     struct lost_files files;
     struct holder_search search;
@@ -82,6 +83,7 @@ static struct process_table *inquire(void)
                                    .access = f->flags,
                                    .opener = f->opener,
                                    .is_locked = known.is_locked[file],
+                                   .was_closed = known.was_closed[file],
                                    .opener_had_lost = has_lost(f->opener) ? ANSWER_YES : ANSWER_NO};
     }
     known.files.copied_us = clock_boot_us();
@@ -427,6 +429,24 @@ static void a_mapping_is_traced_like_a_descriptor(void **state)
     assert_int_equal(is_holder(child), ANSWER_NO);
 }
 
+static void an_heir_of_a_mapping_that_opens_the_file_again_is_a_holder(void **state)
+{
+    (void)state;
+    const pid_t holder = world_start_service(), successor = world_start_service();
+    const int lost = lose_lock(holder), locked = world_open(successor, LOCK, O_RDWR);
+    world_map(holder, lost);
+    world_map(successor, locked);
+    const pid_t daemon = daemonize(holder);
+    world_close(daemon, lost);
+    known.was_closed[lost] = known.is_locked[locked] = true;
+    world_open(daemon, LOCK, O_RDWR);
+    inquire();
+    array_for_each (struct open_file, file, &known.files.sound)
+        file->opener_had_lost = ANSWER_UNKNOWN; /* as at the loss */
+    assert_int_equal(is_holder(daemon), ANSWER_YES);
+    assert_int_equal(is_holder(successor), ANSWER_NO);
+}
+
 /* ---- lineage.h ---- */
 
 static enum answer is_fenced(pid_t process)
@@ -484,6 +504,20 @@ static void of_hidden_processes_only_an_opener_is_known_to_be_fenced(void **stat
     assert_int_equal(is_fenced(daemon), ANSWER_UNKNOWN);
 }
 
+static void a_process_with_too_many_ancestors_is_fenced(void **state)
+{
+    (void)state;
+    pid_t p = world_start_service();
+    lose_lock(world_start_service());
+    for (int ancestors = 1; ancestors < PROCESS_MAX_GENERATIONS - 1; ancestors++)
+        p = world_fork(p);
+    const pid_t deeper = world_fork(p);
+    inquire();
+    assert_int_equal(is_fenced(p), ANSWER_NO);
+    assert_int_equal(is_fenced(deeper), ANSWER_YES);
+    assert_int_equal(lineage_find_highest(&known.search, deeper).process, 0);
+}
+
 /* ---- search_cache.h ---- */
 
 static void inquire_with_cache(void)
@@ -514,24 +548,25 @@ static void a_receiver_that_polls_the_lock_stays_fenced(void **state)
 
 /* ---- previous_holders.h ---- */
 
-static enum answer held(int file, pid_t process)
+static bool held(int file, pid_t process)
 {
     const struct made_up_file *f = &world.files[file];
-    const struct dead_lock lock = {.entry = {LOCK, LOCK, (uint32_t)f->flags, f->opener},
-                                   .device = DEVICE};
+    const struct dead_lock lock = {.entry = {LOCK, LOCK, (uint32_t)f->flags}, .device = DEVICE};
     int number;
     return previous_holders_held(inquire(), &lock, process, true, &number);
 }
 
-static void a_dead_mounts_lock_is_held_by_the_heirs_of_its_opener(void **state)
+static void a_dead_mounts_lock_is_held_by_all_who_have_its_file_in_that_mode(void **state)
 {
     (void)state;
     for (unsigned seed = 0; seed < WORLDS / 4; seed++) {
-        make_world(seed, SETSID, true);
-        for (pid_t p = INIT; p <= world.last_process;
-             p++) /* the first opener has inherited no other */
-            if (world.file_count > 0)
-                assert_int_equal(held(0, p), answer_of(world_has(p, 0)));
+        make_world(seed, SEND, false);
+        for (pid_t p = INIT; world.file_count > 0 && p <= world.last_process; p++) {
+            bool has_file = false;
+            for (int file = 0; file < world.file_count; file++)
+                has_file |= world.files[file].flags == world.files[0].flags && world_has(p, file);
+            assert_int_equal(held(0, p), has_file);
+        }
     }
 }
 
@@ -554,28 +589,11 @@ static void a_dead_mounts_heir_is_found_if_its_parent_exits_during_the_search(vo
     const pid_t opener = world_start_service();
     world_open(opener, LOCK, O_RDWR);
     const pid_t heir = world_fork(opener);
-    const struct dead_lock lock = {.entry = {LOCK, LOCK, O_RDWR, opener}, .device = DEVICE};
+    const struct dead_lock lock = {.entry = {LOCK, LOCK, O_RDWR}, .device = DEVICE};
     struct process_table *t = inquire();
     expect_one_previous_holder(t, lock, opener);
     world_exit(opener);
     expect_one_previous_holder(t, lock, heir);
-}
-
-/* Unlike a live mount, a dead one does not know the waiter's handle. */
-static void a_dead_mounts_waiter_is_told_apart_only_beside_the_opener(void **state)
-{
-    (void)state;
-    const pid_t opener = world_start_service(), waiter = world_start_service();
-    const int file = world_open(opener, LOCK, O_RDWR);
-    const pid_t heir = world_fork(opener);
-    world_open(waiter, LOCK, O_RDWR);
-    assert_int_equal(held(file, heir), ANSWER_YES);
-    assert_int_equal(held(file, waiter), ANSWER_NO);
-    world_exit(opener);
-    assert_int_equal(held(file, heir), ANSWER_YES);
-    assert_int_equal(held(file, waiter), ANSWER_YES);
-    world.processes[heir].is_hidden = true;
-    assert_int_equal(held(file, heir), ANSWER_UNKNOWN);
 }
 
 /* ---- process_scan.h and handle_users.h ---- */
@@ -775,13 +793,14 @@ int main(void)
         TEST(no_lost_descriptor_escapes),
         TEST(descriptors_that_can_be_traced_to_strangers_are_sound),
         TEST(a_mapping_is_traced_like_a_descriptor),
+        TEST(an_heir_of_a_mapping_that_opens_the_file_again_is_a_holder),
         TEST(exactly_the_descendants_and_sessions_of_holders_are_fenced),
         TEST(a_job_is_fenced_by_its_session_only_if_the_holder_leads_it),
         TEST(of_hidden_processes_only_an_opener_is_known_to_be_fenced),
+        TEST(a_process_with_too_many_ancestors_is_fenced),
         TEST(a_receiver_that_polls_the_lock_stays_fenced),
-        TEST(a_dead_mounts_lock_is_held_by_the_heirs_of_its_opener),
+        TEST(a_dead_mounts_lock_is_held_by_all_who_have_its_file_in_that_mode),
         TEST(a_dead_mounts_heir_is_found_if_its_parent_exits_during_the_search),
-        TEST(a_dead_mounts_waiter_is_told_apart_only_beside_the_opener),
         TEST(a_scan_fences_every_process_that_a_check_would),
         TEST(a_handle_is_fenced_exactly_if_a_fenced_process_has_it),
         TEST(a_holders_own_open_of_a_file_leaves_a_strangers_handle_alone),
