@@ -15,15 +15,16 @@
 
 enum { LONG_FLAG = UCHAR_MAX + 1 }; /* getopt returns a letter, or this plus a flag */
 
-/* Of the command whose flags are being read; NULL before its name. */
+/* Whose flags are being read, or NULL. Before its name, that is the first word that names one. */
 static const struct command *command;
+static bool is_after_name;
 
 static bool may_take(enum flag flag)
 {
     for (const struct command *form = command; form; form = command_next_form(form))
         if (command_flag(form, flag))
             return true;
-    return !command;
+    return false;
 }
 
 /* Whether its name means an older flag here, as --at means --atomic to sync. */
@@ -69,7 +70,7 @@ static void add_long_option(struct array *options, enum flag flag, size_t bytes)
 static const struct option *long_options(void)
 {
     static struct array tables[2]; /* before and after the command's name; until the exit */
-    struct array *options = &tables[command != nullptr];
+    struct array *options = &tables[is_after_name];
     if (options->data)
         return (void *)options->data;
     for (enum flag flag = FLAG_FIRST; flag < FLAG_END; flag++) {
@@ -170,6 +171,9 @@ int parser_read_flags(struct ctl *ctl, const struct command *of, bool given[FLAG
     add_letters(&text);
     int option, status = CTL_DONE;
     command = of;
+    is_after_name = of != nullptr;
+    for (int i = 1; !command && i < ctl->arg_count; i++)
+        command = command_find(argv[i]);
     optind = 0;
     while (status == CTL_DONE &&
            (option = getopt_long(ctl->arg_count, argv, letters, long_options(), NULL)) != -1) {

@@ -36,8 +36,8 @@ def outcome(top, program, word, has_value):
     """raftfsctl says for which commands an option is. The output of --new-key differs, but not its length."""
     words = [word, *["x"] * has_value]
     command = "sync" if "--atomic".startswith(word) else "status"  # elsewhere --at is an option of its own
-    words = ["-m", top, command, *words, *["a", "b"] * (command == "sync")] if program == "ctl/raftfsctl" else [
-        *words, UNKNOWN]
+    before = ["-m", top, command, *["a", "b"] * (command == "sync")]
+    words = [*before, *words] if program == "ctl/raftfsctl" else [*words, UNKNOWN]
     done = run(RAFTFS if program == "raftfs" else f"{os.path.dirname(RAFTFS)}/{program}", *words, check=False)
     assert f"unknown option {word}" not in done.stderr
     return done.returncode, len(done.stdout), done.stderr

@@ -111,7 +111,7 @@ def test_a_command_refuses_the_flags_that_it_does_not_show(synopses, terms):
     for words, form in {form.words: form for form in map(form_of, synopses)}.items():
         others = {terms[flag] for flag in terms} - {terms[flag] for flag in shown[words]}
         for flag in (re.match(r"[\w-]+", term)[0] for term in others if words != "help"):
-            if flag != "--at":  # before the command it is short for --atomic
+            if (words, flag) != ("sync", "--at"):  # short for --atomic
                 said = ctl(NOWHERE, *typed(flag, terms), *form.shortest, status=2).stderr
                 assert f" {flag} applies only to " in said
 

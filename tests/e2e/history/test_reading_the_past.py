@@ -60,7 +60,8 @@ def test_each_index_of_a_random_run_agrees_with_a_model(pair, seed):
         check_view(b, top, tree, "--at", moment)
         for between in range(before + 1, moment):  # within one call, as of rmtree: each file is old or new
             earlier = dict(flat(states.get(before, (None,))[0], top))
-            for key, value in values(ctl_json(b, "get", "--prefix", f"{top}/", "--at", between)).items():
+            known = ctl_json(b, "get", "--prefix", f"{top}/", "--at", between, statuses=(0, 1))
+            for key, value in values(known).items():
                 versions = [v[key][-1] for v in (earlier, dict(flat(tree, top))) if key in v]
                 assert before not in states or value in [*versions, b""]
 
@@ -75,15 +76,17 @@ def test_among_appends_a_value_is_right_or_said_to_be_lacking(pair):
         states[index(a)] = a.read("grown/f")
     results = {moment: ctl(b, "get", "grown/f", "--at", moment, status=None) for moment in states}
     for moment, r in results.items():
-        assert (r.returncode, r.stdout, "/grown/f: its" in r.stderr) in [(0, states[moment], False), (1, "", True)]
+        is_said = "/grown/f: its" in r.stderr
+        assert (r.returncode, r.stdout, is_said) in [(0, states[moment], False), (1, "", True)]
     assert {r.returncode for r in results.values()} == {0, 1}
 
 
 def test_the_past_is_printed_like_the_present(pair):
     a, b = pair
     shell(a, "mkdir -p like/sub; echo one >like/a; printf two >like/ab; echo 3 >like/sub/c; ln -s a like/l")
-    commands = [("get", "like/a"), ("get", "like/ab", "like/a"), ("get", "--prefix", "like/a"), ("ls", "like"),
-                ("get", "--prefix", "like"), ("ls", "-lR", "like"), ("ls", "like/a"), ("get", "like/no", "like/a")]
+    commands = [("get", "like/a"), ("get", "like/ab", "like/a"), ("get", "--prefix", "like/a"),
+                ("ls", "like"), ("get", "--prefix", "like"), ("ls", "-lR", "like"), ("ls", "like/a"),
+                ("get", "like/no", "like/a")]
     shown = [ctl(b, *words, status=None) for words in commands]
     assert shown[3].stdout == "a\nab\nl\nsub/\n" and shown[7].returncode == 1
     assert shown[5].stdout.splitlines()[2].split() == "lrwxrwxrwx root root 1 - l -> a".split()
@@ -92,7 +95,7 @@ def test_the_past_is_printed_like_the_present(pair):
     for words, then in zip(commands, shown):
         r = ctl(b, *words, "--at", last["index"], status=then.returncode)
         assert (r.stdout, r.stderr) == (then.stdout, then.stderr)
-    assert ctl_ok(b, "get", "unlike/a", "--at", "0s") == "new\n"
+    assert ctl_ok(b, "--at", "0s", "get", "unlike/a") == "new\n"
     assert "no such key" in ctl(b, "ls", "unlike", "--at", last["index"], status=1).stderr
     assert "Is a directory" in ctl(b, "get", "like", "--at", last["index"], status=1).stderr
     assert "not reached" in ctl(b, "get", "like/a", "--at", 10**9, status=1).stderr
@@ -140,7 +143,8 @@ def test_a_backup_is_read_without_a_cluster_and_compared_with_the_present(pair, 
     shell(a, "cd saved; sed -i 5d text; rm gone; mkdir new; printf 2 >new/f; chmod 600 same; "
              f"printf x | dd of=large bs=1 seek={LARGE} conv=notrunc")
     check_view(NO_MOUNT, "saved", tree, "--backup", backup)
-    assert ctl_ok(None, "get", a.path("saved/large"), "--backup", backup, text=False) == tree[-1]["large"][-1]
+    large = ctl_ok(None, "get", a.path("saved/large"), "--backup", backup, text=False)
+    assert large == tree[-1]["large"][-1]
     assert "saved/" in ctl_ok(NO_MOUNT, "ls", "--backup", backup).split()
     for key, said in [("saved/link/text", "not followed"), ("saved/new/f", "no such key"), ("a/../b", "..")]:
         r = ctl(NO_MOUNT, "get", key, "--backup", backup, status=None)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """watch --since: the history's changes, and then live ones."""
+import collections
 import contextlib
 import json
 import random
@@ -17,12 +18,16 @@ from restarts import restart
 
 class Watcher:
     def __init__(self, node, path, since):
-        self.process = subprocess.Popen([CTL, "-m", node.mount, "-o", "json", "watch", path, "--since", str(since)],
-                                        stdout=subprocess.PIPE, bufsize=0)
+        argv = [CTL, "-m", node.mount, "-o", "json", "watch", path, "--since", str(since)]
+        self.process = subprocess.Popen(argv, stdout=subprocess.PIPE, bufsize=0)
+        self.lines, self.rest = collections.deque(), b""
 
     def take(self):
-        assert readable(self.process.stdout)
-        event = json.loads(self.process.stdout.readline())
+        while not self.lines:
+            assert readable(self.process.stdout) and (text := self.process.stdout.read(65536))
+            *whole, self.rest = (self.rest + text).split(b"\n")
+            self.lines.extend(whole)
+        event = json.loads(self.lines.popleft())
         return event["index"], event["kind"], event["path"]
 
     def until(self, path):
@@ -44,7 +49,8 @@ def test_it_prints_the_log_and_then_live_changes(pair):
     a, b = pair
     shell(a, "mkdir app; echo 0 >app/early")
     since = ctl_json(b, "ls", "app")["index"]
-    shell(a, "cd app; echo 1 >early; for i in 1 2 3; do echo $i >>early; done; mv early 'a b'; echo 1 >../other")
+    shell(a, "cd app; echo 1 >early; for i in 1 2 3; do echo $i >>early; done; mv early 'a b'")
+    shell(a, "echo 1 >other")
     with watching(b, "app", since) as watcher:
         events = [watcher.take() for _ in range(4)]
         assert [e[0] for e in events] == [x["index"] for x in reversed(log(b, "app", "--since", since + 1))]
@@ -52,7 +58,7 @@ def test_it_prints_the_log_and_then_live_changes(pair):
                                            ("moved_from", "/app/early"), ("moved_to", "/app/a b")]
         shell(a, "mkdir app/live")
         assert watcher.take()[1:] == ("create", "/app/live")
-    with watching(b, "app", "1h") as watcher:
+    with watching(a, "app", "1h") as watcher:
         assert watcher.take()[1:] == ("create", "/app")
     assert "not reached" in ctl(b, "watch", "app", "--since", 10**9, status=1).stderr
 
@@ -63,7 +69,8 @@ def test_it_follows_symbolic_links(pair):
     since = index(a)
     shell(a, "cd site; mkdir 2/d; rm current; ln -s 2 current; mkdir 2/e")
     with watching(b, "site/current", since) as watcher:
-        assert [e[2] for e in watcher.until("/site/2/e")] == ["/site/2/d", *["/site/current"] * 2, "/site/2/e"]
+        paths = [e[2] for e in watcher.until("/site/2/e")]
+    assert paths == ["/site/2/d", "/site/current", "/site/current", "/site/2/e"]
 
 
 def test_it_fails_if_changes_were_erased_but_not_for_their_values(pair):
@@ -76,6 +83,23 @@ def test_it_fails_if_changes_were_erased_but_not_for_their_values(pair):
     ctl(a, "forget", "vault/key")
     r = ctl(b, "watch", "vault", "--since", since, status=1)
     assert not r.stdout and "/vault/key" in r.stderr and "erased" in r.stderr
+
+
+@pytest.mark.release
+def test_the_history_fills_in_when_it_falls_behind_the_events(cluster):
+    cluster.start(1)
+    node, rounds, names = cluster.nodes[0], 130, 990
+    node.wait_level()
+    since = index(node)
+    with watching(node, "flood", since) as watcher:
+        shell(node, "mkdir flood")
+        watcher.take()
+        watcher.process.send_signal(signal.SIGSTOP)
+        for i in range(rounds):
+            ctl(node, "txn", input="".join(f"put flood/{k} {i}\n" for k in range(names)) + "commit\n")
+        shell(node, "mkdir flood/end")
+        watcher.process.send_signal(signal.SIGCONT)
+        assert len({(e[0], e[2]) for e in watcher.until("/flood/end")}) == rounds * names + 1
 
 
 @pytest.mark.long

@@ -2,12 +2,14 @@
 """-o linger: what raftfsctl and another daemon make of a mount that lingers, or was taken over."""
 import contextlib
 import json
+import os
 import subprocess
 
 import pytest
 
 from cluster import PATIENCE_S, Timeout, readable, run
 from commands import CTL, fails
+from histories import index, kinds
 from lingering import crash, take_over
 from restarts import proc_text
 from waiting import eventually
@@ -55,6 +57,18 @@ def test_watch_goes_on_after_a_takeover_and_tells_of_the_gap(lone):
         term = int(lone.status()["term"])
         while json.loads(statuses("health"))["term"] < term:
             pass
+
+
+def test_a_resumed_watch_goes_on_after_a_takeover_unless_the_history_has_a_gap(lone):
+    lone.wait_level()
+    with running(lone, "watch", "d", "--since", str(index(lone))) as events:
+        os.mkdir(lone.path("d"))
+        events("create")
+        assert kinds(lone, "d") == ["create"]  # which writes the history
+        crash(lone)
+        os.mkdir(lone.path("d/after"))
+        line = events(" /d")
+        assert line.endswith(" /d/after/\n") or ("has a gap" in line and "gap" in kinds(lone, "d"))
 
 
 @pytest.mark.long
