@@ -61,6 +61,9 @@ struct history_line {
 int history_read_log(const struct history_path *h, uint64_t lines,
                      bool (*each)(void *ctx, struct history_line *line), void *ctx);
 
+/* The last nanosecond of its time, which is truncated to milliseconds; 0 if it has none. */
+uint64_t history_line_time_ns(const struct history_line *line);
+
 /* Whether the line stands for changes that the history lacks: unrecorded, evicted or erased. */
 bool history_line_is_lack(const struct history_line *line);
 

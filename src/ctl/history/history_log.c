@@ -138,21 +138,15 @@ static void print_line(struct listing *listing, struct history_line *line)
 
 /* ---- Filters ---- */
 
-/* The log's times are truncated to milliseconds: this is the last nanosecond of the line's. */
-static uint64_t time_of(const struct history_line *line)
-{
-    struct moment time;
-    return moment_parse(line->time, INT64_MAX, &time) ? INT64_MAX : time.number;
-}
-
 static bool is_older(const struct history_line *line, struct moment since)
 {
-    return (since.is_index ? line->index : time_of(line)) < since.number;
+    return (since.is_index ? line->index : history_line_time_ns(line)) < since.number;
 }
 
 static bool is_newer(const struct history_line *line, struct moment until)
 {
-    return (until.is_index ? line->index : time_of(line) / MS_NS * MS_NS) > until.number;
+    return (until.is_index ? line->index : history_line_time_ns(line) / MS_NS * MS_NS) >
+           until.number;
 }
 
 /* A user without a label matches with any label. */

@@ -4,16 +4,13 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/clock.h"
 #include "base/stretch.h"
-#include "ctl/history/moment.h"
 #include "formats/consul_files.h"
 
 void step_start(struct step *step, const struct history_path *h, struct history_line *line)
 {
-    struct moment moment;
     *step = (struct step){.index = line->index, .file = *h, .source = *h};
-    step->time_ns = moment_parse(line->time, clock_real_ns(), &moment) ? 0 : moment.number;
+    step->time_ns = history_line_time_ns(line);
     step->is_file = line->path[strlen(line->path) - 1] != '/' && strcmp(line->kind, "forget") != 0;
     snprintf(step->author, sizeof(step->author), "%s %s %s", line->node, line->user,
              line->label ? line->label : "");

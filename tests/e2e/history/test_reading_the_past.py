@@ -136,7 +136,8 @@ def test_a_backup_is_read_without_a_cluster_and_compared_with_the_present(pair, 
     os.mkdir(a.path("saved"))
     for _ in range(80):
         change(rng, a, "saved", appends=True)
-    shell(a, f"cd saved; seq 999 >text; echo 1 >gone; yes | head -c {LARGE + 9} | tee same >large; ln -s . link")
+    shell(a, f"cd saved; seq 999 >text; echo 1 >gone; "
+             f"yes | head -c {LARGE + 9} | tee same >large; ln -s . link")
     tree = describe(a.path("saved"))
     ctl(a, "backup", backup)
     assert ctl_ok(b, "diff", "saved", "--backup", backup) == ""
