@@ -17,6 +17,7 @@
 #include "fuse/file/entry_replies.h"
 #include "fuse/file/propose.h"
 #include "fuse/nodeid.h"
+#include "fuse/ops/lock_call.h"
 #include "fuse/ops/new_handle.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/fallback.h"
@@ -45,7 +46,10 @@ static const char *const create_steps[] = {
 };
 
 struct create_request {
-    struct request request;
+    union {
+        struct request request;
+        struct lock_request lock; /* lock_call_claim() */
+    };
     uint32_t mode;
     uint32_t name_checks; /* more than one: it has waited for another creation of its name */
     bool claims;          /* the command that it has proposed */
@@ -74,11 +78,19 @@ static void open_new(struct request *r)
         rewrite_begin(r->handle);
 }
 
+static void send_reply(struct request *r)
+{
+    struct handle *handle = new_handle_hand_over(r, &r->result.attr);
+    if (entry_reply_create(r, &r->result.attr))
+        return;
+    held_locks_release(handle);
+    deferred_abandon(handle);
+}
+
 static int reply_create(struct request *r, const struct store_attr *attr)
 {
-    struct handle *handle = new_handle_hand_over(r, attr);
-    if (!entry_reply_create(r, attr))
-        deferred_abandon(handle);
+    r->result.attr = *attr;
+    lock_call_claim(&create_of(r)->lock, send_reply);
     return FLOW_ENDED;
 }
 
