@@ -2,8 +2,6 @@
 #include "fuse/cache/size_refresh.h"
 
 #include <sys/stat.h>
-#include <sys/syscall.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "base/debug_assert.h"
@@ -125,6 +123,7 @@ void size_refresh_unsettle_all(struct mount *m)
         k->settled_version = k->tried_version = k->shown_version = 0;
     }
     pthread_mutex_unlock(&m->files.open_lock);
+    size_push_all(m);
 }
 
 /* The file may have been resized between the check of the caller's permission and its OPEN. */
@@ -143,13 +142,31 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
         k->attr = *attr;
         k->most_bytes = max_of(k->most_bytes, attr->size_bytes);
     }
+    bool may_be_short = false;
     if (r->fi.flags & O_TRUNC) {
         limit_store(k, 0);
         k->most_bytes = k->is_unsettled ? k->most_bytes : 0;
+        /* A deferred truncation may be dropped, and other descriptors then go on. */
+        may_be_short = k->attr.version > attr->version || r->handle->inode->opens > 1;
     } else if (told && r->opcode == FUSE_OPEN && told - 1 != attr->size_bytes) {
         unsettle(k, told - 1);
+        may_be_short = true;
     }
     pthread_mutex_unlock(&m->files.open_lock);
+    if (may_be_short && !nodeid_is_own(r->handle->inode->link.key))
+        size_push_later(r->handle->inode);
+}
+
+void size_refresh_note_setattr(const struct request *r)
+{
+    struct inode *inode = inode_find(r->mount, r->nodeid);
+    if (!inode)
+        return;
+    pthread_mutex_lock(&r->mount->files.open_lock);
+    const bool is_outdated = inode->size.attr.size_bytes > r->result.attr.size_bytes;
+    pthread_mutex_unlock(&r->mount->files.open_lock);
+    if (is_outdated)
+        size_push_later(inode);
 }
 
 void size_refresh_note_hidden(struct inode *inode, uint64_t bytes)
@@ -171,6 +188,7 @@ void size_refresh_note_moved_append(const struct request *r)
     pthread_mutex_lock(&r->mount->files.open_lock);
     unsettle(&r->handle->inode->size, r->offset + r->bytes);
     pthread_mutex_unlock(&r->mount->files.open_lock);
+    size_push_now(r->handle->inode);
 }
 
 void size_refresh_note_lost_change(const struct request *r)
@@ -184,22 +202,6 @@ void size_refresh_note_lost_change(const struct request *r)
 
 /* ---- The thread ---- */
 
-/*
- * The kernel sets the size before it copies the byte. That byte is at an unreadable address, so the
- * call fails with EFAULT and changes no page: a mapping may have stored to that byte.
- */
-static void store_size(struct mount *m, uint64_t nodeid, uint64_t bytes)
-{
-    struct {
-        struct fuse_out_header header;
-        struct fuse_notify_store_out store;
-    } n = {.header = {.len = sizeof(n) + 1, .error = FUSE_NOTIFY_STORE},
-           .store = {.nodeid = epoch_kernel_id(m, nodeid), .offset = bytes - 1, .size = 1}};
-    const struct iovec parts[] = {{&n, sizeof(n)}, {NULL, 1}};
-    /* Not writev(3), whose buffers a sanitizer checks. */
-    (void)syscall(SYS_writev, fuse_session_fd(m->session), parts, 2);
-}
-
 static void grow(struct settling *s)
 {
     struct mount *m = s->mount;
@@ -209,7 +211,7 @@ static void grow(struct settling *s)
     const uint64_t bytes = s->store_bytes;
     pthread_mutex_unlock(&m->files.open_lock);
     if (bytes > 0)
-        store_size(m, s->nodeid, bytes);
+        size_push_send(m, s->nodeid, bytes);
 }
 
 static int look(int fd, int sync, struct statx *st)

@@ -53,6 +53,7 @@ void inode_put(struct inode *inode)
     assert(list_is_empty(&inode->openers) && list_is_empty(&inode->claims) && !inode->reader_count);
     pthread_mutex_lock(&m->files.open_lock);
     map_remove(&m->files.inodes, &inode->link);
+    list_unlink(&inode->push.of_due);
     pthread_mutex_unlock(&m->files.open_lock);
     m->cache.paged_inodes -= inode->counted;
     list_unlink(&inode->of_paged);
