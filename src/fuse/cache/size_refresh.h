@@ -70,6 +70,7 @@ struct kernel_size {
     uint64_t other_version;   /* of the last change that was no covered write (coherence.h) */
     bool has_other_access;    /* the kernel may have an older mode or owner */
     bool has_lost_change;     /* one has timed out, so the kernel may miss this node's changes */
+    bool has_foreign_pages;   /* a change that it has not followed may have left some stale */
     struct list settlings;    /* only the loop changes the list */
 };
 

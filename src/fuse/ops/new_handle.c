@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/ops/new_handle.h"
 
+#include "fuse/cache/mappings.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/nodeid.h"
@@ -53,6 +54,7 @@ struct handle *new_handle_hand_over(struct request *r, const struct store_attr *
     r->cleanup = NULL;
     r->fi.fh = handle->id.key;
     r->fi.direct_io = !needs_page_cache(r, attr->size_bytes);
+    r->fi.keep_cache = mappings_survive_open(r, attr->version);
     size_refresh_note_open(r, attr);
     if (!r->fi.direct_io)
         inode_note_paged(handle->inode);

@@ -297,6 +297,9 @@ static int run_write(struct request *r, int step)
     case WRITE_REPLY:
         break;
     }
+    /* It was mapped meanwhile, so the kernel must repeat the copy itself (op_copy_file_range()). */
+    if (r->opcode == FUSE_COPY_FILE_RANGE && handle_may_map_writably(r->handle->inode, r->nodeid))
+        return flow_reply(r, -EOPNOTSUPP);
     request_reply_written(r);
     return FLOW_ENDED;
 }
