@@ -112,7 +112,7 @@ static int ask_again(struct request *r)
 /*
  * A deferred truncation shows only to its holders. Their SEEK_END commits it: that uses the size in
  * the kernel's inode, which the answer to another process's stat can raise again at any moment.
- * An append finds the true end by itself, and has no claim that would hide the empty value.
+ * But an appender that has deferred one has no claim that would hide the empty value.
  */
 static int reply_attributes(struct request *r)
 {
@@ -122,7 +122,7 @@ static int reply_attributes(struct request *r)
         return ask_again(r); /* it may have been committed after the query */
     const bool hidden =
         has_content && inode && deferred_hides_version(inode, r->result.attr.version);
-    const bool places_write = r->handle && !(r->handle->flags & O_APPEND);
+    const bool places_write = r->handle && (~r->handle->flags & (O_APPEND | O_TRUNC));
     if (hidden && places_write && deferred_hold(r, DEFERRED_CONTENT, r->ino))
         return FLOW_WAITS;
     if (hidden && descriptor_search_hold(r, inode))

@@ -288,12 +288,14 @@ def test_the_end_of_a_truncated_file_is_its_start_beside_another_process_that_ca
     node = cluster.nodes[0]
     node.write("f", "old value")
     stats = "import os, sys\nprint()\nwhile True: os.stat(sys.argv[1])"
-    with subprocess.Popen([sys.executable, "-uc", stats, node.path("f")], stdout=subprocess.PIPE) as other:
+    with opened(node.path("f"), os.O_WRONLY | os.O_APPEND) as appender, subprocess.Popen(
+            [sys.executable, "-uc", stats, node.path("f")], stdout=subprocess.PIPE) as other:
         try:
             other.stdout.readline()
-            for _ in range(200):
+            for i in range(200):
                 with opened(node.path("f"), os.O_WRONLY | os.O_TRUNC) as writer:
-                    assert [os.lseek(writer, 0, os.SEEK_END) for _ in range(3)] == [0, 0, 0]
+                    fd = appender if i % 2 else writer
+                    assert [os.lseek(fd, 0, os.SEEK_END) for _ in range(3)] == [0, 0, 0]
                     os.write(writer, b"new value")
         finally:
             other.kill()

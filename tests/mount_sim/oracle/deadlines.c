@@ -136,8 +136,8 @@ static bool may_commit(const struct name_group *group, const struct use *use,
         return false;
     if (call->file == file && call->kind == CALL_CLOSE)
         return may_count_as_last(call) && excused("opener-closes-first");
-    const bool seeks_end =
-        strcmp(call->name, "lseek") == 0 && call->file && !(call->file->open->flags & O_APPEND);
+    const bool seeks_end = strcmp(call->name, "lseek") == 0 && call->file &&
+                           (~call->file->open->flags & (O_APPEND | O_TRUNC));
     if (call->file == file)
         return seeks_end || (call->kind != CALL_WRITE && call_may_change(call));
     if (call->kind == CALL_OPEN && call_may_change(call) &&
