@@ -111,6 +111,7 @@ void event_lines_command(struct node *node, struct store_event *events)
 { store_free_events(events); }
 void event_lines_leader(struct node *node, const char *name) {}
 void event_lines_members(struct node *node, uint64_t index) {}
+void event_lines_start(struct node *node) {}
 void fleet_watch_check(struct fleet_watch *w, struct store *store) {}
 void fleet_watch_close(struct fleet_watch *w) {}
 void fleet_watch_init(struct fleet_watch *w) {}
