@@ -10,6 +10,7 @@
 void new_handle_open(struct request *r, uint64_t nodeid, request_fn *abandon)
 {
     r->handle = handle_open(r->mount, nodeid, r->fi.flags, r->caller);
+    level8_note_base(r->handle);
     r->handle->opener_user = r->raw->uid;
     if (!r->replays && !nodeid_is_local(nodeid))
         inode_note_named(r->mount, handle_ino(r->handle));
@@ -32,7 +33,7 @@ void new_handle_defer_truncation(struct request *r)
     struct command_caller caller = {.uid = ctx->uid, .gid = ctx->gid};
     if (r->result.attr.mode & (S_ISUID | S_ISGID)) /* whether it keeps these is decided by them */
         caller_init_exact(&caller, r->fuse);
-    deferred_truncation(r->handle, r->result.attr.version, &caller);
+    deferred_truncation(r->handle, &r->result.attr, &caller);
 }
 
 /*

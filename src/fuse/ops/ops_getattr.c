@@ -150,15 +150,6 @@ static int reply_last_root(struct request *r)
     return FLOW_ENDED;
 }
 
-/* Only this node knows the inode yet. */
-static int reply_uncreated(struct request *r)
-{
-    r->status = 0;
-    r->result.attr = *deferred_attributes(r->mount, r->ino, NULL);
-    request_reply_attr(r, 0, 0);
-    return FLOW_ENDED;
-}
-
 /* ---- The steps ---- */
 
 static int check_names(struct request *r)
@@ -175,9 +166,6 @@ static int check_names(struct request *r)
 
 static int await_barrier(struct request *r)
 {
-    bool may_exist;
-    if (deferred_attributes(r->mount, r->ino, &may_exist) && !may_exist)
-        return reply_uncreated(r);
     if (r->handle && handle_writes(r->handle)) /* see on_system_call() */
         request_look(r, flow_resume);
     else
@@ -193,8 +181,6 @@ static int getattr_query(const struct request *r, struct query_result *result)
 
 static int settle_size(struct request *r)
 {
-    if (r->status == -ESTALE && deferred_attributes(r->mount, r->ino, NULL))
-        return reply_uncreated(r);
     if (r->nodeid == STORE_ROOT_INO && (r->status == -EIO || r->status == -EUCLEAN))
         return reply_last_root(r);
     if (r->status < 0)
@@ -236,7 +222,7 @@ static int run_getattr(struct request *r, int step)
         flow_retry_at(r, GETATTR_NAMES);
         return check_names(r);
     case GETATTR_DEFERRED:
-        return flow_wait_if(deferred_hold(r, DEFERRED_ATTRIBUTES, r->ino));
+        return flow_wait_if(deferred_hold(r, DEFERRED_LOOK, r->ino));
     case GETATTR_BARRIER:
         return await_barrier(r);
     case GETATTR_CURRENT:

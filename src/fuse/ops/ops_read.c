@@ -92,7 +92,7 @@ static bool hold_behind_deferred(struct request *r)
 {
     r->ino = handle_ino(r->handle);
     return !nodeid_is_local(r->nodeid) &&
-           deferred_hold(r, is_direct(r) ? DEFERRED_CONTENT : DEFERRED_ATTRIBUTES, r->ino);
+           deferred_hold(r, is_direct(r) ? DEFERRED_CONTENT : DEFERRED_LOOK, r->ino);
 }
 
 static void note_page_read(struct request *r)

@@ -40,9 +40,6 @@ static const struct excuse {
     {"change-in-doubt", "consistency.md", "the change may or may not take effect"},
     {"deferred-truncation", "posix.md",
      "A truncation by open(2) takes effect at some moment before the last close(2) returns."},
-    {"deferred-creation", "posix.md",
-     "A new file becomes visible on other nodes with its first write, with its last close, or "
-     "after a [short delay]"},
     {"deadline-starts-over", "consistency.md",
      "It is repeated once if the daemon was not running when it ended."},
     {"deadline-is-put-off", "consistency.md",
@@ -55,8 +52,6 @@ static const struct excuse {
     {"stop-ends-rewrites", "consistency.md", "The writer's node is stopped, and its mount ends."},
     {"range-is-no-value", "posix.md",
      "A rewrite whose first write is not at offset 0 counts as writing a part of the file."},
-    {"refused-part-counts", "posix.md",
-     "So can one whose node has tried to change a part of the file before that write"},
     {"sharer-foresees", "posix.md",
      "A process with a rewrite's descriptor can also see the size 0 of another's deferred "
      "truncation"},
@@ -72,45 +67,26 @@ static const struct excuse {
     {"creator-killed", "posix.md",
      "If a program is killed during such a creation, other rewrites and readers of that file can "
      "wait"},
-    {"first-write-erases", "posix.md",
-     "Otherwise one program's first write can erase what the others have written."},
-    {"blind-write-erases", "posix.md",
-     "If other nodes' data reaches the node only while such a write is in flight, and has not "
-     "overwritten the write's own, the write can erase it"},
+    {"truncation-meets-parts", "posix.md",
+     "If the file has got an append or a part since the open, that is kept, and the descriptor "
+     "gives ESTALE."},
+    {"level-8", "posix.md",
+     "Until the cluster has feature level 9, a truncation or a rewrite can still erase them"},
     {"truncation-hidden", "posix.md",
      "If its commit has timed out, and a snapshot has then changed the file"},
-    {"creation-hidden", "posix.md",
-     "if that has O_TRUNC, its commit has timed out, and another node has made the name"},
     {"version-in-doubt", "consistency.md",
      "So can one whose node has installed a snapshot during the reader's own transaction"},
     {"copy-refused", "posix.md",
      "can fail with EINVAL if its source has changed since it was opened, or the daemon has "
      "crashed"},
-    {"first-write-is-blind", "posix.md",
-     "A first write fails with ESTALE if it finds that the file was written to since, and its node "
-     "cannot tell how"},
     {"paused-write-is-blind", "posix.md",
-     "The same goes for the next write of a rewrite that has paused across a [planned stop]"},
+     "A write fails with ESTALE if its rewrite has paused across a [planned stop]"},
     {"opener-closes-first", "posix.md",
      "The opener's close(2) or exit can count as the last close, although a child still has the "
      "descriptor."},
-    {"directory-changed", "posix.md",
-     "If another node removes or write-protects the directory before then, the write or the close "
-     "fails."},
-    {"name-was-taken", "posix.md",
-     "If another node creates the same name before then, the open(2) acts on that file."},
-    {"found-in-doubt", "posix.md",
-     "If a first write has failed, and that file then loses the name, the next write goes to "
-     "the file that has it now"},
-    {"creation-in-doubt", "posix.md",
-     "If its commit has timed out, they need a quorum, and can fail with ESTALE when it is "
-     "repeated."},
     {"removed-in-snapshot", "posix.md",
      "If one snapshot has both the creation and the deletion of a file, the node keeps nothing, "
      "and the descriptor gives ESTALE."},
-    {"creation-in-snapshot", "posix.md",
-     "If its commit has timed out, the file is missing after a snapshot, and its directory has "
-     "changed, its descriptor gives ESTALE."},
     {"made-and-removed", "posix.md",
      "If the call that makes the name is still waiting then, it fails with ETIMEDOUT."},
     {"private-copy", "posix.md",
@@ -169,7 +145,7 @@ static const struct excuse {
     {"deferred-abandoned", "locks.md",
      "So may one whose opener has exited and whose last descriptor is being closed"},
     {"deferred-across-restart", "locks.md",
-     "A deferred truncation or creation from before the loss may fail if the daemon is restarted "
+     "A deferred truncation from before the loss may fail if the daemon is restarted "
      "in place before its commit."},
     {"check-times-out", "locks.md", "It fails with ETIMEDOUT if the node has no quorum"},
     {"listing-at-stop", "nodes.md", "`raftfsctl locks` fails too."},

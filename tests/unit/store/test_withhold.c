@@ -312,7 +312,7 @@ static void send_random(struct sender *sender)
 static void check_shown(bool has_own_marks)
 {
 #define ROOTED(column) "iif(" column "=?1, 1, " column ")"
-#define UNMARKED       "(SELECT ino FROM m.inode WHERE mode>>28=?2 AND NOT mode>>17&1)"
+#define UNMARKED       "(SELECT ino FROM m.inode WHERE mode>>28&0xffffffff=?2 AND NOT mode>>17&1)"
 #define FIELDS         "mode, uid, gid, size, ctime, version, head"
 #define MEMBER_INODES  "SELECT " ROOTED("ino") ", " FIELDS " FROM m.inode"
 #define MEMBER_NAMES   "SELECT ino, " ROOTED("parent") ", name, cookie FROM m.dentry"
