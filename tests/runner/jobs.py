@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""jobs.py - the table of jobs. job.py explains its columns, and CONTRIBUTING.md the runs.
+"""jobs.py - the table of jobs. job.py explains its columns, and README.md the runs.
 
 Jobs start in this order, as far as their needs and loads allow. No test runs twice in one build.
 A killed run loses its running jobs, so one of `release` or `deep` should take at most about ten minutes:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Installs what is missing, builds, tests and counts. CONTRIBUTING.md describes the runs.
+"""Installs what is missing, builds, tests and counts. README.md here describes the runs.
 
   short      tests each feature once, in one build; the default
   long       every other kind of test
