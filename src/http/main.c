@@ -61,7 +61,7 @@ static const char help[] =
     "\n"
     "  -m DIR              the mount point; it need not be mounted yet\n"
     "  -listen HOST:PORT   where to listen (default 127.0.0.1:8500)\n"
-    "  -tokens FILE        lines of TOKEN|anonymous ro|rw [PREFIX] [name=NAME]; edits are loaded\n"
+    "  -tokens FILE        lines of TOKEN|anonymous ro|rw [PREFIX [name=NAME]]; edits are loaded\n"
     "  -sessions DIR       keep Consul's sessions in DIR/.#sessions (default: the mount's root)\n"
     "  -public             let the umask or default ACL give other users access to new keys\n"
     "  -datacenter NAME    the datacenter that Consul's clients may name (default dc1)\n"

@@ -75,10 +75,13 @@ static const char *parse_rest(char **save, const char **prefix, const char **nam
         if (*word == '#') /* were it taken for a comment, the token might get the whole tree */
             return "a comment needs a line of its own; in a prefix, write a leading # as \\043";
         if (is_name ? *name : *prefix)
-            return "too many words for TOKEN ro|rw [PREFIX] [name=NAME]; in a prefix, write a "
+            return "too many words for TOKEN ro|rw [PREFIX [name=NAME]]; in a prefix, write a "
                    "space as \\040";
         *(is_name ? name : prefix) = is_name ? word + strlen(keyword) : word;
     }
+    if (*name && !*prefix) /* 0.9.0 took it for the prefix, so the token's rights would widen */
+        return "name= alone may be a name or a prefix: write / name=NAME for the whole tree, or "
+               "begin the prefix with /";
     return !*name || label_is_valid(*name, strlen(*name)) ? nullptr : "a name has " LABEL_RULE;
 }
 
@@ -98,7 +101,7 @@ static const char *parse_line(struct tokens *tokens, char *line, size_t number)
     const char *access = strtok_r(NULL, blanks, &save), *prefix = nullptr, *name = nullptr;
     size_t bytes = strlen(secret);
     if (!access || (strcasecmp(access, "ro") != 0 && strcasecmp(access, "rw") != 0))
-        return "expected TOKEN ro|rw [PREFIX] [name=NAME]";
+        return "expected TOKEN ro|rw [PREFIX [name=NAME]]";
     const char *why = parse_rest(&save, &prefix, &name);
     if (!why && prefix)
         why = parse_prefix(prefix, key);

@@ -2,7 +2,7 @@
 /*
  * tokens.h - the token file, and what a token grants.
  *
- * A line is `TOKEN ro|rw [PREFIX] [name=NAME]`, blank, or a comment that begins with #. The token
+ * A line is `TOKEN ro|rw [PREFIX [name=NAME]]`, blank, or a comment that begins with #. The token
  * TOKEN_ANONYMOUS stands for requests without one, as in Consul. No message quotes a
  * line, since any word of a mistyped line may be a token. token_text.h has the encodings.
  *

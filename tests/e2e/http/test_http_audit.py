@@ -62,8 +62,18 @@ def test_a_named_token_works_at_a_held_level(cluster, serve):
 def test_a_bad_name_is_refused(top, rest, why):
     tokens = pathlib.Path(top, "tokens")
     tokens.touch(0o600)
-    tokens.write_text(f"{TOKEN} rw {rest}\n")
+    tokens.write_text(f"{TOKEN} rw / {rest}\n")
     assert TOKEN not in fails([HTTP, "-m", top, "-tokens", tokens, "-check"], 2, "line 1", why)
+
+
+def test_a_prefix_that_looks_like_a_name_never_grants_the_whole_tree(top, node, serve):
+    tokens = pathlib.Path(top, "older-tokens")
+    tokens.touch(0o600)
+    tokens.write_text(f"{TOKEN} rw name=app\n")
+    fails([HTTP, "-m", top, "-tokens", tokens, "-check"], 2, "line 1", "or begin the prefix with /")
+    server = serve(node.mount, tokens=f"{TOKEN} rw /name=app\n{BILLING} rw / name=app\n")
+    assert [server.put("name=app/key", b"1").status, server.put("key", b"1").status] == [200, 403]
+    assert server.put("key", b"1", BILLING).status == 200
 
 
 def test_recent_changes_keep_their_own_times(node, serve):

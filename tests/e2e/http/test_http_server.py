@@ -47,7 +47,7 @@ def test_errors_at_startup(server, top):
     fails([*start, "-tokens", top], 2, "not a regular file")
     with open(server.tokens, "w") as f:
         f.write(f"\n{TOKEN} readonly\n")
-    assert TOKEN not in fails([*start, "-tokens", server.tokens], 2, "line 2", "TOKEN ro|rw [PREFIX]")
+    assert TOKEN not in fails([*start, "-tokens", server.tokens], 2, "line 2", "expected TOKEN ro|rw")
 
 
 def test_a_setting_without_effect_in_the_units_file_stops_the_start(serve, top):
