@@ -7,8 +7,8 @@
  * faults end there. So a *push* raises it with FUSE_NOTIFY_STORE. Nothing waits for that. A lock
  * call or a GETATTR still settles the size itself, and only those can lower it (size_refresh.h).
  *
- * A file is *due* after such a change. It has one push at a time, which reads the size when it
- * runs, so all changes until then cost one notification.
+ * A file is due for a push after such a change. It has one push at a time, which reads the size
+ * when it runs, so all changes until then cost one notification.
  *
  * A push must not undo a truncation that the kernel has seen and the store lacks. So:
  *
