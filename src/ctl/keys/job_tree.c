@@ -16,18 +16,23 @@ struct process {
     pid_t group;
 };
 
-/* The name, in parentheses, may contain anything. */
+/*
+ * Reading `stat` would wait for any process whose execve(2) waits for a stalled mount
+ * (fuse/caller/caller.h). `status` takes no such lock, and escapes the newlines of a name.
+ */
 static bool read_process(pid_t pid, struct process *p)
 {
-    char path[64], text[512] = "";
-    snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
+    char path[64], text[512];
+    snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
     FILE *file = fopen(path, "re");
     if (!file)
         return false;
-    size_t got = fread(text, 1, sizeof(text) - 1, file);
+    text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
     fclose(file);
-    const char *rest = got ? strrchr(text, ')') : NULL;
-    return rest && sscanf(rest, ") %c %d %d", &p->state, &p->parent, &p->group) == 3;
+    const char *state = strstr(text, "\nState:"), *parent = strstr(text, "\nPPid:");
+    p->group = getpgid(pid);
+    return state && parent && sscanf(state, " State: %c", &p->state) == 1 &&
+           sscanf(parent, " PPid: %d", &p->parent) == 1;
 }
 
 static bool belongs(struct process p, pid_t group)
