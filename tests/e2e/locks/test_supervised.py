@@ -33,6 +33,12 @@ def locked(node, script, *options, name="job"):
         job.wait()
 
 
+def prioritize(job):
+    """A supervisor has a quarter of a lease to search /proc and kill. Other load must not use that up."""
+    with contextlib.suppress(PermissionError):  # a control group may forbid it
+        os.sched_setscheduler(job.pid, os.SCHED_FIFO, os.sched_param(1))
+
+
 def is_doomed(pid):
     """A killed process may stay in close(2) of the lock, but runs no more code."""
     try:
@@ -63,6 +69,7 @@ def test_the_command_is_gone_before_another_node_has_the_lock(cluster, fault, co
     other = cluster.others(lost)[0]
     lost.wait_level()
     with opened(other.path("job")) as fd, locked(lost, STUBBORN) as job:
+        prioritize(job)
         group = descendants(job.pid)
         assert len(group) >= 2
         stopper = {"pause": lost.pause, "stop": lost.process.terminate, "kill": lost.kill}
@@ -94,6 +101,8 @@ def test_a_clients_command_is_gone_before_another_client_has_the_lock(fleet):
         assert script.stdout.readline() == "ready\n"
         jobs = {name: stack.enter_context(locked(client, STUBBORN, name=name))
                 for name, client in (("paused", paused), ("cut", cut))}
+        for job in jobs.values():
+            prioritize(job)
         groups = {name: descendants(job.pid) for name, job in jobs.items()}
         paused.pause()
         stack.callback(paused.resume)
