@@ -26,10 +26,20 @@ static void take_version(struct request *r)
     flow_resume(r);
 }
 
+static void ask_for_version(struct request *r)
+{
+    r->ino = handle_ino(r->handle);
+    request_ask(r, version_query, take_version);
+}
+
+/* Otherwise the holder's next barrier could bring a change that had returned before its lock. */
 void optimistic_locks_find_version(struct lock_request *l)
 {
-    l->request.ino = handle_ino(l->request.handle);
-    request_ask(&l->request, version_query, take_version);
+    struct request *r = &l->request;
+    if (request_needs_barrier(r) && !lock_owner_has_any(l))
+        request_try_confirm(r, ask_for_version, ask_for_version);
+    else
+        ask_for_version(r);
 }
 
 void optimistic_locks_note_grant(struct lock_request *l)

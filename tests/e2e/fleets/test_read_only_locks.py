@@ -83,6 +83,16 @@ def test_a_holder_reads_nothing_once_the_content_has_changed(pair, lock):
         assert os.pread(fd, 1, 50) == b"b"
 
 
+def test_a_linearizable_client_locks_the_latest_version(shared):
+    pair = Pair(shared, f"v{os.urandom(4).hex()}", ["-o", "consistency=linearizable"])
+    with opened(pair.source) as writer, opened(pair.path, os.O_RDONLY) as fd:
+        for byte in range(20):
+            os.pwrite(writer, bytes([byte]), 50)
+            fcntl.flock(fd, fcntl.LOCK_SH)
+            assert os.pread(fd, 1, 50) == bytes([byte])
+            fcntl.flock(fd, fcntl.LOCK_UN)
+
+
 def test_a_crash_ends_the_lock_but_not_the_check(fleet):
     fleet.start(1)
     pair = Pair(fleet, "v", ["-o", LINGER])
