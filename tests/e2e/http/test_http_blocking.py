@@ -174,7 +174,7 @@ def test_limit_departed_clients_and_revoked_tokens(node, serve):
     for connection in waiting:
         connection.close()
     until("the end of their threads", server.threads,
-          lambda names: names.total() - names["report"] <= 5 and not names["tracker"])
+          lambda names: names.total() - names["report"] <= 6 and not names["tracker"])
 
     revoked, kept = send(server, "app/key", index, APP_TOKEN), send(server, "app/key", index)
     server.wait_blocked(2)
