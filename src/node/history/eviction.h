@@ -26,8 +26,9 @@ void eviction_run(struct archive *a);
  * beside it (formats/editor_files.h). Renaming a directory leaves no record of the files in it, so
  * the records of the places that they came from and went to count as mentions too.
  *
- * With `only_values` the path's own records stay, and lose only what the others lose.
+ * With `only_values` the path's own records stay, and lose only what the others lose. Returns
+ * whether there were any.
  */
-void eviction_forget(struct archive *a, const char *path, bool only_values);
+bool eviction_forget(struct archive *a, const char *path, bool only_values);
 
 #endif

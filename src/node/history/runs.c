@@ -245,8 +245,10 @@ static void add(struct writer *w, struct record *r, struct bytes_reader encoded,
         return;
     }
     if (r->head.kind == RECORD_FORGET) {
+        const bool only_values = r->head.flags & RECORD_ONLY_VALUES;
         put_all(w);
-        eviction_forget(a, r->path, r->head.flags & RECORD_ONLY_VALUES);
+        if (!eviction_forget(a, r->path, only_values) && only_values)
+            return; /* with no record before it, this one would say that they were erased */
     }
     add_change(w, r);
 }

@@ -92,3 +92,15 @@ def test_forgetting_values_keeps_who_and_when(cluster):
     node.write("app/key", "later")
     ctl(node, "undo", "/app/key")
     assert node.read("app/key") == "fresh"
+
+
+def test_forgetting_the_values_of_a_mistyped_path_hides_nothing(node):
+    commit(node.mount, "mkdir q", "put q/key 1")
+    first = index(node)
+    commit(node.mount, "put q/key 2")
+    before = log(node, "/q")
+    ctl(node, "forget", "--values", "/q/typo")
+    assert log(node, "/q") == before  # which watch --since replays
+    assert "typo" not in ctl(node, "ls", "/q", "--at", first).stdout
+    ctl(node, "undo", "/q", "--to", first, "--yes")
+    assert node.read("q/key") == "1"
