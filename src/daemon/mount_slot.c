@@ -30,6 +30,13 @@ static bool has_readers(void *slot, uint64_t ino)
     return mount && mount_has_readers(mount, ino);
 }
 
+static void on_premature_end_pending(void *slot, uint64_t ino, uint64_t index)
+{
+    struct mount *mount = mount_in(slot);
+    if (mount)
+        mount_premature_end_pending(mount, ino, index);
+}
+
 static void on_rewrite_ended(void *slot, const struct store_rewrite_end *end)
 {
     struct mount *mount = mount_in(slot);
@@ -66,6 +73,7 @@ void mount_slot_connect(struct mount *_Atomic *slot, struct store_options *optio
     options->may_open = may_open;
     options->has_descriptor = has_descriptor;
     options->has_readers = has_readers;
+    options->premature_end_pending = on_premature_end_pending;
     options->rewrite_ended = on_rewrite_ended;
     options->changes_pending = on_changes_pending;
     options->changes_visible = on_changes_visible;

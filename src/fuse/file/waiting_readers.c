@@ -21,6 +21,7 @@ void waiting_readers_enter(struct request *r, struct reader *reader)
     if (reader->counted || !may_wait(r))
         return;
     reader->counted = true;
+    reader->applied_index = store_applied_index(r->mount->store);
     reader->tree_replacements = r->mount->files.tree_replacements;
     r->handle->inode->reader_count++;
 }
@@ -46,6 +47,15 @@ bool mount_has_readers(struct mount *m, uint64_t ino)
     return has;
 }
 
+void mount_premature_end_pending(struct mount *m, uint64_t ino, uint64_t index)
+{
+    pthread_mutex_lock(&m->files.open_lock);
+    struct inode *inode = inode_find(m, ino);
+    if (inode)
+        inode->premature_index = index;
+    pthread_mutex_unlock(&m->files.open_lock);
+}
+
 /* A version is waited for once, or an OPEN and its READ would each take the whole time. */
 static bool local_read_gives_up(struct request *r)
 {
@@ -66,6 +76,16 @@ static enum reader_verdict recall_afresh(struct request *r, enum reader_verdict 
     return verdict;
 }
 
+static enum reader_verdict await_end(struct request *r, struct reader *reader)
+{
+    if (local_read_gives_up(r))
+        return READER_DONE;
+    reader->parked = true;
+    request_park(r, &r->handle->inode->readers, flow_retry);
+    waiter_poll(&r->waiter, &r->mount->timers, TIMER_250_MS);
+    return READER_WAITS;
+}
+
 enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader *reader)
 {
     struct inode *inode = r->handle->inode;
@@ -76,9 +96,12 @@ enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader 
     reader->parked = false;
     if (r->status < 0 || !reader->counted)
         return READER_DONE;
-    if ((end->is_premature && reader->premature_version != end->attr.version) ||
-        reader->tree_replacements != tree_replacements) {
-        reader->premature_version = end->attr.version;
+    const uint64_t premature_index = inode->premature_index;
+    const uint64_t applied_index = store_applied_index(r->mount->store);
+    if (premature_index > applied_index) /* the query may have seen it, but no recall would yet */
+        return polled ? READER_BARRIER : await_end(r, reader);
+    if (premature_index > reader->applied_index || reader->tree_replacements != tree_replacements) {
+        reader->applied_index = applied_index;
         reader->tree_replacements = tree_replacements;
         return recall_afresh(r, READER_ASK_AGAIN);
     }
@@ -103,12 +126,9 @@ enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader 
         return READER_ASK_AGAIN;
     if (own && descriptor_search_hold(r, inode))
         return READER_WAITS;
-    if ((own && descriptor_search_found_caller(r)) || local_read_gives_up(r))
+    if (own && descriptor_search_found_caller(r))
         return READER_DONE;
-    reader->parked = true;
-    request_park(r, &inode->readers, flow_retry);
-    waiter_poll(&r->waiter, &r->mount->timers, TIMER_250_MS);
-    return READER_WAITS;
+    return await_end(r, reader);
 }
 
 void waiting_readers_wake(struct inode *inode)

@@ -11,14 +11,15 @@
  * In a buffered volume, the writer may take a delegation while the reader waits, finish its value
  * in the queue, and fall silent. The leader or the writer's next daemon then ends the rewrite on a
  * part. So the reader recalls like a new one after such a *premature* end, after a snapshot that
- * may have skipped one, and whenever it polls.
+ * may have skipped one, and whenever it polls. A query can see an end before the loop is told of
+ * it, so a premature one is noted in the inode beforehand.
  *
  * These do not wait: processes that have the rewrite's descriptor (descriptor_search.h); readers in
  * .raft/local; and readers of a value that this node has just finished, whose end is still on its
  * way. With consistency=local, reads must work without a quorum: they wait only while there is a
  * leader, and for at most 3 s.
  *
- * Thread: the loop's, except mount_has_readers() and mount_rewrite_ended().
+ * Thread: the loop's, except the store's callbacks (mount.h).
  */
 #ifndef RAFTFS_FUSE_WAITING_READERS_H
 #define RAFTFS_FUSE_WAITING_READERS_H
@@ -31,8 +32,8 @@ struct reader {
     bool counted;
     bool parked;
     uint8_t large_ends;         /* of values that were too large to be copied */
-    uint64_t premature_version; /* of the last such end, for which it has asked again */
-    uint32_t tree_replacements; /* the mount's, when it last recalled */
+    uint64_t applied_index;     /* the store's, when it last recalled */
+    uint32_t tree_replacements; /* the mount's, likewise */
 };
 
 enum reader_verdict {
