@@ -136,16 +136,16 @@ static struct reply start_recording(int root, void *)
     return status < 0 ? mount_failure(".raft/events", -status) : (struct reply){};
 }
 
-/* An outage may have been a new daemon. */
+/*
+ * The daemon stops recording once its ring has wrapped since the last reader, and a new daemon has
+ * not begun. A descriptor that stayed open would make umount(8) fail.
+ */
 static void *keep_recording(void *)
 {
-    for (uint64_t started_us = 0;; clock_sleep_us(CHECK_US)) {
-        const uint64_t now_us = clock_mono_us();
-        if (!monitor_has_leader(&(uint64_t){}) ||
-            (started_us && monitor_since_outage_ms(0) >= (now_us - started_us) / 1000))
+    for (;; clock_sleep_us(CHECK_US)) {
+        if (!monitor_has_leader(&(uint64_t){}))
             continue;
         struct reply failure = mount_call(MOUNT_KEYS, start_recording, nullptr, 0);
-        started_us = failure.status ? 0 : now_us;
         reply_free(&failure);
     }
     return nullptr;

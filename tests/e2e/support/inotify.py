@@ -9,8 +9,8 @@ import struct
 import time
 
 PATIENCE_S = 60
-FLAGS = {0x2: "modify", 0x4: "attrib", 0x8: "close_write", 0x40: "moved_from", 0x80: "moved_to",
-         0x100: "create", 0x200: "delete", 0x400: "delete_self", 0x800: "move_self",
+FLAGS = {0x2: "modify", 0x4: "attrib", 0x8: "close_write", 0x10: "close_nowrite", 0x40: "moved_from",
+         0x80: "moved_to", 0x100: "create", 0x200: "delete", 0x400: "delete_self", 0x800: "move_self",
          0x4000: "overflow", 0x8000: "ignored", 0x40000000: "dir"}
 ALL = 0xfff & ~(0x1 | 0x10 | 0x20)  # but for reading, opening and closing what was read
 
@@ -32,8 +32,8 @@ class Watcher:
         for path in paths:
             self.add(path)
 
-    def add(self, path):
-        if libc.inotify_add_watch(self.fd, os.fsencode(path), ALL) < 0:
+    def add(self, path, mask=ALL):
+        if libc.inotify_add_watch(self.fd, os.fsencode(path), mask) < 0:
             raise OSError(ctypes.get_errno(), path)
 
     def __enter__(self):
