@@ -307,7 +307,7 @@ int main(int argc, char **argv)
     monitor_start(blocking_note_outage, session_note_facts);
     if (o.tokens)
         changes_record();
-    if (!server_start(listener.fd, o.certificate != NULL)) {
+    if (!server_start(listener.fd, listener.loopback, o.certificate != NULL)) {
         report_error("cannot start the server");
         report_flush();
         _exit(EXIT_FAILURE);

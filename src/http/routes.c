@@ -7,6 +7,7 @@
 #include "http/page.h"
 #include "http/refusals.h"
 #include "http/request.h"
+#include "http/server.h"
 
 static struct reply serve_page(const struct request *request)
 {
@@ -120,18 +121,33 @@ static const char *find_token(const struct request *request, bool *is_encoded)
     return token && *token ? token : nullptr;
 }
 
-/* A wrong token gets nothing, not even what `anonymous` has. */
-static bool authenticate(struct request *request)
+enum admission { ADMITTED, NO_GRANT, FOREIGN_HOST };
+
+/* A wrong token gets nothing, not even what `anonymous` has. Anybody can send that word, too. */
+static enum admission admit(struct request *request)
 {
     char decoded[TOKEN_BYTES];
-    size_t bytes;
     bool is_encoded;
     const char *token = find_token(request, &is_encoded);
     token = token ? token : TOKEN_ANONYMOUS;
-    if (!is_encoded)
-        return tokens_find(token, strlen(token), &request->grant);
-    return !key_percent_decode(token, decoded, sizeof(decoded), &bytes) &&
-           tokens_find(decoded, bytes, &request->grant);
+    size_t bytes = strlen(token);
+    if (is_encoded && key_percent_decode(token, decoded, sizeof(decoded), &bytes))
+        return NO_GRANT;
+    token = is_encoded ? decoded : token;
+    if (!tokens_find(token, bytes, &request->grant))
+        return NO_GRANT;
+    const bool is_anonymous =
+        bytes == strlen(TOKEN_ANONYMOUS) && memcmp(token, TOKEN_ANONYMOUS, bytes) == 0;
+    if (is_anonymous && server_suspects_rebinding(request_header(request, "Host")))
+        return FOREIGN_HOST;
+    return ADMITTED;
+}
+
+static struct reply refuse_host(const struct request *request, const struct route *route)
+{
+    refusals_add(request, REFUSAL_NO_TOKEN, route->path);
+    return reply_line(403, "without a token, the Host header must be localhost or an IP address, "
+                           "to prevent DNS rebinding: use one of them in the URL, or send a token");
 }
 
 /* Without a valid token the log gets only the route: a mistyped URL has its token in the path. */
@@ -155,7 +171,7 @@ static void note_denial(const struct request *request, const struct route *route
 bool request_needs_body(struct request *request)
 {
     const struct route *route = strcmp(request->method, "PUT") == 0 ? find_route(request) : NULL;
-    return route && allows(route, "PUT") && (route->flags & TOKEN) && authenticate(request);
+    return route && allows(route, "PUT") && (route->flags & TOKEN) && admit(request) == ADMITTED;
 }
 
 /* A blocking query can outlast its token. */
@@ -164,7 +180,7 @@ static bool is_still_granted(struct request *request)
     if (tokens_is_current(&request->grant))
         return true;
     struct grant before = request->grant;
-    return authenticate(request) && key_is_within(before.prefix, request->grant.prefix);
+    return admit(request) == ADMITTED && key_is_within(before.prefix, request->grant.prefix);
 }
 
 struct reply request_route(struct request *request)
@@ -179,8 +195,11 @@ struct reply request_route(struct request *request)
     }
     if (!(route->flags & TOKEN))
         return route->handler(request);
-    if (!authenticate(request))
+    const enum admission admission = admit(request);
+    if (admission == NO_GRANT)
         return refuse_token(request, route);
+    if (admission == FOREIGN_HOST)
+        return refuse_host(request, route);
     struct reply reply = route->handler(request);
     if (reply.status == 503 && (route->flags & CONSUL))
         reply.status = 500;

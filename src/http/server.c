@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "http/server.h"
 
+#include <arpa/inet.h>
 #include <inttypes.h>
 #include <microhttpd.h>
 #include <poll.h>
@@ -9,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -47,6 +49,7 @@ struct client {
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* the list */
 static struct list clients;
+static bool is_plain_loopback;
 static unsigned connection_limit;
 static _Atomic size_t held; /* bytes of bodies and replies in transit */
 static _Atomic unsigned writing;
@@ -130,6 +133,18 @@ const char *request_parameter(const struct request *request, const char *name)
 const char *request_header(const struct request *request, const char *name)
 {
     return MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, name);
+}
+
+bool server_suspects_rebinding(const char *host)
+{
+    if (!is_plain_loopback || !host) /* a browser always sends one */
+        return false;
+    char name[INET6_ADDRSTRLEN + 1];
+    const bool is_ipv6 = host[0] == '[';
+    host += is_ipv6;
+    snprintf(name, sizeof(name), "%.*s", (int)strcspn(host, is_ipv6 ? "]" : ":"), host);
+    return strcasecmp(name, "localhost") != 0 &&
+           inet_pton(is_ipv6 ? AF_INET6 : AF_INET, name, &(struct in6_addr){}) != 1;
 }
 
 /* Handlers decode for themselves: the library would pass on %00 as the end of the path. */
@@ -323,9 +338,10 @@ static unsigned affordable_connections(void)
     return (unsigned)count;
 }
 
-bool server_start(int listener, bool tls)
+bool server_start(int listener, bool is_loopback, bool tls)
 {
     static struct MHD_Daemon *daemon; /* runs until the process exits */
+    is_plain_loopback = is_loopback && !tls;
     connection_limit = affordable_connections();
     struct MHD_OptionItem of_tls[] = {
         {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)certificate_retrieve},

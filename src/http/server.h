@@ -18,7 +18,13 @@
 #define RAFTFS_HTTP_SERVER_H
 
 /* Takes over a listening socket. TLS needs certificate_install() first. False after a message. */
-bool server_start(int listener, bool tls);
+bool server_start(int listener, bool is_loopback, bool tls);
+
+/*
+ * Whether a request with this Host header, or NULL, may be from a web page that has reached
+ * loopback by DNS rebinding. TLS would have stopped that. Any thread.
+ */
+bool server_suspects_rebinding(const char *host);
 
 /* How many queries may block at once: three quarters of the connections. Any thread. */
 unsigned server_blocking_limit(void);

@@ -8,6 +8,7 @@ import pytest
 
 from commands import ctl, fails
 from histories import index, log
+from inotify import Watcher
 from restarts import restart
 from transactions import commit
 from web import HTTP, TOKEN, operation
@@ -88,6 +89,21 @@ def test_recent_changes_keep_their_own_times(node, serve):
     assert {change["time_ms"] for change in reply["changes"] if change["key"] == "app/key"} == {stamp_ms}
 
 
+def test_recording_goes_on_after_the_ring_has_wrapped(node, serve):
+    server = serve(node.mount, tokens=TOKENS)
+    assert server.ask("/api/changes?recent", TOKEN).status == 200
+    deep = "/".join(["x" * 250] * 15)
+    os.makedirs(node.path(deep))
+    for _ in range(6):  # over 4 MiB of events
+        commit(node.mount, *[f"put {deep}/flood v"] * 250)
+    with Watcher() as watcher:  # a request for the changes would itself start the recording
+        watcher.add(node.path(".raft/events"), 0x10)
+        for _ in range(2):  # the first may have been opened during the flood
+            watcher.wait(("close_nowrite", ""))
+    commit(node.mount, "put last 1")
+    server.wait("/api/changes?recent", 200, '"last"', TOKEN)
+
+
 def refusals(server):
     return {reason: int(count) for reason, count in re.findall(
         r'(?m)^raftfs_http_refused_requests_total\{reason="(\w+)"\} (\d+)$', server.ask("/metrics").text)}
@@ -128,3 +144,28 @@ def test_anonymous_has_only_what_its_line_grants(node, serve):
     pathlib.Path(server.tokens).write_text(TOKENS)
     server.hear("tokens loaded", 3)
     assert [server.get("app/key", token).status for token in (None, "anonymous")] == [403, 403]
+
+
+def test_anonymous_rights_on_loopback_need_a_local_host_name(node, serve):
+    server = serve(node.mount, tokens=f"{TOKENS}anonymous rw app\n")
+
+    def put(host, token=None, query=""):
+        return server.ask(f"/v1/kv/app/key{query}", token, "PUT", {"Host": host}, b"1")
+
+    for host in "site.example:8500", "localhost.site.example", "127.0.0.1.site.example", "1" * 300:
+        for reply in put(host), put(host, "anonymous"), put(host, query="?token=%61nonymous"):
+            assert reply.status == 403 and "localhost or an IP address" in reply.text, host
+    assert server.get("app/key").status == 404
+    assert put("site.example", BILLING).status == 200
+    for host in "localhost", "LocalHost:8500", "127.0.0.1:8500", "[::1]", "[::1]:8500":
+        assert put(host).status == 200, host
+
+
+def test_a_session_belongs_to_the_prefix_of_its_creator(node, serve):
+    server = serve(node.mount, tokens=f"{TOKENS}anonymous rw app\n")
+    for narrow in BILLING, None:
+        for creator, status in (narrow, 200), (TOKEN, 403):
+            session = server.new_session(creator, TTL="1h")
+            assert server.put(f"{session}?acquire={session}").json is True
+            assert server.session(f"destroy/{session}", narrow).status == status
+            assert server.holder(session) == (session if status == 403 else None)
