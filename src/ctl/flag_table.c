@@ -41,6 +41,24 @@ static int add_exclude(struct ctl *ctl, const char *pattern)
     return CTL_DONE;
 }
 
+static int set_filter(const char **filter, const char *name, const char *value)
+{
+    if (*filter)
+        return ctl_fail(CTL_USAGE, "--%s is given twice; run the command once for each", name);
+    *filter = value;
+    return CTL_DONE;
+}
+
+static int set_user(struct ctl *ctl, const char *user)
+{
+    return set_filter(&ctl->user, "user", user);
+}
+
+static int set_node(struct ctl *ctl, const char *node)
+{
+    return set_filter(&ctl->node, "node", node);
+}
+
 #define IN(field) .member = offsetof(struct ctl, field)
 
 /* clang-format off */
@@ -113,9 +131,9 @@ const struct flag_row flag_table[FLAG_END] = {
         .explanation = "also list all that is below its directories"},
     [FLAG_UNTIL] = {.name = "until", .argument = "WHEN", IN(until), .generation = 3,
         .explanation = "only changes up to WHEN"},
-    [FLAG_USER] = {.name = "user", .argument = "USER", IN(user), .generation = 3,
+    [FLAG_USER] = {.name = "user", .argument = "USER", .set = set_user, .generation = 3,
         .explanation = "only changes by this user: a name, a number, or USER:LABEL"},
-    [FLAG_NODE] = {.name = "node", .argument = "NAME", IN(node), .generation = 3,
+    [FLAG_NODE] = {.name = "node", .argument = "NAME", .set = set_node, .generation = 3,
         .explanation = "only changes that were made on this member or client"},
     [FLAG_SKIP_MISSING] = {.name = "skip-missing", IN(skip_missing),
         .explanation = "if the history lacks some files, restore the others"},

@@ -138,14 +138,34 @@ static int ask_for_flag(const struct command *form)
     return ctl_fail(CTL_USAGE, "%s", message);
 }
 
-static int check_flags(const struct command *form, const bool given[FLAG_END])
+/* A flag that another form of the command takes, while a required one has chosen this form. */
+static int refuse_combination(const struct command *form, enum flag flag)
+{
+    char message[TEXT_BYTES];
+    struct text text = {.out = message, .bytes = sizeof(message)};
+    help_add_flag_name(&text, flag);
+    text_add(&text, " and ");
+    help_add_flag_name(&text, form->flags[0].flag);
+    return ctl_fail(CTL_USAGE, "%s: %s cannot be combined; give one", form->name, message);
+}
+
+static bool is_rival(const struct command *command, const struct command *form, enum flag flag)
+{
+    const struct command *user = find_user(command, flag);
+    return user && strcmp(user->name, form->name) == 0 && !form->action &&
+           form->flags[0].style == STYLE_REQUIRED;
+}
+
+static int check_flags(const struct command *command, const struct command *form,
+                       const bool given[FLAG_END])
 {
     bool has_one = false;
     for (enum flag flag = FLAG_FIRST; flag < FLAG_END; flag++) {
         if (!given[flag] || flag_table[flag].is_common)
             continue;
         if (!command_flag(form, flag))
-            return refuse_flag(flag);
+            return is_rival(command, form, flag) ? refuse_combination(form, flag)
+                                                 : refuse_flag(flag);
         has_one = true;
     }
     return has_one || !(form->traits & COMMAND_NEEDS_FLAG) ? CTL_DONE : ask_for_flag(form);
@@ -157,7 +177,7 @@ const struct command *usage_choose(const struct ctl *ctl, const struct command *
     const struct command *form = find_form(ctl, command, given);
     int status = form ? check_operands(ctl, form) : refuse_action(ctl, command);
     if (form && status == CTL_DONE)
-        status = check_flags(form, given);
+        status = check_flags(command, form, given);
     return status == CTL_DONE ? form : NULL;
 }
 

@@ -13,6 +13,7 @@
 #include "ctl/history/moment.h"
 #include "ctl/history/owners.h"
 #include "ctl/paths.h"
+#include "ctl/status_file.h"
 
 enum { USER_COLUMNS = 8, MS_NS = 1000000 };
 
@@ -254,6 +255,22 @@ static int read_options(const struct ctl *ctl, struct listing *listing)
     return ctl->user ? check_user(ctl->user) : CTL_DONE;
 }
 
+/* The next index is no mistake: a script that polls asks for it. */
+static int check_since(const struct ctl *ctl, uint64_t index)
+{
+    static struct facts facts;
+    const int error = status_file_load(ctl, ".status", &facts);
+    if (error)
+        return ctl_refused(".status", "log", error);
+    const uint64_t applied = strtoull(facts_get(&facts, "applied_index"), nullptr, 10);
+    if (index <= applied + 1)
+        return CTL_DONE;
+    return ctl_fail(CTL_FAILED,
+                    "log: the log has not reached index %" PRIu64 ", but only %" PRIu64
+                    ". A duration needs a unit, as in 90s",
+                    index, applied);
+}
+
 int ctl_log(const struct ctl *ctl)
 {
     struct history_path h = {.fd = -1};
@@ -268,6 +285,8 @@ int ctl_log(const struct ctl *ctl)
         status = history_read_log(&h, listing.most, take_line, &listing);
     if (status == CTL_DONE)
         release_gap(&listing, true);
+    if (status == CTL_DONE && listing.printed == 0 && ctl->since && listing.since.is_index)
+        status = check_since(ctl, listing.since.number);
     if (status == CTL_DONE && ctl->json) {
         if (listing.printed == 0)
             json_begin_array(NULL);

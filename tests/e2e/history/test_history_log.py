@@ -57,6 +57,10 @@ def test_filters_by_user_node_and_period(pair):
     assert not ctl(a, "log", "audit", "--until", "1d").stderr
     assert "no such user" in ctl(a, "log", "--user", "nobdoy", status=2).stderr
     assert "swap them" in ctl(a, "log", "--since", "1d", "--until", "7d", status=2).stderr
+    for flag in "--user", "--node":
+        assert f"{flag} is given twice" in ctl(a, "log", flag, "root", flag, "nobody", status=2).stderr
+    assert "has not reached index" in ctl(a, "log", "--since", 10**9, status=1).stderr
+    assert "cannot be combined" in ctl(a, "watch", "--since", 5, "--exec", "true", status=2).stderr
     ctl(a, "forget", "audit/second")
     assert [x["kind"] for x in log(a, "audit", "--user", "nobody", "--until", third["index"])] == ["forget"]
 
