@@ -97,6 +97,7 @@ static const char *wrong_file_type(const char *path)
 {
     static const char sqlite[16] = "SQLite format 3";
     static const char *const compressed[] = {"\x1f\x8b", "\xfd\x37zXZ", "\x28\xb5\x2f\xfd", "BZh"};
+    static const char *const encrypted[] = {"age-encryption.org/", "-----BEGIN AGE "};
     enum { RESERVED_BYTES_AT = 20 };
     uint8_t header[HEADER_BYTES] = {0};
     struct stat st = {0};
@@ -123,6 +124,9 @@ static const char *wrong_file_type(const char *path)
     for (size_t i = 0; i < sizeof(compressed) / sizeof(compressed[0]); i++)
         if (memcmp(header, compressed[i], strlen(compressed[i])) == 0)
             return "it is compressed; decompress it first";
+    for (size_t i = 0; i < sizeof(encrypted) / sizeof(encrypted[0]); i++)
+        if (memcmp(header, encrypted[i], strlen(encrypted[i])) == 0)
+            return "it is encrypted; decrypt it first with age -d -i KEY -o backup.db FILE";
     return "it is not an SQLite file; give a snapshot, as written by raftfsctl backup";
 }
 

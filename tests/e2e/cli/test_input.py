@@ -121,6 +121,14 @@ def test_restoring_another_kind_of_file_does_not_blame_the_disk(top, compress, c
 
 
 @pytest.mark.needs_no_mount
+def test_an_encrypted_backup_is_recognized(top):
+    with open(f"{top}/backup.db.age", "wb") as f:
+        f.write(b"age-encryption.org/v1\n-> X25519 " + b"x" * 200)
+    done = run(RAFTFS, "--restore", f"{top}/backup.db.age", "-id", "n", "-data", f"{top}/data", check=False)
+    assert done.returncode == 1 and "decrypt it first with age -d" in done.stderr, done
+
+
+@pytest.mark.needs_no_mount
 def test_restoring_a_directory_does_not_blame_the_disk(top):
     done = run(RAFTFS, "--restore", top, "-id", "n", "-data", f"{top}/data", check=False)
     assert done.returncode == 1 and "is a directory" in done.stderr and "disk" not in done.stderr, done
