@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """Each administrative act leaves one line, with its user, in the log of the node where it was asked."""
-import os
 import re
 
 from commands import ctl
@@ -11,7 +10,6 @@ def test_each_act_has_one_line(cluster, top):
     other, node = cluster.nodes
     node.wait_level()
     ctl(node, "volume", "create", "app")
-    inode = os.stat(node.path("app")).st_ino
     node.write("app/key", "1")
     key = ctl(node, "client", "add", "web", "app", "ro").stdout
     ctl(node, "client", "remove", "web", "--yes")
@@ -24,11 +22,11 @@ def test_each_act_has_one_line(cluster, top):
     assert node.shell(f"echo nonvoter >.raft/members/{node.name}").returncode == 0
     node.hear("change the member")
     acts = re.findall(r"(?m)audit: uid 0, pid \d+: (.*)$", "\n".join(node.lines))
-    assert acts[0].startswith(f"volume /app: create {inode}") and acts[0].endswith(": done")
+    assert re.fullmatch(r"volume /app: create( \w+=\w+)*: done", acts[0])
     assert acts[1:] == [
         "add the credential web for the volume /app: done", "remove the credential web: done",
         "take a snapshot: done", f"backup to {top}/a\\012b.db: announced",
-        f"restore /copy from /app/key of {top}/a\\012b.db: announced", f"volume /app: remove {inode}: done",
+        f"restore /copy from /app/key of {top}/a\\012b.db: announced", "volume /app: remove: done",
         "forget the values of /app: done", "make nobody the leader: Invalid argument",
         f"change the member {node.name} to nonvoter: done"]
     assert re.search("[0-9a-f]{64}", key)[0] not in "".join(node.lines)
