@@ -551,7 +551,8 @@ static void a_receiver_that_polls_the_lock_stays_fenced(void **state)
 static bool held(int file, pid_t process)
 {
     const struct made_up_file *f = &world.files[file];
-    const struct dead_lock lock = {.entry = {LOCK, LOCK, (uint32_t)f->flags}, .device = DEVICE};
+    const struct dead_lock lock = {
+        .entry = {.nodeid = LOCK, .ino = LOCK, .access = (uint32_t)f->flags}, .device = DEVICE};
     int number;
     return previous_holders_held(inquire(), &lock, process, true, &number);
 }
@@ -589,7 +590,8 @@ static void a_dead_mounts_heir_is_found_if_its_parent_exits_during_the_search(vo
     const pid_t opener = world_start_service();
     world_open(opener, LOCK, O_RDWR);
     const pid_t heir = world_fork(opener);
-    const struct dead_lock lock = {.entry = {LOCK, LOCK, O_RDWR}, .device = DEVICE};
+    const struct dead_lock lock = {.entry = {.nodeid = LOCK, .ino = LOCK, .access = O_RDWR},
+                                   .device = DEVICE};
     struct process_table *t = inquire();
     expect_one_previous_holder(t, lock, opener);
     world_exit(opener);
