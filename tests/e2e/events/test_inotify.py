@@ -275,11 +275,11 @@ def test_changes_are_coalesced_when_the_queue_overflows(cluster):
     cluster.start(2)
     there, here = cluster.nodes
     here.shell("mkdir dir; touch dir/unchanged dir/changed")
-    untold = {"changed", *(f"{i}.{k}" for i in range(10) for k in range(450))}
+    untold = {"changed", *(f"{i}.{k}" for i in range(45) for k in range(100))}
     with Watcher(here.path("dir")) as watcher:
         with told_afterwards(here, there, watcher):
             there.shell("cd dir; echo >changed;"
-                        "for i in {0..9}; do for k in {0..449}; do echo >$i.$k; done & done; wait")
+                        "for i in {0..44}; do for k in {0..99}; do echo >$i.$k; done & done; wait")
         while untold:
             assert watcher.take(PATIENCE_S), untold
             written = {name for what, name in watcher.told() if what == "close_write"}
