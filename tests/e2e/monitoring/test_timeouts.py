@@ -47,7 +47,7 @@ def wait_timing_out(node, kind, request):
 
 def wait_recovered(nodes):
     for node in nodes:
-        write_until_done(node, "small", "w")
+        write_until_done(node, "other", "w")  # appends to "small" that have timed out may still land
     for node in nodes:
         node.wait("health: ok", lambda s: (s["health"], s["timing_out"]) == ("ok", "-"))
 
