@@ -152,15 +152,27 @@ struct examination {
     enum search_kind kind;
     uint64_t loss; /* the last one that it knows of */
     struct lost_holder holder;
+    bool trusts_spares; /* these two are lost_descriptors_judge_lock()'s */
+    enum lock_verdict verdict;
 };
 
-/* A descendant may take the lock itself. */
+/* A descendant may take the lock itself, and so may a standby that only looks like a holder. */
+static void examine_locker(struct examination *e, struct holder_search *search)
+{
+    const pid_t caller = e->check.origin.caller;
+    e->holder = lineage_find_self(search, caller, e->kind);
+    if (e->holder.answer == ANSWER_YES && e->kind == SEARCH_ALL)
+        e->verdict = lost_descriptors_judge_lock(search, caller, e->trusts_spares);
+    if (e->verdict != LOCK_IS_REFUSED)
+        e->holder = (struct lost_holder){.answer = ANSWER_NO};
+}
+
 static void examine(struct fence_inquiry *q, struct holder_search *search)
 {
     struct examination *e = (struct examination *)q;
     const struct fence_origin *origin = &e->check.origin;
     if (origin->locks)
-        e->holder = lineage_find_self(search, origin->caller, e->kind);
+        examine_locker(e, search);
     else if (e->kind == SEARCH_ALL)
         e->holder = lineage_find_highest(search, origin->caller);
     else
@@ -169,6 +181,12 @@ static void examine(struct fence_inquiry *q, struct holder_search *search)
 
 static void on_examined(struct fence_inquiry *q, bool known);
 
+/* A lock lifts the handle's fence, which would let its truncation or its pages pass. */
+static bool withholds_changes(const struct handle *h)
+{
+    return h->fenced && (h->deferred || handle_may_be_mapped(h));
+}
+
 static void start_examination(const struct check *check, enum search_kind kind)
 {
     struct examination *e = memory_alloc(sizeof(*e));
@@ -176,8 +194,19 @@ static void start_examination(const struct check *check, enum search_kind kind)
         .inquiry = {.ask = examine, .answered = on_examined, .mount = check->mount},
         .check = *check,
         .kind = kind,
+        .trusts_spares = check->origin.locks && !withholds_changes(check->origin.handle),
         .loss = check->mount->fencing.fence.loss};
     fence_inquiry_start(&e->inquiry, check->origin.handle, process_owner(check->origin.caller));
+}
+
+/* Once it has the lock, it then explains its opener's descriptor. */
+static void note_kept(struct handle *handle)
+{
+    if (!handle->may_be_spare)
+        return;
+    handle->may_be_spare = false;
+    handle_record(handle);
+    handle->mount->fencing.fence.closes++; /* its sharers are searched afresh */
 }
 
 /* A caller with a hidden ancestor passes: on a user's mount, init is one. */
@@ -186,6 +215,8 @@ static void on_examined(struct fence_inquiry *q, bool known)
     const struct examination *e = (struct examination *)q;
     const struct check *check = &e->check;
     const bool is_fenced = !known || e->holder.answer == ANSWER_YES;
+    if (known && e->verdict == LOCK_HANDLE_IS_KEPT && !q->saw_close)
+        note_kept(check->origin.handle);
     if (known && e->holder.process && e->kind == SEARCH_ALL)
         fenced_processes_note(check->mount, e->holder.process, e->holder.ino);
     if (!known && e->kind == SEARCH_ALL)

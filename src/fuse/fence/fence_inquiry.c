@@ -114,10 +114,18 @@ void fence_inquiry_start(struct fence_inquiry *q, const struct handle *through, 
     struct mount *m = q->mount;
     q->inquiry = (struct inquiry){.ask = ask, .answered = on_answered, .destroy = destroy};
     q->files = copy_files(m, through);
+    q->through = through;
+    q->saw_close = false;
     list_init(&q->opens);
     list_push_back(&m->fencing.fence.inquiries, &q->link);
     m->running++;
     inquiry_start(&q->inquiry, m->inbox, user);
+}
+
+void fence_inquiry_note_close(const struct handle *handle)
+{
+    list_for_each_entry (struct fence_inquiry, q, &handle->mount->fencing.fence.inquiries, link)
+        q->saw_close |= q->through == handle;
 }
 
 /* ---- Opens ---- */

@@ -33,12 +33,17 @@ struct fence_inquiry {
 
     /* fence_inquiry.c's */
     struct lost_files files;
+    const struct handle *through;
+    bool saw_close;        /* of that handle, by its opener */
     struct list_link link; /* in the fence's, oldest first */
     struct list opens;     /* waiters for this one and all before it */
 };
 
 /* `through`: the handle of the request in question, or NULL. `user`: see inquiry_start(). */
 void fence_inquiry_start(struct fence_inquiry *q, const struct handle *through, uid_t user);
+
+/* Its opener has closed a descriptor of it, which running inquiries may still have seen. */
+void fence_inquiry_note_close(const struct handle *handle);
 
 /* Whether the handle's OPEN is unanswered, and has to announce it. */
 bool fence_inquiry_needs_announcement(const struct handle *handle);

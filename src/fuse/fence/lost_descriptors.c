@@ -243,7 +243,9 @@ static void add_evidence(struct finding *f, uint64_t ino, int number)
         *array_add(struct evidence, &f->evidence) = (struct evidence){ino, number};
 }
 
-static struct finding search(struct holder_search *s, pid_t thread, bool with_mappings)
+/* `proven`: NULL, or a sound handle. All descriptors of the thread that may be it, are. */
+static struct finding search(struct holder_search *s, pid_t thread, bool with_mappings,
+                             const struct open_file *proven)
 {
     struct finding f = {0};
     bool has_sound = false;
@@ -255,7 +257,8 @@ static struct finding search(struct holder_search *s, pid_t thread, bool with_ma
     }
     for (int k = 0; k < own->count; k++) {
         const struct open_file *lost = find_lost_like(s, &own->items[k]);
-        if (lost && is_sound(s, own, k, lost))
+        const bool is_proven = proven && may_be(s, &own->items[k], proven);
+        if (lost && (is_proven || is_sound(s, own, k, lost)))
             has_sound = true;
         else if (lost)
             add_evidence(&f, own->items[k].file.ino, own->items[k].number);
@@ -283,7 +286,7 @@ struct finding lost_descriptors_find(struct holder_search *s, pid_t thread, enum
     struct kept_finding *kept = map_entry(map_find(&s->findings, key), struct kept_finding, link);
     if (!kept) {
         kept = memory_alloc(sizeof(*kept));
-        kept->finding = search(s, thread, kind == SEARCH_ALL);
+        kept->finding = search(s, thread, kind == SEARCH_ALL, nullptr);
         map_insert(&s->findings, key, &kept->link);
     }
     struct finding copy = {.answer = kept->finding.answer, .may_change = kept->finding.may_change};
@@ -306,4 +309,71 @@ void lost_descriptors_end(struct holder_search *s)
         array_free(&map_entry(link, struct kept_finding, link)->finding.evidence);
     map_free_all(&s->findings, offsetof(struct kept_finding, link));
     map_free_all(&s->verdicts, offsetof(struct verdict, link));
+}
+
+/* ---- A request for a lock ---- */
+
+/* The index of the only open file in `list` that may be the handle; or -1. */
+static int find_only(const struct holder_search *s, const struct descriptors *list,
+                     const struct open_file *file)
+{
+    int found = -1, count = 0;
+    for (int i = 0; i < list->count; i++) {
+        if (may_be(s, &list->items[i], file) && !process_table_is_duplicate(list, i)) {
+            found = i;
+            count++;
+        }
+    }
+    return count == 1 && list->extent == DESCRIPTORS_COMPLETE && !list->executes ? found : -1;
+}
+
+/* Whether all of the thread's descriptors that may be the request's handle are known to be it. */
+static enum lock_verdict identify(const struct holder_search *s, pid_t thread,
+                                  const struct open_file *used)
+{
+    const struct descriptors *own = process_table_descriptors(s->table, thread, DESCRIPTORS_ALL);
+    const int k = find_only(s, own, used);
+    if (k < 0)
+        return LOCK_IS_REFUSED;
+    /* Another of its threads may have closed the very descriptor, and left a lost one. */
+    if (lost_descriptors_is_opener(s, used, thread))
+        return used->was_closed ? LOCK_MAY_BE_TAKEN : LOCK_HANDLE_IS_KEPT;
+    const pid_t opener = process_table_live_thread(s->table, used->opener);
+    const struct descriptors *shown = process_table_descriptors(s->table, opener, DESCRIPTORS_ALL);
+    int at;
+    if (!lost_descriptors_is_opener(s, used, opener) ||
+        process_table_shares(own, k, shown, &at) != ANSWER_YES)
+        return LOCK_MAY_BE_TAKEN;
+    /* While the opener closes a locked handle, that would explain its other descriptor. */
+    return find_only(s, shown, used) < 0 ? LOCK_IS_REFUSED : LOCK_HANDLE_IS_KEPT;
+}
+
+/* The second search has a copy of the handles to itself, since no change may rest on it. */
+enum lock_verdict lost_descriptors_judge_lock(const struct holder_search *s, pid_t thread,
+                                              bool trusts_spares)
+{
+    const struct open_file *used = nullptr;
+    array_for_each (const struct open_file, file, &s->files->sound)
+        used = file->is_used ? file : used;
+    const enum lock_verdict verdict = used ? identify(s, thread, used) : LOCK_IS_REFUSED;
+
+    struct lost_files files = *s->files;
+    files.sound = (struct array){0};
+    array_append(&files.sound, s->files->sound.data, s->files->sound.bytes);
+    if (trusts_spares && !lost_descriptors_opened(s, &files.lost, thread)) {
+        array_for_each (struct open_file, file, &files.sound) {
+            if (!used || file->ino != used->ino) {
+                file->may_be_spare = false;
+                file->opener_had_lost = ANSWER_NO;
+            }
+        }
+    }
+    struct holder_search second = lost_descriptors_begin(&files, s->table);
+    struct finding f = search(&second, thread, true, verdict == LOCK_IS_REFUSED ? nullptr : used);
+    array_free(&f.evidence);
+    lost_descriptors_end(&second);
+    array_free(&files.sound);
+    if (f.answer != ANSWER_NO)
+        return LOCK_IS_REFUSED;
+    return verdict == LOCK_HANDLE_IS_KEPT ? verdict : LOCK_MAY_BE_TAKEN;
 }

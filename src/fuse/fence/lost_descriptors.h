@@ -18,6 +18,9 @@
  * left, as after `exec 9> lock`. But /proc shows the same for a *spare handle*, which only a child
  * still has, and which would explain away a lost descriptor.
  *
+ * A request for a lock tells more, since its caller has a descriptor of the request's handle. If it
+ * has only one open file of that kind, that is the handle. An opener that shares it has kept it.
+ *
  * A copy from pidfd_getfd(2) could be asked for its handle. But that needs the right to attach a
  * debugger, and closing the copy waits for the file's writebacks, which wait for this search.
  *
@@ -107,6 +110,19 @@ void lost_descriptors_end(struct holder_search *s);
 
 /* Searches a live thread's process, also for the locks of dead mounts. */
 struct finding lost_descriptors_find(struct holder_search *s, pid_t thread, enum search_kind kind);
+
+enum lock_verdict {
+    LOCK_IS_REFUSED,
+    LOCK_MAY_BE_TAKEN,
+    LOCK_HANDLE_IS_KEPT, /* likewise, and the request's handle is not spare */
+};
+
+/*
+ * For the caller of a lock request, if a search has found it fenced: whether it may have only
+ * lookalikes. With `trusts_spares`, handles of other files count although they may be spare.
+ */
+enum lock_verdict lost_descriptors_judge_lock(const struct holder_search *s, pid_t thread,
+                                              bool trusts_spares);
 
 /* Whether the thread's process has opened it. */
 bool lost_descriptors_is_opener(const struct holder_search *s, const struct open_file *file,

@@ -41,7 +41,10 @@ static void note_sound_close(struct handle *closed, pid_t thread)
 {
     const bool looks_lost = fence_has_losses(closed->mount) && fence_file_is_lost(closed);
     const pid_t process = looks_lost || closed->inode->locks ? process_id(thread) : thread;
-    if (!closed->may_be_spare && (thread == closed->opener || process == handle_opener(closed))) {
+    const bool is_by_opener = thread == closed->opener || process == handle_opener(closed);
+    if (is_by_opener)
+        fence_inquiry_note_close(closed);
+    if (is_by_opener && !closed->may_be_spare) {
         closed->may_be_spare = true;
         handle_record(closed);
     }

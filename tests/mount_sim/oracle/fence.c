@@ -217,11 +217,23 @@ static bool must_fail_check(const struct call *call)
     return false;
 }
 
+/* The daemon may take a holder for a standby of another file's lock, by a spare handle. */
+static bool may_pass_for_standby(const struct call *call)
+{
+    lost_files_for_each (lost)
+        if (lost->file->ino != call->file->ino && lost->file->open->process != call->process &&
+            history_has_had(call->process, lost->file) &&
+            file_may_have_spare_twin(lost->file, span_of(call)))
+            return true;
+    return false;
+}
+
 static bool must_fail(const struct call *call)
 {
     if (takes_lock(call))
         return file_is_lost(call->file, span_of(call), CERTAINLY) ||
-               process_has_lost(call->process, span_of(call), CERTAINLY) ||
+               (process_has_lost(call->process, span_of(call), CERTAINLY) &&
+                !may_pass_for_standby(call)) ||
                process_is_beside_foreign_holder(call->process, span_of(call), CERTAINLY);
     if (call->kind == CALL_LOCK)
         return call->lock->action == LOCK_TESTS && must_fail_check(call);

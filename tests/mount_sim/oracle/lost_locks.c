@@ -86,6 +86,15 @@ static bool has_opener_closed(const struct open_record *file, uint64_t until_us)
     return false;
 }
 
+bool file_may_have_spare_twin(const struct open_record *file, struct span span)
+{
+    list_for_each_entry (const struct open_record, twin, &history.files, link)
+        if (is_alike(file, twin) && twin->open->begin.us <= span.until_us &&
+            !tree_has_file(twin->open->process, twin, span, CERTAINLY))
+            return true;
+    return false;
+}
+
 /* Whether its opener has received it again by then, after closing its own descriptors. */
 static bool has_got_back(const struct open_record *file, uint64_t until_us)
 {

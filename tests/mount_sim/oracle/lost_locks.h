@@ -41,6 +41,9 @@ bool process_has_lost(const struct process_record *p, struct span span, enum cer
 /* Whether it has one of a sound open file that the daemon cannot tell from a lost one. */
 bool process_has_lookalike(const struct process_record *p, struct span span);
 
+/* Whether an open file that looks like this one may exist without a descriptor in its opener. */
+bool file_may_have_spare_twin(const struct open_record *file, struct span span);
+
 /* Whether it is outside the daemon's PID namespace, like the opener of an open lost descriptor. */
 bool process_is_beside_foreign_holder(const struct process_record *p, struct span span,
                                       enum certainty how);
