@@ -49,6 +49,21 @@ static bool may_pass_refusal(const struct action *b)
            excused("truncation-refused");
 }
 
+/* Then the store refuses it: a part may have landed after its open looked, and before its commit.
+ */
+static bool may_meet_part(const struct model *model, const struct action *deferred,
+                          const struct action *b)
+{
+    const struct name_group *group = model->group;
+    for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
+        if (a != b && a->use != deferred->use && !a->use->is_whole &&
+            (a->does & (DOES_WRITE | DOES_RESIZE | DOES_ALLOCATE)) &&
+            a->latest > deferred->call->begin.order && a->earliest < b->latest &&
+            (a->call->node != deferred->call->node || a->earliest < deferred->call->end.order))
+            return excused("truncation-refused");
+    return false;
+}
+
 static bool puts_file(const struct model *model, const struct action *b, const char *path)
 {
     if (b->does != DOES_TRANSACT || b->error || model->group->moves_names)
@@ -96,6 +111,6 @@ bool precedes_in_one_file(const struct model *model, const struct action *first,
         return true;
     return is_local_and_earlier(first, second) &&
            (((second->does & (DOES_WRITE | DOES_RESIZE | DOES_ALLOCATE)) &&
-             !may_pass_refusal(second)) ||
+             !may_pass_refusal(second) && !may_meet_part(model, first, second)) ||
             is_seen_by_holder(first, second));
 }
