@@ -112,7 +112,9 @@ void translate_read(struct name_group *group, struct use *use, const struct call
 
 static const struct action *deferred_change(const struct use *use)
 {
-    return use->truncation && use->truncation->is_deferred ? use->truncation : NULL;
+    if (use->truncation && use->truncation->is_deferred)
+        return use->truncation;
+    return use->bind && use->bind->is_deferred ? use->bind : NULL;
 }
 
 /* The daemon asks only whether the caller has any descriptor with a rewrite or a deferred change.
@@ -170,4 +172,5 @@ void translate_getxattr(struct name_group *group, struct use *use, const struct 
     if (!action)
         return;
     action->data = value_of(call->data, call->data_bytes);
+    action->foreseen = action->error && use->bind->is_deferred ? use->bind : NULL;
 }

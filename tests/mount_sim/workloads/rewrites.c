@@ -269,7 +269,7 @@ static void generate(void)
 
 static const char *const reaches[] = {
     "excuse: rewrite-restores",
-    "excuse: truncation-meets-parts",
+    "excuse: first-write-erases",
     "excuse: value-at-crash",
     "copy: ETIMEDOUT",
     NULL,
