@@ -328,7 +328,7 @@ def test_a_stop_lands_the_queue(cluster: Cluster, program: Start, how: str) -> N
         node.stop()
     if how != "restart":
         node.restart()
-    assert not said(node, "buffered")
+    assert not said(node, "buffered(?!=)")  # an audit line has "buffered=yes"
     assert node.read(f"{key}/log") == "one,two,"
 
 
