@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: MIT
 """A session without a TTL ends with its node, and with nothing less."""
 import contextlib
-import glob
 import json
 import os
+import re
 
 import pytest
 
 from clients import Fleet
 from cluster import run
 from commands import ctl_ok
-from transactions import revision, write_text
+from transactions import commit, write_text
 from web import Server, receive, send, until
 
 SHORT_LEASE = "-o", "lock_lease=3,timeout=30"
@@ -101,7 +101,10 @@ def test_on_a_client_it_lasts_while_a_server_runs_there(top):
 @pytest.mark.long
 def test_a_client_renews_many_in_one_commit(top):
     def commits():
-        return {revision(path) // 1000 for path in glob.glob(client.path(".#sessions/*/alive"))}
+        """Of one moment: on a busy host, reading the files one by one outlasts several renewals."""
+        text = commit(client.mount, *(f"get .#sessions/{session}/alive" for session in made)).text
+        revisions = re.findall(r"^value \S+ (\d+)", text, re.MULTILINE)
+        return {int(number) // 1000 for number in revisions} if len(revisions) == len(made) else set()
 
     with contextlib.closing(Fleet(top)) as fleet:
         fleet.start(1)
