@@ -174,8 +174,8 @@ void feed_put_cluster(struct array *out, const struct feed_cluster *cluster)
         bytes_put_string(&w, m->address);
         bytes_put_string(&w, m->client_address);
     }
-    if (cluster->is_throttled)
-        bytes_put_u8(&w, 1);
+    bytes_put_u8(&w, cluster->is_throttled);
+    bytes_put_u32(&w, cluster->level);
     feed_put_fields(out, FEED_CLUSTER, &w, NULL);
 }
 
@@ -196,6 +196,7 @@ bool feed_get_cluster(struct bytes_reader *r, struct feed_cluster *cluster)
         get_address(r, m->client_address);
     }
     cluster->is_throttled = bytes_left(r) > 0 && bytes_get_u8(r) == 1;
+    cluster->level = bytes_left(r) >= sizeof(uint32_t) ? bytes_get_u32(r) : 0;
     return !r->bad && cluster->count == count;
 }
 

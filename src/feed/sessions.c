@@ -47,7 +47,9 @@ bool feed_get_declined(struct bytes_reader *r, struct feed_declined *declined)
 
 /* ---- Results ---- */
 
-static void put_attr(struct bytes_writer *w, const struct store_attr *a)
+enum { MARK_BIT = 1 << 0, PARTS_BIT = 1 << 1 };
+
+static void put_attr(struct bytes_writer *w, const struct store_attr *a, bool tells_parts)
 {
     bytes_put_u64(w, a->ino);
     bytes_put_u32(w, a->mode);
@@ -62,7 +64,7 @@ static void put_attr(struct bytes_writer *w, const struct store_attr *a)
     bytes_put_u64(w, a->blocks);
     bytes_put_u32(w, a->rdev);
     bytes_put_u8(w, a->has_xattrs);
-    bytes_put_u8(w, a->rewriting);
+    bytes_put_u8(w, (a->rewriting ? MARK_BIT : 0) | (tells_parts && a->has_parts ? PARTS_BIT : 0));
     bytes_put_u16(w, a->ordinal);
 }
 
@@ -81,7 +83,9 @@ static void get_attr(struct bytes_reader *r, struct store_attr *a)
     a->blocks = bytes_get_u64(r);
     a->rdev = bytes_get_u32(r);
     a->has_xattrs = bytes_get_u8(r);
-    a->rewriting = bytes_get_u8(r);
+    const uint8_t bits = bytes_get_u8(r);
+    a->rewriting = (bits & MARK_BIT) != 0;
+    a->has_parts = (bits & PARTS_BIT) != 0;
     a->ordinal = bytes_get_u16(r);
 }
 
@@ -91,7 +95,8 @@ void feed_put_result(struct array *out, const struct store_result *result)
     struct bytes_writer w = bytes_writer(body, sizeof(body));
     bytes_put_u64(&w, result->seq);
     bytes_put_u16(&w, (uint16_t)-result->status);
-    put_attr(&w, &result->attr);
+    /* Clients of 0.9.0 would take the bit for the mark, but never get this status. */
+    put_attr(&w, &result->attr, result->status == STORE_CHANGED);
     bytes_put_u64(&w, result->offset);
     bytes_put_u8(&w, result->replayed);
     bytes_put_u64(&w, result->unlocked);

@@ -22,7 +22,6 @@ from schedule import costly, make_scheduler, processor_seconds, start_longest_fi
 from untidy_site import Site
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
-SLOW_CREATORS_FACTOR = 250  # a creation waits 5 s for its first write, instead of 0.4 s
 GIVEN_RARE_SEED = os.environ.get(RARE)  # for all tests; if it is empty, none has a seed
 # These examine the log's files, disk space or stored data, or count work.
 REAL_SEGMENTS = {"recovery", "storage", "tools", "upgrade", "test_adding.py", "test_user_disk.py"}
@@ -133,8 +132,7 @@ def pytest_runtest_setup(item):
     seed = rare_seed(item.nodeid, "rare_paths" in item.keywords)
     seed = seed if GIVEN_RARE_SEED is None else GIVEN_RARE_SEED
     os.environ[RARE] = "" if "common_paths" in item.keywords else seed
-    factor = SLOW_CREATORS_FACTOR if "slow_creators" in item.keywords else STRETCH_FACTOR
-    os.environ[STRETCH] = "1" if "real_deadlines" in item.keywords else str(factor)
+    os.environ[STRETCH] = "1" if "real_deadlines" in item.keywords else str(STRETCH_FACTOR)
     os.environ[SHORT] = "" if item.get_closest_marker("long") else "1"
     os.environ[IN_CI] = "" if item.get_closest_marker("release") else "1"
     # A long test may start an earlier release, which cannot read small segments.

@@ -53,9 +53,11 @@ static void recode(uint8_t type, struct bytes_reader body, struct array *out)
         buf_unref(m.result.output);
 }
 
-/* The fields that 0.3.0 does not send, and that are always encoded. */
+/* The fields that earlier releases do not send, and that are always encoded. */
 static size_t optional_bytes(uint8_t type)
 {
+    if (type == FEED_CLUSTER)
+        return 1 + sizeof(uint32_t);
     return type == FEED_HELLO ? 3 * sizeof(uint64_t) : type == FEED_ITEM ? 1 : 0;
 }
 

@@ -65,7 +65,6 @@ class File:
     regular: bool
     states: set[State] = field(default_factory=lambda: {State(b"", frozenset())})
     past: list[tuple[int, bytes]] = field(default_factory=list)  # with the step that replaced each
-    creator: Descriptor | None = None  # while the creation may still be deferred
     lock_may_linger: bool = False  # close(2) returns before flock and OFD locks are released
     copy_node: int | None = None  # has changed its own copy since the file was unlinked
     diverged: bool = False  # unlinked during a deferred truncation: each node has its own copy
@@ -95,8 +94,6 @@ class File:
 
     def commit(self, step: int, d: Descriptor) -> None:
         self._become(step, [s for s in self.states if d not in s.deferred])
-        if self.creator is d:
-            self.creator = None
 
     def observed(self, step: int, fits: Callable[[bytes], bool]) -> None:
         """A linearizable read decides between states, unless it may have seen a deferred change."""

@@ -78,10 +78,6 @@ class Oracle:
         where = os.path.relpath(os.readlink(f"/proc/self/fd/{self.held[directory]}"), self.reference)
         return self.file_at(f"{where}/{name}", follow=False)
 
-    def is_hidden(self, file: File | None, process: int) -> bool:
-        """Whether its creation need not be visible to that process yet."""
-        return bool(file and file.creator and file.creator.process != process)
-
     def all_applied(self) -> None:
         self.floors = dict.fromkeys(self.nodes, self.step)
 
@@ -99,20 +95,19 @@ class Oracle:
             return d is not None and (op.name == "close" or self._enabled_on(d, op))
         if op.name == "open" and (op.process, op.args[0]) in self.slots:
             return False
-        creating = any(file.creator for file in self.files.values())
         for path in paths_of(op):
             file = self.file_at(path)
-            if self.is_hidden(self.file_at(os.path.dirname(path)), op.process):
+            if op.name in ("append", "truncate") and file and self._would_refuse_truncation(op, file):
                 return False
-            if op.name != "stat" and self.is_hidden(file, op.process):
-                return False
-            if op.name in (*NAME_CHANGES, "chmod", "chown") and creating and file and not file.regular:
-                return False  # a deferred creation fails if its directory is removed or closed to it
             if op.name == "cat" and op.args[1] == "sparse" and file and file.has_deferred():
                 return False  # the file could be emptied between its calls
             if op.name == "store" and file and file.has_deferred():
                 return False  # it would write whole pages of the old content back
         return True
+
+    def _would_refuse_truncation(self, op: Op, file: File) -> bool:
+        """A part makes another node's deferred truncation fail with ESTALE, which no local disk does."""
+        return any(d.node != self.nodes[op.process] for state in file.states for d in state.deferred)
 
     def _suits_way(self, way: str, op: Op) -> bool:
         if way.removesuffix("txn") in unavailable():
@@ -149,6 +144,8 @@ class Oracle:
             return op.name in ("fstat", "rewinddir", "readdir")
         if op.name == "peek":
             return not d.file.has_deferred()
+        if op.name in ("pwrite", "ftruncate") and self._would_refuse_truncation(op, d.file):
+            return False
         if op.name in ("pwrite", "ftruncate", "lock") and self.is_orphan(d.file):
             # Each node has its own copy of an unlinked file.
             return all(other.node == d.node for other in self.slots.values() if other.file is d.file)
@@ -171,8 +168,6 @@ class Oracle:
         d = self.slots[op.process, op.args[0]] if op.name in BY_SLOT else None
         paths = paths_of(op)
         file = d.file if d else self.file_at(paths[0], op.name != "stat") if paths else None
-        if op.name == "stat" and self.is_hidden(file, op.process) and got == Failed("ENOENT"):
-            return
         if op.name == "recall":
             file = self.handles[op.process, op.args[0]]
             if self.is_orphan(file) and Failed("ESTALE") in (got, expected):
@@ -193,16 +188,14 @@ class Oracle:
         elif isinstance(got, Stat) and file.regular:
             require(got, (expected._replace(size=len(c)) for c in file.contents(d)), "wrong attributes")
         elif op.name in ("listdir", "rewinddir"):
-            optional = [name for name in expected if self.is_hidden(self.child(file, name), op.process)]
-            require([name for name in got if name not in optional],
-                    [[name for name in expected if name not in optional]], "wrong listing")
+            require(got, [expected], "wrong listing")
         else:
             require(got, [expected], "the result differs from a local file system's")
 
     def _listing(self, d: Descriptor) -> Listing:
         if not d.listing:
             names = self.names_in(d.file)
-            d.listing = Listing((n for n in names if (f := self.child(d.file, n)) and not f.creator), names)
+            d.listing = Listing((n for n in names if self.child(d.file, n)), names)
         return d.listing
 
     # ---- What it changes ----
@@ -311,9 +304,7 @@ class Oracle:
             self.slots[op.process, op.args[0]] = d
             d.replaces = created or "TRUNC" in d.flags
             d.value = b"" if d.replaces else None
-            if created:
-                file.creator = d
-            elif "TRUNC" in d.flags:
+            if not created and "TRUNC" in d.flags:
                 file.defer_truncation(self.step, d)
                 self._displace(op, file, d)
                 self._unpin(op.process, file, certainly=False)

@@ -25,7 +25,8 @@ LIBRARIES = {
     "libnghttp2-dev": "libnghttp2", "libprotobuf-c-dev": "libprotobuf-c"}
 MODULES = {
     "python3-pytest": "pytest", "python3-pytest-xdist": "xdist", "python3-consul": "consul",
-    "python3-lmdb": "lmdb", "python3-grpcio": "grpc", "python3-yaml": "yaml", "python3-pymysql": "pymysql"}
+    "python3-lmdb": "lmdb", "python3-grpcio": "grpc", "python3-yaml": "yaml", "python3-pymysql": "pymysql",
+    "python3-bsddb3": "bsddb3"}
 FILES = {
     "libc6-dev": "/usr/include/stdio.h", "libaio-dev": "/usr/include/libaio.h",
     "postgresql": "/usr/lib/postgresql", "containernetworking-plugins": "/usr/lib/cni",

@@ -16,22 +16,15 @@ ALLOWANCES = {
     "late truncation": "posix.md: a truncation by open(2) takes effect at some moment before the last "
                        "close(2) returns. But it precedes its deadline, any later write on its node, and "
                        "its own process's unlock or fsync(2). A stop of its node drops it.",
-    "late creation": "posix.md: a new file reaches other nodes with its first write, its last close or its "
-                     "deadline. But it precedes any later use of its name or fsync(2) of its directory on "
-                     "its node, a stop of that, and its own process's unlock.",
-    "interference": "posix.md: another node has made the name, or write-protected the directory, before a "
-                    "creation has reached it. The open(2) then acts on that file, or the write or close "
-                    "fails with EACCES.",
+    "refused truncation": "posix.md: if the file has got an append or a part since the open, that is kept, "
+                          "and the descriptor gives ESTALE.",
     "replacing": "posix.md: a rewrite's first write at offset 0 replaces a value written since its open.",
     "restoring": "posix.md: of running rewrites on one node that cannot wait for each other, each write "
                  "restores its own value.",
     "private copy": "posix.md: each node that uses a removed file has its own copy.",
     "timeout": "consistency.md: after ETIMEDOUT the outcome is unknown. A first write that has failed so may "
                "change nothing, and neither may its open(2) then.",
-    "hidden creation": "posix.md: a new file's descriptor can fail with ESTALE if it has O_TRUNC, its commit "
-                       "has timed out, and another node has made the name.",
-    "refusal": "posix.md: if the first write fails for lack of space, close(2) drops the truncation or "
-               "creation.",
+    "refusal": "posix.md: if the first write fails for lack of space, close(2) drops the truncation.",
     "revocation": "consistency.md: with consistency=local, a read by another user than the owner may fail "
                   "with ESTALE while a chmod arrives that may deny it the file or its directory.",
 }
@@ -49,22 +42,21 @@ class File(NamedTuple):
     mode: int
     data: bytes = b""
     nlink: int = 1
+    has_parts: bool = False
 
 
 class Descriptor(NamedTuple):
     process: str
     file: int
     appends: bool
-    truncates: bool
     is_rewrite: bool
     position: int = 0
-    pending: str = ""  # "truncation" or "creation"
+    pending: bool = False  # its truncation
     failure: str = ""  # of committing that: "silent" or "reported"
     value: bytes | None = None  # all that it has written
     overtaken: bool = False  # another has emptied the file since it did
     displaced: bool = False  # a rewrite on its node has
-    shared: bool = False  # its node has written a part since then
-    is_hidden: bool = False  # its node cannot rule out that its creation has emptied another's file
+    is_refused: bool = False  # its pending truncation would erase a part
 
 
 class World(NamedTuple):
@@ -91,16 +83,8 @@ class World(NamedTuple):
         shift = 6 if UIDS[process] == file.uid else 3 if self.has_acl else 0
         return bool(file.mode >> shift & 6)
 
-    def refuses(self, d: Descriptor) -> bool:
-        """Only after interference."""
-        return d.pending == "creation" and not (
-            self.writable if self.f is None else self.permits(d.process, self.f) and not d.is_hidden)
-
-    def refusal(self, d: Descriptor) -> str:
-        return "ESTALE" if d.is_hidden and self.f is not None else "EACCES"
-
     def pending(self) -> list[Descriptor]:
-        return [d for d in self.descriptors if d.pending and not self.refuses(d)]
+        return [d for d in self.descriptors if d.pending and not d.is_refused]
 
     def pending_beside(self, process: str) -> list[Descriptor]:
         return [d for d in self.pending() if are_neighbours(d.process, process)]
@@ -132,29 +116,25 @@ def overlay(old: bytes, offset: int, data: bytes) -> bytes:
 
 
 def empty(w: World, k: int) -> World:
-    """By descriptor k."""
+    """By descriptor k. A truncation that was refused is needless now."""
     own = w.descriptors[k]
     others = tuple(d if d.file != own.file else d._replace(
-        overtaken=True, displaced=d.displaced or (own.is_rewrite and are_neighbours(d.process, own.process)))
+        overtaken=True, displaced=d.displaced or (own.is_rewrite and are_neighbours(d.process, own.process)),
+        pending=d.pending and not d.is_refused, is_refused=False)
         for d in w.descriptors)
-    return w._replace(descriptors=others).with_data(own.file, b"").with_descriptor(
-        k, own._replace(overtaken=False, displaced=False, shared=False, pending="", failure=""))
+    emptied = w.files[own.file]._replace(data=b"", has_parts=False)
+    return w._replace(descriptors=others).with_file(own.file, emptied).with_descriptor(
+        k, own._replace(overtaken=False, displaced=False, pending=False, failure=""))
 
 
-def share(w: World, own: Descriptor) -> World:
-    return w._replace(descriptors=tuple(
-        d._replace(shared=d.shared or (d.file == own.file and are_neighbours(d.process, own.process)))
-        for d in w.descriptors))
+def add_part(w: World, number: int) -> World:
+    return w.with_file(number, w.files[number]._replace(has_parts=True))._replace(descriptors=tuple(
+        d._replace(is_refused=d.pending) if d.file == number else d for d in w.descriptors))
 
 
 def commit(w: World, k: int) -> World:
     d = w.descriptors[k]
-    if w.refuses(d):
-        return w.with_descriptor(k, d._replace(failure=d.failure or "silent"))
-    if d.pending == "creation" and w.f is not None:
-        return w.with_descriptor(k, d._replace(file=w.f, pending="truncation" * d.truncates,
-                                               failure=d.failure * d.truncates))
-    return empty(w._replace(f=d.file) if d.pending == "creation" else w, k)
+    return w.with_descriptor(k, d._replace(failure=d.failure or "silent")) if d.is_refused else empty(w, k)
 
 
 def separate(w: World, number: int) -> World:
@@ -192,9 +172,6 @@ class Model:
         # Behind another rewrite a command is put off, or lands only to be queued, before it times out.
         self.is_contended = sum("t" in c.flags or "x" in c.flags or c.kind == "ftruncate"
                                 for c in case.calls()) > 1
-        # A command of A's node times out, and another one empties a file.
-        self.may_hide = any(c.fault in ("land", "lose") for c in case.calls()) and sum(
-            "t" in c.flags or c.kind == "ftruncate" for c in case.calls() if is_at_home(c.process)) > 1
         self.has_acl = case.has("acl")
         self.new_mode = 0o660 if self.has_acl else 0o666
         old = (File(UIDS["A"], self.new_mode, OLD_VALUE),)
@@ -208,21 +185,15 @@ class Model:
         if all(d.failure for d in own):
             yield w, (len(file.data), file.mode, file.uid, file.nlink)
 
-    def may_change_directory(self, w: World, process: str) -> bool:
-        first = w.pending_beside(process) if "interference" in self.allowed else w.pending()
-        return not any(d.pending == "creation" for d in first)
-
     # ---- By name ----
 
-    def add_descriptor(self, w: World, call: Call, number: int, change: str) -> Outcomes:
+    def add_descriptor(self, w: World, call: Call, number: int, truncates: bool) -> Outcomes:
         flags = call.flags
         is_rewrite = "a" not in flags and ("t" in flags or "x" in flags)
         k = len(w.descriptors)
         w = w.with_descriptor(
-            k, Descriptor(call.process, number, "a" in flags, "t" in flags, is_rewrite, pending=change))
-        if not change:
-            yield w, None
-        elif "w" in flags and "x" not in flags and f"late {change}" in self.allowed:
+            k, Descriptor(call.process, number, "a" in flags, is_rewrite, pending=truncates))
+        if not truncates or ("w" in flags and "a" not in flags and "late truncation" in self.allowed):
             yield w, None
         elif not any(d.file == number for d in w.pending_beside(call.process)[:-1]):
             yield commit(w, k), None
@@ -230,14 +201,14 @@ class Model:
     def create(self, w: World, call: Call) -> Outcomes:
         if not w.writable:
             yield w, "EACCES"
-        elif self.may_change_directory(w, call.process):
-            new = File(UIDS[call.process], self.new_mode)
-            yield from self.add_descriptor(w.with_file(len(w.files), new), call, len(w.files), "creation")
+        else:
+            number, new = len(w.files), File(UIDS[call.process], self.new_mode)
+            yield from self.add_descriptor(w.with_file(number, new)._replace(f=number), call, number, False)
 
     def use_found(self, w: World, call: Call, number: int) -> Outcomes:
         w = w._replace(found=w.found - {(call.process, number)})
         if call.kind == "open":
-            yield from self.add_descriptor(w, call, number, "truncation" if "t" in call.flags else "")
+            yield from self.add_descriptor(w, call, number, "t" in call.flags)
         elif call.kind == "stat":
             yield from self.looks(w, call.process, number)
         elif call.kind == "sync_file":
@@ -255,8 +226,6 @@ class Model:
                 UIDS[process] != file.uid and may_be_closed)
 
     def use_name(self, w: World, call: Call) -> Outcomes:
-        if any(d.pending == "creation" and not d.failure for d in w.pending_beside(call.process)):
-            return
         if w.f is None:
             yield from self.create(w, call) if "c" in call.flags else [(w, "ENOENT")]
             return
@@ -283,14 +252,15 @@ class Model:
         offset = len(old) if d.appends else RANGE_OFFSET if call.kind == "pwrite" else d.position
         value = overlay(d.value or b"", offset, call.data)
         is_first = d.value is None
+        had_parts = w.files[d.file].has_parts
         if not d.is_rewrite or (is_first and offset > 0):
-            w = share(w, d)
+            w = add_part(w, d.file)
         position = offset + len(call.data) if call.kind == "write" else d.position
         after = d._replace(value=value, position=position)
         yield w.with_descriptor(k, after).with_data(d.file, overlay(old, offset, call.data))
-        replaces = "replacing" in self.allowed and is_first and offset == 0 and not d.shared
+        replaces = "replacing" in self.allowed and is_first and offset == 0
         restores = "restoring" in self.allowed and not is_first and d.displaced
-        if d.is_rewrite and d.overtaken and (replaces or restores):
+        if d.is_rewrite and d.overtaken and not had_parts and (replaces or restores):
             yield empty(w.with_descriptor(k, after), k).with_data(d.file, value)
 
     def change_content(self, w: World, k: int, call: Call) -> Iterator[World]:
@@ -298,7 +268,7 @@ class Model:
         if any(other.file == d.file for other in w.pending_beside(call.process)):
             return
         if call.kind == "shorten":
-            yield share(w, d).with_data(d.file, w.files[d.file].data[:2].ljust(2, b"\0"))
+            yield add_part(w, d.file).with_data(d.file, w.files[d.file].data[:2].ljust(2, b"\0"))
         elif call.kind == "ftruncate":
             starts = d.value is None and not d.appends
             yield empty(w.with_descriptor(k, d._replace(is_rewrite=d.is_rewrite or starts)), k)
@@ -328,11 +298,9 @@ class Model:
         elif call.kind in ("dup", "overflow"):
             writes = call.kind == "overflow" and not d.appends
             yield w, "EFBIG" if writes else None
-            if writes and w.refuses(d):
-                yield w.with_descriptor(k, d._replace(failure="reported")), w.refusal(d)
-        elif w.refuses(d) and (call.kind != "close" or d.failure != "reported"):
+        elif d.is_refused and (call.kind != "close" or d.failure != "reported"):
             left = [] if call.kind == "close" else [d._replace(failure="reported")]
-            yield w.with_descriptor(k, *left), w.refusal(d)
+            yield from [(w.with_descriptor(k, *left), "ESTALE")] * ("refused truncation" in self.allowed)
         elif call.kind in ("fsync", "fdatasync"):
             if w.is_synced(call.process, d.file):
                 yield w.with_descriptor(k, d._replace(is_rewrite=False)), None
@@ -348,13 +316,11 @@ class Model:
             pending = w.pending_beside("A")
             if call.fault == "lose" or self.is_contended or len(pending) != 1 or pending[0].failure:
                 yield fail_pending(w, "A"), None
-        elif all(d.failure == "reported" if call.kind == "deadline" else d.failure or d.pending != "creation"
-                 for d in w.pending()):
+        elif call.kind != "deadline" or all(d.failure == "reported" for d in w.pending()):
             yield w, None
 
     def stop(self, w: World) -> Outcomes:
-        if all(d.pending != "creation" or d.failure for d in w.pending_beside("A")):
-            yield w._replace(descriptors=tuple(d for d in w.descriptors if not is_at_home(d.process))), None
+        yield w._replace(descriptors=tuple(d for d in w.descriptors if not is_at_home(d.process))), None
 
     def outcomes(self, w: World, call: Call) -> Outcomes:
         own = [k for k, d in enumerate(w.descriptors) if d.process == call.process]
@@ -365,16 +331,12 @@ class Model:
             yield from self.pass_time(end_rewrites(w), call)
         elif found is not None:
             yield from self.use_found(w, call, found)
-        elif call.kind in ("lock", "syncfs"):
+        elif call.kind in ("lock", "syncfs", "sync_dir"):
             yield w, None
         elif call.kind in ("unlock", "release"):
             yield from [] if w.pending_of(call.process) else [(w, None)]
-        elif call.kind == "sync_dir":
-            if not any(d.pending == "creation" for d in w.pending_beside(call.process)):
-                yield w, None
         elif call.kind == "chmod_dir":
-            if self.may_change_directory(w, call.process):
-                yield w._replace(writable=False), None
+            yield w._replace(writable=False), None
         elif call.kind in ("open", "stat", "read", "sync_file", "chmod", "unlink", "rename"):
             yield from self.use_name(w, call)
         else:
@@ -390,10 +352,6 @@ def explains(case: Case, history: list[Event], tree: dict[str, object], allowed:
         if not left and w.tree() == tree:
             return True
         following = [(commit(w, k), left) for k, d in enumerate(w.descriptors) if d.pending]
-        if "hidden creation" in allowed and model.may_hide and w.f is not None:
-            following += [(w.with_descriptor(k, d._replace(is_hidden=True)), left)
-                          for k, d in enumerate(w.descriptors)
-                          if d.pending == "creation" and d.truncates and d.failure]
         if "private copy" in allowed:
             following += [(separate(w, number), left) for number in removed_and_shared(w)]
         horizon = min((history[i].end for i in left), default=0)
@@ -419,7 +377,7 @@ def leaves_truncation(case: Case, call: Call) -> bool:
 def strangers_find_old_value(case: Case, history: list[Event]) -> bool:
     """consistency.md, "No empty value": after a first open that defers, until a call commits that."""
     first, *events = sorted((e for e in history if e.call.kind != "lock"), key=lambda e: e.start)
-    if not case.has("old") or "w" not in first.call.flags:
+    if not case.has("old") or "w" not in first.call.flags or "a" in first.call.flags:
         return True
     quiet = list(itertools.takewhile(lambda e: leaves_truncation(case, e.call), events))
     end = min((e.start for e in events[len(quiet):]), default=float("inf"))

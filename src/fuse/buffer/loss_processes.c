@@ -11,13 +11,13 @@
 #include "fuse/fence/fenced_handles.h"
 #include "fuse/fence/handle_users.h"
 #include "fuse/fence/scan_passes.h"
-#include "fuse/file/deferred_change.h"
+#include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
 
 /* A handle that was open at the loss of `volume`, and may be in it. */
 struct candidate {
     uint64_t handle;
-    uint64_t ino; /* of the directory, while its creation is deferred */
+    uint64_t ino;
     uint32_t volume;
     uint32_t found; /* the inode's volume, if is_found */
     bool is_found;
@@ -217,8 +217,6 @@ static bool is_of_tree(const struct handle *h)
 
 static uint64_t ino_of(const struct handle *h)
 {
-    if (h->deferred && h->deferred->is_creation)
-        return h->deferred->creation.key;
     return h->inode->link.key == NODEID_REVOKED ? h->nodeid : handle_ino(h);
 }
 

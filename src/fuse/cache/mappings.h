@@ -20,6 +20,8 @@
 
 #include "fuse/request/request.h"
 
+struct inode;
+
 /*
  * The caller may be about to release a lock of r->handle: the flow resumes once its pages are
  * written back. A failure is for msync(2) or close(2) to report. In the last moments of a stop none
@@ -32,5 +34,18 @@ void mappings_write_back(struct request *r);
  * and has no number if that is unknown.
  */
 void mappings_refresh(struct request *r);
+
+/*
+ * Whether an open leaves the file's pages alone, so that its reader may find dirty ones. Before
+ * Linux 6.6 every open drops them: there they also serve read(2), which would drop them anyway.
+ */
+[[nodiscard]] bool mappings_may_be_dirty(const struct inode *inode, uint64_t nodeid);
+
+/*
+ * FOPEN_KEEP_CACHE, for the reply to an OPEN that has found that version. A direct read(2) into a
+ * mapping pins its pages, and no request shows which. If the kernel drops one meanwhile, the data
+ * goes to a page of no file. So an open drops such a file's pages only if they may be stale.
+ */
+[[nodiscard]] bool mappings_survive_open(const struct request *r, uint64_t version);
 
 #endif

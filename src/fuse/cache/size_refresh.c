@@ -2,8 +2,6 @@
 #include "fuse/cache/size_refresh.h"
 
 #include <sys/stat.h>
-#include <sys/syscall.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "base/debug_assert.h"
@@ -11,6 +9,7 @@
 #include "base/number.h"
 #include "base/thread.h"
 #include "fuse/cache/cached_volumes.h"
+#include "fuse/cache/mappings.h"
 #include "fuse/caller/open_callers_file.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
@@ -95,8 +94,10 @@ static void note_change(struct mount *m, struct inode *inode, const struct store
         k->is_unsettled = true;
     if (!change->local && k->attr.ino && !has_same_access(&k->attr, &change->attr))
         k->has_other_access = true;
-    if (change->data && (!is_followed || change->emptied || inode->credits == 0))
+    if (change->data && (!is_followed || change->emptied || (inode->paged && inode->credits == 0)))
         k->other_version = change->attr.version;
+    if (change->data && (!change->local || k->has_lost_change))
+        k->has_foreign_pages = true;
     k->most_bytes = is_followed ? bytes : max_of(k->most_bytes, max_of(k->attr.size_bytes, bytes));
     k->attr = change->attr;
     limit_store(k, bytes);
@@ -122,9 +123,20 @@ void size_refresh_unsettle_all(struct mount *m)
         limit_store(k, 0);
         k->attr = (struct store_attr){0};
         unsettle(k, UINT64_MAX);
+        k->has_foreign_pages = true;
         k->settled_version = k->tried_version = k->shown_version = 0;
     }
     pthread_mutex_unlock(&m->files.open_lock);
+    size_push_all(m);
+}
+
+/* The kernel has taken these attributes, so it will not drop pages for their mtime. */
+static void note_shown(struct kernel_size *k, const struct store_attr *attr)
+{
+    if (k->has_foreign_pages || attr->version <= k->shown_version)
+        return;
+    k->shown_version = attr->version;
+    k->shown_bytes = attr->size_bytes;
 }
 
 /* The file may have been resized between the check of the caller's permission and its OPEN. */
@@ -143,13 +155,34 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
         k->attr = *attr;
         k->most_bytes = max_of(k->most_bytes, attr->size_bytes);
     }
+    if (!k->shown_version && (r->opcode != FUSE_OPEN || told == attr->size_bytes + 1))
+        note_shown(k, attr);
+    bool may_be_short = false;
     if (r->fi.flags & O_TRUNC) {
         limit_store(k, 0);
         k->most_bytes = k->is_unsettled ? k->most_bytes : 0;
+        /* A deferred truncation may be dropped, and other descriptors then go on. */
+        may_be_short = k->attr.version > attr->version || r->handle->inode->opens > 1;
     } else if (told && r->opcode == FUSE_OPEN && told - 1 != attr->size_bytes) {
         unsettle(k, told - 1);
+        may_be_short = true;
     }
     pthread_mutex_unlock(&m->files.open_lock);
+    if (may_be_short && !nodeid_is_own(r->handle->inode->link.key))
+        size_push_later(r->handle->inode);
+}
+
+void size_refresh_note_setattr(const struct request *r)
+{
+    struct inode *inode = inode_find(r->mount, r->nodeid);
+    if (!inode)
+        return;
+    pthread_mutex_lock(&r->mount->files.open_lock);
+    const bool is_outdated = inode->size.attr.size_bytes > r->result.attr.size_bytes;
+    note_shown(&inode->size, &r->result.attr);
+    pthread_mutex_unlock(&r->mount->files.open_lock);
+    if (is_outdated)
+        size_push_later(inode);
 }
 
 void size_refresh_note_hidden(struct inode *inode, uint64_t bytes)
@@ -159,11 +192,41 @@ void size_refresh_note_hidden(struct inode *inode, uint64_t bytes)
     pthread_mutex_unlock(&inode->mount->files.open_lock);
 }
 
+/* Under open_lock. Whether only covered writes lie between the kernel's mtime and that version. */
+static bool has_only_written(const struct kernel_size *k, uint64_t version)
+{
+    const uint64_t shown = k->shown_version;
+    return shown && k->other_version <= shown && shown < version && version <= k->attr.version &&
+           !k->is_unsettled;
+}
+
+/* Without pages it waits for nothing (change_invalidation.h). */
+static void discard_answers(struct mount *m, uint64_t nodeid)
+{
+    (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, nodeid), -1, 0);
+}
+
+/* As size_refresh_keep_pages(). No call returns the attributes of an entry. */
+static void keep_pages_at_entry(struct inode *inode)
+{
+    struct mount *m = inode->mount;
+    const struct kernel_size *k = &inode->size;
+    if (!mappings_may_be_dirty(inode, inode->link.key))
+        return;
+    pthread_mutex_lock(&m->files.open_lock);
+    const bool keeps = has_only_written(k, k->attr.version) && !k->has_other_access;
+    pthread_mutex_unlock(&m->files.open_lock);
+    if (keeps)
+        discard_answers(m, inode->link.key);
+}
+
 void size_refresh_note_entry(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
 {
     struct inode *inode = inode_find(m, nodeid);
     if (inode && attr->size_bytes > 0 && deferred_hides_version(inode, attr->version))
         size_refresh_note_hidden(inode, attr->size_bytes);
+    if (inode)
+        keep_pages_at_entry(inode);
 }
 
 void size_refresh_note_moved_append(const struct request *r)
@@ -171,6 +234,7 @@ void size_refresh_note_moved_append(const struct request *r)
     pthread_mutex_lock(&r->mount->files.open_lock);
     unsettle(&r->handle->inode->size, r->offset + r->bytes);
     pthread_mutex_unlock(&r->mount->files.open_lock);
+    size_push_now(r->handle->inode);
 }
 
 void size_refresh_note_lost_change(const struct request *r)
@@ -184,22 +248,6 @@ void size_refresh_note_lost_change(const struct request *r)
 
 /* ---- The thread ---- */
 
-/*
- * The kernel sets the size before it copies the byte. That byte is at an unreadable address, so the
- * call fails with EFAULT and changes no page: a mapping may have stored to that byte.
- */
-static void store_size(struct mount *m, uint64_t nodeid, uint64_t bytes)
-{
-    struct {
-        struct fuse_out_header header;
-        struct fuse_notify_store_out store;
-    } n = {.header = {.len = sizeof(n) + 1, .error = FUSE_NOTIFY_STORE},
-           .store = {.nodeid = epoch_kernel_id(m, nodeid), .offset = bytes - 1, .size = 1}};
-    const struct iovec parts[] = {{&n, sizeof(n)}, {NULL, 1}};
-    /* Not writev(3), whose buffers a sanitizer checks. */
-    (void)syscall(SYS_writev, fuse_session_fd(m->session), parts, 2);
-}
-
 static void grow(struct settling *s)
 {
     struct mount *m = s->mount;
@@ -209,7 +257,7 @@ static void grow(struct settling *s)
     const uint64_t bytes = s->store_bytes;
     pthread_mutex_unlock(&m->files.open_lock);
     if (bytes > 0)
-        store_size(m, s->nodeid, bytes);
+        size_push_send(m, s->nodeid, bytes);
 }
 
 static int look(int fd, int sync, struct statx *st)
@@ -455,17 +503,14 @@ void size_refresh_keep_pages(const struct request *r)
     struct kernel_size *k = &inode->size;
     pthread_mutex_lock(&m->files.open_lock);
     const uint64_t shown = k->shown_version, version = r->result.attr.version;
-    const bool has_only_written =
-        shown && k->other_version <= shown && shown < version && version <= k->attr.version;
     const bool has_size =
         r->result.attr.size_bytes == k->shown_bytes || (r->caller && r->caller == k->writer);
-    const bool keeps =
-        has_only_written && has_size && inode->paged && !k->is_unsettled && !r->handle;
+    const bool keeps = has_only_written(k, version) && has_size && inode->paged && !r->handle;
     k->shown_bytes = r->result.attr.size_bytes;
     k->shown_version = keeps ? shown : version;
     pthread_mutex_unlock(&m->files.open_lock);
-    if (keeps) /* without pages it waits for nothing (change_invalidation.h) */
-        (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, r->nodeid), -1, 0);
+    if (keeps)
+        discard_answers(m, r->nodeid);
 }
 
 bool size_refresh_is_own(const struct request *r)

@@ -23,6 +23,8 @@
  * make that search as slow as it likes, so no request waits for another's. A file that only
  * may have shrunk, as any may after a restart, may also have grown, so the next OPEN raises it.
  *
+ * Growth is also sent without a request, but nothing waits for that (size_push.h).
+ *
  * A file that is not open needs none of this. Of the answers that predate a change the kernel takes
  * at most one, so of the two that open(2) and the next call get, it takes one too. But in
  * a cached volume open(2) may ask nothing, so there its OPEN raises the size after a recent change.
@@ -68,6 +70,7 @@ struct kernel_size {
     uint64_t other_version;   /* of the last change that was no covered write (coherence.h) */
     bool has_other_access;    /* the kernel may have an older mode or owner */
     bool has_lost_change;     /* one has timed out, so the kernel may miss this node's changes */
+    bool has_foreign_pages;   /* a change that it has not followed may have left some stale */
     struct list settlings;    /* only the loop changes the list */
 };
 
@@ -79,6 +82,9 @@ void size_refresh_unsettle_all(struct mount *m);
 
 /* An OPEN or CREATE is about to be answered. */
 void size_refresh_note_open(const struct request *r, const struct store_attr *attr);
+
+/* A SETATTR has succeeded, and is about to be answered with r->result.attr. */
+void size_refresh_note_setattr(const struct request *r);
 
 /* The kernel is told the size before a deferred truncation, and no write will lower it again. */
 void size_refresh_note_hidden(struct inode *inode, uint64_t bytes);

@@ -5,6 +5,7 @@
 
 #include "fuse/cache/flusher.h"
 #include "fuse/cache/notify.h"
+#include "fuse/cache/size_push.h"
 #include "fuse/cache/size_refresh.h"
 
 struct request_caching {
@@ -28,6 +29,7 @@ struct cache_layer {
     struct notifier notifier; /* has a lock of its own, for other threads */
     struct flusher flusher;
     struct sizes sizes;
+    struct size_pushes pushes;
     struct list extent_changes;    /* coherence.h */
     struct list extent_writebacks; /* apart, so that thousands do not search each other */
     struct list newly_paged;       /* inodes, since a lock was last released (mappings.h) */
@@ -39,6 +41,7 @@ struct cache_layer {
 static inline void cache_layer_init(struct cache_layer *layer, struct mount *m, bool caches_names)
 {
     notify_init(m, caches_names);
+    list_init(&layer->pushes.due);
     list_init(&layer->extent_changes);
     list_init(&layer->extent_writebacks);
     list_init(&layer->newly_paged);

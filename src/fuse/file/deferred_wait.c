@@ -2,8 +2,8 @@
 /*
  * deferred_wait.c - holds a request until the deferred changes that precede it are committed.
  *
- * A request that looks waits only for a closed file's change, or for a creation. One that changes
- * something also starts the commit.
+ * A request that looks waits only for a closed file's change. One that changes something
+ * also starts the commit.
  */
 #include <string.h>
 
@@ -11,14 +11,11 @@
 #include "fuse/file/deferred_change.h"
 #include "fuse/file/descriptor_match.h"
 #include "fuse/file/descriptor_search.h"
-#include "fuse/request/fallback.h"
 
+/* A truncation may be queued behind other nodes' rewrites. */
 void deferred_park(struct deferred *d, struct request *r, struct list *queue)
 {
-    if (d->is_creation)
-        request_park(r, queue, flow_retry);
-    else /* a truncation may be queued behind other nodes' rewrites */
-        request_park_in_line(r, queue, &d->handle->inode->progress, flow_retry);
+    request_park_in_line(r, queue, &d->handle->inode->progress, flow_retry);
 }
 
 void deferred_park_and_commit(struct deferred *d, struct request *r, struct list *queue)
@@ -34,39 +31,19 @@ static bool precedes(const struct deferred *d, uint64_t asked_us)
     return d->refused_us == 0 || d->refused_us < asked_us;
 }
 
-/* Another node may have changed the new file, unless this replica's answer suffices. */
-static bool may_have_changed(const struct deferred *d, const struct mount *m)
-{
-    return deferred_is_committing(state_of(d)) && !m->cache.notifier.caches_names &&
-           !fallback_is_active(m);
-}
-
 static bool must_wait(const struct deferred *d, const struct request *r, enum deferred_need need)
 {
     if (need == DEFERRED_CHANGE)
         return precedes(d, r->since_us);
-    const bool needs_file = need == DEFERRED_LOOK ||
-                            (need == DEFERRED_XATTRS && d->attr.has_xattrs) ||
-                            may_have_changed(d, r->mount);
-    return d->duty == DUTY_LEAVING ||
-           (needs_file && d->is_creation && !deferred_has_failed(state_of(d)));
+    return d->duty == DUTY_LEAVING || (d->creation && !deferred_has_failed(state_of(d)));
 }
 
 bool deferred_hold_change(struct deferred *d, struct request *r)
 {
-    if (!d->is_creation && !precedes(d, r->since_us))
+    if (!precedes(d, r->since_us))
         return false;
-    deferred_park_and_commit(d, r, d->is_creation ? &d->needing : &d->held);
+    deferred_park_and_commit(d, r, &d->held);
     return true;
-}
-
-/* A creation is left to its first write, if that can still come: its deadline is short. */
-static void hold_for_name(struct deferred *d, struct request *r, enum deferred_need need)
-{
-    if (need == DEFERRED_CHANGE && !(d->is_creation && deferred_is_waiting(state_of(d))))
-        deferred_park_and_commit(d, r, &d->held);
-    else
-        deferred_park(d, r, &d->held);
 }
 
 /* The opener's other threads race with it like other processes: they must see no empty value. */
@@ -91,8 +68,8 @@ static bool hold_own_read(struct request *r, const struct inode *inode)
 bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino)
 {
     const struct inode *inode = r->replays ? NULL : inode_find(r->mount, ino);
-    if (!inode) /* as for every directory */
-        return need == DEFERRED_CHANGE && deferred_hold_name(r, need, ino, "");
+    if (!inode)
+        return false;
     bool reads_own = r->opcode == FUSE_READ && r->handle->deferred; /* also for the page cache */
     if ((need == DEFERRED_CONTENT || reads_own) && hold_own_read(r, inode))
         return true;
@@ -107,54 +84,31 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino)
     return false;
 }
 
-bool deferred_hold_name(struct request *r, enum deferred_need need, uint64_t parent,
-                        const char *name)
+static struct deferred *find_among(const struct request *r, enum deferred_need need,
+                                   const struct buf *files, uint64_t last_handle)
 {
-    struct map_link *link = r->replays ? NULL : map_find(&r->mount->files.creations, parent);
-    for (; link; link = map_next(link)) {
-        struct deferred *d = map_entry(link, struct deferred, creation);
-        if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, r, need)) {
-            hold_for_name(d, r, need);
-            return true;
-        }
-    }
-    return false;
-}
-
-static struct deferred *find_truncation(const struct request *r, enum deferred_need need,
-                                        const struct deferred_paths *paths)
-{
+    list_for_each_entry (struct deferred, d, &r->mount->files.leaving, of_leaving)
+        if (must_wait(d, r, need))
+            return d;
     uint64_t ino;
-    for (uint32_t at = 0; paths->files && at < paths->files->bytes; at += sizeof(ino)) {
-        memcpy(&ino, paths->files->data + at, sizeof(ino));
+    for (uint32_t at = 0; files && at < files->bytes; at += sizeof(ino)) {
+        memcpy(&ino, files->data + at, sizeof(ino));
         const struct inode *inode = inode_find(r->mount, ino);
         for (struct deferred *d = inode ? inode->pending : NULL; d; d = d->next)
-            if (!d->is_creation && d->handle->id.key <= paths->last_handle && must_wait(d, r, need))
+            if (d->handle->id.key <= last_handle && must_wait(d, r, need))
                 return d;
     }
     return NULL;
 }
 
-static struct deferred *find_by_paths(struct request *r, enum deferred_need need,
-                                      const struct deferred_paths *paths)
+bool deferred_hold_files(struct request *r, enum deferred_need need, const struct buf *files,
+                         uint64_t last_handle)
 {
-    list_for_each_entry (struct deferred, d, &r->mount->files.leaving, of_leaving)
-        if (must_wait(d, r, need))
-            return d;
-    map_for_each (link, &r->mount->files.creations) {
-        struct deferred *d = map_entry(link, struct deferred, creation);
-        if (must_wait(d, r, need) && paths->may_name(r, d->name, handle_ino(d->handle)))
-            return d;
-    }
-    return find_truncation(r, need, paths);
-}
-
-bool deferred_hold_paths(struct request *r, enum deferred_need need,
-                         const struct deferred_paths *paths)
-{
-    struct deferred *d = find_by_paths(r, need, paths);
-    if (d)
-        hold_for_name(d, r, need);
+    struct deferred *d = find_among(r, need, files, last_handle);
+    if (d && need == DEFERRED_CHANGE)
+        deferred_park_and_commit(d, r, &d->held);
+    else if (d)
+        deferred_park(d, r, &d->held);
     return d != NULL;
 }
 
@@ -189,19 +143,6 @@ struct deferred_horizon deferred_horizon(const struct mount *m)
 static bool is_within(const struct deferred *d, struct deferred_horizon horizon)
 {
     return d->handle->id.key <= horizon.handle_id && precedes(d, horizon.asked_us);
-}
-
-bool deferred_hold_creations(struct request *r, struct deferred_horizon horizon)
-{
-    struct map_link *link = map_find(&r->mount->files.creations, r->nodeid);
-    for (; link; link = map_next(link)) {
-        struct deferred *d = map_entry(link, struct deferred, creation);
-        if (is_within(d, horizon)) {
-            hold_for_name(d, r, DEFERRED_CHANGE);
-            return true;
-        }
-    }
-    return false;
 }
 
 static struct deferred *first_within(const struct mount *m, struct deferred_horizon horizon)
@@ -241,7 +182,6 @@ bool deferred_hold_fsync(struct request *r)
         return false;
     if (descriptor_search_hold(r, inode))
         return true;
-    return deferred_hold(r,
-                         descriptor_search_found_caller(r) ? DEFERRED_CHANGE : DEFERRED_ATTRIBUTES,
+    return deferred_hold(r, descriptor_search_found_caller(r) ? DEFERRED_CHANGE : DEFERRED_LOOK,
                          inode->link.key);
 }

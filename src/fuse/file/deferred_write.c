@@ -12,16 +12,8 @@
 static void carry(struct deferred *d, struct command *command)
 {
     deferred_begin_commit(d);
-    if (!d->is_creation) {
-        command->flags |= COMMAND_TRUNCATE;
-        return;
-    }
-    struct command write = *command;
-    *command = deferred_creation_command(d);
-    command->flags |= write.flags | COMMAND_WITH_DATA;
-    command->offset = write.offset;
-    command->data = write.data;
-    command->data_bytes = write.data_bytes;
+    command->flags |= COMMAND_TRUNCATE;
+    deferred_limit(d, command);
 }
 
 bool deferred_hold_write(struct request *r, const struct command *command,
@@ -33,7 +25,7 @@ bool deferred_hold_write(struct request *r, const struct command *command,
         write->took_duty |= own->duty == DUTY_OWED;
         own->duty = DUTY_REPORTED;
     }
-    if (own && deferred_is_in_doubt(state_of(own))) {
+    if (own && (deferred_is_in_doubt(state_of(own)) || own->creation)) {
         deferred_park_and_commit(own, r, &own->needing);
         return true;
     }
@@ -45,7 +37,7 @@ bool deferred_hold_write(struct request *r, const struct command *command,
         deferred_drop(own);
     bool empties = handle->deferred || rewrite_write_empties(handle, command);
     for (struct deferred *d = handle->inode->pending; d; d = d->next)
-        if (d->handle != handle && (d->is_creation || !empties) && deferred_hold_change(d, r))
+        if (d->handle != handle && !empties && deferred_hold_change(d, r))
             return true;
     return false;
 }
@@ -82,7 +74,7 @@ void deferred_begin_write(struct request *r, struct command *command, struct def
 static void end_emptying(struct inode *inode, struct handle *handle, int status,
                          const struct store_result *result)
 {
-    rewrite_note_outcome(handle, status);
+    level8_note_outcome(handle, status);
     if (status == 0)
         deferred_overtake_others(handle, result->attr.version);
     if (--inode->emptying == 0)
@@ -98,15 +90,12 @@ static void end_carrying(struct deferred *d, bool took_duty, int status)
     deferred_finish_commit(d, d->duty == DUTY_OWED ? DEFERRED_ON_WAIT : event_of(status), 0);
 }
 
-/*
- * The handle first moves to the file that its creation has found, for the result is that file's.
- * The last two steps resume requests, which must find the rewrite up to date.
- */
-bool deferred_end_write(struct handle *handle, const struct deferred_write *write, int status,
+/* The last two steps resume requests, which must find the rewrite up to date. */
+bool deferred_end_write(struct handle *handle, struct deferred_write *write, int status,
                         const struct store_result *result)
 {
-    if (write->carries)
-        deferred_follow(handle, status, result);
+    if (write->carries && status == STORE_CHANGED)
+        write->is_stale = !deferred_reconsider(handle->deferred, result);
     const bool again = rewrite_written(handle, write->claims, status, result);
     if (write->emptied)
         end_emptying(write->emptied, handle, status, result);

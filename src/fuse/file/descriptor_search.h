@@ -43,8 +43,7 @@ void descriptor_search_note_close(struct handle *handle, pid_t caller);
 /*
  * FLUSH of a handle that was never written: the flow resumes with r->holder saying whether the
  * caller, or the process that opened the file, still has a descriptor of it. It may stay unknown.
- * `creates`: its deferred change is a creation.
  */
-void descriptor_search_after_close(struct request *r, bool creates);
+void descriptor_search_after_close(struct request *r);
 
 #endif

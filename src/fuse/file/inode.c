@@ -53,6 +53,7 @@ void inode_put(struct inode *inode)
     assert(list_is_empty(&inode->openers) && list_is_empty(&inode->claims) && !inode->reader_count);
     pthread_mutex_lock(&m->files.open_lock);
     map_remove(&m->files.inodes, &inode->link);
+    list_unlink(&inode->push.of_due);
     pthread_mutex_unlock(&m->files.open_lock);
     m->cache.paged_inodes -= inode->counted;
     list_unlink(&inode->of_paged);
@@ -137,9 +138,7 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
         if (inode && item->emptied && !is_needless(inode, item))
             inode_note_emptied(inode, item->emptied, item->is_swap);
         if (inode && item->emptied && item->local && !item->buffered)
-            inode->truncated_version = item->emptied;
-        if (item->emptied && item->local)
-            m->files.own_emptyings++;
+            inode->level8.truncated_version = item->emptied;
     }
     pthread_mutex_unlock(&m->files.open_lock);
 }
@@ -198,12 +197,12 @@ void inode_save_all(struct mount *m, struct handover *h)
                                               .claimed = inode->claimed,
                                               .marked = inode->marked,
                                               .orphan_marked = inode->orphan_marked,
-                                              .plain_changes = inode->plain_changes,
+                                              .plain_changes = inode->level8.plain_changes,
                                               .rewritten_version = inode->rewritten_version,
                                               .whole_version = inode->whole_version,
                                               .remote_version = inode->remote_version,
                                               .write_error = inode->write_error,
-                                              .truncated_version = inode->truncated_version,
+                                              .truncated_version = inode->level8.truncated_version,
                                               .overtaking_version = inode->overtaking_version + 1};
         assert(inode->opens > 0); /* other references are of running requests and commands */
         handover_add(h, HANDOVER_INODE, record);
@@ -237,12 +236,12 @@ void inode_restore_all(struct mount *m, const struct handover *h)
         inode->claimed = record.claimed;
         inode->marked = record.marked;
         inode->orphan_marked = record.orphan_marked;
-        inode->plain_changes = (uint32_t)record.plain_changes;
+        inode->level8.plain_changes = (uint32_t)record.plain_changes;
         inode->rewritten_version = record.rewritten_version;
         inode->whole_version = record.whole_version;
         inode->remote_version = record.remote_version;
         inode->write_error = (int)record.write_error;
-        inode->truncated_version = record.truncated_version;
+        inode->level8.truncated_version = record.truncated_version;
         inode->overtaking_version =
             record.overtaking_version ? record.overtaking_version - 1 : record.emptied_version;
     }

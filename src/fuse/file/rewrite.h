@@ -22,6 +22,7 @@
 
 #include "base/list.h"
 #include "fuse/file/handle_states.h"
+#include "fuse/file/level8.h"
 #include "fuse/request/request.h"
 
 /* A handle's part. */
@@ -39,12 +40,9 @@ struct rewriter {
 
     /* When the handle emptied the file; with `may_be_intact`, when the node stopped. */
     uint64_t base_version;
-    uint32_t base_plain_changes;
     uint32_t base_tree_replacements;
-    uint64_t base_us;
-    bool is_in_doubt;     /* a command that would empty it has timed out since */
-    bool has_other_value; /* a rewrite that it has displaced on this node has written on */
-    bool may_be_intact;   /* it counts as displaced only for the gap of a planned stop */
+    bool shares;        /* the file has parts, so its first write does not empty it */
+    bool may_be_intact; /* it counts as displaced only for the gap of a planned stop */
 
     uint8_t *copy;
     size_t copy_bytes;
@@ -55,11 +53,12 @@ struct rewriter {
     pid_t thread;   /* the writer */
     uint64_t files; /* its descriptor table, which tells writers apart that have no thread id */
     bool writing;
-    bool expects_empty; /* that write is at offset 0, and does not empty the file */
-    uint32_t activity;  /* of that thread, at the last tick */
+    uint32_t activity; /* of that thread, at the last tick */
     uint32_t idle_ms;
     uint32_t age_ms;
     uint32_t leaderless_ms;
+
+    struct level8_rewriter level8;
 };
 
 /* ---- Opening ---- */
@@ -99,9 +98,6 @@ void rewrite_move(struct handle *handle, uint64_t ino);
 
 /* `command` empties or creates the handle's file. Adds a claim if the handle is a rewrite. */
 void rewrite_empty(struct handle *handle, struct command *command);
-
-/* What a command came to that would empty the file. rewrite_emptied() includes this. */
-void rewrite_note_outcome(struct handle *handle, int status);
 
 /* Whether a write at this offset must first see all that other nodes have written. */
 bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset);

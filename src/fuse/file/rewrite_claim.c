@@ -43,7 +43,7 @@ void rewrite_reserved(struct handle *handle)
     rewrite_step(&handle->rewriter.state, REWRITE_ON_CLAIM);
 }
 
-static bool is_same_writer(const struct rewriter *a, const struct rewriter *b)
+bool rewrite_is_same_writer(const struct rewriter *a, const struct rewriter *b)
 {
     return a->thread == b->thread && (a->thread || a->files == b->files);
 }
@@ -55,7 +55,7 @@ static void displace_others(struct handle *handle)
         struct rewriter *w = &h->rewriter;
         if (h != handle && !w->written)
             rewrite_step(&w->state, REWRITE_ON_SUPERSEDE);
-        else if (is_same_writer(w, &handle->rewriter))
+        else if (rewrite_is_same_writer(w, &handle->rewriter))
             rewrite_step(&w->state, REWRITE_ON_INTACT);
         else
             rewrite_step(&w->state, REWRITE_ON_DISPLACE);
@@ -70,19 +70,10 @@ static void displace_in_doubt(const struct handle *handle)
 {
     list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode) {
         struct rewriter *w = &h->rewriter;
-        if (w->written && !is_same_writer(w, &handle->rewriter))
+        if (w->written && !rewrite_is_same_writer(w, &handle->rewriter))
             rewrite_step(&w->state,
                          rewrite_has_claim(w->state) ? REWRITE_ON_MIX : REWRITE_ON_DISPLACE);
     }
-}
-
-bool rewrite_has_other_writer(const struct handle *handle)
-{
-    list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
-        if (h != handle && h->rewriter.written && h->rewriter.writing &&
-            !is_same_writer(&h->rewriter, &handle->rewriter))
-            return true;
-    return false;
 }
 
 void rewrite_note_claimed(struct handle *handle, int status, const struct store_result *result)

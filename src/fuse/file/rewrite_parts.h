@@ -27,8 +27,8 @@ bool rewrite_is_left_to_successor(const struct mount *m, const struct rewriter *
 void rewrite_claim(struct handle *handle, struct command *command, bool displaces);
 void rewrite_note_claimed(struct handle *handle, int status, const struct store_result *result);
 
-/* Whether a rewrite of another writer shares the turn, and has a further write in flight. */
-bool rewrite_has_other_writer(const struct handle *handle);
+/* Whether both are written by one thread, which does not race itself. */
+bool rewrite_is_same_writer(const struct rewriter *a, const struct rewriter *b);
 
 /* ---- rewrite_write.c ---- */
 

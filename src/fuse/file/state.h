@@ -32,10 +32,8 @@ struct file_layer {
     struct list executed; /* inodes of running programs, newest first */
     struct pins pins;
     struct replacements replacements;
-    struct map creations;    /* pending ones, by parent (deferred.h) */
-    uint32_t directory_txns; /* while there are any, none is deferred (txn_directories.h) */
-    struct list pending;     /* all deferred changes, oldest first */
-    struct list leaving;     /* those of closed files */
+    struct list pending; /* all deferred changes, oldest first */
+    struct list leaving; /* those of closed files */
     struct deferred_index deferred_index;
     struct map kept;        /* removed inodes, by number (kept.h) */
     uint32_t kept_releases; /* of those, that are running */
@@ -53,7 +51,6 @@ struct file_layer {
     atomic_bool is_creating;
 
     atomic_uint tree_replacements; /* as by a snapshot, which tells of no change and no end */
-    atomic_uint own_emptyings;     /* of any file, by this node's commands */
 
     pthread_mutex_t open_lock; /* for other threads; held for microseconds (inode.h) */
     struct map inodes;         /* in use, by number */
@@ -68,7 +65,6 @@ static inline void file_layer_init(struct file_layer *layer)
     list_init(&layer->executed);
     pins_init(&layer->pins);
     list_init(&layer->replacements.watches);
-    map_init(&layer->creations);
     list_init(&layer->pending);
     list_init(&layer->leaving);
     deferred_index_init(&layer->deferred_index);

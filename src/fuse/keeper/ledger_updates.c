@@ -199,6 +199,17 @@ void ledger_updates_note_read(struct mount *m, const struct ledger_view *view)
         ledger_set_view(&entry->view, *view);
 }
 
+/* It is recorded as one with O_RDWR, which no release repeats (ledger_is_repeatable()). */
+void ledger_updates_note_truncation(struct mount *m, uint64_t unique)
+{
+    debug_assert_thread("loop");
+    struct ledger_request *entry = m->ledger ? find_request(m, unique) : nullptr;
+    if (!entry)
+        return;
+    struct fuse_open_in *open = (void *)(entry->raw + sizeof(entry->in));
+    open->flags = (open->flags & ~(uint32_t)O_ACCMODE) | O_RDWR;
+}
+
 struct ledger_request *ledger_updates_end_request(struct mount *m, struct fuse_out_header *out,
                                                   bool *is_withheld)
 {

@@ -71,6 +71,9 @@ void ledger_updates_add_handed_over(struct mount *m, const struct handover *h);
 /* The READ that is being served is about to move or end this view. */
 void ledger_updates_note_read(struct mount *m, const struct ledger_view *view);
 
+/* This OPEN is about to empty its file, so no later daemon may repeat it. */
+void ledger_updates_note_truncation(struct mount *m, uint64_t unique);
+
 /*
  * Before a reply. Returns the entry, or NULL, for ledger_remove() once the reply is written. A
  * daemon that leaves its mount sends no ENOTCONN: that becomes ETIMEDOUT, or *is_withheld is set,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/ops/new_handle.h"
 
+#include "fuse/cache/mappings.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/nodeid.h"
@@ -9,6 +10,7 @@
 void new_handle_open(struct request *r, uint64_t nodeid, request_fn *abandon)
 {
     r->handle = handle_open(r->mount, nodeid, r->fi.flags, r->caller);
+    level8_note_base(r->handle);
     r->handle->opener_user = r->raw->uid;
     if (!r->replays && !nodeid_is_local(nodeid))
         inode_note_named(r->mount, handle_ino(r->handle));
@@ -31,7 +33,7 @@ void new_handle_defer_truncation(struct request *r)
     struct command_caller caller = {.uid = ctx->uid, .gid = ctx->gid};
     if (r->result.attr.mode & (S_ISUID | S_ISGID)) /* whether it keeps these is decided by them */
         caller_init_exact(&caller, r->fuse);
-    deferred_truncation(r->handle, r->result.attr.version, &caller);
+    deferred_truncation(r->handle, &r->result.attr, &caller);
 }
 
 /*
@@ -53,6 +55,7 @@ struct handle *new_handle_hand_over(struct request *r, const struct store_attr *
     r->cleanup = NULL;
     r->fi.fh = handle->id.key;
     r->fi.direct_io = !needs_page_cache(r, attr->size_bytes);
+    r->fi.keep_cache = mappings_survive_open(r, attr->version);
     size_refresh_note_open(r, attr);
     if (!r->fi.direct_io)
         inode_note_paged(handle->inode);

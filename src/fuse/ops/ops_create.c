@@ -2,14 +2,12 @@
 /*
  * ops_create.c - CREATE: open(2) with O_CREAT of a name that the kernel has not found.
  *
- * With O_WRONLY and without O_EXCL, the creation waits for the first write (file/deferred.h).
- * Otherwise it is replicated at once.
+ * It is replicated at once, so the name is taken on all nodes when open(2) returns.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 
-#include "base/clock.h"
 #include "base/thread.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/caller/caller.h"
@@ -17,19 +15,15 @@
 #include "fuse/file/entry_replies.h"
 #include "fuse/file/propose.h"
 #include "fuse/nodeid.h"
+#include "fuse/ops/lock_call.h"
 #include "fuse/ops/new_handle.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/fallback.h"
 #include "fuse/special/special.h"
-#include "store/apply/acl.h"
 #include "store/apply/permit.h"
 
 enum create_step {
     CREATE_SESSION,
-    CREATE_DEFERRED,
-    CREATE_FENCE,
-    CREATE_QUERY,
-    CREATE_DEFERRAL,
     CREATE_COMMAND,
     CREATE_RESULT,
     CREATE_NAMES,
@@ -37,18 +31,17 @@ enum create_step {
 };
 
 static const char *const create_steps[] = {
-    [CREATE_SESSION] = "session",   [CREATE_DEFERRED] = "deferred changes",
-    [CREATE_FENCE] = "fence",       [CREATE_QUERY] = "query",
-    [CREATE_DEFERRAL] = "deferral", [CREATE_COMMAND] = "command",
-    [CREATE_RESULT] = "result",     [CREATE_NAMES] = "cached names",
-    [CREATE_REPLY] = "reply",
+    [CREATE_SESSION] = "session",    [CREATE_COMMAND] = "command", [CREATE_RESULT] = "result",
+    [CREATE_NAMES] = "cached names", [CREATE_REPLY] = "reply",
 };
 
 struct create_request {
-    struct request request;
+    union {
+        struct request request;
+        struct lock_request lock; /* lock_call_claim() */
+    };
     uint32_t mode;
-    uint32_t name_checks; /* more than one: it has waited for another creation of its name */
-    bool claims;          /* the command that it has proposed */
+    bool claims; /* the command that it has proposed */
 };
 
 static struct create_request *create_of(struct request *r)
@@ -74,76 +67,21 @@ static void open_new(struct request *r)
         rewrite_begin(r->handle);
 }
 
+static void send_reply(struct request *r)
+{
+    struct handle *handle = new_handle_hand_over(r, &r->result.attr);
+    if (entry_reply_create(r, &r->result.attr))
+        return;
+    held_locks_release(handle);
+    deferred_abandon(handle);
+}
+
 static int reply_create(struct request *r, const struct store_attr *attr)
 {
-    struct handle *handle = new_handle_hand_over(r, attr);
-    if (!entry_reply_create(r, attr))
-        deferred_abandon(handle);
+    r->result.attr = *attr;
+    lock_call_claim(&create_of(r)->lock, send_reply);
     return FLOW_ENDED;
 }
-
-/* ---- Deferred ---- */
-
-/* In an outage a deferred creation could fail only at close(2). */
-static bool may_defer(struct request *r)
-{
-    return new_handle_is_write_only(r) && !(r->fi.flags & O_EXCL) && !is_tmpfile_name(r->name) &&
-           create_of(r)->name_checks == 1 && !fallback_is_active(r->mount);
-}
-
-static int parent_query(const struct request *r, struct query_result *result)
-{
-    int status = store_getattr(r->mount->store, r->nodeid, &result->attr);
-    if (status == 0 && result->attr.nlink == 0)
-        return -ENOENT; /* it was removed */
-    if (status == 0 && result->attr.has_xattrs)
-        status = store_getxattr(r->mount->store, r->nodeid, ACL_DEFAULT, &result->value);
-    return status == -ENODATA ? 0 : status;
-}
-
-/* The directory's default ACL, which parent_query() has read, counts instead of the umask. */
-static uint32_t mode_of_new(struct request *r)
-{
-    const struct buf *value = r->result.value;
-    uint32_t mode = S_IFREG | (create_of(r)->mode & 07777);
-    struct acl acl;
-    if (!value || !acl_decode(&acl, value->data, value->bytes) || acl.count == 0)
-        return mode & ~fuse_req_ctx(r->fuse)->umask;
-    acl_inherit(&acl, &mode);
-    return mode;
-}
-
-/* What a new file will look like; the group is that of a setgid directory. */
-static struct store_attr attr_of_new(struct request *r, const struct store_attr *parent)
-{
-    const struct fuse_ctx *ctx = fuse_req_ctx(r->fuse);
-    int64_t now_ns = (int64_t)clock_real_ns();
-    return (struct store_attr){.ino = r->ino,
-                               .mode = mode_of_new(r),
-                               .uid = ctx->uid,
-                               .gid = parent->mode & S_ISGID ? parent->gid : ctx->gid,
-                               .nlink = 1,
-                               .has_xattrs = parent->has_xattrs, /* perhaps */
-                               .atime_ns = now_ns,
-                               .mtime_ns = now_ns,
-                               .ctime_ns = now_ns};
-}
-
-/* r->result is that of parent_query(). */
-static int defer_creation(struct request *r)
-{
-    struct command_caller caller;
-    struct store_attr attr = attr_of_new(r, &r->result.attr);
-    if (!caller_init(&caller, r->fuse))
-        caller_join(&caller, r->result.attr.gid);
-    caller_prefer(&caller, r->fuse, r->result.attr.gid);
-    open_new(r);
-    deferred_creation(r->handle, r->nodeid, r->result.attr.ctime_ns, r->name,
-                      request_new_mode(r, create_of(r)->mode), &caller, &attr);
-    return reply_create(r, &attr);
-}
-
-/* ---- At once ---- */
 
 static void send_tmpfile(struct request *r)
 {
@@ -217,28 +155,6 @@ static int run_create(struct request *r, int step)
         if (fallback_is_active(r->mount) && !backend->has_leader(backend->ctx))
             return flow_reply(r, -EROFS);
         return flow_wait_if(request_hold_for_number(r));
-    case CREATE_DEFERRED: /* a creation of this name has failed before, and is repeated first */
-        flow_retry_at(r, CREATE_DEFERRED);
-        create_of(r)->name_checks++;
-        if (deferred_hold_name(r, DEFERRED_CHANGE, r->nodeid, r->name))
-            return FLOW_WAITS;
-        return may_defer(r) ? CREATE_FENCE : CREATE_COMMAND;
-
-    /* Deferred. */
-    case CREATE_FENCE:
-        fence_check_request(r);
-        return FLOW_WAITS;
-    case CREATE_QUERY:
-        if (r->status < 0)
-            return flow_reply(r, r->status);
-        request_ask(r, parent_query, flow_resume);
-        return FLOW_WAITS;
-    case CREATE_DEFERRAL:
-        if (r->status < 0)
-            return flow_reply(r, r->status);
-        return r->mount->files.directory_txns ? CREATE_COMMAND : defer_creation(r);
-
-    /* At once. */
     case CREATE_COMMAND:
         if (is_tmpfile_name(r->name))
             send_tmpfile(r);

@@ -112,7 +112,7 @@ static int ask_again(struct request *r)
 /*
  * A deferred truncation shows only to its holders. Their SEEK_END commits it: that uses the size in
  * the kernel's inode, which the answer to another process's stat can raise again at any moment.
- * An append finds the true end by itself, and has no claim that would hide the empty value.
+ * But an appender that has deferred one has no claim that would hide the empty value.
  */
 static int reply_attributes(struct request *r)
 {
@@ -122,7 +122,7 @@ static int reply_attributes(struct request *r)
         return ask_again(r); /* it may have been committed after the query */
     const bool hidden =
         has_content && inode && deferred_hides_version(inode, r->result.attr.version);
-    const bool places_write = r->handle && !(r->handle->flags & O_APPEND);
+    const bool places_write = r->handle && (~r->handle->flags & (O_APPEND | O_TRUNC));
     if (hidden && places_write && deferred_hold(r, DEFERRED_CONTENT, r->ino))
         return FLOW_WAITS;
     if (hidden && descriptor_search_hold(r, inode))
@@ -150,15 +150,6 @@ static int reply_last_root(struct request *r)
     return FLOW_ENDED;
 }
 
-/* Only this node knows the inode yet. */
-static int reply_uncreated(struct request *r)
-{
-    r->status = 0;
-    r->result.attr = *deferred_attributes(r->mount, r->ino, NULL);
-    request_reply_attr(r, 0, 0);
-    return FLOW_ENDED;
-}
-
 /* ---- The steps ---- */
 
 static int check_names(struct request *r)
@@ -175,9 +166,6 @@ static int check_names(struct request *r)
 
 static int await_barrier(struct request *r)
 {
-    bool may_exist;
-    if (deferred_attributes(r->mount, r->ino, &may_exist) && !may_exist)
-        return reply_uncreated(r);
     if (r->handle && handle_writes(r->handle)) /* see on_system_call() */
         request_look(r, flow_resume);
     else
@@ -193,8 +181,6 @@ static int getattr_query(const struct request *r, struct query_result *result)
 
 static int settle_size(struct request *r)
 {
-    if (r->status == -ESTALE && deferred_attributes(r->mount, r->ino, NULL))
-        return reply_uncreated(r);
     if (r->nodeid == STORE_ROOT_INO && (r->status == -EIO || r->status == -EUCLEAN))
         return reply_last_root(r);
     if (r->status < 0)
@@ -236,7 +222,7 @@ static int run_getattr(struct request *r, int step)
         flow_retry_at(r, GETATTR_NAMES);
         return check_names(r);
     case GETATTR_DEFERRED:
-        return flow_wait_if(deferred_hold(r, DEFERRED_ATTRIBUTES, r->ino));
+        return flow_wait_if(deferred_hold(r, DEFERRED_LOOK, r->ino));
     case GETATTR_BARRIER:
         return await_barrier(r);
     case GETATTR_CURRENT:

@@ -130,7 +130,12 @@ static int seek_query(const struct request *r, struct query_result *result)
     return store_seek(r->store, r->ino, r->offset, hole, &result->number);
 }
 
-/* Retained bytes may lie in a hole, so their file is reported to have none. */
+static bool may_hide_data(const struct request *r)
+{
+    return failed_pages_concerns(r) || handle_may_map_writably(r->handle->inode, r->nodeid);
+}
+
+/* Retained bytes and dirty pages may lie in a hole, so their file is reported to have none. */
 static int seek_without_holes_query(const struct request *r, struct query_result *result)
 {
     bool hole = request_state(r, struct range_request)->mode == SEEK_HOLE;
@@ -147,8 +152,7 @@ static int run_seek(struct request *r, int step)
         return flow_wait_if(!nodeid_is_local(r->nodeid) &&
                             deferred_hold(r, DEFERRED_CONTENT, r->ino));
     case SEEK_QUERY:
-        request_ask(r, failed_pages_concerns(r) ? seek_without_holes_query : seek_query,
-                    flow_resume);
+        request_ask(r, may_hide_data(r) ? seek_without_holes_query : seek_query, flow_resume);
         return FLOW_WAITS;
     case SEEK_REPLY:
         break;

@@ -32,7 +32,6 @@
 
 enum lookup_step {
     LOOKUP_REPLAY,
-    LOOKUP_DEFERRED_NAME,
     LOOKUP_BARRIER,
     LOOKUP_QUERY,
     LOOKUP_RENAMES,
@@ -45,7 +44,6 @@ enum lookup_step {
 
 static const char *const lookup_steps[] = {
     [LOOKUP_REPLAY] = "replay",
-    [LOOKUP_DEFERRED_NAME] = "deferred name",
     [LOOKUP_BARRIER] = "barrier",
     [LOOKUP_QUERY] = "query",
     [LOOKUP_RENAMES] = "racing renames",
@@ -114,12 +112,9 @@ static int run_lookup(struct request *r, int step)
     case LOOKUP_REPLAY:
         replayer_answers_lookup(r);
         return FLOW_WAITS;
-    case LOOKUP_DEFERRED_NAME:
-        flow_retry_at(r, LOOKUP_DEFERRED_NAME);
-        flow_if_unreached(r, LOOKUP_UNREACHED);
-        return flow_wait_if(!nodeid_is_local(r->nodeid) &&
-                            deferred_hold_name(r, DEFERRED_LOOK, r->nodeid, r->name));
     case LOOKUP_BARRIER:
+        flow_retry_at(r, LOOKUP_BARRIER);
+        flow_if_unreached(r, LOOKUP_UNREACHED);
         fallback_read(r);
         return FLOW_WAITS;
     case LOOKUP_QUERY:
@@ -173,7 +168,7 @@ static void lookup_snapshot(fuse_req_t req, const char *name)
     }
     struct request *r = request_new(req, nodeid_snapshot_root((unsigned)tree));
     request_set_name(r, ".");
-    flow_start(r, &lookup_flow, LOOKUP_DEFERRED_NAME);
+    flow_start(r, &lookup_flow, LOOKUP_BARRIER);
 }
 
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -202,7 +197,7 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     } else {
         struct request *r = request_new(req, parent);
         if (request_set_name(r, name))
-            flow_start(r, &lookup_flow, r->replays ? LOOKUP_REPLAY : LOOKUP_DEFERRED_NAME);
+            flow_start(r, &lookup_flow, r->replays ? LOOKUP_REPLAY : LOOKUP_BARRIER);
     }
 }
 

@@ -53,11 +53,13 @@ static struct command command_for_name(const struct request *r, enum command_op 
 
 /* ---- MKNOD, MKDIR and SYMLINK ---- */
 
-enum make_step { MAKE_DEFERRED, MAKE_SESSION, MAKE_COMMAND, MAKE_NAMES, MAKE_REPLY };
+enum make_step { MAKE_SESSION, MAKE_COMMAND, MAKE_NAMES, MAKE_REPLY };
 
 static const char *const make_steps[] = {
-    [MAKE_DEFERRED] = "deferred changes", [MAKE_SESSION] = "session", [MAKE_COMMAND] = "command",
-    [MAKE_NAMES] = "cached names",        [MAKE_REPLY] = "reply",
+    [MAKE_SESSION] = "session",
+    [MAKE_COMMAND] = "command",
+    [MAKE_NAMES] = "cached names",
+    [MAKE_REPLY] = "reply",
 };
 
 /* r->data is a symbolic link's target. */
@@ -94,8 +96,6 @@ static int reply_made(struct request *r)
 static int run_make(struct request *r, int step)
 {
     switch ((enum make_step)step) {
-    case MAKE_DEFERRED:
-        return flow_wait_if(deferred_hold_name(r, DEFERRED_CHANGE, r->nodeid, r->name));
     case MAKE_SESSION:
         return flow_wait_if(request_hold_for_number(r));
     case MAKE_COMMAND:
@@ -122,7 +122,7 @@ static void make(struct request *r, enum command_op op, uint32_t mode, uint32_t 
     state->op = op;
     state->mode = mode;
     state->rdev = rdev;
-    flow_start(r, &make_flow, MAKE_DEFERRED);
+    flow_start(r, &make_flow, MAKE_SESSION);
 }
 
 /* A FIFO or a socket is there on all nodes; what goes through it stays on one. */
@@ -159,16 +159,15 @@ void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const cha
 enum link_step {
     LINK_PERMISSION,
     LINK_DEFERRED_FILE,
-    LINK_DEFERRED_NAME,
     LINK_COMMAND,
     LINK_NAMES,
     LINK_REPLY,
 };
 
 static const char *const link_steps[] = {
-    [LINK_PERMISSION] = "permission",       [LINK_DEFERRED_FILE] = "deferred changes",
-    [LINK_DEFERRED_NAME] = "deferred name", [LINK_COMMAND] = "command",
-    [LINK_NAMES] = "cached names",          [LINK_REPLY] = "reply",
+    [LINK_PERMISSION] = "permission", [LINK_DEFERRED_FILE] = "deferred changes",
+    [LINK_COMMAND] = "command",       [LINK_NAMES] = "cached names",
+    [LINK_REPLY] = "reply",
 };
 
 static int link_query(const struct request *r, struct query_result *result)
@@ -177,7 +176,7 @@ static int link_query(const struct request *r, struct query_result *result)
     return status < 0 ? status : caller_recheck_link(r->fuse, r->store, &result->attr);
 }
 
-/* r->ino is what the kernel calls the file, which a creation that is waited for may change. */
+/* r->ino is what the kernel calls the file. */
 static uint64_t linked_ino(const struct request *r)
 {
     return inode_resolve(r->mount, r->ino);
@@ -210,8 +209,6 @@ static int run_link(struct request *r, int step)
             return flow_reply(r, r->status);
         flow_retry_at(r, LINK_DEFERRED_FILE);
         return flow_wait_if(deferred_hold(r, DEFERRED_CHANGE, linked_ino(r)));
-    case LINK_DEFERRED_NAME:
-        return flow_wait_if(deferred_hold_name(r, DEFERRED_CHANGE, r->nodeid, r->name));
     case LINK_COMMAND:
         send_link(r);
         return FLOW_WAITS;
@@ -246,11 +243,9 @@ void op_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *n
 
 /* ---- UNLINK and RMDIR ---- */
 
-enum remove_step { REMOVE_QUERY, REMOVE_DEFERRED, REMOVE_COMMAND, REMOVE_REPLY };
+enum remove_step { REMOVE_COMMAND, REMOVE_REPLY };
 
 static const char *const remove_steps[] = {
-    [REMOVE_QUERY] = "query",
-    [REMOVE_DEFERRED] = "deferred changes",
     [REMOVE_COMMAND] = "command",
     [REMOVE_REPLY] = "reply",
 };
@@ -267,32 +262,6 @@ static void begin_removal(struct request *r, request_fn *end)
     r->cleanup = end;
 }
 
-/*
- * A directory with a pending creation is not empty. The kernel holds its lock, so no more arrive.
- * Whether it is there at all is for the command to say.
- */
-static int find_directory(struct store *store, uint64_t parent, const char *name,
-                          struct query_result *result)
-{
-    int status = store_lookup(store, parent, name, strlen(name), &result->attr);
-    result->number = status == 0 && S_ISDIR(result->attr.mode) ? result->attr.ino : 0;
-    return status == -ENOENT || status == -ESTALE || status == -ENOTDIR ? 0 : status;
-}
-
-static int removed_query(const struct request *r, struct query_result *result)
-{
-    return find_directory(r->store, r->nodeid, r->name, result);
-}
-
-/* For the creations in the directory that find_directory() has found, if it has run. */
-static int hold_behind_creations(struct request *r)
-{
-    r->ino = r->result.number;
-    if (r->status < 0)
-        return flow_reply(r, r->status);
-    return flow_wait_if(deferred_hold_name(r, DEFERRED_CHANGE, r->ino, ""));
-}
-
 static void send_removal(struct request *r)
 {
     struct command command =
@@ -301,18 +270,9 @@ static void send_removal(struct request *r)
     propose_as_caller(r, &command, SUBMIT_TREE);
 }
 
-/* UNLINK starts at REMOVE_COMMAND. */
 static int run_remove(struct request *r, int step)
 {
     switch ((enum remove_step)step) {
-    case REMOVE_QUERY:
-        if (!r->mount->files.creations.count)
-            return FLOW_NEXT;
-        request_ask(r, removed_query, flow_resume);
-        return FLOW_WAITS;
-    case REMOVE_DEFERRED:
-        flow_retry_at(r, REMOVE_DEFERRED);
-        return hold_behind_creations(r);
     case REMOVE_COMMAND:
         send_removal(r);
         return FLOW_WAITS;
@@ -347,39 +307,24 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct request *r = request_for_name(req, parent, name);
     if (r)
-        flow_start(r, &remove_flow, REMOVE_QUERY);
+        flow_start(r, &remove_flow, REMOVE_COMMAND);
 }
 
 /* ---- RENAME ---- */
 
-enum rename_step {
-    RENAME_QUERY,
-    RENAME_DEFERRED,
-    RENAME_DEFERRED_NAME,
-    RENAME_COMMAND,
-    RENAME_REPLY,
-};
+enum rename_step { RENAME_COMMAND, RENAME_REPLY };
 
 static const char *const rename_steps[] = {
-    [RENAME_QUERY] = "query",
-    [RENAME_DEFERRED] = "deferred changes",
-    [RENAME_DEFERRED_NAME] = "deferred name",
     [RENAME_COMMAND] = "command",
     [RENAME_REPLY] = "reply",
 };
 
 struct rename_request {
-    struct request request; /* its `ino` is the directory that is replaced, or 0 */
+    struct request request;
     uint64_t new_parent;
     char new_name[NAME_MAX + 1];
     unsigned flags;
 };
-
-static int replaced_query(const struct request *r, struct query_result *result)
-{
-    const struct rename_request *op = request_state(r, struct rename_request);
-    return find_directory(r->store, op->new_parent, op->new_name, result);
-}
 
 static void end_rename(struct request *r)
 {
@@ -422,18 +367,7 @@ static int reply_renamed(struct request *r, int status, const struct store_resul
 
 static int run_rename(struct request *r, int step)
 {
-    const struct rename_request *op = request_state(r, struct rename_request);
     switch ((enum rename_step)step) {
-    case RENAME_QUERY:
-        if (!r->mount->files.creations.count || op->flags)
-            return FLOW_NEXT;
-        request_ask(r, replaced_query, flow_resume);
-        return FLOW_WAITS;
-    case RENAME_DEFERRED:
-        flow_retry_at(r, RENAME_DEFERRED);
-        return hold_behind_creations(r);
-    case RENAME_DEFERRED_NAME:
-        return flow_wait_if(deferred_hold_name(r, DEFERRED_CHANGE, op->new_parent, op->new_name));
     case RENAME_COMMAND:
         send_rename(r);
         return FLOW_WAITS;
@@ -482,5 +416,5 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
     memcpy(op->new_name, new_name, strlen(new_name) + 1);
     op->flags = flags;
     rename_race_end(r);
-    flow_start(r, &rename_flow, RENAME_QUERY);
+    flow_start(r, &rename_flow, RENAME_COMMAND);
 }

@@ -13,6 +13,7 @@
 #include "base/memory.h"
 #include "base/thread.h"
 #include "fuse/buffer/buffer.h"
+#include "fuse/cache/mappings.h"
 #include "fuse/file/pins.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/lock/optimistic_locks.h"
@@ -91,7 +92,7 @@ static bool hold_behind_deferred(struct request *r)
 {
     r->ino = handle_ino(r->handle);
     return !nodeid_is_local(r->nodeid) &&
-           deferred_hold(r, is_direct(r) ? DEFERRED_CONTENT : DEFERRED_ATTRIBUTES, r->ino);
+           deferred_hold(r, is_direct(r) ? DEFERRED_CONTENT : DEFERRED_LOOK, r->ino);
 }
 
 static void note_page_read(struct request *r)
@@ -178,6 +179,9 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
     if (handle_writes(r->handle) || size == 0 || size > PINS_VALUE_BYTES)
         return true;
     if (failed_pages_concerns(r)) /* those bytes belong to no version */
+        return true;
+    /* The kernel has written back only the pages that it reads now. */
+    if (r->bytes < size && mappings_may_be_dirty(r->handle->inode, r->nodeid))
         return true;
     struct store_attr attr = r->result.attr;
     if (r->buffering.uses_queue)

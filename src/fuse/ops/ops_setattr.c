@@ -132,8 +132,10 @@ static int reply_setattr(struct request *r, int status, const struct store_resul
     const struct setattr_request *op = setattr_of(r);
     status = failed_write_settle(&op->doubt, (uint64_t)op->stat.st_size, status, result);
     r->status = status;
-    if (status == 0)
+    if (status == 0) {
         r->result.attr = result->attr;
+        size_refresh_note_setattr(r);
+    }
     if (status == 0 && r->nodeid == STORE_ROOT_INO)
         r->mount->requests.root_attr = result->attr;
     if (status == 0 && (op->to_set & FUSE_SET_ATTR_SIZE))
@@ -236,7 +238,7 @@ static int run_setattr(struct request *r, int step)
     case SETATTR_DEFERRED:
         flow_retry_at(r, SETATTR_DEFERRED);
         r->ino = inode_resolve(r->mount, r->nodeid);
-        if (deferred_hold(r, DEFERRED_CHANGE, r->ino))
+        if (size_push_hold(r) || deferred_hold(r, DEFERRED_CHANGE, r->ino))
             return FLOW_WAITS;
         return starts_rewrite(op) ? SETATTR_EMPTYING : SETATTR_COMMAND;
 

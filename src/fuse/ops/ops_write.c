@@ -85,8 +85,7 @@ static struct command write_command(struct request *r)
 
 static bool needs_barrier(struct request *r)
 {
-    return !r->fi.writepage && !state_of(r)->looked && !deferred_creates(r->handle) &&
-           rewrite_needs_barrier(r->handle, r->offset);
+    return !r->fi.writepage && !state_of(r)->looked && rewrite_needs_barrier(r->handle, r->offset);
 }
 
 static bool hold_behind_deferred(struct request *r)
@@ -99,8 +98,7 @@ static bool hold_behind_deferred(struct request *r)
 
 static bool is_blind(const struct request *r)
 {
-    return !r->fi.writepage && rewrite_is_blind(r->handle, r->offset) &&
-           !deferred_creates(r->handle);
+    return !r->fi.writepage && rewrite_is_blind(r->handle, r->offset);
 }
 
 static int query_attr(const struct request *r, struct query_result *result)
@@ -221,10 +219,10 @@ static int take_result(struct request *r, int status, const struct store_result 
     op->is_repeated |= again;
     if (status == REWRITES_QUEUED)
         return WRITE_TURN;
+    if (status == STORE_CHANGED)
+        return op->sent.is_stale ? flow_reply(r, -ESTALE) : WRITE_OVERLAP;
     if (again)
         return result->replayed ? ask_if_overwritten(r) : WRITE_OVERLAP;
-    if (status == -EEXIST) /* its creation was repeated (file/deferred.c) */
-        return flow_reply(r, -ESTALE);
     if (status < 0) /* other errors would say that nothing has changed */
         return flow_reply(r, op->is_repeated ? -ETIMEDOUT : status);
     return WRITE_PAGES;
@@ -297,6 +295,9 @@ static int run_write(struct request *r, int step)
     case WRITE_REPLY:
         break;
     }
+    /* It was mapped meanwhile, so the kernel must repeat the copy itself (op_copy_file_range()). */
+    if (r->opcode == FUSE_COPY_FILE_RANGE && handle_may_map_writably(r->handle->inode, r->nodeid))
+        return flow_reply(r, -EOPNOTSUPP);
     request_reply_written(r);
     return FLOW_ENDED;
 }

@@ -59,7 +59,6 @@ static void pass_deadlines(struct mount *m, bool of_truncations)
     timers_expire(&m->timers, TIMER_50_MS);
     if (of_truncations)
         timers_expire(&m->timers, TIMER_STRETCHED_1_S);
-    timers_expire(&m->timers, TIMER_STRETCHED_20_MS);
 }
 
 static int obey(struct mount *m, const char *word)

@@ -5,7 +5,7 @@
  * It exists only where deadlines are stretched (base/stretch.h), which needs a test build. Root
  * reads the attribute `trusted.raftfs.WORD` of a special file:
  *
- *     idle       rewrites end by time, and deferred creations reach their deadline
+ *     idle       rewrites end by time
  *     deadline   so do deferred truncations, and a second passes for retained bytes
  *     land       the next change is applied, but times out
  *     lose       the next change times out, and is never applied

@@ -13,8 +13,8 @@
 
 enum { LATE_US = 5 * 1000 }; /* the loop was away: it looks sooner even on busy machines */
 
-static const uint64_t delay_us[TIMER_DELAYS] = {
-    0, 150, 10 * 1000, 20 * 1000, 50 * 1000, 250 * 1000, 1000 * 1000, 20 * 1000, 1000 * 1000};
+static const uint64_t delay_us[TIMER_DELAYS] = {0,         150,        10 * 1000,   20 * 1000,
+                                                50 * 1000, 250 * 1000, 1000 * 1000, 1000 * 1000};
 
 /* The timer that is due first; NULL if none runs. */
 static struct timer *earliest(struct timers *timers)
@@ -43,7 +43,7 @@ static void set_alarm(struct timers *timers, uint64_t due_us)
 static void start(struct timers *timers, struct timer *timer)
 {
     uint64_t us = delay_us[timer->delay];
-    timer->due_us = clock_mono_us() + (timer->delay >= TIMER_STRETCHED_20_MS ? stretched(us) : us);
+    timer->due_us = clock_mono_us() + (timer->delay == TIMER_STRETCHED_1_S ? stretched(us) : us);
     list_push_back(&timers->queues[timer->delay], &timer->link);
     if (timer->due_us < timers->alarm_us && !timers->closed)
         set_alarm(timers, timer->due_us);

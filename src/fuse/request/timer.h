@@ -31,8 +31,7 @@ enum timer_delay {
     TIMER_50_MS,
     TIMER_250_MS,
     TIMER_1_S,
-    TIMER_STRETCHED_20_MS, /* this and the next are longer in some tests (base/stretch.h) */
-    TIMER_STRETCHED_1_S,
+    TIMER_STRETCHED_1_S, /* longer in some tests (base/stretch.h) */
     TIMER_DELAYS
 };
 

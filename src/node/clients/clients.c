@@ -113,6 +113,7 @@ static void describe(const struct clients *c, const struct raft_driver_status *r
     cluster->term = raft->term;
     cluster->leader = raft->leader;
     cluster->quorum = raft->quorum;
+    cluster->level = store_level(c->node->store);
     cluster->is_throttled = c->node->requests->is_throttled;
     for (uint32_t i = 0; i < raft->member_count; i++) {
         const struct raft_driver_member_status *m = &raft->members[i];
@@ -136,6 +137,7 @@ void clients_cluster_changed(struct clients *c)
     struct array message = {0}, *last = &c->cluster_message;
     describe(c, raft, cluster);
     feed_put_cluster(&message, cluster);
+    c->level = cluster->level;
     if (message.bytes == last->bytes && memcmp(message.data, last->data, last->bytes) == 0) {
         array_free(&message);
     } else {
@@ -146,6 +148,12 @@ void clients_cluster_changed(struct clients *c)
     }
     memory_free(cluster);
     memory_free(raft);
+}
+
+void clients_note_level(struct clients *c)
+{
+    if (c->level != store_level(c->node->store))
+        clients_cluster_changed(c);
 }
 
 /* ---- Barriers ---- */

@@ -54,6 +54,9 @@ void clients_tree_replaced(struct clients *clients);
 /* The members, their addresses or the leader may have changed. */
 void clients_cluster_changed(struct clients *clients);
 
+/* The store's feature level may have. Cheap. */
+void clients_note_level(struct clients *clients);
+
 /* A command was applied. */
 void clients_note_result(struct clients *clients, const struct store_result *result);
 

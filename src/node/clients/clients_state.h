@@ -18,6 +18,7 @@ struct clients {
     struct inbox_item ask;
     struct backend_barrier barrier;
     struct array cluster_message; /* the last one posted */
+    uint32_t level;               /* in that message */
     struct map sessions;          /* relay.c's, */
     struct map credentials;       /* and the same by credential */
     uint64_t renewals_from;       /* random, so that an answer to an earlier run matches nothing */

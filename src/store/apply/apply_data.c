@@ -8,9 +8,11 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "formats/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/change_set.h"
 #include "store/apply/confine.h"
+#include "store/apply/late_truncation.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
 #include "store/capture/capture.h"
@@ -53,6 +55,21 @@ static int admit_size(struct txn *t, const struct inode *inode, uint64_t size_by
     return volumes_admit(t, inode, (int64_t)size_bytes - (int64_t)inode->attr.size_bytes, 0);
 }
 
+static void note_parts(const struct txn *t, struct inode *inode, bool has_parts)
+{
+    inode->attr.has_parts = has_parts && t->level >= LEVEL_LATE_TRUNCATIONS;
+}
+
+/* Clients of 0.9.0 set neither flag. What they write under a claim, without a gap, is a value. */
+static bool is_of_value(struct txn *t, const struct command *c, const struct inode *inode)
+{
+    if (!t->client.volume || (c->flags & (COMMAND_OF_VALUE | COMMAND_OF_PART | COMMAND_APPEND)))
+        return c->flags & COMMAND_OF_VALUE;
+    return c->offset <= inode->attr.size_bytes &&
+           (c->claim ||
+            (inode->attr.rewriting && rewrites_has_turn(t, inode->attr.ino, c->session)));
+}
+
 int apply_data(struct txn *t, const struct inode *inode, const struct command *c,
                struct store_result *r)
 {
@@ -60,8 +77,13 @@ int apply_data(struct txn *t, const struct inode *inode, const struct command *c
     uint64_t offset = c->flags & COMMAND_APPEND ? end : c->offset;
     if (offset > STORE_MAX_FILE_BYTES || c->data_bytes > STORE_MAX_FILE_BYTES - offset)
         return -EFBIG;
+    if (late_truncation_is_refused(c, &inode->attr)) {
+        r->attr = inode->attr;
+        return STORE_CHANGED;
+    }
 
     struct inode after = *inode;
+    note_parts(t, &after, late_truncation_leaves_parts(c, &inode->attr, is_of_value(t, c, inode)));
     int error = c->data_bytes ? admit_size(t, inode, offset + c->data_bytes) : 0;
     if (error == 0)
         error = rewrites_claim(t, c, &after);
@@ -107,6 +129,7 @@ int apply_fallocate(struct txn *t, const struct command *c, struct store_result 
 
     struct inode after = before;
     uint64_t end = c->offset + c->size;
+    note_parts(t, &after, true);
     capture_prepare(t, c, &before);
     if (c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE))
         content_punch(t, &after, c->offset, end);
@@ -191,7 +214,9 @@ int apply_setattr(struct txn *t, const struct command *c, struct store_result *r
     if (!tree_get(t, c->ino, &before))
         return -ESTALE;
     r->attr = before.attr;
-    if (c->if_version && c->if_version != before.attr.version)
+    if (late_truncation_is_refused(c, &before.attr))
+        return STORE_CHANGED;
+    if (c->if_version && c->if_version != before.attr.version && !(c->flags & COMMAND_LATE))
         return 0; /* it was written to since; a late truncation must not destroy that */
     int error = check_size(t, c, &before.attr);
     if (error == 0)
@@ -211,6 +236,7 @@ int apply_setattr(struct txn *t, const struct command *c, struct store_result *r
     capture_prepare(t, c, &before);
     if (c->set & COMMAND_SET_SIZE) {
         content_resize(t, &after, c->size);
+        note_parts(t, &after, c->size > 0);
         if (write_kills_suid(c))
             kill_suid(t, c, &after.attr);
         touch_data(t, &after);

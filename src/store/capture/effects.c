@@ -168,7 +168,7 @@ void effects_add_row(struct txn *t, enum effect_kind kind, const struct inode *i
     struct store_volume volume;
     if (!begin(t, inode->attr.volume, &volume))
         return;
-    struct effect effect = {.kind = kind};
+    struct effect effect = {.kind = kind, .flags = inode->attr.has_parts ? EFFECT_PARTS : 0};
     struct inode seen = *inode;
     volume_record_inode(&volume, &seen);
     inode_table_to_fields(&seen, effect.numbers);

@@ -18,6 +18,11 @@
  * has a shared lock on the first byte alone. From feature level 2 on such locks of two sessions
  * conflict, too. The second node is refused, and does not wait: only a process that gets the byte
  * exclusively initializes the file, so after a wait it would trust what a dead node left there.
+ *
+ * Berkeley DB keeps its cache and its locks in the files __db.NNN, and locks none of them. So from
+ * LEVEL_BERKELEY_DB on they follow LMDB's rule, and a mount takes that lock for each open with
+ * O_RDWR (fuse/ops/lock_call.h). DB_RECOVER removes the files and makes new ones, so no other
+ * session may take such a name from a file that is in use.
  */
 #ifndef RAFTFS_STORE_APPLY_SHM_NAMES_H
 #define RAFTFS_STORE_APPLY_SHM_NAMES_H
@@ -38,5 +43,8 @@ bool shm_names_guards(struct sql *sql, const struct lock_row *wanted);
 
 /* Whether `wanted` is LMDB's, and another session uses the database. */
 bool shm_names_refuses(struct sql *sql, const struct lock_row *wanted);
+
+/* Whether the command's session must not unlink, rename or replace this name of the inode. */
+[[nodiscard]] bool shm_names_is_busy(struct txn *t, struct name name, uint64_t ino);
 
 #endif

@@ -63,6 +63,7 @@ static bool is_predictable(const struct predictor *p, const struct command *c)
         return false;
     switch (c->op) {
     case COMMAND_SETATTR:
+    case COMMAND_WRITE:
         return !c->if_version || !pending_find_inode(p->pending, c->ino);
     case COMMAND_END_REWRITE:
         return c->owner == c->session;
@@ -74,7 +75,6 @@ static bool is_predictable(const struct predictor *p, const struct command *c)
     case COMMAND_UNLINK:
     case COMMAND_RMDIR:
     case COMMAND_RENAME:
-    case COMMAND_WRITE:
     case COMMAND_FALLOCATE:
     case COMMAND_SETXATTR:
     case COMMAND_REMOVEXATTR:

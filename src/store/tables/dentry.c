@@ -30,7 +30,7 @@ SQL_STATEMENT(SQL_DENTRY_AFTER,
 SQL_STATEMENT(SQL_DENTRY_SHM,
               "SELECT parent, name, ino FROM dentry "
               "WHERE substr(name, -4)=x'2d73686d' OR substr(name, -5)=CAST('-lock' AS BLOB) "
-              "OR name=CAST('lock.mdb' AS BLOB)",
+              "OR name=CAST('lock.mdb' AS BLOB) OR substr(name, 1, 5)=CAST('__db.' AS BLOB)",
               .scans = "dentry");
 SQL_STATEMENT(SQL_DENTRY_OF, "SELECT parent, name FROM dentry WHERE ino=?1 ORDER BY parent, name",
               .scans = "dentry");

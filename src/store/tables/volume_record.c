@@ -113,4 +113,5 @@ void volume_record_inode(const struct store_volume *volume, struct inode *inode)
     if (inode->attr.ino == volume->root || inode->dotdot == volume->root)
         inode->dotdot = STORE_ROOT_INO;
     inode->attr.ino = volume_record_ino(volume, inode->attr.ino);
+    inode->attr.has_parts = false;
 }

@@ -47,6 +47,10 @@ enum effect_kind {
 enum effect_flags {
     EFFECT_STEP = 1 << 0,    /* of a transaction, so its node's kernel has not seen it */
     EFFECT_PARTIAL = 1 << 1, /* as store_change.partial */
+
+    /* From LEVEL_LATE_TRUNCATIONS on. They change no row, and clients of 0.9.0 ignore them. */
+    EFFECT_SWAP = 1 << 2,  /* as store_change.is_swap */
+    EFFECT_PARTS = 1 << 3, /* of a row, which lacks store_attr.has_parts */
 };
 
 /* Pointers are borrowed. */

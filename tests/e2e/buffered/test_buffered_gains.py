@@ -61,6 +61,18 @@ def test_a_writer_reads_back_what_it_wrote_without_commits(cluster: Cluster, top
     assert applied_index(node) - before < reads / 4
 
 
+def test_new_files_of_one_write_are_buffered(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The node decides by itself when to take the volume. Unbuffered, each file has at least two entries."""
+    monkeypatch.delenv(DELEGATE)
+    node, = start(cluster, 1)
+    files, before = 1000, applied_index(node)
+    for first in range(0, files, 100):  # a shell's time is limited
+        script = f"for ((i = {first}; i < {first + 100}; i++)); do echo $i > web/new$i; done"
+        assert node.shell(script).returncode == 0
+    assert node.read(f"web/new{files - 1}") == f"{files - 1}\n"
+    assert applied_index(node) - before < files
+
+
 def read_in_pieces(path: str, piece_bytes: int) -> bytes:
     with open(path, "rb", buffering=0) as file:
         return b"".join(iter(lambda: file.read(piece_bytes), b""))

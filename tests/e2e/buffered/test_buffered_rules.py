@@ -180,7 +180,7 @@ def test_a_deferred_truncation_spares_a_later_value_that_another_node_has_buffer
         cluster: Cluster, program: Start, ending: str, value: str) -> None:
     here, there = start(cluster, 2)
     early = program(there, "key")
-    early.do("write(fd, b'old'); fsync(fd); close(fd)")
+    early.do("ftruncate(fd, 0); write(fd, b'old'); fsync(fd); close(fd)")
     writer = program(here, "other")
     early.do("fd = open('key', O_WRONLY | O_TRUNC)")
     buffer_one(here, writer, "a")
@@ -193,7 +193,7 @@ def test_a_deferred_truncation_spares_a_later_value_that_another_node_has_buffer
 def test_a_first_write_keeps_a_range_that_another_node_has_buffered(cluster: Cluster, program: Start) -> None:
     here, there = start(cluster, 2)
     early = program(there, "key")
-    early.do("write(fd, b'old'); fsync(fd); close(fd)")
+    early.do("ftruncate(fd, 0); write(fd, b'old'); fsync(fd); close(fd)")
     writer = program(here, "other")
     early.do("fd = open('key', O_WRONLY | O_TRUNC)")
     os.getxattr(there.path(".status"), "trusted.raftfs.deadline")
@@ -220,7 +220,7 @@ def test_a_first_write_that_cannot_recall_leaves_the_value(cluster: Cluster, pro
     eventually("the volume", lambda: is_applied(there, "web"))
     until_done(lambda: os.listdir(there.mount))
     writer = program(here, "key")
-    writer.do("write(fd, b'old value'); fsync(fd); close(fd)")
+    writer.do("ftruncate(fd, 0); write(fd, b'old value'); fsync(fd); close(fd)")
     early = program(there, "../source")
     opens = "source = open('../source', O_RDONLY); fd = open('key', O_WRONLY | O_TRUNC)"
     eventually("the opens", lambda: early(opens) is None)
@@ -237,9 +237,10 @@ def test_a_first_write_that_cannot_recall_leaves_the_value(cluster: Cluster, pro
 
 @pytest.mark.long
 def test_a_truncation_waits_for_a_first_write_that_recalls(cluster: Cluster, program: Start) -> None:
-    here, there = start(cluster, 2)
+    """At level 8. From level 9 on, the write is sent at once, and has taken the truncation along."""
+    here, there = start(cluster, 2, f"{LONG},max_level=8", level=8)
     early = program(there, "key")
-    early.do("write(fd, b'old'); fsync(fd); close(fd)")
+    early.do("ftruncate(fd, 0); write(fd, b'old'); fsync(fd); close(fd)")
     writer = program(here, "other")
     early.do("fd = open('key', O_WRONLY | O_TRUNC)")
     buffer_one(here, writer, "a")

@@ -36,8 +36,8 @@ def delegate_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTFS_DELEGATE", "1")
 
 
-def make_file(name: str) -> str:
-    return f"fd = open({name}, O_RDWR | O_CREAT); write(fd, b'old'); fsync(fd); close(fd)"
+def make_file(name: str, flags: str = "O_RDWR") -> str:
+    return f"fd = open({name}, {flags} | O_CREAT); write(fd, b'old'); fsync(fd); close(fd)"
 
 
 def prepare(node: Node, *flags: str, level: int = LEVEL_HIGHEST) -> None:
@@ -318,7 +318,7 @@ def test_a_deferred_truncation_and_a_rewrite_end_with_the_loss(cluster: Cluster,
     names: list[str] = []
 
     def attempt() -> bool:
-        names.append(queue(node, maker, setup=make_file("name + '.key'"),
+        names.append(queue(node, maker, setup=make_file("name + '.key'", "O_WRONLY | O_TRUNC"),
                            then="fd = open(name + '.new', O_WRONLY | O_CREAT | O_EXCL); write(fd, b'half')"))
         control(node, "keep")
         emptier.do(f"fd = open('{names[-1]}.key', O_WRONLY | O_TRUNC)")

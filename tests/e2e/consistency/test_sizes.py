@@ -2,9 +2,11 @@
 """The kernel has a file's size once a lock call or a stat has returned (src/fuse/cache/size_refresh.h)."""
 import concurrent.futures
 import contextlib
+import ctypes
 import fcntl
 import mmap
 import os
+import struct
 import subprocess
 import sys
 import threading
@@ -126,6 +128,64 @@ def test_the_size_is_right_when_a_stat_returns_beside_asynchronous_reads(pair, m
                 assert end_by_append(fd) == size
 
 
+def kernel_size(fd):
+    """statx(2) with AT_STATX_DONT_SYNC sends no request."""
+    found = ctypes.create_string_buffer(256)
+    assert ctypes.CDLL(None).statx(fd, b"", 0x1000 | 0x4000, 0x200, found) == 0
+    return struct.unpack_from("Q", found, 40)[0]
+
+
+def wait_pushed(fd, size):
+    eventually(f"the push of the size {size}", lambda: kernel_size(fd), lambda found: found == size)
+
+
+@pytest.mark.parametrize("mapped", [False, True])
+def test_calls_that_ask_for_no_size_follow_the_appends_of_another_node(pair, mapped):
+    """src/fuse/cache/size_push.h"""
+    other, node = pair
+    with opened(other.path("f"), os.O_WRONLY | os.O_APPEND) as writer, opened(node.path("f")) as fd:
+        if mapped:
+            use_pages(fd)
+        for size in range(2, 12, 2):
+            os.write(writer, b"o")
+            wait_pushed(fd, size)
+            for name, queue in async_io.QUEUES.items():
+                assert name in async_io.unavailable() or queue().read(fd, 1, size - 1) == b"o"
+            os.pwritev(fd, [b"n"], 0, os.RWF_APPEND)
+    assert other.read("f") == "x" + 5 * "on"
+
+
+def keep_appending():
+    fd = os.open("f", os.O_WRONLY | os.O_APPEND)
+    for _ in iterations(1):
+        os.write(fd, b"x")
+
+
+def test_no_push_undoes_a_truncation(pair):
+    other, node = pair
+    with opened(node.path("f"), os.O_WRONLY) as fd, opened(other.path("f")) as writer:
+        for i in range(30):
+            os.ftruncate(writer, 1000 + i)
+            if i % 2:
+                os.ftruncate(fd, 1)
+            else:
+                node.write("f", "x")
+            os.pwritev(fd, [b"y"], 0, os.RWF_APPEND)
+            assert len(other.read("f")) == 2
+
+
+@pytest.mark.long
+def test_pushes_prevent_no_restart_and_go_on_after_it(cluster, pair):
+    other, node = pair
+    with opened(node.path("f"), os.O_RDONLY) as fd:
+        with processes(cluster) as group:
+            group.python(other, keep_appending)
+            group.wait_done()
+            restart(node)
+            group.stop()
+        wait_pushed(fd, os.stat(other.path("f")).st_size)
+
+
 def append_under_a_lock():
     fd = os.open("f", os.O_WRONLY)
     for i in iterations(100):
@@ -228,12 +288,14 @@ def test_the_end_of_a_truncated_file_is_its_start_beside_another_process_that_ca
     node = cluster.nodes[0]
     node.write("f", "old value")
     stats = "import os, sys\nprint()\nwhile True: os.stat(sys.argv[1])"
-    with subprocess.Popen([sys.executable, "-uc", stats, node.path("f")], stdout=subprocess.PIPE) as other:
+    with opened(node.path("f"), os.O_WRONLY | os.O_APPEND) as appender, subprocess.Popen(
+            [sys.executable, "-uc", stats, node.path("f")], stdout=subprocess.PIPE) as other:
         try:
             other.stdout.readline()
-            for _ in range(200):
+            for i in range(200):
                 with opened(node.path("f"), os.O_WRONLY | os.O_TRUNC) as writer:
-                    assert [os.lseek(writer, 0, os.SEEK_END) for _ in range(3)] == [0, 0, 0]
+                    fd = appender if i % 2 else writer
+                    assert [os.lseek(fd, 0, os.SEEK_END) for _ in range(3)] == [0, 0, 0]
                     os.write(writer, b"new value")
         finally:
             other.kill()

@@ -6,10 +6,13 @@ import glob
 import mmap
 import os
 import signal
+import string
 import time
 
 import pytest
 
+from cluster import PATIENCE_S, readable
+from lingering import Programs
 from locking import applied, opened
 from processes import iterations, processes
 from restarts import proc_text, restart
@@ -106,6 +109,63 @@ def test_a_copy_keeps_the_stores_to_its_page(cluster, node):
                 assert os.copy_file_range(source, fd, 1, 0, offset) == 1
             [last] = group.stop()
     assert stored(node, "f") == (b"w" * 40).ljust(199, b"\0") + bytes([last])
+
+
+def test_a_copy_keeps_the_store_to_a_page_that_is_first_read_meanwhile(cluster):
+    cluster.start(2, ["-o", f"timeout={10 * PATIENCE_S}"])
+    node = cluster.leader()
+    (other,) = cluster.others(node)
+    node.write("source", "w")
+    node.write("f", "\0" * 200)
+    with contextlib.ExitStack() as end:
+        programs = Programs()
+        end.callback(programs.close, cluster.nodes)
+        copier = programs(node.mount, "source, fd = open('source', O_RDONLY), open('f', O_WRONLY)")
+        mapper = programs(node.mount, "mapping = mmap.mmap(open('f', O_RDWR), 0)")
+        other.pause()
+        copier.block("copy_file_range(source, fd, 1, 0, 0)")
+        mapper.start("mapping[199] = ord('s')")
+        eventually("the fault", lambda: "folio" in proc_text(f"/proc/{mapper.process.pid}/wchan")
+                   or mapper.waits() or readable(mapper.process.stdout, 0))
+        other.resume()
+        assert (copier.result(), mapper.result(), mapper("mapping.flush()")) == (1, None, None)
+        assert stored(node, "f") == b"w" + bytes(198) + b"s"
+
+
+def look_at(name):
+    for _ in iterations(1):
+        os.close(os.open(name, os.O_RDONLY))
+        os.listdir(".")
+
+
+def test_a_read_into_a_mapping_keeps_its_data_beside_opens(cluster, node):
+    """Each writeback changes the mtime, for which the kernel would drop all pages too."""
+    size = 16 * mmap.PAGESIZE
+    node.write("source", "".join(size * letter for letter in string.ascii_lowercase))
+    with opened(node.path("f")) as fd, open(node.path("source"), "rb", 0) as source:
+        os.ftruncate(fd, size)
+        with mmap.mmap(fd, size) as mapping, processes(cluster) as group:
+            assert mapping[:] == bytes(size)
+            group.python(node, look_at, "f")
+            group.wait_done()
+            for letter in string.ascii_lowercase:
+                assert source.readinto(mapping) == size
+                mapping.flush()
+                assert set(stored(node, "f")) == {ord(letter)}
+            group.stop()
+
+
+@pytest.mark.old_kernel
+def test_a_new_reader_finds_the_stores_that_are_not_written_back(node):
+    size = 8 * mmap.PAGESIZE
+    with opened(node.path("f")) as fd:
+        os.ftruncate(fd, size)
+        with mmap.mmap(fd, size) as mapping:
+            mapping[-1] = 1
+            with opened(node.path("f"), os.O_RDONLY) as reader:
+                assert os.lseek(reader, 0, os.SEEK_DATA) < size
+                os.lseek(reader, 0, os.SEEK_SET)
+                assert b"".join(iter(lambda: os.read(reader, mmap.PAGESIZE), b"")) == bytes(size - 1) + b"\1"
 
 
 def answer_writes(rounds):

@@ -162,7 +162,7 @@ def create(node, name):
     return until_done(lambda: open(node.path(name), "wb", buffering=0))
 
 
-def test_a_range_whose_barrier_times_out_destroys_no_later_value(cluster):
+def test_a_range_that_times_out_destroys_no_later_value(cluster):
     first, second, disk = with_faulty_follower(cluster)
     write_until_done(first, "f", "the old value")
     with create(second, "f") as late:
@@ -171,7 +171,7 @@ def test_a_range_whose_barrier_times_out_destroys_no_later_value(cluster):
             with pytest.raises(OSError) as e:
                 os.pwrite(late.fileno(), b"bbb", 3)
         cluster.wait_equal()
-    assert (until_done(lambda: first.read("f")), e.value.errno) == ("aaa", errno.EROFS)
+    assert (until_done(lambda: first.read("f")), e.value.errno) == ("aaa", errno.ETIMEDOUT)
 
 
 @pytest.mark.parametrize("call, size", [("fstat(fd).st_size", 0), ("len(cat('source'))", 1)],
@@ -241,33 +241,6 @@ def test_a_local_query_of_attributes_waits_for_no_creation(cluster):
             os.getxattr(second.path(".status"), "trusted.raftfs.idle")
             eventually("the file", lambda: "new" in os.listdir(first.mount))
             assert pool.submit(os.listxattr, fd).result(PATIENCE_S) == []
-
-
-def attributes(fd):
-    return {name: os.getxattr(fd, name) for name in os.listxattr(fd)}
-
-
-@pytest.mark.parametrize("consistency, has_leader", [
-    ("local", True), ("fallback", True), ("local", False), ("linearizable", False)])
-@pytest.mark.parametrize("setup, count", [
-    ("setfacl -m d:u:5:rwx .; setfattr -n user.raftfs.ttl -v 1h .", 2),
-    ("setfacl -m d:o::- .; setfattr -n user.colour -v red .", 0)], ids=["inherited", "none"])
-def test_a_failed_creation_shows_what_it_will_inherit(cluster, consistency, has_leader, setup, count):
-    here, there = cluster.add(), cluster.add()
-    here.environment[STRETCH] = "1000"
-    cluster.start_all(["-o", f"consistency={consistency},timeout=1"])
-    here.wait_level()
-    eventually("the directory", lambda: here.shell(f"set -e; mkdir -p dir; cd dir; {setup}").returncode == 0)
-    with create(here, "dir/new") as file:
-        fd = file.fileno()
-        there.kill()
-        if not has_leader:
-            here.wait("no leader", lambda s: s["leader"] == "-")
-        os.getxattr(here.path(".status"), "trusted.raftfs.idle")
-        early = attributes(fd)
-        there.start()
-        until_done(lambda: os.write(fd, b"x"))
-        assert (early, len(early)) == (until_done(lambda: attributes(fd)), count)
 
 
 def test_a_quick_request_does_not_put_off_the_deadline_of_a_truncation(pair):

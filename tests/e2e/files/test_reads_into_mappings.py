@@ -39,9 +39,10 @@ def read_into_a_mapping(support, queue, source):
 
 
 def drop_pages():
-    """Each open(2) locks the dirty pages until they are written back."""
+    """Each mmap(2), or before Linux 6.6 each open, locks the dirty pages until they are written back."""
     for _ in iterations(30):
-        os.close(os.open("target", os.O_RDONLY))
+        with open("target", "rb", 0) as f:
+            mmap.mmap(f.fileno(), 1, mmap.MAP_PRIVATE).close()
 
 
 @contextlib.contextmanager

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S, STRETCH
+from cluster import PATIENCE_S
 
 READER = r"""
 n=0
@@ -90,11 +90,10 @@ def check_entries(three, node, script, entries, value, old="old\n"):
 
 
 @pytest.mark.common_paths
-def test_one_echo_is_one_entry_and_its_end(cluster, monkeypatch):
-    monkeypatch.setenv(STRETCH, "250")  # a creation waits 5 s for its write
+def test_one_echo_is_one_entry_and_its_end(cluster):
     cluster.start(3)
     node = cluster.nodes[1]
-    check_entries(cluster, node, "echo new > fresh", 2, "new\n", old=None)
+    check_entries(cluster, node, "echo new > fresh", 3, "new\n", old=None)
     check_entries(cluster, node, "echo again > fresh", 2, "again\n")
     check_entries(cluster, node, "echo more >> fresh", 1, "old\nmore\n")
 

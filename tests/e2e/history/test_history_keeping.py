@@ -18,7 +18,6 @@ from histories import describe, files_of, index, kinds, log, shell, stored_bytes
 from restarts import restart
 from waiting import eventually
 
-pytestmark = pytest.mark.slow_creators
 
 MIB = 1024 * 1024
 

@@ -14,7 +14,6 @@ from commands import CTL, ctl, ctl_json
 from histories import index, kinds, log, shell
 from locking import opened
 
-pytestmark = pytest.mark.slow_creators
 
 NOBODY = {"user": 65534, "group": 65534, "extra_groups": []}
 

@@ -14,7 +14,6 @@ from histories import change, describe, index, kinds, log, part_of, shell
 from transactions import commit
 from waiting import eventually
 
-pytestmark = pytest.mark.slow_creators
 
 MISTAKES = {
     "echo": "echo oops >f",

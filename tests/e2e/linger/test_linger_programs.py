@@ -403,9 +403,10 @@ def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
 def test_a_rename_that_the_keeper_fails_leaves_no_name_cached(start_pair, program):
     """The daemon is killed as it is about to reply, and its notifier waits for a page being read."""
     node, other = start_pair(f"consistency=local,{PATIENT}")
-    sh(other, "printf 0123 >mapped; echo 1 >old")
+    # A push of the size leaves an empty last page, which readahead skips (src/fuse/cache/size_push.h).
+    sh(other, "truncate -s 128K mapped; echo 1 >old")
     wait_applied(node, other)
-    mapper = program(node.mount, "pages = mmap.mmap(open('mapped', O_RDONLY), 0, mmap.MAP_PRIVATE)")
+    mapper = program(node.mount, "pages = mmap.mmap(open('mapped', O_RDONLY), 4, mmap.MAP_PRIVATE)")
     p = program(node.mount, "stat('old')")
     (notifier,), (loop,) = threads(node, "notifier"), threads(node, "loop")
     argv = ["strace", "-P", "/dev/fuse", "-e", "trace=writev", "-e",

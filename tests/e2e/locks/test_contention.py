@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cluster import PATIENCE_S
+from dirty_pages import launder
 from locking import applied, enqueue, finish, holder, is_free, opened, python, release
 from restarts import restart
 
@@ -311,7 +312,7 @@ def test_a_dirty_mapping_is_not_committed_page_by_page(fleet, cause):
             mapping[:] = content
             before = applied(member)
             if cause == "open":
-                os.close(os.open(node.path(prefix + "data"), os.O_RDONLY))
+                launder(node.path(prefix + "data"))
             with ThreadPoolExecutor(1) as pool:
                 unlocked = pool.submit(fcntl.flock, lock, fcntl.LOCK_UN)
                 if cause == "restart":

@@ -16,7 +16,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, until_done, write_until_done
-from dirty_pages import allow_dirty_pages
+from dirty_pages import allow_dirty_pages, launder
 from disks import MIB, small_disks
 from faults import delayed_calls
 from lingering import waits_for_mount
@@ -96,8 +96,9 @@ def map_and_store(ask, name="f", lock="lockf(fd, LOCK_EX)"):
 
 
 def mapped(ask):
-    """An open drops the cached pages. A close would also release the program's locks."""
-    return ask("reopened = os.open(f'/proc/self/fd/{fd}', os.O_RDONLY); m[:3]")
+    """An open or else mmap(2) drops the cached pages. A close would also release the program's locks."""
+    return ask("reopened = os.open(f'/proc/self/fd/{fd}', os.O_RDONLY); "
+               "globals().setdefault('maps', []).append(mmap.mmap(reopened, 0, mmap.MAP_PRIVATE)); m[:3]")
 
 
 def is_fenced(ask):
@@ -514,8 +515,7 @@ def commit_through(node, database, trouble):
 
 
 def drop_pages(node, name):
-    """An open writes them back and drops them."""
-    os.close(os.open(node.path(name), os.O_RDONLY))
+    launder(node.path(name))
 
 
 def can_write(node):

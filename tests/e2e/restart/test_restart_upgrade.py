@@ -55,6 +55,23 @@ print(lines, times[-1] - times[0] > 1.8 or any(b - a > 0.2 for a, b in zip(times
 """
 
 
+# Creates files with a pause before the first write, until it is sent a line. Prints how many.
+CREATOR = """
+import os, select, sys, time
+count = 0
+while not select.select([0], [], [], 0)[0]:
+    fd = os.open(f"{sys.argv[1]}/{count}", os.O_WRONLY | os.O_CREAT | int(sys.argv[2]))
+    if count == 0:
+        print("ready", flush=True)
+    time.sleep(0.01)
+    assert os.fstat(fd).st_size == 0
+    os.write(fd, b"new")
+    os.close(fd)
+    count += 1
+print(count)
+"""
+
+
 def start_released(cluster, count):
     for _ in range(count):
         node = cluster.add()
@@ -237,6 +254,20 @@ def test_a_rewrite_outlives_the_upgrade(cluster, held):
         restart(node)
         return False
     eventually("an upgrade that keeps the value whole", readers_waited)
+
+
+def test_the_creations_that_the_release_has_deferred_are_committed(cluster, held):
+    node, = start_released(cluster, 1)
+    creators = {}
+    for flags in 0, os.O_TRUNC, os.O_APPEND:
+        os.mkdir(node.path(str(flags)))
+        creators[flags] = held.start(sys.executable, "-S", "-c", CREATOR, node.path(str(flags)), str(flags))
+        assert creators[flags].stdout.readline() == "ready\n"
+    upgrade(node)
+    for creator in creators.values():
+        release(creator)
+    for flags, creator in creators.items():
+        assert {node.read(f"{flags}/{i}") for i in range(int(creator.stdout.readline()))} == {"new"}
 
 
 def test_the_way_back_is_open_until_the_level_rises(cluster, held):

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from cluster import Cluster, Node
+from cluster import LEVEL_HIGHEST, Cluster, Node
 from commands import ctl_ok
 from lingering import Program, Programs
 from waiting import eventually
@@ -24,11 +24,12 @@ def program(cluster: Cluster) -> Iterator[Start]:
     programs.close(cluster.nodes)
 
 
-def start(cluster: Cluster, count: int, options: str = LONG, *flags: str) -> list[Node]:
+def start(cluster: Cluster, count: int, options: str = LONG, *flags: str,
+          level: int = LEVEL_HIGHEST) -> list[Node]:
     """The followers first, and the leader last."""
     cluster.start(count, ["-o", options])
     for node in cluster.nodes:
-        node.wait_level()
+        node.wait_level(level)
     leader = cluster.leader()
     ctl_ok(leader, "volume", "create", "web", "--buffered", *flags)
     cluster.wait_equal()

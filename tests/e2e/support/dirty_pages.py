@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """dirty_pages.py - for tests in which a mapped page must stay dirty."""
+import mmap
 import os
 import pathlib
 
@@ -15,3 +16,9 @@ def allow_dirty_pages(node: Node) -> None:
     share = pathlib.Path(f"/sys/class/bdi/{os.major(device)}:{os.minor(device)}/min_ratio")
     if os.access(share, os.W_OK):  # not in a container
         share.write_text("1")
+
+
+def launder(path: str) -> None:
+    """Writes the file's dirty pages back one by one, and drops all. Before Linux 6.6 the open does that."""
+    with open(path, "rb", 0) as f:
+        mmap.mmap(f.fileno(), 1, mmap.MAP_PRIVATE).close()

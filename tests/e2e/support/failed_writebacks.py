@@ -18,6 +18,8 @@ OPEN = "fd = open('f', O_RDWR)"
 MAP = f"exec({PRELUDE!r}); {OPEN}; page = map_file(fd); ctypes.string_at(page, 3)"
 REWRITE = MAP.replace(OPEN, "fd = open('f', O_RDWR | O_TRUNC); write(fd, b'old')")
 STORE = "ctypes.memmove(page, b'new', 3)"
+# An open or else mmap(2) writes the page back, and a close waits for that.
+LAUNDER = "again = open('f', O_RDONLY); mmap.mmap(again, 1, mmap.MAP_PRIVATE).close(); close(again)"
 UNMAP = "libc.munmap(page, 3)"
 LOCK = "lock = open('lock', O_RDWR | O_CREAT); fcntl.flock(lock, fcntl.LOCK_EX)"
 
@@ -27,8 +29,7 @@ USE = ("pread(fd, 3, 0); pwrite(fd, b'o', 0); posix_fallocate(fd, 0, 3); close(d
 USE_WITHOUT_SYNC = "pread(fd, 3, 0); pwrite(fd, b'o', 0); posix_fallocate(fd, 0, 3); close(fd)"
 
 
-def fail_writeback(node, mapper, fault="refuse", then="close(open('f', O_RDONLY))"):
-    """An open writes the page back, and a close waits for that."""
+def fail_writeback(node, mapper, fault="refuse", then=LAUNDER):
     os.getxattr(node.path(".status"), f"trusted.raftfs.{fault}")
     mapper.do(f"{STORE}; {then}")
 

@@ -26,7 +26,7 @@ from cluster import Cluster
 from transactions import commit
 from waiting import eventually
 
-pytestmark = [pytest.mark.long, pytest.mark.common_paths, pytest.mark.slow_creators]
+pytestmark = [pytest.mark.long, pytest.mark.common_paths]
 
 # The last three leave their traces in the mount.
 KINDS = ["descriptors", "partly_read_files", "mappings", "locks", "waiters", "watches", "processes",

@@ -19,6 +19,7 @@ from released import LEVELS, PREVIOUS, TOO_OLD, VERSIONS, released
 from restarts import install, restart
 from stored import fill, fill_level_1, lapsed_locks
 from transactions import attempt, commit, revision
+from truncations import EMPTYING, check_append_is_spared
 from waiting import eventually
 from writers import Writer
 
@@ -284,3 +285,45 @@ def test_a_rolling_upgrade_keeps_clients_volumes_and_history(fleet, old):
     check_replicas(fleet)  # a member that has restarted lacks older records, and sends a copy
     assert [(v["quota"], v["max_files"]) for v in volumes(first).values()] == [(8 << 20, 500)]
     scrub(first)
+
+
+def test_a_client_learns_of_the_next_level_without_reconnecting(fleet, old):
+    link_program(fleet, fleet.add(), old)
+    link_program(fleet, fleet.add(), RAFTFS)
+    fleet.start_all(CALM, LEVELS[PREVIOUS])
+    fleet.ctl("volume", "create", "v")
+    last, member = fleet.nodes
+    client = fleet.client(fleet.credential("writer", "v", "rw"), [member], TIMEOUT)
+    member.write("v/key", "old")
+    client.write("key", "by the old rules")
+    assert last.read("v/key") == "by the old rules"
+    restart_as(last)
+    member.wait_level()
+    write_until_done(client, "key", "new")
+    check_append_is_spared(client.path("log"), member.path("v/log"))
+
+
+def test_what_an_old_client_rewrites_is_a_value_and_what_it_appends_is_a_part(fleet, old):
+    fleet.add()
+    fleet.start_all(CALM)
+    fleet.ctl("volume", "create", "v")
+    member, client = fleet.nodes[0], start_client(fleet, old, "rw")
+
+    def is_replaced_in_one_change():
+        """On a slow machine the release may end its rewrite by time. It then has written a part."""
+        with opened(client.path("key"), EMPTYING) as fd:
+            os.write(fd, b"one, ")
+            os.write(fd, b"two")
+        with opened(member.path("v/key"), EMPTYING) as fd:
+            is_deferred = client.read("key") == "one, two"
+            os.write(fd, b"new")
+        assert client.read("key") == "new"
+        return is_deferred
+    eventually("a deferred truncation of the client's value", is_replaced_in_one_change)
+    member.write("v/log", "old\n")
+    with opened(member.path("v/log"), EMPTYING) as fd:
+        with open(client.path("log"), "a") as log_file:
+            log_file.write("line\n")
+        fails_with(errno.ESTALE, os.write, fd, b"new\n")
+    assert client.read("log") == "old\nline\n"
+    assert client.count("copies") == 1

@@ -9,13 +9,12 @@
 #include "base/number.h"
 #include "cluster/restarts.h"
 #include "machine/clock.h"
+#include "oracle/calm.h"
 #include "oracle/deadlines.h"
 #include "oracle/delays.h"
 #include "oracle/excuses.h"
 #include "oracle/holders.h"
 #include "oracle/translation.h"
-
-enum { IDLE_US = 250 * MS };
 
 /* ---- Any call ---- */
 
@@ -110,7 +109,7 @@ static struct use *use_of(struct name_group *group, const struct open_record *fi
 static void defer(struct action *action)
 {
     action->is_deferred = true;
-    action->excuse = action->does == DOES_BIND ? "deferred-creation" : "deferred-truncation";
+    action->excuse = "deferred-truncation";
     leave_open(action);
 }
 
@@ -145,16 +144,14 @@ static void translate_open(struct name_group *group, const struct call *call)
     struct use *use = add_use(group, call);
     const bool is_write_only = (call->flags & O_ACCMODE) == O_WRONLY;
     const bool is_exclusive = (call->flags & O_CREAT) && (call->flags & O_EXCL);
-    const bool defers = is_write_only && !is_exclusive;
+    const bool defers = is_write_only && !is_exclusive && !(call->flags & O_APPEND) &&
+                        !(call->file && call->file->was_created);
     use->is_rewrite =
         !(call->flags & O_APPEND) && ((call->flags & O_TRUNC) || (is_write_only && is_exclusive));
     use->bind = add_action(group, use, call, DOES_BIND);
     if (!use->bind || use->bind->error)
         return;
-    if (defers && call->file && call->file->was_created)
-        defer(use->bind);
-    /* An open that defers truncates nothing if it fails, unless its caller has died in it. */
-    if (!(call->flags & O_TRUNC) || is_exclusive || (defers && !call->file && !call->was_signalled))
+    if (!(call->flags & O_TRUNC) || is_exclusive)
         return;
     use->truncation = add_action(group, use, call, DOES_EMPTY);
     if (defers && call->file) {
@@ -179,9 +176,8 @@ static void translate_write(struct name_group *group, struct use *use, const str
     if (!action)
         return;
     action->offset = call->offset;
+    action->is_first = !use->written;
     action->data = value_of(call->data, bytes);
-    action->may_stray = action->is_in_doubt && use->bind->is_deferred && use->bind->is_optional &&
-                        group->moves_names;
     if (call->offset >= 0)
         action->written = value_written(use->written, (size_t)call->offset, action->data);
     if (call->result >= 0)
@@ -284,76 +280,28 @@ static bool is_plain_change(const struct action *action)
            (action->does == DOES_TRANSACT && action->sees_parts);
 }
 
-static bool is_refused_part(const struct name_group *group, const struct call *call)
-{
-    if (call->result >= 0 || group_name(group, call->path) < 0)
-        return false;
-    if (call->kind != CALL_WRITE)
-        return call->kind == CALL_TRUNCATE || call->kind == CALL_ALLOCATE;
-    for (const struct use *use = group->uses; use < group->uses + group->use_count; use++)
-        if (use->call->file == call->file && use->is_whole && call->offset == 0)
-            return false;
-    return true;
-}
-
 static bool is_shared(const struct name_group *group, const struct use *use)
 {
     for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
         if (is_plain_change(a) && a->earliest < use->last_write->latest &&
             a->latest > use->call->begin.order)
             return true;
-    list_for_each_entry (const struct call, call, &history.calls, link)
-        if (call->node == use->call->node &&
-            call_overlaps(call, use->call->begin, use->first_write->call->end) &&
-            is_refused_part(group, call))
-            return excused("refused-part-counts");
-    return false;
+    return use->has_old_rules; /* there a part counts even if it was refused */
 }
 
-static bool follows_promptly(const struct action *write, const struct action *earlier)
-{
-    return earlier->use == write->use && (earlier->does & (DOES_BIND | DOES_EMPTY)) &&
-           write->call->begin.us < earlier->call->end.us + IDLE_US;
-}
-
-static bool overlaps_remote_change(const struct name_group *group, const struct action *write)
+/* Then the open itself may empty the file. */
+static bool may_find_parts(const struct name_group *group, const struct use *use)
 {
     for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
-        if ((a->does & CHANGES_CONTENT) && a->call->node != write->call->node &&
-            a->earliest < write->latest && a->latest > write->earliest)
+        if (a->use != use && a->earliest < use->call->end.order && is_plain_change(a))
             return true;
     return false;
 }
 
-/*
- * It may be in flight before its node has seen what another has done since its truncation. That
- * erases something only if it still carries a deferred truncation, or if its node is blind.
- */
-static const char *excuse_for_erasing(const struct name_group *group, const struct action *write)
-{
-    const struct call *call = write->call, *open = write->use->call;
-    const bool overlaps = overlaps_remote_change(group, write);
-    if (overlaps && (open->flags & (O_ACCMODE | O_TRUNC)) == (O_WRONLY | O_TRUNC))
-        return "first-write-erases";
-    if (overlaps && (delays_include_snapshot(call->node, open->begin.us, call->end.us) ||
-                     restarts_crashed_between(call->node, open->begin.us, call->end.us)))
-        return "blind-write-erases";
-    if (!delays_include_snapshot(call->node, call->begin.us, call->end.us))
-        return NULL;
-    for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
-        if (follows_promptly(write, a))
-            return "blind-write-erases";
-    return NULL;
-}
-
 static void complete_action(const struct name_group *group, struct action *action)
 {
-    const struct use *use = action->use;
     if (action->does & (DOES_READ | DOES_TRANSACT))
         action->sees_parts |= has_rewrite(group, action->call);
-    if (action->does == DOES_WRITE && use->is_rewrite && action->offset == 0 &&
-        (action == use->first_write || use->first_write->is_in_doubt))
-        action->erasing_excuse = excuse_for_erasing(group, action);
 }
 
 void group_translate(struct name_group *group)
@@ -372,12 +320,15 @@ void group_translate(struct name_group *group)
         if (!use->call->file || use->call->kind != CALL_OPEN)
             continue;
         complete_deferred(group, use);
-        if (!use->is_certain || topics_disturb(use->call->file))
+        if (!use->is_certain)
             continue;
         use->is_whole = !use->ends_emptied && deadlines_keep_rewrite(group, use, use->first_write);
         use->is_prompt = !use->ends_emptied && deadlines_keep_rewrite(group, use, NULL);
         use->is_inseparable = deadlines_keep_deferred(group, use);
     }
-    uses_for_each (use, group)
+    uses_for_each (use, group) {
+        use->has_old_rules = use->call->file && calm_has_old_rules(use->call->file);
         use->is_shared = use->is_whole && is_shared(group, use);
+        use->is_inseparable = use->is_inseparable && !may_find_parts(group, use);
+    }
 }

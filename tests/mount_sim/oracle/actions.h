@@ -61,6 +61,7 @@ struct use {
     bool is_prompt; /* and since its open */
     bool is_shared; /* meanwhile, something has changed the file that is no whole rewrite */
     bool is_inseparable; /* its deferred change had no reason to be committed without a write */
+    bool has_old_rules;  /* it has begun at feature level 8, where a truncation can erase parts */
     bool is_certain;     /* all its calls have FATE_AS_RETURNED */
     bool has_failed;     /* so far, a change through it */
     value_id written;    /* so far, as if to an empty file */
@@ -84,9 +85,8 @@ struct action {
     const char *excuse; /* that it needs if it happens; or NULL */
 
     /* Of a write. */
-    value_id written;           /* its use's, with this one */
-    const char *erasing_excuse; /* to empty the file again although no other rewrite has; or NULL */
-    bool may_stray;             /* to a file that its creation finds, unknown to its node */
+    value_id written; /* its use's, with this one */
+    bool is_first;    /* none of its use has succeeded before */
 
     /* Of what examines a file. */
     bool reaches_end;

@@ -48,10 +48,7 @@ static enum fate fate_by_grant(const struct grant *grant, const struct call *cal
 
 static enum fate fate(const struct call *call)
 {
-    /* A quota may refuse a deferred creation at first, and let a later attempt pass. */
-    const bool creates = call->kind == CALL_OPEN && call->file && call->file->was_created;
-    enum fate fate =
-        creates && quota_refused_creation(call->file) ? FATE_UNKNOWN : FATE_AS_RETURNED;
+    enum fate fate = FATE_AS_RETURNED;
     list_for_each_entry (const struct grant, grant, &grants, link)
         if (grant->first_lost && grant->node == call->node &&
             grant->volume == buffered_volume_of(call->path))
@@ -78,24 +75,13 @@ static bool has_waited_long(const struct call *call)
     return troubled_us >= timeout_us;
 }
 
-/* The fsync of a directory commits the creations that its node has deferred there. */
-static bool may_commit_creation(const struct call *call, const char *volume)
-{
-    list_for_each_entry (const struct open_record, file, &history.files, link)
-        if (call->kind == CALL_FSYNC && file->was_created && file->open->node == call->node &&
-            file->open->begin.order < call->end.order && buffered_volume_of(call->path) == volume &&
-            buffered_volume_of(file->open->path) == volume)
-            return true;
-    return false;
-}
-
 static bool waits_for_writer(const struct call *call)
 {
     const uint64_t from_us = excess_of(call->begin.us, RECOVERY_US);
     list_for_each_entry (const struct grant, grant, &grants, link) {
         if (grant->take->committed_us > call->end.us ||
             (grant->end && grant->end->committed_us < from_us) ||
-            !(call_may_recall(call, grant->volume) || may_commit_creation(call, grant->volume)))
+            !call_may_recall(call, grant->volume))
             continue;
         if (cluster_was_troubled(grant->node, from_us, call->end.us) ||
             restarts_paused_between(grant->node, from_us, call->end.us))
@@ -118,19 +104,6 @@ static bool may_use_lost_name(const struct call *call)
             call->end.order > grant->undone.order)
             return true;
     }
-    return false;
-}
-
-/* A quota has refused the deferred creation, so its directory could be removed. */
-static bool has_lost_directory(const struct call *change)
-{
-    if (!change->file || !quota_refused_creation(change->file))
-        return false;
-    list_for_each_entry (const struct call, call, &history.calls, link)
-        if (strcmp(call->name, "rmdir") == 0 &&
-            call_overlaps(call, change->file->open->begin, change->end) &&
-            strncmp(call->path, change->path, strlen(call->path)) == 0)
-            return true;
     return false;
 }
 
@@ -158,8 +131,7 @@ static bool explains(const struct call *call)
     case ETIMEDOUT:
         return waits_for_writer(call) && excused("writer-unreachable");
     case ESTALE:
-        return (may_use_lost_name(call) && excused("creation-lost")) ||
-               (has_lost_directory(call) && excused("path-changed"));
+        return may_use_lost_name(call) && excused("creation-lost");
     case ENOENT:
         return call_may_change(call) && may_use_lost_name(call) && excused("name-lost");
     case EDQUOT:

@@ -6,6 +6,7 @@
 #include "cluster/fault.h"
 #include "cluster/log.h"
 #include "formats/level.h"
+#include "oracle/excuses.h"
 #include "schedule/schedule.h"
 
 enum { STEP_US = 100 * MS };
@@ -24,6 +25,12 @@ bool calm_has_upgrade(struct span span)
             span_overlaps(span_at(log_entry(i)->committed_us), span))
             return true;
     return false;
+}
+
+bool calm_has_old_rules(const struct open_record *file)
+{
+    return cluster_level(&history.schedule->cluster) < LEVEL_LATE_TRUNCATIONS &&
+           !calm_has_upgrade((struct span){0, file->open->begin.us}) && excused("level-8");
 }
 
 static bool is_disturbed(int node, struct span span)

@@ -30,4 +30,7 @@ uint64_t calm_lost_us(int node, uint64_t us);
 /* Whether the step `upgrade` has held its election then. */
 bool calm_has_upgrade(struct span span);
 
+/* Whether its node may have known only feature level 8 when it was opened. Counts that excuse. */
+bool calm_has_old_rules(const struct open_record *file);
+
 #endif

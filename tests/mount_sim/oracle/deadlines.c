@@ -17,7 +17,6 @@ enum {
     IDLE_US = 200 * MS,
     LONGEST_REWRITE_US = 1800 * MS,
     TRUNCATION_US = 700 * MS,
-    CREATION_US = 10 * MS,
 };
 
 /* That of a write, a truncation or an fstat: its last. NULL: the daemon has not answered it. */
@@ -123,7 +122,7 @@ static struct moment given_up_at(const struct call *open)
     return open->was_signalled ? NOT_YET : open->end;
 }
 
-/* A change of the file or of a new file's directory, an unlock, or its holder's read or fsync. */
+/* A change of the file, an unlock, or its holder's read or fsync. */
 static bool may_commit(const struct name_group *group, const struct use *use,
                        const struct call *call)
 {
@@ -136,46 +135,32 @@ static bool may_commit(const struct name_group *group, const struct use *use,
         return false;
     if (call->file == file && call->kind == CALL_CLOSE)
         return may_count_as_last(call) && excused("opener-closes-first");
-    const bool seeks_end =
-        strcmp(call->name, "lseek") == 0 && call->file && !(call->file->open->flags & O_APPEND);
+    const bool seeks_end = strcmp(call->name, "lseek") == 0 && call->file &&
+                           (~call->file->open->flags & (O_APPEND | O_TRUNC));
     if (call->file == file)
         return seeks_end || (call->kind != CALL_WRITE && call_may_change(call));
-    if (call->kind == CALL_OPEN && call_may_change(call) &&
-        (is_same_file || use->bind->is_deferred))
+    if (call->kind == CALL_OPEN && call_may_change(call) && is_same_file)
         return given_up_at(call).order > from.order;
     if (!call_overlaps(call, from, until))
         return false;
     if (call->kind == CALL_READ || seeks_end)
         return is_same_file && holder_may_be(call, file);
-    return may_release_lock(call) ||
-           (call_may_change(call) && (is_same_file || use->bind->is_deferred));
+    return may_release_lock(call) || (call_may_change(call) && is_same_file);
 }
 
-/* The daemon starts the short deadline before it answers, and may not run in between. */
-static uint64_t deferred_us(const struct open_record *file)
-{
-    uint64_t us = file->opened_us;
-    list_for_each_entry (const struct call_request, request, &file->open->requests, link)
-        if (request->opcode == FUSE_CREATE && !request->error)
-            us = request->read_us;
-    return us;
-}
-
-static bool is_quick(const struct use *use, const struct call *write)
+static bool is_quick(const struct call *write)
 {
     const struct call_request *request = main_request(write);
     const bool is_refused_copy = write->result == -EINVAL; /* the program may write another way */
     return request && request->opcode != FUSE_GETXATTR && !write->was_signalled &&
-           !is_refused_copy &&
-           request->read_us - deferred_us(write->file) <
-               (use->bind->is_deferred ? CREATION_US : TRUNCATION_US);
+           !is_refused_copy && request->read_us - write->file->opened_us < TRUNCATION_US;
 }
 
 /* `cat a > b` in an outage: an fstat of b waits and fails, and so does the close. */
 static bool has_only_waited(const struct use *use)
 {
     const struct open_record *file = use->call->file;
-    if (use->bind->is_deferred || !file->last_close || file->last_close->result != -EROFS)
+    if (!file->last_close || file->last_close->result != -EROFS)
         return false;
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (call->file != file || call->kind != CALL_STAT)
@@ -191,8 +176,10 @@ static bool has_only_waited(const struct use *use)
 bool deadlines_keep_deferred(const struct name_group *group, const struct use *use)
 {
     const struct call *write = NULL;
-    if ((use->call->flags & O_ACCMODE) != O_WRONLY ||
-        (!use->bind->is_deferred && !(use->truncation && use->truncation->is_deferred)))
+    if ((use->call->flags & O_ACCMODE) != O_WRONLY || !use->truncation ||
+        !use->truncation->is_deferred)
+        return false;
+    if (use->call->file->was_created) /* it has deferred only if it found another node's file */
         return false;
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (may_commit(group, use, call))
@@ -200,5 +187,5 @@ bool deadlines_keep_deferred(const struct name_group *group, const struct use *u
         if (!write && call->file == use->call->file && call->kind == CALL_WRITE)
             write = call;
     }
-    return write ? is_quick(use, write) : has_only_waited(use);
+    return write ? is_quick(write) : has_only_waited(use);
 }

@@ -17,7 +17,7 @@ enum { WHOLE_VALUE_BYTES = 1 << 20 };
 bool deadlines_keep_rewrite(const struct name_group *group, const struct use *use,
                             const struct action *since);
 
-/* Nothing allowed its truncation or creation to be committed without a write. */
+/* Nothing allowed its truncation to be committed without a write. */
 bool deadlines_keep_deferred(const struct name_group *group, const struct use *use);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * deferred_actions.c - by when a deferred truncation or creation must have happened.
+ * deferred_actions.c - by when a deferred truncation must have happened.
  *
  * "No empty value" in docs/reference/consistency.md lists what commits one. deadlines.h has the
  * opposite question.
@@ -27,7 +27,6 @@ void confirm_deferred(struct use *use, const struct call *call)
 {
     if (call->result < 0 || topics_fate(call) != FATE_AS_RETURNED)
         return;
-    confirm(use->bind, call->end.order);
     confirm(use->truncation, call->end.order);
 }
 
@@ -73,12 +72,6 @@ static bool commits(const struct name_group *group, const struct use *use, const
            is_same_file && holder_surely_is(call, file);
 }
 
-static bool syncs_directory(const struct use *use, const struct call *call)
-{
-    return call->kind == CALL_FSYNC && call->node == use->call->node && call->result == 0 &&
-           call->begin.order > use->call->end.order && path_within(call->path, use->call->path);
-}
-
 static void confirm_by_other_calls(const struct name_group *group, struct use *use)
 {
     list_for_each_entry (const struct call, call, &history.calls, link) {
@@ -86,8 +79,6 @@ static void confirm_by_other_calls(const struct name_group *group, struct use *u
             continue;
         if (commits(group, use, call))
             confirm_deferred(use, call);
-        else if (syncs_directory(use, call))
-            confirm(use->bind, call->end.order);
     }
 }
 
@@ -131,21 +122,19 @@ static uint64_t truncation_due_us(const struct open_record *file)
 static void confirm_by_time(const struct name_group *group, struct use *use)
 {
     const struct open_record *file = use->call->file;
-    if (!use->bind->is_deferred && !(use->truncation && use->truncation->is_deferred))
+    if (!use->truncation || !use->truncation->is_deferred)
         return;
-    const uint64_t due_us = use->bind->is_deferred ? file->opened_us : truncation_due_us(file);
+    const uint64_t due_us = truncation_due_us(file);
     const uint64_t until_us = min_of(due_us, holder_last_gone(file).us) + delays_longest_us();
     if (use->call->begin.order > history.rested.order || use->call->was_signalled ||
         !delays_are_ordinary(use->call->begin.us, until_us) || !is_alone(group, use, until_us))
         return;
-    confirm(use->bind, order_at(until_us));
     confirm(use->truncation, order_at(until_us));
 }
 
 void complete_deferred(struct name_group *group, struct use *use)
 {
-    if (!use->has_failed && !use->call->user && !group->has_directories &&
-        !topics_disturb(use->call->file)) {
+    if (!use->has_failed && !use->call->user && !group->has_directories) {
         confirm_by_other_calls(group, use);
         confirm_by_time(group, use);
     }

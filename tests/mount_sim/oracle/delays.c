@@ -11,7 +11,7 @@
 
 enum {
     AFTERMATH_US = 6 * SECOND,  /* an election, a repeated command, and an overdue rewrite */
-    TIMERS_US = 100 * MS,       /* a creation's deadline, a tick, and a late wake-up */
+    TIMERS_US = 100 * MS,       /* a tick and a late wake-up */
     LATE_WAKE_UPS_US = 64 * MS, /* two more */
     SLOW_MESSAGES = 6,
 };

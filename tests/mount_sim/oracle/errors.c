@@ -99,8 +99,7 @@ static bool follows_deferred_doubt(const struct call *call)
     list_for_each_entry (const struct open_record, file, &history.files, link) {
         const struct call *open = file->open;
         if (open->node == call->node && (open->flags & O_ACCMODE) == O_WRONLY &&
-            ((open->flags & O_TRUNC) || file->was_created) &&
-            open->begin.us + cluster_timeout_us() <= call->end.us &&
+            (open->flags & O_TRUNC) && open->begin.us + cluster_timeout_us() <= call->end.us &&
             file_closed_us(file) >= excess_of(call->begin.us, RECOVERY_US) &&
             may_be_resent(open->begin, call->end) &&
             delays_include_full_disks(excess_of(open->begin.us, RECOVERY_US), call->end.us))

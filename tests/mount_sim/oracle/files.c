@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "cluster/restarts.h"
 #include "machine/random.h"
+#include "oracle/calm.h"
 #include "oracle/delays.h"
 #include "oracle/excuses.h"
 #include "oracle/order_search.h"
@@ -90,24 +91,6 @@ static bool is_by_path(const struct call *call)
     return !call->file && call->kind != CALL_OTHER_READ && call->kind != CALL_OTHER_CHANGE;
 }
 
-/* It may have had to commit the creation of its file. */
-static bool may_create(const struct call *call)
-{
-    return call->file && call->file->was_created && call_may_change(call);
-}
-
-static bool has_lost_directory(const struct call *call)
-{
-    const struct call *open = call->file->open;
-    const bool is_in_order = delays_are_ordinary(open->begin.us, call->end.us);
-    list_for_each_entry (const struct call, removal, &history.calls, link)
-        if (call_may_remove(removal) && (removal->node != call->node || !is_in_order) &&
-            removal->begin.order < call->end.order &&
-            path_within(removal->new_path ? removal->new_path : removal->path, open->path))
-            return true;
-    return false;
-}
-
 /* It continues a version, across its thread's transaction and a snapshot. */
 static bool follows_skipped_transaction(const struct call *read)
 {
@@ -165,6 +148,19 @@ static bool resumes_after_stop(const struct call *write)
     return false;
 }
 
+static bool may_meet_parts(const struct call *call)
+{
+    const struct call *open = call->file->open;
+    list_for_each_entry (const struct call, other, &history.calls, link)
+        if ((other->kind == CALL_WRITE || other->kind == CALL_TRUNCATE ||
+             other->kind == CALL_ALLOCATE) &&
+            other->file != call->file && other->begin.order < call->end.order &&
+            (other->result < 0 || other->end.order > open->begin.order) &&
+            paths_are_connected(open->path, other->path))
+            return true;
+    return false;
+}
+
 /* Its node cannot tell whether it has to empty the file. */
 static bool has_lost_track(const struct call *call)
 {
@@ -175,36 +171,15 @@ static bool has_lost_track(const struct call *call)
     if (past.has_written)
         return call->kind == CALL_WRITE && !(open->flags & O_APPEND) && resumes_after_stop(call) &&
                excused("paused-write-is-blind");
-    const bool defers = (open->flags & (O_ACCMODE | O_TRUNC | O_EXCL)) == (O_WRONLY | O_TRUNC);
-    const bool has_jumped = delays_include_snapshot(call->node, open->begin.us, call->end.us);
-    if (call->kind == CALL_WRITE && !(open->flags & O_APPEND) &&
-        (has_jumped || restarts_crashed_between(call->node, open->begin.us, call->end.us)))
-        return excused("first-write-is-blind");
-    if (defers && has_jumped)
+    if (call->kind == CALL_WRITE && calm_has_old_rules(call->file) &&
+        (delays_include_snapshot(call->node, open->begin.us, call->end.us) ||
+         restarts_crashed_between(call->node, open->begin.us, call->end.us)))
+        return true;
+    if (!(open->flags & O_TRUNC))
+        return false;
+    if (delays_include_snapshot(call->node, open->begin.us, call->end.us))
         return excused("truncation-hidden");
-    return defers && call->file->was_created &&
-           !delays_are_ordinary(open->begin.us, call->end.us) && excused("creation-hidden");
-}
-
-static bool are_siblings(const char *path, const char *other)
-{
-    const char *slash = strrchr(path, '/');
-    const size_t bytes = slash ? (size_t)(slash + 1 - path) : 0;
-    return other && strncmp(path, other, bytes) == 0 && !strchr(other + bytes, '/');
-}
-
-/* A transaction's call has only its first path. */
-static bool may_have_changed_directory(const struct call *call)
-{
-    const char *path = call->file->open->path;
-    list_for_each_entry (const struct call, other, &history.calls, link)
-        if (other->file != call->file && call_may_change(other) &&
-            other->begin.order < call->end.order &&
-            (other->transaction || are_siblings(path, other->path) ||
-             are_siblings(path, other->new_path) ||
-             (other->path && path_within(other->path, path))))
-            return true;
-    return false;
+    return may_meet_parts(call) && excused("truncation-meets-parts");
 }
 
 static bool explains_stale(const struct call *call)
@@ -217,17 +192,11 @@ static bool explains_stale(const struct call *call)
         return true;
     if (!call->file || !call->file->was_created)
         return false;
-    if (may_create(call) && has_lost_directory(call))
-        return excused("directory-changed");
     const uint64_t from_us = call->file->open->begin.us;
     if (delays_include_snapshot(call->node, from_us, call->end.us) &&
         may_be_removed(call, call->file->open->begin))
         return excused("removed-in-snapshot");
-    if (may_create(call) && delays_include_snapshot(call->node, from_us, call->end.us) &&
-        may_have_changed_directory(call))
-        return excused("creation-in-snapshot");
-    return (call->kind == CALL_STAT || call->attribute) &&
-           !delays_are_ordinary(from_us, call->end.us) && excused("creation-in-doubt");
+    return false;
 }
 
 static bool may_be_made_and_removed(const struct call *call)
@@ -261,8 +230,7 @@ static bool explains(const struct call *call)
         return is_by_path(call);
     case EACCES:
         return call->user &&
-               (call->kind == CALL_OPEN || (call->attribute && may_follow_chmod(call)) ||
-                (may_create(call) && excused("name-was-taken")));
+               (call->kind == CALL_OPEN || (call->attribute && may_follow_chmod(call)));
     case ETIMEDOUT:
         return may_be_made_and_removed(call) && excused("made-and-removed");
     case ESTALE:

@@ -63,11 +63,9 @@ bool holder_has_rival_creator(const struct call *open, const struct call *call)
 
 bool holder_has_left_claim(const struct call *call)
 {
-    const struct call *open = call->file ? call->file->open : call;
-    const bool creates = call->file ? call->file->was_created && call->kind == CALL_WRITE
-                                    : call->kind == CALL_OPEN && (call->flags & O_CREAT);
-    return call->result == -EINTR && creates && (open->flags & O_TRUNC) &&
-           holder_has_rival_creator(open, call) && excused("creator-killed");
+    return call->result == -EINTR && call->kind == CALL_OPEN && (call->flags & O_CREAT) &&
+           (call->flags & O_TRUNC) && holder_has_rival_creator(call, call) &&
+           excused("creator-killed");
 }
 
 struct moment holder_last_gone(const struct open_record *file)

@@ -12,7 +12,7 @@ static const char *leftover_of(const struct file_layer *files)
 {
     if (files->inodes.count && list_is_empty(&files->endings.failed))
         return "an inode";
-    if (files->creations.count || !list_is_empty(&files->pending))
+    if (!list_is_empty(&files->pending))
         return "a deferred change";
     if (files->pins.bytes || files->pins.map.count)
         return "a pin";
@@ -20,7 +20,7 @@ static const char *leftover_of(const struct file_layer *files)
         return "a copy of a value";
     if (files->listings.count)
         return "a listing";
-    if (files->changing || files->directory_txns || files->pause.in_flight || files->pause.is_on)
+    if (files->changing || files->pause.in_flight || files->pause.is_on)
         return "a count of running changes";
     return NULL;
 }

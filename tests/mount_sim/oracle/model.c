@@ -53,9 +53,14 @@ static uint8_t number_of(const struct model *model, const struct use *use)
 
 void model_empty(const struct model *model, struct model_file *file, const struct use *use)
 {
+    /* A deferred truncation of an empty file is dropped if others write, and then marks nothing. */
+    const bool may_be_dropped = value_bytes(file->value) == 0 && use->is_shared &&
+                                use->truncation && use->truncation->is_deferred;
     file->value = 0;
+    file->part_order = 0;
     file->emptier = number_of(model, use);
-    file->rewriter = (model->rules & RULE_WHOLE) && use->is_prompt ? file->emptier : 0;
+    file->rewriter =
+        (model->rules & RULE_WHOLE) && use->is_prompt && !may_be_dropped ? file->emptier : 0;
     file->is_bare = (model->rules & RULE_NOT_EMPTY) && use->is_inseparable;
 }
 
@@ -83,8 +88,10 @@ static bool write_to(const struct model *model, struct model_file *file,
     const uint8_t number = number_of(model, use);
     const bool is_whole = (model->rules & RULE_WHOLE) && use->is_whole;
     const bool is_displaced = use->is_rewrite && file->emptier != number;
-    const bool may_restore = action->erasing_excuse || finds_own_attempt(file, action) ||
-                             (is_displaced && !(action == use->first_write && action->offset > 0));
+    const bool is_range = action == use->first_write && action->offset > 0;
+    const bool may_restore = (!file->part_order || use->has_old_rules) &&
+                             (finds_own_attempt(file, action) || (is_displaced && !is_range) ||
+                              (use->is_rewrite && action->offset == 0 && action->is_first));
     if (restores ? !may_restore : is_displaced && is_whole && !use->is_shared)
         return false;
     if (restores) {
@@ -94,6 +101,8 @@ static bool write_to(const struct model *model, struct model_file *file,
     const size_t offset = action->offset < 0 ? value_bytes(file->value) : (size_t)action->offset;
     file->value = value_written(file->value, offset, action->data);
     file->is_bare = false;
+    if (!use->is_rewrite || action->offset < 0 || is_range)
+        file->part_order = max_of(file->part_order, (uint32_t)action->call->begin.order);
     if (is_whole && action != use->last_write)
         file->rewriter = number;
     else if (file->rewriter == number)
@@ -109,6 +118,11 @@ static bool change(const struct model *model, struct model_file *file, const str
         file->changer = file->changer && file->changer != node ? MODEL_SEVERAL_NODES : node;
     /* A truncation that its write carries is dropped if another has overtaken it. */
     const bool carries = (does & DOES_EMPTY) && (does & DOES_WRITE);
+    const bool is_late =
+        (carries || action->is_deferred) && file->links > 0 && !action->use->has_old_rules;
+    if ((does & DOES_EMPTY) && !(carries && restores) && is_late &&
+        file->part_order > action->use->call->end.order)
+        return false; /* it would erase what was written after its open had returned */
     if ((does & DOES_EMPTY) && !(carries && restores))
         model_empty(model, file, action->use);
     if (does & DOES_WRITE)
@@ -121,17 +135,6 @@ static bool change(const struct model *model, struct model_file *file, const str
     else if (does & DOES_SET)
         file->mode = (uint16_t)((file->mode & S_IFMT) | action->call->mode);
     return true;
-}
-
-static bool stray(const struct model *model, struct model_state *state, const struct action *write)
-{
-    const uint8_t found = state->names[write->name];
-    uint8_t *strayed = &state->strayed[model_use(model, write->use)];
-    if (!found || found == *strayed)
-        return false;
-    *strayed = found;
-    const unsigned does = write->use->truncation ? DOES_EMPTY | DOES_WRITE : DOES_WRITE;
-    return change(model, &state->files[found], write, does, false);
 }
 
 /* ---- Examining ---- */
@@ -186,7 +189,7 @@ bool model_apply(const struct model *model, struct model_state *state, const str
         return true;
     const uint8_t bound = state->bound[model_use(model, action->use)];
     if (!bound)
-        return action->may_stray && stray(model, state, action);
+        return false;
     return does & EXAMINES_FILE ? examine(&state->files[bound], action)
                                 : change(model, &state->files[bound], action, does, restores);
 }
@@ -197,12 +200,10 @@ void model_count_excuses(const struct model *model, const struct model_state *st
     const uint8_t bound = state->bound[model_use(model, action->use)];
     if (action->is_in_doubt)
         excused("change-in-doubt");
-    if (action->may_stray && !bound)
-        excused("found-in-doubt");
     if (action->excuse)
         excused(action->excuse);
     if (restores)
-        excused(action->erasing_excuse ? action->erasing_excuse : "rewrite-restores");
+        excused("rewrite-restores");
     if (bound && (action->does & EXAMINES_FILE) && is_private(&state->files[bound], action))
         excused("private-copy");
 }

@@ -35,7 +35,6 @@ struct model {
 struct model_state {
     uint8_t names[GROUP_NAMES];
     uint8_t bound[GROUP_USES];
-    uint8_t strayed[GROUP_USES]; /* the file that it has written to without being bound */
     struct model_file {
         value_id value, xattr;
         uint16_t mode;
@@ -45,6 +44,7 @@ struct model_state {
         uint8_t changer;  /* the node that has changed it since it was removed; or 0 */
         bool is_bare;     /* emptied or created by an inseparable change, and not yet written */
         bool is_roots;
+        uint32_t part_order; /* when the latest append or part since it was emptied began; or 0 */
     } files[MODEL_FILES];
 };
 

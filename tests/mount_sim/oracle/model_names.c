@@ -56,8 +56,6 @@ static int bind_name(const struct model *model, struct model_state *state, const
     if (*name && call->kind == CALL_OPEN && call->user && (model->rules & RULE_PERMITTED) &&
         !permits(&state->files[*name], call))
         return NOT_NOW;
-    if (*name && *name == state->strayed[model_use(model, use)])
-        return NOT_NOW; /* it would be emptied twice */
     if (!*name) {
         struct model_file *file =
             create(state, use->name, model->created[model_use(model, use)], FILE_MODE, call);
@@ -156,8 +154,7 @@ static bool may_overtake(const struct model *model, const struct model_file *fil
             return false;
     const struct use *use =
         &model->group->uses[(file->rewriter ? file->rewriter : file->emptier) - 1];
-    return value_bytes(file->value) == 0 && use->truncation && use->truncation->is_deferred &&
-           !use->bind->is_deferred;
+    return value_bytes(file->value) == 0 && use->truncation && use->truncation->is_deferred;
 }
 
 static int apply_line(const struct model *model, struct model_state *state,

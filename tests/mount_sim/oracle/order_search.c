@@ -40,22 +40,11 @@ static int size_of(action_set set)
 
 /* ---- Preparing ---- */
 
-/* Its creation has found the file, although the write that carried it may have been refused. */
-static bool shows_attribute(const struct search *s, const struct use *use)
-{
-    for (int i = 0; i < s->count; i++)
-        if (s->actions[i].use == use && s->actions[i].does == DOES_GET && !s->actions[i].error)
-            return true;
-    return false;
-}
-
 /* Unconfirmed, an inseparable change happens together with one of its writes, or not at all. */
 static void join_with_writes(struct search *s, int deferred)
 {
     const struct action *change = &s->actions[deferred];
     if (!change->is_deferred || !change->is_optional || !change->use->is_inseparable)
-        return;
-    if (change->does == DOES_BIND && shows_attribute(s, change->use))
         return;
     for (int i = 0; i < s->count; i++)
         if (s->actions[i].use == change->use && (s->does[i] & DOES_WRITE))
@@ -74,12 +63,9 @@ static void apply_rules(struct search *s)
         join_with_writes(s, i);
 }
 
-/* Nothing happens through a descriptor before its open has. apply() checks a write that may stray.
- */
+/* Nothing happens through a descriptor before its open has. */
 static bool depends_on(const struct action *action, const struct action *other)
 {
-    if (action->may_stray)
-        return false;
     return (other == action->use->bind && !action->foreseen) ||
            (other == action->use->truncation && (action->does & DOES_WRITE));
 }
@@ -178,11 +164,6 @@ static bool apply(const struct search *s, struct model_state *state, action_set 
     const struct action *action = &s->actions[i];
     if (action->foreseen && !(done & bit((int)(action->foreseen - s->actions))))
         return true;
-    if (action->may_stray && action->use->truncation && file_of(s, state, i)) {
-        const int truncation = (int)(action->use->truncation - s->actions);
-        if (s->does[truncation] && !(done & bit(truncation)))
-            return false;
-    }
     return model_apply(&s->model, state, action, s->does[i], restores);
 }
 

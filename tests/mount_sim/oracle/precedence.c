@@ -49,32 +49,19 @@ static bool may_pass_refusal(const struct action *b)
            excused("truncation-refused");
 }
 
-/* A rename or link whose source is missing does not get as far as its target. */
-static bool lacks_source(const struct action *b, int target)
-{
-    return b->error == ENOENT && b->name != target &&
-           (b->does == DOES_BIND || (b->does == DOES_RENAME && b->call->flags != RENAME_EXCHANGE));
-}
-
-/* The permissions of another node's file may refuse it. The next write then tries again. */
-static bool may_be_refused(const struct action *creation, const struct action *b)
-{
-    return creation->call->user && holder_has_rival_creator(creation->call, b->call) &&
-           excused("found-in-doubt");
-}
-
-static bool meets_creation(const struct model *model, const struct action *creation,
-                           const struct action *b)
+/* Then the store refuses it: a part may have landed after its open looked, and before its commit.
+ */
+static bool may_meet_part(const struct model *model, const struct action *deferred,
+                          const struct action *b)
 {
     const struct name_group *group = model->group;
-    const bool names_it = b->does == DOES_LOOK ? b->name == creation->name
-                                               : call_names(b->call, creation->call->path) ||
-                                                     (b->does == DOES_UNLINK &&
-                                                      b->name == group->parents[creation->name]);
-    return names_it && (b->does & (DOES_BIND | DOES_LINK | USES_NAMES)) &&
-           !lacks_source(b, creation->name) &&
-           delays_are_ordinary(creation->call->begin.us, b->call->end.us) &&
-           !may_be_refused(creation, b);
+    for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
+        if (a != b && a->use != deferred->use && !a->use->is_whole &&
+            (a->does & (DOES_WRITE | DOES_RESIZE | DOES_ALLOCATE)) &&
+            a->latest > deferred->call->begin.order && a->earliest < b->latest &&
+            (a->call->node != deferred->call->node || a->earliest < deferred->call->end.order))
+            return excused("truncation-refused");
+    return false;
 }
 
 static bool puts_file(const struct model *model, const struct action *b, const char *path)
@@ -92,10 +79,8 @@ bool precedes(const struct model *model, const struct action *first, const struc
     if (has_returned_before(first, second) || ends_doubt(model, first, second) ||
         ((model->rules & RULE_TOPIC_ORDER) && topics_order(first, second)))
         return true;
-    return is_local_and_earlier(first, second) &&
-           (first->does == DOES_BIND
-                ? meets_creation(model, first, second)
-                : puts_file(model, second, first->call->path) && !may_pass_refusal(second));
+    return is_local_and_earlier(first, second) && puts_file(model, second, first->call->path) &&
+           !may_pass_refusal(second);
 }
 
 /* ---- Truncations of the same file ---- */
@@ -112,10 +97,9 @@ static bool is_overtaken(const struct action *deferred, const struct action *b)
 {
     const struct use *use = deferred->use;
     const struct action *write = use->first_write;
-    return b->does == DOES_EMPTY && !b->is_optional && use->is_inseparable &&
-           !use->bind->is_deferred && write && write->offset > 0 &&
-           value_data(use->written)[0] == '\0' && b->earliest > use->call->end.order &&
-           b->latest < write->earliest;
+    return b->does == DOES_EMPTY && !b->is_optional && use->is_inseparable && write &&
+           write->offset > 0 && value_data(use->written)[0] == '\0' &&
+           b->earliest > use->call->end.order && b->latest < write->earliest;
 }
 
 bool precedes_in_one_file(const struct model *model, const struct action *first,
@@ -127,6 +111,6 @@ bool precedes_in_one_file(const struct model *model, const struct action *first,
         return true;
     return is_local_and_earlier(first, second) &&
            (((second->does & (DOES_WRITE | DOES_RESIZE | DOES_ALLOCATE)) &&
-             !may_pass_refusal(second)) ||
+             !may_pass_refusal(second) && !may_meet_part(model, first, second)) ||
             is_seen_by_holder(first, second));
 }

@@ -57,15 +57,6 @@ static bool was_refused(const struct call *call, uint64_t from_us, uint64_t unti
     return false;
 }
 
-/* The creation of a program that dies may be committed after its end. */
-bool quota_refused_creation(const struct open_record *file)
-{
-    const struct call *close = file->last_close;
-    const bool has_waited = close && !close->is_implicit && !close->was_signalled;
-    return file->was_created && was_refused(file->open, file->open->begin.us,
-                                            has_waited ? holder_last_gone(file).us : NEVER);
-}
-
 /* ---- Deleted files, which each node counts for itself ---- */
 
 static bool limits_bytes(const struct call *change)

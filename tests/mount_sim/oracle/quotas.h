@@ -12,7 +12,4 @@
 
 bool quota_explains(const struct call *call);
 
-/* Whether an attempt to commit its deferred creation was refused. */
-bool quota_refused_creation(const struct open_record *file);
-
 #endif

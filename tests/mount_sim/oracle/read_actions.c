@@ -112,9 +112,7 @@ void translate_read(struct name_group *group, struct use *use, const struct call
 
 static const struct action *deferred_change(const struct use *use)
 {
-    if (use->truncation && use->truncation->is_deferred)
-        return use->truncation;
-    return use->bind && use->bind->is_deferred ? use->bind : NULL;
+    return use->truncation && use->truncation->is_deferred ? use->truncation : NULL;
 }
 
 /* The daemon asks only whether the caller has any descriptor with a rewrite or a deferred change.
@@ -172,5 +170,4 @@ void translate_getxattr(struct name_group *group, struct use *use, const struct 
     if (!action)
         return;
     action->data = value_of(call->data, call->data_bytes);
-    action->foreseen = action->error && use->bind->is_deferred ? use->bind : NULL;
 }

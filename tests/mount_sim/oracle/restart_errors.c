@@ -55,6 +55,17 @@ static bool has_lost_mount(const struct call *call)
 
 /* ---- Requests in flight ---- */
 
+/* Then an open with O_WRONLY empties the file itself. */
+static bool may_find_parts(const struct call *open)
+{
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if ((call->kind == CALL_WRITE || call->kind == CALL_TRUNCATE ||
+             call->kind == CALL_ALLOCATE) &&
+            call->begin.order < open->end.order && paths_are_connected(open->path, call->path))
+            return true;
+    return false;
+}
+
 static bool is_change(const struct call *call, const struct call_request *request)
 {
     switch (request->opcode) {
@@ -69,7 +80,8 @@ static bool is_change(const struct call *call, const struct call_request *reques
     case FUSE_WRITE: /* also that of a transaction which only reads */
         return true;
     case FUSE_OPEN:
-        return (call->flags & O_TRUNC) && (call->flags & O_ACCMODE) != O_WRONLY;
+        return (call->flags & O_TRUNC) &&
+               ((call->flags & (O_ACCMODE | O_APPEND)) != O_WRONLY || may_find_parts(call));
     default:
         return call_may_change(call);
     }
@@ -263,18 +275,6 @@ static enum fate fate(const struct call *call)
                                                                               : FATE_AS_RETURNED;
 }
 
-/* A stop commits the creations that are deferred. */
-static bool disturbs(const struct open_record *file)
-{
-    const uint64_t closed_us = file->last_close ? file->last_close->end.us : NEVER;
-    list_for_each_entry (const struct gap, gap, &gaps, link)
-        if (gap->node == file->open->node && gap->began_us <= closed_us &&
-            gap->served_us >= file->open->begin.us && file->was_created &&
-            (gap->cause == GAP_PLANNED_STOP || gap->cause == GAP_STOP))
-            return true;
-    return false;
-}
-
 /* Then it has sent a command to take its turn. */
 static bool may_meet_rewrite(const struct call *call)
 {
@@ -324,5 +324,4 @@ static void judge(void)
                 judge_stop(gap, call);
 }
 
-const struct topic restart_errors_topic = {
-    .explains = explains, .fate = fate, .disturbs = disturbs, .judge = judge};
+const struct topic restart_errors_topic = {.explains = explains, .fate = fate, .judge = judge};

@@ -53,14 +53,6 @@ enum fate topics_fate(const struct call *call)
     return fate;
 }
 
-bool topics_disturb(const struct open_record *file)
-{
-    for (const struct topic *const *t = topics; *t; t++)
-        if ((*t)->disturbs && (*t)->disturbs(file))
-            return true;
-    return false;
-}
-
 bool topics_order(const struct action *first, const struct action *second)
 {
     for (const struct topic *const *t = topics; *t; t++)

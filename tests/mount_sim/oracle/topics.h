@@ -36,9 +36,6 @@ struct topic {
 
     enum fate (*fate)(const struct call *call);
 
-    /* Whether its rewrite may have ended early, or its deferred change been committed alone. */
-    bool (*disturbs)(const struct open_record *file);
-
     /* Whether `first`, if it happens at all, must do so before `second` (actions.h). */
     bool (*orders)(const struct action *first, const struct action *second);
 
@@ -52,7 +49,6 @@ void topics_prepare(void);
 bool topics_explain(const struct call *call);
 bool topics_own(const char *path);
 enum fate topics_fate(const struct call *call);
-bool topics_disturb(const struct open_record *file);
 bool topics_order(const struct action *first, const struct action *second);
 void topics_judge(void);
 

@@ -124,7 +124,7 @@ static void must(int64_t result, const char *what, const char *path)
 static void make_name(struct task *task, const struct initial_name *name)
 {
     if (name->kind == INITIAL_FILE) {
-        const int fd = sys_open(task, name->path, O_WRONLY | O_CREAT, FILE_MODE);
+        const int fd = sys_open(task, name->path, O_WRONLY | O_CREAT | O_TRUNC, FILE_MODE);
         must(fd, "creating", name->path);
         if (name->content.bytes)
             must(sys_write(task, fd, name->content.text, name->content.bytes), "writing",

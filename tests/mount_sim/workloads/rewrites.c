@@ -269,7 +269,7 @@ static void generate(void)
 
 static const char *const reaches[] = {
     "excuse: rewrite-restores",
-    "excuse: first-write-erases",
+    "excuse: truncation-meets-parts",
     "excuse: value-at-crash",
     "copy: ETIMEDOUT",
     NULL,

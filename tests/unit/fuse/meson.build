@@ -14,7 +14,7 @@ endforeach
 exe = executable('test-fuse-watchdog', 'test_watchdog.c', override_options: unoptimized,
   include_directories: inc, link_with: [solo, mount_lib, store_lib, common],
   link_args: ['-Wl,--wrap=inquiry_start', '-Wl,--wrap=fuse_lowlevel_notify_inval_inode',
-              '-Wl,--wrap=store_orphan_apply', '-Wl,--wrap=store_getattr', '-Wl,--wrap=store_access',
+              '-Wl,--wrap=store_orphan_apply', '-Wl,--wrap=store_getattr',
               '-Wl,--wrap=caller_init', '-Wl,--wrap=store_has_buffered_volumes', '-Wl,--wrap=statx'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-watchdog', exe, suite: 'unit', timeout: 120, is_parallel: false)

@@ -172,15 +172,16 @@ struct buf *feed_take_record(void)
     return NULL;
 }
 
-/* Each pair of queries must give the same rows. `m` is the member, and ?1 the volume's root. */
+/* Each pair of queries must give the same rows. `m` is the member, and ?1 the volume's root. No
+ * replica has the bit of store_attr.has_parts. */
 void check_replica(void)
 {
 #define ROOTED(column) "iif(" column "=?1, 1, " column ")"
-#define INSIDE         "IN (SELECT ino FROM m.inode WHERE mode>>28=?2)"
+#define INSIDE         "IN (SELECT ino FROM m.inode WHERE mode>>28&0xffffffff=?2)"
     static const char *const pairs[][2] = {
         {"SELECT * FROM main.inode",
          "SELECT " ROOTED(
-             "ino") ", mode, uid, gid, nlink, size, atime, mtime, ctime, version,"
+             "ino") ", mode&~(1<<60), uid, gid, nlink, size, atime, mtime, ctime, version,"
                     " iif(?1 IN (ino, dotdot), 1, dotdot), head FROM m.inode WHERE ino " INSIDE},
         {"SELECT * FROM main.dentry",
          "SELECT " ROOTED("parent") ", name, ino, cookie FROM m.dentry WHERE parent " INSIDE},

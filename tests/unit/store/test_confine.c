@@ -686,7 +686,7 @@ static void it_moves_no_link_that_it_could_not_make(void **state)
 /* A checksum of all rows that are not the volume's or the client's own. */
 static uint64_t outside_rows(void)
 {
-#define OUT "ino NOT IN (SELECT ino FROM inode WHERE mode>>28=%1$u)"
+#define OUT "ino NOT IN (SELECT ino FROM inode WHERE mode>>28&0xffffffff=%1$u)"
     assert_int_equal(store_save(store), 0);
     return ask_store(
         top,
@@ -776,7 +776,8 @@ static void forged_commands_stay_within_the_volume(void **state)
         assert_int_equal(
             ask_store(
                 top,
-                "SELECT ino FROM inode WHERE mode>>28=%u AND (mode&61440 IN (8192, 24576) OR "
+                "SELECT ino FROM inode WHERE mode>>28&0xffffffff=%u AND (mode&61440 IN (8192, "
+                "24576) OR "
                 "(mode&61440<>16384 AND mode&3072) OR (mode&61440=40960 AND "
                 "CAST(head AS TEXT) LIKE '../%%') OR ino IN (SELECT ino FROM xattr WHERE "
                 "CAST(name AS TEXT) LIKE 'trusted.%%' OR CAST(name AS TEXT) LIKE 'security.%%'))",

@@ -312,14 +312,16 @@ static void send_random(struct sender *sender)
 static void check_shown(bool has_own_marks)
 {
 #define ROOTED(column) "iif(" column "=?1, 1, " column ")"
-#define UNMARKED       "(SELECT ino FROM m.inode WHERE mode>>28=?2 AND NOT mode>>17&1)"
-#define FIELDS         "mode, uid, gid, size, ctime, version, head"
-#define MEMBER_INODES  "SELECT " ROOTED("ino") ", " FIELDS " FROM m.inode"
+#define UNMARKED       "(SELECT ino FROM m.inode WHERE mode>>28&0xffffffff=?2 AND NOT mode>>17&1)"
+#define FIELDS         "uid, gid, size, ctime, version, head"
+#define WITHOUT_PARTS  "mode&~(1<<60)" /* which no replica has */
+#define MEMBER_INODES  "SELECT " ROOTED("ino") ", " WITHOUT_PARTS ", " FIELDS " FROM m.inode"
 #define MEMBER_NAMES   "SELECT ino, " ROOTED("parent") ", name, cookie FROM m.dentry"
 #define MEMBER_PLACES  "SELECT " ROOTED("parent") ", name, cookie FROM m.dentry"
     static const char *const queries[] = {
         "SELECT ino FROM main.inode WHERE mode>>17&1 AND ?1 AND ?2",
-        MEMBER_INODES " WHERE ino IN " UNMARKED " EXCEPT SELECT ino, " FIELDS " FROM main.inode",
+        MEMBER_INODES " WHERE ino IN " UNMARKED " EXCEPT SELECT ino, mode, " FIELDS
+                      " FROM main.inode",
         "SELECT ino, n, hash FROM m.content WHERE live AND ino IN " UNMARKED
         " EXCEPT SELECT ino, n, hash FROM main.content WHERE live",
         MEMBER_NAMES " WHERE parent AND ino<>?1 AND ino IN " UNMARKED

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/special/txn_directories.h"
+#include "fuse/special/txn_lookups.h"
 
 #include <errno.h>
 #include <sys/stat.h>
@@ -17,15 +17,8 @@ static int resolve(struct store *store, struct slice path, struct store_attr *at
     return status == -ENOENT || status == -ESTALE ? 0 : status;
 }
 
-/* 1, 0, or a negative errno. */
-static int is_directory(struct store *store, struct slice path)
-{
-    struct store_attr attr;
-    int status = resolve(store, path, &attr);
-    return status < 0 ? status : S_ISDIR(attr.mode);
-}
-
-static int find_files(struct store *store, const struct txn_text *text, struct buf **numbers)
+int txn_lookups_find_files(struct store *store, const struct txn_text *text,
+                           struct query_result *result)
 {
     struct bytes_reader steps = bytes_reader(text->steps.data, text->steps.bytes);
     struct step step;
@@ -40,29 +33,9 @@ static int find_files(struct store *store, const struct txn_text *text, struct b
             array_append(&found, &attr.ino, sizeof(attr.ino));
     }
     if (status == 0 && found.bytes)
-        *numbers = buf_copy(found.data, (uint32_t)found.bytes);
+        result->value = buf_copy(found.data, (uint32_t)found.bytes);
     array_free(&found);
     return status;
-}
-
-/* A rename replaces a directory only by another, so its source tells. */
-int txn_directories_find(struct store *store, const struct txn_text *text, bool with_files,
-                         struct query_result *result)
-{
-    struct bytes_reader steps = bytes_reader(text->steps.data, text->steps.bytes);
-    struct step step;
-    int found = 0;
-    while (found == 0 && steps_next(&steps, &step)) {
-        if (TXN_DIRECTORY_STEPS & 1u << step.kind)
-            found = is_directory(store, step.path);
-        if (found == 0 && step.kind == STEP_RENAME &&
-            (txn_text_has(text, STEP_MKDIR) || txn_text_has(text, STEP_MKDIRS)))
-            found = is_directory(store, step.argument); /* its source may be new */
-    }
-    result->number = found > 0;
-    if (found < 0)
-        return found;
-    return with_files ? find_files(store, text, &result->value) : 0;
 }
 
 /* Where a name is missing, `attr` stays that of its directory. */
@@ -88,8 +61,8 @@ static int note_if_older(struct store *store, struct slice path, struct store_at
 }
 
 /* No rename leaves a volume, so its source tells. */
-int txn_directories_find_volumes(struct store *store, const struct txn_text *text,
-                                 struct query_result *result)
+int txn_lookups_find_volumes(struct store *store, const struct txn_text *text,
+                             struct query_result *result)
 {
     struct bytes_reader steps = bytes_reader(text->steps.data, text->steps.bytes);
     struct step step;
