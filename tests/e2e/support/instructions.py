@@ -15,6 +15,8 @@ from cluster import PLAIN, Node
 Counts = collections.Counter[str]
 THREADS = ["run_loop", "apply_thread"]
 PERIODIC = ["on_alarm", "progress_watch_pump"]
+# SQLite calls it for each page that it finds in the WAL. Which ones are there depends on the last checkpoint.
+PART_OF_SQLITE = "wal_read_page"
 
 
 def parse(text: str) -> Counts:
@@ -28,6 +30,7 @@ def parse(text: str) -> Counts:
             function = line[3:]
         elif line[:1].isdigit():
             name = function if function == "sqlite3VdbeExec" else library or function
+            name = "libsqlite3" if name == PART_OF_SQLITE else name
             counts[name] += sum(map(int, line.split()[1:]))
     return counts
 
