@@ -23,10 +23,14 @@ static struct dentry *new_dentry(struct kernel_mount *mount, struct dentry *dire
     return dentry_get(dentry);
 }
 
+/*
+ * Linux begins with the mode 0, and an invalidation can void the answer that brings the true one.
+ * But a real daemon walks through the root first: mountpoint_look_up_special() is left out here.
+ */
 struct dentry *dentry_new_root(struct kernel_mount *mount)
 {
     const struct fuse_entry_out entry = {.nodeid = FUSE_ROOT_ID,
-                                         .attr = {.ino = FUSE_ROOT_ID, .mode = S_IFDIR}};
+                                         .attr = {.ino = FUSE_ROOT_ID, .mode = S_IFDIR | 0755}};
     struct dentry *root = new_dentry(mount, NULL, "");
     root->inode = kernel_inode_from_entry(mount, &entry, KERNEL_INODE_ANY_VERSION);
     root->inode->alias = root;
