@@ -232,10 +232,11 @@ static bool has_caught_up(const struct gap *gap, uint64_t by_us)
     return false;
 }
 
-/* Its lookup is answered by a store that the crash has set back. */
-static bool may_miss_name(const struct call *call)
+/* It is answered by a store that the crash has set back, perhaps to a new file's empty state. */
+static bool may_miss_change(const struct call *call)
 {
-    if (call->result != -ENOENT || history.schedule->cluster.consistency != CONSISTENCY_FALLBACK ||
+    const bool misses = call->result == -ENOENT || (call->kind == CALL_STAT && call->result == 0);
+    if (!misses || history.schedule->cluster.consistency != CONSISTENCY_FALLBACK ||
         !cluster_was_troubled(call->node, call->begin.us, call->end.us))
         return false;
     list_for_each_entry (const struct gap, gap, &gaps, link)
@@ -265,7 +266,7 @@ static bool explains(const struct call *call)
 
 static enum fate fate(const struct call *call)
 {
-    if (may_miss_name(call) && excused("fallback-after-crash"))
+    if (may_miss_change(call) && excused("fallback-after-crash"))
         return FATE_UNKNOWN;
     /* A stopping daemon cannot drop the file's cached pages any more, and then says so. */
     const struct call_request *last =
