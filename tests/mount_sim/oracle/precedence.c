@@ -49,8 +49,7 @@ static bool may_pass_refusal(const struct action *b)
            excused("truncation-refused");
 }
 
-/* Then the store refuses it: a part may have landed after its open looked, and before its commit.
- */
+/* A part may have landed between the open's look and the commit, which the store then refuses. */
 static bool may_meet_part(const struct model *model, const struct action *deferred,
                           const struct action *b)
 {
