@@ -95,7 +95,7 @@ bool deferred_end_write(struct handle *handle, struct deferred_write *write, int
                         const struct store_result *result)
 {
     if (write->carries && status == STORE_CHANGED)
-        write->is_stale = !deferred_reconsider(handle->deferred, result);
+        write->is_stale = !deferred_yield(handle->deferred);
     const bool again = rewrite_written(handle, write->claims, status, result);
     if (write->emptied)
         end_emptying(write->emptied, handle, status, result);

@@ -151,9 +151,10 @@ static bool resumes_after_stop(const struct call *write)
 static bool may_meet_parts(const struct call *call)
 {
     const struct call *open = call->file->open;
+    const bool is_range = call->kind == CALL_WRITE && call->offset > 0;
     list_for_each_entry (const struct call, other, &history.calls, link)
         if ((other->kind == CALL_WRITE || other->kind == CALL_TRUNCATE ||
-             other->kind == CALL_ALLOCATE) &&
+             other->kind == CALL_ALLOCATE || (is_range && other->transaction)) &&
             other->file != call->file && other->begin.order < call->end.order &&
             (other->result < 0 || other->end.order > open->begin.order) &&
             paths_are_connected(open->path, other->path))
