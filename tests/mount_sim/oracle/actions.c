@@ -177,6 +177,7 @@ static void translate_write(struct name_group *group, struct use *use, const str
         return;
     action->offset = call->offset;
     action->is_first = !use->written;
+    action->is_streamed = use->is_rewrite && deadlines_have_ended_rewrite(call);
     action->data = value_of(call->data, bytes);
     if (call->offset >= 0)
         action->written = value_written(use->written, (size_t)call->offset, action->data);

@@ -87,6 +87,7 @@ struct action {
     /* Of a write. */
     value_id written; /* its use's, with this one */
     bool is_first;    /* none of its use has succeeded before */
+    bool is_streamed; /* its rewrite has surely ended early */
 
     /* Of what examines a file. */
     bool reaches_end;

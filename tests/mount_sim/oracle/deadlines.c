@@ -10,11 +10,13 @@
 #include "base/number.h"
 #include "cluster/restarts.h"
 #include "machine/clock.h"
+#include "oracle/delays.h"
 #include "oracle/excuses.h"
 #include "oracle/holders.h"
 
 enum {
     IDLE_US = 200 * MS,
+    SURELY_IDLE_US = 800 * MS,
     LONGEST_REWRITE_US = 1800 * MS,
     TRUNCATION_US = 700 * MS,
 };
@@ -85,6 +87,32 @@ bool deadlines_keep_rewrite(const struct name_group *group, const struct use *us
         }
     }
     return end.us - beginning_us(use, since) < LONGEST_REWRITE_US;
+}
+
+/* Any call on its node may be the writer's, or hold the rewrite's clock. */
+static bool is_idle_after(const struct call *write)
+{
+    const uint64_t until_us = write->end.us + SURELY_IDLE_US;
+    list_for_each_entry (const struct call, call, &history.calls, link)
+        if (call->node == write->node && call->end.order > write->end.order &&
+            call->begin.us <= until_us)
+            return false;
+    return delays_are_ordinary(write->begin.us, until_us);
+}
+
+bool deadlines_have_ended_rewrite(const struct call *write)
+{
+    bool has_ended = false;
+    list_for_each_entry (const struct call, call, &history.calls, link) {
+        if (call->file != write->file || call->begin.order >= write->begin.order)
+            continue;
+        if (call->kind == CALL_TRUNCATE && call->length == 0) /* it may begin another */
+            has_ended = false;
+        else if (call->result >= 0 && call->end.order < write->begin.order)
+            has_ended |=
+                call->kind == CALL_FSYNC || (call->kind == CALL_WRITE && is_idle_after(call));
+    }
+    return has_ended;
 }
 
 /* ---- Deferred changes ---- */

@@ -17,6 +17,9 @@ enum { WHOLE_VALUE_BYTES = 1 << 20 };
 bool deadlines_keep_rewrite(const struct name_group *group, const struct use *use,
                             const struct action *since);
 
+/* The opposite: an fsync or a long pause has surely ended the rewrite before this write. */
+bool deadlines_have_ended_rewrite(const struct call *write);
+
 /* Nothing allowed its truncation to be committed without a write. */
 bool deadlines_keep_deferred(const struct name_group *group, const struct use *use);
 

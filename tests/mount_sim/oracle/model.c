@@ -57,7 +57,8 @@ void model_empty(const struct model *model, struct model_file *file, const struc
     const bool may_be_dropped = value_bytes(file->value) == 0 && use->is_shared &&
                                 use->truncation && use->truncation->is_deferred;
     file->value = 0;
-    file->part_order = 0;
+    file->is_doomed = false;
+    file->part_order = file->value_order = file->write_order = 0;
     file->emptier = number_of(model, use);
     file->rewriter =
         (model->rules & RULE_WHOLE) && use->is_prompt && !may_be_dropped ? file->emptier : 0;
@@ -81,6 +82,11 @@ static bool finds_own_attempt(const struct model_file *file, const struct action
     return is_found;
 }
 
+static void note_part(struct model_file *file, const struct action *action)
+{
+    file->part_order = max_of(file->part_order, (uint32_t)action->call->begin.order);
+}
+
 static bool write_to(const struct model *model, struct model_file *file,
                      const struct action *action, bool restores)
 {
@@ -89,7 +95,8 @@ static bool write_to(const struct model *model, struct model_file *file,
     const bool is_whole = (model->rules & RULE_WHOLE) && use->is_whole;
     const bool is_displaced = use->is_rewrite && file->emptier != number;
     const bool is_range = action == use->first_write && action->offset > 0;
-    const bool may_restore = (!file->part_order || use->has_old_rules) &&
+    const bool is_part = !use->is_rewrite || action->is_streamed || action->offset < 0 || is_range;
+    const bool may_restore = ((!file->part_order && !is_part) || use->has_old_rules) &&
                              (finds_own_attempt(file, action) || (is_displaced && !is_range) ||
                               (use->is_rewrite && action->offset == 0 && action->is_first));
     if (restores ? !may_restore : is_displaced && is_whole && !use->is_shared)
@@ -101,13 +108,31 @@ static bool write_to(const struct model *model, struct model_file *file,
     const size_t offset = action->offset < 0 ? value_bytes(file->value) : (size_t)action->offset;
     file->value = value_written(file->value, offset, action->data);
     file->is_bare = false;
-    if (!use->is_rewrite || action->offset < 0 || is_range)
-        file->part_order = max_of(file->part_order, (uint32_t)action->call->begin.order);
+    file->write_order = (uint32_t)action->call->begin.order;
+    if (is_part || file->part_order)
+        note_part(file, action);
+    else if (action->is_first && !use->has_old_rules)
+        file->value_order = (uint32_t)action->call->begin.order;
     if (is_whole && action != use->last_write)
         file->rewriter = number;
     else if (file->rewriter == number)
         file->rewriter = 0;
     return true;
+}
+
+/*
+ * What was written after its open had returned. A value may replace a value. One that is committed
+ * alone may replace the rest of an earlier rewrite, or a swap's value: it could not come first.
+ */
+static bool would_erase(const struct model_file *file, const struct use *use)
+{
+    const uint64_t opened = use->call->end.order;
+    bool brings_value = false;
+    for (const struct action *a = use->first_write; a && a <= use->last_write; a++)
+        brings_value |= a->use == use && a->does == DOES_WRITE && a->is_first && a->offset == 0;
+    if (file->part_order > opened)
+        return true;
+    return !brings_value && (use->is_inseparable ? file->write_order : file->value_order) > opened;
 }
 
 static bool change(const struct model *model, struct model_file *file, const struct action *action,
@@ -118,15 +143,21 @@ static bool change(const struct model *model, struct model_file *file, const str
         file->changer = file->changer && file->changer != node ? MODEL_SEVERAL_NODES : node;
     /* A truncation that its write carries is dropped if another has overtaken it. */
     const bool carries = (does & DOES_EMPTY) && (does & DOES_WRITE);
-    const bool is_late =
-        (carries || action->is_deferred) && file->links > 0 && !action->use->has_old_rules;
-    if ((does & DOES_EMPTY) && !(carries && restores) && is_late &&
-        file->part_order > action->use->call->end.order)
-        return false; /* it would erase what was written after its open had returned */
-    if ((does & DOES_EMPTY) && !(carries && restores))
+    const bool is_late = (carries || action->is_deferred) && !action->use->has_old_rules &&
+                         (file->links > 0 || file->changer == node);
+    const bool empties = (does & DOES_EMPTY) && !(carries && restores);
+    if (empties && is_late && would_erase(file, action->use)) {
+        file->is_doomed = true; /* it counts as having come just before that one */
+        return !carries;
+    }
+    if (empties)
         model_empty(model, file, action->use);
+    if (file->is_doomed && (carries || !restores))
+        return false;
     if (does & DOES_WRITE)
         return write_to(model, file, action, restores && !carries);
+    if (does & (DOES_RESIZE | DOES_ALLOCATE))
+        note_part(file, action);
     if ((does & DOES_RESIZE) ||
         ((does & DOES_ALLOCATE) && (size_t)action->offset > value_bytes(file->value)))
         file->value = value_resized(file->value, (size_t)action->offset);
@@ -172,6 +203,8 @@ static bool examine(const struct model_file *file, const struct action *action)
 {
     if (is_private(file, action))
         return true;
+    if (file->is_doomed)
+        return false;
     if (action->does == DOES_GET)
         return file->xattr == action->data;
     return action->does == DOES_READ ? is_read_from(file, action) : is_stat_of(file, action);

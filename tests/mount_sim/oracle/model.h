@@ -44,7 +44,12 @@ struct model_state {
         uint8_t changer;  /* the node that has changed it since it was removed; or 0 */
         bool is_bare;     /* emptied or created by an inseparable change, and not yet written */
         bool is_roots;
-        uint32_t part_order; /* when the latest append or part since it was emptied began; or 0 */
+        uint32_t is_doomed; /* a truncation was dropped, so another must empty it next */
+
+        /* When these calls began, since it was emptied; or 0. */
+        uint32_t part_order;  /* the latest append or part */
+        uint32_t value_order; /* the first write of a rewrite */
+        uint32_t write_order; /* the latest write or put */
     } files[MODEL_FILES];
 };
 

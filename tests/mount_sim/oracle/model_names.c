@@ -142,6 +142,7 @@ static int put(const struct model *model, struct model_state *state, const struc
     struct model_file *file = &state->files[state->names[name]];
     model_empty(model, file, action->use);
     file->value = value_of(line->data, line->data_bytes);
+    file->write_order = line->data_bytes ? (uint32_t)action->call->begin.order : 0;
     return 0;
 }
 
@@ -162,6 +163,8 @@ static int apply_line(const struct model *model, struct model_state *state,
 {
     const int name = group_name(model->group, line->path);
     const struct model_file *file = state->names[name] ? &state->files[state->names[name]] : NULL;
+    if (file && file->is_doomed && line->kind != LINE_PUT)
+        return NOT_NOW;
     if (file && (file->rewriter || file->is_bare) && !action->sees_parts &&
         !may_overtake(model, file, action))
         return NOT_NOW;
