@@ -162,7 +162,7 @@ class Round:
         """The oracle has found EIO at each writer's last fsync."""
         node = self.nodes[queue.node]
         volume = node.path(queue.volume)
-        node.wait("a health that tells of the loss", lambda status: "changes lost" in status["health"])
+        node.wait("a health that tells of the loss", lambda status: "may be lost" in status["health"])
         time.sleep(CLOCK_TICK_S)
         newcomer = self.rig.guest()
         results = newcomer.call(actors.visit, volume, "new")

@@ -54,9 +54,9 @@ static bool may_be_removed(struct buffer *b, uint32_t volume, uint64_t ino)
            (!buffer_find_volume(b->mount->store, ino, &found) || found == volume);
 }
 
-void loss_directories_revive(struct buffer *b, const struct ledger_loss *loss)
+void loss_directories_revive(struct buffer *b, struct ledger_loss *loss)
 {
-    struct ledger_losses *record = losses_record(b);
+    struct loss_record *record = losses_record(b);
     struct array known = {0};
     notify_list_all_directories(b->mount, &known);
     const uint64_t *inos = (const uint64_t *)known.data;

@@ -15,7 +15,7 @@
 #include "fuse/buffer/state.h"
 
 /* Before the volume's pending changes are dropped (store/predict/overlay.h). */
-void loss_directories_revive(struct buffer *b, const struct ledger_loss *loss);
+void loss_directories_revive(struct buffer *b, struct ledger_loss *loss);
 
 /* The record is an earlier daemon's. */
 void loss_directories_inherit(struct buffer *b);

@@ -28,7 +28,7 @@ static uint64_t hit_at(struct buffer *b, const struct ledger_loss *loss, pid_t s
         return 0;
     const struct ledger_witness *w =
         loss_record_find(losses_record(b), loss, WITNESS_SESSION | session);
-    return max_of(w ? w->told_us : 0, loss->all_victims_us);
+    return max_of(w ? w->told_us : 0, loss_record_everyone_us(losses_record(b), loss));
 }
 
 /* ---- A caller's ancestors ---- */
@@ -188,7 +188,7 @@ static bool is_failing(uint64_t told_us)
 
 bool loss_jobs_tell(struct buffer *b, const struct ledger_loss *loss, pid_t thread, bool is_sync)
 {
-    struct ledger_losses *record = losses_record(b);
+    struct loss_record *record = losses_record(b);
     const pid_t session = getsid(thread);
     const uint64_t hit_us = hit_at(b, loss, session);
     if (!hit_us)
@@ -226,11 +226,15 @@ void loss_jobs_note_removal(struct buffer *b, const struct store_attr *file)
             report->told_us = told_now(report->told_us);
 }
 
+bool loss_jobs_is_failing(const struct ledger_witness *w)
+{
+    return witness_kind(w) == WITNESS_JOB && is_failing(w->told_us);
+}
+
 bool loss_jobs_are_failing(struct buffer *b, const struct ledger_loss *loss)
 {
     loss_record_for_each_witness (w, losses_record(b))
-        if (witness_kind(w) == WITNESS_JOB && witness_volume(w) == loss->volume &&
-            is_failing(w->told_us))
+        if (loss_jobs_is_failing(w) && witness_volume(w) == loss->volume)
             return true;
     return false;
 }

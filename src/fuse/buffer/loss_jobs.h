@@ -40,7 +40,8 @@ bool loss_jobs_tell(struct buffer *b, const struct ledger_loss *loss, pid_t thre
 /* That call would have removed, renamed or replaced this file. NULL: it is unknown. */
 void loss_jobs_note_removal(struct buffer *b, const struct store_attr *file);
 
-/* Whether a job has had its first error, and would get more. */
+/* Whether this witness, or any of the loss, is a job that has had an error and would get more. */
+bool loss_jobs_is_failing(const struct ledger_witness *w);
 bool loss_jobs_are_failing(struct buffer *b, const struct ledger_loss *loss);
 
 void loss_jobs_forget_exited(struct buffer *b);

@@ -54,7 +54,7 @@ static bool covers(const struct survey *s, uint64_t at_us)
 static void add_handle_users(const struct survey *s, const struct process_scan *scan,
                              struct ledger_loss *loss, const struct candidate *c)
 {
-    struct ledger_losses *record = losses_record(s->buffer);
+    struct loss_record *record = losses_record(s->buffer);
     struct handle *handle = handle_find(s->buffer->mount, c->handle);
     const struct scanned_process *opener = process_scan_find(scan, c->opener);
     const uint64_t at_us = min_of(loss->at_us, s->last_us);
@@ -74,10 +74,9 @@ static void add_handle_users(const struct survey *s, const struct process_scan *
 
 static bool is_victim(const struct survey *s, pid_t process)
 {
-    struct ledger_losses *record = losses_record(s->buffer);
+    struct loss_record *record = losses_record(s->buffer);
     loss_record_for_each (loss, record)
-        if (loss_record_victim_us(record, loss, process) >= s->first_us ||
-            (process && loss->all_victims_us >= s->first_us))
+        if (loss_record_victim_us(record, loss, process) >= s->first_us)
             return true;
     return false;
 }

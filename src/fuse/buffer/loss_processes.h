@@ -40,12 +40,15 @@ struct losses {
     struct timer directory_sweep; /* loss_directories.c */
     struct walk lookups;          /* loss_paths.c: the clock_boot_us() of each thread's last */
     struct array reports;         /* loss_reports.c */
-    struct ledger_losses own;     /* without a ledger */
+    struct loss_record record;    /* use losses_record() */
+    struct ledger_losses own;     /* its kept part, without a ledger */
 };
 
-static inline struct ledger_losses *losses_record(const struct buffer *b)
+/* The mount may close its ledger first. */
+static inline struct loss_record *losses_record(const struct buffer *b)
 {
-    return b->mount->ledger ? &b->mount->ledger->head->losses : &b->losses->own;
+    b->losses->record.kept = b->mount->ledger ? &b->mount->ledger->head->losses : &b->losses->own;
+    return &b->losses->record;
 }
 
 /* Whether a caller has to wait for its verdict. The tick runs afterwards. */

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/buffer/loss_record.h"
 
-#include <unistd.h>
-
 #include "base/number.h"
 #include "fuse/caller/process.h"
 
@@ -17,7 +15,7 @@ void loss_record_forget(struct ledger_witness *w)
     ledger_publish(&w->key, 0);
 }
 
-bool loss_record_has_victim(struct ledger_losses *record, const struct ledger_loss *loss)
+bool loss_record_has_victim(struct loss_record *record, const struct ledger_loss *loss)
 {
     loss_record_for_each_witness (w, record)
         if (witness_is_victim(w) && witness_volume(w) == loss->volume)
@@ -27,7 +25,7 @@ bool loss_record_has_victim(struct ledger_losses *record, const struct ledger_lo
 
 /* ---- Losses ---- */
 
-static struct ledger_loss *find_oldest(struct ledger_losses *record, bool must_be_settled)
+static struct ledger_loss *find_oldest(struct loss_record *record, bool must_be_settled)
 {
     struct ledger_loss *oldest = NULL;
     loss_record_for_each (loss, record)
@@ -37,15 +35,16 @@ static struct ledger_loss *find_oldest(struct ledger_losses *record, bool must_b
     return oldest;
 }
 
-static struct ledger_loss *place_loss(struct ledger_losses *record, uint32_t volume)
+static struct ledger_loss *place_loss(struct loss_record *record, uint32_t volume)
 {
     loss_record_for_each (loss, record)
         if (loss->volume == volume)
             return loss;
-    if (record->used < LEDGER_LOSSES) {
-        record->losses[record->used] = (struct ledger_loss){.volume = volume};
-        ledger_publish(&record->used, record->used + 1);
-        return &record->losses[record->used - 1];
+    struct ledger_losses *kept = record->kept;
+    if (kept->used < LEDGER_LOSSES) {
+        kept->losses[kept->used] = (struct ledger_loss){.volume = volume};
+        ledger_publish(&kept->used, kept->used + 1);
+        return &kept->losses[kept->used - 1];
     }
     struct ledger_loss *settled = find_oldest(record, true);
     struct ledger_loss *loss = settled ? settled : find_oldest(record, false);
@@ -57,7 +56,7 @@ static struct ledger_loss *place_loss(struct ledger_losses *record, uint32_t vol
     return loss;
 }
 
-struct ledger_loss *loss_record_add(struct ledger_losses *record, uint32_t volume, uint64_t at_us)
+struct ledger_loss *loss_record_add(struct loss_record *record, uint32_t volume, uint64_t at_us)
 {
     struct ledger_loss *loss = place_loss(record, volume);
     loss->is_reported = loss->is_surveyed = false;
@@ -67,7 +66,7 @@ struct ledger_loss *loss_record_add(struct ledger_losses *record, uint32_t volum
 
 /* ---- Witnesses ---- */
 
-static struct ledger_witness *find_key(struct ledger_losses *record, uint64_t key)
+static struct ledger_witness *find_key(struct loss_record *record, uint64_t key)
 {
     loss_record_for_each_witness (w, record)
         if (w->key == key)
@@ -75,81 +74,80 @@ static struct ledger_witness *find_key(struct ledger_losses *record, uint64_t ke
     return NULL;
 }
 
-struct ledger_witness *loss_record_find(struct ledger_losses *record,
-                                        const struct ledger_loss *loss, pid_t process)
+struct ledger_witness *loss_record_find(struct loss_record *record, const struct ledger_loss *loss,
+                                        pid_t process)
 {
     return find_key(record, key_of(loss, process));
 }
 
-/* The first victim of a session gives it its entry, so a kill in between forgets nobody. */
-static void widen_to_session(struct ledger_losses *record, struct ledger_witness *victim)
+static struct ledger_witness *spill(struct loss_record *record)
 {
-    const pid_t id = getsid(witness_process(victim));
-    if (id < 0)
-        return;
-    const uint64_t key = (uint64_t)witness_volume(victim) << 32 | WITNESS_SESSION | (uint32_t)id;
-    struct ledger_witness *session = find_key(record, key);
-    if (!session)
-        ledger_publish(&(session = victim)->key, key);
-    raise_to(&session->victim_us, victim->victim_us);
-    raise_to(&session->told_us, victim->victim_us);
-    if (session != victim)
-        loss_record_forget(victim);
+    return memset(array_add(struct ledger_witness, &record->spilled), 0,
+                  sizeof(struct ledger_witness));
 }
 
-/* NULL: each entry has another session. */
-static struct ledger_witness *make_room(struct ledger_losses *record)
+/* No sweep forgets bystanders. */
+static struct ledger_witness *make_room(struct loss_record *record)
 {
     struct ledger_witness *room = find_key(record, 0);
     if (room)
         return room;
-    if (record->used_witnesses < LEDGER_WITNESSES)
-        return &record->witnesses[record->used_witnesses++];
+    if (record->kept->used_witnesses < LEDGER_WITNESSES)
+        return &record->kept->witnesses[record->kept->used_witnesses++];
     loss_record_for_each_witness (w, record)
-        if (!witness_kind(w) && witness_process(w) && process_has_exited(witness_process(w)))
+        if (!w->victim_us && !witness_kind(w) && witness_process(w) &&
+            process_has_exited(witness_process(w)))
             loss_record_forget(room = w);
-    loss_record_for_each_witness (w, record)
-        if (!room && !w->victim_us && witness_kind(w) != WITNESS_SESSION)
-            loss_record_forget(room = w);
-    loss_record_for_each_witness (w, record)
-        if (!room && witness_is_victim(w))
-            widen_to_session(record, w);
-    return find_key(record, 0);
+    return room ? room : spill(record);
 }
 
-static struct ledger_witness *place_witness(struct ledger_losses *record, uint64_t key)
+static struct ledger_witness *place_witness(struct loss_record *record,
+                                            const struct ledger_loss *loss, pid_t id)
 {
-    struct ledger_witness *w = find_key(record, key);
-    if (!w && (w = make_room(record)))
-        ledger_publish(&w->key, key);
+    struct ledger_witness *w = loss_record_find(record, loss, id);
+    if (!w)
+        w = id == WITNESS_EVERYONE ? spill(record) : make_room(record);
+    ledger_publish(&w->key, key_of(loss, id));
     return w;
 }
 
-void loss_record_add_victim(struct ledger_losses *record, struct ledger_loss *loss, pid_t process,
+void loss_record_cover_spilled(struct loss_record *record, struct ledger_loss *loss)
+{
+    uint64_t latest_us = 0;
+    array_for_each (const struct ledger_witness, w, &record->spilled) {
+        const bool hits = witness_kind(w) == WITNESS_SESSION || witness_kind(w) == WITNESS_EVERYONE;
+        if (witness_volume(w) == loss->volume)
+            raise_to(&latest_us, hits ? w->told_us : w->victim_us);
+    }
+    loss->all_victims_us = latest_us;
+}
+
+void loss_record_add_victim(struct loss_record *record, struct ledger_loss *loss, pid_t process,
                             uint64_t at_us)
 {
     if (!process)
         return;
-    struct ledger_witness *w = place_witness(record, key_of(loss, process));
-    raise_to(w ? &w->victim_us : &loss->all_victims_us, at_us);
+    raise_to(&place_witness(record, loss, process)->victim_us, at_us);
+    loss_record_cover_spilled(record, loss);
 }
 
-uint64_t loss_record_victim_us(struct ledger_losses *record, const struct ledger_loss *loss,
-                               pid_t process)
-{
-    if (!process)
-        return 0;
-    const struct ledger_witness *own = loss_record_find(record, loss, process);
-    const struct ledger_witness *session =
-        loss_record_find(record, loss, WITNESS_SESSION | getsid(process));
-    return max_of(own ? own->victim_us : 0, session ? session->victim_us : 0);
-}
-
-bool loss_record_put(struct ledger_losses *record, const struct ledger_loss *loss, pid_t id,
+void loss_record_put(struct loss_record *record, struct ledger_loss *loss, pid_t id,
                      uint64_t told_us)
 {
-    struct ledger_witness *w = place_witness(record, key_of(loss, id));
-    if (w)
-        w->told_us = told_us;
-    return w;
+    place_witness(record, loss, id)->told_us = told_us;
+    loss_record_cover_spilled(record, loss);
+}
+
+uint64_t loss_record_everyone_us(struct loss_record *record, const struct ledger_loss *loss)
+{
+    const struct ledger_witness *w =
+        loss->all_victims_us ? loss_record_find(record, loss, WITNESS_EVERYONE) : nullptr;
+    return w ? w->told_us : 0;
+}
+
+uint64_t loss_record_victim_us(struct loss_record *record, const struct ledger_loss *loss,
+                               pid_t process)
+{
+    const struct ledger_witness *w = loss_record_find(record, loss, process);
+    return process ? max_of(w ? w->victim_us : 0, loss_record_everyone_us(record, loss)) : 0;
 }

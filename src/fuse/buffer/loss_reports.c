@@ -11,7 +11,7 @@ void loss_reports_add(struct buffer *b, const struct ledger_loss *loss, pid_t id
         (struct loss_report){loss->volume, loss->at_us, id, told_us};
 }
 
-static void record_report(struct ledger_losses *record, const struct loss_report *report)
+static void record_report(struct loss_record *record, const struct loss_report *report)
 {
     loss_record_for_each (loss, record) {
         if (loss->volume != report->volume || loss->at_us != report->at_us)

@@ -50,11 +50,14 @@ static void find_ended(struct inquiry *inquiry)
 static void on_swept(struct inquiry *inquiry, bool known)
 {
     const struct sweep *s = (struct sweep *)inquiry;
-    if (known)
-        array_for_each (const struct ledger_witness, ended, &s->witnesses)
-            loss_record_for_each_witness (w, losses_record(s->buffer))
-                if (ended->key && memcmp(w, ended, sizeof(*w)) == 0)
+    struct loss_record *record = losses_record(s->buffer);
+    array_for_each (const struct ledger_witness, ended, &s->witnesses)
+        if (known && ended->key)
+            loss_record_for_each_witness (w, record)
+                if (memcmp(w, ended, sizeof(*w)) == 0)
                     loss_record_forget(w);
+    loss_record_for_each (loss, record)
+        loss_record_cover_spilled(record, loss);
     loss_sweep_start(s->buffer);
     mount_ran(s->buffer->mount);
 }

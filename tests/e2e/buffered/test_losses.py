@@ -172,7 +172,7 @@ def test_the_next_fsync_reports_an_unheard_loss(cluster: Cluster, program: Start
     queue(node, maker)
     end(maker)
     forfeit(node)
-    node.wait("the advice", lambda status: re.match("buffered changes lost.*run sync", status["health"]))
+    node.wait("the advice", lambda status: re.match(".*may be lost.*run sync", status["health"]))
     later = program(node, "fsync(open('..', O_RDONLY)); mkdir('a')")
     assert [later(SYNC), later(SYNC), role(program(node))] == ["EIO", None, "none"]
     assert node.status()["health"] == "ok"
@@ -673,6 +673,7 @@ def test_a_loss_fails_its_job_and_no_other_session(cluster: Cluster, program: St
     assert succeeds(script, *refused) == [False] * len(refused)
     assert succeeds(script, "cat file > ../copy", "setsid --wait mkdir own") == [True] * 2
     assert f"jobs of session {script.process.pid} " in node.status()["health"]
+    wait_named(node, script.process.pid)
     assert succeeds(script, "sync .", "sync .", "mkdir a", "rm ../lock") == [False, True, True, True]
     node.wait("health", lambda status: status["health"] == "ok")
 

@@ -55,7 +55,7 @@ exe = executable('test-fuse-rewalk-record', 'test_rewalk_record.c', include_dire
 test('fuse-rewalk-record', exe, suite: 'unit')
 
 exe = executable('test-fuse-loss-record', 'test_loss_record.c', include_directories: inc,
-  link_with: [mount_lib, common], link_args: '-Wl,--wrap=process_has_exited,--wrap=getsid',
+  link_with: [mount_lib, common], link_args: '-Wl,--wrap=process_has_exited',
   dependencies: [cmocka])
 test('fuse-loss-record', exe, suite: 'unit')
 
