@@ -10,6 +10,7 @@ import pytest
 from cluster import PATIENCE_S, SOAK_S, readable
 from inotify import Watcher, children, exchange, told_afterwards, wait_applied
 from snapshots import OFTEN, fill
+from transactions import commit
 
 
 @pytest.mark.parametrize("consistency", ["linearizable", "local"])
@@ -278,8 +279,9 @@ def test_changes_are_coalesced_when_the_queue_overflows(cluster):
     untold = {"changed", *(f"{i}.{k}" for i in range(45) for k in range(100))}
     with Watcher(here.path("dir")) as watcher:
         with told_afterwards(here, there, watcher):
-            there.shell("cd dir; echo >changed;"
-                        "for i in {0..44}; do for k in {0..99}; do echo >$i.$k; done & done; wait")
+            there.shell("echo >dir/changed")
+            for i in range(45):  # a shell's creations in one directory would take a commit each
+                commit(there.mount, *(f"put dir/{i}.{k} v" for k in range(100)))
         while untold:
             assert watcher.take(PATIENCE_S), untold
             written = {name for what, name in watcher.told() if what == "close_write"}
