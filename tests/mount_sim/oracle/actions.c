@@ -299,6 +299,18 @@ static bool may_find_parts(const struct name_group *group, const struct use *use
     return false;
 }
 
+bool deferred_may_meet_part(const struct name_group *group, const struct action *deferred,
+                            const struct call *call)
+{
+    const struct call *open = deferred->call;
+    for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
+        if (a->call != call && a->use != deferred->use && (a->does & FILLS_FILE) &&
+            a->latest > open->begin.order && a->earliest < call->end.order &&
+            (a->call->node != open->node || a->earliest < open->end.order) && is_plain_change(a))
+            return true;
+    return false;
+}
+
 static void complete_action(const struct name_group *group, struct action *action)
 {
     if (action->does & (DOES_READ | DOES_TRANSACT))
@@ -318,15 +330,15 @@ void group_translate(struct name_group *group)
     for (int i = 0; i < group->action_count; i++)
         complete_action(group, &group->actions[i]);
     uses_for_each (use, group) {
-        if (!use->call->file || use->call->kind != CALL_OPEN)
-            continue;
-        complete_deferred(group, use);
-        if (!use->is_certain)
+        if (!use->call->file || use->call->kind != CALL_OPEN || !use->is_certain)
             continue;
         use->is_whole = !use->ends_emptied && deadlines_keep_rewrite(group, use, use->first_write);
         use->is_prompt = !use->ends_emptied && deadlines_keep_rewrite(group, use, NULL);
         use->is_inseparable = deadlines_keep_deferred(group, use);
     }
+    uses_for_each (use, group)
+        if (use->truncation && use->truncation->is_deferred)
+            complete_deferred(group, use);
     uses_for_each (use, group) {
         use->has_old_rules = use->call->file && calm_has_old_rules(use->call->file);
         use->is_shared = use->is_whole && is_shared(group, use);

@@ -39,7 +39,8 @@ enum {
     DOES_LOOK = 1 << 13, /* whether `name` exists: its error says */
     DOES_TRANSACT = 1 << 14,
 
-    CHANGES_CONTENT = DOES_EMPTY | DOES_RESIZE | DOES_WRITE | DOES_ALLOCATE,
+    FILLS_FILE = DOES_RESIZE | DOES_WRITE | DOES_ALLOCATE,
+    CHANGES_CONTENT = DOES_EMPTY | FILLS_FILE,
     EXAMINES_FILE = DOES_READ | DOES_SIZE | DOES_GET,
     USES_NAMES = DOES_RENAME | DOES_UNLINK | DOES_MKDIR | DOES_LOOK | DOES_TRANSACT,
 };
@@ -129,5 +130,9 @@ const char *path_within(const char *directory, const char *path);
 
 /* Derives the uses and actions. */
 void group_translate(struct name_group *group);
+
+/* Whether a part may have landed between that open's look and the commit that this call causes. */
+bool deferred_may_meet_part(const struct name_group *group, const struct action *deferred,
+                            const struct call *call);
 
 #endif

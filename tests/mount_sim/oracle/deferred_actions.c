@@ -77,7 +77,7 @@ static void confirm_by_other_calls(const struct name_group *group, struct use *u
     list_for_each_entry (const struct call, call, &history.calls, link) {
         if (!delays_are_ordinary(use->call->begin.us, call->end.us))
             continue;
-        if (commits(group, use, call))
+        if (commits(group, use, call) && !deferred_may_meet_part(group, use->truncation, call))
             confirm_deferred(use, call);
     }
 }
@@ -122,8 +122,6 @@ static uint64_t truncation_due_us(const struct open_record *file)
 static void confirm_by_time(const struct name_group *group, struct use *use)
 {
     const struct open_record *file = use->call->file;
-    if (!use->truncation || !use->truncation->is_deferred)
-        return;
     const uint64_t due_us = truncation_due_us(file);
     const uint64_t until_us = min_of(due_us, holder_last_gone(file).us) + delays_longest_us();
     if (use->call->begin.order > history.rested.order || use->call->was_signalled ||

@@ -40,27 +40,15 @@ static bool is_local_and_earlier(const struct action *deferred, const struct act
            deferred->call->end.order < b->call->begin.order;
 }
 
-/* The refusal may still be on its way when the call begins. */
-static bool may_pass_refusal(const struct action *b)
+/* The refusal of full disks may still be on its way when the call begins. */
+static bool may_pass_refusal(const struct model *model, const struct action *deferred,
+                             const struct action *b)
 {
     const struct call *call = b->call;
-    return delays_include_full_disks(excess_of(call->begin.us, delays_longest_us()),
-                                     call->end.us) &&
+    return (delays_include_full_disks(excess_of(call->begin.us, delays_longest_us()),
+                                      call->end.us) ||
+            deferred_may_meet_part(model->group, deferred, call)) &&
            excused("truncation-refused");
-}
-
-/* A part may have landed between the open's look and the commit, which the store then refuses. */
-static bool may_meet_part(const struct model *model, const struct action *deferred,
-                          const struct action *b)
-{
-    const struct name_group *group = model->group;
-    for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
-        if (a != b && a->use != deferred->use && !a->use->is_whole &&
-            (a->does & (DOES_WRITE | DOES_RESIZE | DOES_ALLOCATE)) &&
-            a->latest > deferred->call->begin.order && a->earliest < b->latest &&
-            (a->call->node != deferred->call->node || a->earliest < deferred->call->end.order))
-            return excused("truncation-refused");
-    return false;
 }
 
 static bool puts_file(const struct model *model, const struct action *b, const char *path)
@@ -79,7 +67,7 @@ bool precedes(const struct model *model, const struct action *first, const struc
         ((model->rules & RULE_TOPIC_ORDER) && topics_order(first, second)))
         return true;
     return is_local_and_earlier(first, second) && puts_file(model, second, first->call->path) &&
-           !may_pass_refusal(second);
+           !may_pass_refusal(model, first, second);
 }
 
 /* ---- Truncations of the same file ---- */
@@ -109,7 +97,6 @@ bool precedes_in_one_file(const struct model *model, const struct action *first,
     if ((model->rules & RULE_OVERTAKEN) && is_overtaken(first, second))
         return true;
     return is_local_and_earlier(first, second) &&
-           (((second->does & (DOES_WRITE | DOES_RESIZE | DOES_ALLOCATE)) &&
-             !may_pass_refusal(second) && !may_meet_part(model, first, second)) ||
-            is_seen_by_holder(first, second));
+           ((second->does & FILLS_FILE) || is_seen_by_holder(first, second)) &&
+           !may_pass_refusal(model, first, second);
 }
