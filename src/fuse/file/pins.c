@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/number.h"
 
 struct pin {
     struct map_link link; /* by inode number */
@@ -96,6 +97,27 @@ void pins_doubt(struct pins *pins, struct view *view)
     unref(pins, view->pin);
     view->pin = NULL;
     view->size_bytes = UINT64_MAX;
+    announce(pins, view);
+}
+
+void pins_patch(struct pins *pins, struct view *view, uint64_t version, uint64_t offset,
+                const void *data, size_t bytes)
+{
+    struct pin *pin = view->pin;
+    if (!pin || offset >= pin->bytes)
+        return;
+    if (pin->refs > 1) {
+        const struct store_attr own = {
+            .ino = pin->link.key, .version = version, .size_bytes = pin->bytes};
+        view->pin = share(pins, &own, pin->data);
+        unref(pins, pin);
+        pin = view->pin;
+    }
+    view->version = version;
+    if (pin) {
+        pin->version = version;
+        memcpy(pin->data + offset, data, min_of(bytes, pin->bytes - offset));
+    }
     announce(pins, view);
 }
 

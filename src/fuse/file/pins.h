@@ -83,6 +83,13 @@ bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t byt
 /* The store has served such a read from this version. Until then, repeating it keeps the view. */
 void pins_confirm_read(struct pins *pins, struct view *view, uint64_t version, uint64_t offset);
 
+/*
+ * Replaces a part of the view's content, which then has this private version. Without room for a
+ * copy of its own, its next read fails.
+ */
+void pins_patch(struct pins *pins, struct view *view, uint64_t version, uint64_t offset,
+                const void *data, size_t bytes);
+
 void pins_drop(struct pins *pins, struct view *view);
 
 /* It loses its copy and its end: each read asks the store, and fails if the file has changed. */

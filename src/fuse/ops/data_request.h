@@ -24,7 +24,7 @@ struct read_state {
 
 struct write_state {
     struct extent_io *io;
-    uint64_t unwritten; /* of a writeback: where the rest begins, after its command */
+    struct extent part; /* of a writeback: its last command's; the rest begins at its end */
     uint16_t flags;     /* of its command */
     bool looked;        /* it has passed a barrier */
     bool is_repeated;   /* it has been applied, but on another value (rewrite_write.c) */

@@ -13,7 +13,7 @@
 #include "base/memory.h"
 #include "base/thread.h"
 #include "fuse/buffer/buffer.h"
-#include "fuse/cache/mappings.h"
+#include "fuse/cache/unseen_stores.h"
 #include "fuse/file/pins.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/lock/optimistic_locks.h"
@@ -117,6 +117,7 @@ static void begin_read(struct request *r)
     if (!is_direct(r)) {
         note_page_read(r);
     } else if (begins_value(r)) {
+        unseen_stores_begin(r);
         r->cleanup = leave_readers;
         waiting_readers_enter(r, &state_of(r)->reader);
     }
@@ -172,7 +173,7 @@ static int await_value(struct request *r)
     return READ_VALUE;
 }
 
-/* False: the view needs all of the value, or its true version, so that has to be read. */
+/* False: the view needs all of the value, its true version or a later one, so that is read. */
 static bool take_view(struct request *r, const void *data, size_t bytes)
 {
     uint64_t size = r->result.attr.size_bytes;
@@ -180,9 +181,10 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
         return true;
     if (failed_pages_concerns(r)) /* those bytes belong to no version */
         return true;
-    /* The kernel has written back only the pages that it reads now. */
-    if (r->bytes < size && mappings_may_be_dirty(r->handle->inode, r->nodeid))
-        return true;
+    if (r->handle->unseen_stores.has_missed) { /* at most once for each page */
+        r->handle->unseen_stores.has_missed = false;
+        return false;
+    }
     struct store_attr attr = r->result.attr;
     if (r->buffering.uses_queue)
         attr.version = PINS_PRIVATE_VERSION | r->handle->id.key;
@@ -308,6 +310,8 @@ static int run_read(struct request *r, int step)
         break;
     }
     check_locked_version(r);
+    if (r->status == 0 && !is_direct(r))
+        unseen_stores_end_doubt(r);
     if (state_of(r)->target)
         copy_what_was_read(r);
     else

@@ -13,6 +13,7 @@
 
 #include "base/memory.h"
 #include "base/thread.h"
+#include "fuse/cache/unseen_stores.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/failed_write.h"
 #include "fuse/file/propose.h"
@@ -132,13 +133,13 @@ static bool take_next_part(struct request *r, struct command *command)
 {
     struct write_state *op = state_of(r);
     struct extent part =
-        coherence_next_part(r, (struct extent){op->unwritten, data_request_extent(r).end});
+        coherence_next_part(r, (struct extent){op->part.end, data_request_extent(r).end});
     if (part.end < data_request_extent(r).end)
         request_keep_data(r);
     command->offset = part.start;
     command->data = (const char *)r->data + (part.start - r->offset);
     command->data_bytes = (uint32_t)(part.end - part.start);
-    op->unwritten = part.end;
+    op->part = part;
     return part.start < part.end;
 }
 
@@ -209,7 +210,9 @@ static int take_result(struct request *r, int status, const struct store_result 
     struct write_state *op = state_of(r);
     struct handle *handle = r->handle;
     end_extent(r, status, result);
-    if (status == 0 && r->fi.writepage && op->unwritten < data_request_extent(r).end)
+    if (status == 0 && r->fi.writepage)
+        unseen_stores_add(r, op->part);
+    if (status == 0 && r->fi.writepage && op->part.end < data_request_extent(r).end)
         return WRITE_OVERLAP;
     const bool rewrite = rewrite_is_active(handle->rewriter.state) ||
                          (handle->flags & (O_TRUNC | O_APPEND)) == O_TRUNC;
@@ -298,6 +301,8 @@ static int run_write(struct request *r, int step)
     /* It was mapped meanwhile, so the kernel must repeat the copy itself (op_copy_file_range()). */
     if (r->opcode == FUSE_COPY_FILE_RANGE && handle_may_map_writably(r->handle->inode, r->nodeid))
         return flow_reply(r, -EOPNOTSUPP);
+    if (r->fi.writepage)
+        unseen_stores_end_doubt(r);
     request_reply_written(r);
     return FLOW_ENDED;
 }
@@ -331,6 +336,8 @@ static void watch_writeback(struct request *r)
     r->cleanup = end_writeback;
     writeback_errors_watch(r);
     failed_pages_watch(r);
+    if (unseen_stores_may_need(r))
+        request_keep_data(r);
 }
 
 void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes, off_t offset,
@@ -349,7 +356,7 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     struct request *r = data_request_new(req, nodeid, fi, offset, bytes);
     r->fi = *fi; /* its flags are the descriptor's of now: fcntl(2) may have set O_APPEND */
     state_of(r)->flags = caller_write_suid_flag(req) | (fi->flags & O_APPEND ? COMMAND_APPEND : 0);
-    state_of(r)->unwritten = r->offset;
+    state_of(r)->part.end = r->offset;
     r->data = data;
     if (!fi->writepage && fi->lock_owner == 0 && handle->inode->paged) {
         inode_note_paged(handle->inode); /* it came through the page cache, and has filled pages */

@@ -16,6 +16,7 @@ from lingering import Programs
 from locking import applied, opened
 from processes import iterations, processes
 from restarts import proc_text, restart
+from surroundings import KERNEL
 from waiting import eventually
 
 
@@ -165,7 +166,33 @@ def test_a_new_reader_finds_the_stores_that_are_not_written_back(node):
             with opened(node.path("f"), os.O_RDONLY) as reader:
                 assert os.lseek(reader, 0, os.SEEK_DATA) < size
                 os.lseek(reader, 0, os.SEEK_SET)
-                assert b"".join(iter(lambda: os.read(reader, mmap.PAGESIZE), b"")) == bytes(size - 1) + b"\1"
+                assert rest_of(reader) == bytes(size - 1) + b"\1"
+
+
+def rest_of(reader):
+    return b"".join(iter(lambda: os.read(reader, mmap.PAGESIZE), b""))
+
+
+@pytest.mark.skipif(KERNEL < (6, 6), reason="an open writes all pages back")
+def test_a_reader_of_a_mapped_file_gets_one_version_with_the_earlier_stores(cluster):
+    """src/fuse/cache/unseen_stores.h"""
+    cluster.start(2)
+    other, node = cluster.nodes
+    page = mmap.PAGESIZE
+    node.write("f", "a" * 4 * page)
+    with opened(node.path("f")) as fd, mmap.mmap(fd, 0) as mapping, \
+            opened(node.path("f"), os.O_RDONLY) as early, opened(node.path("f"), os.O_RDONLY) as reader:
+        assert os.read(early, 3 * page) == b"a" * 3 * page
+        mapping[2 * page] = ord("s")
+        assert os.read(reader, page) == b"a" * page
+        restart(node)
+        with opened(other.path("f")) as writer:
+            os.write(writer, b"b" * 4 * page)
+        eventually("the new value", lambda: mapping[-1] == ord("b"))
+        mapping[-1] = ord("t")
+        mapping.flush()
+        assert rest_of(reader) == b"a" * page + b"s" + b"a" * (2 * page - 1)
+        assert rest_of(early) == b"a" * page
 
 
 def answer_writes(rounds):

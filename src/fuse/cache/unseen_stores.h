@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * unseen_stores.h - completes a reader's view (file/pins.h) with the stores to a mapping that the
+ * kernel had not written back when the view was taken.
+ *
+ * Before a direct read the kernel writes back only the pages that it reads. No request shows which
+ * others are dirty, and a notification that writes them back would also drop them (mappings.h). So
+ * the view is taken without them, and each of its unread pages is in doubt until the kernel
+ *
+ *     writes it back   The page replaces the view's. A store waits for its page's writeback, so the
+ *                      first one has all earlier stores. It may have later ones too.
+ *     reads it         It was not cached, so it was not dirty.
+ *
+ * So a page that was read from a later version never enters the view.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_CACHE_UNSEEN_STORES_H
+#define RAFTFS_FUSE_CACHE_UNSEEN_STORES_H
+
+#include <stdint.h>
+
+#include "fuse/cache/notify.h"
+
+enum { UNSEEN_STORES_WORDS = 4 };
+
+/* A handle's. */
+struct unseen_stores {
+    uint64_t doubted[UNSEEN_STORES_WORDS]; /* a bit for each page */
+    bool has_missed;                       /* a writeback, before it had a view */
+};
+
+/* A direct READ at offset 0 is about to ask the store. */
+void unseen_stores_begin(const struct request *r);
+
+/* Whether a view may need the data of this writeback. */
+[[nodiscard]] bool unseen_stores_may_need(const struct request *r);
+
+/* This part of a writeback is applied. */
+void unseen_stores_add(const struct request *r, struct extent part);
+
+/* A writeback, or a READ for the page cache, has succeeded. */
+void unseen_stores_end_doubt(const struct request *r);
+
+#endif
