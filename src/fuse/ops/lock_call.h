@@ -20,11 +20,13 @@ bool lock_call_hold_for_commit(struct lock_request *l);
 /* For a holder: resumes the request once the next holder would see its mapped pages. */
 void lock_call_write_back(struct lock_request *l);
 
+/* Whether the handle of an OPEN or CREATE may map Berkeley DB's shared memory. */
+[[nodiscard]] bool lock_call_needs_claim(const struct request *r);
+
 /*
- * Ends the flow of an OPEN or CREATE, whose reply `opened` sends. If it may map Berkeley DB's
- * shared memory, its handle first takes the lock that keeps other nodes out until RELEASE
- * (store/locks/shm_names.h). The request fails without that lock: with EAGAIN if another node has
- * it.
+ * Ends the flow of an OPEN or CREATE, which `opened` continues. If need be, its handle first takes
+ * the lock that keeps other nodes out until RELEASE (store/locks/shm_names.h). The request fails
+ * without that lock: with EAGAIN if another node has it. So no truncation may precede this.
  */
 void lock_call_claim(struct lock_request *l, request_fn *opened);
 

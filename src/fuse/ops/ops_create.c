@@ -41,7 +41,8 @@ struct create_request {
         struct lock_request lock; /* lock_call_claim() */
     };
     uint32_t mode;
-    bool claims; /* the command that it has proposed */
+    bool claims;       /* the command that it has proposed */
+    bool spares_found; /* in spite of O_TRUNC, since another node may have locked it */
 };
 
 static struct create_request *create_of(struct request *r)
@@ -60,11 +61,16 @@ static void abandon(struct request *r)
     deferred_abandon(r->handle);
 }
 
-static void open_new(struct request *r)
+/* Whether its command is to empty a file that it finds. */
+static bool open_new(struct request *r)
 {
     new_handle_open(r, r->ino, abandon);
+    create_of(r)->spares_found = (r->fi.flags & O_TRUNC) && lock_call_needs_claim(r);
+    if (create_of(r)->spares_found)
+        return false;
     if (rewrite_by_flags(r->fi.flags, true))
         rewrite_begin(r->handle);
+    return r->fi.flags & O_TRUNC;
 }
 
 static void send_reply(struct request *r)
@@ -95,15 +101,15 @@ static void send_tmpfile(struct request *r)
 
 static void send_creation(struct request *r)
 {
+    const bool truncates = open_new(r);
     struct command command = {.op = COMMAND_CREATE,
                               .flags = (r->fi.flags & O_EXCL ? COMMAND_EXCLUSIVE : 0) |
-                                       (r->fi.flags & O_TRUNC ? COMMAND_TRUNCATE : 0),
+                                       (truncates ? COMMAND_TRUNCATE : 0),
                               .parent = r->nodeid,
                               .name = r->name,
                               .name_bytes = (uint8_t)strlen(r->name),
                               .ino = r->ino,
                               .mode = request_new_mode(r, create_of(r)->mode)};
-    open_new(r);
     rewrite_empty(r->handle, &command);
     create_of(r)->claims = command.claim;
     propose_as_caller(r, &command, SUBMIT_TREE);
@@ -135,7 +141,8 @@ static int take_result(struct request *r, int status, const struct store_result 
     rewrite_emptied(r->handle, create_of(r)->claims, status, result);
     if (propose_has_lost_attributes(status, result)) /* after ESTALE it would be created twice */
         return flow_reply(r, -ETIMEDOUT);
-    if (found && (!result->attr.ino || !may_open_found(r, &result->attr)))
+    if (found &&
+        (!result->attr.ino || create_of(r)->spares_found || !may_open_found(r, &result->attr)))
         return flow_reply(r, -ESTALE); /* the kernel walks the path again, and checks */
     if (status < 0 && !queued)
         return flow_reply(r, status);

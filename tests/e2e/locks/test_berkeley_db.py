@@ -67,6 +67,8 @@ def assert_in_use(directory):
     region, other = f"{directory}/{REGION}", f"{directory}/other"
     open_and_close(other, os.O_RDWR | os.O_CREAT)
     assert error_of(open_and_close, region) == errno.EAGAIN
+    assert error_of(open_and_close, region, os.O_RDWR | os.O_TRUNC) == errno.EAGAIN
+    assert os.stat(region).st_size == 100
     assert error_of(os.unlink, region) == errno.EBUSY
     assert error_of(os.rename, region, other) == errno.EBUSY
     assert error_of(os.rename, other, region) == errno.EBUSY
@@ -111,6 +113,17 @@ def test_a_region_belongs_to_one_mount_until_it_is_unmapped(fleet, programs):
         wait_unlocked(member)
     with opened(client.path(REGION)):
         os.unlink(client.path(REGION))  # as a recovery on the same mount does
+
+
+def test_an_open_that_empties_a_region_claims_it(fleet):
+    fleet.start(2)
+    a, b = fleet.nodes
+    for _ in "created", "found":
+        with opened(a.path(REGION), os.O_RDWR | os.O_CREAT | os.O_TRUNC) as fd:
+            assert b.read(REGION) == ""
+            os.write(fd, bytes(100))
+            assert_in_use(b.mount)
+        wait_unlocked(a)
 
 
 @pytest.mark.long

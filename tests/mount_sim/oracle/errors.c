@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 
 #include "base/number.h"
 #include "cluster/cluster.h"
@@ -177,6 +178,22 @@ static bool may_fail_to_restore(const struct call *write)
     return false;
 }
 
+static bool may_claim_region(const struct call *call)
+{
+    return call->kind == CALL_OPEN && (call->flags & O_ACCMODE) == O_RDWR &&
+           strstr(call->path, "__db.");
+}
+
+static bool has_met_region_in_use(const struct call *open)
+{
+    list_for_each_entry (const struct call, other, &history.calls, link)
+        if (may_claim_region(open) && may_claim_region(other) && other->result >= 0 &&
+            other->node != open->node && other->begin.order < open->end.order &&
+            paths_are_connected(open->path, other->path))
+            return true;
+    return false;
+}
+
 static bool explains(const struct call *call)
 {
     const bool changes = call_may_change(call);
@@ -190,6 +207,8 @@ static bool explains(const struct call *call)
         return is_delayed(call, changes ? "change-times-out" : "read-times-out") ||
                (has_stood_in_line(call) && excused("line-stands")) ||
                (may_fail_to_restore(call) && excused("restoring-fails"));
+    case EAGAIN:
+        return has_met_region_in_use(call) && excused("region-in-use");
     case EROFS:
         return changes && is_delayed(call, "change-not-sent");
     case ENOSPC:

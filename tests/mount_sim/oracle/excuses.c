@@ -40,6 +40,7 @@ static const struct excuse {
     {"restart-after-stop", OPTION, "nodes.md",
      "If the next daemon restarts in place before it has found a leader, the gap counts as time "
      "without a quorum."},
+    {"region-in-use", ERROR, "locks.md", "On the other nodes such an open fails with EAGAIN"},
     {"line-stands", ERROR, "consistency.md",
      "It fails if the calls ahead of it make no progress for 4 s plus twice `-o timeout`."},
     {"restoring-fails", ERROR, "consistency.md",
