@@ -6,18 +6,29 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/debug_assert.h"
 #include "base/memory.h"
 #include "base/number.h"
+#include "base/stretch.h"
 #include "base/thread.h"
+#include "fuse/cache/cached_volumes.h"
 #include "fuse/file/deferred.h"
+#include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
+
+/* Within which a caller is taken to act on an answer. */
+static constexpr uint64_t ANSWER_US = 1'000'000;
 
 /* It counts as running, and as a settling. */
 struct push {
     struct notify_task task;
     struct inode *inode; /* a reference */
     struct list requests;
+    bool is_doubted;         /* rule 4 */
+    uint64_t repeated_bytes; /* of an earlier push, which has dropped the pages; or 0 */
+    struct store_attr attr;  /* ino 0: it is yet to be read */
+    bool needs_drop;         /* of cached pages, before it runs again */
 
     /* Under open_lock. */
     bool is_cancelled;
@@ -45,18 +56,26 @@ void size_push_send(struct mount *m, uint64_t nodeid, uint64_t bytes)
     (void)syscall(SYS_writev, fuse_session_fd(m->session), parts, 2);
 }
 
-/* Cached pages are dropped first: the last one has zeros beyond the old end. */
+/*
+ * Cached pages are dropped after the size is read: the last one has zeros beyond the old end. That
+ * may wait for their writeback, so it is left to another thread than the one that all sizes need.
+ */
 static void run(struct notify_task *task)
 {
     struct push *p = (struct push *)task;
     struct mount *m = p->inode->mount;
     struct kernel_size *k = &p->inode->size;
     const uint64_t ino = p->inode->link.key;
-    struct store_attr attr;
-    if (store_getattr(m->store, ino, &attr) < 0 || !S_ISREG(attr.mode))
+    if (!p->attr.ino) {
+        if (store_getattr(m->store, ino, &p->attr) < 0 || !S_ISREG(p->attr.mode))
+            return;
+        if (p->repeated_bytes)
+            p->attr.size_bytes = min_of(p->attr.size_bytes, p->repeated_bytes);
+        p->needs_drop = p->inode->paged && !p->repeated_bytes;
+    }
+    if (p->needs_drop)
         return;
-    if (p->inode->paged)
-        (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, ino), 0, 0);
+    struct store_attr attr = p->attr;
     pthread_mutex_lock(&m->files.open_lock);
     if (k->attr.version > attr.version)
         attr.size_bytes = min_of(attr.size_bytes, k->attr.size_bytes);
@@ -72,8 +91,9 @@ static void run(struct notify_task *task)
 static void make_due(struct inode *inode)
 {
     debug_assert_locked(&inode->mount->files.open_lock);
-    if (!list_is_linked(&inode->push.of_due))
-        list_push_back(&inode->mount->cache.pushes.due, &inode->push.of_due);
+    inode->push.repeated_bytes = 0;
+    list_unlink(&inode->push.of_due);
+    list_push_back(&inode->mount->cache.pushes.due, &inode->push.of_due);
 }
 
 static void on_retry(struct timer *timer)
@@ -87,6 +107,35 @@ static void retry_later(struct mount *m)
     retry->expired = on_retry;
     if (!timer_runs(retry))
         timer_start(&m->timers, retry, TIMER_10_MS);
+}
+
+static void on_repeat(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, cache.pushes.repeat);
+    pthread_mutex_lock(&m->files.open_lock);
+    list_splice(&m->cache.pushes.due, &m->cache.pushes.doubted);
+    pthread_mutex_unlock(&m->files.open_lock);
+    begin_due(m);
+}
+
+static void repeat_later(struct inode *inode, uint64_t bytes)
+{
+    struct mount *m = inode->mount;
+    struct size_pushes *pushes = &m->cache.pushes;
+    pthread_mutex_lock(&m->files.open_lock);
+    if (!list_is_linked(&inode->push.of_due)) {
+        inode->push.repeated_bytes = bytes;
+        list_push_back(&pushes->doubted, &inode->push.of_due);
+    }
+    pthread_mutex_unlock(&m->files.open_lock);
+    pushes->repeat.expired = on_repeat;
+    if (!timer_runs(&pushes->repeat))
+        timer_start(&m->timers, &pushes->repeat, TIMER_250_MS);
+}
+
+void size_push_note_answer(struct inode *inode)
+{
+    inode->push.doubted_until_us = clock_mono_us() + stretched(ANSWER_US);
 }
 
 void size_push_now(struct inode *inode)
@@ -136,9 +185,45 @@ static bool note_change(struct inode *inode, const struct store_change *change)
     return is_resized && bytes > 0 && (!change->local || inode->size.has_lost_change);
 }
 
+/* With consistency=local. Before the open files are searched, so that an OPEN misses no change. */
+static void note_written(struct notifier *n, const struct store_change *items, uint32_t count)
+{
+    pthread_mutex_lock(&n->lock);
+    for (const struct store_change *change = items; change < items + count; change++) {
+        const bool is_content = change->data || change->attr.version >= change->index;
+        const bool may_grow = is_content && !change->local && S_ISREG(change->attr.mode);
+        struct kernel_volume *v = may_grow ? kernel_cache_volume(&n->cache, change->ino) : nullptr;
+        if (v)
+            v->written_us = clock_mono_us();
+    }
+    pthread_mutex_unlock(&n->lock);
+}
+
+/*
+ * In a cached volume a reader's size is settled already. A snapshot or a restart names no files, so
+ * then all writers count for a while.
+ */
+bool size_push_take_missed(const struct request *r)
+{
+    struct notifier *n = &r->mount->cache.notifier;
+    if (!n->caches_names)
+        return !handle_reads(r->handle) && cached_may_have_old_size(r);
+    pthread_mutex_lock(&n->lock);
+    struct kernel_volume *v = kernel_cache_volume(&n->cache, r->nodeid);
+    const uint64_t replaced_us = n->revocations.replaced_us;
+    const bool is_unknown = replaced_us && r->since_us < replaced_us + ANSWER_US;
+    const bool may_be_old = v && (v->written_us || (is_unknown && handle_writes(r->handle)));
+    if (v)
+        v->written_us = 0;
+    pthread_mutex_unlock(&n->lock);
+    return may_be_old;
+}
+
 void size_push_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     bool any = false;
+    if (m->cache.notifier.caches_names)
+        note_written(&m->cache.notifier, items, count);
     pthread_mutex_lock(&m->files.open_lock);
     for (const struct store_change *change = items; change < items + count; change++) {
         const bool has_size = store_change_is_of_inode(change) && change->attr.ino;
@@ -170,17 +255,30 @@ void size_push_all(struct mount *m)
 
 /* ---- Pushing ---- */
 
+static void on_dropped(void *ctx)
+{
+    struct push *p = ctx;
+    p->needs_drop = false;
+    notify_run(p->inode->mount, NOTIFY_SIZES, &p->task);
+}
+
 static void on_pushed(struct inbox_item *item)
 {
     debug_assert_thread("loop");
     struct push *p = (struct push *)item;
     struct inode *inode = p->inode;
     struct mount *m = inode->mount;
+    if (p->needs_drop) {
+        notify_drop_pages(m, inode->link.key, on_dropped, p);
+        return;
+    }
     inode->push.running = nullptr;
     if (p->is_cancelled && p->sent_bytes)
         size_refresh_note_hidden(inode, p->sent_bytes);
     if (p->is_cancelled)
         size_push_later(inode); /* the request may fail */
+    else if (p->is_doubted && p->sent_bytes)
+        repeat_later(inode, p->sent_bytes);
     count_down(m->cache.sizes.settlings);
     waiters_resume(&p->requests, 0);
     inode_put(inode);
@@ -196,6 +294,10 @@ static void begin(struct inode *inode)
     *p = (struct push){.task = {.item.deliver = on_pushed, .run = run},
                        .inode = inode_get(m, inode->link.key)};
     list_init(&p->requests);
+    p->is_doubted = inode->remote_version && clock_mono_us() < inode->push.doubted_until_us;
+    pthread_mutex_lock(&m->files.open_lock);
+    p->repeated_bytes = inode->push.repeated_bytes;
+    pthread_mutex_unlock(&m->files.open_lock);
     inode->push.running = p;
     m->cache.sizes.settlings++;
     m->running++;

@@ -18,6 +18,8 @@
  *     cached pages, the push may wait for a writeback that SETATTR blocks. The file is then
  *     unsettled instead.
  *  3. Their answers set the kernel's size, and may predate a change. The file is then due again.
+ *  4. The caller's thread sets that size only when it runs again, which no request shows. So for a
+ *     second after such an answer, the pushes of other nodes' changes are repeated.
  *
  * A push also discards the answers on their way. So none begins during a GETATTR that may bring a
  * new mode or owner, or the kernel would never learn them beside a busy appender.
@@ -42,14 +44,18 @@ struct store_change;
 struct size_pushes {
     struct list due; /* inodes; under mount->files.open_lock */
     struct inbox_item wake;
-    bool is_waking;     /* `wake` is in the inbox; under the notifier's lock */
-    struct timer retry; /* while it runs, no push begins */
+    bool is_waking;      /* `wake` is in the inbox; under the notifier's lock */
+    struct timer retry;  /* while it runs, no push begins */
+    struct list doubted; /* inodes, by rule 4; under mount->files.open_lock */
+    struct timer repeat; /* makes those due */
 };
 
 /* An inode's. */
 struct pushed_size {
-    struct list_link of_due;
-    uint64_t seen_bytes; /* after its last visible change; under mount->files.open_lock */
+    struct list_link of_due;   /* or of `doubted` */
+    uint64_t seen_bytes;       /* after its last visible change; under mount->files.open_lock */
+    uint64_t doubted_until_us; /* rule 4 */
+    uint64_t repeated_bytes;   /* 0: more than a repetition is due; under that lock */
     struct push *running;
 };
 
@@ -62,6 +68,15 @@ void size_push_all(struct mount *m);
 /* The file is due: now, or once a caller has had time to take an outdated answer in. */
 void size_push_now(struct inode *inode);
 void size_push_later(struct inode *inode);
+
+/*
+ * Whether the first open of a file may have left the kernel a size from its cache, which predates
+ * another node's change.
+ */
+[[nodiscard]] bool size_push_take_missed(const struct request *r);
+
+/* Rule 4: an answer that sets the kernel's size is about to be sent. */
+void size_push_note_answer(struct inode *inode);
 
 /* Rule 2: a gate, for a SETATTR or an OPEN with O_TRUNC. */
 bool size_push_hold(struct request *r);

@@ -150,15 +150,19 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
         told = 0; /* of another file, if this walk has asked nothing */
     if (r->opcode == FUSE_OPEN && handle_writes(r->handle))
         notify_take_back_cached(m, r->nodeid); /* entry_timeouts.c */
+    const bool has_missed = r->opcode == FUSE_OPEN && size_push_take_missed(r);
+    bool may_be_short = false;
     pthread_mutex_lock(&m->files.open_lock);
-    if (!k->attr.ino) {
+    if (!k->attr.ino) { /* otherwise it was open at all changes */
+        may_be_short = has_missed;
+        r->handle->inode->push.seen_bytes = told && !(r->fi.flags & O_TRUNC) ? told - 1 : 0;
         k->attr = *attr;
         k->most_bytes = max_of(k->most_bytes, attr->size_bytes);
     }
     if (!k->shown_version && (r->opcode != FUSE_OPEN || told == attr->size_bytes + 1))
         note_shown(k, attr);
-    bool may_be_short = false;
     if (r->fi.flags & O_TRUNC) {
+        size_push_note_answer(r->handle->inode);
         limit_store(k, 0);
         k->most_bytes = k->is_unsettled ? k->most_bytes : 0;
         /* A deferred truncation may be dropped, and other descriptors then go on. */
@@ -181,6 +185,7 @@ void size_refresh_note_setattr(const struct request *r)
     const bool is_outdated = inode->size.attr.size_bytes > r->result.attr.size_bytes;
     note_shown(&inode->size, &r->result.attr);
     pthread_mutex_unlock(&r->mount->files.open_lock);
+    size_push_note_answer(inode);
     if (is_outdated)
         size_push_later(inode);
 }

@@ -42,6 +42,7 @@ static inline void cache_layer_init(struct cache_layer *layer, struct mount *m, 
 {
     notify_init(m, caches_names);
     list_init(&layer->pushes.due);
+    list_init(&layer->pushes.doubted);
     list_init(&layer->extent_changes);
     list_init(&layer->extent_writebacks);
     list_init(&layer->newly_paged);

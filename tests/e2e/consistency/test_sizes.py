@@ -155,6 +155,53 @@ def test_calls_that_ask_for_no_size_follow_the_appends_of_another_node(pair, map
     assert other.read("f") == "x" + 5 * "on"
 
 
+def test_a_push_brings_the_growth_that_a_cached_open_has_missed(cluster):
+    cluster.start(2, ["-o", "consistency=local"])
+    other, node = cluster.nodes
+    node.write("f", "x")
+    with opened(node.path("f"), os.O_PATH) as name:
+        eventually("the file", lambda: os.path.exists(other.path("f")))
+        assert os.fstat(name).st_size == 1
+        with delayed_calls(node, "writev", PATIENCE_S, thread="notifier") as has_begun:
+            os.truncate(other.path("f"), 2)
+            eventually("the invalidation", has_begun)
+            eventually("the growth", lambda: node.read(".raft/local/f") == "x\0")
+            with opened(node.path("f"), os.O_WRONLY) as fd:
+                wait_pushed(fd, 2)
+
+
+def test_a_push_is_repeated_after_an_open_has_reset_the_size(pair):
+    """The open resets it under the inode's lock, which a write holds until its pages are dropped."""
+    other, node = pair
+    with opened(node.path("f"), os.O_WRONLY) as fd, opened(node.path("f"), os.O_RDONLY) as reader, \
+            opened(other.path("f"), os.O_WRONLY | os.O_APPEND) as writer, \
+            concurrent.futures.ThreadPoolExecutor() as pool:
+        use_pages(reader)
+        with delayed_calls(node, "writev", PATIENCE_S, thread="ranges") as has_begun:
+            pool.submit(os.write, fd, b"x")
+            eventually("the invalidation", has_begun)
+            opening = pool.submit(os.open, node.path("f"), os.O_WRONLY | os.O_APPEND | os.O_TRUNC)
+            wait_pushed(fd, 0)
+            os.write(writer, b"other")
+            wait_pushed(fd, 5)
+        os.close(opening.result())
+        wait_pushed(fd, 5)
+
+
+def test_a_push_that_waits_for_pages_holds_up_no_other(pair):
+    other, node = pair
+    other.write("g", "x")
+    with opened(node.path("f"), os.O_RDONLY) as mapped, opened(node.path("g"), os.O_RDONLY) as plain:
+        use_pages(mapped)
+        with delayed_calls(node, "writev", PATIENCE_S, thread="notifier") as has_begun:
+            os.truncate(other.path("f"), 2)
+            eventually("the invalidation", has_begun)
+            os.truncate(other.path("g"), 2)
+            wait_pushed(plain, 2)
+            assert kernel_size(mapped) == 1
+        wait_pushed(mapped, 2)
+
+
 def keep_appending():
     fd = os.open("f", os.O_WRONLY | os.O_APPEND)
     for _ in iterations(1):
