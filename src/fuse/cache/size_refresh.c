@@ -211,6 +211,21 @@ static void discard_answers(struct mount *m, uint64_t nodeid)
     (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, nodeid), -1, 0);
 }
 
+bool size_refresh_must_stay(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
+{
+    const struct inode *inode = m->backend->is_read_only ? inode_find(m, nodeid) : nullptr;
+    if (!inode)
+        return false;
+    pthread_mutex_lock(&m->files.open_lock);
+    const bool has_shrunk = inode->size.most_bytes > attr->size_bytes;
+    const uint64_t version = attr->version ? attr->version : inode->size.attr.version; /* listed */
+    pthread_mutex_unlock(&m->files.open_lock);
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if (has_shrunk && h->is_locked && h->locked_version && h->locked_version != version + 1)
+            return true;
+    return false;
+}
+
 /* As size_refresh_keep_pages(). No call returns the attributes of an entry. */
 static void keep_pages_at_entry(struct inode *inode)
 {
@@ -230,7 +245,9 @@ void size_refresh_note_entry(struct mount *m, uint64_t nodeid, const struct stor
     struct inode *inode = inode_find(m, nodeid);
     if (inode && attr->size_bytes > 0 && deferred_hides_version(inode, attr->version))
         size_refresh_note_hidden(inode, attr->size_bytes);
-    if (inode)
+    if (size_refresh_must_stay(m, nodeid, attr))
+        discard_answers(m, nodeid);
+    else if (inode)
         keep_pages_at_entry(inode);
 }
 
@@ -460,7 +477,7 @@ void size_refresh_settle(struct request *r)
     struct inode *inode = is_regular ? find_inode(r) : NULL;
     if (is_regular && !r->handle && !m->cache.notifier.caches_names)
         last_walk_note(&m->cache.sizes.told, r->caller, r->result.attr.size_bytes + 1);
-    if (!inode) {
+    if (!inode || size_refresh_must_stay(m, r->nodeid, &r->result.attr)) {
         flow_resume(r);
         return;
     }
@@ -502,6 +519,10 @@ void size_refresh_keep_pages(const struct request *r)
 {
     debug_assert_thread("loop");
     struct mount *m = r->mount;
+    if (size_refresh_must_stay(m, r->nodeid, &r->result.attr)) {
+        discard_answers(m, r->nodeid);
+        return;
+    }
     struct inode *inode = find_inode(r);
     if (!inode || r->nodeid != inode->link.key || !m->maps_direct)
         return;

@@ -119,6 +119,14 @@ void size_refresh_settle_open(struct request *r);
  */
 void size_refresh_keep_pages(const struct request *r);
 
+/*
+ * Whether the kernel must keep a size above the one in `attr`. On a read-only client, the holder of
+ * an outdated lock (lock/optimistic_locks.h) would otherwise find an early end of file in the page
+ * cache, without a READ that could fail. So answers are discarded, and nothing is settled.
+ */
+[[nodiscard]] bool size_refresh_must_stay(struct mount *m, uint64_t nodeid,
+                                          const struct store_attr *attr);
+
 /* A gate, before a direct read. */
 bool size_refresh_hold_read(struct request *r);
 

@@ -185,6 +185,8 @@ static int settle_size(struct request *r)
         return reply_last_root(r);
     if (r->status < 0)
         return flow_reply(r, r->status);
+    if (r->handle && size_refresh_must_stay(r->mount, r->nodeid, &r->result.attr))
+        return flow_reply(r, -ESTALE); /* the caller would go by the kernel's size */
     if (r->nodeid == STORE_ROOT_INO)
         r->mount->requests.root_attr = r->result.attr;
     own_new_root(r->mount, &r->result.attr);

@@ -7,6 +7,7 @@ import signal
 import sqlite3
 import subprocess
 import sys
+import tempfile
 from contextlib import closing
 
 import pytest
@@ -137,6 +138,25 @@ def test_a_holder_maps_no_page_of_another_version(pair):
         assert holder.returncode == -signal.SIGBUS
     eventually("the release of the locks",
                lambda: subprocess.run(argv, input=b"", capture_output=True).stdout == b"b\nb\n")
+
+
+@pytest.mark.old_kernel
+def test_a_holder_finds_no_early_end_in_the_page_cache(pair):
+    pair.fill(b"a", 2 * MIB)
+    with opened(pair.path, os.O_RDONLY) as fd, tempfile.TemporaryFile() as copy:
+        fcntl.flock(fd, fcntl.LOCK_SH)
+        os.truncate(pair.source, 1)
+        pair.wait()
+        eventually("the new size", lambda: os.fstat(fd).st_size == 1)
+        assert "file" in os.listdir(pair.client.mount)
+        with opened(pair.path, os.O_RDONLY) as second:
+            fcntl.flock(second, fcntl.LOCK_SH)
+            assert os.read(second, 9) == b"a"
+        fails_with(errno.ESTALE, os.sendfile, copy.fileno(), fd, MIB, 1)
+        fails_with(errno.ESTALE, os.pread, fd, 1, MIB)
+        fails_with(errno.ESTALE, os.lseek, fd, 0, os.SEEK_END)
+        fcntl.flock(fd, fcntl.LOCK_UN)
+        assert os.lseek(fd, 0, os.SEEK_END) == 1
 
 
 def test_a_query_that_meets_a_writer_fails_and_can_be_repeated(pair):
