@@ -290,7 +290,6 @@ static bool is_shared(const struct name_group *group, const struct use *use)
     return use->has_old_rules; /* there a part counts even if it was refused */
 }
 
-/* Then the open itself may empty the file. */
 static bool may_find_parts(const struct name_group *group, const struct use *use)
 {
     for (const struct action *a = group->actions; a < group->actions + group->action_count; a++)
@@ -311,6 +310,11 @@ bool deferred_may_meet_part(const struct name_group *group, const struct action 
     return false;
 }
 
+static bool may_be_whole(const struct use *use)
+{
+    return use->call->file && use->is_certain && !use->ends_emptied;
+}
+
 static void complete_action(const struct name_group *group, struct action *action)
 {
     if (action->does & (DOES_READ | DOES_TRANSACT))
@@ -329,19 +333,17 @@ void group_translate(struct name_group *group)
     }
     for (int i = 0; i < group->action_count; i++)
         complete_action(group, &group->actions[i]);
-    uses_for_each (use, group) {
-        if (!use->call->file || use->call->kind != CALL_OPEN || !use->is_certain)
-            continue;
-        use->is_whole = !use->ends_emptied && deadlines_keep_rewrite(group, use, use->first_write);
-        use->is_prompt = !use->ends_emptied && deadlines_keep_rewrite(group, use, NULL);
-        use->is_inseparable = deadlines_keep_deferred(group, use);
-    }
+    uses_for_each (use, group)
+        use->is_whole = may_be_whole(use) && deadlines_keep_rewrite(group, use, use->first_write);
     uses_for_each (use, group)
         if (use->truncation && use->truncation->is_deferred)
             complete_deferred(group, use);
     uses_for_each (use, group) {
+        use->may_find_parts = may_find_parts(group, use);
         use->has_old_rules = use->call->file && calm_has_old_rules(use->call->file);
+        use->is_prompt = may_be_whole(use) && deadlines_keep_rewrite(group, use, NULL);
         use->is_shared = use->is_whole && is_shared(group, use);
-        use->is_inseparable = use->is_inseparable && !may_find_parts(group, use);
+        use->is_inseparable =
+            use->is_certain && !use->may_find_parts && deadlines_keep_deferred(group, use);
     }
 }

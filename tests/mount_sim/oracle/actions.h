@@ -62,6 +62,7 @@ struct use {
     bool is_prompt; /* and since its open */
     bool is_shared; /* meanwhile, something has changed the file that is no whole rewrite */
     bool is_inseparable; /* its deferred change had no reason to be committed without a write */
+    bool may_find_parts; /* so its open itself may empty the file */
     bool has_old_rules;  /* it has begun at feature level 8, where a truncation can erase parts */
     bool is_certain;     /* all its calls have FATE_AS_RETURNED */
     bool has_failed;     /* so far, a change through it */

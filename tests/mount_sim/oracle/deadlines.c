@@ -44,7 +44,8 @@ static bool reopens(const struct name_group *group, const struct open_record *fi
 static uint64_t beginning_us(const struct use *use, const struct action *since)
 {
     const struct call *open = use->call;
-    const bool has_deferred = (open->flags & O_ACCMODE) == O_WRONLY && !(open->flags & O_EXCL);
+    const bool has_deferred =
+        (open->flags & O_ACCMODE) == O_WRONLY && !open->file->was_created && !use->may_find_parts;
     if (since)
         return since->call->begin.us;
     return has_deferred ? open->file->opened_us : open->begin.us;
