@@ -22,6 +22,7 @@ struct search {
     action_set needs[GROUP_ACTIONS];         /* must have happened before it */
     action_set needs_in_file[GROUP_ACTIONS]; /* likewise, if they concern the same file */
     action_set ended_by[GROUP_ACTIONS];      /* it cannot happen after one of these */
+    action_set of_use[GROUP_USES];           /* those that are not left out */
     action_set required, deepest;
     action_set looks; /* change nothing and end nothing, so the first chance is as good as any */
     uint64_t *seen;   /* a hash table of hashes */
@@ -99,6 +100,7 @@ static void relate(struct search *s)
                 s->needs_in_file[k] |= bit(i);
         }
         enders |= s->ended_by[i];
+        s->of_use[model_use(&s->model, first->use)] |= bit(i);
         s->required |= first->is_optional ? 0 : bit(i);
         s->looks |= only_looks(s, first) ? bit(i) : 0;
     }
@@ -129,13 +131,42 @@ static void grow(struct search *s)
     s->capacity = capacity;
 }
 
-static bool is_new(struct search *s, const struct model_state *state, action_set done)
+/* Clears what no remaining action can depend on, so that more states count as the same. */
+static void forget_past(const struct search *s, struct model_state *state, action_set done)
 {
+    const struct name_group *group = s->model.group;
+    bool is_reachable[MODEL_FILES] = {}, may_truncate_late = false;
+    for (int i = 0; i < group->use_count; i++) {
+        const struct action *truncation = group->uses[i].truncation;
+        if (!(s->of_use[i] & ~done))
+            state->bound[i] = 0;
+        else if (truncation && truncation->is_deferred)
+            may_truncate_late = true;
+        is_reachable[state->bound[i]] = true;
+    }
+    for (int i = 0; i < group->name_count; i++)
+        is_reachable[state->names[i]] = true;
+    for (int i = 1; i < s->model.file_count; i++) {
+        struct model_file *file = &state->files[i];
+        if (!is_reachable[i])
+            *file = (struct model_file){};
+        if (file->emptier && !file->is_bare && !(s->of_use[file->emptier - 1] & ~done))
+            file->emptier = 0;
+        if (!may_truncate_late) {
+            file->part_order = file->part_order > 0;
+            file->value_order = file->write_order = 0;
+        }
+    }
+}
+
+static bool is_new(struct search *s, struct model_state state, action_set done)
+{
+    forget_past(s, &state, done);
     const size_t bytes =
-        offsetof(struct model_state, files) + (size_t)s->model.file_count * sizeof(state->files[0]);
+        offsetof(struct model_state, files) + (size_t)s->model.file_count * sizeof(state.files[0]);
     if (2 * s->seen_count >= s->capacity)
         grow(s);
-    const uint64_t hash = XXH3_64bits_withSeed(state, bytes, XXH3_64bits(&done, sizeof(done)));
+    const uint64_t hash = XXH3_64bits_withSeed(&state, bytes, XXH3_64bits(&done, sizeof(done)));
     const bool was_new = insert(s->seen, s->capacity, hash | 1);
     s->seen_count += was_new;
     return was_new;
@@ -173,7 +204,7 @@ static bool completes(struct search *s, const struct model_state *state, action_
 static bool completes_after(struct search *s, const struct model_state *state, action_set done,
                             int i, bool restores)
 {
-    if (!is_new(s, state, done | bit(i)) || !completes(s, state, done | bit(i)))
+    if (!is_new(s, *state, done | bit(i)) || !completes(s, state, done | bit(i)))
         return false;
     model_count_excuses(&s->model, state, &s->actions[i], restores);
     return true;
