@@ -48,12 +48,25 @@ static inline bool consul_is_session_path(const char *path)
  */
 enum { CONSUL_RESERVATION_BYTES = 36 };
 
-static inline bool consul_is_reservation(const char *value, size_t bytes)
+/* Within a transaction, so many digits test the quota for all that freeing a key may add. */
+enum { CONSUL_PROBE_BYTES = CONSUL_RESERVATION_BYTES + 128 };
+
+static inline bool consul_has_only_digits(const char *value, size_t bytes)
 {
     for (size_t i = 0; i < bytes; i++)
         if (value[i] < '0' || value[i] > '9')
             return false;
-    return bytes == CONSUL_RESERVATION_BYTES;
+    return true;
+}
+
+static inline bool consul_is_reservation(const char *value, size_t bytes)
+{
+    return bytes == CONSUL_RESERVATION_BYTES && consul_has_only_digits(value, bytes);
+}
+
+static inline bool consul_is_probe(const char *value, size_t bytes)
+{
+    return bytes == CONSUL_PROBE_BYTES && consul_has_only_digits(value, bytes);
 }
 
 #endif

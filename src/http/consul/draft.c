@@ -12,10 +12,7 @@
 /* Further directories stay unmarked, so that the marks do not make a transaction too large. */
 enum { MOST_MARKS = 256, MOST_MARKED_BYTES = 64 * 1024 };
 
-enum {
-    LOCKS_DIGITS = 10,
-    PROBE_BYTES = 128, /* more than the attributes that freeing a key may add */
-};
+enum { LOCKS_DIGITS = 10 };
 
 enum note_kind {
     NOTE_FACT,
@@ -382,7 +379,7 @@ void draft_set_number(struct draft *draft, const char *path, const char *name, u
 static void set_padded(struct draft *draft, const char *path, const char *name, int digits,
                        uint64_t number)
 {
-    char text[CONSUL_RESERVATION_BYTES + PROBE_BYTES + 1];
+    char text[CONSUL_PROBE_BYTES + 1];
     snprintf(text, sizeof(text), "%0*" PRIu64, digits, number);
     change(draft, "setxattr", path);
     txn_name(&draft->readout->script, name);
@@ -401,7 +398,7 @@ void draft_set_locks(struct draft *draft, struct item *file, uint64_t locks)
 void draft_probe_quota(struct draft *draft, const char *path)
 {
     if (!draft->lacks_quota)
-        set_padded(draft, path, XATTR_SESSION, CONSUL_RESERVATION_BYTES + PROBE_BYTES, 0);
+        set_padded(draft, path, XATTR_SESSION, CONSUL_PROBE_BYTES, 0);
 }
 
 void draft_remove_holder(struct draft *draft, const char *path, uint64_t freed)

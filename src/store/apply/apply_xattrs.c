@@ -192,16 +192,30 @@ static int remove_one(struct txn *t, const struct command *c, struct inode *inod
 }
 
 /*
- * Consul's attributes are part of a key's value, so blocking queries and compare-and-set need a new
- * revision. A rewrite or an earlier step has given one already. raftfs-http changes a key's holder
- * in transactions, and sees to its index itself.
+ * raftfs-http frees a key in steps, and sees to its index itself (http/consul/readout.h). The
+ * holder gives way to a reservation, or to a probe of the quota, which is then removed.
  */
-static bool changes_key(const struct txn *t, struct name name, const struct store_attr *attr)
+static bool frees_key(struct txn *t, const struct command *c, uint64_t ino)
 {
-    const bool is_holder =
-        xattrs_is_named(name, XATTR_SESSION) || xattrs_is_named(name, XATTR_FREED);
-    return t->level >= LEVEL_CONSUL_REVISIONS && is_in(name, XATTR_CONSUL) && S_ISREG(attr->mode) &&
-           !attr->rewriting && !(t->dropped && (is_holder || attr->version == t->index));
+    char old[CONSUL_PROBE_BYTES];
+    if (!xattrs_is_named(name_of(c), XATTR_SESSION))
+        return xattrs_is_named(name_of(c), XATTR_FREED);
+    if (c->op == COMMAND_SETXATTR)
+        return consul_is_reservation(c->data, c->data_bytes) ||
+               consul_is_probe(c->data, c->data_bytes);
+    return xattrs_get(t->sql, ino, name_of(c), old, sizeof(old)) == sizeof(old) &&
+           consul_is_probe(old, sizeof(old));
+}
+
+/*
+ * Consul's attributes are part of a key's value, so blocking queries and compare-and-set need a new
+ * revision. A rewrite or an earlier step has given one already.
+ */
+static bool changes_key(struct txn *t, const struct command *c, const struct store_attr *attr)
+{
+    return t->level >= LEVEL_CONSUL_REVISIONS && is_in(name_of(c), XATTR_CONSUL) &&
+           S_ISREG(attr->mode) && !attr->rewriting &&
+           !(t->dropped && (attr->version == t->index || frees_key(t, c, attr->ino)));
 }
 
 typedef int change_fn(struct txn *t, const struct command *c, struct inode *inode);
@@ -212,7 +226,7 @@ static int change(struct txn *t, const struct command *c, struct store_result *r
     if (!tree_get(t, c->ino, &before))
         return -ESTALE;
     struct inode after = before;
-    const bool revises = changes_key(t, name_of(c), &before.attr);
+    const bool revises = changes_key(t, c, &before.attr);
     /* The history must keep the old revision's content, as for a truncation to the same size. */
     const struct command same_size = {
         .op = COMMAND_SETATTR, .set = COMMAND_SET_SIZE, .size = before.attr.size_bytes};

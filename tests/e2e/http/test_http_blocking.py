@@ -46,6 +46,10 @@ def test_a_change_of_consuls_attributes_is_a_change_of_the_key(node, server, blo
     written = os.stat(node.path("key")).st_mtime_ns
     for change, field, value in [("setfattr -n user.consul.flags -v 2 key", "Flags", 2),
                                  ("setfattr -x user.consul.session key", "Session", None),
+                                 (f"printf 'setxattr key user.consul.session {session}\\ncommit\\n' "
+                                  ">.raft/txn", "Session", session),
+                                 ("printf 'removexattr key user.consul.session\\ncommit\\n' >.raft/txn",
+                                  "Session", None),
                                  ("printf 'setxattr key user.consul.flags 3\\ncommit\\n' >.raft/txn",
                                   "Flags", 3),
                                  ("setfattr -x user.consul.flags key", "Flags", 0)]:
