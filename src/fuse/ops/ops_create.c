@@ -147,6 +147,7 @@ static int take_result(struct request *r, int status, const struct store_result 
     if (status < 0 && !queued)
         return flow_reply(r, status);
     r->result.attr = result->attr;
+    r->handle->has_new_file = !found;
     if (queued)
         new_handle_defer_truncation(r);
     return (r->fi.flags & O_EXCL) && r->name[0] ? CREATE_NAMES : CREATE_REPLY;

@@ -148,6 +148,9 @@ static int send_write(struct request *r)
     struct write_state *op = state_of(r);
     struct command command = write_command(r);
     const int refusal = take_refusal(r);
+    if (r->handle->has_new_file && (command.flags & COMMAND_APPEND))
+        command.flags |= COMMAND_FILLS_NEW;
+    r->handle->has_new_file = false;
     if (!r->fi.writepage) {
         deferred_begin_write(r, &command, &op->sent);
     } else if (take_next_part(r, &command)) {

@@ -4,6 +4,7 @@
  * those that are one change to a user.
  *
  *     the writes of a rewrite, or of the stream that it became    one record, the first's user
+ *     a creation, and the first append of its descriptor          one record
  *     appends or writes in place by one user, within a minute     one record
  *     a transaction's change of a file and of its attributes      one record
  *

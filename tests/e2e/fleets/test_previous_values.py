@@ -414,3 +414,11 @@ def test_a_client_is_upgraded_and_downgraded_during_rewrites(scene: Scene) -> No
     scene.close_all()
     client.wait_value("b", "half!")
     assert client.read("a") == WHOLE
+
+
+def test_a_new_file_is_absent_before_its_first_write(scene: Scene) -> None:
+    client = scene.client()
+    scene.fds["new"] = os.open(scene.path("new"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+    assert "new" not in current_values(client)
+    scene.finish("new")
+    assert current_values(client)["new"] == " and the rest"

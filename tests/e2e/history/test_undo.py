@@ -55,6 +55,25 @@ def test_a_mistake_is_undone_and_so_is_the_undo(pair, mistake, lines):
     assert describe(path) == after
 
 
+def test_a_new_file_is_one_change(pair):
+    a, b = pair
+    for k, script in enumerate(["echo x >f", "echo x >>f", "echo x | tee f", "echo x | tee -a f",
+                                "cp /etc/passwd f", "echo x 1<>f", "echo x | dd of=f conv=notrunc",
+                                "touch f; echo x >f"]):
+        shell(a, f"mkdir new{k}; cd new{k}; {script}")
+        ctl(b, "undo", f"new{k}/f", "--yes")
+        assert describe(b.path(f"new{k}/f")) is None, script
+
+
+def test_only_the_append_of_its_creator_belongs_to_a_new_file(pair):
+    a, b = pair
+    for name, first, value in ("begun", "echo 1 >>", "1\n"), ("touched", "touch", ""):
+        shell(a, f"{first} {name}; echo 2 >>{name}")
+        assert kinds(b, name) == ["append", "create"]
+        ctl(b, "undo", name)
+        assert b.read(name) == value
+
+
 def test_an_expiry(pair):
     a, b = pair
     a.write("expires", "value")
