@@ -86,8 +86,8 @@ void caller_prefer(struct command_caller *caller, fuse_req_t req, uint32_t gid);
 /* Adds a group to a caller whose groups are unknown. */
 void caller_join(struct command_caller *caller, uint32_t gid);
 
-/* Whether io_uring runs the request for a program. False if the thread cannot be inspected. */
-bool caller_is_io_worker(pid_t thread);
+/* Whether io_uring runs the request for a program. True if the thread cannot be inspected. */
+bool caller_may_be_io_worker(pid_t thread);
 
 /* Whether the caller has this capability (CAP_...) outside any user namespace. */
 bool caller_is_privileged(fuse_req_t req, int capability);

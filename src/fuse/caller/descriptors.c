@@ -48,6 +48,16 @@ bool descriptors_probe(pid_t thread, int number, struct file_id *file)
     return process_phase_often(thread) == PROCESS_LIVES && follow_link(thread, number, file) == 0;
 }
 
+/* The link's own mode shows how the file is open. */
+bool descriptors_writes(pid_t thread, int number)
+{
+    char path[PROC_PATH_BYTES];
+    struct statx st;
+    snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)thread, number);
+    return statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, STATX_MODE, &st) == 0 &&
+           (st.stx_mode & S_IWUSR);
+}
+
 static uint64_t read_field(const char *text, const char *key, int base, uint64_t missing)
 {
     const char *at = strstr(text, key);
@@ -163,6 +173,12 @@ enum file_order descriptors_compare(pid_t a, int number_in_a, pid_t b, int numbe
     inquiry_note_progress();
     const long result = syscall(SYS_kcmp, a, b, KCMP_FILE, number_in_a, number_in_b);
     return result >= 0 && result <= 2 ? orders[result] : FILE_ORDER_UNKNOWN;
+}
+
+bool descriptors_are_apart(pid_t a, pid_t b)
+{
+    inquiry_note_progress();
+    return syscall(SYS_kcmp, a, b, KCMP_FILES, 0, 0) > 0;
 }
 
 /* ---- Watches ---- */

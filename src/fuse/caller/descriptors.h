@@ -7,7 +7,7 @@
  * need the lock that the process holds, so fdinfo has to do. The device is then that of the
  * descriptor's mount, and unknown if mountinfo does not list that.
  *
- * Thread: an inquiry's, but for descriptors_probe().
+ * Thread: an inquiry's, unless stated.
  */
 #ifndef RAFTFS_FUSE_CALLER_DESCRIPTORS_H
 #define RAFTFS_FUSE_CALLER_DESCRIPTORS_H
@@ -74,11 +74,17 @@ enum file_order { FILE_ORDER_UNKNOWN, FILE_ORDER_LESS, FILE_ORDER_SAME, FILE_ORD
 /* The same if both came from one open(2). It waits while either thread is in execve(2). */
 enum file_order descriptors_compare(pid_t a, int number_in_a, pid_t b, int number_in_b);
 
+/* Whether the threads are known to have different descriptor tables. It waits likewise. */
+bool descriptors_are_apart(pid_t a, pid_t b);
+
 /*
  * The file behind one descriptor of a waiting caller, which may be in execve(2). False if there is
  * none, or if only a read that may block would tell. For the loop.
  */
 bool descriptors_probe(pid_t thread, int number, struct file_id *file);
+
+/* Whether a descriptor that this has found is open for writing. For the loop too. */
+bool descriptors_writes(pid_t thread, int number);
 
 /*
  * Calls `found` with the inode of each inotify(7) watch that the process has on the device. A

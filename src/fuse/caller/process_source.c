@@ -67,6 +67,11 @@ enum file_order process_source_compare(pid_t a, int number_in_a, pid_t b, int nu
     return descriptors_compare(a, number_in_a, b, number_in_b);
 }
 
+bool process_source_are_apart(pid_t a, pid_t b)
+{
+    return descriptors_are_apart(a, b);
+}
+
 struct maps process_source_maps(pid_t thread, struct file_filter filter)
 {
     return maps_find(thread, filter);

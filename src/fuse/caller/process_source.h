@@ -35,11 +35,12 @@ int64_t process_source_fact(pid_t thread, enum process_fact fact);
 /* Calls `each` with all processes, by rising id. False if they cannot be listed. */
 bool process_source_list(void (*each)(void *ctx, pid_t process), void *ctx);
 
-/* As descriptors_find(), descriptors_find_at(), descriptors_compare() and maps_find(). */
+/* As their namesakes in descriptors.h and maps.h. */
 struct descriptors process_source_descriptors(pid_t thread, enum descriptors_range range,
                                               struct file_filter filter);
 struct descriptors process_source_descriptor(pid_t thread, int number, struct file_filter filter);
 enum file_order process_source_compare(pid_t a, int number_in_a, pid_t b, int number_in_b);
+bool process_source_are_apart(pid_t a, pid_t b);
 struct maps process_source_maps(pid_t thread, struct file_filter filter);
 
 #endif

@@ -194,6 +194,12 @@ static enum file_order compare(const struct descriptors *a, int i, const struct 
     return order == FILE_ORDER_SAME ? ask_kernel(a, i, b, k) : order;
 }
 
+bool process_table_differs(const struct descriptors *a, int i, const struct descriptors *b, int k)
+{
+    const enum file_order order = a == b && i == k ? FILE_ORDER_SAME : ask_kernel(a, i, b, k);
+    return order == FILE_ORDER_LESS || order == FILE_ORDER_GREATER;
+}
+
 static void drop_sorted(struct listing *l, size_t at)
 {
     int *sorted = array_items(int, &l->sorted);

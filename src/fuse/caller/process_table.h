@@ -103,6 +103,9 @@ bool process_table_probe(struct process_table *t, pid_t thread, int number, stru
 enum answer process_table_shares(const struct descriptors *own, int k,
                                  const struct descriptors *other, int *at);
 
+/* Whether these items of the table's lists are known to be different open files. */
+bool process_table_differs(const struct descriptors *a, int i, const struct descriptors *b, int k);
+
 /* Whether an earlier item of the table's list is known to be the same open file as item k. */
 bool process_table_is_duplicate(const struct descriptors *own, int k);
 

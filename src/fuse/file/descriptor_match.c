@@ -28,8 +28,7 @@ enum answer descriptor_match_is_mapped(struct process_table *t, const struct sha
 bool descriptor_match_is_possible(const struct shared_handle *handle, const struct descriptor *d)
 {
     return descriptor_match_is_file(handle, d->file) &&
-           ((d->flags ^ handle->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
-           (!handle->at_start || d->position == 0);
+           ((d->flags ^ handle->flags) & (O_ACCMODE | O_APPEND)) == 0;
 }
 
 /* Whether an opener has descriptor k of `own` too. Unknown if it shows none like it. */
@@ -60,8 +59,7 @@ static bool is_handles(struct process_table *t, const struct shared_handle *hand
                        const struct descriptors *own, int k, bool *used)
 {
     const enum answer with_opener = is_shared_with(t, handle, own, k, handle->opener);
-    const bool doubts =
-        handle->doubts || (with_opener == ANSWER_UNKNOWN && is_being_opened(t, handle));
+    const bool doubts = with_opener == ANSWER_UNKNOWN && is_being_opened(t, handle);
     for (size_t i = 0; i < handle->lookalike_count; i++) {
         const struct lookalike *other = &handle->lookalikes[i];
         if (used[i] || (with_opener == ANSWER_YES &&
@@ -88,4 +86,64 @@ enum answer descriptor_match_find(struct process_table *t, const struct shared_h
                  (!process_table_is_duplicate(own, k) && is_handles(t, handle, own, k, used)));
     memory_free(used);
     return found ? ANSWER_YES : own->extent == DESCRIPTORS_COMPLETE ? ANSWER_NO : ANSWER_UNKNOWN;
+}
+
+/* ---- After a close ---- */
+
+enum { MOST_LOOKALIKES = 8 }; /* that a close(2) compares, or it would cost what is open */
+
+/* Descriptors of which no two came from one open(2). */
+struct distinct {
+    size_t count;
+    struct {
+        const struct descriptors *list;
+        int at;
+    } items[MOST_LOOKALIKES + 1];
+};
+
+static void add_distinct(struct distinct *found, const struct shared_handle *handle,
+                         const struct descriptors *list)
+{
+    for (int k = 0; k < list->count && found->count <= handle->lookalike_count; k++) {
+        bool is_new = ((list->items[k].flags ^ handle->flags) & O_ACCMODE) == 0;
+        for (size_t i = 0; is_new && i < found->count; i++)
+            is_new = process_table_differs(list, k, found->items[i].list, found->items[i].at);
+        if (is_new)
+            found->items[found->count++] = (typeof(found->items[0])){list, k};
+    }
+}
+
+/* A child closes its own copy, unless clone(2) has given it the opener's descriptor table. */
+static bool is_openers_untouched(struct process_table *t, const struct shared_handle *handle,
+                                 pid_t thread)
+{
+    return handle->is_kept && process_table_lives(t, handle->opener) &&
+           (process_table_fact(t, thread, FACT_PHASE) == PROCESS_EXECUTES ||
+            process_source_are_apart(thread, handle->opener));
+}
+
+/* If there are more open files than lookalikes, one is the handle's. */
+enum answer descriptor_match_remains(struct process_table *t, const struct shared_handle *handle,
+                                     pid_t thread)
+{
+    if (is_openers_untouched(t, handle, thread))
+        return ANSWER_YES;
+    if (handle->lookalike_count > MOST_LOOKALIKES)
+        return ANSWER_UNKNOWN;
+    const struct descriptors *own = process_table_descriptors(t, thread, DESCRIPTORS_ENDS);
+    const struct descriptors *openers =
+        process_table_id(t, thread) == handle->opener
+            ? own
+            : process_table_descriptors(t, handle->opener, DESCRIPTORS_ENDS);
+    struct distinct found = {0};
+    add_distinct(&found, handle, openers);
+    add_distinct(&found, handle, own);
+    for (size_t i = 0; i < handle->lookalike_count && found.count <= handle->lookalike_count; i++)
+        add_distinct(&found, handle,
+                     process_table_descriptors(t, handle->lookalikes[i].opener, DESCRIPTORS_ENDS));
+    if (found.count > handle->lookalike_count)
+        return ANSWER_YES;
+    const bool is_last = handle->lookalike_count == 0 && own->extent == DESCRIPTORS_COMPLETE &&
+                         openers->extent != DESCRIPTORS_PARTIAL;
+    return is_last ? ANSWER_NO : ANSWER_UNKNOWN;
 }

@@ -24,12 +24,10 @@ struct lookalike {
 struct shared_handle {
     dev_t device;
     uint64_t nodeid;
-    uint64_t ino;  /* differs for an alias (inode.h); /proc shows either */
-    int flags;     /* the access mode and O_APPEND count */
-    bool at_start; /* its position is 0 */
-    bool doubts;   /* a lookalike accounts for a descriptor unless that is disproved */
-    bool is_kept;  /* its opener has closed no descriptor of it */
-    pid_t opener;  /* process id; 0: unknown */
+    uint64_t ino; /* differs for an alias (inode.h); /proc shows either */
+    int flags;    /* the access mode and O_APPEND count */
+    bool is_kept; /* its opener has closed no descriptor of it */
+    pid_t opener; /* process id; 0: unknown */
     size_t lookalike_count;
     struct lookalike *lookalikes;
 };
@@ -53,5 +51,12 @@ enum answer descriptor_match_is_mapped(struct process_table *t, const struct sha
 /* Unknown if none is found, and the process has descriptors that are hidden or out of the range. */
 enum answer descriptor_match_find(struct process_table *t, const struct shared_handle *handle,
                                   pid_t thread, enum descriptors_range range);
+
+/*
+ * After a close(2) by `thread`: whether the handle still has a descriptor. Yes only with a proof.
+ * Here its lookalikes must be all other handles of its access mode.
+ */
+enum answer descriptor_match_remains(struct process_table *t, const struct shared_handle *handle,
+                                     pid_t thread);
 
 #endif

@@ -41,8 +41,8 @@ bool descriptor_search_may_be_opener(const struct handle *handle, pid_t caller);
 void descriptor_search_note_close(struct handle *handle, pid_t caller);
 
 /*
- * FLUSH of a handle that was never written: the flow resumes with r->holder saying whether the
- * caller, or the process that opened the file, still has a descriptor of it. It may stay unknown.
+ * FLUSH of a handle that was never written: the flow resumes with r->holder saying whether a
+ * descriptor of it remains. HOLDER_YES is certain, so another FLUSH will come. It may stay unknown.
  */
 void descriptor_search_after_close(struct request *r);
 

@@ -29,7 +29,7 @@
 struct rewriter {
     enum rewrite_state state;
     bool written;              /* the handle was, as a rewrite or not */
-    bool guessed;              /* committed at SEEK_END, or a close that may not be the last */
+    bool guessed;              /* committed early: at SEEK_END, or for lack of knowledge */
     struct list_link of_inode; /* with the turn */
     struct list_link of_mount;
 

@@ -63,6 +63,7 @@ struct handle *new_handle_hand_over(struct request *r, const struct store_attr *
         handle_note_change(r->mount, handle_ino(handle), (struct process){.thread = r->caller},
                            true);
     handle->opened = true;
+    handle->inode->write_opens += handle_writes(handle);
     handle->opened_by = r->raw->unique;
     handle_record(handle);
     return handle;

@@ -69,10 +69,16 @@ def test_a_swap_does_not_undo_the_truncation_of_a_client(fleet, client):
 
 
 @pytest.mark.skipif(not has_io_uring(), reason="this kernel has no io_uring")
-def test_a_direct_descriptor_empties_its_file(cluster):
-    cluster.start(1)
-    node = cluster.nodes[0]
-    node.write("f", "old")
-    with Ring() as ring:
-        ring.open_and_close_direct(node.path("f"), EMPTYING)
-    assert node.read("f") == ""
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("prefix", ["", "unshare --pid --fork --kill-child"], ids=["visible", "hidden"])
+def test_a_direct_descriptor_empties_its_file(cluster, prefix):
+    node = cluster.add()
+    node.start_argv = [*prefix.split(), *node.argv()]
+    node.start()
+    try:
+        node.write("f", "old")
+        with Ring() as ring:
+            ring.open_and_close_direct(node.path("f"), EMPTYING)
+        assert node.read("f") == ""
+    finally:
+        node.kill()  # unshare passes no other signal on

@@ -72,7 +72,7 @@ static long get_capabilities(const struct __user_cap_header_struct *header,
     return 0;
 }
 
-static long compare_files(pid_t first, pid_t second, int fd_in_first, int fd_in_second)
+static long compare(pid_t first, pid_t second, int type, int fd_in_first, int fd_in_second)
 {
     const struct task *a = proc_find_task(first), *b = proc_find_task(second);
     if (!a || !b)
@@ -83,6 +83,8 @@ static long compare_files(pid_t first, pid_t second, int fd_in_first, int fd_in_
     proc_await_exec(b);
     if (proc_is_closed(a, "fd") || proc_is_closed(b, "fd"))
         return fail_with(-EPERM);
+    if (type == KCMP_FILES)
+        return a->process == b->process ? KCMP_SAME : KCMP_LESS;
     const struct open_file *x = proc_file_of(a, fd_in_first), *y = proc_file_of(b, fd_in_second);
     if (!x || !y)
         return fail_with(-EBADF);
@@ -96,8 +98,8 @@ WRAP(long, syscall, long number, long a, long b, long c, long d, long e)
         return writev((int)a, (const struct iovec *)b, (int)c);
     if (number == SYS_capget)
         return get_capabilities((const void *)a, (void *)b);
-    if (number == SYS_kcmp && (int)c == KCMP_FILE)
-        return compare_files((pid_t)a, (pid_t)b, (int)d, (int)e);
+    if (number == SYS_kcmp && ((int)c == KCMP_FILE || (int)c == KCMP_FILES))
+        return compare((pid_t)a, (pid_t)b, (int)c, (int)d, (int)e);
     fail("simulator: system call %ld is not modelled", number);
 }
 /* NOLINTEND(performance-no-int-to-ptr) */

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
+#include <string.h>
 
 #include "base/number.h"
 #include "cluster/restarts.h"
@@ -137,6 +138,15 @@ static bool overlaps_late_value(struct name_group *group, const struct call *ope
             return true;
     }
     return false;
+}
+
+/* The daemon cannot tell. An unlisted process's first thread is no kernel worker. */
+static bool may_be_io_uring(const struct call *open)
+{
+    const enum task_visibility visibility = open->process->obstacles.visibility;
+    return (visibility == TASK_FOREIGN ||
+            (visibility == TASK_UNLISTED && strcmp(open->thread, open->process->name) != 0)) &&
+           excused("unseen-open-empties");
 }
 
 static void translate_open(struct name_group *group, const struct call *call)
@@ -343,7 +353,7 @@ void group_translate(struct name_group *group)
         use->has_old_rules = use->call->file && calm_has_old_rules(use->call->file);
         use->is_prompt = may_be_whole(use) && deadlines_keep_rewrite(group, use, NULL);
         use->is_shared = use->is_whole && is_shared(group, use);
-        use->is_inseparable =
-            use->is_certain && !use->may_find_parts && deadlines_keep_deferred(group, use);
+        use->is_inseparable = use->is_certain && !use->may_find_parts &&
+                              deadlines_keep_deferred(group, use) && !may_be_io_uring(use->call);
     }
 }

@@ -53,6 +53,9 @@ static const struct excuse {
     {"change-in-doubt", ERROR, "consistency.md", "the change may or may not take effect"},
     {"deferred-truncation", LOCAL_DISK, "posix.md",
      "A truncation by open(2) takes effect at some moment before the last close(2) returns."},
+    {"unseen-open-empties", LOCAL_DISK, "posix.md",
+     "If the daemon cannot see the caller at all, as in another PID namespace, open(2) itself "
+     "empties the file."},
     {"deadline-starts-over", LOCAL_DISK, "consistency.md",
      "It is repeated once if the daemon was not running when it ended."},
     {"deadline-is-put-off", LOCAL_DISK, "consistency.md",

@@ -192,6 +192,11 @@ static uint32_t rank_of(int file)
     return (uint32_t)file * 2654435761u;
 }
 
+bool process_source_are_apart(pid_t a, pid_t b)
+{
+    return a != b && !world.processes[a].is_hidden && !world.processes[b].is_hidden;
+}
+
 enum file_order process_source_compare(pid_t a, int number_in_a, pid_t b, int number_in_b)
 {
     const int left = world_file_at(a, number_in_a), right = world_file_at(b, number_in_b);
