@@ -2,6 +2,8 @@
 #include "ctl/keys/job_tree.h"
 
 #include <dirent.h>
+#include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,11 +26,12 @@ static bool read_process(pid_t pid, struct process *p)
 {
     char path[64], text[512];
     snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
-    FILE *file = fopen(path, "re");
-    if (!file)
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
         return false;
-    text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
-    fclose(file);
+    const ssize_t bytes = read(fd, text, sizeof(text) - 1);
+    close(fd);
+    text[bytes > 0 ? bytes : 0] = '\0';
     const char *state = strstr(text, "\nState:"), *parent = strstr(text, "\nPPid:");
     p->group = getpgid(pid);
     return state && parent && sscanf(state, " State: %c", &p->state) == 1 &&
@@ -66,4 +69,35 @@ int job_tree_signal(pid_t group, int signal)
     closedir(proc);
     kill(-group, signal);
     return count;
+}
+
+/* Each thread has children of its own. A parent dies last, so that they stay listed. */
+static void kill_descendants(pid_t parent, int generations)
+{
+    char path[NAME_MAX + 64], word[16];
+    snprintf(path, sizeof(path), "/proc/%d/task", (int)parent);
+    DIR *threads = generations > 0 ? opendir(path) : nullptr;
+    if (!threads)
+        return;
+    for (const struct dirent *entry; (entry = readdir(threads));) {
+        snprintf(path, sizeof(path), "/proc/%d/task/%s/children", (int)parent, entry->d_name);
+        FILE *children = fopen(path, "re");
+        if (!children)
+            continue;
+        for (pid_t child; fscanf(children, "%15s", word) == 1 &&
+                          (child = (pid_t)strtol(word, nullptr, 10)) > 0;) {
+            kill_descendants(child, generations - 1);
+            kill(child, SIGKILL);
+        }
+        fclose(children);
+    }
+    closedir(threads);
+}
+
+/* The second walk is for those that this process has adopted during the first. */
+void job_tree_kill_promptly(pid_t group)
+{
+    kill(-group, SIGKILL);
+    kill_descendants(getpid(), MOST_ANCESTORS);
+    kill_descendants(getpid(), MOST_ANCESTORS);
 }

@@ -11,4 +11,10 @@
 /* Sends the signal (0: none) to each. Returns how many there are, zombies aside. */
 int job_tree_signal(pid_t group, int signal);
 
+/*
+ * That reads all of /proc, which takes long on a large host. This sends SIGKILL to the group at
+ * once, and then to the descendants of this process, if the kernel lists children.
+ */
+void job_tree_kill_promptly(pid_t group);
+
 #endif

@@ -25,6 +25,7 @@ enum {
     CHECK_MS = 100,
     GRACE_MS = 250,
     POLL_MS = 50,
+    SEARCH_MS = 1000,
     CANNOT_RUN = 126, /* as shells say it */
     NO_SUCH_COMMAND = 127,
 };
@@ -159,17 +160,36 @@ static void await_signal(struct job *job, int64_t ms)
     }
 }
 
-/* SIGKILL is sent twice, for what was forked during the first search. */
+/* The killing thread outlives terminate(). */
+static struct {
+    pid_t group;
+    int64_t at_ms;
+} killing;
+
+static void *kill_on_time(void *unused)
+{
+    (void)unused;
+    for (int64_t left_ms; (left_ms = killing.at_ms - now_ms()) > 0;)
+        poll(nullptr, 0, left_ms < POLL_MS ? (int)left_ms : POLL_MS);
+    job_tree_kill_promptly(killing.group);
+    return nullptr;
+}
+
+/*
+ * A search of /proc may outlast the lease, so another thread keeps the deadline. Without one there
+ * is no grace period. The last search is for what was forked during the one before.
+ */
 static void terminate(const struct job *job)
 {
-    int64_t kill_ms = lock.error ? now_ms() + GRACE_MS : lock.confirmed_ms + job->lease_ms * 3 / 4;
-    if (now_ms() < kill_ms) {
+    killing.group = job->pid;
+    killing.at_ms = lock.error ? now_ms() + GRACE_MS : lock.confirmed_ms + job->lease_ms * 3 / 4;
+    if (now_ms() < killing.at_ms && thread_try_detached("killer", kill_on_time, nullptr) == 0) {
         job_tree_signal(job->pid, SIGTERM);
         kill(-job->pid, SIGCONT);
+        while (now_ms() < killing.at_ms && job_tree_signal(job->pid, 0) > 0)
+            poll(NULL, 0, POLL_MS);
     }
-    while (now_ms() < kill_ms && job_tree_signal(job->pid, 0) > 0)
-        poll(NULL, 0, POLL_MS);
-    kill(-job->pid, SIGKILL);
+    job_tree_kill_promptly(job->pid);
     if (job_tree_signal(job->pid, SIGKILL) > 0)
         job_tree_signal(job->pid, SIGKILL);
 }
@@ -189,12 +209,30 @@ static void start_checking(void)
 /* Until the group is empty, or the lock is in doubt: then false. */
 static bool await_group(struct job *job)
 {
-    for (unsigned i = 0; is_certain(job); i++) {
-        if (kill(-job->pid, 0) < 0 || (i % 20 == 0 && job_tree_signal(job->pid, 0) == 0))
+    while (is_certain(job)) {
+        if (kill(-job->pid, 0) < 0)
             return true;
         await_signal(job, CHECK_MS / 2);
     }
     return false;
+}
+
+/* Zombies stay in the group until they are reaped, which a container's init may never do. */
+static void *exit_with_group(void *job)
+{
+    while (job_tree_signal(((const struct job *)job)->pid, 0) > 0)
+        poll(nullptr, 0, SEARCH_MS);
+    _exit(0);
+}
+
+/* As a subreaper, this process has a child for as long as it has any descendant. */
+static bool has_left_nothing(const struct job *job)
+{
+    pid_t child;
+    do
+        child = waitpid(-1, nullptr, WNOHANG);
+    while (child > 0);
+    return child < 0 && kill(-job->pid, 0) < 0;
 }
 
 /*
@@ -218,6 +256,7 @@ static bool supervise_rest(struct job *job)
         close(fd);
     closefrom(lock.fd + 1);
     start_checking();
+    (void)thread_try_detached("searcher", exit_with_group, job); /* else zombies keep the lock */
     if (!await_group(job))
         terminate(job);
     _exit(0);
@@ -273,8 +312,7 @@ int supervisor_run(int fd, int status_fd, const char *path, long lease_ms, char 
         await_signal(&job, CHECK_MS / 2);
     pass_terminal(&job, job.pid, getpgrp());
     /* A lock that is still held has never been lost. */
-    bool held =
-        job.ended && (is_certain(&job) || (job_tree_signal(job.pid, 0) == 0 && confirm(lease_ms)));
+    bool held = job.ended && (is_certain(&job) || (has_left_nothing(&job) && confirm(lease_ms)));
     if (held && supervise_rest(&job))
         return end_when_durable(&job, status_fd, path);
     terminate(&job);

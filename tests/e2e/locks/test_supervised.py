@@ -10,9 +10,11 @@ import subprocess
 
 import pytest
 
-from cluster import PATIENCE_S, readable, until_done
+from cluster import PATIENCE_S, RAFTFS, readable, until_done
 from commands import CTL
 from locking import applied, holder, is_free, opened
+from preload import ASAN_OPTIONS, built_with
+from waiting import eventually
 
 LOST, BUSY = 125, 124
 
@@ -22,9 +24,9 @@ STUBBORN = ("trap 'echo term' TERM; (trap '' TERM; setsid sleep 300 & echo ready
 
 
 @contextlib.contextmanager
-def locked(node, script, *options, name="job"):
+def locked(node, script, *options, name="job", **popen):
     job = subprocess.Popen([CTL, "-m", node.mount, *options, "lock", name, "--", "sh", "-c", script],
-                           text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+                           text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE, **popen)
     try:
         assert job.stdout.readline() == "ready\n"
         yield job
@@ -34,7 +36,7 @@ def locked(node, script, *options, name="job"):
 
 
 def prioritize(job):
-    """A supervisor has a quarter of a lease to search /proc and kill. Other load must not use that up."""
+    """A supervisor has a quarter of a lease to kill. Other load must not use that up."""
     with contextlib.suppress(PermissionError):  # a control group may forbid it
         os.sched_setscheduler(job.pid, os.SCHED_FIFO, os.sched_param(1))
 
@@ -236,3 +238,33 @@ def test_a_supervisor_that_cannot_fork_stays_in_the_foreground(cluster, top):
         assert "cannot fork" in job.stderr.readline()
         node.kill()
         assert "lost the lock" in job.communicate(timeout=PATIENCE_S)[1] and job.returncode == LOST
+
+
+@pytest.fixture
+def stuck_search(tmp_path):
+    """The environment of a supervisor whose searches never get past init. It cannot end by itself."""
+    (tmp_path / "proc/1").mkdir(parents=True)
+    (tmp_path / "proc/1/status").touch()
+    yield os.environ | {"LD_PRELOAD": built_with(RAFTFS, "stuck_open.so"), "STUCK_OPENS": str(tmp_path),
+                        "ASAN_OPTIONS": ASAN_OPTIONS}
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError):
+            if os.readlink(f"/proc/{pid}/cwd") == str(tmp_path):
+                os.kill(int(pid), signal.SIGKILL)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("ending", ["while :; do wait; done", "exit"], ids=["command", "rest"])
+def test_a_search_of_proc_delays_no_kill(cluster, tmp_path, stuck_search, ending):
+    """What the command has left behind is found only by its group."""
+    cluster.start(1)
+    node = cluster.nodes[0]
+    second = "sleep" if ending == "exit" else "setsid sleep"
+    script = f"trap '' TERM; sleep 300 & a=$!; {second} 300 & echo ready; echo $a $!; {ending}"
+    with locked(node, script, env=stuck_search, cwd=tmp_path) as job:
+        left = job.stdout.readline().split()
+        assert len(left) == 2
+        if ending == "exit":
+            assert job.wait(PATIENCE_S) == 0
+        node.kill()
+        eventually("the end of the command", lambda: all(map(is_doomed, left)))
