@@ -31,7 +31,7 @@ struct fence_inquiry {
     struct mount *mount;
     struct file_filter other_files; /* that the table keeps beside the lost ones; may be empty */
 
-    /* fence_inquiry.c's */
+    /* fence_inquiry.c's; others may read them */
     struct lost_files files;
     const struct handle *through;
     bool saw_close;        /* of that handle, by its opener */

@@ -14,6 +14,7 @@
 #include "fuse/fence/previous_holders.h"
 #include "fuse/fence/scan_passes.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/lock_request.h"
 
 enum { MOST_NAMED = 16, SCANS_TO_NAME_A_HANDLE = 2, USER_TEXT_BYTES = 32 };
 
@@ -25,6 +26,7 @@ struct member {
     struct mount *mount;
     struct fenced_process fenced;
     bool is_named;
+    bool is_standby;    /* it only waits for the lock */
     struct timer timer; /* runs unless it is being examined */
     struct waiter scan; /* for the end of those that may have missed it */
 };
@@ -34,11 +36,18 @@ struct review {
     struct member *member;
     pid_t process;
     struct lost_holder found;
+    bool is_standby;
 };
+
+static void unname(struct member *member)
+{
+    member->mount->requests.op_stats.fenced_processes -= member->is_named;
+    member->is_named = false;
+}
 
 static void forget(struct member *member)
 {
-    member->mount->requests.op_stats.fenced_processes -= member->is_named;
+    unname(member);
     map_remove(&member->mount->fencing.fenced.members, &member->link);
     timer_stop(&member->timer);
     waiter_remove(&member->scan);
@@ -70,7 +79,11 @@ static void name(struct member *member)
 static void ask(struct fence_inquiry *q, struct holder_search *search)
 {
     struct review *review = (struct review *)q;
-    review->found = lineage_find_self(search, review->process, SEARCH_ALL);
+    if (q->through)
+        review->is_standby =
+            lost_descriptors_judge_lock(search, review->process, false) != LOCK_IS_REFUSED;
+    if (!review->is_standby)
+        review->found = lineage_find_self(search, review->process, SEARCH_ALL);
 }
 
 static void on_reviewed(struct fence_inquiry *q, bool known)
@@ -78,7 +91,11 @@ static void on_reviewed(struct fence_inquiry *q, bool known)
     const struct review *review = (struct review *)q;
     struct member *member = review->member;
     struct mount *m = member->mount;
-    if (review->process ? !known || review->found.process : fence_has_foreign_holder(m)) {
+    member->is_standby = known && review->is_standby;
+    if (member->is_standby) {
+        unname(member);
+        timer_start(&m->timers, &member->timer, TIMER_1_S);
+    } else if (review->process ? !known || review->found.process : fence_has_foreign_holder(m)) {
         if (known && review->found.process) /* refused pages may be another file's */
             member->fenced.ino = review->found.ino;
         name(member);
@@ -91,6 +108,21 @@ static void on_reviewed(struct fence_inquiry *q, bool known)
     }
 }
 
+/* One of its handles through which it, or a child such as flock(1), waits for the lock; or NULL. */
+static const struct handle *find_waiting_handle(const struct member *member)
+{
+    const pid_t process = member->fenced.process;
+    list_for_each_entry (const struct lock_request, l, &member->mount->locks.waiting,
+                         request.waiter.link) {
+        const struct handle *h = l->request.handle;
+        if (process && h && h->nodeid == member->fenced.ino &&
+            (process_id(l->request.caller) == process ||
+             (!h->may_be_spare && process_id(handle_opener(h)) == process)))
+            return h;
+    }
+    return nullptr;
+}
+
 static void on_timer(struct timer *timer)
 {
     struct member *member = map_entry(timer, struct member, timer);
@@ -101,7 +133,8 @@ static void on_timer(struct timer *timer)
     *review = (struct review){.inquiry = {.ask = ask, .answered = on_reviewed, .mount = m},
                               .member = member,
                               .process = member->fenced.process};
-    fence_inquiry_start(&review->inquiry, NULL, process_owner(review->process));
+    fence_inquiry_start(&review->inquiry, find_waiting_handle(member),
+                        process_owner(review->process));
 }
 
 /* ---- Lost handles without a holder ---- */
@@ -285,42 +318,73 @@ void fenced_processes_each(const struct mount *m,
                            void (*each)(void *ctx, struct fenced_process fenced), void *ctx)
 {
     map_for_each (link, &m->fencing.fenced.members)
-        each(ctx, map_entry(link, struct member, link)->fenced);
+        if (!map_entry(link, struct member, link)->is_standby)
+            each(ctx, map_entry(link, struct member, link)->fenced);
     list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
         if (lacks_holder(h))
             each(ctx, (struct fenced_process){0, h->nodeid, h->opener_user});
 }
 
-static bool describe_handles(const struct mount *m, struct text *t)
+/* A sentence of `health:` that ends in a list. */
+struct sentence {
+    struct text *text;
+    const char *start;
+    unsigned items;
+    bool follows_another;
+};
+
+/* False: the list is full. */
+static bool begin_item(struct sentence *s)
 {
-    unsigned count = 0;
+    if (s->items == 0)
+        text_add(s->text, "%s lock was lost%s ", s->follows_another ? ". Another" : "fenced: a",
+                 s->start);
+    else if (s->items < MOST_NAMED)
+        text_add(s->text, ", ");
+    return s->items++ < MOST_NAMED;
+}
+
+static void end_sentence(struct sentence *s)
+{
+    if (s->items > MOST_NAMED)
+        text_add(s->text, " and %u more, which the log names", s->items - MOST_NAMED);
+    s->follows_another |= s->items > 0;
+    s->items = 0;
+}
+
+static void add_file(struct sentence *s, const struct handle *lost)
+{
     char user[USER_TEXT_BYTES];
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
-        if (lacks_holder(h) && count++ < MOST_NAMED)
-            text_add(t, "%s inode %" PRIu64 " (opened by %s)",
-                     count > 1 ? ","
-                               : "fenced: a lock was lost, but its holder cannot be found, and may "
-                                 "still write. Restart the program that has open",
-                     h->nodeid, describe_user(h, user));
-    if (count > MOST_NAMED)
-        text_add(t, " and %u more, which the log names", count - MOST_NAMED);
-    return count > 0;
+    if (begin_item(s))
+        text_add(s->text, "inode %" PRIu64 " (opened by %s)", lost->nodeid,
+                 describe_user(lost, user));
 }
 
 bool mount_describe_fenced(struct mount *m, struct text *t)
 {
-    const uint64_t count = m ? m->requests.op_stats.fenced_processes : 0;
-    const bool has_handles = m && describe_handles(m, t);
-    unsigned named = 0;
-    if (count == 0)
-        return has_handles;
-    text_add(t, "%s changes keep failing with EIO. Restart process",
-             has_handles ? ". Other holders'" : "fenced: a lock was lost, so");
+    if (!m)
+        return false;
+    struct sentence s = {.text = t};
+    s.start = ", but its holder cannot be found, and may still write. Restart the program that has "
+              "open";
+    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+        if (lacks_holder(h))
+            add_file(&s, h);
+    end_sentence(&s);
+
+    s.start = " outside the daemon's PID namespace, so all processes there get EIO. Restart the "
+              "program there that has open";
+    const struct member *foreign =
+        map_entry(map_find(&m->fencing.fenced.members, 0), struct member, link);
+    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+        if (foreign && foreign->is_named && h->opener == 0)
+            add_file(&s, h);
+    end_sentence(&s);
+
+    s.start = ", so changes keep failing with EIO. Restart process";
     map_for_each (link, &m->fencing.fenced.members)
-        if (map_entry(link, struct member, link)->is_named && named < MOST_NAMED)
-            text_add(t, "%s %" PRIu64 "%s", named++ ? "," : "", link->key,
-                     link->key ? "" : FOREIGN_HOLDER);
-    if (count > named)
-        text_add(t, " and %" PRIu64 " more, which the log names", count - named);
-    return true;
+        if (link->key && map_entry(link, struct member, link)->is_named && begin_item(&s))
+            text_add(t, "%" PRIu64, link->key);
+    end_sentence(&s);
+    return s.follows_another;
 }

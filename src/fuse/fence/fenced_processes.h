@@ -11,7 +11,8 @@
  * A member is listed in .raft/locks, and examined once a second until it is no longer fenced. It
  * may have left its descriptor to a daemon, so another scan or search follows. Many programs
  * recover or exit at their first EIO. So the log, `health:` and the metric only name a member that
- * is still fenced at its first examination.
+ * is still fenced at its first examination. A standby that only looks like a holder is neither
+ * named nor listed while it waits for the lock.
  *
  * A lost handle's holder may be hidden from the daemon, and is then not fenced. So if two scans, a
  * second apart, find no process with a lost handle, its file and its opener's user are named.
