@@ -4,6 +4,7 @@
 #include "fuse/fence/handle_users.h"
 #include "fuse/fence/passed_descriptors.h"
 #include "fuse/fence/scan_passes.h"
+#include "fuse/fence/second_inode.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
 
@@ -20,9 +21,18 @@ static enum standing judge_changes(const struct handle_users *u, const struct ha
     return handle_users_worst(u, h, handle_may_be_mapped(h));
 }
 
+/* Its lock has not been taken, so its pages cannot overwrite a successor's work. */
+static bool is_kept_shared_memory(const struct handle *h)
+{
+    return lock_owner_through(h) && !h->lost && !h->deferred &&
+           second_inode_is_shared_memory(h->inode);
+}
+
 static void fence_changes(const struct handle_users *u, struct handle *h)
 {
     const enum standing standing = judge_changes(u, h);
+    if (standing == SUSPECT && is_kept_shared_memory(h))
+        return;
     if (standing != STRANGER)
         resend_rules_refuse_file(h->inode);
     if (standing == SUSPECT)

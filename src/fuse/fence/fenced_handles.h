@@ -6,8 +6,8 @@
  * A deferred change and a mapped page have no caller, and their process may be gone when they are
  * sent. So a scan judges their handles now, by the processes that use them (handle_users.h). A
  * handle that a fenced process uses is fenced (fence.h). One that a suspect uses loses its waiting
- * changes (resend_rules.h). If that is unknown, a mapped file is fenced: better EIO than stale
- * pages.
+ * changes (resend_rules.h), except in shared memory that it has locked. If that is unknown, a
+ * mapped file is fenced: better EIO than stale pages.
  *
  * A fenced process cannot use its other locks, and a successor would wait for them. So after a lock
  * was taken (lock/held_locks.h), the files of those locks are lost too, and another scan follows.

@@ -19,6 +19,7 @@
 #define RAFTFS_FUSE_FENCE_SECOND_INODE_H
 
 struct handle;
+struct inode;
 struct request;
 
 /* Before an OPEN has a handle. False: it must fail with ESTALE. */
@@ -26,5 +27,8 @@ bool second_inode_admit_open(const struct request *r);
 
 /* Whether a fenced process must not get this new handle: it could map the new users' pages. */
 bool second_inode_excludes_fenced(const struct handle *handle);
+
+/* By the names that the kernel knows. */
+bool second_inode_is_shared_memory(const struct inode *inode);
 
 #endif

@@ -5,9 +5,9 @@ import os
 import pytest
 
 from cluster import PATIENCE_S, STRETCH, until_done
-from lingering import Programs
+from lingering import Programs, waits_for_mount
 from locking import opened, wait_free
-from restarts import restart, try_restart
+from restarts import proc_text, restart, try_restart
 from waiting import eventually
 
 pytestmark = pytest.mark.long
@@ -77,6 +77,29 @@ def test_it_fails_although_the_lost_lock_is_closed(fleet, programs, restarts):
     for _ in range(restarts):
         assert try_restart(node.mount).returncode == 0
     assert waiting.finish() == ONLY_THE_STRANGERS
+
+
+@pytest.mark.parametrize("name, result", [("lock.mdb", None), ("other", "EIO")])
+def test_a_close_in_its_session_spares_only_shared_memory_whose_lock_is_kept(fleet, programs, name, result):
+    """As after `nohup a & nohup b &`, if a command of `a` exits during the silence."""
+    member, node = start_client(fleet)
+    node.write(name, "old")
+    program = programs(node.mount, f"import mmap, subprocess; data = open({name!r}, O_RDWR);"
+                       "fcntl.lockf(data, fcntl.LOCK_SH, 1); m = mmap.mmap(data, 0)")
+    script = "exec 9> lock; flock 9; echo; read go; exec 9>&-"
+    program.do(f"a = subprocess.Popen(['sh', '-c', {script!r}], stdin=-1, stdout=-1); a.stdout.readline()")
+    sibling = program("m.write(b'new') and a.pid")
+    node.pause()
+    program.do("a.stdin.close()")
+    eventually("its close", lambda: waits_for_mount(sibling))
+    program.start("m.flush()")
+    eventually("the writeback", lambda: "State:\tD" in proc_text(f"/proc/{program.process.pid}/status")
+               or program.waits())
+    with opened(member.path("v/lock")) as fd:
+        wait_free(fd)
+    node.resume()
+    assert (program.result(), member.read(f"v/{name}")) == (result, "old" if result else "new")
+    node.hear("lock lease ended")
 
 
 def test_it_fails_for_a_descendant_in_another_session_but_not_for_an_orphan(fleet, programs):
