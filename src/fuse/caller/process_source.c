@@ -28,6 +28,10 @@ int64_t process_source_fact(pid_t thread, enum process_fact fact)
         return process_has_exited(thread);
     case FACT_IS_ZOMBIE:
         return process_is_zombie(thread);
+    case FACT_THREAD_COUNT:
+        return process_thread_count(thread);
+    case FACT_RUNS:
+        return process_runs(thread);
     case PROCESS_FACTS:
         break;
     }

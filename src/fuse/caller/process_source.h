@@ -26,6 +26,8 @@ enum process_fact {
     FACT_LIVE_THREAD, /* a thread id */
     FACT_HAS_EXITED,
     FACT_IS_ZOMBIE,
+    FACT_THREAD_COUNT,
+    FACT_RUNS,
     PROCESS_FACTS
 };
 

@@ -215,7 +215,8 @@ static void on_examined(struct fence_inquiry *q, bool known)
     const struct examination *e = (struct examination *)q;
     const struct check *check = &e->check;
     const bool is_fenced = !known || e->holder.answer == ANSWER_YES;
-    if (known && e->verdict == LOCK_HANDLE_IS_KEPT && !q->saw_close)
+    if (known && e->verdict == LOCK_HANDLE_IS_KEPT && !q->saw_close &&
+        !check->origin.handle->closed_by_thread)
         note_kept(check->origin.handle);
     if (known && e->holder.process && e->kind == SEARCH_ALL)
         fenced_processes_note(check->mount, e->holder.process, e->holder.ino);

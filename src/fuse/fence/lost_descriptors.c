@@ -345,7 +345,10 @@ static enum lock_verdict identify(const struct holder_search *s, pid_t thread,
         process_table_shares(own, k, shown, &at) != ANSWER_YES)
         return LOCK_MAY_BE_TAKEN;
     /* While the opener closes a locked handle, that would explain its other descriptor. */
-    return find_only(s, shown, used) < 0 ? LOCK_IS_REFUSED : LOCK_HANDLE_IS_KEPT;
+    if (find_only(s, shown, used) < 0)
+        return LOCK_IS_REFUSED;
+    return process_table_fact(s->table, thread, FACT_THREAD_COUNT) == 1 ? LOCK_HANDLE_IS_KEPT
+                                                                        : LOCK_MAY_BE_TAKEN;
 }
 
 /* The second search has a copy of the handles to itself, since no change may rest on it. */

@@ -20,6 +20,8 @@
  *
  * A request for a lock tells more, since its caller has a descriptor of the request's handle. If it
  * has only one open file of that kind, that is the handle. An opener that shares it has kept it.
+ * But another thread may close that descriptor during the call, and leave a lost one. So the caller
+ * must have no other thread, and none that has ended may have closed one (`closed_by_thread`).
  *
  * A copy from pidfd_getfd(2) could be asked for its handle. But that needs the right to attach a
  * debugger, and closing the copy waits for the file's writebacks, which wait for this search.

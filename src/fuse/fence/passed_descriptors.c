@@ -48,6 +48,10 @@ static void note_sound_close(struct handle *closed, pid_t thread)
         closed->may_be_spare = true;
         handle_record(closed);
     }
+    if (process != thread && !closed->closed_by_thread && process_phase(thread) != PROCESS_EXITS) {
+        closed->closed_by_thread = true;
+        handle_record(closed);
+    }
     if (looks_lost)
         search_cache_note_close(process);
 }

@@ -4,8 +4,11 @@
 #include <stdlib.h>
 
 #include "base/array_items.h"
+#include "base/clock.h"
 #include "fuse/fence/lineage.h"
 #include "fuse/file/handle.h"
+
+enum { EXIT_POLL_US = 5000, MOST_IDLE_POLLS = 50, MOST_EXIT_POLLS = 400 };
 
 /* ---- Questions ---- */
 
@@ -174,6 +177,25 @@ bool process_scan_read_descriptors(struct scan_reader *r, struct holder_search *
     const bool is_listed = process_source_list(read_process, &(struct first_pass){r, s});
     fence_descendants(r, s, SEARCH_AT_LOSS);
     return is_listed;
+}
+
+void process_scan_await_exits(struct scan_reader *r)
+{
+    for (unsigned polls = 0, idle = 0; polls < MOST_EXIT_POLLS && idle < MOST_IDLE_POLLS; polls++) {
+        bool any_exits = false, any_runs = false;
+        array_for_each (struct scanned_process, p, &r->found.processes) {
+            r->reading = p->id;
+            p->is_exiting = p->is_exiting && !process_source_fact(p->id, FACT_HAS_EXITED) &&
+                            !process_source_fact(p->id, FACT_IS_ZOMBIE);
+            any_exits |= p->is_exiting;
+            any_runs = any_runs || (p->is_exiting && process_source_fact(p->id, FACT_RUNS));
+        }
+        r->reading = 0;
+        if (!any_exits)
+            return;
+        idle += !any_runs;
+        clock_sleep_us(EXIT_POLL_US);
+    }
 }
 
 static void add_mappings(struct scan_reader *r, struct holder_search *s, struct scanned_process *p)

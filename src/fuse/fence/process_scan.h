@@ -104,6 +104,14 @@ struct scan_reader {
 /* False if the processes cannot be listed. */
 bool process_scan_read_descriptors(struct scan_reader *r, struct holder_search *s);
 
+/*
+ * Then: leaves `is_exiting` only to those that are stuck, perhaps behind this scan. One that is
+ * runnable is not, and gets longer. A completed exit has sent the FLUSH of each descriptor, which
+ * tells whether it was a holder. Linux would skip that after a failed writeback, but it never hears
+ * of one (file/writeback_errors.h).
+ */
+void process_scan_await_exits(struct scan_reader *r);
+
 /* Copies `first`, and adds the mappings of its suspects or of all. */
 void process_scan_read_mappings(struct scan_reader *r, struct holder_search *s,
                                 const struct scan_arrays *first, bool of_all);

@@ -4,12 +4,11 @@
 #include <stdlib.h>
 
 #include "base/array_items.h"
-#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/fence/fence_inquiry.h"
 #include "fuse/file/handle.h"
 
-enum { MOST_FIRST_PASSES = 5, MOST_SKIPPED = 4, EXIT_POLLS = 50, EXIT_POLL_US = 5000 };
+enum { MOST_FIRST_PASSES = 5, MOST_SKIPPED = 4 };
 
 /* The processes at which passes were abandoned; 0 stands for any other place. */
 struct skipped {
@@ -60,33 +59,13 @@ static void skip_obstacles(const struct pass *pass, struct process_table *t)
         process_table_skip(t, pass->settings.skipped.processes[i]);
 }
 
-/*
- * A process whose exit completes has sent the FLUSH of each descriptor, which tells whether it was
- * a holder. Only one that is stuck, perhaps behind this scan, has to be suspected (note_closes()).
- */
-static void await_exits(struct scan_reader *r)
-{
-    unsigned polls = 0;
-    array_for_each (struct scanned_process, p, &r->found.processes) {
-        r->reading = p->id;
-        while (p->is_exiting) {
-            p->is_exiting = !process_source_fact(p->id, FACT_HAS_EXITED) &&
-                            !process_source_fact(p->id, FACT_IS_ZOMBIE);
-            if (!p->is_exiting || polls++ >= EXIT_POLLS)
-                break;
-            clock_sleep_us(EXIT_POLL_US);
-        }
-    }
-    r->reading = 0;
-}
-
 static void ask_first(struct fence_inquiry *q, struct holder_search *search)
 {
     struct pass *pass = (struct pass *)q;
     skip_obstacles(pass, search->table);
     pass->is_listed = process_scan_read_descriptors(&pass->reader, search);
     if (pass->awaits_exits)
-        await_exits(&pass->reader);
+        process_scan_await_exits(&pass->reader);
 }
 
 static void ask_second(struct fence_inquiry *q, struct holder_search *search)

@@ -13,8 +13,9 @@ import stored
 from cluster import PATIENCE_S, RAFTFS, run, write_until_done
 from commands import as_user, ctl
 from histories import change, log
+from lingering import Programs
 from listings import Stream
-from locking import enqueue, is_free, release
+from locking import enqueue, is_free, opened, release, wait_free
 from released import LEVELS, PREVIOUS, VERSIONS, released
 from rereads import CALM, Unit
 from restarts import await_request, install, restart
@@ -386,6 +387,30 @@ def test_a_lock_record_of_the_release_still_fences(cluster, held, ends):
     assert bystander.communicate("\n", PATIENCE_S)[0] == "0\n"
     assert [job.communicate("\n", PATIENCE_S)[0] for job in stale] == [f"{errno.EIO}\n"] * 2
     assert node.read("data") == "bystander"
+
+
+def test_a_standby_from_before_the_upgrade_is_told_from_a_later_holder(cluster):
+    node, other = cluster.add(), cluster.add()
+    options = ["-o", f"lock_lease=3,voters=1,timeout={10 * PATIENCE_S}"]
+    for each in node, other:
+        each.program = f"{cluster.top}/{each.name}.raftfs"
+        install(each.program, released(PREVIOUS))
+    other.start(options=options)
+    node.start(other.address, options)
+    node.wait_level(LEVELS[PREVIOUS])
+    programs = Programs()
+    try:
+        holder, standby = [programs(node.mount, "fd = open('lock', O_RDWR | O_CREAT)") for _ in range(2)]
+        upgrade(node)
+        holder.do("fcntl.flock(fd, fcntl.LOCK_EX)")
+        node.pause()
+        with opened(other.path("lock")) as fd:
+            wait_free(fd)
+        node.resume()
+        node.hear("lock lease ended")
+        assert (holder("mkdir('stale')"), standby("mkdir('waiting')")) == ("EIO", None)
+    finally:
+        programs.close([])
 
 
 def test_snapshots_become_private_although_the_kernel_has_cached_them(cluster):

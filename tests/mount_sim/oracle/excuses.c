@@ -156,8 +156,9 @@ static const struct excuse {
     {"waiting-beside-untraced-lock", ERROR, "locks.md",
      "They may fail in a lock's session if the daemon cannot tell who has its descriptor"},
     {"waiting-beside-an-exit", ERROR, "locks.md",
-     "they may also fail in the session of any process whose exit takes over 250 ms. After a "
-     "crash, it is enough that the opener has left the descriptor to another process."},
+     "they may also fail in the session of any process whose exit is blocked for 250 ms, or takes "
+     "over 2 s. After a crash, it is enough that the opener has left the descriptor to another "
+     "process."},
     {"waiting-unseen", ERROR, "locks.md",
      "They may fail for a process that the daemon [cannot see]"},
 

@@ -127,14 +127,20 @@ struct process_table *world_table(void)
 
 int64_t process_source_fact(pid_t thread, enum process_fact fact)
 {
-    const struct made_up_process *p = &world.processes[thread];
+    struct made_up_process *p = &world.processes[thread];
+    if (fact == FACT_HAS_EXITED && p->exit_polls && --p->exit_polls == 0)
+        world_exit(thread);
+    const enum process_phase phase = p->exit_polls ? PROCESS_EXITS
+                                     : p->executes ? PROCESS_EXECUTES
+                                                   : PROCESS_LIVES;
     const int64_t if_gone[PROCESS_FACTS] = {
         [FACT_PARENT] = -1, [FACT_LIVE_THREAD] = thread, [FACT_HAS_EXITED] = true};
     const int64_t facts[PROCESS_FACTS] = {
         [FACT_PROCESS] = thread,     [FACT_PARENT] = p->parent,
         [FACT_SESSION] = p->session, [FACT_STARTED_US] = (int64_t)p->started_us,
-        [FACT_OWNER] = p->user,      [FACT_PHASE] = p->executes ? PROCESS_EXECUTES : PROCESS_LIVES,
-        [FACT_LIVE_THREAD] = thread,
+        [FACT_OWNER] = p->user,      [FACT_PHASE] = phase,
+        [FACT_LIVE_THREAD] = thread, [FACT_THREAD_COUNT] = 1,
+        [FACT_RUNS] = p->runs,
     };
     world.reads++;
     return p->exists ? facts[fact] : if_gone[fact];

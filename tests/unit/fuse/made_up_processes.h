@@ -24,6 +24,8 @@ struct made_up_process {
     bool exists;
     bool is_hidden;
     bool executes;
+    bool runs;
+    unsigned exit_polls; /* it is exiting, and is gone when it has been asked so often */
     pid_t parent;
     pid_t session;
     uid_t user;

@@ -756,6 +756,34 @@ static void a_waiter_does_not_share_the_holders_lock(void **state)
     assert_int_equal(shares_lock(hidden, hidden_file), ANSWER_UNKNOWN);
 }
 
+/* Whether a scan suspects a process whose exit takes so many polls. */
+static bool seems_stuck(unsigned polls, bool runs)
+{
+    struct scan_reader r = {.wanted.wants = wants_all};
+    const pid_t exiting = world_start_service();
+    world.processes[exiting].exit_polls = polls;
+    world.processes[exiting].runs = runs;
+    inquire();
+    assert_true(process_scan_read_descriptors(&r, &known.search));
+    const struct process_scan found = process_scan_view(&r.found, known.table);
+    const struct scanned_process *p = process_scan_find(&found, exiting);
+    assert_true(p->is_exiting);
+    process_scan_await_exits(&r);
+    const bool is_stuck = p->is_exiting;
+    array_free(&r.found.processes);
+    array_free(&r.found.files);
+    world_reset();
+    return is_stuck;
+}
+
+static void only_an_exit_that_sleeps_is_stuck(void **state)
+{
+    (void)state;
+    assert_false(seems_stuck(10, false));
+    assert_true(seems_stuck(60, false));
+    assert_false(seems_stuck(60, true));
+}
+
 /* A pool of connections, in a stranger's hands too, and workers that inherit all or none. */
 static void a_scan_costs_what_is_open(void **state)
 {
@@ -809,6 +837,7 @@ int main(void)
         TEST(a_loss_leaves_the_hidden_handles_of_other_users_alone),
         TEST(roots_hidden_daemon_may_be_any_users_process),
         TEST(a_waiter_does_not_share_the_holders_lock),
+        TEST(only_an_exit_that_sleeps_is_stuck),
         TEST(a_scan_costs_what_is_open),
     };
     return cmocka_run_group_tests_name("process_rules", tests, NULL, NULL);
