@@ -30,8 +30,9 @@ struct known_name {
 struct known_inode {
     struct map_link link; /* by nodeid */
     struct list_link by_use;
-    uint64_t lookups : 63; /* to be forgotten */
+    uint64_t lookups : 62; /* to be forgotten */
     bool is_dir : 1;
+    bool is_paged : 1;
     struct list names;
     uint64_t dir; /* in which it has had its names; 0: none */
     struct kernel_move *move;
@@ -293,6 +294,19 @@ void kernel_cache_forget(struct kernel_cache *cache, uint64_t nodeid, uint64_t l
     ledger_remove(cache->ledger, LEDGER_INODES, inode->entry);
     memory_free(inode->move);
     memory_free(inode);
+}
+
+bool kernel_cache_may_have_pages(const struct kernel_cache *cache, uint64_t nodeid)
+{
+    const struct known_inode *inode = find(cache, nodeid);
+    return !inode || inode->is_paged;
+}
+
+void kernel_cache_set_paged(struct kernel_cache *cache, uint64_t nodeid, bool is_paged)
+{
+    struct known_inode *inode = find(cache, nodeid);
+    if (inode)
+        inode->is_paged = is_paged;
 }
 
 bool kernel_cache_has(const struct kernel_cache *cache, uint64_t nodeid)
@@ -565,6 +579,7 @@ void kernel_cache_restore(struct kernel_cache *cache, const struct handover *h, 
             kernel_cache_add(cache, record.nodeid, record.is_dir, (struct kernel_name){0});
             struct known_inode *inode = find(cache, record.nodeid);
             inode->lookups = record.lookups;
+            inode->is_paged = true;
             record_inode(cache, inode);
             kernel_cache_record_index(cache, record.nodeid, record.changed_index, true);
             access = &inode->access;

@@ -178,6 +178,10 @@ bool kernel_cache_is_outdated_above(const struct kernel_cache *cache, uint64_t n
 bool kernel_cache_is_revoked_above(const struct kernel_cache *cache, uint64_t nodeid,
                                    uint64_t index);
 
+/* Whether it may have pages (mappings.h). A new one has none; a restored or unknown one may. */
+[[nodiscard]] bool kernel_cache_may_have_pages(const struct kernel_cache *cache, uint64_t nodeid);
+void kernel_cache_set_paged(struct kernel_cache *cache, uint64_t nodeid, bool is_paged);
+
 /* The kernel is told of the inode's attributes. */
 void kernel_cache_set_access(struct kernel_cache *cache, uint64_t ino,
                              const struct store_attr *attr);

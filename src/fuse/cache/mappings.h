@@ -36,15 +36,26 @@ void mappings_write_back(struct request *r);
 void mappings_refresh(struct request *r);
 
 /*
- * Whether an open leaves the file's pages alone, so that its reader may find dirty ones. Before
- * Linux 6.6 every open drops them: there they also serve read(2), which would drop them anyway.
+ * Whether the reader of a new descriptor may find dirty pages. Before Linux 6.6 every open drops
+ * them: there they also serve read(2), which would drop them anyway.
  */
 [[nodiscard]] bool mappings_may_be_dirty(const struct inode *inode, uint64_t nodeid);
+
+/* The kernel is reading a page of the file. Before inode_note_paged(). */
+void mappings_note_page_read(const struct inode *inode);
+
+/*
+ * Before an OPEN is answered: the flow resumes once the pages from the file's earlier use are gone.
+ * Nothing has kept them current, and sendfile(2) would read them. The daemon drops them itself,
+ * because it cannot tell when the kernel has done so for an open.
+ */
+void mappings_drop_old_pages(struct request *r);
 
 /*
  * FOPEN_KEEP_CACHE, for the reply to an OPEN that has found that version. A direct read(2) into a
  * mapping pins its pages, and no request shows which. If the kernel drops one meanwhile, the data
- * goes to a page of no file. So an open drops such a file's pages only if they may be stale.
+ * goes to a page of no file. An open drops pages only when its thread runs again (fuse_open), and
+ * by then the file may be mapped. So no open drops any, unless some may be stale.
  */
 [[nodiscard]] bool mappings_survive_open(const struct request *r, uint64_t version);
 

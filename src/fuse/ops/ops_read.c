@@ -13,6 +13,7 @@
 #include "base/memory.h"
 #include "base/thread.h"
 #include "fuse/buffer/buffer.h"
+#include "fuse/cache/mappings.h"
 #include "fuse/cache/unseen_stores.h"
 #include "fuse/file/pins.h"
 #include "fuse/keeper/ledger.h"
@@ -100,6 +101,7 @@ static void note_page_read(struct request *r)
     struct handle *handle = r->handle;
     if (handle->cache == handle->inode->cache)
         coherence_note_read(r);
+    mappings_note_page_read(handle->inode);
     inode_note_paged(handle->inode); /* first, so that a change invalidates the pages */
     deferred_note_paged(handle->inode);
     handle->inode->last_paged_handle = r->mount->counters.handle;

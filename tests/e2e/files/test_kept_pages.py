@@ -160,6 +160,21 @@ def test_a_read_into_a_mapping_survives_a_write_to_another_page(cluster):
         assert mapping[0] == ord("s")
 
 
+@pytest.mark.skipif(KERNEL < (6, 6), reason="each open drops them")
+def test_an_open_finds_no_pages_from_before_the_last_close(cluster):
+    """No change invalidates them, and with the old mtime the kernel would not drop them itself."""
+    cluster.start(2)
+    other, node = cluster.nodes
+    with cached_file(node) as (fd, _, _):
+        old = os.fstat(fd)
+    with opened(other.path("f")) as remote:
+        os.pwrite(remote, b"r", 0)
+        os.utime(remote, ns=(old.st_atime_ns, old.st_mtime_ns))
+    with opened(node.path("f"), os.O_RDONLY) as fd, tempfile.TemporaryFile(buffering=0) as copy:
+        assert os.sendfile(copy.fileno(), fd, 0, 2) == 2
+        assert os.pread(copy.fileno(), 2, 0) == b"rx"
+
+
 def test_a_write_that_was_applied_but_timed_out_shows_in_a_mapping(cluster):
     cluster.start(1)
     node = cluster.nodes[0]

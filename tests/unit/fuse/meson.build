@@ -86,6 +86,13 @@ exe = executable('test-fuse-mappings', 'test_mappings.c', include_directories: i
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-mappings', exe, suite: 'unit')
 
+exe = executable('test-fuse-open-pages', 'test_open_pages.c', include_directories: inc,
+  link_with: [mount_lib, store_lib, common],
+  link_args: ['-Wl,--wrap=notify_run', '-Wl,--wrap=fuse_lowlevel_notify_inval_inode',
+    '-Wl,--wrap=request_await_kernel', '-Wl,--wrap=flow_resume', '-Wl,--wrap=epoch_kernel_id'],
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-open-pages', exe, suite: 'unit')
+
 exe = executable('test-fuse-cached-volumes', 'test_cached_volumes.c', include_directories: inc,
   link_with: [mount_lib, store_lib, common], link_args: '-Wl,--wrap=clock_gettime',
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
