@@ -37,9 +37,13 @@ def uncached_pages(mapping):
 
 @contextlib.contextmanager
 def cached_file(node):
-    """A descriptor, a write-only one, and a mapping of which all pages are cached."""
+    """
+    A descriptor, a write-only one, and a mapping of which all pages are cached. A reader opens the file
+    first: just after a start, a writer would cause a push of its size, which drops the pages later.
+    """
+    path = node.path("f")
     node.write("f", "x" * PAGES * PAGE)
-    with opened(node.path("f")) as fd, opened(node.path("f"), os.O_WRONLY) as writer:
+    with opened(path, os.O_RDONLY), opened(path) as fd, opened(path, os.O_WRONLY) as writer:
         with mmap.mmap(fd, 0) as mapping:
             control(node, "current")
             assert mapping[::PAGE] == b"x" * PAGES
