@@ -30,6 +30,7 @@ struct store_attr attr_of(struct solo *s);
 void expect_at_rest(struct solo *s, const char *value);
 int begin_elsewhere(struct solo *s, const char *text);
 void append_elsewhere(struct solo *s, const char *text);
+void add_part_elsewhere(struct solo *s, const char *text); /* by a write that is no rewrite's */
 void end_elsewhere(struct solo *s);
 
 #endif
