@@ -78,8 +78,9 @@ static void await_stale_pages(struct request *r, int status)
 static int run_fallocate(struct request *r, int step)
 {
     switch ((enum fallocate_step)step) {
-    case FALLOCATE_DEFERRED:
-        return flow_wait_if(deferred_hold(r, DEFERRED_CHANGE, handle_ino(r->handle)));
+    case FALLOCATE_DEFERRED: /* it may pass a refused truncation, but not its own handle's */
+        return flow_wait_if(deferred_hold(r, DEFERRED_CHANGE, handle_ino(r->handle)) ||
+                            deferred_hold_commit(r));
     case FALLOCATE_OVERLAP:
         return flow_wait_if(coherence_hold(r, extent_zeroed(r)));
     case FALLOCATE_COMMAND:

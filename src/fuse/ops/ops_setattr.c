@@ -224,6 +224,12 @@ static bool ask_for_mode(struct request *r, const struct store_attr *attr)
 
 /* ---- The steps ---- */
 
+/* If that has been refused, ftruncate(2) would keep content that its caller believes to be gone. */
+static bool needs_own_truncation(const struct setattr_request *op)
+{
+    return (op->to_set & FUSE_SET_ATTR_SIZE) && op->request.handle && op->stat.st_size > 0;
+}
+
 static int run_setattr(struct request *r, int step)
 {
     struct setattr_request *op = setattr_of(r);
@@ -239,6 +245,8 @@ static int run_setattr(struct request *r, int step)
         flow_retry_at(r, SETATTR_DEFERRED);
         r->ino = inode_resolve(r->mount, r->nodeid);
         if (size_push_hold(r) || deferred_hold(r, DEFERRED_CHANGE, r->ino))
+            return FLOW_WAITS;
+        if (needs_own_truncation(op) && deferred_hold_commit(r))
             return FLOW_WAITS;
         return starts_rewrite(op) ? SETATTR_EMPTYING : SETATTR_COMMAND;
 
