@@ -141,7 +141,7 @@ static bool overlaps_late_value(struct name_group *group, const struct call *ope
 }
 
 /* The daemon cannot tell. An unlisted process's first thread is no kernel worker. */
-static bool may_be_io_uring(const struct call *open)
+bool open_may_be_io_uring(const struct call *open)
 {
     const enum task_visibility visibility = open->process->obstacles.visibility;
     return (visibility == TASK_FOREIGN ||
@@ -354,6 +354,7 @@ void group_translate(struct name_group *group)
         use->is_prompt = may_be_whole(use) && deadlines_keep_rewrite(group, use, NULL);
         use->is_shared = use->is_whole && is_shared(group, use);
         use->is_inseparable = use->is_certain && !use->may_find_parts &&
-                              deadlines_keep_deferred(group, use) && !may_be_io_uring(use->call);
+                              deadlines_keep_deferred(group, use) &&
+                              !open_may_be_io_uring(use->call);
     }
 }

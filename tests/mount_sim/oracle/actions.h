@@ -132,6 +132,9 @@ const char *path_within(const char *directory, const char *path);
 /* Derives the uses and actions. */
 void group_translate(struct name_group *group);
 
+/* Then it empties the file itself, even with O_WRONLY. */
+bool open_may_be_io_uring(const struct call *open);
+
 /* Whether a part may have landed between that open's look and the commit that this call causes. */
 bool deferred_may_meet_part(const struct name_group *group, const struct action *deferred,
                             const struct call *call);

@@ -80,8 +80,8 @@ static bool is_change(const struct call *call, const struct call_request *reques
     case FUSE_WRITE: /* also that of a transaction which only reads */
         return true;
     case FUSE_OPEN:
-        return (call->flags & O_TRUNC) &&
-               ((call->flags & (O_ACCMODE | O_APPEND)) != O_WRONLY || may_find_parts(call));
+        return (call->flags & O_TRUNC) && ((call->flags & (O_ACCMODE | O_APPEND)) != O_WRONLY ||
+                                           may_find_parts(call) || open_may_be_io_uring(call));
     default:
         return call_may_change(call);
     }
