@@ -292,10 +292,10 @@ def test_a_wait_for_a_lock_outlasts_any_number_of_stops(start_pair, program):
 
 @pytest.mark.long
 @pytest.mark.parametrize("as_crash", [False, True])
-def test_a_creation_that_a_stop_cuts_off_reaches_no_other_file(start_pair, program, monkeypatch, as_crash):
-    """The stop does not empty the file that it finds, nor check the opener's right to write it."""
-    monkeypatch.setenv(STRETCH, "1000")
+def test_a_stop_commits_no_unwritten_truncation(start_pair, program, monkeypatch, as_crash):
+    monkeypatch.setenv(STRETCH, "1000")  # the truncation stays deferred
     node, other = start_pair(f"stop=linger,timeout={PATIENCE_S}")
+    other.write("key", "old")
     p = program(node.mount, "key = open('key', O_WRONLY | O_CREAT | O_TRUNC)")
     p.do("log = open('log', O_WRONLY | O_CREAT | O_APPEND)")
     other.write("key", "another's")
