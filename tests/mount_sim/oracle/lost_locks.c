@@ -210,15 +210,28 @@ static bool may_have_ended_in_crash(const struct open_record *file, uint64_t unt
     return false;
 }
 
+/* "Without a lock, it also does after a restart in place." */
+static bool was_handed_over_unlocked(const struct open_record *file, const struct lapse *lapse,
+                                     uint64_t until_us)
+{
+    list_for_each_entry (const struct gap, gap, &gaps, link)
+        if (gap->node == lapse->node && gap->is_continued && gap->gone_us <= until_us &&
+            max_of(lapse->lapsed_us, file->open->begin.us) <= gap->gone_us &&
+            !holds_through(file, span_at(gap->gone_us), CERTAINLY))
+            return true;
+    return false;
+}
+
 /* The next daemon does not know a dead mount's other open files, or who has opened them. */
 static bool looks_lost(const struct process_record *p, const struct open_record *file,
-                       const struct open_record *lost, struct span span)
+                       const struct lost_file *lost, struct span span)
 {
-    if (restarts_unmounted_between(p->node, lost->opened_us, span.until_us))
+    if (restarts_unmounted_between(p->node, lost->file->opened_us, span.until_us))
         return restarts_unmounted_between(p->node, file->opened_us, span.until_us);
-    return calm_settled_us(p->node, file_closed_us(lost)) >= span.from_us &&
+    return calm_settled_us(p->node, file_closed_us(lost->file)) >= span.from_us &&
            (!is_traceable(p, file, span) || has_opener_closed(file, span.until_us) ||
-            may_have_ended_in_crash(file, span.until_us));
+            may_have_ended_in_crash(file, span.until_us) ||
+            was_handed_over_unlocked(file, lost->lapse, span.until_us));
 }
 
 static bool has_lookalike_of(const struct process_record *p, const struct lost_file *lost,
@@ -226,7 +239,7 @@ static bool has_lookalike_of(const struct process_record *p, const struct lost_f
 {
     list_for_each_entry (const struct open_record, file, &history.files, link)
         if (is_alike(file, lost->file) && tree_has_file(p, file, span, POSSIBLY) &&
-            looks_lost(p, file, lost->file, span))
+            looks_lost(p, file, lost, span))
             return true;
     return false;
 }
