@@ -11,7 +11,8 @@
  * again after pauses that double. A push does not use the reserve of full disks.
  *
  * Copies of the waiting unlocks follow a push, and the store refuses one that has overtaken a
- * batch. Their callers still wait for the store, which alone tells of a loss.
+ * batch that is still awaited. After a push has timed out, only the delegation makes the next
+ * holder wait for the queue. The callers still wait for the store, which alone tells of a loss.
  *
  * The store may not even show a delegation, or this daemon may have no session yet. So the node
  * also disclaims those without a queue (node/requests/disclaiming.h).
