@@ -28,9 +28,11 @@ from waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.common_paths]
 
-# The last three leave their traces in the mount.
-KINDS = ["descriptors", "partly_read_files", "mappings", "locks", "waiters", "watches", "processes",
-         "deferred_opens", "removed_open_files", "volumes"]
+# Each group has a test, since all in one could outlast a test's time. A group's last kind may leave traces.
+GROUPS = {"small": ["descriptors", "partly_read_files", "waiters", "deferred_opens"],
+          "small-others": ["mappings", "locks", "watches", "processes", "removed_open_files"],
+          "small-volumes": ["volumes"]}
+KINDS = [kind for kinds in GROUPS.values() for kind in kinds]
 # A function passes or fails once it has kept or exceeded the bound in so many rounds.
 ROUNDS_TO_PASS, ROUNDS_TO_FAIL = 3, 32
 
@@ -121,7 +123,7 @@ def other_cluster(top):
 
 
 @pytest.mark.parametrize("kinds, size", [
-    pytest.param(KINDS, 20, id="small"),
+    *(pytest.param(kinds, 20, id=group) for group, kinds in GROUPS.items()),
     *(pytest.param([kind], 400, id=kind, marks=pytest.mark.release) for kind in KINDS)])
 def test_calls_cost_the_same_beside_a_larger_neighbour(cluster, other_cluster, kinds, size):
     small, large = start(other_cluster, 10 * size), start(cluster, 10 * size)
