@@ -148,12 +148,13 @@ def test_a_stop_drops_an_unwritten_truncation(node):
 
 
 @pytest.mark.long
-def test_a_stop_commits_a_creation_but_empties_no_file_that_it_finds(cluster):
+def test_a_stop_keeps_a_new_file_and_empties_no_other(cluster):
     for _ in range(3):
         cluster.add().environment[STRETCH] = "1000"
     cluster.start_all()
     first, second, _ = cluster.nodes
     first.wait_level()
+    second.write("found", "old")
     script = "import sys; files = [open(name, 'w') for name in sys.argv[1:]]; print(flush=True); input()"
     with start(script, first.path("new"), first.path("found")) as opener:
         second.write("found", "value")
