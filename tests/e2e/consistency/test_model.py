@@ -12,13 +12,19 @@ ON_CLIENTS = RUN.with_name("on_clients.py")
 
 pytestmark = pytest.mark.rare_paths
 
+# While a holder closes a lost lock, the fence suspects each session that has a blocked exit, and its
+# descendants. Other tests block exits in this session, so the phase `lapses` must not see them.
+ISOLATED = ["unshare", "--pid", "--kill-child", "--mount-proc", "setsid", "sh", "-c", '"$@"; exit $?', "sh"]
+
 
 def run_model(*arguments, program=RUN):
-    with subprocess.Popen([sys.executable, program, *arguments], stdout=subprocess.PIPE, text=True) as run:
+    prefix = ISOLATED if "lapses" in arguments else []
+    argv = [*prefix, sys.executable, program, *arguments]
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as run:
         try:
             output = run.communicate()[0]
         finally:
-            run.terminate()  # it unmounts
+            run.kill() if prefix else run.terminate()  # either unmounts
     assert run.returncode == 0, output
     return output
 
