@@ -169,6 +169,7 @@ PYTHON_CACHE = Job("python-cache", f"PYTHONDONTWRITEBYTECODE= {PYTHON} -m pytest
 ON_PLAIN = daemons(PLAIN, PLAIN)
 ON_SANITIZED = daemons(SANITIZED, PLAIN)
 ON_PACKAGED = daemons(PACKAGED, PACKAGED)
+NEIGHBOURS = "tests/e2e/tools/test_neighbours.py"
 PACKAGES = Job("packages", "tests/package.sh --readme", "long shipped",
                inputs=SHIPPED + "tests/package.sh", mounts=True)
 
@@ -197,8 +198,12 @@ CI = [
     Job("unit-asan",
         meson_test(ASAN, "--suite unit --no-suite sequential --no-suite slow-tsan --no-suite repeat"),
         "long unit", needs=(BUILD_ASAN,), inputs=UNIT),
-    Job("e2e-long", e2e(ON_SANITIZED, "tests/e2e -m 'long and not release'", "3 * $(nproc)"),
+    Job("e2e-long",
+        e2e(ON_SANITIZED, f"tests/e2e -m 'long and not release' --ignore {NEIGHBOURS}", "3 * $(nproc)"),
         "long e2e", needs=(BUILD, BUILD_ASAN, RECENT_RELEASES), inputs=E2E),
+    # Under load, periodic work lands in more of the counted calls, and they take ten times as long.
+    Job("e2e-neighbours", e2e(ON_PLAIN, f"{NEIGHBOURS} -m 'not release'", "$(nproc)"),
+        "long e2e", ALONE, (BUILD,), E2E),
     Job("unit-tsan", meson_test("thread", "--suite unit --no-suite slow-asan --no-suite repeat"),
         "long unit", needs=(BUILD_TSAN,), inputs=UNIT),
     Job("lint", configure("none") + "tests/lint.py build/none", "long lint", COMPUTES, inputs=EVERYTHING),

@@ -28,7 +28,7 @@ from waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.common_paths]
 
-# Each group has a test, since all in one could outlast a test's time. A group's last kind may leave traces.
+# Each group has a test, so that they run side by side. A group's last kind may leave traces in the mount.
 GROUPS = {"small": ["descriptors", "partly_read_files", "waiters", "deferred_opens"],
           "small-others": ["mappings", "locks", "watches", "processes", "removed_open_files"],
           "small-volumes": ["volumes"]}
