@@ -132,7 +132,7 @@ static struct owner owner_of_copy(const struct deploy *d, const struct place *pl
 /*
  * The group bits and set-group-ID bit that the destination itself grants to the copy's group: all
  * if a set-group-ID directory hands it down, else those that the old file has. The caller's own
- * user and group are nobody's choice, but what an earlier sync has left.
+ * user and group were not chosen, but are what an earlier sync has left.
  */
 static uint32_t chosen_bits(const struct deploy *d, const struct place *place,
                             const struct found *old, struct owner owner)

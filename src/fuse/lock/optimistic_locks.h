@@ -9,7 +9,7 @@
  * locked stays bound to its version until it is closed.
  *
  * The page cache is shared, and the daemon does not see who uses a cached page. So while any holder
- * is outdated, every READ for the page cache fails, whoever has caused it. A mapping gets SIGBUS.
+ * is outdated, every READ for the page cache fails, for any process. A mapping gets SIGBUS.
  *
  * Thread: the loop's.
  */

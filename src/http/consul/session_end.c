@@ -34,7 +34,7 @@ enum omission { OMIT_NOTHING, OMIT_OPTIONAL, OMIT_DELAY };
 
 struct ending {
     const char *id;
-    const char *label; /* of the token that destroys it; an expiry is nobody's, and has "" */
+    const char *label; /* of the token that destroys it; "" for an expiry */
     bool destroy;
     size_t most_keys; /* of a step */
     size_t skipped;   /* the first records: their keys cannot be freed */
