@@ -78,7 +78,9 @@ struct node {
     struct catchup *catchup;
     struct identity_state *identity;
     struct applier *applier;
+    struct admin *admin;
     struct requests *requests;
+    struct duties *duties;
     struct recorder *recorder; /* NULL: history is off */
 };
 

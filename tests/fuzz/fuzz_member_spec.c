@@ -6,7 +6,7 @@
 
 #include "base/memory.h"
 #include "fuzz.h"
-#include "node/requests/member_spec.h"
+#include "node/admin/member_spec.h"
 
 void fuzz_one(const uint8_t *input, size_t bytes)
 {

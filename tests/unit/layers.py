@@ -27,8 +27,8 @@ LAYERS = {
              "keeper/ledger_updates keeper/spool", "epoch guard keeper/ledger",
              "caller request/timer mountpoint nodeid opcodes lifeline keeper/protocol"],
     "node": ["node", "dispatch", "opening advertising backend node_backend", "loop", "status restart",
-             "fallback", "repair", "clients snapshot identity", "applier reconcile requests history",
-             "node_state alarm identity/datadir"],
+             "fallback", "repair", "clients snapshot identity", "applier reconcile admin history",
+             "requests", "duties", "node_state alarm identity/datadir"],
     "store": [". predict snapshot replica buffering", "apply transaction capture locks orphans", "cache",
               "tables", "sqlite"],
 }

@@ -7,8 +7,8 @@
  * snapshots need no cases of their own: a batch is sent until the store shows it, or shows the end.
  *
  * The writer *trusts* its delegation for a quarter of the silence after which the leader may revoke
- * it (node/requests/revoking.h). That counts from when it sent the last command after which the
- * delegation was unrecalled, by a clock that also runs while the process or the machine stands
+ * it (node/duties/delegation_revoke.h). That counts from when it sent the last command after which
+ * the delegation was unrecalled, by a clock that also runs while the process or the machine stands
  * still. Only a trusted delegation accepts changes, and saves reads their barrier. A change of the
  * volume with an unknown outcome ends the trust, until a later command has settled that.
  *

@@ -15,7 +15,7 @@
  * holder wait for the queue. The callers still wait for the store, which alone tells of a loss.
  *
  * The store may not even show a delegation, or this daemon may have no session yet. So the node
- * also disclaims those without a queue (node/requests/disclaiming.h).
+ * also disclaims those without a queue (node/duties/delegation_disclaim.h).
  */
 #include "base/clock.h"
 #include "base/debug_assert.h"

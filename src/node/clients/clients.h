@@ -64,7 +64,7 @@ void clients_note_result(struct clients *clients, const struct store_result *res
 bool clients_forwarded(struct clients *clients, uint64_t seq, enum raft_net_forward_status status);
 void clients_resend(struct clients *clients);
 
-/* The leader has confirmed this token of leases_renew(). */
+/* The leader has confirmed this token of lock_lease_expiry_renew(). */
 void clients_renewed(struct clients *clients, uint64_t token);
 
 struct clients_counts {

@@ -13,6 +13,7 @@
 #include "node/applier.h"
 #include "node/clients/clients.h"
 #include "node/clients/clients_state.h"
+#include "node/duties/duties.h"
 #include "node/requests/requests.h"
 
 #define RELAYED_SEQ ((uint64_t)1 << 62) /* above the node's own numbers; then session and seq */
@@ -151,7 +152,7 @@ static void renew_here(struct backend_barrier *barrier, int status)
     struct node *n = e->clients->node;
     uint64_t token = e->clients->renewals_from + e->number;
     if (status == 0 && n->phase != NODE_CLOSING &&
-        leases_renew(&n->requests->leases, n->driver, token, &e->sessions))
+        lock_lease_expiry_renew(&n->duties->leases, n->driver, token, &e->sessions))
         clients_renewed(e->clients, token);
     array_free(&e->sessions);
     memory_free(e);

@@ -11,7 +11,8 @@
  *
  * - The leader answers only once an entry of its own term is committed. So no END_LEASE of an
  *   earlier term can be committed that its log lacks.
- * - It does not answer while it is about to propose one, and counts the note as contact (leases.h).
+ * - It does not answer while it is about to propose one, and counts the note as contact
+ *   (node/duties/lock_lease_expiry.h).
  * - The read index came first, so any later leader starts counting after the check's start.
  *
  * A leader that cannot answer says nothing, and the barrier decides.
@@ -21,22 +22,22 @@
 #ifndef RAFTFS_NODE_REQUESTS_LOCK_CHECKS_H
 #define RAFTFS_NODE_REQUESTS_LOCK_CHECKS_H
 
+#include "node/duties/lock_lease_expiry.h"
 #include "node/requests/barriers.h"
-#include "node/requests/leases.h"
 #include "node/requests/lock_entries.h"
 
 /* All zero except for what lock_checks_init() sets. */
 struct lock_checks {
     struct barriers *barriers;
-    struct leases *leases;
+    struct lock_lease_expiry *leases;
     struct store *store;
     struct list pending;
     uint64_t next_token;
     struct lock_entries entries;
 };
 
-void lock_checks_init(struct lock_checks *all, struct barriers *barriers, struct leases *leases,
-                      struct store *store);
+void lock_checks_init(struct lock_checks *all, struct barriers *barriers,
+                      struct lock_lease_expiry *leases, struct store *store);
 
 /* Cancels those that are pending. */
 void lock_checks_close(struct lock_checks *all);

@@ -20,7 +20,7 @@
 #include "disk/file.h"
 #include "disk/keep_free.h"
 #include "disk/space.h"
-#include "node/requests/orders.h"
+#include "node/admin/admin_queue.h"
 #include "raft/log/log.h"
 #include "store/fleet.h"
 #include "store/snapshot/snapshot_dir.h"

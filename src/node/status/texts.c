@@ -11,6 +11,7 @@
 #include "disk/keep_free.h"
 #include "disk/space.h"
 #include "node/clients/clients.h"
+#include "node/duties/duties.h"
 #include "node/fallback.h"
 #include "node/history/recorder.h"
 #include "node/node_state.h"
@@ -133,7 +134,7 @@ size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size
                                     .changes_took = changes_took(n->requests->changes),
                                     .log_took = &log_took,
                                     .history = recorder_usage(n->recorder),
-                                    .overdue_rewrites = n->requests->overdue.ended,
+                                    .overdue_rewrites = n->duties->rewrites.ended,
                                     .scrub = scrubber_state(n->integrity->scrubber),
                                     .clients = n->clients ? &clients : NULL,
                                     .clocks = &clocks,

@@ -14,7 +14,7 @@
  * the attribute's setter may not delete it (setter.h), the file stays and loses the attribute.
  *
  * Rules must not read a clock. So the leader finds the files that are due
- * (node/requests/expiring.h) and proposes EXPIRE, which names the last change that the leader
+ * (node/duties/file_expiry.h) and proposes EXPIRE, which names the last change that the leader
  * knows, and does nothing if there was a later one.
  *
  * A session's ephemeral files are deleted by the command that ends its lease or the session. That

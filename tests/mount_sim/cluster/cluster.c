@@ -24,6 +24,7 @@
 #include "machine/random.h"
 #include "machine/system.h"
 #include "machine/wrap.h"
+#include "node/duties/duties.h"
 #include "node/node_state.h"
 #include "node/requests/requests.h"
 #include "schedule/outcome.h"
@@ -249,9 +250,10 @@ static void set_options(struct host *host, const struct cluster_options *options
     n->mount->buffer->is_eager = host->is_eager = options->is_eager;
     n->backend->timeout_ms = o->timeout_ms;
     r->contact.timeout_us = (uint64_t)o->timeout_ms * MS;
-    r->leases.length_us = (uint64_t)o->lock_lease_ms * MS;
-    revoking_close(&r->revoking);
-    revoking_init(&r->revoking, n->store, r->changes, r->contact.timeout_us, r->leases.length_us);
+    n->duties->leases.length_us = (uint64_t)o->lock_lease_ms * MS;
+    delegation_revoke_close(&n->duties->revokes);
+    delegation_revoke_init(&n->duties->revokes, n->store, r->changes, r->contact.timeout_us,
+                           n->duties->leases.length_us);
     node_wake(n);
 }
 

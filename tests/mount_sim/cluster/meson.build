@@ -7,11 +7,11 @@ cluster_sources += files('crash_points.c', 'interventions.c', 'keepers.c', 'rest
 cluster_objects = [
   node_lib.extract_objects('applier.c', 'backend.c', 'dispatch.c', 'fallback.c', 'loop.c', 'node.c',
     'node_state.c', 'opening.c', 'reconcile.c', 'restart/node_handover.c', 'status/quorum_watch.c',
-    'requests/ages.c', 'requests/barriers.c', 'requests/disclaiming.c', 'requests/expiring.c',
-    'requests/forfeiting.c', 'requests/freshness.c', 'requests/leader_transfer.c',
-    'requests/leases.c', 'requests/lock_checks.c', 'requests/lock_entries.c',
-    'requests/member_spec.c', 'requests/members.c', 'requests/orders.c', 'requests/overdue.c',
-    'requests/revoking.c'),
+    'admin/admin_queue.c', 'admin/leader_transfer.c', 'admin/member_spec.c', 'admin/members.c',
+    'duties/ages.c', 'duties/delegation_disclaim.c', 'duties/delegation_return.c',
+    'duties/delegation_revoke.c', 'duties/file_expiry.c', 'duties/lock_lease_expiry.c',
+    'duties/rewrite_expiry.c', 'requests/barriers.c', 'requests/freshness.c',
+    'requests/lock_checks.c', 'requests/lock_entries.c'),
   daemon_lib.extract_objects('changes.c', 'contact.c', 'mount_life.c', 'mount_slot.c', 'outage.c',
     'stall.c')]
 cluster_libraries = [mount_lib, store_lib, raft_core, common]

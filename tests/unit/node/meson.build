@@ -42,18 +42,18 @@ exe = executable('test-node-serving', 'test_serving.c',
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-serving', exe, suite: 'unit')
 
-exe = executable('test-node-expiring', 'test_expiring.c',
-  meson.project_source_root() / 'src/node/requests/ages.c',
-  meson.project_source_root() / 'src/node/requests/expiring.c',
+exe = executable('test-node-file-expiry', 'test_file_expiry.c',
+  meson.project_source_root() / 'src/node/duties/ages.c',
+  meson.project_source_root() / 'src/node/duties/file_expiry.c',
   include_directories: inc, link_with: [store_harness, store_lib, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
-test('node-expiring', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 120)
+test('node-file-expiry', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 120)
 
-exe = executable('test-node-leases', 'test_leases.c',
-  meson.project_source_root() / 'src/node/requests/leases.c', link_args: '-Wl,--wrap=clock_gettime',
+exe = executable('test-node-lock-lease-expiry', 'test_lock_lease_expiry.c',
+  meson.project_source_root() / 'src/node/duties/lock_lease_expiry.c', link_args: '-Wl,--wrap=clock_gettime',
   include_directories: inc, link_with: [store_harness, store_lib, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
-test('node-leases', exe, suite: 'unit')
+test('node-lock-lease-expiry', exe, suite: 'unit')
 
 exe = executable('test-node-gentle', 'test_gentle.c', link_args: '-Wl,--wrap=nanosleep',
   include_directories: inc, link_with: [store_harness, node_lib, store_lib, raft_log, common],

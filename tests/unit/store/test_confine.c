@@ -370,7 +370,7 @@ static void it_locks_deleted_files_of_its_volume(void **state)
                      TOMBSTONES);
 }
 
-/* As the leader does it (node/requests/overdue.c). */
+/* As the leader does it (node/duties/rewrite_expiry.c). */
 static void a_rewrite_cannot_be_renewed_for_ever(void **state)
 {
     (void)state;

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/disclaiming.h"
+#include "node/duties/delegation_disclaim.h"
 
 #include "base/stretch.h"
 
 enum { EVERY_US = 250 * 1000, LAG_US = 2 * 1000 * 1000 };
 
-void disclaiming_pump(struct disclaiming *d, struct raft_driver *driver, struct store *store,
-                      struct mount *mount, bool has_mountpoint, uint64_t now_us)
+void delegation_disclaim_pump(struct delegation_disclaim *d, struct raft_driver *driver,
+                              struct store *store, struct mount *mount, bool has_mountpoint,
+                              uint64_t now_us)
 {
     if (now_us < d->due_us)
         return;

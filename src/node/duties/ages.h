@@ -8,8 +8,8 @@
  *
  * Pure; the owner's thread.
  */
-#ifndef RAFTFS_NODE_REQUESTS_AGES_H
-#define RAFTFS_NODE_REQUESTS_AGES_H
+#ifndef RAFTFS_NODE_DUTIES_AGES_H
+#define RAFTFS_NODE_DUTIES_AGES_H
 
 #include <stdint.h>
 

@@ -8,14 +8,14 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_REQUESTS_LEADER_TRANSFER_H
-#define RAFTFS_NODE_REQUESTS_LEADER_TRANSFER_H
+#ifndef RAFTFS_NODE_ADMIN_LEADER_TRANSFER_H
+#define RAFTFS_NODE_ADMIN_LEADER_TRANSFER_H
 
+#include "node/admin/admin_queue.h"
 #include "node/requests/freshness.h"
-#include "node/requests/orders.h"
 
 struct leader_transfer {
-    struct orders orders; /* order->name is the member's */
+    struct admin_queue orders; /* order->name is the member's */
     uint64_t ask_at_us;
 };
 

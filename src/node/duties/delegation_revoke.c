@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/revoking.h"
+#include "node/duties/delegation_revoke.h"
 
 #include <inttypes.h>
 
@@ -19,12 +19,12 @@ struct recall {
     uint64_t version;   /* at which it was last found */
     uint64_t heard_us;  /* or assumed to be */
     bool is_sent;       /* a REVOKE is on its way */
-    bool is_disclaimed; /* disclaiming.h */
+    bool is_disclaimed; /* delegation_disclaim.h */
     struct backend_change change;
 };
 
-void revoking_init(struct revoking *r, struct store *store, struct changes *changes,
-                   uint64_t timeout_us, uint64_t lock_lease_us)
+void delegation_revoke_init(struct delegation_revoke *r, struct store *store,
+                            struct changes *changes, uint64_t timeout_us, uint64_t lock_lease_us)
 {
     r->silence_us = max_of(min_of(excess_of(timeout_us, MARGIN_US), lock_lease_us),
                            stretched(STORE_DELEGATION_SILENCE_US));
@@ -33,7 +33,7 @@ void revoking_init(struct revoking *r, struct store *store, struct changes *chan
     map_init(&r->recalls);
 }
 
-static void forget(struct revoking *r, struct recall *recall)
+static void forget(struct delegation_revoke *r, struct recall *recall)
 {
     if (recall->is_sent)
         changes_cancel(r->changes, &recall->change);
@@ -41,20 +41,21 @@ static void forget(struct revoking *r, struct recall *recall)
     memory_free(recall);
 }
 
-static void forget_all(struct revoking *r)
+static void forget_all(struct delegation_revoke *r)
 {
     for (struct map_link *link; (link = map_any(&r->recalls));)
         forget(r, map_entry(link, struct recall, link));
     r->version = 0;
 }
 
-void revoking_close(struct revoking *r)
+void delegation_revoke_close(struct delegation_revoke *r)
 {
     forget_all(r);
     map_close(&r->recalls);
 }
 
-static void note_recall(struct revoking *r, const struct store_delegation *d, uint64_t now_us)
+static void note_recall(struct delegation_revoke *r, const struct store_delegation *d,
+                        uint64_t now_us)
 {
     struct recall *recall = map_entry(map_find(&r->recalls, d->number), struct recall, link);
     if (!recall) {
@@ -66,7 +67,7 @@ static void note_recall(struct revoking *r, const struct store_delegation *d, ui
     recall->version = r->version;
 }
 
-static void find_recalls(struct revoking *r, uint64_t now_us)
+static void find_recalls(struct delegation_revoke *r, uint64_t now_us)
 {
     struct array found = {0};
     r->version = store_buffering_version(r->store);
@@ -92,7 +93,7 @@ static const char *name_of(const struct raft_driver_status *status, uint64_t nod
     return found ? found->member.name : "a former member";
 }
 
-static void send_revoke(struct revoking *r, struct recall *recall,
+static void send_revoke(struct delegation_revoke *r, struct recall *recall,
                         const struct raft_driver_status *status)
 {
     const struct command command = {.op = COMMAND_DELEGATE,
@@ -113,7 +114,7 @@ static void send_revoke(struct revoking *r, struct recall *recall,
     changes_submit(r->changes, &recall->change);
 }
 
-static void check(struct revoking *r, struct recall *recall,
+static void check(struct delegation_revoke *r, struct recall *recall,
                   const struct raft_driver_status *status, uint64_t led_from_us, uint64_t now_us)
 {
     const struct raft_driver_member_status *member =
@@ -132,8 +133,8 @@ static bool is_disclaimed(struct raft_driver *driver, const struct store_delegat
     return writer && d->number <= writer->disclaimed;
 }
 
-uint64_t revoking_pump(struct revoking *r, struct raft_driver *driver, uint64_t led_from_us,
-                       uint64_t now_us)
+uint64_t delegation_revoke_pump(struct delegation_revoke *r, struct raft_driver *driver,
+                                uint64_t led_from_us, uint64_t now_us)
 {
     if (led_from_us == 0) { /* the next leader may have heard the writer */
         forget_all(r);

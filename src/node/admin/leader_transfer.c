@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/leader_transfer.h"
+#include "node/admin/leader_transfer.h"
 
 #include <errno.h>
 #include <string.h>
@@ -65,7 +65,7 @@ static struct needs answer(struct leader_transfer *h, const struct raft_driver_s
 uint64_t leader_transfer_pump(struct leader_transfer *h, struct raft_driver *driver,
                               struct freshness *freshness, uint64_t now_us)
 {
-    if (orders_empty(&h->orders))
+    if (admin_queue_is_empty(&h->orders))
         return UINT64_MAX;
     struct raft_driver_status *status = raft_driver_status(driver);
     struct needs needs = answer(h, status, freshness, now_us);

@@ -4,8 +4,8 @@
  *
  * It has an address, `voter` or `nonvoter`, or both in any order. Pure; any thread.
  */
-#ifndef RAFTFS_NODE_REQUESTS_MEMBER_SPEC_H
-#define RAFTFS_NODE_REQUESTS_MEMBER_SPEC_H
+#ifndef RAFTFS_NODE_ADMIN_MEMBER_SPEC_H
+#define RAFTFS_NODE_ADMIN_MEMBER_SPEC_H
 
 #include "raft/net/net.h"
 

@@ -13,11 +13,11 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_REQUESTS_MEMBERS_H
-#define RAFTFS_NODE_REQUESTS_MEMBERS_H
+#ifndef RAFTFS_NODE_ADMIN_MEMBERS_H
+#define RAFTFS_NODE_ADMIN_MEMBERS_H
 
+#include "node/admin/admin_queue.h"
 #include "node/requests/freshness.h"
-#include "node/requests/orders.h"
 
 struct members;
 
@@ -28,7 +28,7 @@ void members_close(struct members *members);
  * Where orders are put, and taken back: BACKEND_ORDER_REMOVE, or BACKEND_ORDER_MEMBER or _ADD
  * with a text of words: an address (it has a colon), `voter` or `nonvoter`.
  */
-struct orders *members_orders(struct members *members);
+struct admin_queue *members_queue(struct members *members);
 
 /* This node, `self`, is no member any more: it can carry out nothing, and learn of nothing. */
 void members_removed(struct members *members, const char *self);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/ages.h"
+#include "node/duties/ages.h"
 
 enum { PRECISION = 64 };
 

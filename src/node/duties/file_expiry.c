@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/expiring.h"
+#include "node/duties/file_expiry.h"
 
 #include <errno.h>
 
@@ -14,8 +14,8 @@ enum {
     CLOCK_ERROR = 8, /* a clock is fast by at most an eighth */
 };
 
-void expiring_init(struct expiring *e, struct store *store, struct changes *changes,
-                   uv_loop_t *loop)
+void file_expiry_init(struct file_expiry *e, struct store *store, struct changes *changes,
+                      uv_loop_t *loop)
 {
     e->store = store;
     e->changes = changes;
@@ -23,12 +23,12 @@ void expiring_init(struct expiring *e, struct store *store, struct changes *chan
     e->query.data = e;
 }
 
-void expiring_close(struct expiring *e)
+void file_expiry_close(struct file_expiry *e)
 {
     e->closing = true;
     if (e->tick.command)
         changes_cancel(e->changes, &e->tick);
-    for (uint32_t i = 0; i < EXPIRING_AT_ONCE; i++)
+    for (uint32_t i = 0; i < FILE_EXPIRY_AT_ONCE; i++)
         if (e->removals[i].change.command)
             changes_cancel(e->changes, &e->removals[i].change);
 }
@@ -38,22 +38,22 @@ void expiring_close(struct expiring *e)
 /* If it failed, the next query finds the file again. */
 static void on_removed(struct backend_change *change, int status, const struct store_result *result)
 {
-    struct expiring *e = map_entry(change, struct removal, change)->expiring;
+    struct file_expiry *e = map_entry(change, struct removal, change)->expiry;
     e->pending--;
     e->is_refused |= status == 0 && result->status == -EBUSY;
     if (status == 0 && result->status == 0 &&
-        e->found_count == EXPIRING_AT_ONCE) /* there may be more */
+        e->found_count == FILE_EXPIRY_AT_ONCE) /* there may be more */
         e->check_us = 0;
 }
 
-static void remove_found(struct expiring *e)
+static void remove_found(struct file_expiry *e)
 {
     e->pending = e->found_count;
     for (uint32_t i = 0; i < e->found_count; i++) {
         struct command expire = {
             .op = COMMAND_EXPIRE, .ino = e->found[i].ino, .if_version = e->found[i].changed};
         e->removals[i] = (struct removal){
-            .expiring = e, .change = {.command = command_encode(&expire), .done = on_removed}};
+            .expiry = e, .change = {.command = command_encode(&expire), .done = on_removed}};
         changes_submit(e->changes, &e->removals[i].change);
     }
 }
@@ -72,7 +72,7 @@ static void on_ticked(struct backend_change *change, int status, const struct st
  * What has passed since the last tick is lost if all nodes restart. So it is kept to a fraction of
  * the shortest TTL, and of this node's uptime, which is short where restarts are frequent.
  */
-static bool tick_is_due(const struct expiring *e)
+static bool tick_is_due(const struct file_expiry *e)
 {
     const uint64_t longest_us = (uint64_t)3600 * 1000 * 1000;
     uint64_t ttl_us = e->elapsed.shortest_ttl_s * 1000 * 1000;
@@ -85,7 +85,7 @@ static bool tick_is_due(const struct expiring *e)
            (since_us >= ttl_us / TICK_FRACTION || since_us >= uptime_us / TICK_FRACTION);
 }
 
-static void propose_tick(struct expiring *e)
+static void propose_tick(struct file_expiry *e)
 {
     struct command tick = {.op = COMMAND_TICK,
                            .if_version = e->elapsed.count ? e->elapsed.ticks[0].index : 0,
@@ -95,7 +95,7 @@ static void propose_tick(struct expiring *e)
 }
 
 /* As ages_reached(), by the ticks. */
-static uint64_t ticks_reached(const struct expiring *e, uint64_t age_us)
+static uint64_t ticks_reached(const struct file_expiry *e, uint64_t age_us)
 {
     const struct store_tick *ticks = e->elapsed.ticks;
     for (uint32_t i = 0; i < e->elapsed.count; i++)
@@ -108,7 +108,7 @@ static uint64_t ticks_reached(const struct expiring *e, uint64_t age_us)
 
 static uint64_t reached(void *ctx, uint64_t seconds)
 {
-    const struct expiring *e = ctx;
+    const struct file_expiry *e = ctx;
     uint64_t age_us = seconds * 1000 * 1000;
     age_us += age_us / CLOCK_ERROR;
     return max_of(ages_reached(&e->ages, age_us, e->asked_us), ticks_reached(e, age_us));
@@ -116,13 +116,14 @@ static uint64_t reached(void *ctx, uint64_t seconds)
 
 static void find(uv_work_t *work)
 {
-    struct expiring *e = work->data;
+    struct file_expiry *e = work->data;
     struct store_ages ages = {.reached = reached, .ctx = e};
     if (store_read_elapsed(e->store, &e->elapsed) < 0)
         e->elapsed.shortest_ttl_s = e->elapsed.count = 0;
     e->since_tick_us =
         e->elapsed.count ? ages_of(&e->ages, e->elapsed.ticks[0].index, e->asked_us) : 0;
-    int status = store_find_expired(e->store, &ages, e->found, EXPIRING_AT_ONCE, &e->found_count);
+    int status =
+        store_find_expired(e->store, &ages, e->found, FILE_EXPIRY_AT_ONCE, &e->found_count);
     e->unreadable = status == -EIO;
     if (status < 0)
         e->found_count = 0;
@@ -131,7 +132,7 @@ static void find(uv_work_t *work)
 static void on_found(uv_work_t *work, int status)
 {
     (void)status;
-    struct expiring *e = work->data;
+    struct file_expiry *e = work->data;
     e->asking = false;
     e->queries += !e->unreadable;
     if (e->closing)
@@ -142,7 +143,7 @@ static void on_found(uv_work_t *work, int status)
 }
 
 /* What was applied before the clock was read. */
-static void note(struct expiring *e, uint64_t now_us)
+static void note(struct file_expiry *e, uint64_t now_us)
 {
     if (!e->asking && now_us >= e->note_us) {
         ages_note(&e->ages, e->applied_index, now_us);
@@ -151,7 +152,7 @@ static void note(struct expiring *e, uint64_t now_us)
     e->applied_index = store_applied_index(e->store);
 }
 
-uint64_t expiring_pump(struct expiring *e, bool leads, uint64_t now_us)
+uint64_t file_expiry_pump(struct file_expiry *e, bool leads, uint64_t now_us)
 {
     note(e, now_us);
     if (!leads || e->asking || e->closing || e->pending)
@@ -168,7 +169,7 @@ uint64_t expiring_pump(struct expiring *e, bool leads, uint64_t now_us)
     return UINT64_MAX;
 }
 
-struct stall_sample expiring_progress(const struct expiring *e)
+struct stall_sample file_expiry_progress(const struct file_expiry *e)
 {
     return (struct stall_sample){.waits = e->asking || e->unreadable, .advanced = e->queries};
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * disclaiming.h - a node whose store lags tells the leader which delegations it does not need.
+ * delegation_disclaim.h - a node whose store lags tells the leader which delegations it does not
+ * need.
  *
  * A store *lags* while it lacks an entry that the leader had applied 2 s ago: it may fail, hang, or
  * wait for a snapshot. The node may then be unable to name its delegations, or have no session in
@@ -8,19 +9,20 @@
  *
  * So it *disclaims* an index in its reports (raft/net/details.h): it has no buffered change under
  * any delegation up to that number, and will never accept one. The leader revokes those as soon as
- * they are recalled (revoking.h). The index is committed, so a later TAKE gets a higher number, and
- * a report stays true however late it arrives. fuse/buffer/lagging_store.c has the mount's part.
+ * they are recalled (delegation_revoke.h). The index is committed, so a later TAKE gets a higher
+ * number, and a report stays true however late it arrives. fuse/buffer/lagging_store.c has the
+ * mount's part.
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_REQUESTS_DISCLAIMING_H
-#define RAFTFS_NODE_REQUESTS_DISCLAIMING_H
+#ifndef RAFTFS_NODE_DUTIES_DELEGATION_DISCLAIM_H
+#define RAFTFS_NODE_DUTIES_DELEGATION_DISCLAIM_H
 
 #include "fuse/mount.h"
 #include "raft/driver/driver.h"
 
 /* All zero at first. */
-struct disclaiming {
+struct delegation_disclaim {
     uint64_t due_us;
     uint64_t awaited, awaited_us; /* an index that the leader had applied then */
     bool lags;
@@ -30,8 +32,8 @@ struct disclaiming {
  * In each iteration of the loop. `mount` is NULL until it is open, and for good without
  * `has_mountpoint`.
  */
-void disclaiming_pump(struct disclaiming *disclaiming, struct raft_driver *driver,
-                      struct store *store, struct mount *mount, bool has_mountpoint,
-                      uint64_t now_us);
+void delegation_disclaim_pump(struct delegation_disclaim *duty, struct raft_driver *driver,
+                              struct store *store, struct mount *mount, bool has_mountpoint,
+                              uint64_t now_us);
 
 #endif

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * leases.h - ends the lock leases of dead or partitioned nodes, which releases their locks,
- * deletes their ephemeral files (store/apply/expiry.h) and closes their streams (rewrites.h).
+ * lock_lease_expiry.h - ends the lock leases of dead or partitioned nodes, which releases their
+ * locks, deletes their ephemeral files (store/apply/expiry.h) and closes their streams
+ * (rewrites.h).
  *
  * Any message to the leader renews a node's lease, so renewal costs no extra messages or writes.
  * The leader measures the silence of each node that holds something, at most from when it became
@@ -22,8 +23,8 @@
  *
  * Thread: the loop's, except for the query of lock holders.
  */
-#ifndef RAFTFS_NODE_REQUESTS_LEASES_H
-#define RAFTFS_NODE_REQUESTS_LEASES_H
+#ifndef RAFTFS_NODE_DUTIES_LOCK_LEASE_EXPIRY_H
+#define RAFTFS_NODE_DUTIES_LOCK_LEASE_EXPIRY_H
 
 #include <uv.h>
 
@@ -35,13 +36,13 @@
 
 struct mount;
 
-/* All zero except for what leases_init() sets. */
 struct lease_sample {
     uint64_t stamp;
     uint64_t at_us;
 };
 
-struct leases {
+/* All zero except for what lock_lease_expiry_init() sets. */
+struct lock_lease_expiry {
     uint64_t length_us;
     struct store *store;
     struct changes *changes;
@@ -65,33 +66,35 @@ struct leases {
     uint64_t all_heard_stamp;      /* a leader has heard each running lease's node since; or 0 */
 };
 
-void leases_init(struct leases *leases, uint64_t length_us, struct store *store,
-                 struct changes *changes, uv_loop_t *loop, uint64_t self);
+void lock_lease_expiry_init(struct lock_lease_expiry *leases, uint64_t length_us,
+                            struct store *store, struct changes *changes, uv_loop_t *loop,
+                            uint64_t self);
 
 /* Before `changes` is closed. The memory is needed until the loop is closed, too. */
-void leases_close(struct leases *leases);
+void lock_lease_expiry_close(struct lock_lease_expiry *leases);
 
-struct stall_sample leases_progress(const struct leases *leases);
+struct stall_sample lock_lease_expiry_progress(const struct lock_lease_expiry *leases);
 
 /* Once per loop iteration; returns when to call again. `mount` may be NULL. */
-uint64_t leases_pump(struct leases *leases, struct raft_driver *driver,
-                     const struct contact *contact, struct mount *mount, uint64_t now_us);
+uint64_t lock_lease_expiry_pump(struct lock_lease_expiry *leases, struct raft_driver *driver,
+                                const struct contact *contact, struct mount *mount,
+                                uint64_t now_us);
 
 /*
  * The leader promises to propose neither command for this session for a whole lease. False: it is
  * proposing one already, or has not begun to count.
  */
-bool leases_confirm(struct leases *leases, uint64_t session);
+bool lock_lease_expiry_confirm(struct lock_lease_expiry *leases, uint64_t session);
 
 /*
  * Renews the leases of clients' sessions, an array of uint64_t. True: done, since this node leads.
- * Otherwise leases_take_note() may confirm the token.
+ * Otherwise lock_lease_expiry_take_note() may confirm the token.
  */
-bool leases_renew(struct leases *leases, struct raft_driver *driver, uint64_t token,
-                  const struct array *sessions);
+bool lock_lease_expiry_renew(struct lock_lease_expiry *leases, struct raft_driver *driver,
+                             uint64_t token, const struct array *sessions);
 
 /* A peer's note. True: it confirms *token. */
-bool leases_take_note(struct leases *leases, struct raft_driver *driver, raft_id from,
-                      const uint8_t *data, size_t bytes, uint64_t *token);
+bool lock_lease_expiry_take_note(struct lock_lease_expiry *leases, struct raft_driver *driver,
+                                 raft_id from, const uint8_t *data, size_t bytes, uint64_t *token);
 
 #endif

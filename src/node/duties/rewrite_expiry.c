@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/overdue.h"
+#include "node/duties/rewrite_expiry.h"
 
 #include "base/map.h"
 #include "base/stretch.h"
 #include "store/apply/command.h"
 
-void overdue_init(struct overdue *o, struct store *store, struct changes *changes, uv_loop_t *loop)
+void rewrite_expiry_init(struct rewrite_expiry *o, struct store *store, struct changes *changes,
+                         uv_loop_t *loop)
 {
     o->store = store;
     o->changes = changes;
@@ -13,10 +14,10 @@ void overdue_init(struct overdue *o, struct store *store, struct changes *change
     o->query.data = o;
 }
 
-void overdue_close(struct overdue *o)
+void rewrite_expiry_close(struct rewrite_expiry *o)
 {
     o->closing = true;
-    for (uint32_t i = 0; i < OVERDUE_AT_ONCE; i++)
+    for (uint32_t i = 0; i < REWRITE_EXPIRY_AT_ONCE; i++)
         if (o->ends[i].change.command)
             changes_cancel(o->changes, &o->ends[i].change);
 }
@@ -26,16 +27,17 @@ static void on_ended(struct backend_change *change, int status, const struct sto
 {
     (void)status;
     (void)result;
-    map_entry(change, struct overdue_end, change)->overdue->pending--;
+    map_entry(change, struct rewrite_end, change)->expiry->pending--;
 }
 
-static void end_claim(struct overdue *o, struct overdue_end *end, const struct store_claim *claim)
+static void end_claim(struct rewrite_expiry *o, struct rewrite_end *end,
+                      const struct store_claim *claim)
 {
     struct command command = {.op = COMMAND_END_REWRITE,
                               .ino = claim->ino,
                               .owner = claim->session,
                               .ended = claim->number | REWRITES_EARLY};
-    *end = (struct overdue_end){.overdue = o,
+    *end = (struct rewrite_end){.expiry = o,
                                 .change = {.command = command_encode(&command), .done = on_ended}};
     o->pending++;
     o->ended++;
@@ -44,14 +46,14 @@ static void end_claim(struct overdue *o, struct overdue_end *end, const struct s
 
 static void find(uv_work_t *work)
 {
-    struct overdue *o = work->data;
-    o->found_count = store_find_overdue(o->store, o->asked_index, o->found, OVERDUE_AT_ONCE);
+    struct rewrite_expiry *o = work->data;
+    o->found_count = store_find_overdue(o->store, o->asked_index, o->found, REWRITE_EXPIRY_AT_ONCE);
 }
 
 static void on_found(uv_work_t *work, int status)
 {
     (void)status;
-    struct overdue *o = work->data;
+    struct rewrite_expiry *o = work->data;
     o->asking = false;
     if (o->found_count == 0)
         o->clear_index = o->asked_index;
@@ -59,10 +61,10 @@ static void on_found(uv_work_t *work, int status)
         end_claim(o, &o->ends[i], &o->found[i]);
 }
 
-static void tick(struct overdue *o)
+static void tick(struct rewrite_expiry *o)
 {
-    uint64_t *sample = &o->samples[o->ticks % OVERDUE_TICKS];
-    uint64_t old_index = o->ticks >= OVERDUE_TICKS ? *sample : 0;
+    uint64_t *sample = &o->samples[o->ticks % REWRITE_EXPIRY_TICKS];
+    uint64_t old_index = o->ticks >= REWRITE_EXPIRY_TICKS ? *sample : 0;
     *sample = store_applied_index(o->store);
     o->ticks++;
     if (old_index <= o->clear_index || o->asking || o->pending)
@@ -72,7 +74,7 @@ static void tick(struct overdue *o)
     uv_queue_work(o->loop, &o->query, find, on_found);
 }
 
-uint64_t overdue_pump(struct overdue *o, bool leads, uint64_t now_us)
+uint64_t rewrite_expiry_pump(struct rewrite_expiry *o, bool leads, uint64_t now_us)
 {
     if (!leads || o->closing) {
         o->ticks = 0;
@@ -81,7 +83,7 @@ uint64_t overdue_pump(struct overdue *o, bool leads, uint64_t now_us)
     if (store_applied_index(o->store) <= o->clear_index)
         return UINT64_MAX; /* an idle leader does not wake up for this */
     if (now_us >= o->tick_us) {
-        o->tick_us = now_us + stretched(OVERDUE_TICK_MS) * 1000;
+        o->tick_us = now_us + stretched(REWRITE_EXPIRY_TICK_MS) * 1000;
         tick(o);
     }
     return o->tick_us;

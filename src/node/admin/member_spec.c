@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/member_spec.h"
+#include "node/admin/member_spec.h"
 
 #include <stdio.h>
 #include <string.h>

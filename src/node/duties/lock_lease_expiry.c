@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/leases.h"
+#include "node/duties/lock_lease_expiry.h"
 
 #include <errno.h>
 
@@ -36,8 +36,8 @@ struct lease_ending {
     struct backend_change change;
 };
 
-void leases_init(struct leases *l, uint64_t length_us, struct store *store, struct changes *changes,
-                 uv_loop_t *loop, uint64_t self)
+void lock_lease_expiry_init(struct lock_lease_expiry *l, uint64_t length_us, struct store *store,
+                            struct changes *changes, uv_loop_t *loop, uint64_t self)
 {
     l->length_us = length_us;
     l->store = store;
@@ -49,13 +49,13 @@ void leases_init(struct leases *l, uint64_t length_us, struct store *store, stru
     list_init(&l->endings);
 }
 
-static void cancel_endings(struct leases *l)
+static void cancel_endings(struct lock_lease_expiry *l)
 {
     list_for_each (link, &l->endings)
         changes_cancel(l->changes, &list_entry(link, struct lease_ending, link)->change);
 }
 
-static void forget_contacts(struct leases *l, uint64_t used_before_us)
+static void forget_contacts(struct lock_lease_expiry *l, uint64_t used_before_us)
 {
     map_for_each (link, &l->contacts) {
         struct lease_contact *c = map_entry(link, struct lease_contact, link);
@@ -66,7 +66,7 @@ static void forget_contacts(struct leases *l, uint64_t used_before_us)
     }
 }
 
-void leases_close(struct leases *l)
+void lock_lease_expiry_close(struct lock_lease_expiry *l)
 {
     l->closing = true;
     cancel_endings(l);
@@ -88,7 +88,8 @@ static void on_ended(struct backend_change *change, int status, const struct sto
     memory_free(e);
 }
 
-static void end_lease(struct leases *l, struct lease_contact *c, const struct store_holder *holder)
+static void end_lease(struct lock_lease_expiry *l, struct lease_contact *c,
+                      const struct store_holder *holder)
 {
     uint64_t silent_ns = (clock_mono_us() - c->proven_us) * 1000;
     uint64_t heard_ns = min_of(excess_of(clock_real_ns(), silent_ns), c->proven_stamp);
@@ -106,7 +107,8 @@ static void end_lease(struct leases *l, struct lease_contact *c, const struct st
 }
 
 /* A new one counts as heard now, so forgetting one never shortens a lease. */
-static struct lease_contact *contact_of(struct leases *l, uint64_t session, uint64_t now_us)
+static struct lease_contact *contact_of(struct lock_lease_expiry *l, uint64_t session,
+                                        uint64_t now_us)
 {
     struct lease_contact *c =
         map_entry(map_find(&l->contacts, session), struct lease_contact, link);
@@ -123,7 +125,7 @@ static struct lease_contact *contact_of(struct leases *l, uint64_t session, uint
  * Since this node began to lead, at most. A node that has been removed may have been heard until
  * just now, and its holders count on the whole lease.
  */
-static uint64_t silence_us(struct leases *l, const struct raft_driver_status *status,
+static uint64_t silence_us(struct lock_lease_expiry *l, const struct raft_driver_status *status,
                            struct lease_contact *c, uint64_t node, uint64_t now_us)
 {
     const struct raft_driver_member_status *member = raft_status_find(status, node);
@@ -141,7 +143,8 @@ static uint64_t silence_us(struct leases *l, const struct raft_driver_status *st
 }
 
 /* One can wait here for long, as behind a change that full disks refuse to take again. */
-static void withdraw_endings(struct leases *l, struct raft_driver *driver, uint64_t now_us)
+static void withdraw_endings(struct lock_lease_expiry *l, struct raft_driver *driver,
+                             uint64_t now_us)
 {
     struct raft_driver_status *status = raft_driver_status(driver);
     list_for_each (link, &l->endings) {
@@ -153,7 +156,7 @@ static void withdraw_endings(struct leases *l, struct raft_driver *driver, uint6
     memory_free(status);
 }
 
-static void check_holders(struct leases *l, struct raft_driver *driver, uint64_t now_us)
+static void check_holders(struct lock_lease_expiry *l, struct raft_driver *driver, uint64_t now_us)
 {
     struct raft_driver_status *status = raft_driver_status(driver);
     const struct store_holder *all = (const struct store_holder *)l->holders.data;
@@ -170,7 +173,7 @@ static void check_holders(struct leases *l, struct raft_driver *driver, uint64_t
 
 static void ask_for_holders(uv_work_t *work)
 {
-    struct leases *l = work->data;
+    struct lock_lease_expiry *l = work->data;
     uint32_t capacity = (uint32_t)(l->holders.capacity / sizeof(struct store_holder)), count;
     for (capacity = capacity ? capacity : FIRST_HOLDERS;; capacity *= 2) {
         void *all = array_extend(&l->holders, capacity * sizeof(struct store_holder));
@@ -187,14 +190,14 @@ static void ask_for_holders(uv_work_t *work)
 static void on_holders(uv_work_t *work, int status)
 {
     (void)status;
-    struct leases *l = work->data;
+    struct lock_lease_expiry *l = work->data;
     l->asking = false;
     l->queries += !l->unreadable;
     if (l->closing)
         array_free(&l->holders);
 }
 
-static uint64_t lead(struct leases *l, struct raft_driver *driver, uint64_t now_us)
+static uint64_t lead(struct lock_lease_expiry *l, struct raft_driver *driver, uint64_t now_us)
 {
     if (l->led_from_us == 0)
         l->led_from_us = now_us;
@@ -211,7 +214,7 @@ static uint64_t lead(struct leases *l, struct raft_driver *driver, uint64_t now_
     return l->check_us > now_us ? l->check_us : now_us + LOOK_US;
 }
 
-bool leases_confirm(struct leases *l, uint64_t session)
+bool lock_lease_expiry_confirm(struct lock_lease_expiry *l, uint64_t session)
 {
     uint64_t now_us = clock_mono_us();
     struct lease_contact *c = l->led_from_us ? contact_of(l, session, now_us) : NULL;
@@ -223,7 +226,7 @@ bool leases_confirm(struct leases *l, uint64_t session)
 
 /* ---- Clients' leases ---- */
 
-static void note_heard(struct leases *l, uint64_t session)
+static void note_heard(struct lock_lease_expiry *l, uint64_t session)
 {
     uint64_t now_us = clock_mono_us();
     struct lease_contact *c = l->led_from_us ? contact_of(l, session, now_us) : NULL;
@@ -231,8 +234,8 @@ static void note_heard(struct leases *l, uint64_t session)
         c->heard_us = c->proven_us = now_us;
 }
 
-bool leases_renew(struct leases *l, struct raft_driver *driver, uint64_t token,
-                  const struct array *sessions)
+bool lock_lease_expiry_renew(struct lock_lease_expiry *l, struct raft_driver *driver,
+                             uint64_t token, const struct array *sessions)
 {
     debug_assert_thread("loop");
     const uint64_t *all = (const uint64_t *)sessions->data;
@@ -252,8 +255,8 @@ bool leases_renew(struct leases *l, struct raft_driver *driver, uint64_t token,
     return false;
 }
 
-bool leases_take_note(struct leases *l, struct raft_driver *driver, raft_id from,
-                      const uint8_t *data, size_t bytes, uint64_t *token)
+bool lock_lease_expiry_take_note(struct lock_lease_expiry *l, struct raft_driver *driver,
+                                 raft_id from, const uint8_t *data, size_t bytes, uint64_t *token)
 {
     uint8_t answer[NOTE_HEAD_BYTES];
     struct bytes_writer w = bytes_writer(answer, sizeof(answer));
@@ -272,13 +275,13 @@ bool leases_take_note(struct leases *l, struct raft_driver *driver, raft_id from
 
 /* ---- The loop ---- */
 
-struct stall_sample leases_progress(const struct leases *l)
+struct stall_sample lock_lease_expiry_progress(const struct lock_lease_expiry *l)
 {
     return (struct stall_sample){.waits = l->asking || l->unreadable, .advanced = l->queries};
 }
 
 /* A stamp from before a clock was set back would hide later changes. */
-static void watch_stamps(struct leases *l, uint64_t now_us)
+static void watch_stamps(struct lock_lease_expiry *l, uint64_t now_us)
 {
     const uint64_t stamp = store_applied_stamp(l->store);
     if (stamp < l->latest.stamp) {
@@ -292,7 +295,8 @@ static void watch_stamps(struct leases *l, uint64_t now_us)
 
 /* A leader that has lasted this long has let the lease of each holder lapse that it has not heard.
  */
-static void watch_leader(struct leases *l, raft_id leader, bool was_paused, uint64_t now_us)
+static void watch_leader(struct lock_lease_expiry *l, raft_id leader, bool was_paused,
+                         uint64_t now_us)
 {
     const uint64_t ample_us = 2 * (l->length_us + LOOK_US);
     if (leader && leader == l->leader && !was_paused) {
@@ -304,8 +308,8 @@ static void watch_leader(struct leases *l, raft_id leader, bool was_paused, uint
     l->leader = leader;
 }
 
-uint64_t leases_pump(struct leases *l, struct raft_driver *driver, const struct contact *contact,
-                     struct mount *mount, uint64_t now_us)
+uint64_t lock_lease_expiry_pump(struct lock_lease_expiry *l, struct raft_driver *driver,
+                                const struct contact *contact, struct mount *mount, uint64_t now_us)
 {
     uint64_t heard_us = contact->no_leader_since_us ? contact->no_leader_since_us : now_us;
     if (mount)

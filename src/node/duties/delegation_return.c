@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/forfeiting.h"
+#include "node/duties/delegation_return.h"
 
 #include "base/clock.h"
 #include "base/map.h"
@@ -24,13 +24,13 @@ static struct store_delegation find_own(struct store *store)
 static void on_returned(struct backend_change *change, int status,
                         const struct store_result *result)
 {
-    struct forfeiting *f = map_entry(change, struct forfeiting, change);
+    struct delegation_return *f = map_entry(change, struct delegation_return, change);
     f->is_sent = false;
     f->retry_us = status < 0 || result->status < 0 ? clock_mono_us() + RETRY_US : 0;
 }
 
-uint64_t forfeiting_pump(struct forfeiting *f, struct store *store, struct changes *changes,
-                         uint64_t now_us)
+uint64_t delegation_return_pump(struct delegation_return *f, struct store *store,
+                                struct changes *changes, uint64_t now_us)
 {
     const uint64_t version = store_buffering_version(store);
     if (f->is_sent || f->version == version || !changes_session(changes))
@@ -55,7 +55,7 @@ uint64_t forfeiting_pump(struct forfeiting *f, struct store *store, struct chang
     return now_us + RETRY_US; /* it may fail within this iteration */
 }
 
-void forfeiting_close(struct forfeiting *f, struct changes *changes)
+void delegation_return_close(struct delegation_return *f, struct changes *changes)
 {
     if (f->is_sent)
         changes_cancel(changes, &f->change);

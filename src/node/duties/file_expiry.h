@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * expiring.h - the leader finds the files that are due, and proposes EXPIRE (store/apply/expiry.h).
+ * file_expiry.h - the leader finds the files that are due, and proposes EXPIRE
+ * (store/apply/expiry.h).
  *
  * There is no state per file. Each node samples its applied index against its monotonic clock
  * (ages.h), and so knows which index is one TTL old. The store orders the files of each TTL by
@@ -22,24 +23,24 @@
  *
  * Thread: the loop's, except for the query.
  */
-#ifndef RAFTFS_NODE_REQUESTS_EXPIRING_H
-#define RAFTFS_NODE_REQUESTS_EXPIRING_H
+#ifndef RAFTFS_NODE_DUTIES_FILE_EXPIRY_H
+#define RAFTFS_NODE_DUTIES_FILE_EXPIRY_H
 
 #include <uv.h>
 
 #include "daemon/changes.h"
-#include "node/requests/ages.h"
+#include "node/duties/ages.h"
 #include "store/store.h"
 
-enum { EXPIRING_AT_ONCE = 256 };
+enum { FILE_EXPIRY_AT_ONCE = 256 };
 
 struct removal {
     struct backend_change change;
-    struct expiring *expiring;
+    struct file_expiry *expiry;
 };
 
-/* All zero except for what expiring_init() sets. */
-struct expiring {
+/* All zero except for what file_expiry_init() sets. */
+struct file_expiry {
     struct store *store;
     struct changes *changes;
     uv_loop_t *loop;
@@ -60,19 +61,19 @@ struct expiring {
     struct backend_change tick; /* is pending while it has a command */
     uint32_t found_count;
     uint32_t pending; /* of `removals` */
-    struct store_expired found[EXPIRING_AT_ONCE];
-    struct removal removals[EXPIRING_AT_ONCE];
+    struct store_expired found[FILE_EXPIRY_AT_ONCE];
+    struct removal removals[FILE_EXPIRY_AT_ONCE];
 };
 
-void expiring_init(struct expiring *expiring, struct store *store, struct changes *changes,
-                   uv_loop_t *loop);
+void file_expiry_init(struct file_expiry *expiry, struct store *store, struct changes *changes,
+                      uv_loop_t *loop);
 
 /* Before `changes` is closed. The memory is needed until the loop is closed, too. */
-void expiring_close(struct expiring *expiring);
+void file_expiry_close(struct file_expiry *expiry);
 
-struct stall_sample expiring_progress(const struct expiring *expiring);
+struct stall_sample file_expiry_progress(const struct file_expiry *expiry);
 
 /* Once per loop iteration; returns when to call again. */
-uint64_t expiring_pump(struct expiring *expiring, bool leads, uint64_t now_us);
+uint64_t file_expiry_pump(struct file_expiry *expiry, bool leads, uint64_t now_us);
 
 #endif

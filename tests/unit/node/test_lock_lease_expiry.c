@@ -8,13 +8,13 @@
 #include "base/memory.h"
 #include "formats/level.h"
 #include "fuse/mount.h"
-#include "node/requests/leases.h"
+#include "node/duties/lock_lease_expiry.h"
 
 enum { HOLDER = 5 }; /* the node of the harness's session */
 enum { SELF = 100, OTHER, LEASE_S = 10, LAPSE_S = 15 * 60 };
 #define SECOND_US UINT64_C(1000000)
 
-static struct leases leases;
+static struct lock_lease_expiry leases;
 static uv_loop_t loop;
 static raft_id leader;
 static _Atomic uint64_t now_s; /* the store's threads read it too */
@@ -104,9 +104,9 @@ static void pass_quietly(uint64_t seconds)
 {
     for (; seconds > 0; seconds--) {
         assert_null(proposed);
-        leases_pump(&leases, NULL, &(struct contact){0}, NULL, ++now_s * SECOND_US);
+        lock_lease_expiry_pump(&leases, NULL, &(struct contact){0}, NULL, ++now_s * SECOND_US);
         uv_run(&loop, UV_RUN_DEFAULT); /* the query of holders */
-        leases_pump(&leases, NULL, &(struct contact){0}, NULL, now_s * SECOND_US);
+        lock_lease_expiry_pump(&leases, NULL, &(struct contact){0}, NULL, now_s * SECOND_US);
     }
 }
 
@@ -147,14 +147,14 @@ static int setup(void **state)
         apply((struct command){.op = COMMAND_LOCK, .ino = result.attr.ino}))
         return -1;
     check_fingerprint();
-    leases = (struct leases){0};
-    leases_init(&leases, LEASE_S * SECOND_US, store, NULL, &loop, SELF);
+    leases = (struct lock_lease_expiry){0};
+    lock_lease_expiry_init(&leases, LEASE_S * SECOND_US, store, NULL, &loop, SELF);
     return uv_loop_init(&loop);
 }
 
 static int teardown(void **state)
 {
-    leases_close(&leases);
+    lock_lease_expiry_close(&leases);
     return uv_loop_close(&loop) || harness_teardown(state);
 }
 

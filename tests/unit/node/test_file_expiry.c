@@ -12,7 +12,7 @@
 
 #include "backend.h"
 #include "base/list.h"
-#include "node/requests/expiring.h"
+#include "node/duties/file_expiry.h"
 
 enum {
     NODES = 3,
@@ -24,7 +24,7 @@ enum {
 };
 
 static struct node {
-    struct expiring expiring;
+    struct file_expiry expiry;
     uint64_t offset_us;
     uint64_t frozen_us;
     uint64_t paused_until_us;
@@ -140,12 +140,12 @@ static void start(struct node *n)
     *n = (struct node){.offset_us = (uint64_t)rand() * 1000,
                        .frozen_us = now_us,
                        .drift_ppm = rand() % (2 * MAX_DRIFT_PPM + 1) - MAX_DRIFT_PPM};
-    expiring_init(&n->expiring, store, NULL, &loop);
+    file_expiry_init(&n->expiry, store, NULL, &loop);
 }
 
 static void stop(struct node *n)
 {
-    expiring_close(&n->expiring);
+    file_expiry_close(&n->expiry);
     uv_run(&loop, UV_RUN_DEFAULT);
 }
 
@@ -166,7 +166,7 @@ static void turn(struct node *n)
 {
     if (now_us < n->paused_until_us)
         return;
-    expiring_pump(&n->expiring, n->leads, clock_of(n));
+    file_expiry_pump(&n->expiry, n->leads, clock_of(n));
     assert_int_equal(store_save(store), 0);
     while (store_has_garbage(store))
         assert_int_equal(store_reclaim(store), 0);
@@ -337,7 +337,7 @@ static void no_ticks_without_a_ttl(void **state)
 static void many_files_expire_in_batches(void **state)
 {
     (void)state;
-    enum { MANY = 2 * EXPIRING_AT_ONCE + 1 };
+    enum { MANY = 2 * FILE_EXPIRY_AT_ONCE + 1 };
     struct file file;
     srand(1);
     start(&nodes[0]);
@@ -348,8 +348,8 @@ static void many_files_expire_in_batches(void **state)
     now_us += SECOND;
     pump_all(0);
     now_us += 2000ull * SECOND;
-    assert_int_equal(pump_all(0), EXPIRING_AT_ONCE);
-    assert_int_equal(pump_all(0), EXPIRING_AT_ONCE);
+    assert_int_equal(pump_all(0), FILE_EXPIRY_AT_ONCE);
+    assert_int_equal(pump_all(0), FILE_EXPIRY_AT_ONCE);
     assert_int_equal(pump_all(-ETIMEDOUT), 1);
     assert_int_equal(pump_all(0), 0);
     now_us += 2 * SECOND;
@@ -390,5 +390,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(many_files_expire_in_batches, setup, teardown),
         cmocka_unit_test(an_age_is_never_too_high_nor_much_too_low),
     };
-    return cmocka_run_group_tests_name("expiring", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("file_expiry", tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/members.h"
+#include "node/admin/members.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -8,7 +8,7 @@
 
 #include "base/memory.h"
 #include "base/report.h"
-#include "node/requests/member_spec.h"
+#include "node/admin/member_spec.h"
 
 enum {
     ASK_AGAIN_US = 500 * 1000, /* without an answer, or a sign that it was true */
@@ -17,7 +17,7 @@ enum {
 };
 
 struct members {
-    struct orders orders;
+    struct admin_queue orders;
     const char *removed; /* this node's name, once it is out */
 
     /* The order that is worked on, told apart from one that took its place in memory. */
@@ -39,17 +39,17 @@ struct members {
 struct members *members_init(const struct contact *contact)
 {
     struct members *m = memory_zalloc(sizeof(*m));
-    orders_init(&m->orders, contact);
+    admin_queue_init(&m->orders, contact);
     return m;
 }
 
 void members_close(struct members *m)
 {
-    assert(orders_empty(&m->orders));
+    assert(admin_queue_is_empty(&m->orders));
     memory_free(m);
 }
 
-struct orders *members_orders(struct members *m)
+struct admin_queue *members_queue(struct members *m)
 {
     return &m->orders;
 }
@@ -293,7 +293,7 @@ void members_removed(struct members *m, const char *self)
 static bool settle(struct members *m, struct raft_driver *driver, const struct freshness *freshness,
                    uint64_t now_us, struct raft_net_change *change)
 {
-    if (orders_empty(&m->orders))
+    if (admin_queue_is_empty(&m->orders))
         return false;
     struct raft_driver_status *status = raft_driver_status(driver);
     bool waits = answer(m, status, freshness, now_us, change);
