@@ -15,7 +15,7 @@
 
 #include "base/inbox.h"
 #include "base/list.h"
-#include "store/fleet.h"
+#include "store/volumes.h"
 
 struct mount;
 

@@ -14,7 +14,7 @@
 #include "fuse/buffer/recall_wait.h"
 #include "fuse/keeper/ledger.h"
 #include "store/buffering/buffering.h"
-#include "store/fleet.h"
+#include "store/volumes.h"
 
 static const char *test_hook(void)
 {

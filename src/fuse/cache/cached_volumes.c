@@ -9,7 +9,7 @@
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/nodeid.h"
-#include "store/fleet.h"
+#include "store/volumes.h"
 
 enum {
     CACHED_US = 1000 * 1000,

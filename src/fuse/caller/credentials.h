@@ -21,7 +21,7 @@
  *     read-ahead       needs only the handle, too. It returns neither events nor the results of a
  *                      transaction, which depend on the reader.
  *     RELEASE, FORGET  use no credentials. A deferred change keeps those of its OPEN or CREATE, and
- *                      expiry those of its setter (store/apply/setter.h).
+ *                      expiry those of its setter (store/apply/expiry_authority.h).
  *     a restart        The thread of a request that is handed over still waits. The credentials of
  *                      openers are handed over with their handles.
  *     no thread id     The caller is outside the daemon's PID namespace. It has no supplementary

@@ -37,7 +37,7 @@ static bool try_reply(struct request *r, const struct store_attr *attr, bool unl
         return false;
     entry.entry_timeout = notify_entry_timeout(r, r->name, entry.ino, attr->mode);
     if (request_reply_entry(r, &entry) && nodeid_is_in_snapshot(entry.ino))
-        history_add_lookups(m->history, nodeid_snapshot(entry.ino), 1);
+        browser_add_lookups(m->browser, nodeid_snapshot(entry.ino), 1);
     return true;
 }
 
@@ -86,7 +86,7 @@ void entry_note_listing(const struct request *r, char *entries, size_t bytes)
 void entry_forget(struct mount *m, uint64_t nodeid, uint64_t lookups)
 {
     if (nodeid_is_in_snapshot(nodeid)) {
-        history_add_lookups(m->history, nodeid_snapshot(nodeid), -(int64_t)lookups);
+        browser_add_lookups(m->browser, nodeid_snapshot(nodeid), -(int64_t)lookups);
         ledger_updates_note_snapshot(m, nodeid_snapshot(nodeid), 0);
         return;
     }

@@ -30,7 +30,7 @@ static struct inode *add(struct mount *m, uint64_t ino)
     map_insert(&m->files.inodes, ino, &inode->link);
     pthread_mutex_unlock(&m->files.open_lock);
     if (nodeid_is_in_snapshot(ino))
-        history_hold(m->history, nodeid_snapshot(ino));
+        browser_hold(m->browser, nodeid_snapshot(ino));
     return inode;
 }
 

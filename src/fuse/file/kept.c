@@ -49,7 +49,7 @@ static void release(uv_work_t *work)
 {
     struct kept *k = work->data;
     if (nodeid_is_in_snapshot(k->ino))
-        history_release(k->mount->history, nodeid_snapshot(k->ino));
+        browser_release(k->mount->browser, nodeid_snapshot(k->ino));
     else
         store_orphan_release(k->mount->store, k->ino);
 }

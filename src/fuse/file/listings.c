@@ -4,7 +4,7 @@
 #include "base/memory.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
-#include "store/snapshot/history.h"
+#include "store/snapshot/browser.h"
 
 struct listing {
     struct map_link link; /* in mount->files.listings, by key */
@@ -44,7 +44,7 @@ void listings_hold_snapshot(struct mount *m, uint64_t key, uint64_t nodeid)
 {
     listings_set_end(m, key, 0);
     find(m, key)->snapshot_nodeid = nodeid;
-    history_hold_directory(m->history, nodeid_snapshot(nodeid));
+    browser_hold_directory(m->browser, nodeid_snapshot(nodeid));
 }
 
 void listings_forget(struct mount *m, uint64_t key)
@@ -53,12 +53,12 @@ void listings_forget(struct mount *m, uint64_t key)
     if (!listing)
         return;
     if (listing->snapshot_nodeid)
-        history_release_directory(m->history, nodeid_snapshot(listing->snapshot_nodeid));
+        browser_release_directory(m->browser, nodeid_snapshot(listing->snapshot_nodeid));
     map_remove(&m->files.listings, &listing->link);
     memory_free(listing);
 }
 
-/* The history keeps its counts, for a successor. */
+/* The browser keeps its counts, for a successor. */
 void listings_free(struct mount *m)
 {
     map_free_all(&m->files.listings, offsetof(struct listing, link));

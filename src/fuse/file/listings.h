@@ -12,7 +12,7 @@
  * been restarted in place since, they share one for each inode.
  *
  * A snapshot never changes, so a directory in one has no end. Instead it holds its snapshot
- * (store/snapshot/history.h), from OPENDIR to RELEASEDIR. One that an earlier daemon has opened
+ * (store/snapshot/browser.h), from OPENDIR to RELEASEDIR. One that an earlier daemon has opened
  * holds nothing, unless the handover says so.
  *
  * Thread: the loop's.

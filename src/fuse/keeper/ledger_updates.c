@@ -14,7 +14,7 @@
 #include "fuse/mount.h"
 #include "fuse/mount_state.h"
 
-static_assert((int)LEDGER_SNAPSHOTS == (int)HISTORY_TREES, "each number has an entry");
+static_assert((int)LEDGER_SNAPSHOTS == (int)BROWSER_TREES, "each number has an entry");
 
 uint64_t ledger_updates_pid_namespace(void)
 {
@@ -57,7 +57,7 @@ void ledger_updates_begin(struct mount *m, const struct mount_options *options)
     head->mounted_ns = m->mounted_ns;
     head->replayer = (uint64_t)m->ledger_updates.inherited_replayer;
     snprintf(head->mountpoint, sizeof(head->mountpoint), "%s", m->mountpoint);
-    for (unsigned tree = 0; tree < HISTORY_TREES; tree++)
+    for (unsigned tree = 0; tree < BROWSER_TREES; tree++)
         ledger_updates_note_snapshot(m, tree, 0);
     record_carried(m);
 }
@@ -119,7 +119,7 @@ void ledger_updates_note_snapshot(struct mount *m, unsigned tree, unsigned more_
     if (!m->ledger)
         return;
     struct ledger_snapshot *entry = &m->ledger->head->snapshots[tree];
-    const struct history_number number = history_describe(m->history, tree);
+    const struct browser_number number = browser_describe(m->browser, tree);
     entry->id = number.id;
     entry->made_ns = number.made_ns;
     ledger_publish(&entry->lookups, (uint64_t)number.lookups + more_lookups);

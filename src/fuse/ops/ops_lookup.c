@@ -161,7 +161,7 @@ static const struct flow lookup_flow = {"lookup", lookup_steps, loop_lookup};
 static void lookup_snapshot(fuse_req_t req, const char *name)
 {
     struct mount *m = fuse_req_userdata(req);
-    int tree = history_find(m->history, name);
+    int tree = browser_find(m->browser, name);
     if (tree < 0) {
         fuse_reply_err(req, -tree);
         return;

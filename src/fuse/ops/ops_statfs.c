@@ -9,7 +9,7 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
-#include "store/fleet.h"
+#include "store/volumes.h"
 
 enum { BLOCK_BYTES = 4096 };
 

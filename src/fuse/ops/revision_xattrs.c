@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "fuse/request/request.h"
-#include "store/fleet.h"
+#include "store/volumes.h"
 
 enum { TEXT_BYTES = NAME_MAX + 128 };
 

@@ -19,7 +19,7 @@
 #define RAFTFS_NODE_CLIENTS_CLIENTS_H
 
 #include "raft/net/net.h"
-#include "store/fleet.h"
+#include "store/volumes.h"
 
 struct clients;
 struct node;

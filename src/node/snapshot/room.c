@@ -22,7 +22,7 @@ void room_check(struct room *r, struct store *store, struct snapshots *snapshots
     r->checked_us = now_us;
     r->stored_mib = stored_bytes / SPACE_MIB;
     r->spare_bytes = spare_log_bytes + snapshot_bytes;
-    uint64_t held_bytes = history_held_bytes(snapshots_history(snapshots), NULL);
+    uint64_t held_bytes = browser_held_bytes(snapshots_browser(snapshots), NULL);
     int64_t surplus = snapshot_surplus(store) + (int64_t)excess_of(snapshot_bytes, held_bytes);
     int64_t at_best = surplus + (int64_t)spare_log_bytes;
     r->wants_log = keep_free_room(KEEP_FREE_LOG) < KEEP_FREE_LEAD_BYTES;

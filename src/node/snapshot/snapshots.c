@@ -22,8 +22,8 @@
 #include "disk/space.h"
 #include "node/admin/admin_queue.h"
 #include "raft/log/log.h"
-#include "store/fleet.h"
 #include "store/snapshot/snapshot_dir.h"
+#include "store/volumes.h"
 
 enum {
     RETRY_S = 5,  /* after one that failed, unless one is ordered */
@@ -36,7 +36,7 @@ enum {
 struct snapshots {
     struct snapshots_options options;
     char *dir;
-    struct history *history;
+    struct browser *browser;
     pthread_t thread;
     atomic_bool closing;
     atomic_bool is_taking;
@@ -58,7 +58,7 @@ struct snapshots {
     struct snapshot_fault fault; /* at the last look; there is another every RETRY_S */
     bool arrived;                /* one was received: those that need not stay are to go */
     int count;                   /* how many ordinary ones there are */
-    unsigned displaced;          /* history.h; only for the snapshot thread */
+    unsigned displaced;          /* browser.h; only for the snapshot thread */
     int64_t period;              /* the last one that was looked at (retention_period()) */
     bool begins;                 /* a period, and the one before has changed something */
     bool told;                   /* that it failed, and none was taken since */
@@ -143,7 +143,7 @@ static void note_bytes(struct snapshots *s, const struct snapshot *all, int coun
     s->restore_bytes = retention_count_ordinary(all, count) < count ? all[count - 1].bytes : 0;
 }
 
-/* Once the history has closed those that are gone: until then they keep their space. */
+/* Once the browser has closed those that are gone: until then they keep their space. */
 static void report_spare(const struct snapshots *s)
 {
     keep_free_settle_spare(KEEP_FREE_SNAPSHOTS, s->bytes);
@@ -174,19 +174,19 @@ static void remove_oldest(const struct snapshots *s, const struct snapshot *olde
 }
 
 /*
- * Without the lock. Lets go of displaced snapshots (history.h), and tells the mount of all that are
- * gone. The displaced ones give way before any that is retained.
+ * Without the lock. Lets go of displaced snapshots (store/snapshot/browser.h), and tells the mount
+ * of all that are gone. The displaced ones give way before any that is retained.
  */
-static void trim_history(struct snapshots *s, bool is_low)
+static void trim_browser(struct snapshots *s, bool is_low)
 {
     char name[SNAPSHOT_TIME_BYTES];
     if (s->displaced) {
         pthread_mutex_lock(&s->lock);
         is_low = is_low || is_short_of_space(s) || is_crowded(s);
         pthread_mutex_unlock(&s->lock);
-        s->displaced = history_trim(s->history, is_low);
+        s->displaced = browser_trim(s->browser, is_low);
     }
-    while (history_next_removed(s->history, name))
+    while (browser_next_removed(s->browser, name))
         s->options.on_removed(s->options.ctx, name);
 }
 
@@ -204,16 +204,16 @@ static int look_over(struct snapshots *s, bool again, bool short_of_space)
     count = retention_prune(&s->options.retention, s->dir, all, count, again);
     int ordinary = retention_count_ordinary(all, count);
     note_bytes(s, all, count);
-    s->displaced = history_set(s->history, all, count);
-    trim_history(s, false);
+    s->displaced = browser_set(s->browser, all, count);
+    trim_browser(s, false);
     bool crowds_out_log = ordinary == 2 && !space_allows_two_snapshots(disk_space(s->dir),
                                                                        all[0].bytes + all[1].bytes);
     if ((short_of_space && ordinary > SNAPSHOT_KEPT) || crowds_out_log ||
         (ordinary > 1 && is_crowded(s))) {
         remove_oldest(s, &all[--ordinary]);
         all[ordinary] = all[--count];
-        s->displaced = history_set(s->history, all, count);
-        trim_history(s, true);
+        s->displaced = browser_set(s->browser, all, count);
+        trim_browser(s, true);
     }
     note_bytes(s, all, count);
     report_spare(s);
@@ -260,7 +260,7 @@ static bool give_up_one(struct snapshots *s, const char *purpose)
     struct snapshot all[SNAPSHOT_MOST_LISTED];
     int i = s->is_sound ? snapshot_list(s->dir, all, NULL) : 0;
     while (--i >= 0 && (all[i].index > store_applied_index(s->options.store) ||
-                        history_held_bytes(s->history, all[i].name) ||
+                        browser_held_bytes(s->browser, all[i].name) ||
                         !snapshot_remove_unused(s->dir, all[i].name)))
         continue;
     if (i < 0)
@@ -309,7 +309,7 @@ static void yield_to_log(struct snapshots *s)
     if (!s->full_us || clock_mono_us() < due_us)
         return;
     pthread_mutex_unlock(&s->lock);
-    uint64_t spare_bytes = excess_of(s->bytes, history_held_bytes(s->history, NULL));
+    uint64_t spare_bytes = excess_of(s->bytes, browser_held_bytes(s->browser, NULL));
     bool has_yielded = !could_follow(s, 0) && could_follow(s, spare_bytes) &&
                        give_up_one(s, "changes, since the disk is full");
     if (has_yielded)
@@ -458,7 +458,7 @@ static bool remove_restores_one(const struct snapshots *s)
     int count = snapshot_list(s->dir, all, NULL);
     if (count <= 0 || all[count - 1].purpose != SNAPSHOT_FOR_RESTORE)
         return true; /* it is gone already */
-    if (history_held_bytes(s->history, all[count - 1].name) ||
+    if (browser_held_bytes(s->browser, all[count - 1].name) ||
         !snapshot_remove_unused(s->dir, all[count - 1].name))
         return false;
     snapshot_time(&all[count - 1], time);
@@ -499,7 +499,7 @@ static void wait_for_work(struct snapshots *s)
     }
     if (s->displaced) {
         pthread_mutex_unlock(&s->lock);
-        trim_history(s, false);
+        trim_browser(s, false);
         pthread_mutex_lock(&s->lock);
     }
     watch_restores(s);
@@ -571,10 +571,10 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
     s->options = *options;
     s->dir = memory_strdup(options->dir);
     s->applied_index = store_applied_index(options->store);
-    s->history = history_open(s->dir, options->links_dir);
+    s->browser = browser_open(s->dir, options->links_dir);
     if (options->handover)
-        history_restore(s->history, options->handover);
-    s->displaced = history_set(s->history, all, count);
+        browser_restore(s->browser, options->handover);
+    s->displaced = browser_set(s->browser, all, count);
     s->count = retention_count_ordinary(all, count);
     s->dry_run_bytes = snapshot_sweep_dry_runs(s->dir, false);
     s->fault = fault;
@@ -613,7 +613,7 @@ void snapshots_close(struct snapshots *s)
         snapshots_stop(s);
     pthread_cond_destroy(&s->changed);
     pthread_mutex_destroy(&s->lock);
-    history_close(s->history);
+    browser_close(s->browser);
     memory_free(s->dir);
     memory_free(s);
 }
@@ -724,9 +724,9 @@ void snapshots_cancel(struct snapshots *s, struct backend_order *order)
         order->done(order, -EINTR);
 }
 
-struct history *snapshots_history(const struct snapshots *s)
+struct browser *snapshots_browser(const struct snapshots *s)
 {
-    return s->history;
+    return s->browser;
 }
 
 struct snapshot snapshots_newest(struct snapshots *s)

@@ -28,7 +28,7 @@
 #define RAFTFS_NODE_SNAPSHOT_SNAPSHOTS_H
 
 #include "backend.h"
-#include "store/snapshot/history.h"
+#include "store/snapshot/browser.h"
 #include "store/snapshot/retention.h"
 
 struct snapshots;
@@ -36,12 +36,12 @@ struct snapshots;
 struct snapshots_options {
     struct store *store;
     const char *dir;
-    const char *links_dir;           /* for history_open() */
+    const char *links_dir;           /* for browser_open() */
     const struct handover *handover; /* or NULL; read by snapshots_init() alone */
     uint64_t entries;                /* one is taken after that many; 0: only when ordered */
     struct retention retention;
     void *ctx;
-    void (*on_removed)(void *ctx, const char *name); /* see history_next_removed() */
+    void (*on_removed)(void *ctx, const char *name); /* see browser_next_removed() */
     void (*on_taken)(void *ctx); /* snapshots_answer() is to be called; on the snapshot thread */
 };
 
@@ -86,7 +86,7 @@ void snapshots_cancel(struct snapshots *snapshots, struct backend_order *order);
 void snapshots_answer(struct snapshots *snapshots);
 
 /* The trees of all that are there. */
-struct history *snapshots_history(const struct snapshots *snapshots);
+struct browser *snapshots_browser(const struct snapshots *snapshots);
 
 /* The newest one; index 0 if there is none. */
 struct snapshot snapshots_newest(struct snapshots *snapshots);

@@ -14,7 +14,7 @@
 #include <pthread.h>
 
 #include "base/array.h"
-#include "store/fleet.h"
+#include "store/volumes.h"
 
 enum { FLEET_WATCH_SHOWN = 500 }; /* volumes in the metrics: the fullest */
 

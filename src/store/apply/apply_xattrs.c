@@ -18,8 +18,8 @@
 #include "store/apply/change_set.h"
 #include "store/apply/confine.h"
 #include "store/apply/expiry.h"
+#include "store/apply/expiry_authority.h"
 #include "store/apply/permit.h"
-#include "store/apply/setter.h"
 #include "store/capture/capture.h"
 #include "store/tables/xattrs.h"
 
@@ -171,7 +171,7 @@ static int set(struct txn *t, const struct command *c, struct inode *inode)
     if (error == 0)
         error = xattrs_admit(t, inode, name, c->data_bytes);
     if (error == 0 && expires)
-        error = setter_record(t, inode, name, &c->caller);
+        error = expiry_authority_record(t, inode, name, &c->caller);
     if (error)
         return error;
     xattrs_put(t, inode, name, c->data, c->data_bytes);
@@ -187,7 +187,7 @@ static int remove_one(struct txn *t, const struct command *c, struct inode *inod
         return is_acl(name) ? 0 : -ENODATA;
     xattrs_remove(t, inode, name);
     if (is_in(name, EXPIRY_SPACE))
-        setter_forget(t, inode, name);
+        expiry_authority_forget(t, inode, name);
     return 0;
 }
 

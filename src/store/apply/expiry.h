@@ -11,7 +11,8 @@
  * Files and directories inherit both from the directory in which they are created; a directory
  * never expires. An expiring file also has a row with its TTL, the index of its last change, and
  * the lock lease under which a session holds it. Expiry deletes the inode with all its names. If
- * the attribute's setter may not delete it (setter.h), the file stays and loses the attribute.
+ * the attribute's setter may not delete it (expiry_authority.h), the file stays and loses the
+ * attribute.
  *
  * Rules must not read a clock. So the leader finds the files that are due
  * (node/duties/file_expiry.h) and proposes EXPIRE, which names the last change that the leader

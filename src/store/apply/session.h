@@ -5,8 +5,9 @@
  * A session is one boot of one data directory. Its commands are numbered; the result of each is
  * kept until a later command says that nobody waits for it any more.
  *
- * A client's credential takes the place of a data directory (fleet.h). When its session ends, its
- * locks last until the lease does: the machine that had it may be partitioned, and still running.
+ * A client's credential takes the place of a data directory (store/volumes.h). When its session
+ * ends, its locks last until the lease does: the machine that had it may be partitioned, and still
+ * running.
  */
 #ifndef RAFTFS_STORE_APPLY_SESSION_H
 #define RAFTFS_STORE_APPLY_SESSION_H

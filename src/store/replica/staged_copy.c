@@ -5,12 +5,12 @@
  * The file has no journal and is not synced: after an error or a crash it is discarded.
  */
 #include "base/debug_assert.h"
-#include "store/fleet.h"
 #include "store/replica/redo.h"
 #include "store/sqlite/waiting.h"
 #include "store/tables/progress.h"
 #include "store/tables/volumes.h"
 #include "store/tables/withheld.h"
+#include "store/volumes.h"
 
 static int redo_all(struct sql *sql, struct buf *const *records, uint32_t count, uint64_t self,
                     uint64_t *marks)

@@ -11,11 +11,11 @@
 #include "base/escape.h"
 #include "base/text.h"
 #include "formats/snapshot_files.h"
-#include "store/fleet.h"
 #include "store/snapshot/install.h"
 #include "store/snapshot/snapshot.h"
 #include "store/store_state.h"
 #include "store/tables/progress.h"
+#include "store/volumes.h"
 
 enum { BLOCK_BYTES = 512, REQUEST_BYTES = 80 };
 

@@ -41,7 +41,7 @@ from waiting import eventually
 ROLES = "applied", "behind", "holder"
 EPHEMERAL = "ephemeral"  # the directory of the holder's ephemeral file
 LOCK_LEASE_S = 6
-SETTER_CHECKS = 2048  # as in store/apply/setter.h
+EXPIRY_AUTHORITY_CHECKS = 2048  # as in store/apply/expiry_authority.h
 SHORT_NAMES = 64  # STEPS_SHORT_NAMES in store/transaction/steps.h
 CONFINED_XATTRS = 64  # of 64 KiB each: CONFINE_XATTR_BYTES in store/apply/confine.h
 
@@ -102,7 +102,7 @@ def use_trees(node: Node) -> None:
 def exceed_later_bounds(node: Node, client: Node) -> None:
     """What level 4 refuses in a volume."""
     shell(node, "mkdir -m 777 volume/links; touch volume/links/0")
-    for i in range(1, SETTER_CHECKS + 1):
+    for i in range(1, EXPIRY_AUTHORITY_CHECKS + 1):
         os.link(node.path("volume/links/0"), node.path(f"volume/links/{i}"))
     shell(node, "chmod 666 volume/links/0")
     user_shell(node, "setfattr -n user.raftfs.ttl -v 1 volume/links/0")

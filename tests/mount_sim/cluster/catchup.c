@@ -21,13 +21,13 @@
 #include "node/applier.h"
 #include "node/node_state.h"
 #include "schedule/outcome.h"
-#include "store/snapshot/history.h"
+#include "store/snapshot/browser.h"
 #include "store/snapshot/install.h"
 
 enum { ASK_AGAIN_US = 500 * MS };
 
 struct snapshots {
-    struct history *history;
+    struct browser *browser;
 };
 
 /* It outlives the driver, since the applier is closed later. */
@@ -154,20 +154,20 @@ int node_open_snapshots(struct node *n, const struct handover *predecessor)
     char dir[NODE_PATH_BYTES];
     struct snapshots *snapshots = n->catchup->snapshots = memory_alloc(sizeof(*snapshots));
     node_path(n, "snapshots", dir);
-    snapshots->history = history_open(dir, n->dir.path);
+    snapshots->browser = browser_open(dir, n->dir.path);
     if (predecessor)
-        history_restore(snapshots->history, predecessor);
+        browser_restore(snapshots->browser, predecessor);
     return 0;
 }
 
-struct history *snapshots_history(const struct snapshots *snapshots)
+struct browser *snapshots_browser(const struct snapshots *snapshots)
 {
-    return snapshots->history;
+    return snapshots->browser;
 }
 
 void snapshots_close(struct snapshots *snapshots)
 {
-    history_close(snapshots->history);
+    browser_close(snapshots->browser);
     memory_free(snapshots);
 }
 

@@ -12,7 +12,7 @@
 #include "machine/wrap.h"
 #include "schedule/actor.h"
 #include "schedule/outcome.h"
-#include "store/fleet.h"
+#include "store/volumes.h"
 
 struct list grants = {{&grants.head, &grants.head}};
 struct list accepted_changes = {{&accepted_changes.head, &accepted_changes.head}};

@@ -17,7 +17,7 @@ foreach name : ['capabilities', 'command', 'plans', 'shm', 'shm-others', 'unsave
 endforeach
 
 # The tests with threads of their own, and those that keep the checkpointer busy.
-threaded = ['batch', 'cache-races', 'checkpoint', 'content', 'full', 'history', 'install', 'long-query', 'open', 'shadow',
+threaded = ['batch', 'cache-races', 'checkpoint', 'content', 'full', 'browser', 'install', 'long-query', 'open', 'shadow',
   'predict-races', 'snapshot', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'wal-reset']
 slow = ['cache', 'cache-races', 'confine', 'content', 'events', 'evict', 'expiry', 'feed', 'full',
   'garbage', 'garbage-whenever', 'install', 'lock-queue', 'locks', 'open',
@@ -26,15 +26,15 @@ slow = ['cache', 'cache-races', 'confine', 'content', 'events', 'evict', 'expiry
 races = ['cache-races', 'unsaved-races']
 # These run a second time, with commands applied ahead of the database.
 also_unsaved = ['apply', 'cache-races', 'content', 'ephemeral', 'events', 'evict', 'expiry', 'full',
-  'lapses', 'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'setter', 'transaction', 'xattrs']
+  'lapses', 'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'expiry-authority', 'transaction', 'xattrs']
 
 groups = [ # the fixtures, and the tests that use them
   [[], ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'checkpoint', 'content',
-    'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'listings',
+    'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'browser', 'install', 'links', 'listings',
     'lock-queue', 'locks', 'long-query', 'lost-files', 'open', 'orphans', 'retention', 'rewrites', 'rot',
     'saved-later', 'scrub', 'session', 'shadow', 'snapshot', 'transaction', 'transfer', 'unsavable',
     'unsaved-races', 'vfs', 'waiting', 'wal-buffer', 'wal-claims', 'wal-reset', 'xattrs']],
-  [['expiry_fixture.c'], ['ephemeral', 'expiry', 'setter']],
+  [['expiry_fixture.c'], ['ephemeral', 'expiry', 'expiry-authority']],
   [['predict_fixture.c', 'volume_fixture.c'], ['predict', 'predict-races', 'predict-random']],
   [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'delegation', 'feed', 'lapses', 'lies', 'tombstones', 'volumes', 'withhold']],
 ]

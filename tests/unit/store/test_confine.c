@@ -8,8 +8,8 @@
 #include "store/apply/acl.h"
 #include "store/apply/confine.h"
 #include "store/apply/expiry.h"
+#include "store/apply/expiry_authority.h"
 #include "store/apply/operations.h"
-#include "store/apply/setter.h"
 #include "store/locks/tombstones.h"
 #include "store/tables/lock.h"
 #include "store/tables/xattrs.h"
@@ -502,7 +502,7 @@ static void a_file_with_names_in_many_directories_expires(void **state)
     (void)state;
     const uint64_t file = new_file(feed.root, "f", 0666);
     assert_int_equal(make_ephemeral(file), 0);
-    for (int i = 0; i <= SETTER_CHECKS; i++) {
+    for (int i = 0; i <= EXPIRY_AUTHORITY_CHECKS; i++) {
         char name[16];
         const uint8_t bytes = (uint8_t)snprintf(name, sizeof(name), "%d", i);
         assert_int_equal(CLIENT(.op = COMMAND_MKDIR, .parent = feed.root, .name = name,
@@ -519,7 +519,8 @@ static void expiry_gives_up_beyond_any_path(void **state)
 {
     (void)state;
     uint64_t dir = feed.root, parent = 0, files[2];
-    for (int depth = 3; depth <= SETTER_CHECKS + 1; depth++) { /* below the root and the volume's */
+    /* The depth starts below the root and the volume's. */
+    for (int depth = 3; depth <= EXPIRY_AUTHORITY_CHECKS + 1; depth++) {
         parent = dir;
         assert_int_equal(CLIENT(.op = COMMAND_MKDIR, .parent = dir, NAMED("d"), .mode = 0777), 0);
         dir = result.attr.ino;

@@ -15,9 +15,9 @@
 #include <unistd.h>
 
 #include "store/cache/unsaved.h"
-#include "store/fleet.h"
 #include "store/snapshot/snapshot.h"
 #include "store/sqlite/vfs.h"
+#include "store/volumes.h"
 
 #define ROOT STORE_ROOT_INO
 

@@ -5,8 +5,8 @@
 
 #include "harness.h"
 
-#include "store/fleet.h"
 #include "store/sqlite/sql.h"
+#include "store/volumes.h"
 
 #define ROOT STORE_ROOT_INO
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * fleet.h - the store's interface for volumes, credentials and clients.
+ * volumes.h - the store's interface for volumes, credentials and clients.
  *
  * A *volume* is a directory whose tree is closed, and has quotas (tables/volumes.h). A *credential*
  * lets a client use one. The client keeps a *replica*: an ordinary store whose root is the volume.
@@ -11,8 +11,8 @@
  * Threads and errors are as for the queries of store.h. All of this needs LEVEL_VOLUMES; below it
  * there are no volumes.
  */
-#ifndef RAFTFS_STORE_FLEET_H
-#define RAFTFS_STORE_FLEET_H
+#ifndef RAFTFS_STORE_VOLUMES_H
+#define RAFTFS_STORE_VOLUMES_H
 
 #include "disk/file.h"
 #include "store/store.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * setter.h - on whose authority a file expires.
+ * expiry_authority.h - on whose authority a file expires.
  *
  * Expiry deletes a file later, perhaps one that did not exist when the attribute was set, and
  * wherever it has been moved since. So the credentials of the *setter* are recorded beside the TTL
@@ -16,8 +16,8 @@
  *
  * Thread: the applying one.
  */
-#ifndef RAFTFS_STORE_APPLY_SETTER_H
-#define RAFTFS_STORE_APPLY_SETTER_H
+#ifndef RAFTFS_STORE_APPLY_EXPIRY_AUTHORITY_H
+#define RAFTFS_STORE_APPLY_EXPIRY_AUTHORITY_H
 
 #include "store/apply/command.h"
 #include "store/tables/tree.h"
@@ -31,15 +31,15 @@
  * Below LEVEL_EXPIRY_OF_MANY_NAMES nothing is refused. A file stays if it has more names than this,
  * or more directories above all of them.
  */
-enum { SETTER_CHECKS = 2048 };
+enum { EXPIRY_AUTHORITY_CHECKS = 2048 };
 
 /* In all of these, `attribute` is EXPIRY_TTL or EXPIRY_LEASE, and the caller updates the inode. */
-[[nodiscard]] int setter_record(struct txn *t, struct inode *inode, struct name attribute,
-                                const struct command_caller *setter); /* 0 or -E2BIG */
-void setter_forget(struct txn *t, struct inode *inode, struct name attribute);
-void setter_inherit(struct txn *t, const struct inode *dir, struct inode *inode,
-                    struct name attribute);
+[[nodiscard]] int expiry_authority_record(struct txn *t, struct inode *inode, struct name attribute,
+                                          const struct command_caller *setter); /* 0 or -E2BIG */
+void expiry_authority_forget(struct txn *t, struct inode *inode, struct name attribute);
+void expiry_authority_inherit(struct txn *t, const struct inode *dir, struct inode *inode,
+                              struct name attribute);
 
-bool setter_may_delete(struct txn *t, const struct inode *inode, struct name attribute);
+bool expiry_authority_may_delete(struct txn *t, const struct inode *inode, struct name attribute);
 
 #endif

@@ -143,5 +143,5 @@ int main(void)
         TEST(a_setter_need_not_reach_its_directory_from_the_root),
         TEST(no_setter_is_recorded_at_level_1),
     };
-    return cmocka_run_group_tests_name("setter", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("expiry_authority", tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "store/fleet.h"
+#include "store/volumes.h"
 
 #include "store/apply/confine.h"
 #include "store/inode_paths.h"

@@ -3,7 +3,7 @@
  * A record is encoded as a command, whose format is stable and carries a caller: a RENEW by the
  * setter, with the boundary as its inode, or 0.
  */
-#include "store/apply/setter.h"
+#include "store/apply/expiry_authority.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -39,7 +39,8 @@ static size_t get_record(struct txn *t, const struct inode *inode, struct name a
 
 static size_t most_checks(const struct txn *t, const struct inode *inode, size_t paths)
 {
-    return inode->attr.volume && t->level >= LEVEL_BOUNDED_WORK ? paths * SETTER_CHECKS : SIZE_MAX;
+    return inode->attr.volume && t->level >= LEVEL_BOUNDED_WORK ? paths * EXPIRY_AUTHORITY_CHECKS
+                                                                : SIZE_MAX;
 }
 
 /*
@@ -84,18 +85,18 @@ static uint64_t find_closed_above(struct txn *t, const struct command_caller *wh
     return closed;
 }
 
-void setter_forget(struct txn *t, struct inode *inode, struct name attribute)
+void expiry_authority_forget(struct txn *t, struct inode *inode, struct name attribute)
 {
     char text[NAME_BYTES];
     xattrs_remove(t, inode, record_name(attribute, text));
 }
 
-int setter_record(struct txn *t, struct inode *inode, struct name attribute,
-                  const struct command_caller *setter)
+int expiry_authority_record(struct txn *t, struct inode *inode, struct name attribute,
+                            const struct command_caller *setter)
 {
     char text[NAME_BYTES];
     if (t->level < LEVEL_EXPIRY_AUTHORITY || command_caller_is_root(setter)) {
-        setter_forget(t, inode, attribute);
+        expiry_authority_forget(t, inode, attribute);
         return 0;
     }
     uint64_t closed = find_closed_above(t, setter, inode, 0, most_checks(t, inode, 1));
@@ -109,8 +110,8 @@ int setter_record(struct txn *t, struct inode *inode, struct name attribute,
     return 0;
 }
 
-void setter_inherit(struct txn *t, const struct inode *dir, struct inode *inode,
-                    struct name attribute)
+void expiry_authority_inherit(struct txn *t, const struct inode *dir, struct inode *inode,
+                              struct name attribute)
 {
     char text[NAME_BYTES];
     uint8_t record[RECORD_BYTES];
@@ -119,7 +120,7 @@ void setter_inherit(struct txn *t, const struct inode *dir, struct inode *inode,
         xattrs_put(t, inode, record_name(attribute, text), record, bytes);
 }
 
-bool setter_may_delete(struct txn *t, const struct inode *inode, struct name attribute)
+bool expiry_authority_may_delete(struct txn *t, const struct inode *inode, struct name attribute)
 {
     uint8_t record[RECORD_BYTES];
     uint32_t groups[COMMAND_MAX_GROUPS];

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "store/snapshot/history.h"
+#include "store/snapshot/browser.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -21,16 +21,16 @@ struct tree {
     char name[SNAPSHOT_TIME_BYTES];
     bool gone;
     bool displaced;       /* then it is not gone */
-    bool invalidated;     /* history_next_removed() has returned it */
+    bool invalidated;     /* browser_next_removed() has returned it */
     int64_t lookups;      /* the kernel's references */
     uint32_t files;       /* open ones */
     uint32_t directories; /* likewise */
     uint32_t queries;     /* running */
-    uint64_t used;        /* history.uses at its last use */
+    uint64_t used;        /* browser.uses at its last use */
     struct store *store;  /* NULL: not open; changes under both locks */
 };
 
-struct history {
+struct browser {
     char *dir;
     char *links_dir;
     pthread_mutex_t opening; /* held while a snapshot is opened or closed; taken first */
@@ -38,12 +38,12 @@ struct history {
     uint64_t uses;
     unsigned newest; /* the number that was given last */
     bool is_handed_over;
-    struct tree trees[HISTORY_TREES];
+    struct tree trees[BROWSER_TREES];
 };
 
-struct history *history_open(const char *dir, const char *links_dir)
+struct browser *browser_open(const char *dir, const char *links_dir)
 {
-    struct history *h = memory_zalloc(sizeof(*h));
+    struct browser *h = memory_zalloc(sizeof(*h));
     h->dir = memory_strdup(dir);
     h->links_dir = memory_strdup(links_dir);
     pthread_mutex_init(&h->opening, NULL);
@@ -51,13 +51,13 @@ struct history *history_open(const char *dir, const char *links_dir)
     return h;
 }
 
-static void link_path(const struct history *h, const struct tree *t, char path[SNAPSHOT_PATH_BYTES])
+static void link_path(const struct browser *h, const struct tree *t, char path[SNAPSHOT_PATH_BYTES])
 {
     snprintf(path, SNAPSHOT_PATH_BYTES, "%s/" SNAPSHOT_LINK_PREFIX "%td", h->links_dir,
              t - h->trees);
 }
 
-static void remove_link(const struct history *h, const struct tree *t)
+static void remove_link(const struct browser *h, const struct tree *t)
 {
     char path[SNAPSHOT_PATH_BYTES];
     link_path(h, t, path);
@@ -65,7 +65,7 @@ static void remove_link(const struct history *h, const struct tree *t)
 }
 
 /* 0.9.0 hands over a link that only directories need under this name. Delete with that release. */
-static void take_link(const struct history *h, const struct tree *t, const char *path)
+static void take_link(const struct browser *h, const struct tree *t, const char *path)
 {
     char other[SNAPSHOT_PATH_BYTES];
     snprintf(other, sizeof(other), "%s/walked-%td", h->links_dir, t - h->trees);
@@ -73,9 +73,9 @@ static void take_link(const struct history *h, const struct tree *t, const char 
 }
 
 /* Files are still open only in a restart in place. */
-void history_close(struct history *h)
+void browser_close(struct browser *h)
 {
-    for (const struct tree *t = h->trees; t < h->trees + HISTORY_TREES; t++) {
+    for (const struct tree *t = h->trees; t < h->trees + BROWSER_TREES; t++) {
         if (t->store)
             store_close(t->store);
         if (t->store && !t->files && !(t->directories && h->is_handed_over))
@@ -101,11 +101,11 @@ static bool is_same(const struct snapshot *a, const struct snapshot *b)
 }
 
 /* Returns how many are displaced. */
-static unsigned remove_missing(struct history *h, const struct snapshot *all, int count)
+static unsigned remove_missing(struct browser *h, const struct snapshot *all, int count)
 {
     debug_assert_locked(&h->lock);
     unsigned displaced = 0;
-    for (struct tree *t = h->trees; t < h->trees + HISTORY_TREES; t++) {
+    for (struct tree *t = h->trees; t < h->trees + BROWSER_TREES; t++) {
         int i = 0;
         while (i < count && !is_same(&t->snapshot, &all[i]))
             i++;
@@ -117,10 +117,10 @@ static unsigned remove_missing(struct history *h, const struct snapshot *all, in
 }
 
 /* Of the displaced snapshots: how many were used after this one, and are still needed. */
-static unsigned count_fresher(const struct history *h, const struct tree *one)
+static unsigned count_fresher(const struct browser *h, const struct tree *one)
 {
     unsigned count = 0;
-    for (const struct tree *t = h->trees; t < h->trees + HISTORY_TREES; t++)
+    for (const struct tree *t = h->trees; t < h->trees + BROWSER_TREES; t++)
         count += t->displaced && t->directories && t->used > one->used;
     return count;
 }
@@ -132,16 +132,16 @@ static bool is_free(const struct tree *t)
 }
 
 /* Without a free number, a snapshot is not shown. */
-static void add(struct history *h, const struct snapshot *snapshot)
+static void add(struct browser *h, const struct snapshot *snapshot)
 {
     debug_assert_locked(&h->lock);
-    for (unsigned n = 0; n < HISTORY_TREES; n++)
+    for (unsigned n = 0; n < BROWSER_TREES; n++)
         if (is_there(&h->trees[n]) && is_same(&h->trees[n].snapshot, snapshot)) {
             h->trees[n].snapshot.bytes = snapshot->bytes; /* a handover lacks it */
             return;
         }
-    for (unsigned tries = 0; tries < HISTORY_TREES; tries++) {
-        h->newest = (h->newest + 1) % HISTORY_TREES;
+    for (unsigned tries = 0; tries < BROWSER_TREES; tries++) {
+        h->newest = (h->newest + 1) % BROWSER_TREES;
         struct tree *t = &h->trees[h->newest];
         if (is_free(t)) {
             *t = (struct tree){.snapshot = *snapshot};
@@ -154,14 +154,14 @@ static void add(struct history *h, const struct snapshot *snapshot)
 /* ---- Opening and closing (under h->opening) ---- */
 
 /* Detaches a store that should be closed, or returns NULL. */
-static struct store *take_idle(struct history *h, unsigned most)
+static struct store *take_idle(struct browser *h, unsigned most)
 {
     debug_assert_locked(&h->opening);
     unsigned idle = 0;
     struct tree *oldest = NULL;
     struct store *store = NULL;
     pthread_mutex_lock(&h->lock);
-    for (struct tree *t = h->trees; t < h->trees + HISTORY_TREES; t++) {
+    for (struct tree *t = h->trees; t < h->trees + BROWSER_TREES; t++) {
         if (!t->store || t->queries || t->files || t->displaced || (t->directories && !t->gone))
             continue;
         idle++;
@@ -179,22 +179,22 @@ static struct store *take_idle(struct history *h, unsigned most)
     return store;
 }
 
-static void close_idle(struct history *h, unsigned most)
+static void close_idle(struct browser *h, unsigned most)
 {
     struct store *store;
     while ((store = take_idle(h, most)))
         store_close(store);
 }
 
-static int open_tree(struct history *h, struct tree *t)
+static int open_tree(struct browser *h, struct tree *t)
 {
     debug_assert_locked(&h->opening);
     char path[SNAPSHOT_PATH_BYTES], second[SNAPSHOT_PATH_BYTES];
     struct store *store;
-    close_idle(h, HISTORY_IDLE - 1);
+    close_idle(h, BROWSER_IDLE - 1);
     snapshot_path(path, h->dir, t->snapshot.name);
     int status = store_open_snapshot(path, &store);
-    if (status == -ENOENT) { /* before history_set() says so: the kernel's retry finds no name */
+    if (status == -ENOENT) { /* before browser_set() says so: the kernel's retry finds no name */
         pthread_mutex_lock(&h->lock);
         t->gone = true;
         pthread_mutex_unlock(&h->lock);
@@ -211,7 +211,7 @@ static int open_tree(struct history *h, struct tree *t)
     return 0;
 }
 
-unsigned history_set(struct history *h, const struct snapshot *all, int count)
+unsigned browser_set(struct browser *h, const struct snapshot *all, int count)
 {
     debug_assert(waiting_is_allowed());
     pthread_mutex_lock(&h->opening);
@@ -225,16 +225,16 @@ unsigned history_set(struct history *h, const struct snapshot *all, int count)
     return displaced;
 }
 
-unsigned history_trim(struct history *h, bool is_disk_low)
+unsigned browser_trim(struct browser *h, bool is_disk_low)
 {
     debug_assert(waiting_is_allowed());
     unsigned left = 0;
     pthread_mutex_lock(&h->opening);
-    for (struct tree *t = h->trees; t < h->trees + HISTORY_TREES; t++) {
+    for (struct tree *t = h->trees; t < h->trees + BROWSER_TREES; t++) {
         char name[SNAPSHOT_TIME_BYTES];
         pthread_mutex_lock(&h->lock);
         bool is_needed = t->displaced && t->directories;
-        bool stays = is_needed && !is_disk_low && count_fresher(h, t) < HISTORY_DISPLACED;
+        bool stays = is_needed && !is_disk_low && count_fresher(h, t) < BROWSER_DISPLACED;
         t->gone |= t->displaced && !stays;
         t->displaced = stays;
         memcpy(name, t->name, sizeof(name));
@@ -245,15 +245,15 @@ unsigned history_trim(struct history *h, bool is_disk_low)
                         name,
                         is_disk_low ? "the disk is nearly full" : "too many old ones are in use");
     }
-    close_idle(h, HISTORY_IDLE);
+    close_idle(h, BROWSER_IDLE);
     pthread_mutex_unlock(&h->opening);
     return left;
 }
 
-int history_begin(struct history *h, unsigned tree, bool held, struct store **store)
+int browser_begin(struct browser *h, unsigned tree, bool held, struct store **store)
 {
     debug_assert(waiting_is_allowed());
-    debug_assert(tree < HISTORY_TREES);
+    debug_assert(tree < BROWSER_TREES);
     struct tree *t = &h->trees[tree];
     pthread_mutex_lock(&h->opening);
     int status = is_there(t) || (held && t->store) ? 0 : -ESTALE;
@@ -271,14 +271,14 @@ int history_begin(struct history *h, unsigned tree, bool held, struct store **st
 }
 
 /* A removed snapshot's disk space is freed once it is closed. */
-static void close_gone(struct history *h)
+static void close_gone(struct browser *h)
 {
     pthread_mutex_lock(&h->opening);
-    close_idle(h, HISTORY_IDLE);
+    close_idle(h, BROWSER_IDLE);
     pthread_mutex_unlock(&h->opening);
 }
 
-void history_end(struct history *h, unsigned tree)
+void browser_end(struct browser *h, unsigned tree)
 {
     debug_assert(waiting_is_allowed());
     pthread_mutex_lock(&h->lock);
@@ -289,7 +289,7 @@ void history_end(struct history *h, unsigned tree)
         close_gone(h);
 }
 
-void history_release(struct history *h, unsigned tree)
+void browser_release(struct browser *h, unsigned tree)
 {
     pthread_mutex_lock(&h->lock);
     count_down(h->trees[tree].files);
@@ -299,11 +299,11 @@ void history_release(struct history *h, unsigned tree)
 
 /* ---- A restart in place ---- */
 
-void history_save(struct history *history, struct handover *h)
+void browser_save(struct browser *browser, struct handover *h)
 {
-    history->is_handed_over = true;
-    for (unsigned n = 0; n < HISTORY_TREES; n++) {
-        const struct tree *t = &history->trees[n];
+    browser->is_handed_over = true;
+    for (unsigned n = 0; n < BROWSER_TREES; n++) {
+        const struct tree *t = &browser->trees[n];
         const struct handover_snapshot record = {.tree = n,
                                                  .lookups = (uint64_t)t->lookups,
                                                  .files = t->files,
@@ -319,12 +319,12 @@ void history_save(struct history *history, struct handover *h)
 }
 
 /* A snapshot without a link is opened by its name when it is needed, if it is still there. */
-void history_restore(struct history *history, const struct handover *h)
+void browser_restore(struct browser *browser, const struct handover *h)
 {
     char path[SNAPSHOT_PATH_BYTES];
     struct handover_snapshot record;
     handover_for_each (cursor, h, HANDOVER_SNAPSHOT, record) {
-        struct tree *t = &history->trees[record.tree];
+        struct tree *t = &browser->trees[record.tree];
         t->snapshot =
             (struct snapshot){.id = record.id, .index = record.index, .made_ns = record.made_ns};
         snprintf(t->snapshot.name, sizeof(t->snapshot.name), "%s", cursor.data);
@@ -332,10 +332,10 @@ void history_restore(struct history *history, const struct handover *h)
         t->lookups = (int64_t)record.lookups;
         t->files = (uint32_t)record.files;
         t->directories = (uint32_t)record.directories;
-        t->used = ++history->uses;
-        link_path(history, t, path);
+        t->used = ++browser->uses;
+        link_path(browser, t, path);
         if (t->directories && t->files == 0)
-            take_link(history, t, path);
+            take_link(browser, t, path);
         if (t->files || t->directories)
             (void)store_open_snapshot(path, &t->store);
     }
@@ -343,20 +343,20 @@ void history_restore(struct history *history, const struct handover *h)
 
 /* ---- A lingering mount ---- */
 
-struct history_number history_describe(struct history *h, unsigned tree)
+struct browser_number browser_describe(struct browser *h, unsigned tree)
 {
     pthread_mutex_lock(&h->lock);
     const struct tree *t = &h->trees[tree];
-    const struct history_number number = {t->lookups, t->snapshot.id, t->snapshot.made_ns};
+    const struct browser_number number = {t->lookups, t->snapshot.id, t->snapshot.made_ns};
     pthread_mutex_unlock(&h->lock);
     return number;
 }
 
-void history_claim(struct history *h, unsigned tree, struct history_number number)
+void browser_claim(struct browser *h, unsigned tree, struct browser_number number)
 {
     pthread_mutex_lock(&h->lock);
     struct tree claimed = {.gone = true, .invalidated = true};
-    for (struct tree *t = h->trees; t < h->trees + HISTORY_TREES; t++) {
+    for (struct tree *t = h->trees; t < h->trees + BROWSER_TREES; t++) {
         if (is_there(t) && t->lookups == 0 && t->snapshot.id == number.id &&
             t->snapshot.made_ns == number.made_ns) {
             claimed = *t;
@@ -371,7 +371,7 @@ void history_claim(struct history *h, unsigned tree, struct history_number numbe
     pthread_mutex_unlock(&h->lock);
 }
 
-bool history_has(struct history *h, unsigned tree)
+bool browser_has(struct browser *h, unsigned tree)
 {
     pthread_mutex_lock(&h->lock);
     const bool has = is_there(&h->trees[tree]);
@@ -381,19 +381,19 @@ bool history_has(struct history *h, unsigned tree)
 
 /* ---- The mount ---- */
 
-void history_hold(struct history *h, unsigned tree)
+void browser_hold(struct browser *h, unsigned tree)
 {
-    debug_assert(tree < HISTORY_TREES);
+    debug_assert(tree < BROWSER_TREES);
     pthread_mutex_lock(&h->lock);
     h->trees[tree].files++;
     pthread_mutex_unlock(&h->lock);
 }
 
-uint64_t history_held_bytes(struct history *h, const char *name)
+uint64_t browser_held_bytes(struct browser *h, const char *name)
 {
     uint64_t bytes = 0;
     pthread_mutex_lock(&h->lock);
-    for (const struct tree *t = h->trees; t < h->trees + HISTORY_TREES; t++)
+    for (const struct tree *t = h->trees; t < h->trees + BROWSER_TREES; t++)
         if (t->files && is_there(t) && !t->displaced &&
             (!name || strcmp(t->snapshot.name, name) == 0))
             bytes += t->snapshot.bytes;
@@ -401,22 +401,22 @@ uint64_t history_held_bytes(struct history *h, const char *name)
     return bytes;
 }
 
-void history_hold_directory(struct history *h, unsigned tree)
+void browser_hold_directory(struct browser *h, unsigned tree)
 {
-    debug_assert(tree < HISTORY_TREES);
+    debug_assert(tree < BROWSER_TREES);
     pthread_mutex_lock(&h->lock);
     h->trees[tree].directories++;
     pthread_mutex_unlock(&h->lock);
 }
 
-void history_release_directory(struct history *h, unsigned tree)
+void browser_release_directory(struct browser *h, unsigned tree)
 {
     pthread_mutex_lock(&h->lock);
     count_down(h->trees[tree].directories);
     pthread_mutex_unlock(&h->lock);
 }
 
-void history_add_lookups(struct history *h, unsigned tree, int64_t times)
+void browser_add_lookups(struct browser *h, unsigned tree, int64_t times)
 {
     pthread_mutex_lock(&h->lock);
     h->trees[tree].lookups += times;
@@ -424,11 +424,11 @@ void history_add_lookups(struct history *h, unsigned tree, int64_t times)
     pthread_mutex_unlock(&h->lock);
 }
 
-bool history_next_removed(struct history *h, char name[SNAPSHOT_TIME_BYTES])
+bool browser_next_removed(struct browser *h, char name[SNAPSHOT_TIME_BYTES])
 {
     bool found = false;
     pthread_mutex_lock(&h->lock);
-    for (struct tree *t = h->trees; t < h->trees + HISTORY_TREES && !found; t++) {
+    for (struct tree *t = h->trees; t < h->trees + BROWSER_TREES && !found; t++) {
         found = t->gone && t->lookups > 0 && !t->invalidated;
         if (found) {
             t->invalidated = true;
@@ -439,22 +439,22 @@ bool history_next_removed(struct history *h, char name[SNAPSHOT_TIME_BYTES])
     return found;
 }
 
-int history_find(struct history *h, const char *name)
+int browser_find(struct browser *h, const char *name)
 {
     int found = -ENOENT;
     pthread_mutex_lock(&h->lock);
-    for (int n = 0; n < HISTORY_TREES && found < 0; n++)
+    for (int n = 0; n < BROWSER_TREES && found < 0; n++)
         if (is_there(&h->trees[n]) && strcmp(h->trees[n].name, name) == 0)
             found = n;
     pthread_mutex_unlock(&h->lock);
     return found;
 }
 
-bool history_entry(struct history *h, unsigned k, char name[SNAPSHOT_TIME_BYTES], unsigned *tree)
+bool browser_entry(struct browser *h, unsigned k, char name[SNAPSHOT_TIME_BYTES], unsigned *tree)
 {
     bool found = false;
     pthread_mutex_lock(&h->lock);
-    for (unsigned n = 0; n < HISTORY_TREES && !found; n++)
+    for (unsigned n = 0; n < BROWSER_TREES && !found; n++)
         if (is_there(&h->trees[n]) && k-- == 0) {
             memcpy(name, h->trees[n].name, SNAPSHOT_TIME_BYTES);
             *tree = n;

@@ -6,13 +6,13 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "store/snapshot/history.h"
+#include "store/snapshot/browser.h"
 #include "store/snapshot/snapshot_dir.h"
 
 enum { LARGE_BYTES = 3 * STORE_CHUNK_BYTES + 17 };
 
 static char dir[128], links[128];
-static struct history *history;
+static struct browser *browser;
 static uint8_t large[LARGE_BYTES], got[LARGE_BYTES];
 
 static int setup(void **state)
@@ -22,13 +22,13 @@ static int setup(void **state)
     int error = harness_setup(state);
     snprintf(dir, sizeof(dir), "%s/snapshots", top);
     snprintf(links, sizeof(links), "%s/orphans", top);
-    history = history_open(dir, links);
+    browser = browser_open(dir, links);
     return error ? error : snapshot_open_dir(dir, found, NULL, why);
 }
 
 static int teardown(void **state)
 {
-    history_close(history);
+    browser_close(browser);
     return harness_teardown(state);
 }
 
@@ -37,7 +37,7 @@ static void refresh(void)
     static struct snapshot all[SNAPSHOT_MOST_LISTED];
     int count = snapshot_list(dir, all, NULL);
     assert_true(count >= 0);
-    history_set(history, all, count);
+    browser_set(browser, all, count);
 }
 
 /* Takes one; its tree. */
@@ -48,7 +48,7 @@ static unsigned take(struct snapshot *out)
     assert_int_equal(snapshot_take(store, dir, &never, out), 0);
     refresh();
     snapshot_time(out, name);
-    int tree = history_find(history, name);
+    int tree = browser_find(browser, name);
     assert_true(tree >= 0);
     return (unsigned)tree;
 }
@@ -67,13 +67,13 @@ static int read_large(unsigned tree, uint64_t ino, bool held)
     size_t bytes;
     struct store *then;
     struct store_attr attr;
-    int status = history_begin(history, tree, held, &then);
+    int status = browser_begin(browser, tree, held, &then);
     if (status < 0)
         return status;
     assert_int_equal(store_read(then, ino, 0, sizeof(got), got, &bytes, &attr), 0);
     assert_int_equal(bytes, sizeof(large));
     assert_memory_equal(got, large, sizeof(large));
-    history_end(history, tree);
+    browser_end(browser, tree);
     return 0;
 }
 
@@ -99,14 +99,14 @@ static void each_snapshot_shows_the_tree_of_its_time(void **state)
     unsigned second = take(&s[1]); /* of the same second, and yet another name */
     assert_int_not_equal(first, second);
     assert_int_equal(read_large(first, ino, false), 0);
-    assert_int_equal(history_begin(history, second, false, &then), 0);
+    assert_int_equal(browser_begin(browser, second, false, &then), 0);
     assert_int_equal(store_lookup(then, STORE_ROOT_INO, "large", 5, &attr), -ENOENT);
     assert_int_equal(store_getattr(then, ino, &attr), -ESTALE);
-    history_end(history, second);
+    browser_end(browser, second);
     char name[SNAPSHOT_TIME_BYTES];
-    assert_true(history_entry(history, 1, name, &tree));
-    assert_false(history_entry(history, 2, name, &tree));
-    assert_int_equal(history_find(history, "2001-01-01T00:00:00Z"), -ENOENT);
+    assert_true(browser_entry(browser, 1, name, &tree));
+    assert_false(browser_entry(browser, 2, name, &tree));
+    assert_int_equal(browser_find(browser, "2001-01-01T00:00:00Z"), -ENOENT);
 }
 
 static void an_open_file_outlives_its_snapshot(void **state)
@@ -115,12 +115,12 @@ static void an_open_file_outlives_its_snapshot(void **state)
     struct snapshot s;
     uint64_t ino = put_large(1);
     unsigned tree = take(&s);
-    history_hold(history, tree);
+    browser_hold(browser, tree);
     assert_int_equal(read_large(tree, ino, false), 0);
     drop(&s);
     assert_int_equal(read_large(tree, ino, true), 0);
     assert_int_equal(read_large(tree, ino, false), -ESTALE);
-    history_release(history, tree);
+    browser_release(browser, tree);
     assert_int_equal(read_large(tree, ino, true), -ESTALE);
 }
 
@@ -129,20 +129,20 @@ static unsigned show(uint64_t index)
 {
     char name[SNAPSHOT_TIME_BYTES];
     const struct snapshot s = {.index = index, .id = index, .name = "none"};
-    history_set(history, &s, 1);
+    browser_set(browser, &s, 1);
     snapshot_time(&s, name);
-    return (unsigned)history_find(history, name);
+    return (unsigned)browser_find(browser, name);
 }
 
 static void a_number_stays_while_the_kernel_knows_it(void **state)
 {
     (void)state;
     unsigned known = show(1), again = 0;
-    history_add_lookups(history, known, 3);
-    for (unsigned i = 2; i < 3 * HISTORY_TREES; i++)
+    browser_add_lookups(browser, known, 3);
+    for (unsigned i = 2; i < 3 * BROWSER_TREES; i++)
         assert_int_not_equal(show(i), known);
-    history_add_lookups(history, known, -3);
-    for (unsigned i = 0; i < HISTORY_TREES; i++)
+    browser_add_lookups(browser, known, -3);
+    for (unsigned i = 0; i < BROWSER_TREES; i++)
         again += show(1000 + i) == known;
     assert_int_equal(again, 1);
 }
@@ -161,7 +161,7 @@ static int count_descriptors(void)
 static void few_are_open_at_once(void **state)
 {
     (void)state;
-    enum { MANY = 3 * HISTORY_IDLE };
+    enum { MANY = 3 * BROWSER_IDLE };
     struct snapshot s[MANY];
     unsigned trees[MANY];
     uint64_t ino = put_large(1);
@@ -170,16 +170,16 @@ static void few_are_open_at_once(void **state)
         trees[i] = take(&s[i]);
     }
     int before = count_descriptors();
-    history_hold(history, trees[0]);
+    browser_hold(browser, trees[0]);
     for (int round = 0; round < 2; round++)
         for (int i = 0; i < MANY; i++)
             assert_int_equal(read_large(trees[i], ino, false), 0);
-    assert_int_equal(count_descriptors(), before + HISTORY_IDLE + 1);
+    assert_int_equal(count_descriptors(), before + BROWSER_IDLE + 1);
     refresh(); /* closes what nobody uses */
     assert_int_equal(count_descriptors(), before + 1);
     drop(&s[0]);
     assert_int_equal(read_large(trees[0], ino, true), 0);
-    history_release(history, trees[0]);
+    browser_release(browser, trees[0]);
     assert_int_equal(count_descriptors(), before);
 }
 
