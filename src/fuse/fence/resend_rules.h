@@ -1,29 +1,41 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * resend_rules.h - which waiting changes are sent again after a loss of locks.
+ * resend_rules.h - after this node has lost a lock, which of its refused changes are sent again.
  *
- * The store refuses every change that names an ended lease number, from any process
- * (store/locks/lock_leases.h). Such a *waiting* change passes the fence again, and is repeated
- * under the next number. But the fence sees only who has a lost descriptor now, and the change may
- * have been made under the lock: a thread writes while another one closes the lock, or a child
- * writes while its parent dies. So the waiting changes of *suspects* fail:
+ * While a node holds locks, each of its commands names the number of its lock lease. The loss of a
+ * lock ends that number, and the store refuses all commands that name it, whichever process they
+ * came from (store/locks/lock_leases.h). These are the *waiting* changes: their system calls have
+ * not returned yet. Most have nothing to do with the lock, so the mount checks them again and
+ * resends them under the new number.
  *
- *   - the processes that were fenced by the scan after the loss (fenced_handles.h);
- *   - if a holder has released or closed the lost lock since the mount could last trust it, the
- *     members of its session, in the sense of setsid(2), and their descendants. If no holder is
- *     seen, each process that is stuck in its exit counts as one;
- *   - callers that are dying, or cannot be seen.
+ * The ordinary check (fence.h) is not enough for that. It finds the processes that have the lost
+ * lock's descriptor now, but a waiting change may have been made under a lock that is closed since:
  *
- * Each command of `flock lock script` closes the lock's descriptor, and a crash would make the
- * whole session fail. So after a crash, a FLUSH by another process than the opener is *tentative*:
- * it counts only if the scan finds that the opener no longer has the descriptor.
+ *     a job holds a lock, and its child calls write(2)    the node is partitioned, so that waits
+ *     another node takes the lock, and writes the file
+ *     the job is killed, which closes the lock            no process has the descriptor any more
+ *     the partition heals                                 the child's write must still fail
  *
- * A suspect's dirty pages are waiting changes too, although the kernel may not have sent them yet:
- * a holder's close(2) launders one after another, and is still at the first. So a *purge* has the
- * kernel write them back at once, and all writebacks of the file are refused until it has ended.
+ * So a change is not resent if its caller is a *suspect*. These are:
  *
- * The *mark* counts the ends of lease numbers. A change has the mark of its arrival, and a suspect
- * that of the last number that has ended, so its later changes are not affected.
+ *   - the processes that the scan of /proc after the loss has fenced (fenced_handles.h);
+ *   - all processes in the session (setsid(2)) of a holder that has unlocked or closed the lock
+ *     when it may have been lost already, and their descendants. If the scan cannot find the
+ *     holder, it takes every process that is stuck in exit(2) for one;
+ *   - callers that are dying, or that /proc does not show.
+ *
+ * A suspect's later changes are not affected. To tell them apart, a counter, the *mark*, grows with
+ * each loss. A change carries the mark of its arrival, and a suspect the one from before the loss.
+ * The change is resent only if its mark is higher.
+ *
+ * Two cases need more:
+ *
+ *   - A suspect's dirty mapped pages are waiting changes too, but the kernel may not have sent them
+ *     yet. A *purge* makes it write them back now, and the file's writebacks fail until it is over.
+ *   - Each command of `flock lock script` inherits the lock's descriptor, and closes it when it
+ *     exits. After a crash of the daemon, that alone would make the whole session suspects. So then
+ *     a close (FLUSH) by another process than the lock's opener is *tentative*: it counts only if
+ *     the scan finds that the opener no longer has the descriptor.
  *
  * Thread: the loop's.
  */

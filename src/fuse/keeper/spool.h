@@ -1,16 +1,26 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * spool.h - the ledger's copy of a buffered volume's queue (buffer/queue.h).
+ * spool.h - keeps a buffered volume's uncommitted changes through a crash of the daemon.
  *
- * A *spool* is a stream of records in a chain of blocks. Its entry in the ledger's head says where
- * the stream starts and ends. A record is written beyond the end, which one store then moves, and
- * records are removed by one store to the start. So a kill at any instruction leaves whole records.
- * Nothing here makes a system call.
+ * A change of a buffered volume returns before it is committed, and waits in a queue in the
+ * daemon's memory (buffer/queue.h). With -o linger, each is also copied to the ledger, the shared
+ * memory that outlives the daemon (ledger.h). That copy of one queue is a *spool*. The queue
+ * appends a record for each change, and removes the oldest once they are committed. After a crash,
+ * the next daemon reads the rest and sends them.
  *
- * The blocks are the table of carried directories. Only clients have those, and only members have
- * queues.
+ * A spool is a stream of bytes in a linked list of blocks. Each record is a struct spool_header and
+ * then its data, without padding, and may span blocks. This is a released format. A struct
+ * ledger_spool has the stream's two ends:
  *
- * A record is a struct spool_header and its data, without padding. This is a released format.
+ *     | removed ... | record | record | being written ...
+ *                   ^ start           ^ end
+ *
+ * The daemon may be killed at any instruction. So a record is written beyond `end` first, and one
+ * atomic write then moves `end` over it. Removing records likewise moves only `start`. What lies
+ * between the two is therefore always whole records. Neither step makes a system call.
+ *
+ * The blocks borrow the memory of the ledger's table LEDGER_CARRIED. Only clients use that table,
+ * and only members have spools.
  *
  * Thread: one for all spools of a ledger.
  */
