@@ -13,7 +13,9 @@
 
 #include <stdint.h>
 
-enum { STALL_S = 10, STALL_PAUSE_S = 5 };
+#include "formats/deadlines.h"
+
+enum { STALL_PAUSE_S = 5 };
 
 /* The counters only matter in that they change. */
 struct stall_sample {

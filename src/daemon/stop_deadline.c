@@ -9,10 +9,8 @@
 #include "base/report.h"
 #include "base/thread.h"
 #include "base/timeout_cap.h"
+#include "formats/deadlines.h"
 #include "host/service.h"
-
-/* With any timeout, that is less than the unit's TimeoutStopSec and the chart's grace period. */
-enum { BASE_S = 60, TIMEOUTS = 4 };
 
 static atomic_uint limit_s;
 static atomic_bool is_stopping;
@@ -49,7 +47,7 @@ static void *watch(void *arg)
 
 void stop_deadline_init(uint32_t timeout_ms)
 {
-    limit_s = BASE_S + TIMEOUTS * timeout_capped_ms(timeout_ms) / 1000;
+    limit_s = STOP_MARGIN_S + STOP_TIMEOUTS * timeout_capped_ms(timeout_ms) / 1000;
     watchdog_s = service_own_watchdog_s();
     thread_start_detached("stop", watch, NULL);
 }

@@ -4,12 +4,12 @@
 #include <assert.h>
 
 #include "base/memory.h"
+#include "formats/deadlines.h"
 
 enum {
-    PRICE = 2,                  /* of work, in time */
-    SMALL_DEBT_US = 50 * 1000,  /* up to this an account keeps its window, */
-    CREDIT_US = 250 * 1000,     /* and up to this one ticket */
-    MOST_DEBT_US = 2250 * 1000, /* so that a delay alone is shorter than the default timeout */
+    PRICE = 2,                 /* of work, in time */
+    SMALL_DEBT_US = 50 * 1000, /* up to this an account keeps its window, */
+    CREDIT_US = 250 * 1000,    /* and up to this one ticket */
 
     COSTLY_US = 10 * 1000, /* of processor time */
     OVERLOAD_US = 2 * 1000 * 1000,
@@ -195,7 +195,8 @@ void admission_charge(struct admission_control *a, uint64_t sender, struct work 
     struct admission_account *account = get_account(a, sender, now_us);
     uint64_t debt_us =
         (account->paid_us > now_us ? account->paid_us - now_us : 0) + PRICE * work.elapsed_us;
-    account->paid_us = now_us + (debt_us < MOST_DEBT_US ? debt_us : MOST_DEBT_US);
+    account->paid_us =
+        now_us + (debt_us < ADMISSION_MOST_DEBT_US ? debt_us : ADMISSION_MOST_DEBT_US);
     if (work.cpu_us < COSTLY_US || account->tickets < 2)
         return;
     account->backlog_us = backlog_us(account, now_us) + work.elapsed_us;

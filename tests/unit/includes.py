@@ -13,7 +13,7 @@ COMMON: dict[str, list[str]] = {
     "base": [],
     "disk": ["base"],
     "formats": ["base"],
-    "load": ["base"],
+    "load": ["base", "formats"],
     "host": ["base", "formats"],
 }
 PARTS: dict[str, list[str]] = {

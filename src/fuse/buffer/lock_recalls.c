@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/number.h"
+#include "formats/deadlines.h"
 #include "fuse/buffer/buffer.h"
 #include "fuse/buffer/delegation.h"
 #include "fuse/buffer/recall_wait.h"

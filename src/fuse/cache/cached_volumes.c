@@ -6,16 +6,16 @@
 #include "base/clock.h"
 #include "base/number.h"
 #include "base/thread.h"
+#include "formats/deadlines.h"
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/nodeid.h"
 #include "store/volumes.h"
 
 enum {
-    CACHED_US = 1000 * 1000,
-    EXPIRED_US = CACHED_US + 100 * 1000, /* the kernel rounds a timeout up */
-    SLOW_US = CACHED_US / 2,
-    RESTLESS_US = 3 * CACHED_US,
+    EXPIRED_US = CACHED_NAME_US + 100 * 1000, /* the kernel rounds a timeout up */
+    SLOW_US = CACHED_NAME_US / 2,
+    RESTLESS_US = 3 * CACHED_NAME_US,
     STUCK_US = 100 * 1000,
     POLL_FAST_US = 20 * 1000,
 };
@@ -109,7 +109,7 @@ void cached_inherit(const struct request *r, uint64_t nodeid, uint32_t mode)
 static double rest_of_second(const struct request *r)
 {
     const uint64_t age_us = clock_mono_us() - r->since_us;
-    return age_us < CACHED_US ? (double)(CACHED_US - age_us) / 1e6 : 0;
+    return age_us < CACHED_NAME_US ? (double)(CACHED_NAME_US - age_us) / 1e6 : 0;
 }
 
 double cached_timeout(const struct request *r)

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/rare.h"
 #include "base/thread.h"
+#include "formats/deadlines.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/late_names.h"
 #include "fuse/cache/prune.h"

@@ -8,13 +8,11 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "formats/deadlines.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/nodeid.h"
 
 #define SEVERAL_DIRS UINT64_MAX
-
-/* Well beyond a timeout, which starts only when its caller runs. */
-enum { UNCACHED_US = 10 * 1000 * 1000 };
 
 struct known_name {
     struct map_link link;
@@ -421,7 +419,7 @@ struct kernel_paths *kernel_cache_paths(struct kernel_cache *cache, uint64_t nod
 {
     const struct kernel_volume *v = cache->had_volumes ? kernel_cache_volume(cache, nodeid) : NULL;
     const bool counts =
-        v && v->id && (v->is_cached || clock_mono_us() < cache->uncached_us + UNCACHED_US);
+        v && v->id && (v->is_cached || clock_mono_us() < cache->uncached_us + UNCACHED_VOLUME_US);
     return counts ? &cache->paths[v->id % KERNEL_PATHS_SLOTS] : NULL;
 }
 

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/stretch.h"
 #include "base/thread.h"
+#include "formats/deadlines.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/caller/system_call.h"

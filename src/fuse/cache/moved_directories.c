@@ -7,13 +7,11 @@
 #include "base/memory.h"
 #include "base/stretch.h"
 #include "base/thread.h"
+#include "formats/deadlines.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/nodeid.h"
 
-enum {
-    QUIET_US = 100 * 1000, /* between two changes in the old parent */
-    WAIT_US = 3000 * 1000, /* in all, which is less than a parked request's deadline */
-};
+enum { QUIET_US = 100 * 1000 }; /* between two changes in the old parent */
 
 /* ---- The old name (under the notifier's lock) ---- */
 
@@ -126,7 +124,7 @@ static void await_invalidation(struct request *r)
     if (has_change_in_flight(r->mount, r->caching.move.old_parent))
         r->caching.move.busy_us = now_us;
     if (is_done || now_us > r->caching.move.busy_us + stretched(QUIET_US) ||
-        now_us > r->since_us + stretched(WAIT_US)) {
+        now_us > r->since_us + stretched(MOVED_DIRECTORY_WAIT_US)) {
         flow_retry(r);
         return;
     }

@@ -6,10 +6,11 @@
 
 #include "base/clock.h"
 #include "base/stretch.h"
+#include "formats/deadlines.h"
 #include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
 
-enum { POLL_US = 250 * 1000, LONGEST_LOCAL_WAIT_US = 3000 * 1000, LARGE_ENDS = 3 };
+enum { POLL_US = 250 * 1000, LARGE_ENDS = 3 };
 
 static bool may_wait(const struct request *r)
 {
@@ -63,7 +64,7 @@ static bool local_read_gives_up(struct request *r)
     struct inode *inode = r->handle->inode;
     if (!m->cache.notifier.caches_names)
         return false;
-    if (clock_mono_us() + POLL_US > r->since_us + stretched(LONGEST_LOCAL_WAIT_US))
+    if (clock_mono_us() + POLL_US > r->since_us + stretched(LOCAL_READER_WAIT_US))
         inode->overdue_version = r->result.attr.version;
     return inode->overdue_version == r->result.attr.version ||
            !m->backend->has_leader(m->backend->ctx);

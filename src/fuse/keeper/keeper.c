@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "disk/file.h"
+#include "formats/deadlines.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/protocol.h"
 #include "fuse/keeper/spool.h"
@@ -24,7 +25,6 @@ enum {
     TICK_MS = 1000,
     STUCK_TICK_MS = 20,
     STUCK_US = 1000 * 1000,
-    TAKEOVER_US = 3 * 1000 * 1000, /* longer than a successor waits for the link to close */
     SPARE_READS_US = 3 * 1000 * 1000,
     READS_PER_TICK = 64,
     REQUEST_BYTES = (1 << 20) + 4096, /* the kernel wants room for the largest WRITE */
@@ -155,7 +155,7 @@ static void fail_requests(int fuse_fd, struct ledger *ledger, bool spares_reads)
 /* A successor waits only for the daemon. Then it has the ledger, and frees the children itself. */
 static bool must_free_children(const struct keeper *k)
 {
-    return (k->shown_us == 0 || k->shown_us + TAKEOVER_US < k->died_us) &&
+    return (k->shown_us == 0 || k->shown_us + KEEPER_TAKEOVER_US < k->died_us) &&
            ledger_has_children(k->held.fds[KEEPER_LEDGER]);
 }
 

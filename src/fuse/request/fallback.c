@@ -2,9 +2,7 @@
 #include "fuse/request/fallback.h"
 
 #include "base/clock.h"
-
-/* Long enough for an election, or for a client to give up a silent member. */
-enum { DETECTION_MS = 3000 };
+#include "formats/deadlines.h"
 
 static enum backend_fallback state_of(const struct mount *m)
 {
@@ -38,7 +36,8 @@ bool fallback_continue(struct request *r)
 {
     struct mount *m = r->mount;
     enum backend_fallback state = state_of(m);
-    uint64_t until_us = r->since_us + (2ull * m->backend->timeout_ms + DETECTION_MS) * 1000;
+    uint64_t until_us =
+        r->since_us + (2ull * m->backend->timeout_ms + FALLBACK_DETECTION_MS) * 1000;
     if (state == BACKEND_FALLBACK_ACTIVE) {
         read_replica(r);
         return true;

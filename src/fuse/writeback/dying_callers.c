@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "base/stretch.h"
 #include "base/thread.h"
+#include "formats/deadlines.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/file/descriptor_match.h"
 #include "fuse/file/descriptor_search.h"
@@ -16,8 +17,6 @@
 #include "fuse/lock/lock_owner.h"
 #include "fuse/request/request.h"
 #include "fuse/writeback/mappers.h"
-
-enum { PATIENCE_US = 3 * 1000 * 1000 };
 
 static void on_poll(struct timer *timer);
 
@@ -37,7 +36,7 @@ static void note_progress(struct mount *m)
 static bool is_overdue(const struct request *r)
 {
     return r->mount->writeback.dying_callers.awaited_index > store_applied_index(r->mount->store) ||
-           clock_mono_us() > r->since_us + stretched(PATIENCE_US);
+           clock_mono_us() > r->since_us + stretched(DYING_CALLER_PATIENCE_US);
 }
 
 /* ---- Detached requests ---- */

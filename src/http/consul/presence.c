@@ -9,11 +9,11 @@
 
 #include "base/array.h"
 #include "base/clock.h"
+#include "formats/deadlines.h"
 #include "http/consul/query.h"
 #include "http/mount.h"
 
 constexpr uint64_t GAP_US = 2 * 1000 * 1000; /* between samples: what happened in it is unknown */
-constexpr uint64_t DEFAULT_LEASE_MS = 10 * 1000;
 
 /*
  * Silence is measured in periods of `lock_lease`. A session is a sign of life, so a period ends
@@ -115,7 +115,7 @@ bool presence_note(const struct facts *facts)
     struct view now = {.sampled_us = clock_boot_us(),
                        .index = knows_leaders_view(facts) ? number(facts, "applied_index") : 0,
                        .term = number(facts, "term"),
-                       .lease_ms = lease_ms ? lease_ms : DEFAULT_LEASE_MS,
+                       .lease_ms = lease_ms ? lease_ms : DEFAULT_LOCK_LEASE_MS,
                        .is_client = facts_is_client(facts),
                        .started = (json_int_t)number(facts, "pid_start_ticks")};
     snprintf(now.id, sizeof(now.id), "%s", facts_get(facts, "id"));

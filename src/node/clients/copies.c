@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "disk/space.h"
+#include "formats/deadlines.h"
 #include "node/clients/server.h"
 #include "store/tables/volumes.h"
 
@@ -24,8 +25,7 @@ enum {
     VOLUME_COPIES = 4, /* being sent; one more disconnects the readers of the oldest */
     KEPT_MS = 10 * 1000,
     LEAST_REST_MS = 10,
-    FREEING_MS = 5 * 1000,   /* a file system may take that long to show a file's space as free */
-    RECALLED_MS = 10 * 1000, /* longer than a snapshot waits for its next attempt */
+    FREEING_MS = 5 * 1000, /* a file system may take that long to show a file's space as free */
 };
 
 struct copying {
@@ -130,7 +130,7 @@ static bool must_shrink(const struct server *s)
 void copies_tick(struct server *s)
 {
     if (store_space_was_recalled(s->store))
-        s->recalled_tick = s->tick + SERVER_TICKS(RECALLED_MS);
+        s->recalled_tick = s->tick + SERVER_TICKS(COPIES_RECALLED_MS);
     expire_all(s, must_shrink(s));
     if (must_shrink(s))
         copies_cancel(s);

@@ -6,12 +6,15 @@
 #include "base/number.h"
 #include "base/report.h"
 #include "base/stretch.h"
+#include "formats/deadlines.h"
 #include "store/buffering/buffering.h"
 
 enum {
     CHECK_US = 50 * 1000,
     MARGIN_US = 1000 * 1000, /* of the timeout, in which a waiting request can still succeed */
 };
+static_assert(STORE_DELEGATION_SILENCE_US + MARGIN_US <= DEFAULT_TIMEOUT_MS * 1000,
+              "a request that recalls a silent writer's delegation must outwait it");
 
 struct recall {
     struct map_link link;

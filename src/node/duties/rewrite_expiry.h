@@ -16,9 +16,10 @@
 #include <uv.h>
 
 #include "daemon/changes.h"
+#include "formats/deadlines.h"
 #include "store/store.h"
 
-enum { REWRITE_EXPIRY_TICK_MS = 125, REWRITE_EXPIRY_TICKS = 17, REWRITE_EXPIRY_AT_ONCE = 256 };
+enum { REWRITE_EXPIRY_AT_ONCE = 256 };
 
 struct rewrite_end {
     struct backend_change change;

@@ -6,8 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-
-enum { ELECTION_US = 6 * 1000 * 1000 }; /* the longest election timeout, twice */
+#include "formats/deadlines.h"
 
 struct probe {
     uv_loop_t loop;
@@ -28,7 +27,7 @@ static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
     if (member && waits) {
         uint64_t now_us = clock_mono_us();
         p->member_since_us = p->member_since_us ? p->member_since_us : now_us;
-        p->done = now_us >= p->member_since_us + ELECTION_US;
+        p->done = now_us >= p->member_since_us + PROBE_ELECTION_US;
         return;
     }
     /* The leader that a member named may be gone: that member is asked again. */

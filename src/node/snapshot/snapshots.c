@@ -20,13 +20,13 @@
 #include "disk/file.h"
 #include "disk/keep_free.h"
 #include "disk/space.h"
+#include "formats/deadlines.h"
 #include "node/admin/admin_queue.h"
 #include "raft/log/log.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/volumes.h"
 
 enum {
-    RETRY_S = 5,  /* after one that failed, unless one is ordered */
     WATCH_S = 1,  /* how often clock and disk are looked at, while they matter */
     FRESH_S = 10, /* in which its requester opens it */
     GRACE_S = 2,  /* the same, while another request waits for its space */
@@ -55,7 +55,7 @@ struct snapshots {
     uint64_t wanted_index; /* another node needs one at or above it */
     bool damaged;          /* the newest */
     bool failed;
-    struct snapshot_fault fault; /* at the last look; there is another every RETRY_S */
+    struct snapshot_fault fault; /* at the last look; there is another every SNAPSHOT_RETRY_S */
     bool arrived;                /* one was received: those that need not stay are to go */
     int count;                   /* how many ordinary ones there are */
     unsigned displaced;          /* browser.h; only for the snapshot thread */
@@ -490,7 +490,7 @@ static void wait_for_work(struct snapshots *s)
 {
     bool watches = retention_any(&s->options.retention);
     bool retries = s->failed || s->fault.status;
-    uint64_t until_us = clock_mono_us() + (retries ? RETRY_S : WATCH_S) * 1000000u;
+    uint64_t until_us = clock_mono_us() + (retries ? SNAPSHOT_RETRY_S : WATCH_S) * 1000000u;
     bool wakes = retries || watches || keep_free_is_on() || s->displaced;
     wakes = wakes || s->restore_bytes || s->dry_run_bytes || s->full_us || s->is_tight;
     if (!thread_wait_until(&s->changed, &s->lock, wakes ? until_us : UINT64_MAX)) {

@@ -5,6 +5,7 @@
 
 #include "daemon/stall.h"
 #include "disk/disk_error.h"
+#include "formats/deadlines.h"
 
 enum { MOST_NAMED = 4 };
 

@@ -10,9 +10,6 @@
 #include "daemon/timeouts.h"
 #include "raft/driver/member_details.h"
 
-/* Shorter than STALL_S, so that a leader has made way before others' locks and TTLs suffer. */
-enum { STALL_APPLYING_S = 5 };
-
 enum bottleneck { BOTTLENECK_OTHERS, BOTTLENECK_LINK, BOTTLENECK_DISK, BOTTLENECKS };
 
 struct stall_facts {

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "raft/core/patience.h"
 
-enum { FACTOR = 2, LONGEST = 4, PERIOD_US = 60 * 1000 * 1000 };
+#include "formats/deadlines.h"
+
+enum { FACTOR = 2, PERIOD_US = 60 * 1000 * 1000 };
 
 void patience_learn(struct patience *p, uint64_t silence_us, uint64_t base_us, uint64_t now_us)
 {
@@ -10,7 +12,7 @@ void patience_learn(struct patience *p, uint64_t silence_us, uint64_t base_us, u
         p->worst_us = 0;
         p->since_us = now_us;
     }
-    if (silence_us <= LONGEST * base_us / FACTOR && silence_us > p->worst_us)
+    if (silence_us <= MOST_PATIENCE_FACTOR * base_us / FACTOR && silence_us > p->worst_us)
         p->worst_us = silence_us;
 }
 

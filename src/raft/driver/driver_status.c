@@ -2,9 +2,9 @@
 /* driver_status.c - what the core, the log and the net report of themselves and of the members. */
 #include "base/clock.h"
 #include "base/memory.h"
+#include "formats/deadlines.h"
 #include "raft/driver/driver_state.h"
 
-enum { STALLED_MS = 3000 }; /* beyond the core's longest adaptive timeout */
 enum { REFUSES_MS = 3000 }; /* a node without a leader asks at least twice in that time */
 enum { UNREADABLE_US = 60 * 1000 * 1000 };
 enum { SILENT_MS = 2 * RAFT_DRIVER_ELECTION_US / 1000 };
@@ -131,7 +131,8 @@ static void member_status(struct raft_driver *d, const struct raft_member *m, ui
         out->match = raft_durable_index(d->core);
         out->contact_ms = 0;
         /* The core's clock is that of its last step, and an only member has no timer to step it. */
-        out->disk.stalled |= d->disk.waits && since_ms(d->disk.since_us, now_us) >= STALLED_MS;
+        out->disk.stalled |=
+            d->disk.waits && since_ms(d->disk.since_us, now_us) >= OWN_DISK_STALLED_MS;
         out->up = true;
         return;
     }

@@ -7,12 +7,12 @@
  * acknowledged, so a follower tells the leader if that happens soon after a large proposal.
  */
 #include "base/clock.h"
+#include "formats/deadlines.h"
 #include "raft/driver/driver_state.h"
 
 enum {
-    LARGE_BYTES = 1024,          /* less passes any link in one packet */
-    BREAKS_US = 5 * 1000 * 1000, /* longer than net/conn.c waits for an acknowledgement */
-    TELL_FOR_US = 1000 * 1000,   /* several heartbeats */
+    LARGE_BYTES = 1024, /* less passes any link in one packet */
+    TELL_FOR_US = 10 * RAFT_DRIVER_HEARTBEAT_US,
 };
 
 static bool is_within(uint64_t at_us, uint64_t period_us)
@@ -31,7 +31,7 @@ void raft_driver_note_forward(struct raft_driver *d, struct buf *const *payloads
 
 void raft_driver_note_broken(struct raft_driver *d, raft_id peer)
 {
-    if (peer != raft_leader(d->core) || !is_within(d->large_forward_us, BREAKS_US))
+    if (peer != raft_leader(d->core) || !is_within(d->large_forward_us, FORWARD_BREAKS_US))
         return;
     d->lost_forward_us = clock_boot_us();
     d->lost_forward_term = raft_term(d->core);

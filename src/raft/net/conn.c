@@ -9,6 +9,7 @@
 
 #include "base/grow.h"
 #include "base/memory.h"
+#include "formats/deadlines.h"
 #include "raft/net/net_state.h"
 
 enum {
@@ -17,16 +18,11 @@ enum {
     WRITE_PIECES = 256,       /* in one write */
     SEALED_BYTES = 64 * 1024, /* or little more, likewise */
     /*
-     * Data that nobody acknowledges breaks the connection, and it is dialled again. Without this a
-     * partition that heals would be noticed only when TCP's backed-off retransmission says so.
-     */
-    UNACKNOWLEDGED_MS = 2000,
-    /*
      * Most connections are idle between writes or elections. Keepalive probes keep them in the
      * tables of firewalls and NAT, and break a forgotten one before a request depends on it.
      */
     KEEPALIVE_IDLE_S = 10,
-    KEEPALIVE_INTERVAL_S = UNACKNOWLEDGED_MS / 1000,
+    KEEPALIVE_INTERVAL_S = NET_UNACKNOWLEDGED_MS / 1000,
 };
 
 _Static_assert((int)IN_BYTES <= (int)NET_SEALED_BYTES, "what a connection begins with moves there");
@@ -298,7 +294,11 @@ int net_conn_start(struct net_conn *c)
     int rc = uv_fileno((uv_handle_t *)&c->tcp, &c->fd);
     if (rc < 0)
         return rc;
-    unsigned unacknowledged_ms = UNACKNOWLEDGED_MS;
+    /*
+     * Data that nobody acknowledges breaks the connection, and it is dialled again. Without this a
+     * partition that heals would be noticed only when TCP's backed-off retransmission says so.
+     */
+    unsigned unacknowledged_ms = NET_UNACKNOWLEDGED_MS;
     setsockopt(c->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms, sizeof(unacknowledged_ms));
     const int interval_s = KEEPALIVE_INTERVAL_S;
     uv_tcp_keepalive(&c->tcp, 1, KEEPALIVE_IDLE_S);
