@@ -70,10 +70,33 @@ static int read_order(const struct request *r, const struct special_file *file,
     return copy_text(r, order->text, sizeof(order->text)) ? 0 : -EINVAL;
 }
 
+/* ---- Orders ---- */
+
+enum order_step {
+    ORDER_BARRIER,
+    ORDER_RECALL,
+    ORDER_RECALLED,
+    ORDER_STALE,
+    ORDER_MEMBER_RECALL,
+    ORDER_SEND,
+    ORDER_REPLY,
+};
+
+static const char *const order_steps[] = {
+    [ORDER_BARRIER] = "barrier",
+    [ORDER_RECALL] = "recall",
+    [ORDER_RECALLED] = "end of recall",
+    [ORDER_STALE] = "stale snapshot",
+    [ORDER_MEMBER_RECALL] = "member's recall",
+    [ORDER_SEND] = "admin request",
+    [ORDER_REPLY] = "reply",
+};
+
 struct order_request {
     struct request request;
     struct backend_order order;
     bool must_be_current;      /* a snapshot fails instead of being stale */
+    bool accepts_stale;        /* it waits for no quorum and no buffered changes */
     struct special_file *file; /* the write keeps it open */
     struct array answer;
 };
@@ -106,51 +129,84 @@ static void log_order(fuse_req_t req, const struct backend_order *order, int sta
 
 static void on_order(struct backend_order *order, int status)
 {
-    debug_assert_thread("loop");
-    struct order_request *op = map_entry(order, struct order_request, order);
-    struct request *r = &op->request;
+    struct request *r = &map_entry(order, struct order_request, order)->request;
     r->wait = REQUEST_RUNS;
-    if (op->answer.bytes) {
-        special_set_text(op->file, op->answer.data, op->answer.bytes);
-        op->file->has_answer = true;
-    }
-    array_free(&op->answer);
-    log_order(r->fuse, order, status);
-    if (status < 0 || order->kind == BACKEND_ORDER_REMOVE)
-        request_reply(r, status);
-    else
-        request_reply_written(r);
+    r->wait_status = status;
+    flow_resume(r);
 }
 
-static void send_order(struct request *r)
+static int send_order(struct request *r)
 {
     const struct backend *backend = r->mount->backend;
     r->order = &request_state(r, struct order_request)->order;
     r->order->done = on_order;
     request_wait(r, REQUEST_ORDERS);
     backend->order(backend->ctx, r->order);
+    return FLOW_WAITS;
 }
 
-static void send_stale_order(struct request *r)
+static int reply_order(struct request *r, int status)
 {
-    report_warn("no quorum, or still catching up: the requested snapshot may be stale");
-    send_order(r);
+    struct order_request *op = request_state(r, struct order_request);
+    if (op->answer.bytes) {
+        special_set_text(op->file, op->answer.data, op->answer.bytes);
+        op->file->has_answer = true;
+    }
+    array_free(&op->answer);
+    log_order(r->fuse, &op->order, status);
+    if (status < 0 || op->order.kind == BACKEND_ORDER_REMOVE)
+        return flow_reply(r, status);
+    request_reply_written(r);
+    return FLOW_ENDED;
 }
 
-static void on_recalled(struct request *r)
+static int run_order(struct request *r, int step)
 {
-    if (r->wait_status == 0)
-        send_order(r);
-    else if (request_state(r, struct order_request)->must_be_current)
-        request_reply(r, r->wait_status);
-    else
-        send_stale_order(r);
+    const struct order_request *op = request_state(r, struct order_request);
+    switch ((enum order_step)step) {
+    /* A snapshot starts here. A new member has no replica until it has applied an entry. */
+    case ORDER_BARRIER:
+        flow_retry_at(r, ORDER_STALE);
+        if (op->must_be_current || request_lacks_tree(r))
+            request_confirm(r, flow_resume);
+        else if (op->accepts_stale)
+            return ORDER_SEND;
+        else
+            request_try_confirm(r, flow_resume, flow_retry);
+        return FLOW_WAITS;
+    case ORDER_RECALL:
+        if (op->accepts_stale)
+            return ORDER_SEND;
+        buffer_recall_all(r, flow_resume);
+        return FLOW_WAITS;
+    case ORDER_RECALLED:
+        if (r->wait_status == 0)
+            return ORDER_SEND;
+        return op->must_be_current ? flow_reply(r, r->wait_status) : FLOW_NEXT;
+    case ORDER_STALE:
+        report_warn("no quorum, or still catching up: the requested snapshot may be stale");
+        return ORDER_SEND;
+
+    /* A removal starts here: a member that is removed can send no buffered changes. */
+    case ORDER_MEMBER_RECALL:
+        buffer_recall_member(r, flow_resume);
+        return FLOW_WAITS;
+
+    /* All others start here. */
+    case ORDER_SEND:
+        return send_order(r);
+    case ORDER_REPLY:
+        break;
+    }
+    return reply_order(r, r->wait_status);
 }
 
-static void recall_all(struct request *r)
+static void loop_order(struct request *r, int step)
 {
-    buffer_recall_all(r, on_recalled);
+    flow_loop(r, &r->flow, step, run_order);
 }
+
+static const struct flow order_flow = {"admin request", order_steps, loop_order};
 
 static bool says(const struct request *r, const char *word)
 {
@@ -158,7 +214,6 @@ static bool says(const struct request *r, const char *word)
     return copy_text(r, text, sizeof(text)) && strcasecmp(text, word) == 0;
 }
 
-/* A new member has no replica to take a snapshot of until it has applied an entry. */
 static void order_snapshot(struct request *r)
 {
     struct order_request *op = request_state(r, struct order_request);
@@ -166,15 +221,10 @@ static void order_snapshot(struct request *r)
                         : says(r, SNAPSHOT_WORD_DRY_RUN) ? SNAPSHOT_FOR_DRY_RUN
                                                          : SNAPSHOT_ORDINARY;
     op->order.answer = &op->answer;
-    const bool accepts_stale = says(r, "stale") || op->order.purpose != SNAPSHOT_ORDINARY;
+    op->accepts_stale = says(r, "stale") || op->order.purpose != SNAPSHOT_ORDINARY;
     op->must_be_current = says(r, "current");
     request_keep_data(r);
-    if (op->must_be_current || request_lacks_tree(r))
-        request_confirm(r, accepts_stale ? send_order : recall_all);
-    else if (accepts_stale)
-        send_order(r);
-    else
-        request_try_confirm(r, recall_all, send_stale_order);
+    flow_start(r, &order_flow, ORDER_BARRIER);
 }
 
 static void write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
@@ -195,18 +245,59 @@ static void write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_
     else if (op->order.kind == BACKEND_ORDER_SNAPSHOT && !r->mount->backend->is_client)
         order_snapshot(r);
     else
-        send_order(r);
+        flow_start(r, &order_flow, ORDER_SEND);
 }
 
-static void reply_member(struct request *r)
+void special_unlink(fuse_req_t req, uint64_t dir, const char *name)
+{
+    debug_assert_thread("loop");
+    struct order_request *op = request_new_with(struct order_request, req, dir);
+    struct request *r = &op->request;
+    if (!request_set_name(r, name))
+        return;
+    op->order.kind = BACKEND_ORDER_REMOVE;
+    memcpy(op->order.name, r->name, sizeof(r->name));
+    if (dir == SPECIAL_MEMBERS_DIR)
+        flow_start(r, &order_flow, ORDER_MEMBER_RECALL);
+    else
+        request_reply(r, nodeid_refusal(dir, name));
+}
+
+/* ---- A lookup of an unknown member ---- */
+
+enum member_step {
+    MEMBER_BARRIER,
+    MEMBER_REPLY,
+};
+
+static const char *const member_steps[] = {
+    [MEMBER_BARRIER] = "barrier",
+    [MEMBER_REPLY] = "reply",
+};
+
+static int run_member(struct request *r, int step)
 {
     struct fuse_entry_param entry;
-    int status = special_lookup(r->mount, r->nodeid, r->name, &entry);
-    if (status == 0)
-        request_reply_entry(r, &entry);
-    else
-        request_reply(r, status);
+    switch ((enum member_step)step) {
+    case MEMBER_BARRIER:
+        request_try_confirm(r, flow_resume, flow_resume);
+        return FLOW_WAITS;
+    case MEMBER_REPLY:
+        break;
+    }
+    const int status = special_lookup(r->mount, r->nodeid, r->name, &entry);
+    if (status != 0)
+        return flow_reply(r, status);
+    request_reply_entry(r, &entry);
+    return FLOW_ENDED;
 }
+
+static void loop_member(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_member);
+}
+
+static const struct flow member_flow = {"lookup of a member", member_steps, loop_member};
 
 /*
  * One command must not wait twice: raftfsctl has tried a barrier before its lookup, and the kernel
@@ -228,23 +319,10 @@ void special_fail_lookup(fuse_req_t req, uint64_t dir, const char *name, int sta
     }
     struct request *r = request_new(req, dir);
     if (request_set_name(r, name))
-        request_try_confirm(r, reply_member, reply_member);
+        flow_start(r, &member_flow, MEMBER_BARRIER);
 }
 
-void special_unlink(fuse_req_t req, uint64_t dir, const char *name)
-{
-    debug_assert_thread("loop");
-    struct order_request *op = request_new_with(struct order_request, req, dir);
-    struct request *r = &op->request;
-    if (!request_set_name(r, name))
-        return;
-    op->order.kind = BACKEND_ORDER_REMOVE;
-    memcpy(op->order.name, r->name, sizeof(r->name));
-    if (dir == SPECIAL_MEMBERS_DIR) /* a member that is removed can send no buffered changes */
-        buffer_recall_member(r, send_order);
-    else
-        request_reply(r, nodeid_refusal(dir, name));
-}
+/* ---- Where a write goes ---- */
 
 /* The kernel keeps the error with the inode, and reports it to the next writer. */
 static void refuse_writeback(fuse_req_t req, uint64_t nodeid)
