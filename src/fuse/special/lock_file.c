@@ -17,6 +17,18 @@
 
 enum { MOST_BYTES = 64 << 20 }; /* clients choose how many locks there are, and their paths */
 
+enum locks_step {
+    LOCKS_BARRIER,
+    LOCKS_QUERY,
+    LOCKS_REPLY,
+};
+
+static const char *const locks_steps[] = {
+    [LOCKS_BARRIER] = "barrier",
+    [LOCKS_QUERY] = "query",
+    [LOCKS_REPLY] = "reply",
+};
+
 /*
  * Only the loop knows the members' names. So the query leaves a *draft*: for each line this record,
  * and the text up to the member's name.
@@ -89,7 +101,7 @@ static void finish_draft(const struct backend *backend, const struct buf *draft,
     }
 }
 
-static void on_listed(struct request *r)
+static void reply_listed(struct request *r)
 {
     struct array text = {0};
     if (r->status == 0)
@@ -114,7 +126,8 @@ static void add_local(void *own, uint64_t ino, const struct store_lock *local)
     array_append(own, &lock, sizeof(lock));
 }
 
-static void list(struct request *r)
+/* The locks that are in no store, as an array in r->kept. */
+static void collect_own(struct request *r)
 {
     const struct backend *backend = r->mount->backend;
     struct array own = {0};
@@ -130,13 +143,36 @@ static void list(struct request *r)
     }
     r->kept = own.data;
     r->bytes = own.bytes;
-    request_ask(r, list_query, on_listed);
 }
+
+static int run_locks(struct request *r, int step)
+{
+    switch ((enum locks_step)step) {
+    case LOCKS_BARRIER:
+        request_confirm(r, flow_resume);
+        return FLOW_WAITS;
+    case LOCKS_QUERY:
+        collect_own(r);
+        request_ask(r, list_query, flow_resume);
+        return FLOW_WAITS;
+    case LOCKS_REPLY:
+        break;
+    }
+    reply_listed(r);
+    return FLOW_ENDED;
+}
+
+static void loop_locks(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_locks);
+}
+
+static const struct flow locks_flow = {"open of the locks", locks_steps, loop_locks};
 
 void lock_file_open(fuse_req_t req, const struct fuse_file_info *fi)
 {
     debug_assert_thread("loop");
     struct request *r = request_new(req, SPECIAL_LOCKS);
     r->fi = *fi;
-    request_confirm(r, list);
+    flow_start(r, &locks_flow, LOCKS_BARRIER);
 }
