@@ -34,9 +34,17 @@ struct events_request {
     struct command_caller caller;
 };
 
-static void read_events(struct request *r);
-
 /* ---- Opening, and starting the store's events ---- */
+
+enum open_step {
+    OPEN_START,
+    OPEN_REPLY,
+};
+
+static const char *const open_steps[] = {
+    [OPEN_START] = "start of events",
+    [OPEN_REPLY] = "reply",
+};
 
 static struct event_reader *new_reader(struct mount *m, uint64_t nodeid)
 {
@@ -70,27 +78,53 @@ static int start_query(const struct request *r, struct query_result *result)
     return store_start_events(r->mount->store, &result->number);
 }
 
-/* An OPEN or a READ may have to wait until many names are read: a signal ends that. */
-static void started(struct request *r)
+static int start_events(struct request *r)
+{
+    request_ask(r, start_query, flow_resume);
+    return FLOW_WAITS;
+}
+
+/*
+ * False: the query has more names to read. An OPEN or a READ may have to wait for many, so a signal
+ * ends that. Otherwise r->status says whether events have started.
+ */
+[[nodiscard]] static bool end_start(struct request *r)
 {
     struct events *events = &r->mount->special.events;
-    bool opens = !r->handle->events, more = r->status == 0 && r->result.number == 0;
-    if (more && (events->ended || fuse_req_interrupted(r->fuse)))
+    if (r->status == 0 && r->result.number == 0) {
+        if (!events->ended && !fuse_req_interrupted(r->fuse))
+            return false;
         r->status = -EINTR;
-    if (r->status < 0) {
-        if (opens)
-            special_close(r->handle);
-        request_reply(r, r->status);
-    } else if (more) {
-        request_ask(r, start_query, started);
-    } else {
-        event_ring_miss(&events->ring, r->result.number);
-        if (opens)
-            reply_opened(r);
-        else
-            read_events(r);
     }
+    if (r->status == 0)
+        event_ring_miss(&events->ring, r->result.number);
+    return true;
 }
+
+static int run_open(struct request *r, int step)
+{
+    switch ((enum open_step)step) {
+    case OPEN_START:
+        return start_events(r);
+    case OPEN_REPLY:
+        break;
+    }
+    if (!end_start(r))
+        return OPEN_START;
+    if (r->status < 0) {
+        special_close(r->handle);
+        return flow_reply(r, r->status);
+    }
+    reply_opened(r);
+    return FLOW_ENDED;
+}
+
+static void loop_open(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_open);
+}
+
+static const struct flow open_flow = {"open of events", open_steps, loop_open};
 
 void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
 {
@@ -104,7 +138,7 @@ void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
         return;
     }
     r->mount->special.events.readers++;
-    request_ask(r, start_query, started);
+    flow_start(r, &open_flow, OPEN_START);
 }
 
 void event_file_release(struct handle *handle)
@@ -232,10 +266,32 @@ static void on_rights(void *ctx, int status, const struct command_caller *caller
     op->caller = *caller;
     op->knows_caller = true;
     op->request.cleanup = forget_caller;
-    read_events(&op->request);
+    flow_retry(&op->request);
 }
 
 /* ---- READ ---- */
+
+enum read_step {
+    READ_ADMISSION,
+    READ_LINES,
+    READ_RIGHTS,
+    READ_QUERY,
+    READ_REPLY,
+    READ_EVENT,
+    READ_START,
+    READ_STARTED,
+};
+
+static const char *const read_steps[] = {
+    [READ_ADMISSION] = "admission",
+    [READ_LINES] = "lines",
+    [READ_RIGHTS] = "caller's rights",
+    [READ_QUERY] = "query",
+    [READ_REPLY] = "reply",
+    [READ_EVENT] = "event",
+    [READ_START] = "start of events",
+    [READ_STARTED] = "end of the start",
+};
 
 static void keep_rest(struct event_reader *reader, const char *text, size_t bytes)
 {
@@ -250,7 +306,7 @@ static void keep_rest(struct event_reader *reader, const char *text, size_t byte
     reader->rest_start = 0;
 }
 
-static void reply_rest(struct request *r)
+static int reply_rest(struct request *r)
 {
     struct event_reader *reader = r->handle->events;
     size_t left = reader->rest_bytes - reader->rest_start;
@@ -259,22 +315,23 @@ static void reply_rest(struct request *r)
     memcpy(r->out, reader->rest + reader->rest_start, r->result.bytes);
     reader->rest_start += r->result.bytes;
     request_reply_data(r);
+    return FLOW_ENDED;
 }
 
-static void shown(struct request *r)
+static int reply_shown(struct request *r)
 {
     if (r->status < 0) {
         r->handle->events->place = 0; /* what was taken is missing: the next READ says so */
-        request_reply(r, r->status);
-    } else if (r->result.bytes == 0) {
-        read_events(r); /* there may be more */
-    } else {
-        if (r->result.bytes > r->bytes) {
-            keep_rest(r->handle->events, r->out + r->bytes, r->result.bytes - r->bytes);
-            r->result.bytes = r->bytes;
-        }
-        request_reply_data(r);
+        return flow_reply(r, r->status);
     }
+    if (r->result.bytes == 0)
+        return READ_LINES; /* there may be more */
+    if (r->result.bytes > r->bytes) {
+        keep_rest(r->handle->events, r->out + r->bytes, r->result.bytes - r->bytes);
+        r->result.bytes = r->bytes;
+    }
+    request_reply_data(r);
+    return FLOW_ENDED;
 }
 
 static void interrupt(struct request *r)
@@ -282,20 +339,21 @@ static void interrupt(struct request *r)
     request_reply(r, -EINTR);
 }
 
-static void wait_for_more(struct request *r)
+static int await_event(struct request *r)
 {
     struct events *events = &r->mount->special.events;
     if (events->ended) {
         request_reply_data(r); /* nothing: the end of the file */
-    } else if (!store_events_from(r->mount->store)) {
-        request_ask(r, start_query, started);
-    } else if (r->fi.flags & O_NONBLOCK) {
-        request_reply(r, -EAGAIN);
-    } else {
-        list_push_back(&events->waiting, &r->waiter.link);
-        r->on_signal = interrupt;
-        request_wait(r, REQUEST_WAITS);
+        return FLOW_ENDED;
     }
+    if (!store_events_from(r->mount->store))
+        return READ_START;
+    if (r->fi.flags & O_NONBLOCK)
+        return flow_reply(r, -EAGAIN);
+    list_push_back(&events->waiting, &r->waiter.link);
+    r->on_signal = interrupt;
+    request_wait(r, REQUEST_WAITS);
+    return FLOW_WAITS;
 }
 
 /* Skips what is not for this reader, so that poll(2) does not promise a line. */
@@ -308,34 +366,64 @@ static bool has_more(const struct mount *m, struct event_reader *reader)
     return reader->rest_start < reader->rest_bytes || reader->place < ring->next;
 }
 
-static void read_events(struct request *r)
+static int look_for_lines(struct request *r)
 {
+    const struct events *events = &r->mount->special.events;
     struct event_reader *reader = r->handle->events;
     r->status = 0;
     memory_free(r->out);
     r->out = NULL;
     r->result.bytes = 0;
-    if (reader->rest_start < reader->rest_bytes) {
-        reply_rest(r);
-        return;
-    }
+    if (reader->rest_start < reader->rest_bytes)
+        return reply_rest(r);
     /* A restored reader cannot be told from where the ring has all until events are started. */
-    if (r->mount->special.events.ring.from == 0 && !r->mount->special.events.ended) {
-        request_ask(r, start_query, started);
-        return;
-    }
-    if (!has_more(r->mount, reader)) {
-        wait_for_more(r);
-        return;
-    }
-    struct events_request *op = request_state(r, struct events_request);
-    if (!op->knows_caller) {
-        caller_ask_reader(r->fuse, special_opener(r->handle), on_rights, op);
-        return;
-    }
-    take_events(r);
-    request_ask(r, show_query, shown);
+    if (events->ring.from == 0 && !events->ended)
+        return READ_START;
+    return has_more(r->mount, reader) ? FLOW_NEXT : READ_EVENT;
 }
+
+static int run_read(struct request *r, int step)
+{
+    struct events_request *op = request_state(r, struct events_request);
+    switch ((enum read_step)step) {
+    case READ_ADMISSION:
+        fair_share_admit(r, r->fi.flags & O_NONBLOCK ? ALLOWANCE_TRANSFERS : ALLOWANCE_WAITS,
+                         flow_resume);
+        return FLOW_WAITS;
+    case READ_LINES:
+        flow_retry_at(r, READ_LINES);
+        return look_for_lines(r);
+    case READ_RIGHTS:
+        if (op->knows_caller)
+            return FLOW_NEXT;
+        caller_ask_reader(r->fuse, special_opener(r->handle), on_rights, op);
+        return FLOW_WAITS;
+    case READ_QUERY:
+        take_events(r);
+        request_ask(r, show_query, flow_resume);
+        return FLOW_WAITS;
+    case READ_REPLY:
+        return reply_shown(r);
+
+    /* The ring has nothing for it. */
+    case READ_EVENT:
+        return await_event(r);
+    case READ_START:
+        return start_events(r);
+    case READ_STARTED:
+        break;
+    }
+    if (!end_start(r))
+        return READ_START;
+    return r->status < 0 ? flow_reply(r, r->status) : READ_LINES;
+}
+
+static void loop_read(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_read);
+}
+
+static const struct flow read_flow = {"read of events", read_steps, loop_read};
 
 void event_file_read(fuse_req_t req, uint64_t nodeid, size_t bytes, const struct fuse_file_info *fi)
 {
@@ -345,8 +433,7 @@ void event_file_read(fuse_req_t req, uint64_t nodeid, size_t bytes, const struct
     r->handle = handle_of(req, fi);
     r->fi = *fi;
     r->bytes = bytes;
-    fair_share_admit(r, fi->flags & O_NONBLOCK ? ALLOWANCE_TRANSFERS : ALLOWANCE_WAITS,
-                     read_events);
+    flow_start(r, &read_flow, READ_ADMISSION);
 }
 
 bool event_file_is_ready(const struct mount *m, struct event_reader *reader)
@@ -364,7 +451,7 @@ static void read_on(struct mount *m)
     for (struct list_link *link; (link = list_pop_front(&waiting));) {
         struct request *r = list_entry(link, struct request, waiter.link);
         r->wait = REQUEST_RUNS;
-        read_events(r);
+        flow_retry(r);
     }
 }
 
