@@ -23,6 +23,22 @@ enum commit_state {
     COMMIT_HANDED_OVER, /* it comes again, without its text (suspension.h) */
 };
 
+enum text_step {
+    TEXT_ADMISSION,
+    TEXT_PARSING,
+    TEXT_CACHES,
+    TEXT_REPLY,
+};
+
+static const char *const text_steps[] = {
+    [TEXT_ADMISSION] = "admission",
+    [TEXT_PARSING] = "text",
+    [TEXT_CACHES] = "kernel's caches",
+    [TEXT_REPLY] = "reply",
+};
+
+static const struct flow text_flow;
+
 static const char over_allowance[] = "open special files hold too much memory (at most 64 MiB for "
                                      "one user, 256 MiB for all); close some";
 
@@ -122,14 +138,6 @@ static void fail(struct request *r, int error, uint64_t line, const char *why)
     request_reply(r, error);
 }
 
-static void reply_taken(struct request *r)
-{
-    if (r->opcode == FUSE_IOCTL)
-        request_reply_ioctl(r);
-    else
-        request_reply_written(r);
-}
-
 static void succeed(struct request *r, const struct store_result *result)
 {
     struct txn_file *file = file_of(r);
@@ -149,7 +157,7 @@ static void succeed(struct request *r, const struct store_result *result)
     else if (file->text.kinds & STEPS_READING)
         file->read_error = ESTALE;
     update_charge(file);
-    notify_drain(r, reply_taken);
+    flow_start(r, &text_flow, TEXT_CACHES);
 }
 
 /* ---- Text ---- */
@@ -176,7 +184,7 @@ static void commit(struct request *r)
     txn_commit_start(r, &file_of(r)->text, succeed, fail);
 }
 
-static void take_text(struct request *r)
+static int take_text(struct request *r)
 {
     struct txn_file *file = file_of(r);
     bool was_committed = file->text.committed;
@@ -195,10 +203,11 @@ static void take_text(struct request *r)
     else if (commits)
         commit(r);
     else
-        reply_taken(r);
+        return TEXT_REPLY;
+    return FLOW_ENDED;
 }
 
-static void write_start(struct request *r)
+static int take_write(struct request *r)
 {
     const struct fuse_ctx *writer = fuse_req_ctx(r->fuse);
     struct txn_file *file = file_of(r);
@@ -211,8 +220,39 @@ static void write_start(struct request *r)
     else if (file->commit == COMMIT_HANDED_OVER)
         commit(r);
     else
-        take_text(r);
+        return take_text(r);
+    return FLOW_ENDED;
 }
+
+static int run_text(struct request *r, int step)
+{
+    switch ((enum text_step)step) {
+    case TEXT_ADMISSION:
+        if (r->opcode == FUSE_IOCTL) /* which always blocks */
+            return FLOW_NEXT;
+        fair_share_admit(r, ALLOWANCE_TRANSFERS, flow_resume);
+        return FLOW_WAITS;
+    case TEXT_PARSING: /* after `commit`, the flow of txn_commit.h takes the request over */
+        return take_write(r);
+    case TEXT_CACHES: /* and gives it back here, if it succeeds */
+        notify_drain(r, flow_resume);
+        return FLOW_WAITS;
+    case TEXT_REPLY:
+        break;
+    }
+    if (r->opcode == FUSE_IOCTL)
+        request_reply_ioctl(r);
+    else
+        request_reply_written(r);
+    return FLOW_ENDED;
+}
+
+static void loop_text(struct request *r, int step)
+{
+    flow_loop(r, &r->flow, step, run_text);
+}
+
+static const struct flow text_flow = {"transaction's text", text_steps, loop_text};
 
 void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct fuse_file_info *fi)
 {
@@ -223,10 +263,7 @@ void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct
     r->fi = *fi;
     r->data = data;
     r->bytes = bytes;
-    if (r->opcode == FUSE_IOCTL) /* which always blocks */
-        write_start(r);
-    else
-        fair_share_admit(r, ALLOWANCE_TRANSFERS, write_start);
+    flow_start(r, &text_flow, TEXT_ADMISSION);
 }
 
 void txn_file_ioctl(fuse_req_t req, fuse_ino_t nodeid, unsigned command, void *argument,
