@@ -2,7 +2,10 @@
 /*
  * submit.h - the one way by which the mount's commands reach the log.
  *
- *     delayed ends are added -> the fence -> the log -> [the orphan] -> done
+ *     delayed ends are added -> the pause -> the fence -> the log -> [the orphan] -> done
+ *
+ * run_step() has these as steps, in the manner of request/flow.h. They are no request's flow, since
+ * many commands have no request. If there is one, they are its substeps.
  *
  * A *change* is a command that a program has asked for. It names this node's lock lease
  * (fence/fence.h), and takes along the ends of rewrites that are delayed (rewrite_ending.h). The

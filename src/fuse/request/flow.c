@@ -9,6 +9,7 @@ void (*flow_observer)(const struct request *r);
 static void run(struct request *r, int step)
 {
     debug_assert_thread("loop");
+    r->flow.substep = nullptr;
     r->flow.flow->loop(r, step);
 }
 
@@ -60,7 +61,18 @@ int flow_reply(struct request *r, int status)
     return FLOW_ENDED;
 }
 
+void flow_name_substep(struct request *r, const char *name)
+{
+    r->flow.substep = name;
+#ifdef RAFTFS_HOOKS
+    if (flow_observer && name)
+        flow_observer(r);
+#endif
+}
+
 const char *flow_step_name(const struct request *r)
 {
+    if (r->flow.substep)
+        return r->flow.substep;
     return r->flow.flow ? r->flow.flow->step_names[r->flow.step] : NULL;
 }

@@ -29,6 +29,9 @@
  * The waits that other code uses too, such as request_ask(), are told where to go on. A flow passes
  * them flow_resume or flow_retry.
  *
+ * A step may call code that has several waits, as propose() does. That code names each as a
+ * *substep*, which `health:` shows in place of the step.
+ *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_REQUEST_FLOW_H
@@ -56,6 +59,7 @@ struct flow_state {
     int step;
     int retry_step;
     int unreached_step;
+    const char *substep; /* or nullptr */
 
     /* What the awaited command came to, as submit_fn has it. The result lasts until a wait. */
     int status;
@@ -84,7 +88,10 @@ static inline int flow_wait_if(bool is_held)
 /* Calls request_reply(), and returns FLOW_ENDED. */
 int flow_reply(struct request *r, int status);
 
-/* NULL: it has no flow. */
+/* The name lasts until the flow goes on. nullptr: the step's own applies again. */
+void flow_name_substep(struct request *r, const char *name);
+
+/* That of the substep, if there is one. NULL: it has no flow. */
 const char *flow_step_name(const struct request *r);
 
 /* The simulator's, to count and trace; otherwise NULL. A test build calls it before each step. */
