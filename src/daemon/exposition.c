@@ -47,12 +47,11 @@ static void add_unbuffered(struct metrics_page *p, const struct op_stats *fuse)
         metric_add_labelled(p, "unbuffered_changes_total", "cause", causes[i], fuse->unbuffered[i]);
 }
 
-void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, bool healthy,
-                       const struct op_stats *fuse, uint64_t overdue_rewrites)
+void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, const struct op_stats *fuse,
+                       uint64_t overdue_rewrites)
 {
     const struct report_counts logged = report_counts();
     const struct metric_number numbers[] = {
-        {"healthy", "gauge", "Whether the health line of .status says ok.", healthy},
         {"rewrite_timeouts_total", "counter",
          "Rewrites that this node ended by time, so that readers may have seen part of a value.",
          fuse->rewrite_timeouts + overdue_rewrites},
@@ -97,6 +96,25 @@ void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, bool healthy,
         metric_add_labelled(p, "fuse_failures_total", "error",
                             op_stats_failure_name((enum op_stats_failure)i), fuse->failures[i]);
     add_unbuffered(p, fuse);
+}
+
+/* Each condition that can occur has a series from the start, so that none appears or goes stale. */
+void metric_add_health(struct metrics_page *p, enum health_condition current,
+                       enum health_reporter reporter)
+{
+    const struct metric_number healthy = {
+        "healthy", "gauge", "Whether the health line of .status says ok.", current == HEALTH_OK};
+    metric_add_numbers(p, &healthy, 1);
+    metric_begin(p, "health_condition", "gauge",
+                 "1 for the condition that the health line of .status reports.");
+    for (enum health_condition c = HEALTH_OK + 1; c < HEALTH_CONDITIONS; c++)
+        if (health_is_reported_by(c, reporter))
+            metric_add_labelled(p, "health_condition", "condition", health_name(c), c == current);
+}
+
+void status_add_condition(struct text *t, enum health_condition current)
+{
+    text_add(t, "health_condition: %s\n", health_name(current));
 }
 
 void metric_add_fallback(struct metrics_page *p, bool active, const struct op_stats *fuse)

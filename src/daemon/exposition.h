@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "base/text.h"
+#include "daemon/health_conditions.h"
 #include "daemon/timeouts.h"
 
 struct op_stats;
@@ -40,8 +41,13 @@ struct metric_number {
 void metric_add_numbers(struct metrics_page *p, const struct metric_number *numbers, size_t count);
 
 /* `overdue_rewrites`: those of other nodes that this one has ended by time. */
-void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, bool healthy,
-                       const struct op_stats *fuse, uint64_t overdue_rewrites);
+void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, const struct op_stats *fuse,
+                       uint64_t overdue_rewrites);
+
+/* The metrics, and the line of .status, that name the condition of `health:`. */
+void metric_add_health(struct metrics_page *p, enum health_condition current,
+                       enum health_reporter reporter);
+void status_add_condition(struct text *t, enum health_condition current);
 
 /* Of consistency=fallback. */
 void metric_add_fallback(struct metrics_page *p, bool active, const struct op_stats *fuse);

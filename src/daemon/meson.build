@@ -1,5 +1,5 @@
 sources = files('changes.c', 'contact.c', 'directory_lock.c', 'exposition.c', 'mount_life.c',
   'mount_slot.c', 'outage.c', 'signals.c', 'stall.c', 'stop_deadline.c', 'successor.c',
-  'timeouts.c')
+  'health_conditions.c', 'timeouts.c')
 daemon_sources += sources
 daemon_lib = static_library('daemon', sources, include_directories: inc, dependencies: [uv, threads])

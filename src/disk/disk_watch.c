@@ -72,7 +72,7 @@ bool disk_watch_is_stalled(uint64_t now_us)
     return stalled;
 }
 
-bool disk_watch_describe(struct text *t, uint64_t now_us)
+enum disk_watch_state disk_watch_describe(struct text *t, uint64_t now_us)
 {
     pthread_mutex_lock(&lock);
     const struct disk_call *stalled = stalled_call(now_us);
@@ -85,5 +85,5 @@ bool disk_watch_describe(struct text *t, uint64_t now_us)
         text_add(t, "disk failing: %s: %s, repeatedly; %s", failures.path,
                  strerror(-failures.status), disk_error_remedy(failures.status));
     pthread_mutex_unlock(&lock);
-    return stalled || failing;
+    return stalled ? DISK_WATCH_STALLED : failing ? DISK_WATCH_FAILING : DISK_WATCH_OK;
 }

@@ -49,7 +49,9 @@ int disk_call_end_at(struct disk_call *call, int status, uint64_t now_us);
 /* Whether a call has taken DISK_STALL_S, and still does. */
 bool disk_watch_is_stalled(uint64_t now_us);
 
-/* Adds the text for `health:`. False: there is nothing to report. */
-bool disk_watch_describe(struct text *t, uint64_t now_us);
+enum disk_watch_state { DISK_WATCH_OK, DISK_WATCH_STALLED, DISK_WATCH_FAILING };
+
+/* Adds the text for `health:`, unless it returns DISK_WATCH_OK. */
+enum disk_watch_state disk_watch_describe(struct text *t, uint64_t now_us);
 
 #endif

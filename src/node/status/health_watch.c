@@ -25,12 +25,11 @@ static uint32_t gist_of(const char *line)
     return gist;
 }
 
-void health_watch_line(struct node *n, const struct raft_driver_status *raft,
-                       char line[HEALTH_BYTES])
+void health_watch_line(struct node *n, const struct raft_driver_status *raft, struct health *out)
 {
-    vitals_describe(n, raft, line);
+    vitals_describe(n, raft, out);
     struct mount *mount = n->mount;
-    uint32_t gist = gist_of(line);
+    uint32_t gist = gist_of(out->line);
     if (mount && gist != n->status->health.gist)
         mount_health_changed(mount);
     n->status->health.gist = gist;
@@ -38,9 +37,9 @@ void health_watch_line(struct node *n, const struct raft_driver_status *raft,
 
 uint32_t health_watch_check(struct node *n)
 {
-    char line[HEALTH_BYTES];
+    struct health health;
     struct raft_driver_status *raft = node_raft_status(n);
-    health_watch_line(n, raft, line);
+    health_watch_line(n, raft, &health);
     memory_free(raft);
     return n->status->health.gist;
 }

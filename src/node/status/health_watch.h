@@ -21,9 +21,9 @@ struct health_watch {
     uint64_t due_us;
 };
 
-/* The `health:` line of .status. */
+/* The `health:` line of .status, and its condition. */
 void health_watch_line(struct node *node, const struct raft_driver_status *raft,
-                       char line[HEALTH_BYTES]);
+                       struct health *out);
 
 /* Computes the line now, and returns its gist. */
 uint32_t health_watch_check(struct node *node);

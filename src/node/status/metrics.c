@@ -246,7 +246,8 @@ size_t metrics_format(const struct metrics_source *s, char *out, size_t out_byte
     snprintf(labels, sizeof(labels), "cluster=\"%016" PRIx64 "\",node=\"%s\"", s->identity->cluster,
              s->identity->name);
     add_node(&p, s);
-    metric_add_shared(&p, s->uptime_ms, s->healthy, s->fuse, s->overdue_rewrites);
+    metric_add_shared(&p, s->uptime_ms, s->fuse, s->overdue_rewrites);
+    metric_add_health(&p, s->health, HEALTH_BY_MEMBER);
     metric_add_fallback(&p, s->falls_back, s->fuse);
     metric_add_stalls(&p, s->stalls);
     metric_add_timeouts(&p, s->timing_out);

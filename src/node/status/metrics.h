@@ -11,6 +11,7 @@
 
 #include "base/array.h"
 #include "base/histogram.h"
+#include "daemon/health_conditions.h"
 #include "daemon/timeouts.h"
 #include "disk/file.h"
 #include "disk/journal.h"
@@ -32,7 +33,7 @@ struct metrics_source {
     const struct key_ids *own_keys;
     const struct store_totals *store;
     const struct snapshot *snapshot; /* the newest; index 0: there is none */
-    bool healthy;
+    enum health_condition health;
     bool falls_back;
     uint8_t stalls; /* enum raft_stall */
     struct timing_out timing_out;

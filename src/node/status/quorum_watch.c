@@ -27,12 +27,12 @@ bool quorum_watch_note_leader(struct node *n, const struct raft_driver_status *s
 /* False: this node has no cluster yet, and joining.c says why. */
 static bool log_quorum_lost(struct node *n)
 {
-    char line[HEALTH_BYTES];
+    struct health health;
     struct raft_driver_status *raft = node_raft_status(n);
     bool member = raft->member_count > 0;
     if (member) {
-        health_watch_line(n, raft, line);
-        report_warn("%s", line);
+        health_watch_line(n, raft, &health);
+        report_warn("%s", health.line);
     }
     memory_free(raft);
     return member;

@@ -44,24 +44,22 @@ bool stall_is_own(const struct stall_facts *f)
     return own_stalls(f) || f->resigned;
 }
 
-bool stall_add_applying(const struct stall_facts *f, struct text *t)
+enum health_condition stall_add_applying(const struct stall_facts *f, struct text *t)
 {
     struct disk_error error = disk_error_of(f->apply_error);
     if (f->apply_error == -ENOSPC)
-        text_add(t, "disk full: free up space for %s", f->data_dir);
-    else if (f->apply_error)
-        text_add(t,
-                 "applying stalled: %s/store.db cannot be written: %s. Reads and changes on this "
-                 "node fail; %s",
-                 f->data_dir, error.name, error.remedy);
-    else if (own_stalls(f) & RAFT_STALL_APPLYING)
-        text_add(t,
-                 "applying stalled: no progress for over %d s. Check the disk of %s; if it "
-                 "responds, restart this node",
-                 STALL_APPLYING_S, f->data_dir);
-    else
-        return false;
-    return true;
+        return health_add(t, HEALTH_DISK_FULL, "disk full: free up space for %s", f->data_dir);
+    if (f->apply_error)
+        return health_add(t, HEALTH_APPLYING_STALLED,
+                          "applying stalled: %s/store.db cannot be written: %s. Reads and changes "
+                          "on this node fail; %s",
+                          f->data_dir, error.name, error.remedy);
+    if (own_stalls(f) & RAFT_STALL_APPLYING)
+        return health_add(t, HEALTH_APPLYING_STALLED,
+                          "applying stalled: no progress for over %d s. Check the disk of %s; if "
+                          "it responds, restart this node",
+                          STALL_APPLYING_S, f->data_dir);
+    return HEALTH_OK;
 }
 
 static bool add_starved(const struct stall_facts *f, struct text *t)
@@ -76,27 +74,26 @@ static bool add_starved(const struct stall_facts *f, struct text *t)
     return count > 0;
 }
 
-static bool add_own(const struct stall_facts *f, struct text *t)
+static enum health_condition add_own(const struct stall_facts *f, struct text *t)
 {
     uint8_t own = own_stalls(f);
     if (own & RAFT_STALL_HOUSEKEEPING)
-        text_add(t,
-                 "housekeeping stalled: this node leads and cannot query %s/store.db, so no TTL "
-                 "and no lock lease ends. Check its disk",
-                 f->data_dir);
-    else if (own & RAFT_STALL_COMMITS)
-        text_add(t,
-                 "commits stalled: this node leads and has committed nothing for over %d s. See "
-                 "health: on the other members, and check the network between them",
-                 STALL_S);
-    else if (own & (RAFT_STALL_CHANGES | RAFT_STALL_READS))
-        text_add(t,
-                 "%s stalled: no progress for over %d s. Check this node's disk, its network "
-                 "and MTU, and health: on the leader, %s",
-                 own & RAFT_STALL_CHANGES ? "changes" : "reads", STALL_S, leader_name(f));
-    else
-        return false;
-    return true;
+        return health_add(t, HEALTH_HOUSEKEEPING_STALLED,
+                          "housekeeping stalled: this node leads and cannot query %s/store.db, so "
+                          "no TTL and no lock lease ends. Check its disk",
+                          f->data_dir);
+    if (own & RAFT_STALL_COMMITS)
+        return health_add(t, HEALTH_COMMITS_STALLED,
+                          "commits stalled: this node leads and has committed nothing for over %d "
+                          "s. See health: on the other members, and check the network between them",
+                          STALL_S);
+    if (own & (RAFT_STALL_CHANGES | RAFT_STALL_READS))
+        return health_add(t,
+                          own & RAFT_STALL_CHANGES ? HEALTH_CHANGES_STALLED : HEALTH_READS_STALLED,
+                          "%s stalled: no progress for over %d s. Check this node's disk, its "
+                          "network and MTU, and health: on the leader, %s",
+                          own & RAFT_STALL_CHANGES ? "changes" : "reads", STALL_S, leader_name(f));
+    return HEALTH_OK;
 }
 
 static bool add_others(const struct stall_facts *f, struct text *t, enum raft_stall stall,
@@ -109,19 +106,21 @@ static bool add_others(const struct stall_facts *f, struct text *t, enum raft_st
 }
 
 /* Causes come before their symptoms. */
-bool stall_add_other(const struct stall_facts *f, struct text *t)
+enum health_condition stall_add_other(const struct stall_facts *f, struct text *t)
 {
     if (add_starved(f, t))
-        return true;
-    if (f->resigned) {
-        text_add(t, "%s", stall_resigned_text);
-        return true;
-    }
-    return add_own(f, t) || add_others(f, t, RAFT_STALL_APPLYING, "applying") ||
-           add_others(f, t, RAFT_STALL_HOUSEKEEPING, "housekeeping") ||
-           add_others(f, t, RAFT_STALL_COMMITS, "commits") ||
-           add_others(f, t, RAFT_STALL_CHANGES, "changes") ||
-           add_others(f, t, RAFT_STALL_READS, "reads");
+        return HEALTH_ENTRIES_STALLED;
+    if (f->resigned)
+        return health_add(t, HEALTH_GAVE_UP_LEADERSHIP, "%s", stall_resigned_text);
+    enum health_condition own = add_own(f, t);
+    if (own != HEALTH_OK)
+        return own;
+    bool others = add_others(f, t, RAFT_STALL_APPLYING, "applying") ||
+                  add_others(f, t, RAFT_STALL_HOUSEKEEPING, "housekeeping") ||
+                  add_others(f, t, RAFT_STALL_COMMITS, "commits") ||
+                  add_others(f, t, RAFT_STALL_CHANGES, "changes") ||
+                  add_others(f, t, RAFT_STALL_READS, "reads");
+    return others ? HEALTH_MEMBER_STALLED : HEALTH_OK;
 }
 
 bool stall_add_timeouts(const struct stall_facts *f, struct text *t)

@@ -7,6 +7,7 @@
 #define RAFTFS_NODE_STATUS_STALL_TEXT_H
 
 #include "base/text.h"
+#include "daemon/health_conditions.h"
 #include "daemon/timeouts.h"
 #include "raft/driver/member_details.h"
 
@@ -28,11 +29,11 @@ extern const char stall_resigned_text[];
 /* Whether this node itself has a stall, or has just stepped down for one. */
 bool stall_is_own(const struct stall_facts *facts);
 
-/* These add one fault and return true, or nothing. This node's applying, and all else. */
-bool stall_add_applying(const struct stall_facts *facts, struct text *text);
-bool stall_add_other(const struct stall_facts *facts, struct text *text);
+/* Two checks (daemon/health_conditions.h): of this node's applying, and of all else. */
+enum health_condition stall_add_applying(const struct stall_facts *facts, struct text *text);
+enum health_condition stall_add_other(const struct stall_facts *facts, struct text *text);
 
-/* Likewise, that this node's requests time out, and what is slow. */
+/* Adds that this node's requests time out, and what is slow. False: they do not. */
 bool stall_add_timeouts(const struct stall_facts *facts, struct text *text);
 
 /* After the names of the members that are down: why a node that reaches a majority has no leader.

@@ -216,7 +216,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "bytes: %" PRIu64 "\n", source->store->bytes);
     text_add(&t, "fingerprint: %016" PRIx64 "\n", source->store->fingerprint);
     text_add(&t, "uptime_ms: %" PRIu64 "\n", source->uptime_ms);
-    text_add(&t, "health: %s\n", source->health);
+    text_add(&t, "health: %s\n", source->health->line);
     text_add(&t, "feature_level: %u\n", store_level(source->replica));
     text_add(&t, "access: %s\n", source->access);
     text_add(&t, "lock_lease_ms: %" PRIu32 "\n", source->lock_lease_ms);
@@ -229,6 +229,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     status_add_stalls(&t, source->stalls);
     status_add_timeouts(&t, source->timing_out);
     text_add(&t, "catching_up: %s\n", source->catching_up ? "yes" : "no");
+    status_add_condition(&t, source->health->condition);
     add_standbys(&t, raft);
     add_level_holders(&t, source);
     for (uint32_t i = 0; i < raft->member_count; i++)

@@ -10,6 +10,7 @@
 
 #include <stddef.h>
 
+#include "daemon/health_conditions.h"
 #include "daemon/timeouts.h"
 #include "node/repair/scrub_state.h"
 #include "node/status/clock_skew.h"
@@ -27,7 +28,7 @@ struct status_source {
     uint64_t snapshot_index;
     uint64_t uptime_ms;
     uint32_t lock_lease_ms;
-    const char *health;  /* health.h */
+    const struct health *health;
     const char *history; /* recorder_state() */
     const char *access;  /* which peers are admitted (raft/net/keyring.h) */
     const char *consistency;

@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "daemon/health_conditions.h"
 #include "fuse/guard.h"
 
 enum { LOCK_POLLS = 300, POLL_US = 10 * 1000 };
@@ -36,9 +37,10 @@ int status_guard_start(struct status_guard *g, const char *data_dir, const char 
     char name[] = "status-guard", option[] = "-c";
     char script[] = "trap '' HUP INT TERM; read _; true 3<.raft/metrics >/proc/self/fd/3; "
                     "printf 'id: %s\\nleader: -\\nquorum: no 0/0\\n"
-                    "health: the daemon has exited: start it again\\n' \"$0\" "
-                    "3<.status >/proc/self/fd/3";
-    char *argv[] = {name, option, script, (char *)node_name, NULL};
+                    "health: the daemon has exited: start it again\\n"
+                    "health_condition: %s\\n' \"$0\" \"$1\" 3<.status >/proc/self/fd/3";
+    char *condition = (char *)health_name(HEALTH_DAEMON_EXITED);
+    char *argv[] = {name, option, script, (char *)node_name, condition, nullptr};
     int lock = lock_directory(data_dir);
     if (lock < 0)
         return lock;

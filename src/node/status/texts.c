@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/status/texts.h"
 
-#include <string.h>
-
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/number.h"
@@ -35,8 +33,9 @@ size_t texts_status(void *ctx, char *out, size_t out_bytes)
     struct raft_driver_status *raft = node_raft_status(n);
     struct store_totals totals;
     store_totals(n->store, &totals);
-    char health[HEALTH_BYTES], access[KEYRING_TEXT_BYTES];
-    health_watch_line(n, raft, health);
+    struct health health;
+    char access[KEYRING_TEXT_BYTES];
+    health_watch_line(n, raft, &health);
     keyring_describe(n->options->keyring, access);
     struct member_details details[RAFT_MAX_MEMBERS];
     raft_driver_member_details(n->driver, raft, details);
@@ -53,7 +52,7 @@ size_t texts_status(void *ctx, char *out, size_t out_bytes)
                                    .lock_lease_ms = n->options->lock_lease_ms,
                                    .scrub = scrubber_state(n->integrity->scrubber),
                                    .scrub_round = n->integrity->round,
-                                   .health = health,
+                                   .health = &health,
                                    .stalls = stalls_of(n, raft),
                                    .timing_out = timeouts_found(&n->status->timeouts.timeouts),
                                    .history = recorder_state(n->recorder),
@@ -101,8 +100,8 @@ size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size
     struct raft_driver_status *raft = node_raft_status(n);
     struct store_totals totals;
     struct histogram log_took;
-    char health[HEALTH_BYTES];
-    health_watch_line(n, raft, health);
+    struct health health;
+    health_watch_line(n, raft, &health);
     store_totals(n->store, &totals);
     raft_driver_log_took(n->driver, &log_took);
     struct snapshot snapshot = snapshots_newest(n->catchup->snapshots);
@@ -120,7 +119,7 @@ size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size
                                     .raft = raft,
                                     .store = &totals,
                                     .snapshot = &snapshot,
-                                    .healthy = strcmp(health, "ok") == 0,
+                                    .health = health.condition,
                                     .falls_back = node_fallback(n) == BACKEND_FALLBACK_ACTIVE,
                                     .stalls = stalls_of(n, raft),
                                     .timing_out = timeouts_found(&n->status->timeouts.timeouts),

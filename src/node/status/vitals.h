@@ -12,7 +12,6 @@
 struct node;
 
 /* For health_watch_line(), which all others call. */
-void vitals_describe(struct node *node, const struct raft_driver_status *raft,
-                     char out[HEALTH_BYTES]);
+void vitals_describe(struct node *node, const struct raft_driver_status *raft, struct health *out);
 
 #endif

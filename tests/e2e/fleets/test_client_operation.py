@@ -66,10 +66,13 @@ def test_raftfsctl_names_the_cause_of_a_failed_change(shared):
     first = shared.client(key)
     second = shared.client(key)
     first.wait_health("another client has started")
+    assert first.status()["health_condition"] == "displaced"
+    assert re.findall(r'condition="(\w+)"} 1', first.read(".raft/metrics")) == ["displaced"]
     for command in "put key value", "lock key -- true":
         fails([CTL, "-m", first.mount, *command.split()], 1, "another client has started", lines=2)
     shared.ctl("client", "remove", "cause")
     second.wait_health("was revoked")
+    assert second.status()["health_condition"] == "key_refused"
     fails([CTL, "-m", second.mount, "get", "key"], 4, "was revoked", lines=2)
 
 

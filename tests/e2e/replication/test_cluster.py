@@ -19,7 +19,7 @@ STATUS_KEYS = ["id", "address", "cluster", "version", "state", "term", "leader",
                "access", "lock_lease_ms", "scrub_result", "scrub_time", "scrub_progress",
                "stored_bytes", "pid", "pid_start_ticks", "keeper", "restarts", "restart_failures",
                "restart_error", "options", "conf_error", "rereads", "history", "consistency", "fallback",
-               "stalled", "timing_out", "catching_up"]
+               "stalled", "timing_out", "catching_up", "health_condition"]
 
 
 def test_three_commands_form_a_cluster(three):

@@ -78,6 +78,7 @@ def test_its_files_say_that_it_was_killed(cluster):
         fails([CTL, "-m", node.data, command], 3, "has exited")
     until("its end", lambda: read(f"{node.data}/.status"),
           lambda text: "health: the daemon has exited" in text)
+    assert read(f"{node.data}/.status").endswith("\nhealth_condition: daemon_exited\n")
     assert read(f"{node.data}/.raft/metrics") == ""
 
     node.restart()

@@ -117,7 +117,7 @@ void fleet_watch_close(struct fleet_watch *w) {}
 void fleet_watch_init(struct fleet_watch *w) {}
 void fleet_watch_log_grant(const struct store_grant *grant, const char *author) {}
 void health_watch_line(struct node *node, const struct raft_driver_status *raft,
-                       char line[HEALTH_BYTES]) { snprintf(line, HEALTH_BYTES, "no quorum"); }
+                       struct health *out) { *out = (struct health){HEALTH_NO_QUORUM, "no quorum"}; }
 void health_watch_pump(struct node *node, uint64_t now_us) {}
 void progress_watch_close(struct node *node) {}
 void progress_watch_pump(struct node *node, uint64_t now_us) {}

@@ -28,11 +28,13 @@ static void expect(struct mount_stuck found, const char *line)
 {
     static const struct node_options options = {.data_dir = "/d"};
     static struct client client = {.options = &options, .uplink.state = UPLINK_CONFIRMED};
-    char health[CLIENT_HEALTH_BYTES];
+    struct health health;
     client.mount = (struct mount *)&stuck; /* only passed on */
     stuck = found;
-    client_health(&client, health);
-    assert_string_equal(health, line);
+    client_health(&client, &health);
+    assert_string_equal(health.line, line);
+    assert_string_equal(health_name(health.condition),
+                        found.requests ? "requests_stuck" : "invalidation_stuck");
 }
 
 static void a_cause_is_named_instead_of_the_disk(void **state)
