@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "access/fd_wait.h"
+#include "base/text.h"
 
 /* A running -nomount node rewrites the file every 15 seconds. */
 enum { SILENT_S = 60, POLL_MS = 100 };
@@ -25,11 +26,18 @@ static bool is_unlocked(const struct ctl *ctl)
     return unlocked;
 }
 
+bool status_file_has_condition(const struct facts *facts, const char *names, const char *old_text)
+{
+    const char *name = facts_get(facts, "health_condition");
+    return *name ? text_is_listed(name, names, " ")
+                 : strncmp(facts_get(facts, "health"), old_text, strlen(old_text)) == 0;
+}
+
 /* As node/status/status_guard.h leaves it, which empties it first. */
 static bool is_void(const struct facts *facts)
 {
-    static const char exited[] = "the daemon has exited";
-    return facts->count == 0 || strncmp(facts_get(facts, "health"), exited, strlen(exited)) == 0;
+    return facts->count == 0 ||
+           status_file_has_condition(facts, "daemon_exited", "the daemon has exited");
 }
 
 static bool is_old(int fd)
@@ -112,11 +120,11 @@ const struct facts *status_file_of_client(const struct ctl *ctl)
 
 int status_file_explain_outage(const struct ctl *ctl)
 {
-    static const char displaced[] = "read-only:";
     const struct facts *client = status_file_of_client(ctl);
     const char *health = client ? facts_get(client, "health") : "ok";
     if (strcmp(health, "ok") == 0)
         return CTL_NO_QUORUM;
-    return ctl_fail(strncmp(health, displaced, strlen(displaced)) == 0 ? CTL_FAILED : CTL_NO_QUORUM,
-                    "this client's health: %s", health);
+    bool read_only =
+        status_file_has_condition(client, "displaced credential_changed", "read-only:");
+    return ctl_fail(read_only ? CTL_FAILED : CTL_NO_QUORUM, "this client's health: %s", health);
 }

@@ -28,6 +28,13 @@ void status_file_await(const struct status_file *file, int at_most_ms);
 /* Reads .status, or another file of its format, and prints nothing. 0 or an errno. */
 int status_file_load(const struct ctl *ctl, const char *name, struct facts *facts);
 
+/*
+ * Whether `health_condition:` is one of `names` (daemon/health_conditions.h), which spaces
+ * separate. 0.9.0 has no such line: its `health:` then begins with `old_text`.
+ */
+[[nodiscard]] bool status_file_has_condition(const struct facts *facts, const char *names,
+                                             const char *old_text);
+
 /* Reads it once. NULL unless the mount is a client's; valid until the next call. */
 const struct facts *status_file_of_client(const struct ctl *ctl);
 

@@ -291,11 +291,10 @@ static bool is_timing_out(const struct facts *f)
  */
 static bool is_ready(const struct facts *f)
 {
-    static const char joining[] = "not a member yet";
     return facts_has_quorum(f) && !is_stalled(f) && !is_timing_out(f) &&
            strcmp(facts_get(f, "fallback"), "yes") != 0 &&
            strcmp(facts_get(f, "catching_up"), "yes") != 0 &&
-           strncmp(facts_get(f, "health"), joining, strlen(joining)) != 0;
+           !status_file_has_condition(f, "not_a_member", "not a member yet");
 }
 
 static const char no_read[] = "a read has not completed: this node lags, or is losing its quorum";

@@ -157,8 +157,10 @@ def test_paths_that_reach_the_mount_through_links(cluster, top):
 def test_wait_does_not_end_before_the_node_has_joined(top):
     """The text is that of a node which is catching up, a state too short to wait for."""
     status = Path(top, ".status")
-    status.write_text("id: two\nleader: one\nquorum: yes 1/1\nhealth: not a member yet: it is catching up\n")
-    fails([CTL, "-m", top, "wait", "-t", "0"], 4, "catching up")
+    of_0_9_0 = "not a member yet: it is catching up"
+    for health in "catching up, in any words\nhealth_condition: not_a_member", of_0_9_0:
+        status.write_text(f"id: two\nleader: one\nquorum: yes 1/1\nhealth: {health}\n")
+        fails([CTL, "-m", top, "wait", "-t", "0"], 4, "catching up")
     status.write_text("id: two\nleader: one\nquorum: yes 2/3\nhealth: three cannot be reached\n")
     ctl(top, "wait", "-t", "0")
 
