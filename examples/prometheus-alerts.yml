@@ -144,13 +144,18 @@ groups:
         annotations:
           summary: File operations on {{ $labels.node }} fail with {{ $labels.error }}
 
+      # The condition is no label of the alert, so that a node whose condition changes still fires it.
       - alert: RaftfsUnhealthy
         expr: raftfs_healthy == 0
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} is unhealthy: see the health line of its .status"
+          summary: >-
+            {{ $labels.node }} is unhealthy
+            {{- range printf "raftfs_health_condition{cluster=%q,instance=%q,node=%q,mount=%q} == 1"
+            $labels.cluster $labels.instance $labels.node $labels.mount | query }} ({{ .Labels.condition }})
+            {{- end }}: see the health line of its .status
 
   - name: raftfs-upkeep
     rules:

@@ -46,6 +46,10 @@ def check_histogram(samples, name, **labels):
     return counts[-1]
 
 
+def conditions(samples):
+    return [key[1][1] for key, value in samples.items() if key[0] == "raftfs_health_condition" and value]
+
+
 def test_a_cluster(three):
     leader = three.leader()
     other = three.others(leader)[0]
@@ -77,6 +81,8 @@ def test_a_cluster(three):
     assert samples[("raftfs_member_up", ("member", node.name))] == 0
     assert samples[("raftfs_member_lag_entries", ("member", node.name))] > 0
     assert samples[("raftfs_healthy",)] == 0
+    assert conditions(samples) == ["voter_down"] and leader.status()["health_condition"] == "voter_down"
+    assert before[("raftfs_health_condition", ("condition", "voter_down"))] == 0
 
 
 def test_failures_are_counted(three):
@@ -143,7 +149,11 @@ def test_alerts(top):
              series("raftfs_member_up", "1x9 0x30", node="node3", member="node2"),
              series("raftfs_member_up", "0x9 _x30", node="node2", member="node3"),
              series("raftfs_timing_out", "0x1 1x9", node="node3", instance="i", requests="reads"),
-             series("raftfs_stalled", "0x5 1x5", node="node3", instance="i", work="reads")]
+             series("raftfs_stalled", "0x5 1x5", node="node3", instance="i", work="reads"),
+             series("raftfs_healthy", "0x20", node="node3", instance="i"),
+             *(series("raftfs_health_condition", values, node="node3", instance="i", condition=name)
+               for name, values in [("voter_down", "1x9 0x10"), ("no_quorum", "0x9 1x10")]),
+             series("raftfs_healthy", "0x20", node="node3", instance="i", mount="/of/0.9.0")]
     down = {"exp_labels": {"severity": "warning", "cluster": "c", "member": "node1"},
             "exp_annotations": {"summary": "node1 cannot be reached by the leader"}}
     lost = {"exp_labels": {"severity": "critical", "cluster": "c"}, "exp_annotations": {
@@ -151,7 +161,12 @@ def test_alerts(top):
     slow = {"exp_labels": {"severity": "critical", "cluster": "c", "node": "node3", "instance": "i"},
             "exp_annotations": {"summary": "Requests on node3 only time out: the health line of its .status "
                                            "says what is slow"}}
-    expected = [("1m", "RaftfsTimingOut", []), ("4m", "RaftfsTimingOut", [slow]),
+    # A change of the condition does not delay this alert.
+    sick = [{"exp_labels": {**slow["exp_labels"], "severity": "warning", **labels},
+             "exp_annotations": {"summary": f"node3 is unhealthy{cause}: see the health line of its .status"}}
+            for labels, cause in [({}, " (no_quorum)"), ({"mount": "/of/0.9.0"}, "")]]
+    expected = [("11m", "RaftfsUnhealthy", sick),
+                ("1m", "RaftfsTimingOut", []), ("4m", "RaftfsTimingOut", [slow]),
                 ("8m", "RaftfsTimingOut", []),  # RaftfsStalled says more
                 ("4m", "RaftfsMemberDown", []), ("8m", "RaftfsMemberDown", [down]),
                 ("8m", "RaftfsNoQuorum", []), ("17m", "RaftfsNoQuorum", [lost])]
