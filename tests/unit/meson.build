@@ -16,6 +16,7 @@ endif
 # These run none of the build's code, so one build is enough.
 if not sanitized
   test('includes', find_program('includes.py'), suite: 'unit', args: meson.project_source_root() / 'src')
+  test('health-names', find_program('health_names.py'), suite: 'unit', args: meson.project_source_root())
   test('pages', find_program('pages.py'), suite: 'unit', args: meson.project_source_root() / 'src')
   layered = {'ctl': raftfsctl, 'fuse': mount_lib, 'node': node_lib, 'store': store_lib}
   if is_variable('raftfs_csi')
