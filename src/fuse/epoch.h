@@ -50,6 +50,7 @@ struct stale_inode {
 
 /* A mount's. */
 struct epoch {
+    struct mount *mount;
     pthread_mutex_t lock; /* for `highest`; the loop also changes the base and maps under it */
     uint64_t base;
     uint64_t highest;        /* kernel ID so far */

@@ -26,6 +26,7 @@ struct fuse_in_header;
 struct mount;
 
 struct held_requests {
+    struct mount *mount;
     struct handover queue;
     struct timer poll; /* runs while there are any */
 };

@@ -34,7 +34,7 @@ LAYERS = {
 }
 HOOKS = {"table_hooks"}
 
-# Every layer of fuse/ uses the mount's interface, and its state, which embeds that of every layer.
+# Every layer of fuse/ uses the mount's interface and its state.
 MOUNT_TYPES = {pathlib.Path("mount.h"), pathlib.Path("mount_state.h")}
 
 Use = tuple[pathlib.Path, pathlib.Path, str]  # the user, the used file, and what of it
@@ -54,7 +54,8 @@ def includes(sources: pathlib.Path) -> Iterator[Use]:
     for path in sources.rglob("*.[ch]"):
         for header in re.findall(rf'^#include "{sources.name}/({name})"', path.read_text(), re.M):
             user, used = path.relative_to(sources), pathlib.Path(header)
-            if not {user, used} & MOUNT_TYPES:
+            is_embedded = user.suffix == ".h" and used.name == "state.h"  # a member of a shared struct
+            if not {user, used} & MOUNT_TYPES and not is_embedded:
                 yield user, used, "the header"
 
 
@@ -81,7 +82,6 @@ def layer_states(sources: pathlib.Path) -> Iterator[Use]:
              for name in re.findall(r"^struct (\w+) {", text, re.M)}
     declared = re.findall(r"^    (?:const )?struct (\w+) \*?(\w+);", fields, re.M)
     owners = {field: types[name] for name, field in declared if name in types}
-    owners |= {"steps": pathlib.Path("mount.c")}
     for path, text in texts.items():
         assert set(re.findall(r"struct mount \*(\w+)[ ,;)]", text)) <= {"m", "mount"}, f"{path}: name it m"
         for field in set(re.findall(r"(?:\b(?:m|mount)\s*->|struct mount,)\s*(\w+)", text)) & set(owners):

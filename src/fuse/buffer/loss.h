@@ -28,6 +28,9 @@
 #include "fuse/buffer/queue.h"
 #include "fuse/buffer/state.h"
 
+struct handle;
+struct request;
+
 /*
  * With NULL the queue's makers are unknown, and every running process is a victim. Call it while
  * the overlay still shows the files that were never made.

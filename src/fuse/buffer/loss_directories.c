@@ -6,6 +6,7 @@
 #include "fuse/buffer/delegation.h"
 #include "fuse/buffer/loss_processes.h"
 #include "fuse/cache/entry_timeouts.h"
+#include "fuse/epoch.h"
 #include "store/predict/overlay.h"
 
 /* A witness's `told_us` has both numbers. */
@@ -27,8 +28,8 @@ static void on_sweep_due(struct timer *timer)
     loss_record_for_each_witness (w, losses_record(b)) {
         if (witness_kind(w) != WITNESS_DIRECTORY)
             continue;
-        if (epoch_has_cache_number(&m->epoch, epoch_kernel_id(m, ino_of(w))))
-            timer_start(&m->timers, timer, TIMER_1_S);
+        if (epoch_has_cache_number(m->epoch, epoch_kernel_id(m, ino_of(w))))
+            timer_start(m->timers, timer, TIMER_1_S);
         else
             loss_record_forget(w);
     }
@@ -36,9 +37,9 @@ static void on_sweep_due(struct timer *timer)
 
 static void set_cache(struct buffer *b, uint64_t ino, unsigned cache)
 {
-    epoch_set_cache(&b->mount->epoch, ino, cache);
+    epoch_set_cache(b->mount->epoch, ino, cache);
     b->losses->directory_sweep.expired = on_sweep_due;
-    timer_start(&b->mount->timers, &b->losses->directory_sweep, TIMER_1_S);
+    timer_start(b->mount->timers, &b->losses->directory_sweep, TIMER_1_S);
 }
 
 /* No overlay shows an inherited queue, so there any directory without a name may be removed. */

@@ -8,11 +8,14 @@
 #include "base/number.h"
 #include "fuse/buffer/buffer.h"
 #include "fuse/caller/process.h"
+#include "fuse/fence/fence.h"
 #include "fuse/fence/fenced_handles.h"
 #include "fuse/fence/handle_users.h"
 #include "fuse/fence/scan_passes.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_owner.h"
+#include "fuse/writeback/failed_pages.h"
 
 /* A handle that was open at the loss of `volume`, and may be in it. */
 struct candidate {
@@ -114,7 +117,7 @@ static void take_locks(const struct survey *s, const struct process_scan *scan)
         struct handle *handle = is_in_volume(c) ? handle_find(m, c->handle) : NULL;
         any |= handle && lose_locks(handle);
     }
-    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
+    list_for_each_entry (struct handle, h, &m->files->handles, of_mount)
         for (const struct lock_owner *o = h->is_locked ? h->inode->locks : NULL; o; o = o->next)
             if (o->handle == h && lock_owner_holds(o) && is_held_by_victim(s, scan, o))
                 any |= lose_locks(h);
@@ -236,7 +239,7 @@ static uint64_t list_candidates(struct buffer *b, uint32_t volume, const struct 
         queue_list_creations(queue, &unmade);
     if (unmade.bytes)
         qsort(unmade.data, unmade.bytes / sizeof(uint64_t), sizeof(uint64_t), compare_u64);
-    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
+    list_for_each_entry (const struct handle, h, &m->files->handles, of_mount) {
         if (!is_of_tree(h) || h->id.key > most)
             continue;
         struct candidate c = {.handle = h->id.key,
@@ -277,7 +280,7 @@ void loss_processes_find(struct buffer *b, struct ledger_loss *loss, const struc
 void loss_processes_inherit_handles(struct buffer *b, const struct ledger_loss *loss)
 {
     uint32_t volume;
-    list_for_each_entry (struct handle, h, &b->mount->files.handles, of_mount)
+    list_for_each_entry (struct handle, h, &b->mount->files->handles, of_mount)
         if (is_of_tree(h) && h->id.key <= loss->last_handle && !h->lost_volume &&
             buffer_find_volume(b->mount->store, ino_of(h), &volume) && volume == loss->volume)
             h->lost_volume = volume;

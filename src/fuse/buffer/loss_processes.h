@@ -24,6 +24,7 @@
 #include "fuse/buffer/loss_record.h"
 #include "fuse/buffer/queue.h"
 #include "fuse/buffer/state.h"
+#include "fuse/request/last_walk.h"
 
 struct survey;
 

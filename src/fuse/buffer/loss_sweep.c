@@ -92,5 +92,5 @@ void loss_sweep_start(struct buffer *b)
 {
     b->losses->sweep.expired = on_due;
     if (!timer_runs(&b->losses->sweep))
-        timer_start(&b->mount->timers, &b->losses->sweep, TIMER_1_S);
+        timer_start(b->mount->timers, &b->losses->sweep, TIMER_1_S);
 }

@@ -25,7 +25,9 @@
 #include "fuse/buffer/queued_edits.h"
 #include "fuse/buffer/recall_exemptions.h"
 #include "fuse/buffer/recall_wait.h"
+#include "fuse/cache/layer.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/opcodes.h"
 #include "fuse/request/fallback.h"
 #include "store/buffering/buffering.h"
@@ -59,7 +61,7 @@ static bool has_volume(struct request *r, request_fn *then)
     r->query.may_wait = true;
     r->query.job = (struct query_job){
         .work.data = r, .lane = QUERY_LANE_NAMES, .run = find_volume, .done = on_volume_found};
-    query_lanes_submit(&r->mount->requests.query_lanes, &r->query.job);
+    query_lanes_submit(&r->mount->requests->query_lanes, &r->query.job);
     return false;
 }
 
@@ -151,7 +153,7 @@ bool buffer_complete_read(struct request *r, size_t wanted_bytes)
 
 static bool is_linearizable(const struct mount *m)
 {
-    return !m->cache.notifier.caches_names || m->locks.holders;
+    return !m->cache->notifier.caches_names || m->locks->holders;
 }
 
 static bool must_recall(const struct request *r)

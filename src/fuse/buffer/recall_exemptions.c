@@ -43,7 +43,7 @@ static void check_name(struct request *r)
     r->query.may_wait = true;
     r->query.job = (struct query_job){
         .work.data = r, .lane = QUERY_LANE_NAMES, .run = find_name, .done = on_name};
-    query_lanes_submit(&r->mount->requests.query_lanes, &r->query.job);
+    query_lanes_submit(&r->mount->requests->query_lanes, &r->query.job);
 }
 
 /* ---- The caller ---- */

@@ -239,5 +239,5 @@ void recall_maker(struct request *r)
     r->query.may_wait = true;
     r->query.job = (struct query_job){
         .work.data = r, .lane = QUERY_LANE_NAMES, .run = find_maker, .done = on_maker_found};
-    query_lanes_submit(&r->mount->requests.query_lanes, &r->query.job);
+    query_lanes_submit(&r->mount->requests->query_lanes, &r->query.job);
 }

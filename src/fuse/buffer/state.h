@@ -3,7 +3,9 @@
 #ifndef RAFTFS_FUSE_BUFFER_STATE_H
 #define RAFTFS_FUSE_BUFFER_STATE_H
 
+#include "base/map.h"
 #include "fuse/mount_state.h"
+#include "fuse/request/timer.h"
 
 /* In place of a volume's ID: the store does not have the inode, or all volumes are meant. */
 #define BUFFER_ANY_VOLUME UINT32_MAX
@@ -69,13 +71,13 @@ static inline bool buffer_is_active(const struct buffer *b)
 /* Something has happened: the tick runs before the loop sleeps again. */
 static inline void buffer_wake(struct buffer *b)
 {
-    timer_start(&b->mount->timers, &b->tick, TIMER_NOW);
+    timer_start(b->mount->timers, &b->tick, TIMER_NOW);
 }
 
 static inline void buffer_keep_ticking(struct buffer *b)
 {
     if (!timer_runs(&b->tick))
-        timer_start(&b->mount->timers, &b->tick, TIMER_10_MS);
+        timer_start(b->mount->timers, &b->tick, TIMER_10_MS);
 }
 
 static inline uint64_t buffer_timeout_us(const struct buffer *b)

@@ -8,6 +8,7 @@
 #include "base/thread.h"
 #include "formats/deadlines.h"
 #include "fuse/cache/entry_timeouts.h"
+#include "fuse/cache/layer.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/nodeid.h"
 #include "store/volumes.h"
@@ -31,7 +32,7 @@ static bool is_beneath_outdated(const struct request *r, const struct kernel_pat
                                 uint64_t nodeid, uint64_t current_us)
 {
     return is_soon_after(r, paths->moved_us) && paths->moved_us >= current_us &&
-           kernel_cache_is_outdated_above(&r->mount->cache.notifier.cache, nodeid,
+           kernel_cache_is_outdated_above(&r->mount->cache->notifier.cache, nodeid,
                                           max_of(r->since_us - EXPIRED_US + 1, current_us) - 1);
 }
 
@@ -40,7 +41,7 @@ static bool is_beneath_outdated(const struct request *r, const struct kernel_pat
 void cached_begin(struct request *r)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     const uint32_t version = store_cached_version(r->mount->store);
     if (!(version || n->cache.had_volumes) || n->caches_names || r->replays ||
         nodeid_tree(r->nodeid))
@@ -76,7 +77,7 @@ int cached_find_volume(const struct request *r, struct query_result *result)
 void cached_note_volume(const struct request *r)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     struct kernel_volume found;
     if (!r->result.value)
         return;
@@ -90,7 +91,7 @@ void cached_note_volume(const struct request *r)
 void cached_inherit(const struct request *r, uint64_t nodeid, uint32_t mode)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     pthread_mutex_lock(&n->lock);
     const struct kernel_volume *v = kernel_cache_volume(&n->cache, r->nodeid);
     if (v && (v->is_cached ? r->caching.cached_at != 0 : !S_ISDIR(mode) || r->opcode == FUSE_MKDIR))
@@ -128,15 +129,15 @@ static uint64_t *restless_us_of(struct kernel_cache *cache, struct kernel_name n
  */
 static bool is_stuck(struct mount *m, const struct kernel_paths *paths)
 {
-    const uint64_t since_us = m->requests.watchdog.notify_since_us[WATCHDOG_NAMES];
-    return paths->outdated.batch > m->cache.notifier.names.batches && since_us &&
+    const uint64_t since_us = m->requests->watchdog.notify_since_us[WATCHDOG_NAMES];
+    return paths->outdated.batch > m->cache->notifier.names.batches && since_us &&
            clock_mono_us() > since_us + STUCK_US;
 }
 
 /* A name's removal since the query may have found no inode to mark as outdated. */
 double cached_name_timeout(const struct request *r, struct kernel_name name, uint32_t mode)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     debug_assert_locked(&n->lock);
     const struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
     const uint64_t restless_us = *restless_us_of(&n->cache, name, mode);
@@ -209,7 +210,7 @@ static void poll_names(struct waiter *waiter, int status)
 {
     (void)status;
     struct request *r = map_entry(waiter, struct request, waiter);
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     const uint64_t now_us = clock_mono_us();
     pthread_mutex_lock(&n->lock);
     const bool is_done =
@@ -218,7 +219,7 @@ static void poll_names(struct waiter *waiter, int status)
     if (is_done)
         flow_resume(r);
     else
-        waiter_poll(waiter, &r->mount->timers,
+        waiter_poll(waiter, r->mount->timers,
                     now_us < r->since_us + POLL_FAST_US ? TIMER_150_US : TIMER_10_MS);
 }
 
@@ -226,7 +227,7 @@ static void poll_names(struct waiter *waiter, int status)
 static void await_names(struct request *r, bool of_all_volumes)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     if (!n->cache.had_volumes || r->replays) {
         flow_resume(r);
         return;
@@ -263,15 +264,15 @@ bool cached_awaits_names(const struct request *r)
 /* Its record in `rewalks` is a time: the thread's walks show all changes from before that. */
 static uint64_t walker_in(const struct request *r, const struct kernel_paths *paths)
 {
-    const uint64_t slot = (uint64_t)(paths - r->mount->cache.notifier.cache.paths);
+    const uint64_t slot = (uint64_t)(paths - r->mount->cache->notifier.cache.paths);
     return (slot + 1) << 32 | (uint32_t)r->caller;
 }
 
 /* Under the lock. A slow walk prolongs `diverted_us`, but changes no name. */
 static bool is_outdated(const struct request *r, const struct kernel_paths *paths)
 {
-    struct notifier *n = &r->mount->cache.notifier;
-    const uint64_t current_us = last_walk_peek(&r->mount->requests.rewalks, walker_in(r, paths));
+    struct notifier *n = &r->mount->cache->notifier;
+    const uint64_t current_us = last_walk_peek(&r->mount->requests->rewalks, walker_in(r, paths));
     const uint64_t own_us = kernel_cache_volume(&n->cache, r->nodeid)->outdated_us;
     const uint64_t all_us = max_of(paths->closed_us, n->revocations.replaced_us);
     const uint64_t doubted_us = max_of(all_us, max_of(paths->diverted_us, own_us));
@@ -283,7 +284,7 @@ static bool is_outdated(const struct request *r, const struct kernel_paths *path
 bool cached_may_mislead(const struct request *r)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     if (!n->cache.had_volumes || r->replays)
         return false;
     pthread_mutex_lock(&n->lock);
@@ -296,7 +297,7 @@ bool cached_may_mislead(const struct request *r)
 /* Root passes any directory, and scanners and overlayfs usually open as root. */
 static bool may_have_trespassed(const struct request *r)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     pthread_mutex_lock(&n->lock);
     const struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
     const bool is_closed = paths && is_soon_after(r, paths->closed_us);
@@ -319,11 +320,11 @@ static bool is_copy_up(const struct request *r, int call_flags)
 /* Once the outdated names are gone, the thread's further opens need no repetition. */
 static void repeat_only_this(struct request *r)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     pthread_mutex_lock(&n->lock);
     const struct kernel_paths *paths = kernel_cache_paths(&n->cache, r->nodeid);
     if (paths)
-        last_walk_note(&r->mount->requests.rewalks, walker_in(r, paths),
+        last_walk_note(&r->mount->requests->rewalks, walker_in(r, paths),
                        n->applying_us ? n->applying_us : clock_mono_us());
     pthread_mutex_unlock(&n->lock);
     r->caching.is_misled = true;
@@ -360,7 +361,7 @@ void cached_check_open(struct request *r)
 bool cached_may_have_old_size(const struct request *r)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     if (!n->cache.had_volumes || r->replays)
         return false;
     pthread_mutex_lock(&n->lock);

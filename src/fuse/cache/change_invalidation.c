@@ -5,8 +5,10 @@
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/coherence.h"
 #include "fuse/cache/entry_timeouts.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/file/inode.h"
+#include "fuse/keeper/ledger_updates.h"
 #include "fuse/mount_state.h"
 
 /* Without cached names only the pages of open files matter. */
@@ -14,11 +16,11 @@ static bool outdates_pages(struct mount *m, const struct store_change *change)
 {
     if (!change->data)
         return false;
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     struct inode *inode = inode_find(m, change->ino);
     bool is_covered = inode && change->local && coherence_take_credit(inode);
-    bool has_pages = m->cache.notifier.caches_names || (inode && inode->paged);
-    pthread_mutex_unlock(&m->files.open_lock);
+    bool has_pages = m->cache->notifier.caches_names || (inode && inode->paged);
+    pthread_mutex_unlock(&m->files->open_lock);
     return has_pages && !is_covered;
 }
 
@@ -30,10 +32,10 @@ static void invalidate_inode(struct mount *m, const struct store_change *change)
         return; /* the kernel has cached nothing of it */
     notify_take_back_cached(m, change->ino);
     if (outdates_pages(m, change))
-        notify_enqueue(&m->cache.notifier,
+        notify_enqueue(&m->cache->notifier,
                        (struct invalidation){.nodeid = change->ino, .pages = EXTENT_ALL});
-    else if (m->cache.notifier.caches_names)
-        notify_enqueue(&m->cache.notifier, (struct invalidation){.nodeid = change->ino});
+    else if (m->cache->notifier.caches_names)
+        notify_enqueue(&m->cache->notifier, (struct invalidation){.nodeid = change->ino});
 }
 
 /* In a cached volume it is needless once the entry, which the kernel had as `known`, has expired.
@@ -95,7 +97,7 @@ static void invalidate_names(struct notifier *n, const struct store_change *chan
  */
 void notify_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     bool root = false;
     pthread_mutex_lock(&n->lock);
     for (const struct store_change *change = items; change < items + count; change++)
@@ -122,7 +124,7 @@ void notify_changes(struct mount *m, const struct store_change *items, uint32_t 
 
 void notify_everything(struct mount *m)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     size_refresh_unsettle_all(m);
     pthread_mutex_lock(&n->lock);
     n->inodes.everything = n->names.everything = true;
@@ -136,7 +138,7 @@ void notify_everything(struct mount *m)
 
 void notify_trust_names(struct mount *m, bool trusts)
 {
-    m->cache.notifier.inherited_index = trusts ? UINT64_MAX : m->ledger_updates.inherited_index;
+    m->cache->notifier.inherited_index = trusts ? UINT64_MAX : m->ledger_updates->inherited_index;
     if (!trusts)
         notify_everything(m);
 }

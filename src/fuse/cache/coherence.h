@@ -40,6 +40,7 @@
 #ifndef RAFTFS_FUSE_CACHE_COHERENCE_H
 #define RAFTFS_FUSE_CACHE_COHERENCE_H
 
+#include "fuse/cache/notify.h"
 #include "fuse/request/request.h"
 
 struct inode;
@@ -78,7 +79,7 @@ struct extent_io *coherence_end(struct extent_io *io, struct extent changed);
  */
 void coherence_await(struct extent_io *io, struct request *r);
 
-/* Whether the rules cover a change by this node. Under mount->files.open_lock, any thread. */
+/* Whether the rules cover a change by this node. Under mount->files->open_lock, any thread. */
 bool coherence_take_credit(struct inode *inode);
 
 /* Whether a direct read of this file may miss stores to a mapping. `inode` may be NULL. */

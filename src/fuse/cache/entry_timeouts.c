@@ -9,8 +9,10 @@
 #include "formats/deadlines.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/late_names.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/prune.h"
 #include "fuse/cache/rename_race.h"
+#include "fuse/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/inode.h"
 #include "fuse/mount_state.h"
@@ -23,7 +25,7 @@ enum { CACHE_SECONDS = 24 * 3600 };
 double notify_entry_timeout(const struct request *r, const char *name, uint64_t nodeid,
                             uint32_t mode)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     const struct kernel_name entry = {r->nodeid, name};
     if (r->replays || nodeid_is_local(r->nodeid) || name_is_dots(name))
         return 0;
@@ -51,9 +53,9 @@ double notify_entry_timeout(const struct request *r, const char *name, uint64_t 
 /* Under the lock: the cache had `before` inodes. */
 static void count_inodes(struct mount *m, size_t before)
 {
-    debug_assert_locked(&m->cache.notifier.lock);
-    struct notifier *n = &m->cache.notifier;
-    size_t count = m->requests.op_stats.kernel_inodes = n->cache.inodes.count;
+    debug_assert_locked(&m->cache->notifier.lock);
+    struct notifier *n = &m->cache->notifier;
+    size_t count = m->requests->op_stats.kernel_inodes = n->cache.inodes.count;
     if (count <= PRUNE_KEPT)
         n->prune_due = 0;
     else if (n->prunes && count > before)
@@ -68,7 +70,7 @@ bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t no
                  bool unless_leaving)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     uint64_t ino = nodeid_ino(nodeid);
     bool named = *name && !name_is_dots(name);
     pthread_mutex_lock(&n->lock);
@@ -85,10 +87,10 @@ bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t no
 void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     size_t before = n->cache.inodes.count;
-    const bool may_be_revived = m->epoch.caches.count && kernel_cache_has(&n->cache, nodeid) &&
+    const bool may_be_revived = m->epoch->caches.count && kernel_cache_has(&n->cache, nodeid) &&
                                 S_ISDIR(kernel_cache_type(&n->cache, nodeid));
     kernel_cache_forget(&n->cache, nodeid, lookups);
     const bool is_gone = n->cache.inodes.count < before;
@@ -97,20 +99,20 @@ void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
     count_inodes(m, before);
     pthread_mutex_unlock(&n->lock);
     if (is_gone && may_be_revived)
-        epoch_set_cache(&m->epoch, nodeid, 0);
+        epoch_set_cache(m->epoch, nodeid, 0);
 }
 
 void notify_record_index(struct mount *m, uint64_t ino, uint64_t index, bool replaces)
 {
-    pthread_mutex_lock(&m->cache.notifier.lock);
-    kernel_cache_record_index(&m->cache.notifier.cache, ino, index, replaces);
-    pthread_mutex_unlock(&m->cache.notifier.lock);
+    pthread_mutex_lock(&m->cache->notifier.lock);
+    kernel_cache_record_index(&m->cache->notifier.cache, ino, index, replaces);
+    pthread_mutex_unlock(&m->cache->notifier.lock);
 }
 
 void notify_begin_change(struct mount *m, struct kernel_name name)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     struct kernel_name_state *state = kernel_cache_name_state(&n->cache, name);
     if (state)
@@ -122,7 +124,7 @@ void notify_begin_change(struct mount *m, struct kernel_name name)
 void notify_fail_change(struct mount *m, struct kernel_name name, int status)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     struct kernel_name_state *state = kernel_cache_name_state(&n->cache, name);
     if (state)
@@ -154,7 +156,7 @@ struct kernel_name_state *notify_state_of(struct kernel_cache *cache, struct ker
 void notify_unlinked(struct mount *m, struct kernel_name name)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     kernel_cache_unlink(&n->cache, name);
     pthread_mutex_unlock(&n->lock);
@@ -163,7 +165,7 @@ void notify_unlinked(struct mount *m, struct kernel_name name)
 void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name to, bool exchange)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     kernel_cache_rename(&n->cache, from, to, exchange);
     pthread_mutex_unlock(&n->lock);
@@ -171,7 +173,7 @@ void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name
 
 bool notify_holds(struct mount *m, uint64_t ino)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     bool holds =
         kernel_cache_has(&n->cache, ino) || kernel_cache_has(&n->cache, NODEID_LOCAL | ino);
@@ -206,7 +208,7 @@ double notify_attr_timeout(const struct request *r)
     const struct store_attr *attr = &r->result.attr;
     const uint64_t nodeid = r->nodeid;
     const bool caches_names = notify_is_cached(m, nodeid);
-    if (caches_names && !note_attributes(&m->cache.notifier, nodeid, attr))
+    if (caches_names && !note_attributes(&m->cache->notifier, nodeid, attr))
         return 0;
     if (nodeid == STORE_ROOT_INO)
         return CACHE_SECONDS;
@@ -215,7 +217,7 @@ double notify_attr_timeout(const struct request *r)
     const struct inode *inode = inode_find(m, nodeid);
     if (inode && inode->pending)
         return 0;
-    if (m->cache.notifier.caches_names)
+    if (m->cache->notifier.caches_names)
         return CACHE_SECONDS;
     /* A write after SEEK_END to a stale size would destroy other nodes' appends. */
     return inode && has_writer(inode) ? 0 : cached_timeout(r);
@@ -225,7 +227,7 @@ double notify_attr_timeout(const struct request *r)
 
 void notify_drop_names(struct mount *m, uint64_t ino)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     notify_queue_drop(n, ino);
     notify_queue_drop(n, NODEID_LOCAL | ino);
@@ -234,7 +236,7 @@ void notify_drop_names(struct mount *m, uint64_t ino)
 
 void mount_snapshot_removed(struct mount *m, const char *name)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     struct invalidation item = notify_of_name(NODEID_SNAPSHOTS, name);
     pthread_mutex_lock(&n->lock);
     notify_append(n, &item);
@@ -246,14 +248,14 @@ void mount_snapshot_removed(struct mount *m, const char *name)
 
 void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx)
 {
-    pthread_mutex_lock(&m->cache.notifier.lock);
-    kernel_cache_list_directories(&m->cache.notifier.cache, each, ctx);
-    pthread_mutex_unlock(&m->cache.notifier.lock);
+    pthread_mutex_lock(&m->cache->notifier.lock);
+    kernel_cache_list_directories(&m->cache->notifier.cache, each, ctx);
+    pthread_mutex_unlock(&m->cache->notifier.lock);
 }
 
 void notify_list_all_directories(struct mount *m, struct array *inos)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     map_for_each (link, &n->cache.inodes)
         if (!nodeid_tree(link->key) && S_ISDIR(kernel_cache_type(&n->cache, link->key)))
@@ -269,9 +271,9 @@ static bool is_any_name(const char *name)
 
 bool notify_has_name(struct mount *m, uint64_t ino)
 {
-    pthread_mutex_lock(&m->cache.notifier.lock);
-    const bool has_name = kernel_cache_any_name(&m->cache.notifier.cache, ino, is_any_name);
-    pthread_mutex_unlock(&m->cache.notifier.lock);
+    pthread_mutex_lock(&m->cache->notifier.lock);
+    const bool has_name = kernel_cache_any_name(&m->cache->notifier.cache, ino, is_any_name);
+    pthread_mutex_unlock(&m->cache->notifier.lock);
     return has_name;
 }
 
@@ -285,7 +287,7 @@ struct forgetting {
 static void invalidate_stale(void *ctx, uint64_t nodeid, struct kernel_name name)
 {
     const struct forgetting *f = ctx;
-    struct notifier *n = &f->mount->cache.notifier;
+    struct notifier *n = &f->mount->cache->notifier;
     if (!name.text) {
         const struct stale_inode inode = {nodeid, epoch_kernel_id(f->mount, nodeid),
                                           kernel_cache_type(&n->cache, nodeid)};
@@ -300,7 +302,7 @@ static void invalidate_stale(void *ctx, uint64_t nodeid, struct kernel_name name
 void notify_forget_all_but(struct mount *m, const struct map *carried, struct array *stale)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     n->inherited_index = 0;
     size_t before = n->cache.inodes.count;

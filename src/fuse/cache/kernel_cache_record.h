@@ -18,6 +18,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "formats/handover.h"
+#include "fuse/cache/state.h"
 #include "store/store.h"
 
 /* By what the kernel checks permissions. */
@@ -53,12 +54,6 @@ struct kernel_volume {
     uint64_t outdated_us : 62; /* another node removed a cached name of it */
     bool has_link : 1;         /* it is a symbolic link, or the kernel has found one beneath it */
     bool is_cached : 1;
-};
-
-/* Ends when this batch of names is invalidated, or at this time. */
-struct name_wait {
-    uint64_t batch;
-    uint64_t until_us;
 };
 
 /* The name that the kernel may still have for a directory (moved_directories.h). */

@@ -10,8 +10,10 @@
 #include "base/thread.h"
 #include "formats/deadlines.h"
 #include "fuse/cache/cached_volumes.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/caller/system_call.h"
+#include "fuse/epoch.h"
 
 enum {
     WALK_US = 1000 * 1000, /* from a LOOKUP that the kernel has sent to the GETATTR after it */
@@ -21,10 +23,10 @@ enum {
 
 uint64_t late_names_sent_us(struct mount *m, uint64_t dir)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     const bool is_in_dir = n->late.dropping.dir == dir;
-    const uint64_t sent_us = is_in_dir ? m->requests.watchdog.notify_since_us[WATCHDOG_NAMES] : 0;
+    const uint64_t sent_us = is_in_dir ? m->requests->watchdog.notify_since_us[WATCHDOG_NAMES] : 0;
     pthread_mutex_unlock(&n->lock);
     return sent_us;
 }
@@ -45,10 +47,10 @@ static void send_entry(struct mount *m, struct kernel_name name, uint32_t flags)
               (uint32_t)bytes - 1,
               flags};
     const struct iovec parts[] = {{&head, sizeof(head)}, {(void *)name.text, bytes}};
-    watchdog_notify_begin(&m->requests.watchdog, WATCHDOG_NAMES);
+    watchdog_notify_begin(&m->requests->watchdog, WATCHDOG_NAMES);
     const ssize_t sent = writev(fuse_session_fd(m->session), parts, 2);
     (void)sent; /* ENOENT: the kernel has no such entry */
-    watchdog_notify_end(&m->requests.watchdog, WATCHDOG_NAMES);
+    watchdog_notify_end(&m->requests->watchdog, WATCHDOG_NAMES);
 }
 
 /* A later change queues its own invalidation. */
@@ -81,7 +83,7 @@ static void note_dropped(struct notifier *n, struct kernel_name name, uint64_t n
 void late_names_invalidate(struct mount *m, struct kernel_name name, bool suspect)
 {
     debug_assert_thread("names");
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     uint64_t checked = 0, nodeid;
     bool is_current = false;
     pthread_mutex_lock(&n->lock);
@@ -138,7 +140,7 @@ static void check_name(void *ctx, struct kernel_name name, struct kernel_name_st
 
 static struct exposure exposure_of(const struct request *r, bool ends)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     pthread_mutex_lock(&n->lock);
     struct exposure exposure = {.ends = ends, .dropping = n->late.dropping};
     kernel_cache_each_name(&n->cache, r->nodeid, check_name, &exposure);
@@ -152,15 +154,16 @@ static bool has_waited(struct request *r, request_fn *again)
     if (!exposure_of(r, false).is_pending || clock_mono_us() > r->since_us + stretched(WAIT_US))
         return true;
     request_park(r, NULL, again);
-    waiter_poll(&r->waiter, &r->mount->timers, TIMER_10_MS);
+    waiter_poll(&r->waiter, r->mount->timers, TIMER_10_MS);
     return false;
 }
 
 /* Names the latest exposure, by when its invalidation was sent or its time ends; or 0. */
 static uint64_t last_exposure(const struct mount *m)
 {
-    const uint64_t until_us = m->cache.notifier.late.exposed_until_us;
-    return until_us == UINT64_MAX ? m->requests.watchdog.notify_since_us[WATCHDOG_NAMES] : until_us;
+    const uint64_t until_us = m->cache->notifier.late.exposed_until_us;
+    return until_us == UINT64_MAX ? m->requests->watchdog.notify_since_us[WATCHDOG_NAMES]
+                                  : until_us;
 }
 
 /* In `doubted`: the last exposure when the thread's chdir(2) was repeated. */
@@ -172,13 +175,13 @@ static uint64_t repetition_of(const struct request *r)
 /* A repetition looks all names up again. No other one helps until there is a new exposure. */
 static bool has_repeated_chdir(const struct request *r)
 {
-    const uint64_t exposure = last_walk_peek(&r->mount->requests.doubted, repetition_of(r));
+    const uint64_t exposure = last_walk_peek(&r->mount->requests->doubted, repetition_of(r));
     return exposure && exposure == last_exposure(r->mount);
 }
 
 static void repeat_chdir(struct request *r)
 {
-    struct request_layer *layer = &r->mount->requests;
+    struct request_layer *layer = r->mount->requests;
     const pid_t caller = r->caller;
     if (!has_waited(r, repeat_chdir))
         return;
@@ -212,7 +215,7 @@ bool late_names_hold(struct request *r)
 {
     debug_assert_thread("loop");
     if (r->just_looked != r->nodeid || r->replays ||
-        r->since_us > r->mount->cache.notifier.late.exposed_until_us ||
+        r->since_us > r->mount->cache->notifier.late.exposed_until_us ||
         !exposure_of(r, false).is_exposed)
         return false;
     r->just_looked = 0;

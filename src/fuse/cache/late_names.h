@@ -23,6 +23,7 @@
 #ifndef RAFTFS_FUSE_CACHE_LATE_NAMES_H
 #define RAFTFS_FUSE_CACHE_LATE_NAMES_H
 
+#include "fuse/cache/notify.h"
 #include "fuse/request/request.h"
 
 /*

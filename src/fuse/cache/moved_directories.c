@@ -9,6 +9,7 @@
 #include "base/thread.h"
 #include "formats/deadlines.h"
 #include "fuse/cache/cached_volumes.h"
+#include "fuse/cache/layer.h"
 #include "fuse/nodeid.h"
 
 enum { QUIET_US = 100 * 1000 }; /* between two changes in the old parent */
@@ -79,7 +80,7 @@ static void forget_move(struct notifier *n, uint64_t nodeid)
 /* False: there is nothing to wait for. */
 static bool begin_wait(struct request *r, uint64_t nodeid)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     struct kernel_move *move = move_of(n, nodeid);
     if (!move || r->caching.move.old_parent)
         return false;
@@ -94,9 +95,9 @@ static bool begin_wait(struct request *r, uint64_t nodeid)
 
 void moved_directories_note(struct mount *m, uint64_t nodeid, uint64_t parent)
 {
-    pthread_mutex_lock(&m->cache.notifier.lock);
-    note_move(&m->cache.notifier, nodeid, parent);
-    pthread_mutex_unlock(&m->cache.notifier.lock);
+    pthread_mutex_lock(&m->cache->notifier.lock);
+    note_move(&m->cache->notifier, nodeid, parent);
+    pthread_mutex_unlock(&m->cache->notifier.lock);
 }
 
 /* ---- Waiting ---- */
@@ -107,7 +108,7 @@ void moved_directories_note(struct mount *m, uint64_t nodeid, uint64_t parent)
  */
 static bool has_change_in_flight(const struct mount *m, uint64_t dir)
 {
-    list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog)
+    list_for_each_entry (const struct request, r, &m->requests->watchdog.live, in_watchdog)
         if ((r->wait == REQUEST_CHANGES || cached_awaits_names(r)) &&
             (r->nodeid == dir || r->opcode == FUSE_RENAME || r->opcode == FUSE_RENAME2))
             return true;
@@ -116,7 +117,7 @@ static bool has_change_in_flight(const struct mount *m, uint64_t dir)
 
 static void await_invalidation(struct request *r)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     const uint64_t now_us = clock_mono_us();
     pthread_mutex_lock(&n->lock);
     const bool is_done = n->names.batches >= r->caching.move.batch;
@@ -129,7 +130,7 @@ static void await_invalidation(struct request *r)
         return;
     }
     request_park(r, NULL, await_invalidation);
-    waiter_poll(&r->waiter, &r->mount->timers, TIMER_10_MS);
+    waiter_poll(&r->waiter, r->mount->timers, TIMER_10_MS);
 }
 
 static bool hold(struct request *r, bool waits)
@@ -148,7 +149,7 @@ static uint64_t walker_of(const struct request *r)
 /* The repetition may also follow an ESTALE of the daemon's, as in rename_race.h. */
 static bool may_be_last_try(const struct request *r, uint64_t nodeid, bool was_given)
 {
-    struct request_layer *layer = &r->mount->requests;
+    struct request_layer *layer = r->mount->requests;
     if (!r->caller)
         return was_given || last_walk_peek(&layer->rewalks, request_user_walker(r, nodeid));
     return (last_walk_take(&layer->moved, walker_of(r)) == nodeid && was_given) ||
@@ -158,7 +159,7 @@ static bool may_be_last_try(const struct request *r, uint64_t nodeid, bool was_g
 bool moved_directories_hold_lookup(struct request *r)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     const uint64_t nodeid = r->result.attr.ino | nodeid_tree(r->nodeid);
     if (!S_ISDIR(r->result.attr.mode) || r->replays || name_is_dots(r->name))
         return false;
@@ -170,15 +171,15 @@ bool moved_directories_hold_lookup(struct request *r)
         move && (is_repeated || notify_is_cached_locked(n, move->dir)) && begin_wait(r, nodeid);
     pthread_mutex_unlock(&n->lock);
     if (move && !waits)
-        last_walk_note(&r->mount->requests.moved, walker_of(r), nodeid);
+        last_walk_note(&r->mount->requests->moved, walker_of(r), nodeid);
     return hold(r, waits);
 }
 
 bool moved_directories_hold_getattr(struct request *r)
 {
     debug_assert_thread("loop");
-    struct notifier *n = &r->mount->cache.notifier;
-    const uint64_t nodeid = last_walk_take(&r->mount->requests.moved, walker_of(r));
+    struct notifier *n = &r->mount->cache->notifier;
+    const uint64_t nodeid = last_walk_take(&r->mount->requests->moved, walker_of(r));
     pthread_mutex_lock(&n->lock);
     if (!r->caller || r->just_looked == nodeid_ino(r->nodeid))
         forget_move(n, r->nodeid);

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/stretch.h"
 #include "base/thread.h"
+#include "fuse/cache/layer.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
@@ -16,16 +17,16 @@ enum { SET_ID_BITS = S_ISUID | S_ISGID };
 static struct kernel_permissions *lock_permissions(struct mount *m, uint64_t nodeid)
 {
     debug_assert_thread("loop");
-    pthread_mutex_lock(&m->cache.notifier.lock);
-    struct kernel_permissions *p = kernel_cache_permissions(&m->cache.notifier.cache, nodeid);
+    pthread_mutex_lock(&m->cache->notifier.lock);
+    struct kernel_permissions *p = kernel_cache_permissions(&m->cache->notifier.cache, nodeid);
     if (!p)
-        pthread_mutex_unlock(&m->cache.notifier.lock);
+        pthread_mutex_unlock(&m->cache->notifier.lock);
     return p;
 }
 
 static void unlock_permissions(struct mount *m)
 {
-    pthread_mutex_unlock(&m->cache.notifier.lock);
+    pthread_mutex_unlock(&m->cache->notifier.lock);
 }
 
 static bool is_uncertain(const struct kernel_permissions *p)
@@ -60,7 +61,7 @@ static bool is_open(struct mount *m, uint64_t nodeid)
 /* truncate(2) needs no descriptor. */
 static bool has_running_setattr(struct mount *m, uint64_t nodeid)
 {
-    list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog)
+    list_for_each_entry (const struct request, r, &m->requests->watchdog.live, in_watchdog)
         if (r->opcode == FUSE_SETATTR && r->nodeid == nodeid)
             return true;
     return false;
@@ -161,10 +162,10 @@ void recheck_note_release(struct mount *m, uint64_t nodeid)
  */
 void recheck_note_change(struct mount *m, const struct store_change *change)
 {
-    debug_assert_locked(&m->cache.notifier.lock);
-    struct kernel_cache *cache = &m->cache.notifier.cache;
+    debug_assert_locked(&m->cache->notifier.lock);
+    struct kernel_cache *cache = &m->cache->notifier.cache;
     struct kernel_permissions *p = kernel_cache_permissions(cache, change->ino);
-    const bool voids_answers = notify_is_cached_locked(&m->cache.notifier, change->ino) ||
+    const bool voids_answers = notify_is_cached_locked(&m->cache->notifier, change->ino) ||
                                change->ino == STORE_ROOT_INO ||
                                (change->local && !S_ISDIR(change->attr.mode));
     if (p && (voids_answers || differs(p, &change->attr)))
@@ -181,7 +182,7 @@ void recheck_note_change(struct mount *m, const struct store_change *change)
 /* A snapshot reports no changes, but counts as a revocation. */
 static bool must_have_taken(struct mount *m, uint64_t nodeid, const struct kernel_permissions *p)
 {
-    const struct revocations *revocations = &m->cache.notifier.revocations;
+    const struct revocations *revocations = &m->cache->notifier.revocations;
     const uint64_t now_us = clock_mono_us();
     return p->is_answered && now_us >= p->disturbed_us + stretched(REVOCATION_RECENT_US) &&
            revocations->invalidated == revocations->made &&

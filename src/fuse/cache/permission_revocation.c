@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fuse/cache/cached_volumes.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/permission_recheck.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/caller/credentials.h"
@@ -15,7 +16,7 @@
 #include "store/apply/permit.h"
 #include "store/predict/overlay.h"
 
-/* The stages of a record in mount->requests.rewalks, above its index. With none, ESTALE was
+/* The stages of a record in mount->requests->rewalks, above its index. With none, ESTALE was
  * replied. */
 #define REWALK_FOUND  (UINT64_C(1) << 62) /* a LOOKUP has found the inode since */
 #define REWALK_OPENED (UINT64_C(1) << 63) /* and it was opened */
@@ -24,8 +25,8 @@
 
 static void revoke_access(struct mount *m, uint64_t ino, uint64_t index)
 {
-    debug_assert_locked(&m->cache.notifier.lock);
-    struct notifier *n = &m->cache.notifier;
+    debug_assert_locked(&m->cache->notifier.lock);
+    struct notifier *n = &m->cache->notifier;
     struct kernel_paths *paths = kernel_cache_paths(&n->cache, ino);
     if (paths)
         paths->closed_us = clock_mono_us();
@@ -52,7 +53,7 @@ static bool leaves_closed(struct mount *m, const struct store_change *change)
 
 static void note_new_permissions(struct mount *m, const struct store_change *change)
 {
-    struct kernel_cache *cache = &m->cache.notifier.cache;
+    struct kernel_cache *cache = &m->cache->notifier.cache;
     struct kernel_permissions *p = kernel_cache_permissions(cache, change->ino);
     p->revoked_index = change->index;
     p->is_unknown = p->is_unknown || (!change->local && p->had_xattrs);
@@ -67,7 +68,7 @@ static void note_new_permissions(struct mount *m, const struct store_change *cha
 /* A directory that has moved may be beneath one that forbids access. */
 static void note_move(struct mount *m, const struct store_change *change)
 {
-    struct kernel_cache *cache = &m->cache.notifier.cache;
+    struct kernel_cache *cache = &m->cache->notifier.cache;
     if (store_change_is_rename(change) && kernel_cache_has_dir_access(cache, change->ino))
         revoke_access(m, change->ino, change->index);
     if (change->kind == STORE_CHANGE_EXCHANGE && kernel_cache_has_dir_access(cache, change->other))
@@ -76,7 +77,7 @@ static void note_move(struct mount *m, const struct store_change *change)
 
 void revocation_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     n->applying_us = clock_mono_us();
     for (const struct store_change *change = items; change < items + count; change++) {
@@ -102,7 +103,7 @@ static bool is_recent_time(uint64_t time_us)
 /* Whether a request may have taken a path that is closed by now. Any thread. */
 static bool is_recent(const struct request *request, uint64_t nodeid)
 {
-    struct notifier *n = &request->mount->cache.notifier;
+    struct notifier *n = &request->mount->cache->notifier;
     const struct revocations *r = &n->revocations;
     pthread_mutex_lock(&n->lock);
     const struct kernel_paths *paths = kernel_cache_paths(&n->cache, nodeid);
@@ -117,18 +118,19 @@ static bool is_recent(const struct request *request, uint64_t nodeid)
 /* Whether the inode has got new permissions after this index. */
 static bool has_new_permissions(struct mount *m, uint64_t nodeid, uint64_t index)
 {
-    pthread_mutex_lock(&m->cache.notifier.lock);
-    const struct kernel_permissions *p = kernel_cache_permissions(&m->cache.notifier.cache, nodeid);
+    pthread_mutex_lock(&m->cache->notifier.lock);
+    const struct kernel_permissions *p =
+        kernel_cache_permissions(&m->cache->notifier.cache, nodeid);
     const bool has_new = p && p->revoked_index > index;
-    pthread_mutex_unlock(&m->cache.notifier.lock);
+    pthread_mutex_unlock(&m->cache->notifier.lock);
     return has_new;
 }
 
 static uint64_t made_until_now(struct mount *m)
 {
-    pthread_mutex_lock(&m->cache.notifier.lock);
-    uint64_t made = m->cache.notifier.revocations.made;
-    pthread_mutex_unlock(&m->cache.notifier.lock);
+    pthread_mutex_lock(&m->cache->notifier.lock);
+    uint64_t made = m->cache->notifier.revocations.made;
+    pthread_mutex_unlock(&m->cache->notifier.lock);
     return made;
 }
 
@@ -175,13 +177,13 @@ static uint64_t walker_to(const struct request *r, uint64_t nodeid)
 static void note_rewalk(const struct request *r)
 {
     uint64_t walker = request_user_walker(r, r->result.attr.ino);
-    uint64_t rewalk = last_walk_take(&r->mount->requests.rewalks, walker);
+    uint64_t rewalk = last_walk_take(&r->mount->requests->rewalks, walker);
     if (rewalk)
-        last_walk_note(&r->mount->requests.rewalks, walker, rewalk | REWALK_FOUND);
+        last_walk_note(&r->mount->requests->rewalks, walker, rewalk | REWALK_FOUND);
 }
 
 /*
- * The record in mount->requests.looked of a repeated walk that has missed this name. It has
+ * The record in mount->requests->looked of a repeated walk that has missed this name. It has
  * MISS_SEARCHED once the directory was checked again, as O_CREAT does before its last LOOKUP.
  */
 #define MISS_SEARCHED UINT64_C(1)
@@ -200,10 +202,10 @@ static bool follows_miss(const struct request *r, uint64_t record)
 /* A repeated walk ends here, and must not vouch for another inode. False: none was running. */
 static bool end_walk(const struct request *r)
 {
-    const uint64_t retried = last_walk_take(&r->mount->requests.retried, r->caller);
+    const uint64_t retried = last_walk_take(&r->mount->requests->retried, r->caller);
     const bool runs = retried && !(retried & REQUEST_ONLY_ITSELF);
     if (runs || retried == (r->nodeid | REQUEST_ONLY_ITSELF))
-        last_walk_note(&r->mount->requests.retried, r->caller, r->nodeid | REQUEST_ONLY_ITSELF);
+        last_walk_note(&r->mount->requests->retried, r->caller, r->nodeid | REQUEST_ONLY_ITSELF);
     return runs;
 }
 
@@ -213,16 +215,16 @@ static bool end_walk(const struct request *r)
  */
 void revocation_found_nothing(struct request *r)
 {
-    const bool caches_names = r->caching.cached_at || r->mount->cache.notifier.caches_names;
+    const bool caches_names = r->caching.cached_at || r->mount->cache->notifier.caches_names;
     if (caches_names && (end_walk(r) || follows_miss(r, r->just_looked)))
-        last_walk_note(&r->mount->requests.looked, r->caller, miss_of(r));
+        last_walk_note(&r->mount->requests->looked, r->caller, miss_of(r));
 }
 
 /* A later call may have asked, so a file ends the walk. In a cached volume its GETATTR does. */
 static void resume_walk(const struct request *r)
 {
     const bool ends = !r->caching.cached_at && S_ISREG(r->result.attr.mode);
-    last_walk_note(&r->mount->requests.retried, r->caller,
+    last_walk_note(&r->mount->requests->retried, r->caller,
                    r->result.attr.ino | (ends ? REQUEST_ONLY_ITSELF : 0));
 }
 
@@ -234,20 +236,20 @@ void revocation_looked_up(struct request *r)
         resume_walk(r);
     if (!r->caller && !(r->result.number & LOOKUP_FORBIDDEN))
         note_rewalk(r);
-    last_walk_note(&m->requests.looked, r->caller, r->result.attr.ino);
+    last_walk_note(&m->requests->looked, r->caller, r->result.attr.ino);
     if (r->result.number & LOOKUP_FORBIDDEN)
-        last_walk_note(&m->requests.refused, walker_to(r, r->result.attr.ino), r->result.attr.ino);
+        last_walk_note(&m->requests->refused, walker_to(r, r->result.attr.ino), r->result.attr.ino);
     else /* no GETATTR may have followed an earlier one */
-        (void)last_walk_take(&m->requests.refused, walker_to(r, r->result.attr.ino));
+        (void)last_walk_take(&m->requests->refused, walker_to(r, r->result.attr.ino));
     if ((r->result.number & LOOKUP_DEAD_END) &&
-        last_walk_take(&m->requests.retried, request_walker(r)))
-        last_walk_note(&m->requests.retried, request_walker(r),
+        last_walk_take(&m->requests->retried, request_walker(r)))
+        last_walk_note(&m->requests->retried, request_walker(r),
                        r->result.attr.ino | REQUEST_ONLY_ITSELF);
 }
 
 bool revocation_refuses(struct request *r)
 {
-    return last_walk_take(&r->mount->requests.refused, walker_to(r, r->nodeid)) == r->nodeid;
+    return last_walk_take(&r->mount->requests->refused, walker_to(r, r->nodeid)) == r->nodeid;
 }
 
 /*
@@ -257,7 +259,7 @@ bool revocation_refuses(struct request *r)
  */
 static void note_trespass(struct request *r)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     const int status = recheck_is_due(r, r->nodeid, PERMIT_EXECUTE)
                            ? caller_recheck(r->fuse, r->store, &r->result.attr, PERMIT_EXECUTE)
                            : 0;
@@ -275,7 +277,7 @@ static void note_trespass(struct request *r)
 
 void revocation_begin_getattr(struct request *r)
 {
-    last_walk_note(&r->mount->requests.looked, r->caller,
+    last_walk_note(&r->mount->requests->looked, r->caller,
                    nodeid_is_own(r->just_looked) ? r->just_looked | MISS_SEARCHED : r->nodeid);
 }
 
@@ -290,7 +292,7 @@ bool revocation_check_getattr(struct request *r)
     else if (r->caching.cached_at) /* the kernel asks before it refuses (fuse_permission) */
         end_walk(r);
     else if (r->result.attr.nlink == 0 && r->just_looked != r->nodeid)
-        (void)last_walk_take(&m->requests.looked,
+        (void)last_walk_take(&m->requests->looked,
                              r->caller); /* an outdated name may have led here */
     return !has_new_permissions(m, r->nodeid, store_applied_index(m->store));
 }
@@ -308,7 +310,7 @@ int revocation_check_open(const struct request *r, const struct store_attr *attr
 /* Whether a revocation may have come after the replica was at this index. */
 static bool is_revoked_since(struct mount *m, uint64_t index)
 {
-    struct notifier *n = &m->cache.notifier;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     bool revoked = n->revocations.after_index >= index;
     pthread_mutex_unlock(&n->lock);
@@ -318,7 +320,7 @@ static bool is_revoked_since(struct mount *m, uint64_t index)
 /* Whether one since then may concern the path to the request's file. */
 static bool is_path_revoked_since(const struct request *r, uint64_t index)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     pthread_mutex_lock(&n->lock);
     const bool revoked = n->revocations.replaced_index >= index ||
                          kernel_cache_is_revoked_above(&n->cache, r->nodeid, index);
@@ -330,12 +332,12 @@ static bool is_path_revoked_since(const struct request *r, uint64_t index)
 static uint64_t use_rewalk(const struct request *r)
 {
     uint64_t walker = r->caller ? 0 : request_user_walker(r, r->nodeid);
-    uint64_t rewalk = last_walk_take(&r->mount->requests.rewalks, walker);
+    uint64_t rewalk = last_walk_take(&r->mount->requests->rewalks, walker);
     uint64_t index = rewalk & ~(REWALK_FOUND | REWALK_OPENED);
     bool counts =
         (rewalk & REWALK_FOUND) && !((rewalk & REWALK_OPENED) && is_revoked_since(r->mount, index));
     if (rewalk)
-        last_walk_note(&r->mount->requests.rewalks, walker,
+        last_walk_note(&r->mount->requests->rewalks, walker,
                        counts ? rewalk | REWALK_OPENED : rewalk);
     return counts ? index : 0;
 }
@@ -348,7 +350,7 @@ static bool ends_repeated_walk(const struct request *r, uint64_t retried)
 /* The kernel can end a walk without a request, as with EISDIR. Its record then stays. */
 bool revocation_has_walked_again(const struct request *r)
 {
-    if (r->caller && r->mount->cache.notifier.caches_names)
+    if (r->caller && r->mount->cache->notifier.caches_names)
         return ends_repeated_walk(r, r->stale);
     return r->stale;
 }
@@ -358,7 +360,7 @@ bool revocation_is_unchecked(struct request *r, uint64_t retried)
     debug_assert_thread("loop");
     r->caching.rewalked_at = use_rewalk(r);
     const bool checked = r->caching.rewalked_at || ends_repeated_walk(r, retried);
-    const bool caches_names = r->mount->cache.notifier.caches_names;
+    const bool caches_names = r->mount->cache->notifier.caches_names;
     return !checked && !nodeid_is_local(r->nodeid) &&
            (caches_names ? is_recent(r, r->nodeid) : r->caching.is_misled);
 }
@@ -366,7 +368,7 @@ bool revocation_is_unchecked(struct request *r, uint64_t retried)
 /* A revocation that is only about to be visible has not been seen by any check of this OPEN. */
 void revocation_begin_open(struct request *r)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     r->handle->admission.index = store_applied_index(r->mount->store);
     pthread_mutex_lock(&n->lock);
     r->handle->admission.revocations = n->revocations.queued;
@@ -377,11 +379,11 @@ int revocation_opened(struct request *r)
 {
     debug_assert_thread("loop");
     struct admission *a = &r->handle->admission;
-    uint64_t retried_at = last_walk_take(&r->mount->requests.retried_at, request_walker(r));
+    uint64_t retried_at = last_walk_take(&r->mount->requests->retried_at, request_walker(r));
     retried_at = r->caching.rewalked_at ? r->caching.rewalked_at : r->stale ? retried_at : 0;
     a->version = r->result.attr.version;
     a->ctime_ns = r->result.attr.ctime_ns;
-    if (!r->mount->cache.notifier.caches_names || fuse_req_ctx(r->fuse)->uid == r->result.attr.uid)
+    if (!r->mount->cache->notifier.caches_names || fuse_req_ctx(r->fuse)->uid == r->result.attr.uid)
         return 0;
     a->at_us = clock_mono_us();
     if (!retried_at || !is_revoked_since(r->mount, retried_at) ||

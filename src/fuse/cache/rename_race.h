@@ -63,6 +63,7 @@
 #ifndef RAFTFS_FUSE_CACHE_RENAME_RACE_H
 #define RAFTFS_FUSE_CACHE_RENAME_RACE_H
 
+#include "fuse/cache/kernel_cache_record.h"
 #include "fuse/request/request.h"
 
 /* A LOOKUP has the store's answer. The flow resumes with it, unless it is answered here. */

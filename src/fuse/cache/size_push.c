@@ -13,6 +13,8 @@
 #include "base/stretch.h"
 #include "base/thread.h"
 #include "fuse/cache/cached_volumes.h"
+#include "fuse/cache/layer.h"
+#include "fuse/epoch.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
@@ -76,12 +78,12 @@ static void run(struct notify_task *task)
     if (p->needs_drop)
         return;
     struct store_attr attr = p->attr;
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     if (k->attr.version > attr.version)
         attr.size_bytes = min_of(attr.size_bytes, k->attr.size_bytes);
     const uint64_t bytes = p->sent_bytes = p->is_cancelled ? 0 : attr.size_bytes;
     k->most_bytes = max_of(k->most_bytes, bytes);
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     if (bytes > 0)
         size_push_send(m, ino, bytes);
 }
@@ -90,47 +92,47 @@ static void run(struct notify_task *task)
 
 static void make_due(struct inode *inode)
 {
-    debug_assert_locked(&inode->mount->files.open_lock);
+    debug_assert_locked(&inode->mount->files->open_lock);
     inode->push.repeated_bytes = 0;
     list_unlink(&inode->push.of_due);
-    list_push_back(&inode->mount->cache.pushes.due, &inode->push.of_due);
+    list_push_back(&inode->mount->cache->pushes.due, &inode->push.of_due);
 }
 
 static void on_retry(struct timer *timer)
 {
-    begin_due(map_entry(timer, struct mount, cache.pushes.retry));
+    begin_due(map_entry(timer, struct cache_layer, pushes.retry)->mount);
 }
 
 static void retry_later(struct mount *m)
 {
-    struct timer *retry = &m->cache.pushes.retry;
+    struct timer *retry = &m->cache->pushes.retry;
     retry->expired = on_retry;
     if (!timer_runs(retry))
-        timer_start(&m->timers, retry, TIMER_10_MS);
+        timer_start(m->timers, retry, TIMER_10_MS);
 }
 
 static void on_repeat(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, cache.pushes.repeat);
-    pthread_mutex_lock(&m->files.open_lock);
-    list_splice(&m->cache.pushes.due, &m->cache.pushes.doubted);
-    pthread_mutex_unlock(&m->files.open_lock);
+    struct mount *m = map_entry(timer, struct cache_layer, pushes.repeat)->mount;
+    pthread_mutex_lock(&m->files->open_lock);
+    list_splice(&m->cache->pushes.due, &m->cache->pushes.doubted);
+    pthread_mutex_unlock(&m->files->open_lock);
     begin_due(m);
 }
 
 static void repeat_later(struct inode *inode, uint64_t bytes)
 {
     struct mount *m = inode->mount;
-    struct size_pushes *pushes = &m->cache.pushes;
-    pthread_mutex_lock(&m->files.open_lock);
+    struct size_pushes *pushes = &m->cache->pushes;
+    pthread_mutex_lock(&m->files->open_lock);
     if (!list_is_linked(&inode->push.of_due)) {
         inode->push.repeated_bytes = bytes;
         list_push_back(&pushes->doubted, &inode->push.of_due);
     }
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     pushes->repeat.expired = on_repeat;
     if (!timer_runs(&pushes->repeat))
-        timer_start(&m->timers, &pushes->repeat, TIMER_250_MS);
+        timer_start(m->timers, &pushes->repeat, TIMER_250_MS);
 }
 
 void size_push_note_answer(struct inode *inode)
@@ -141,9 +143,9 @@ void size_push_note_answer(struct inode *inode)
 void size_push_now(struct inode *inode)
 {
     struct mount *m = inode->mount;
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     make_due(inode);
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     begin_due(m);
 }
 
@@ -155,18 +157,18 @@ void size_push_later(struct inode *inode)
 
 static void on_woken(struct inbox_item *item)
 {
-    struct mount *m = map_entry(item, struct mount, cache.pushes.wake);
-    pthread_mutex_lock(&m->cache.notifier.lock);
-    m->cache.pushes.is_waking = false;
-    pthread_mutex_unlock(&m->cache.notifier.lock);
+    struct mount *m = map_entry(item, struct cache_layer, pushes.wake)->mount;
+    pthread_mutex_lock(&m->cache->notifier.lock);
+    m->cache->pushes.is_waking = false;
+    pthread_mutex_unlock(&m->cache->notifier.lock);
     begin_due(m);
 }
 
 /* The loop outlasts the notifier, so the item is delivered before the mount is freed. */
 static void wake_loop(struct mount *m)
 {
-    struct size_pushes *pushes = &m->cache.pushes;
-    struct notifier *n = &m->cache.notifier;
+    struct size_pushes *pushes = &m->cache->pushes;
+    struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     if (!pushes->is_waking && !n->closing && !n->suspended) {
         pushes->is_waking = true;
@@ -205,7 +207,7 @@ static void note_written(struct notifier *n, const struct store_change *items, u
  */
 bool size_push_take_missed(const struct request *r)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     if (!n->caches_names)
         return !handle_reads(r->handle) && cached_may_have_old_size(r);
     pthread_mutex_lock(&n->lock);
@@ -222,9 +224,9 @@ bool size_push_take_missed(const struct request *r)
 void size_push_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     bool any = false;
-    if (m->cache.notifier.caches_names)
-        note_written(&m->cache.notifier, items, count);
-    pthread_mutex_lock(&m->files.open_lock);
+    if (m->cache->notifier.caches_names)
+        note_written(&m->cache->notifier, items, count);
+    pthread_mutex_lock(&m->files->open_lock);
     for (const struct store_change *change = items; change < items + count; change++) {
         const bool has_size = store_change_is_of_inode(change) && change->attr.ino;
         struct inode *inode = has_size ? inode_find(m, change->ino) : nullptr;
@@ -233,22 +235,22 @@ void size_push_note_changes(struct mount *m, const struct store_change *items, u
             any = true;
         }
     }
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     if (any)
         wake_loop(m);
 }
 
 void size_push_all(struct mount *m)
 {
-    pthread_mutex_lock(&m->files.open_lock);
-    map_for_each (link, &m->files.inodes) {
+    pthread_mutex_lock(&m->files->open_lock);
+    map_for_each (link, &m->files->inodes) {
         struct inode *inode = map_entry(link, struct inode, link);
         inode->push.seen_bytes = 0;
         if (!nodeid_is_own(link->key))
             make_due(inode);
     }
-    const bool any = !list_is_empty(&m->cache.pushes.due);
-    pthread_mutex_unlock(&m->files.open_lock);
+    const bool any = !list_is_empty(&m->cache->pushes.due);
+    pthread_mutex_unlock(&m->files->open_lock);
     if (any)
         wake_loop(m);
 }
@@ -279,7 +281,7 @@ static void on_pushed(struct inbox_item *item)
         size_push_later(inode); /* the request may fail */
     else if (p->is_doubted && p->sent_bytes)
         repeat_later(inode, p->sent_bytes);
-    count_down(m->cache.sizes.settlings);
+    count_down(m->cache->sizes.settlings);
     waiters_resume(&p->requests, 0);
     inode_put(inode);
     memory_free(p);
@@ -295,11 +297,11 @@ static void begin(struct inode *inode)
                        .inode = inode_get(m, inode->link.key)};
     list_init(&p->requests);
     p->is_doubted = inode->remote_version && clock_mono_us() < inode->push.doubted_until_us;
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     p->repeated_bytes = inode->push.repeated_bytes;
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     inode->push.running = p;
-    m->cache.sizes.settlings++;
+    m->cache->sizes.settlings++;
     m->running++;
     notify_run(m, NOTIFY_SIZES, &p->task);
 }
@@ -314,7 +316,7 @@ static bool must_wait(struct inode *inode, bool has_other_access)
     struct mount *m = inode->mount;
     if (deferred_hides_content(inode) || m->hooks->is_buffering(m, inode->link.key))
         return true;
-    list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog)
+    list_for_each_entry (const struct request, r, &m->requests->watchdog.live, in_watchdog)
         if (r->nodeid == inode->link.key &&
             (sets_size(r) || (r->opcode == FUSE_GETATTR && has_other_access)))
             return true;
@@ -324,34 +326,34 @@ static bool must_wait(struct inode *inode, bool has_other_access)
 /* A mount that is coming to rest, for a restart or a new epoch, needs all work to end. */
 static bool may_push(struct mount *m)
 {
-    return m->intake.open && !m->intake.holds_back && m->epoch.state == EPOCH_SERVING &&
-           store_applied_index(m->store) >= m->cache.notifier.inherited_index;
+    return m->intake.open && !m->intake.holds_back && m->epoch->state == EPOCH_SERVING &&
+           store_applied_index(m->store) >= m->cache->notifier.inherited_index;
 }
 
 /* Takes a file that has no push yet from that list. Those before it are due again. */
 static struct inode *take_next(struct mount *m, struct list *files, bool *has_other_access)
 {
     struct inode *inode;
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     while ((inode = list_entry(list_pop_front(files), struct inode, push.of_due)) &&
            inode->push.running)
         make_due(inode);
     *has_other_access = inode && inode->size.has_other_access;
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     return inode;
 }
 
 static void begin_due(struct mount *m)
 {
     debug_assert_thread("loop");
-    if (m->cache.notifier.closing || m->cache.notifier.suspended ||
-        timer_runs(&m->cache.pushes.retry))
+    if (m->cache->notifier.closing || m->cache->notifier.suspended ||
+        timer_runs(&m->cache->pushes.retry))
         return;
     struct list files;
     list_init(&files);
-    pthread_mutex_lock(&m->files.open_lock);
-    list_splice(&files, &m->cache.pushes.due);
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
+    list_splice(&files, &m->cache->pushes.due);
+    pthread_mutex_unlock(&m->files->open_lock);
     bool has_other_access;
     for (struct inode *inode; (inode = take_next(m, &files, &has_other_access));) {
         if (may_push(m) && !must_wait(inode, has_other_access))
@@ -368,10 +370,10 @@ bool size_push_hold(struct request *r)
     struct push *p = inode ? inode->push.running : nullptr;
     if (!p)
         return false;
-    pthread_mutex_lock(&r->mount->files.open_lock);
+    pthread_mutex_lock(&r->mount->files->open_lock);
     p->is_cancelled = true;
     const bool waits = p->sent_bytes > 0 && !inode->paged;
-    pthread_mutex_unlock(&r->mount->files.open_lock);
+    pthread_mutex_unlock(&r->mount->files->open_lock);
     if (waits) {
         request_park(r, &p->requests, flow_retry);
         request_mark_wait(r, WATCHDOG_KERNEL);

@@ -42,18 +42,18 @@ struct store_change;
 
 /* A mount's. */
 struct size_pushes {
-    struct list due; /* inodes; under mount->files.open_lock */
+    struct list due; /* inodes; under mount->files->open_lock */
     struct inbox_item wake;
     bool is_waking;      /* `wake` is in the inbox; under the notifier's lock */
     struct timer retry;  /* while it runs, no push begins */
-    struct list doubted; /* inodes, by rule 4; under mount->files.open_lock */
+    struct list doubted; /* inodes, by rule 4; under mount->files->open_lock */
     struct timer repeat; /* makes those due */
 };
 
 /* An inode's. */
 struct pushed_size {
     struct list_link of_due;   /* or of `doubted` */
-    uint64_t seen_bytes;       /* after its last visible change; under mount->files.open_lock */
+    uint64_t seen_bytes;       /* after its last visible change; under mount->files->open_lock */
     uint64_t doubted_until_us; /* rule 4 */
     uint64_t repeated_bytes;   /* 0: more than a repetition is due; under that lock */
     struct push *running;

@@ -9,8 +9,10 @@
 #include "base/number.h"
 #include "base/thread.h"
 #include "fuse/cache/cached_volumes.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/mappings.h"
 #include "fuse/caller/open_callers_file.h"
+#include "fuse/epoch.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
@@ -83,12 +85,12 @@ static bool has_same_access(const struct store_attr *a, const struct store_attr 
  */
 static void note_change(struct mount *m, struct inode *inode, const struct store_change *change)
 {
-    debug_assert_locked(&m->files.open_lock);
+    debug_assert_locked(&m->files->open_lock);
     struct kernel_size *k = &inode->size;
     const uint64_t bytes = change->attr.size_bytes;
     const bool shrinks_by_write = change->emptied && bytes > 0 && bytes < k->most_bytes;
     const bool is_followed = change->local && !shrinks_by_write && !k->is_unsettled &&
-                             !k->has_lost_change && m->files.aliases.count == 0;
+                             !k->has_lost_change && m->files->aliases.count == 0;
     if (shrinks_by_write ||
         (!is_followed && (k->attr.ino ? bytes != k->attr.size_bytes : change->data)))
         k->is_unsettled = true;
@@ -105,20 +107,20 @@ static void note_change(struct mount *m, struct inode *inode, const struct store
 
 void size_refresh_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     for (const struct store_change *change = items; change < items + count; change++) {
         bool has_size = store_change_is_of_inode(change) && change->attr.ino;
         struct inode *inode = has_size ? inode_find(m, change->ino) : NULL;
         if (inode)
             note_change(m, inode, change);
     }
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
 }
 
 void size_refresh_unsettle_all(struct mount *m)
 {
-    pthread_mutex_lock(&m->files.open_lock);
-    map_for_each (link, &m->files.inodes) {
+    pthread_mutex_lock(&m->files->open_lock);
+    map_for_each (link, &m->files->inodes) {
         struct kernel_size *k = &map_entry(link, struct inode, link)->size;
         limit_store(k, 0);
         k->attr = (struct store_attr){0};
@@ -126,7 +128,7 @@ void size_refresh_unsettle_all(struct mount *m)
         k->has_foreign_pages = true;
         k->settled_version = k->tried_version = k->shown_version = 0;
     }
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     size_push_all(m);
 }
 
@@ -145,14 +147,14 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
     debug_assert_thread("loop");
     struct mount *m = r->mount;
     struct kernel_size *k = &r->handle->inode->size;
-    uint64_t told = last_walk_take(&m->cache.sizes.told, r->caller);
+    uint64_t told = last_walk_take(&m->cache->sizes.told, r->caller);
     if (!r->stale && notify_is_cached(m, r->nodeid))
         told = 0; /* of another file, if this walk has asked nothing */
     if (r->opcode == FUSE_OPEN && handle_writes(r->handle))
         notify_take_back_cached(m, r->nodeid); /* entry_timeouts.c */
     const bool has_missed = r->opcode == FUSE_OPEN && size_push_take_missed(r);
     bool may_be_short = false;
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     if (!k->attr.ino) { /* otherwise it was open at all changes */
         may_be_short = has_missed;
         r->handle->inode->push.seen_bytes = told && !(r->fi.flags & O_TRUNC) ? told - 1 : 0;
@@ -171,7 +173,7 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
         unsettle(k, told - 1);
         may_be_short = true;
     }
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     if (may_be_short && !nodeid_is_own(r->handle->inode->link.key))
         size_push_later(r->handle->inode);
 }
@@ -181,10 +183,10 @@ void size_refresh_note_setattr(const struct request *r)
     struct inode *inode = inode_find(r->mount, r->nodeid);
     if (!inode)
         return;
-    pthread_mutex_lock(&r->mount->files.open_lock);
+    pthread_mutex_lock(&r->mount->files->open_lock);
     const bool is_outdated = inode->size.attr.size_bytes > r->result.attr.size_bytes;
     note_shown(&inode->size, &r->result.attr);
-    pthread_mutex_unlock(&r->mount->files.open_lock);
+    pthread_mutex_unlock(&r->mount->files->open_lock);
     size_push_note_answer(inode);
     if (is_outdated)
         size_push_later(inode);
@@ -192,9 +194,9 @@ void size_refresh_note_setattr(const struct request *r)
 
 void size_refresh_note_hidden(struct inode *inode, uint64_t bytes)
 {
-    pthread_mutex_lock(&inode->mount->files.open_lock);
+    pthread_mutex_lock(&inode->mount->files->open_lock);
     unsettle(&inode->size, bytes);
-    pthread_mutex_unlock(&inode->mount->files.open_lock);
+    pthread_mutex_unlock(&inode->mount->files->open_lock);
 }
 
 /* Under open_lock. Whether only covered writes lie between the kernel's mtime and that version. */
@@ -216,10 +218,10 @@ bool size_refresh_must_stay(struct mount *m, uint64_t nodeid, const struct store
     const struct inode *inode = m->backend->is_read_only ? inode_find(m, nodeid) : nullptr;
     if (!inode)
         return false;
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     const bool has_shrunk = inode->size.most_bytes > attr->size_bytes;
     const uint64_t version = attr->version ? attr->version : inode->size.attr.version; /* listed */
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
         if (has_shrunk && h->is_locked && h->locked_version && h->locked_version != version + 1)
             return true;
@@ -233,9 +235,9 @@ static void keep_pages_at_entry(struct inode *inode)
     const struct kernel_size *k = &inode->size;
     if (!mappings_may_be_dirty(inode, inode->link.key))
         return;
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     const bool keeps = has_only_written(k, k->attr.version) && !k->has_other_access;
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     if (keeps)
         discard_answers(m, inode->link.key);
 }
@@ -253,19 +255,19 @@ void size_refresh_note_entry(struct mount *m, uint64_t nodeid, const struct stor
 
 void size_refresh_note_moved_append(const struct request *r)
 {
-    pthread_mutex_lock(&r->mount->files.open_lock);
+    pthread_mutex_lock(&r->mount->files->open_lock);
     unsettle(&r->handle->inode->size, r->offset + r->bytes);
-    pthread_mutex_unlock(&r->mount->files.open_lock);
+    pthread_mutex_unlock(&r->mount->files->open_lock);
     size_push_now(r->handle->inode);
 }
 
 void size_refresh_note_lost_change(const struct request *r)
 {
     struct kernel_size *k = &r->handle->inode->size;
-    pthread_mutex_lock(&r->mount->files.open_lock);
+    pthread_mutex_lock(&r->mount->files->open_lock);
     k->has_lost_change = true;
     unsettle(k, UINT64_MAX); /* it may have been a truncation, and be applied already */
-    pthread_mutex_unlock(&r->mount->files.open_lock);
+    pthread_mutex_unlock(&r->mount->files->open_lock);
 }
 
 /* ---- The thread ---- */
@@ -275,9 +277,9 @@ static void grow(struct settling *s)
     struct mount *m = s->mount;
     if (s->invalidates)
         (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, s->nodeid), 0, 0);
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     const uint64_t bytes = s->store_bytes;
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     if (bytes > 0)
         size_push_send(m, s->nodeid, bytes);
 }
@@ -343,26 +345,26 @@ static void settle(struct settling *s)
 {
     debug_assert_thread("sizes");
     struct mount *m = s->mount;
-    m->cache.sizes.asker = gettid();
+    m->cache->sizes.asker = gettid();
     const bool was_taken = s->fd >= 0 && ask_until_taken(s->fd, &s->attr);
     if (!was_taken && s->may_store)
         grow(s);
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     if (s->nodeid == s->inode->link.key)
         note_left(&s->inode->size, s, was_taken);
     if (s->nodeid == s->inode->link.key && !s->is_outdated)
         note_settled(&s->inode->size, s, was_taken);
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
 }
 
 /* The work for an earlier request may have served this one. */
 static void run(struct notify_task *task)
 {
     struct settling *s = (struct settling *)task;
-    pthread_mutex_lock(&s->mount->files.open_lock);
+    pthread_mutex_lock(&s->mount->files->open_lock);
     const bool is_still_due = (s->is_for_open && was_left_to_answer(s->inode, s->nodeid)) ||
                               is_due(s->inode, s->nodeid, s->attr.version, s->has_handle);
-    pthread_mutex_unlock(&s->mount->files.open_lock);
+    pthread_mutex_unlock(&s->mount->files->open_lock);
     if (is_still_due)
         settle(s);
     close_file(s); /* not on the loop: the last reference waits for the file's pages */
@@ -382,10 +384,10 @@ static void on_settled(struct inbox_item *item)
     struct settling *s = (struct settling *)item;
     struct mount *m = s->mount;
     close_file(s); /* if the mount is stopping */
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     list_remove(&s->of_inode);
-    pthread_mutex_unlock(&m->files.open_lock);
-    count_down(m->cache.sizes.settlings);
+    pthread_mutex_unlock(&m->files->open_lock);
+    count_down(m->cache->sizes.settlings);
     waiters_resume(&s->reads, 0);
     inode_put(s->inode);
     waiters_resume(&s->request, 0);
@@ -407,7 +409,7 @@ static void on_reopened(void *ctx, int fd)
  */
 static struct settling *new_settling(struct request *r, struct inode *inode)
 {
-    debug_assert_locked(&r->mount->files.open_lock);
+    debug_assert_locked(&r->mount->files->open_lock);
     const struct store_attr *attr = &r->result.attr;
     struct kernel_size *k = &inode->size;
     const bool is_lock = r->opcode != FUSE_GETATTR;
@@ -439,7 +441,7 @@ static void begin(struct settling *s, struct request *r)
     struct mount *m = s->mount;
     const struct file_id file = {.device = m->device, .ino = s->attr.ino};
     inode_get(m, s->inode->link.key);
-    m->cache.sizes.settlings++;
+    m->cache->sizes.settlings++;
     m->running++;
     request_await_kernel(r, &s->request, flow_resume);
     if (s->must_ask && r->caller && m->device && r->opcode != FUSE_OPEN)
@@ -454,7 +456,7 @@ static void begin(struct settling *s, struct request *r)
  */
 static bool must_settle(const struct request *r, const struct inode *inode)
 {
-    if (!r->handle && r->mount->cache.notifier.caches_names && !inode->paged)
+    if (!r->handle && r->mount->cache->notifier.caches_names && !inode->paged)
         return false;
     return (r->opcode == FUSE_OPEN && was_left_to_answer(inode, r->nodeid)) ||
            is_due(inode, r->nodeid, r->result.attr.version, has_descriptor(r));
@@ -475,15 +477,15 @@ void size_refresh_settle(struct request *r)
     struct mount *m = r->mount;
     const bool is_regular = S_ISREG(r->result.attr.mode);
     struct inode *inode = is_regular ? find_inode(r) : NULL;
-    if (is_regular && !r->handle && !m->cache.notifier.caches_names)
-        last_walk_note(&m->cache.sizes.told, r->caller, r->result.attr.size_bytes + 1);
+    if (is_regular && !r->handle && !m->cache->notifier.caches_names)
+        last_walk_note(&m->cache->sizes.told, r->caller, r->result.attr.size_bytes + 1);
     if (!inode || size_refresh_must_stay(m, r->nodeid, &r->result.attr)) {
         flow_resume(r);
         return;
     }
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     struct settling *s = must_settle(r, inode) ? new_settling(r, inode) : NULL;
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     if (s)
         begin(s, r);
     else
@@ -499,11 +501,11 @@ void size_refresh_settle_open(struct request *r)
         return;
     }
     const bool may_be_cached = cached_may_have_old_size(r);
-    pthread_mutex_lock(&r->mount->files.open_lock);
+    pthread_mutex_lock(&r->mount->files->open_lock);
     if (may_be_cached && (!k->attr.ino || k->attr.version > k->settled_version))
         unsettle(k, k->attr.ino ? 0 : UINT64_MAX);
     const bool may_be_short = may_be_cached || was_left_to_answer(r->handle->inode, r->nodeid);
-    pthread_mutex_unlock(&r->mount->files.open_lock);
+    pthread_mutex_unlock(&r->mount->files->open_lock);
     if (may_be_short)
         size_refresh_settle(r);
     else
@@ -527,21 +529,21 @@ void size_refresh_keep_pages(const struct request *r)
     if (!inode || r->nodeid != inode->link.key || !m->maps_direct)
         return;
     struct kernel_size *k = &inode->size;
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     const uint64_t shown = k->shown_version, version = r->result.attr.version;
     const bool has_size =
         r->result.attr.size_bytes == k->shown_bytes || (r->caller && r->caller == k->writer);
     const bool keeps = has_only_written(k, version) && has_size && inode->paged && !r->handle;
     k->shown_bytes = r->result.attr.size_bytes;
     k->shown_version = keeps ? shown : version;
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     if (keeps)
         discard_answers(m, r->nodeid);
 }
 
 bool size_refresh_is_own(const struct request *r)
 {
-    return r->caller && r->caller == r->mount->cache.sizes.asker;
+    return r->caller && r->caller == r->mount->cache->sizes.asker;
 }
 
 bool size_refresh_hold_read(struct request *r)

@@ -56,7 +56,7 @@ struct sizes {
     struct walk told;     /* by thread: the size of the last regular file that it was told, + 1 */
 };
 
-/* An inode's, under mount->files.open_lock. */
+/* An inode's, under mount->files->open_lock. */
 struct kernel_size {
     struct store_attr attr;   /* the latest; ino 0: unknown */
     uint64_t most_bytes;      /* that the kernel may have */

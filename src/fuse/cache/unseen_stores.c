@@ -52,7 +52,7 @@ static void add_to_view(const struct request *r, struct handle *reader, struct e
         const uint64_t start = max_of(part.start, page * page_bytes());
         const uint64_t end = min_of(part.end, (page + 1) * page_bytes());
         if (reader->view.active)
-            pins_patch(&r->mount->files.pins, &reader->view, PINS_PRIVATE_VERSION | reader->id.key,
+            pins_patch(&r->mount->files->pins, &reader->view, PINS_PRIVATE_VERSION | reader->id.key,
                        start, (const char *)r->data + (start - r->offset), end - start);
         else
             u->has_missed = true;

@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "fuse/fence/fence_inquiry.h"
+#include "fuse/fence/layer.h"
 #include "fuse/fence/lineage.h"
 #include "fuse/fence/lock_record.h"
 #include "fuse/fence/passed_descriptors.h"
@@ -28,34 +29,34 @@ void fence_init(struct fence *fence)
 
 void fence_open(struct mount *m)
 {
-    m->fencing.fence.record = lock_record_open(m->mountpoint, m->device);
-    m->fencing.fence.dead_locks = previous_holders_load(m->mountpoint);
-    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
+    m->fencing->fence.record = lock_record_open(m->mountpoint, m->device);
+    m->fencing->fence.dead_locks = previous_holders_load(m->mountpoint);
+    list_for_each_entry (struct handle, h, &m->files->handles, of_mount)
         lock_owner_record(h);
     fenced_processes_search(m);
 }
 
 void fence_close(struct mount *m)
 {
-    struct fence *fence = &m->fencing.fence;
+    struct fence *fence = &m->fencing->fence;
     lock_record_close(fence->record);
     array_free(&fence->dead_locks);
     array_free(&fence->users);
     fenced_processes_free(m);
-    while (list_pop_front(&m->files.lost))
+    while (list_pop_front(&m->files->lost))
         continue;
     fence_init(fence);
 }
 
 bool fence_has_losses(const struct mount *m)
 {
-    return !list_is_empty(&m->files.lost) || m->fencing.fence.dead_locks.bytes ||
-           m->fencing.fence.expects_loss;
+    return !list_is_empty(&m->files->lost) || m->fencing->fence.dead_locks.bytes ||
+           m->fencing->fence.expects_loss;
 }
 
 bool fence_has_foreign_holder(const struct mount *m)
 {
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
         if (h->opener == 0)
             return true;
     return false;
@@ -63,13 +64,13 @@ bool fence_has_foreign_holder(const struct mount *m)
 
 void fence_forget_searches(struct mount *m)
 {
-    m->fencing.fence.loss = number_loss();
+    m->fencing->fence.loss = number_loss();
 }
 
 void fence_lose(struct handle *handle)
 {
     if (!handle->lost)
-        list_push_back(&handle->mount->files.lost, &handle->of_lost);
+        list_push_back(&handle->mount->files->lost, &handle->of_lost);
     fence_forget_searches(handle->mount);
     handle->lost = true;
 }
@@ -88,7 +89,7 @@ bool fence_file_is_lost(const struct handle *handle)
     list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
         if (h->lost)
             return true;
-    return previous_holders_had_locked(&handle->mount->fencing.fence.dead_locks,
+    return previous_holders_had_locked(&handle->mount->fencing->fence.dead_locks,
                                        handle_ino(handle));
 }
 
@@ -121,7 +122,7 @@ struct waiting_check {
  */
 static void conclude(const struct check *check, uint64_t loss, bool is_fenced)
 {
-    if (loss != check->mount->fencing.fence.loss)
+    if (loss != check->mount->fencing->fence.loss)
         run_check(check);
     else
         check->done(check->ctx, is_fenced || is_suspected(check) ? -EIO : 0);
@@ -140,7 +141,7 @@ static void announce_open(const struct check *check, bool is_fenced)
     struct waiting_check *waiting = memory_alloc(sizeof(*waiting));
     *waiting = (struct waiting_check){.waiter.resume = on_announced,
                                       .check = *check,
-                                      .loss = check->mount->fencing.fence.loss,
+                                      .loss = check->mount->fencing->fence.loss,
                                       .is_fenced = is_fenced};
     fence_inquiry_announce(check->origin.handle, &waiting->waiter);
 }
@@ -195,7 +196,7 @@ static void start_examination(const struct check *check, enum search_kind kind)
         .check = *check,
         .kind = kind,
         .trusts_spares = check->origin.locks && !withholds_changes(check->origin.handle),
-        .loss = check->mount->fencing.fence.loss};
+        .loss = check->mount->fencing->fence.loss};
     fence_inquiry_start(&e->inquiry, check->origin.handle, process_owner(check->origin.caller));
 }
 
@@ -206,7 +207,7 @@ static void note_kept(struct handle *handle)
         return;
     handle->may_be_spare = false;
     handle_record(handle);
-    handle->mount->fencing.fence.closes++; /* its sharers are searched afresh */
+    handle->mount->fencing->fence.closes++; /* its sharers are searched afresh */
 }
 
 /* A caller with a hidden ancestor passes: on a user's mount, init is one. */
@@ -222,7 +223,7 @@ static void on_examined(struct fence_inquiry *q, bool known)
         fenced_processes_note(check->mount, e->holder.process, e->holder.ino);
     if (!known && e->kind == SEARCH_ALL)
         start_examination(check, SEARCH_AT_LOSS);
-    else if (known && e->loss == check->mount->fencing.fence.loss && check->origin.handle &&
+    else if (known && e->loss == check->mount->fencing->fence.loss && check->origin.handle &&
              fence_inquiry_needs_announcement(check->origin.handle))
         announce_open(check, is_fenced);
     else
@@ -242,14 +243,14 @@ static void await_scans(const struct check *check)
 {
     struct waiting_check *waiting = memory_alloc(sizeof(*waiting));
     *waiting = (struct waiting_check){.waiter.resume = on_scans_done, .check = *check};
-    waiters_add(&check->mount->fencing.fence.waiting, &waiting->waiter);
+    waiters_add(&check->mount->fencing->fence.waiting, &waiting->waiter);
 }
 
 bool fence_await_scans(struct mount *m, struct waiter *waiter)
 {
-    if (m->fencing.fence.scans)
-        waiters_add(&m->fencing.fence.waiting, waiter);
-    return m->fencing.fence.scans > 0;
+    if (m->fencing->fence.scans)
+        waiters_add(&m->fencing->fence.waiting, waiter);
+    return m->fencing->fence.scans > 0;
 }
 
 static bool taints_pages(const struct handle *h)
@@ -306,7 +307,7 @@ static void run_check(const struct check *check)
     struct mount *m = check->mount;
     const struct fence_origin *origin = &check->origin;
     const struct handle *handle = origin->handle;
-    const bool awaits = awaits_scans(&m->fencing.fence, origin);
+    const bool awaits = awaits_scans(&m->fencing->fence, origin);
     const bool may_be_holder = origin->is_foreign && fence_has_foreign_holder(m);
     if ((handle && handle->lost) || may_be_holder || (!awaits && is_suspected(check))) {
         check->done(check->ctx, -EIO);
@@ -353,16 +354,16 @@ void fence_check_request(struct request *r)
 
 void fence_begin_scan(struct mount *m)
 {
-    m->fencing.fence.scans++;
+    m->fencing->fence.scans++;
     m->running++;
 }
 
 void fence_end_scan(struct mount *m)
 {
-    if (--m->fencing.fence.scans == 0) {
-        m->fencing.fence.expects_loss = m->fencing.fence.spreads = false;
+    if (--m->fencing->fence.scans == 0) {
+        m->fencing->fence.expects_loss = m->fencing->fence.spreads = false;
         resend_rules_end_scans(m);
-        waiters_resume(&m->fencing.fence.waiting, 0);
+        waiters_resume(&m->fencing->fence.waiting, 0);
     }
     mount_ran(m);
 }

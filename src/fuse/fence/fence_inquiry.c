@@ -3,6 +3,7 @@
 
 #include "base/array_items.h"
 #include "base/clock.h"
+#include "fuse/fence/layer.h"
 #include "fuse/fence/previous_holders.h"
 #include "fuse/fence/search_cache.h"
 #include "fuse/file/handle.h"
@@ -13,7 +14,7 @@
 /* A later loss starts afresh, so its first search counts no handle that is still being opened. */
 static bool is_announced(const struct handle *h)
 {
-    return h->opened || h->announced_loss == h->mount->fencing.fence.loss;
+    return h->opened || h->announced_loss == h->mount->fencing->fence.loss;
 }
 
 static void copy_handles(struct lost_files *files, const struct inode *inode,
@@ -44,13 +45,13 @@ static const struct handle *first_lost(const struct inode *inode)
 
 static struct lost_files copy_files(struct mount *m, const struct handle *through)
 {
-    const struct fence *fence = &m->fencing.fence;
+    const struct fence *fence = &m->fencing->fence;
     struct lost_files files = {.device = m->device,
                                .loss = fence->loss,
                                .closes = fence->closes,
                                .copied_us = clock_boot_us(),
                                .dead_locks = previous_holders_copy(&fence->dead_locks)};
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
         if (h == first_lost(h->inode))
             copy_handles(&files, h->inode, through);
     array_for_each (const struct dead_lock, lock, &files.dead_locks) {
@@ -101,7 +102,7 @@ static void on_answered(struct inquiry *inquiry, bool known)
 {
     struct fence_inquiry *q = (struct fence_inquiry *)inquiry;
     struct mount *m = q->mount;
-    if (list_first(&m->fencing.fence.inquiries) != &q->link)
+    if (list_first(&m->fencing->fence.inquiries) != &q->link)
         list_splice(&inquiry_at(q->link.prev)->opens, &q->opens);
     list_remove(&q->link);
     q->answered(q, known);
@@ -117,14 +118,14 @@ void fence_inquiry_start(struct fence_inquiry *q, const struct handle *through, 
     q->through = through;
     q->saw_close = false;
     list_init(&q->opens);
-    list_push_back(&m->fencing.fence.inquiries, &q->link);
+    list_push_back(&m->fencing->fence.inquiries, &q->link);
     m->running++;
     inquiry_start(&q->inquiry, m->inbox, user);
 }
 
 void fence_inquiry_note_close(const struct handle *handle)
 {
-    list_for_each_entry (struct fence_inquiry, q, &handle->mount->fencing.fence.inquiries, link)
+    list_for_each_entry (struct fence_inquiry, q, &handle->mount->fencing->fence.inquiries, link)
         q->saw_close |= q->through == handle;
 }
 
@@ -137,7 +138,7 @@ bool fence_inquiry_needs_announcement(const struct handle *handle)
 
 void fence_inquiry_announce(struct handle *handle, struct waiter *waiter)
 {
-    const struct fence *fence = &handle->mount->fencing.fence;
+    const struct fence *fence = &handle->mount->fencing->fence;
     struct fence_inquiry *newest = inquiry_at(list_last(&fence->inquiries));
     handle->announced_loss = fence->loss;
     if (newest)

@@ -2,10 +2,12 @@
 #include "fuse/fence/fenced_handles.h"
 
 #include "fuse/fence/handle_users.h"
+#include "fuse/fence/layer.h"
 #include "fuse/fence/passed_descriptors.h"
 #include "fuse/fence/scan_passes.h"
 #include "fuse/fence/second_inode.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_owner.h"
 
 static enum standing judge_changes(const struct handle_users *u, const struct handle *h)
@@ -66,7 +68,7 @@ static bool lose_other_locks(struct mount *m, const struct handle_users *u)
 {
     const bool has_foreign_holder = fence_has_foreign_holder(m);
     bool any = false;
-    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
+    list_for_each_entry (struct handle, h, &m->files->handles, of_mount)
         for (const struct lock_owner *o = h->inode->locks; o; o = o->next)
             if (o->handle == h && o->replicated && !h->lost &&
                 ((has_foreign_holder && !h->opener) || is_held_by_fenced(u, o))) {
@@ -78,16 +80,16 @@ static bool lose_other_locks(struct mount *m, const struct handle_users *u)
 
 static void on_scan(struct mount *m, const struct process_scan *scan)
 {
-    struct handle_users users = handle_users_begin(scan, &m->files.lost);
+    struct handle_users users = handle_users_begin(scan, &m->files->lost);
     if (!scan->is_known || users.has_unlisted_holder)
         resend_rules_refuse_all(m);
-    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
+    list_for_each_entry (struct handle, h, &m->files->handles, of_mount)
         if (handle_may_be_mapped(h) || h->deferred)
             fence_changes(&users, h);
     resend_rules_refuse_processes(m, scan);
     fenced_processes_note_all(m, scan);
     passed_descriptors_note_users(m, scan);
-    if (m->fencing.fence.spreads && lose_other_locks(m, &users)) {
+    if (m->fencing->fence.spreads && lose_other_locks(m, &users)) {
         fenced_handles_find(m);
         held_locks_release_lost(m);
     }
@@ -97,7 +99,7 @@ static void on_scan(struct mount *m, const struct process_scan *scan)
 
 void fenced_handles_find(struct mount *m)
 {
-    m->fencing.fence.expects_loss = true;
+    m->fencing->fence.expects_loss = true;
     fence_begin_scan(m);
     scan_passes_start(m, on_scan);
 }

@@ -9,11 +9,13 @@
 #include "base/report.h"
 #include "base/text.h"
 #include "fuse/fence/fence_inquiry.h"
+#include "fuse/fence/layer.h"
 #include "fuse/fence/lineage.h"
 #include "fuse/fence/passed_descriptors.h"
 #include "fuse/fence/previous_holders.h"
 #include "fuse/fence/scan_passes.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_request.h"
 
 enum { MOST_NAMED = 16, SCANS_TO_NAME_A_HANDLE = 2, USER_TEXT_BYTES = 32 };
@@ -41,14 +43,14 @@ struct review {
 
 static void unname(struct member *member)
 {
-    member->mount->requests.op_stats.fenced_processes -= member->is_named;
+    member->mount->requests->op_stats.fenced_processes -= member->is_named;
     member->is_named = false;
 }
 
 static void forget(struct member *member)
 {
     unname(member);
-    map_remove(&member->mount->fencing.fenced.members, &member->link);
+    map_remove(&member->mount->fencing->fenced.members, &member->link);
     timer_stop(&member->timer);
     waiter_remove(&member->scan);
     memory_free(member);
@@ -56,10 +58,10 @@ static void forget(struct member *member)
 
 void fenced_processes_free(struct mount *m)
 {
-    map_for_each (link, &m->fencing.fenced.members)
+    map_for_each (link, &m->fencing->fenced.members)
         forget(map_entry(link, struct member, link));
-    map_close(&m->fencing.fenced.members);
-    timer_stop(&m->fencing.fenced.search);
+    map_close(&m->fencing->fenced.members);
+    timer_stop(&m->fencing->fenced.search);
 }
 
 static void name(struct member *member)
@@ -67,7 +69,7 @@ static void name(struct member *member)
     if (member->is_named)
         return;
     member->is_named = true;
-    member->mount->requests.op_stats.fenced_processes++;
+    member->mount->requests->op_stats.fenced_processes++;
     report_warn("process %d is fenced: it has lost its lock on inode %" PRIu64
                 ", so its changes fail with EIO. Restart it%s",
                 (int)member->fenced.process, member->fenced.ino,
@@ -94,12 +96,12 @@ static void on_reviewed(struct fence_inquiry *q, bool known)
     member->is_standby = known && review->is_standby;
     if (member->is_standby) {
         unname(member);
-        timer_start(&m->timers, &member->timer, TIMER_1_S);
+        timer_start(m->timers, &member->timer, TIMER_1_S);
     } else if (review->process ? !known || review->found.process : fence_has_foreign_holder(m)) {
         if (known && review->found.process) /* refused pages may be another file's */
             member->fenced.ino = review->found.ino;
         name(member);
-        timer_start(&m->timers, &member->timer, TIMER_1_S);
+        timer_start(m->timers, &member->timer, TIMER_1_S);
     } else {
         if (member->is_named)
             report_info("process %d is no longer fenced", (int)review->process);
@@ -112,7 +114,7 @@ static void on_reviewed(struct fence_inquiry *q, bool known)
 static const struct handle *find_waiting_handle(const struct member *member)
 {
     const pid_t process = member->fenced.process;
-    list_for_each_entry (const struct lock_request, l, &member->mount->locks.waiting,
+    list_for_each_entry (const struct lock_request, l, &member->mount->locks->waiting,
                          request.waiter.link) {
         const struct handle *h = l->request.handle;
         if (process && h && h->nodeid == member->fenced.ino &&
@@ -127,7 +129,7 @@ static void on_timer(struct timer *timer)
 {
     struct member *member = map_entry(timer, struct member, timer);
     struct mount *m = member->mount;
-    if (m->locks.leaving)
+    if (m->locks->leaving)
         return;
     struct review *review = memory_alloc(sizeof(*review));
     *review = (struct review){.inquiry = {.ask = ask, .answered = on_reviewed, .mount = m},
@@ -178,15 +180,15 @@ static void on_scans_done(struct waiter *waiter, int status)
 /* False if it is one already. */
 static bool add_member(struct mount *m, pid_t process, uint64_t ino, bool is_scanned)
 {
-    if (map_find(&m->fencing.fenced.members, (uint64_t)process))
+    if (map_find(&m->fencing->fenced.members, (uint64_t)process))
         return false;
     struct member *member = memory_alloc(sizeof(*member));
     *member = (struct member){.mount = m,
                               .fenced = {process, ino, HANDLE_NO_USER},
                               .timer.expired = on_timer,
                               .scan.resume = on_scans_done};
-    map_insert(&m->fencing.fenced.members, (uint64_t)process, &member->link);
-    timer_start(&m->timers, &member->timer, TIMER_1_S);
+    map_insert(&m->fencing->fenced.members, (uint64_t)process, &member->link);
+    timer_start(m->timers, &member->timer, TIMER_1_S);
     if (!is_scanned && !fence_await_scans(m, &member->scan))
         passed_descriptors_scan(m);
     return true;
@@ -195,7 +197,7 @@ static bool add_member(struct mount *m, pid_t process, uint64_t ino, bool is_sca
 void fenced_processes_note(struct mount *m, pid_t process, uint64_t ino)
 {
     if (add_member(m, process, ino, false))
-        list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+        list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
             if (lacks_holder(h)) /* this may be it */
                 fenced_processes_search(m);
 }
@@ -211,7 +213,7 @@ static bool has_descriptor(const struct process_scan *scan, const struct scanned
 
 static void add_holders(struct mount *m, const struct process_scan *scan, bool is_scanned)
 {
-    list_for_each_entry (struct handle, h, &m->files.lost, of_lost) {
+    list_for_each_entry (struct handle, h, &m->files->lost, of_lost) {
         bool has_holder = h->opener == 0;
         if (h->opener == 0)
             add_member(m, 0, h->nodeid, is_scanned);
@@ -261,7 +263,7 @@ static void on_previous_holders(struct fence_inquiry *q, bool known)
 {
     const struct previous_search *s = (struct previous_search *)q;
     struct mount *m = q->mount;
-    bool *has_any = &m->fencing.fenced.has_previous_holders;
+    bool *has_any = &m->fencing->fenced.has_previous_holders;
     if (!known || (!s->is_listed && *has_any)) {
         fenced_processes_search(m);
         return;
@@ -274,7 +276,7 @@ static void on_previous_holders(struct fence_inquiry *q, bool known)
         report_info("the previous daemon's lock holders are gone");
     *has_any = s->found.bytes > 0;
     if (!*has_any)
-        array_free(&m->fencing.fence.dead_locks);
+        array_free(&m->fencing->fence.dead_locks);
     array_for_each (const struct previous_holder, holder, &s->found)
         fenced_processes_note(m, holder->process, holder->ino);
 }
@@ -296,20 +298,20 @@ static void search_previous_holders(struct mount *m)
 
 static void on_search(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, fencing.fenced.search);
-    if (m->locks.leaving)
+    struct mount *m = map_entry(timer, struct fence_layer, fenced.search)->mount;
+    if (m->locks->leaving)
         return;
-    if (m->fencing.fence.dead_locks.bytes)
+    if (m->fencing->fence.dead_locks.bytes)
         search_previous_holders(m);
-    if (!list_is_empty(&m->files.lost))
+    if (!list_is_empty(&m->files->lost))
         scan_passes_start(m, on_scan);
 }
 
 void fenced_processes_search(struct mount *m)
 {
-    m->fencing.fenced.search.expired = on_search;
-    if (fence_has_losses(m) && !timer_runs(&m->fencing.fenced.search))
-        timer_start(&m->timers, &m->fencing.fenced.search, TIMER_1_S);
+    m->fencing->fenced.search.expired = on_search;
+    if (fence_has_losses(m) && !timer_runs(&m->fencing->fenced.search))
+        timer_start(m->timers, &m->fencing->fenced.search, TIMER_1_S);
 }
 
 /* ---- Showing them ---- */
@@ -317,10 +319,10 @@ void fenced_processes_search(struct mount *m)
 void fenced_processes_each(const struct mount *m,
                            void (*each)(void *ctx, struct fenced_process fenced), void *ctx)
 {
-    map_for_each (link, &m->fencing.fenced.members)
+    map_for_each (link, &m->fencing->fenced.members)
         if (!map_entry(link, struct member, link)->is_standby)
             each(ctx, map_entry(link, struct member, link)->fenced);
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
         if (lacks_holder(h))
             each(ctx, (struct fenced_process){0, h->nodeid, h->opener_user});
 }
@@ -367,7 +369,7 @@ bool mount_describe_fenced(struct mount *m, struct text *t)
     struct sentence s = {.text = t};
     s.start = ", but its holder cannot be found, and may still write. Restart the program that has "
               "open";
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
         if (lacks_holder(h))
             add_file(&s, h);
     end_sentence(&s);
@@ -375,14 +377,14 @@ bool mount_describe_fenced(struct mount *m, struct text *t)
     s.start = " outside the daemon's PID namespace, so all processes there get EIO. Restart the "
               "program there that has open";
     const struct member *foreign =
-        map_entry(map_find(&m->fencing.fenced.members, 0), struct member, link);
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+        map_entry(map_find(&m->fencing->fenced.members, 0), struct member, link);
+    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
         if (foreign && foreign->is_named && h->opener == 0)
             add_file(&s, h);
     end_sentence(&s);
 
     s.start = ", so changes keep failing with EIO. Restart process";
-    map_for_each (link, &m->fencing.fenced.members)
+    map_for_each (link, &m->fencing->fenced.members)
         if (link->key && map_entry(link, struct member, link)->is_named && begin_item(&s))
             text_add(t, "%" PRIu64, link->key);
     end_sentence(&s);

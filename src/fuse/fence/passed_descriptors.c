@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "fuse/fence/fence_inquiry.h"
 #include "fuse/fence/handle_users.h"
+#include "fuse/fence/layer.h"
 #include "fuse/fence/lineage.h"
 #include "fuse/fence/scan_passes.h"
 #include "fuse/fence/search_cache.h"
@@ -22,11 +23,11 @@ static bool may_store_pages(const struct handle *h)
 
 void passed_descriptors_note_users(struct mount *m, const struct process_scan *scan)
 {
-    struct array *users = &m->fencing.fence.users;
+    struct array *users = &m->fencing->fence.users;
     if (!scan->is_known)
         return;
     array_free(users);
-    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount) {
+    list_for_each_entry (const struct handle, h, &m->files->handles, of_mount) {
         for (size_t i = 0; may_store_pages(h) && i < scan->count; i++) {
             const struct scanned_process *p = &scan->processes[i];
             if (!p->is_fenced && process_scan_has_file(scan, p, h, true))
@@ -65,11 +66,11 @@ void passed_descriptors_note_close(struct handle *closed, pid_t thread)
     struct mount *m = closed->mount;
     const pid_t process = process_id(thread);
     if (process == process_id(handle_opener(closed)) ||
-        map_find(&m->fencing.fenced.members, (uint64_t)process))
-        m->fencing.fence.closes++; /* it may have handed the lock over, to any process */
+        map_find(&m->fencing->fenced.members, (uint64_t)process))
+        m->fencing->fence.closes++; /* it may have handed the lock over, to any process */
     else
         search_cache_note_close(process);
-    list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
+    list_for_each_entry (struct handle, h, &m->files->handles, of_mount) {
         if (process && may_store_pages(h) && h->inode->paged &&
             process_id(handle_opener(h)) == process) {
             h->fenced = true;
@@ -132,7 +133,7 @@ void passed_descriptors_examine(const struct inode *inode, void (*done)(void *ct
         if (opener != handle_opener(h))
             add_process(&e->processes, process_id(handle_opener(h)));
         opener = handle_opener(h);
-        array_for_each (const struct user, user, &m->fencing.fence.users)
+        array_for_each (const struct user, user, &m->fencing->fence.users)
             if (user->handle_id == h->id.key)
                 add_process(&e->processes, user->process);
     }
@@ -148,8 +149,8 @@ static bool may_have_pages(const struct handle *h)
 
 static void on_later_scan(struct mount *m, const struct process_scan *scan)
 {
-    struct handle_users users = handle_users_begin(scan, &m->files.lost);
-    list_for_each_entry (struct handle, h, &m->files.handles, of_mount) {
+    struct handle_users users = handle_users_begin(scan, &m->files->lost);
+    list_for_each_entry (struct handle, h, &m->files->handles, of_mount) {
         if (may_have_pages(h) && handle_users_worst(&users, h, true) == FENCED) {
             h->fenced = true;
             handle_record(h);
@@ -164,9 +165,9 @@ static void on_later_scan(struct mount *m, const struct process_scan *scan)
 void passed_descriptors_scan(struct mount *m)
 {
     bool has_pages = false;
-    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
+    list_for_each_entry (const struct handle, h, &m->files->handles, of_mount)
         has_pages |= may_have_pages(h);
-    if (m->fencing.fence.scans || !has_pages)
+    if (m->fencing->fence.scans || !has_pages)
         return;
     fence_begin_scan(m);
     scan_passes_start(m, on_later_scan);

@@ -4,7 +4,9 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "fuse/cache/flusher.h"
 #include "fuse/caller/process.h"
+#include "fuse/fence/layer.h"
 #include "fuse/fence/process_scan.h"
 #include "fuse/file/handle.h"
 
@@ -41,12 +43,12 @@ void resend_rules_free(struct resend_rules *rules)
 
 void resend_rules_refuse_all(struct mount *m)
 {
-    m->fencing.resend_rules.all_mark = m->fencing.resend_rules.mark - 1;
+    m->fencing->resend_rules.all_mark = m->fencing->resend_rules.mark - 1;
 }
 
 void resend_rules_refuse_file(struct inode *inode)
 {
-    inode->suspect_mark = inode->mount->fencing.resend_rules.mark - 1;
+    inode->suspect_mark = inode->mount->fencing->resend_rules.mark - 1;
 }
 
 static void add_process(struct resend_rules *rules, pid_t process)
@@ -62,7 +64,7 @@ static void add_process(struct resend_rules *rules, pid_t process)
 
 void resend_rules_refuse_processes(struct mount *m, const struct process_scan *scan)
 {
-    struct resend_rules *rules = &m->fencing.resend_rules;
+    struct resend_rules *rules = &m->fencing->resend_rules;
     map_for_each (link, &rules->processes)
         if (process_has_exited((pid_t)link->key))
             forget(rules, link);
@@ -84,7 +86,7 @@ static void end_purge(struct flusher_wait *wait)
     struct purge *purge = map_entry(wait, struct purge, writes);
     struct mount *m = purge->inode->mount;
     purge->inode->purges--;
-    m->fencing.resend_rules.purges--;
+    m->fencing->resend_rules.purges--;
     inode_put(purge->inode);
     memory_free(purge);
     mount_ran(m);
@@ -106,7 +108,7 @@ void resend_rules_purge_pages(const struct handle *handle)
     *purge =
         (struct purge){.inode = inode_get(m, handle->inode->link.key), .nodeid = handle->nodeid};
     purge->inode->purges++;
-    m->fencing.resend_rules.purges++;
+    m->fencing->resend_rules.purges++;
     m->running++;
     notify_drop_pages(m, purge->nodeid, on_pages_dropped, purge);
 }
@@ -115,8 +117,8 @@ void resend_rules_purge_pages(const struct handle *handle)
 
 bool resend_rules_has_session(const struct mount *m, pid_t session)
 {
-    const pid_t *all = (const void *)m->fencing.resend_rules.sessions.data;
-    for (size_t i = 0; i < m->fencing.resend_rules.sessions.bytes / sizeof(*all); i++)
+    const pid_t *all = (const void *)m->fencing->resend_rules.sessions.data;
+    for (size_t i = 0; i < m->fencing->resend_rules.sessions.bytes / sizeof(*all); i++)
         if (all[i] == session)
             return true;
     return false;
@@ -124,7 +126,7 @@ bool resend_rules_has_session(const struct mount *m, pid_t session)
 
 bool resend_rules_has_any_session(const struct mount *m)
 {
-    return m->fencing.resend_rules.sessions.bytes > 0;
+    return m->fencing->resend_rules.sessions.bytes > 0;
 }
 
 static void add_session(struct mount *m, pid_t session)
@@ -132,12 +134,12 @@ static void add_session(struct mount *m, pid_t session)
     if (session == 0)
         resend_rules_refuse_all(m);
     else if (!resend_rules_has_session(m, session))
-        array_append(&m->fencing.resend_rules.sessions, &session, sizeof(session));
+        array_append(&m->fencing->resend_rules.sessions, &session, sizeof(session));
 }
 
 void resend_rules_note_release(struct mount *m, uint64_t ino, pid_t session)
 {
-    struct array *closes = &m->fencing.resend_rules.closes;
+    struct array *closes = &m->fencing->resend_rules.closes;
     const struct close *all = (const void *)closes->data;
     for (size_t i = 0; i < closes->bytes / sizeof(*all); i++)
         if (all[i].ino == ino && all[i].session == session)
@@ -149,7 +151,7 @@ static void note_session(const struct handle *handle, pid_t session, bool is_ten
 {
     if (!handle->lost || is_tentative)
         resend_rules_note_release(handle->mount, handle->inode->link.key, session);
-    else if (handle->mount->fencing.fence.scans)
+    else if (handle->mount->fencing->fence.scans)
         add_session(handle->mount, session);
 }
 
@@ -164,7 +166,7 @@ static void note_sessions(const struct handle *handle, pid_t thread, bool may_be
     if (session > 0)
         note_session(handle, session, is_tentative);
     if (process && handle->lost) /* the scan may have come between close(2) and its FLUSH */
-        add_process(&handle->mount->fencing.resend_rules, process);
+        add_process(&handle->mount->fencing->resend_rules, process);
 }
 
 void resend_rules_note_close(const struct handle *handle, pid_t thread)
@@ -176,48 +178,48 @@ void resend_rules_note_close(const struct handle *handle, pid_t thread)
 
 void resend_rules_note_flush(const struct handle *handle, pid_t thread)
 {
-    note_sessions(handle, thread, handle->mount->fencing.resend_rules.follows_crash);
+    note_sessions(handle, thread, handle->mount->fencing->resend_rules.follows_crash);
 }
 
 static void confirm_closes(struct mount *m, uint64_t ino)
 {
-    const struct close *all = (const void *)m->fencing.resend_rules.closes.data;
-    for (size_t i = 0; i < m->fencing.resend_rules.closes.bytes / sizeof(*all); i++)
+    const struct close *all = (const void *)m->fencing->resend_rules.closes.data;
+    for (size_t i = 0; i < m->fencing->resend_rules.closes.bytes / sizeof(*all); i++)
         if (!ino || all[i].ino == ino)
             add_session(m, all[i].session);
 }
 
 void resend_rules_confirm_flushes(const struct handle *handle)
 {
-    if (handle->mount->fencing.resend_rules.follows_crash)
+    if (handle->mount->fencing->resend_rules.follows_crash)
         confirm_closes(handle->mount, handle->inode->link.key);
 }
 
 void resend_rules_note_loss(struct mount *m, uint64_t ino)
 {
-    m->fencing.resend_rules.mark++;
+    m->fencing->resend_rules.mark++;
     confirm_closes(m, ino);
 }
 
 void resend_rules_note_crash(struct mount *m)
 {
     resend_rules_note_loss(m, 0);
-    m->fencing.resend_rules.follows_crash = true;
+    m->fencing->resend_rules.follows_crash = true;
 }
 
 bool resend_rules_has_any_close(const struct mount *m)
 {
-    return resend_rules_has_any_session(m) || m->fencing.resend_rules.closes.bytes > 0;
+    return resend_rules_has_any_session(m) || m->fencing->resend_rules.closes.bytes > 0;
 }
 
 void resend_rules_end_doubt(struct mount *m)
 {
-    array_free(&m->fencing.resend_rules.closes);
+    array_free(&m->fencing->resend_rules.closes);
 }
 
 void resend_rules_end_scans(struct mount *m)
 {
-    struct resend_rules *rules = &m->fencing.resend_rules;
+    struct resend_rules *rules = &m->fencing->resend_rules;
     array_free(&rules->sessions);
     if (rules->follows_crash)
         array_free(&rules->closes);
@@ -234,7 +236,7 @@ static void save_release(struct handover *h, uint64_t ino, pid_t session)
 
 void resend_rules_save(const struct mount *m, struct handover *h)
 {
-    const struct resend_rules *rules = &m->fencing.resend_rules;
+    const struct resend_rules *rules = &m->fencing->resend_rules;
     const struct close *closes = (const void *)rules->closes.data;
     const pid_t *sessions = (const void *)rules->sessions.data;
     for (size_t i = 0; i < rules->closes.bytes / sizeof(*closes); i++)
@@ -252,14 +254,14 @@ bool resend_rules_restore(struct mount *m, const struct handover *h)
         else
             add_session(m, (pid_t)record.session);
     }
-    return m->fencing.resend_rules.closes.bytes > 0;
+    return m->fencing->resend_rules.closes.bytes > 0;
 }
 
 /* ---- Verdicts ---- */
 
 bool resend_rules_allow_file(const struct inode *inode, uint64_t mark)
 {
-    return mark > inode->mount->fencing.resend_rules.all_mark && mark > inode->suspect_mark;
+    return mark > inode->mount->fencing->resend_rules.all_mark && mark > inode->suspect_mark;
 }
 
 bool resend_rules_allow(const struct mount *m, const struct fence_origin *origin)
@@ -267,7 +269,7 @@ bool resend_rules_allow(const struct mount *m, const struct fence_origin *origin
     if (origin->writeback || origin->deferred)
         return resend_rules_allow_file(origin->handle->inode, origin->mark);
     const pid_t process = process_id(origin->caller);
-    const struct map_link *link = map_find(&m->fencing.resend_rules.processes, (uint64_t)process);
-    return process && origin->mark > m->fencing.resend_rules.all_mark &&
+    const struct map_link *link = map_find(&m->fencing->resend_rules.processes, (uint64_t)process);
+    return process && origin->mark > m->fencing->resend_rules.all_mark &&
            (!link || origin->mark > map_entry(link, struct suspect, link)->mark);
 }

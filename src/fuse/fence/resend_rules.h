@@ -47,6 +47,7 @@
 
 #include "base/array.h"
 #include "base/map.h"
+#include "fuse/fence/state.h"
 
 struct process_scan;
 struct fence_origin;
@@ -54,8 +55,6 @@ struct handle;
 struct handover;
 struct inode;
 struct mount;
-
-enum { RESEND_FIRST_MARK = 1 };
 
 /* A mount's. */
 struct resend_rules {

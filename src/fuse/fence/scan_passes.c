@@ -6,6 +6,7 @@
 #include "base/array_items.h"
 #include "base/memory.h"
 #include "fuse/fence/fence_inquiry.h"
+#include "fuse/fence/layer.h"
 #include "fuse/file/handle.h"
 
 enum { MOST_FIRST_PASSES = 5, MOST_SKIPPED = 4 };
@@ -103,7 +104,7 @@ static void destroy(struct fence_inquiry *q)
 static uint64_t hash_lost_files(const struct mount *m)
 {
     uint64_t hash = 0;
-    list_for_each_entry (const struct handle, lost, &m->files.lost, of_lost)
+    list_for_each_entry (const struct handle, lost, &m->files->lost, of_lost)
         list_for_each_entry (const struct handle, h, &lost->inode->handles, of_inode)
             if (h->opened && !h->released)
                 hash = (hash + 3 * h->id.key + h->flushed + h->may_be_spare) * 0x9e3779b97f4a7c15u;
@@ -126,11 +127,11 @@ static void start_pass(struct mount *m, struct settings settings, const struct s
                           .settings = settings,
                           .handles = hash_lost_files(m),
                           .device = m->device,
-                          .awaits_exits = m->fencing.fence.expects_loss,
+                          .awaits_exits = m->fencing->fence.expects_loss,
                           .reader.wanted = wanted};
     if (first)
         pass->first = copy_arrays(first);
-    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
+    list_for_each_entry (const struct handle, h, &m->files->handles, of_mount)
         if (settings.is_full || h->is_locked || h->lost || h->deferred || handle_may_be_mapped(h))
             array_append(&pass->wanted, (uint64_t[]){h->nodeid, handle_st_ino(h)},
                          2 * sizeof(uint64_t));
@@ -179,7 +180,7 @@ static bool may_be_closing(const struct process_scan *scan, const struct handle 
 static void note_closes(const struct mount *m, const struct process_scan *scan)
 {
     const struct handle *closing = NULL;
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
+    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost) {
         if (!is_with_opener(scan, h))
             resend_rules_confirm_flushes(h);
         if (!h->opener || !may_be_closing(scan, h))
@@ -210,7 +211,7 @@ static bool has_left_all(const struct mount *m, const struct process_scan *scan,
                          const struct scanned_process *p)
 {
     bool any = false;
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost) {
+    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost) {
         if (process_scan_has_file(scan, p, h, true))
             return false;
         if (process_scan_find(scan, handle_opener(h)) != p)
@@ -228,11 +229,11 @@ static bool plan_second(struct mount *m, const struct process_scan *scan,
 {
     bool has_pages = false, has_former_holders = false;
     note_closes(m, scan);
-    list_for_each_entry (const struct handle, h, &m->files.lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
         settings->reads_all_mappings |=
             h->opener && handle_reads(h) && !process_scan_accounts_for(scan, h);
     mark_suspects(m, scan, arrays);
-    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
+    list_for_each_entry (const struct handle, h, &m->files->handles, of_mount)
         has_pages |= handle_may_be_mapped(h);
     settings->reads_all_mappings |=
         settings->is_full || (has_pages && resend_rules_has_any_session(m));
@@ -282,7 +283,7 @@ static void on_first(struct fence_inquiry *q, bool known)
     struct settings settings = pass->settings;
     if (known ? ++settings.number < MOST_FIRST_PASSES && pass->handles != hash_lost_files(m)
               : skip_obstacle(pass, &settings.skipped)) {
-        if (m->fencing.fence.expects_loss) /* an OPEN from before the loss is not announced */
+        if (m->fencing->fence.expects_loss) /* an OPEN from before the loss is not announced */
             fence_forget_searches(m);
         start_pass(m, settings, NULL);
         return;

@@ -81,7 +81,7 @@ static void save(const struct deferred *d, struct handover *h)
 
 void deferred_save_all(struct mount *m, struct handover *h)
 {
-    list_for_each_entry (const struct handle, handle, &m->files.handles, of_mount)
+    list_for_each_entry (const struct handle, handle, &m->files->handles, of_mount)
         if (handle->deferred)
             save(handle->deferred, h);
 }

@@ -87,7 +87,7 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino)
 static struct deferred *find_among(const struct request *r, enum deferred_need need,
                                    const struct buf *files, uint64_t last_handle)
 {
-    list_for_each_entry (struct deferred, d, &r->mount->files.leaving, of_leaving)
+    list_for_each_entry (struct deferred, d, &r->mount->files->leaving, of_leaving)
         if (must_wait(d, r, need))
             return d;
     uint64_t ino;
@@ -114,8 +114,8 @@ bool deferred_hold_files(struct request *r, enum deferred_need need, const struc
 
 struct handle *deferred_next(const struct mount *m, const struct handle *after)
 {
-    const struct list_link *link = after ? list_next(&m->files.pending, &after->deferred->of_mount)
-                                         : list_first(&m->files.pending);
+    const struct list_link *link = after ? list_next(&m->files->pending, &after->deferred->of_mount)
+                                         : list_first(&m->files->pending);
     return link ? list_entry(link, struct deferred, of_mount)->handle : NULL;
 }
 
@@ -147,7 +147,7 @@ static bool is_within(const struct deferred *d, struct deferred_horizon horizon)
 
 static struct deferred *first_within(const struct mount *m, struct deferred_horizon horizon)
 {
-    list_for_each_entry (struct deferred, d, &m->files.deferred_index.before_unlocks,
+    list_for_each_entry (struct deferred, d, &m->files->deferred_index.before_unlocks,
                          before_unlocks)
         if (is_within(d, horizon))
             return d;

@@ -7,8 +7,10 @@
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/moved_directories.h"
 #include "fuse/cache/permission_recheck.h"
+#include "fuse/epoch.h"
 #include "fuse/file/inode.h"
 #include "fuse/file/kept.h"
+#include "fuse/keeper/ledger_updates.h"
 #include "fuse/nodeid.h"
 
 static bool note(struct mount *m, uint64_t dir, const char *name, uint64_t nodeid,
@@ -76,7 +78,7 @@ void entry_note_listing(const struct request *r, char *entries, size_t bytes)
         }
         const double timeout_s = notify_entry_timeout(r, name, out->nodeid, attr.mode);
         out->nodeid = epoch_kernel_id(r->mount, out->nodeid);
-        if (!epoch_has_cache_number(&r->mount->epoch, out->nodeid)) {
+        if (!epoch_has_cache_number(r->mount->epoch, out->nodeid)) {
             out->entry_valid = (uint64_t)timeout_s;
             out->entry_valid_nsec = (uint32_t)((timeout_s - (double)out->entry_valid) * 1e9);
         }

@@ -4,11 +4,13 @@
 #include <assert.h>
 
 #include "base/memory.h"
+#include "fuse/cache/layer.h"
+#include "fuse/epoch.h"
 #include "fuse/file/kept.h"
 #include "fuse/nodeid.h"
 
 struct alias {
-    struct map_link link; /* in mount->files.aliases, by nodeid */
+    struct map_link link; /* in mount->files->aliases, by nodeid */
     uint64_t ino;
 };
 
@@ -26,9 +28,9 @@ static struct inode *add(struct mount *m, uint64_t ino)
     list_init(&inode->claims);
     list_init(&inode->readers);
     list_init(&inode->size.settlings);
-    pthread_mutex_lock(&m->files.open_lock);
-    map_insert(&m->files.inodes, ino, &inode->link);
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
+    map_insert(&m->files->inodes, ino, &inode->link);
+    pthread_mutex_unlock(&m->files->open_lock);
     if (nodeid_is_in_snapshot(ino))
         browser_hold(m->browser, nodeid_snapshot(ino));
     return inode;
@@ -51,11 +53,11 @@ void inode_put(struct inode *inode)
         return;
     assert(!inode->pending && !inode->ending && list_is_empty(&inode->rewriters));
     assert(list_is_empty(&inode->openers) && list_is_empty(&inode->claims) && !inode->reader_count);
-    pthread_mutex_lock(&m->files.open_lock);
-    map_remove(&m->files.inodes, &inode->link);
+    pthread_mutex_lock(&m->files->open_lock);
+    map_remove(&m->files->inodes, &inode->link);
     list_unlink(&inode->push.of_due);
-    pthread_mutex_unlock(&m->files.open_lock);
-    m->cache.paged_inodes -= inode->counted;
+    pthread_mutex_unlock(&m->files->open_lock);
+    m->cache->paged_inodes -= inode->counted;
     list_unlink(&inode->of_paged);
     inode_set_cache(inode, 0);
     memory_free(inode);
@@ -65,7 +67,7 @@ void inode_put(struct inode *inode)
 void inode_set_cache(struct inode *inode, unsigned cache)
 {
     if (cache != inode->cache)
-        epoch_set_cache(&inode->mount->epoch, inode->link.key, cache);
+        epoch_set_cache(inode->mount->epoch, inode->link.key, cache);
     inode->cache = (uint8_t)cache;
 }
 
@@ -73,10 +75,10 @@ void inode_note_paged(struct inode *inode)
 {
     inode->paged = true;
     if (!list_is_linked(&inode->of_paged))
-        list_push_back(&inode->mount->cache.newly_paged, &inode->of_paged);
+        list_push_back(&inode->mount->cache->newly_paged, &inode->of_paged);
     if (!inode->counted && !inode->shared_memory) {
         inode->counted = true;
-        inode->mount->cache.paged_inodes++;
+        inode->mount->cache->paged_inodes++;
     }
 }
 
@@ -121,7 +123,7 @@ void inode_note_emptied(struct inode *inode, uint64_t version, bool is_swap)
 
 void inode_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     for (const struct store_change *item = items; item < items + count; item++) {
         const bool is_content = item->data || item->kind == STORE_CHANGE_WRITE; /* a new size too */
         struct inode *inode = is_content ? inode_find(m, item->ino) : NULL;
@@ -140,14 +142,14 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
         if (inode && item->emptied && item->local && !item->buffered)
             inode->level8.truncated_version = item->emptied;
     }
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
 }
 
 /* ---- Aliases ---- */
 
 static struct alias *find_alias(struct mount *m, uint64_t nodeid)
 {
-    return map_entry(map_find(&m->files.aliases, nodeid), struct alias, link);
+    return map_entry(map_find(&m->files->aliases, nodeid), struct alias, link);
 }
 
 uint64_t inode_resolve(struct mount *m, uint64_t nodeid)
@@ -162,9 +164,9 @@ void inode_add_alias(struct mount *m, uint64_t nodeid, uint64_t ino)
     assert(!find_alias(m, nodeid));
     struct alias *alias = memory_alloc(sizeof(*alias));
     alias->ino = ino;
-    pthread_mutex_lock(&m->files.open_lock);
-    map_insert(&m->files.aliases, nodeid, &alias->link);
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
+    map_insert(&m->files->aliases, nodeid, &alias->link);
+    pthread_mutex_unlock(&m->files->open_lock);
 }
 
 void inode_remove_alias(struct mount *m, uint64_t nodeid)
@@ -172,9 +174,9 @@ void inode_remove_alias(struct mount *m, uint64_t nodeid)
     struct alias *alias = find_alias(m, nodeid);
     if (!alias)
         return;
-    pthread_mutex_lock(&m->files.open_lock);
-    map_remove(&m->files.aliases, &alias->link);
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
+    map_remove(&m->files->aliases, &alias->link);
+    pthread_mutex_unlock(&m->files->open_lock);
     memory_free(alias);
 }
 
@@ -182,7 +184,7 @@ void inode_remove_alias(struct mount *m, uint64_t nodeid)
 
 void inode_save_all(struct mount *m, struct handover *h)
 {
-    map_for_each (link, &m->files.inodes) {
+    map_for_each (link, &m->files->inodes) {
         const struct inode *inode = map_entry(link, struct inode, link);
         const struct handover_inode record = {.ino = link->key,
                                               .named_index = inode->named_index,
@@ -207,7 +209,7 @@ void inode_save_all(struct mount *m, struct handover *h)
         assert(inode->opens > 0); /* other references are of running requests and commands */
         handover_add(h, HANDOVER_INODE, record);
     }
-    map_for_each (link, &m->files.aliases) {
+    map_for_each (link, &m->files->aliases) {
         const struct handover_alias record = {.nodeid = link->key,
                                               .ino = map_entry(link, struct alias, link)->ino};
         handover_add(h, HANDOVER_ALIAS, record);
@@ -226,9 +228,9 @@ void inode_restore_all(struct mount *m, const struct handover *h)
         inode->orphan = record.orphan;
         inode->paged = record.paged;
         if (record.paged)
-            list_push_back(&m->cache.newly_paged, &inode->of_paged);
+            list_push_back(&m->cache->newly_paged, &inode->of_paged);
         inode->counted = record.counted;
-        m->cache.paged_inodes += inode->counted;
+        m->cache->paged_inodes += inode->counted;
         inode->shared_memory = record.shared_memory;
         inode->locked_version = record.locked_version;
         inode->changed_version = record.changed_version;

@@ -5,13 +5,14 @@
 
 #include "base/memory.h"
 #include "fuse/cache/entry_timeouts.h"
+#include "fuse/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
 
 struct kept {
     struct inbox_item item; /* on its way to the loop */
-    struct map_link link;   /* in mount->files.kept, by number */
+    struct map_link link;   /* in mount->files->kept, by number */
     struct list_link of_creation;
     struct mount *mount;
     uint64_t ino;
@@ -21,7 +22,7 @@ struct kept {
 
 static struct kept *find(struct mount *m, uint64_t ino)
 {
-    return map_entry(map_find(&m->files.kept, ino), struct kept, link);
+    return map_entry(map_find(&m->files->kept, ino), struct kept, link);
 }
 
 static struct kept *new_kept(struct mount *m, uint64_t ino)
@@ -60,7 +61,7 @@ static void on_released(uv_work_t *work, int status)
     struct kept *k = work->data;
     struct mount *m = k->mount;
     memory_free(k);
-    m->files.kept_releases--;
+    m->files->kept_releases--;
     mount_ran(m);
 }
 
@@ -73,13 +74,13 @@ static void start_release(struct kept *k)
         return;
     }
     m->running++;
-    m->files.kept_releases++;
+    m->files->kept_releases++;
     uv_queue_work(m->loop, &k->release, release, on_released);
 }
 
 static void remove_and_release(struct kept *k)
 {
-    map_remove(&k->mount->files.kept, &k->link);
+    map_remove(&k->mount->files->kept, &k->link);
     list_unlink(&k->of_creation);
     timer_stop(&k->invalidation);
     start_release(k);
@@ -96,7 +97,7 @@ void kept_unused(struct mount *m, uint64_t ino)
 
 void kept_release_all(struct mount *m)
 {
-    for (struct map_link *link; (link = map_any(&m->files.kept));)
+    for (struct map_link *link; (link = map_any(&m->files->kept));)
         remove_and_release(map_entry(link, struct kept, link));
 }
 
@@ -112,17 +113,17 @@ static void await_creations(struct kept *k, struct list_link *newest)
 void kept_begin_creation(struct mount *m, struct kept_creation *creation)
 {
     list_init(&creation->kept);
-    list_push_front(&m->files.creating, &creation->link);
-    m->files.is_creating = true;
+    list_push_front(&m->files->creating, &creation->link);
+    m->files->is_creating = true;
 }
 
 void kept_end_creation(struct mount *m, struct kept_creation *creation)
 {
     if (!list_is_linked(&creation->link))
         return;
-    struct list_link *older = list_next(&m->files.creating, &creation->link);
+    struct list_link *older = list_next(&m->files->creating, &creation->link);
     list_unlink(&creation->link);
-    m->files.is_creating = !list_is_empty(&m->files.creating);
+    m->files->is_creating = !list_is_empty(&m->files->creating);
     for (struct list_link *link; (link = list_first(&creation->kept));) {
         struct kept *k = list_entry(link, struct kept, of_creation);
         list_unlink(link);
@@ -143,7 +144,7 @@ void kept_named(struct mount *m, uint64_t ino)
 {
     struct kept *k = find(m, ino);
     if (k && !timer_runs(&k->invalidation))
-        timer_start(&m->timers, &k->invalidation, TIMER_1_S);
+        timer_start(m->timers, &k->invalidation, TIMER_1_S);
 }
 
 static void on_kept(struct inbox_item *item)
@@ -156,8 +157,8 @@ static void on_kept(struct inbox_item *item)
         return;
     }
     k->invalidation.expired = invalidate;
-    map_insert(&m->files.kept, ino, &k->link);
-    await_creations(k, list_first(&m->files.creating));
+    map_insert(&m->files->kept, ino, &k->link);
+    await_creations(k, list_first(&m->files->creating));
     const struct inode *inode = inode_find(m, ino);
     if (inode)
         list_for_each_entry (struct handle, h, &inode->handles, of_inode)
@@ -168,15 +169,15 @@ static void on_kept(struct inbox_item *item)
 
 bool mount_has_descriptor(struct mount *m, uint64_t ino)
 {
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     bool open = inode_find(m, ino);
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     return open;
 }
 
 static bool keep_if_used(struct mount *m, uint64_t ino, bool may_be_found)
 {
-    if (m->epoch.state == EPOCH_DRAINED) /* an orphan would hide the next file of its number */
+    if (m->epoch->state == EPOCH_DRAINED) /* an orphan would hide the next file of its number */
         return false;
     if (!may_be_found && !mount_has_descriptor(m, ino) && !notify_holds(m, ino))
         return false;
@@ -194,7 +195,7 @@ bool mount_is_open(struct mount *m, uint64_t ino)
 /* The flag is read first, since the loop counts the handle before it clears that. */
 bool mount_may_open(struct mount *m, uint64_t ino)
 {
-    return keep_if_used(m, ino, m->files.is_creating);
+    return keep_if_used(m, ino, m->files->is_creating);
 }
 
 void kept_restore(struct mount *m, const struct handover *h)

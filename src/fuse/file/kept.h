@@ -37,7 +37,7 @@ bool kept_may_mislead(struct request *r);
 
 /* A command that may find a file. All zero: there is none. */
 struct kept_creation {
-    struct list_link link; /* in mount->files.creating */
+    struct list_link link; /* in mount->files->creating */
     struct list kept;      /* the inodes for which it is the newest that may have found them */
 };
 

@@ -107,7 +107,7 @@ void rewrite_await_turn(struct handle *handle, struct waiter *waiter)
 {
     struct inode *inode = handle->inode;
     waiters_add(&inode->claims, waiter);
-    waiter_poll(waiter, &handle->mount->timers, TIMER_250_MS);
+    waiter_poll(waiter, handle->mount->timers, TIMER_250_MS);
     if (inode->turns != handle->rewriter.turns) /* announced before the result came */
         waiter_resume(waiter, 0);
 }

@@ -14,15 +14,15 @@ struct replacement {
 void txn_replacements_watch(struct mount *m, struct txn_replacements_watch *watch)
 {
     watch->applied_index = store_applied_index(m->store);
-    watch->tree_replacements = m->files.tree_replacements;
-    pthread_mutex_lock(&m->files.open_lock);
-    list_push_back(&m->files.replacements.watches, &watch->link);
-    pthread_mutex_unlock(&m->files.open_lock);
+    watch->tree_replacements = m->files->tree_replacements;
+    pthread_mutex_lock(&m->files->open_lock);
+    list_push_back(&m->files->replacements.watches, &watch->link);
+    pthread_mutex_unlock(&m->files->open_lock);
 }
 
 void txn_replacements_note(struct mount *m, uint64_t ino, uint64_t index)
 {
-    struct replacements *all = &m->files.replacements;
+    struct replacements *all = &m->files->replacements;
     if (!list_is_empty(&all->watches))
         *array_add(struct replacement, &all->noted) = (struct replacement){ino, index};
 }
@@ -30,10 +30,10 @@ void txn_replacements_note(struct mount *m, uint64_t ino, uint64_t index)
 static bool was_replaced(struct mount *m, uint64_t ino, uint64_t index)
 {
     bool is_noted = false;
-    pthread_mutex_lock(&m->files.open_lock);
-    array_for_each (const struct replacement, noted, &m->files.replacements.noted)
+    pthread_mutex_lock(&m->files->open_lock);
+    array_for_each (const struct replacement, noted, &m->files->replacements.noted)
         is_noted |= noted->ino == ino && noted->index == index;
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     return is_noted;
 }
 
@@ -54,9 +54,9 @@ static bool is_replaced(const struct view *view, struct process *writer, const v
 
 static void doubt_views(struct mount *m, const struct process *writer, uint64_t index)
 {
-    list_for_each_entry (struct handle, h, &m->files.handles, of_mount)
+    list_for_each_entry (struct handle, h, &m->files->handles, of_mount)
         if (h->view.active && is_earlier_view(&h->view, writer, index))
-            pins_doubt(&m->files.pins, &h->view);
+            pins_doubt(&m->files->pins, &h->view);
 }
 
 /* Those that came before all transactions in flight. */
@@ -86,11 +86,11 @@ void txn_replacements_end_watch(struct mount *m, struct txn_replacements_watch *
     if (!list_is_linked(&watch->link))
         return;
     if (index)
-        pins_drop_some_of(&m->files.pins, &writer, is_replaced, &index);
-    if (index && watch->tree_replacements != m->files.tree_replacements)
+        pins_drop_some_of(&m->files->pins, &writer, is_replaced, &index);
+    if (index && watch->tree_replacements != m->files->tree_replacements)
         doubt_views(m, &writer, index);
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     list_remove(&watch->link);
-    forget_old(&m->files.replacements);
-    pthread_mutex_unlock(&m->files.open_lock);
+    forget_old(&m->files->replacements);
+    pthread_mutex_unlock(&m->files->open_lock);
 }

@@ -22,7 +22,7 @@
 
 struct mount;
 
-/* A mount's. Changed under mount->files.open_lock. */
+/* A mount's. Changed under mount->files->open_lock. */
 struct replacements {
     struct list watches; /* oldest first */
     struct array noted;  /* by index */
@@ -38,7 +38,7 @@ struct txn_replacements_watch {
 /* Before its command is sent. */
 void txn_replacements_watch(struct mount *m, struct txn_replacements_watch *watch);
 
-/* An entry has emptied an open file. The applying thread, under mount->files.open_lock. */
+/* An entry has emptied an open file. The applying thread, under mount->files->open_lock. */
 void txn_replacements_note(struct mount *m, uint64_t ino, uint64_t index);
 
 /* With its result: `thread` has sent it, and it was applied at `index`, unless that is 0. */

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/stretch.h"
 #include "formats/deadlines.h"
+#include "fuse/cache/layer.h"
 #include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
 
@@ -23,7 +24,7 @@ void waiting_readers_enter(struct request *r, struct reader *reader)
         return;
     reader->counted = true;
     reader->applied_index = store_applied_index(r->mount->store);
-    reader->tree_replacements = r->mount->files.tree_replacements;
+    reader->tree_replacements = r->mount->files->tree_replacements;
     r->handle->inode->reader_count++;
 }
 
@@ -41,20 +42,20 @@ void waiting_readers_leave(struct request *r, struct reader *reader)
 
 bool mount_has_readers(struct mount *m, uint64_t ino)
 {
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     const struct inode *inode = inode_find(m, ino);
     bool has = inode && inode->reader_count > 0;
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     return has;
 }
 
 void mount_premature_end_pending(struct mount *m, uint64_t ino, uint64_t index)
 {
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->files->open_lock);
     struct inode *inode = inode_find(m, ino);
     if (inode)
         inode->premature_index = index;
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
 }
 
 /* A version is waited for once, or an OPEN and its READ would each take the whole time. */
@@ -62,7 +63,7 @@ static bool local_read_gives_up(struct request *r)
 {
     const struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
-    if (!m->cache.notifier.caches_names)
+    if (!m->cache->notifier.caches_names)
         return false;
     if (clock_mono_us() + POLL_US > r->since_us + stretched(LOCAL_READER_WAIT_US))
         inode->overdue_version = r->result.attr.version;
@@ -83,7 +84,7 @@ static enum reader_verdict await_end(struct request *r, struct reader *reader)
         return READER_DONE;
     reader->parked = true;
     request_park(r, &r->handle->inode->readers, flow_retry);
-    waiter_poll(&r->waiter, &r->mount->timers, TIMER_250_MS);
+    waiter_poll(&r->waiter, r->mount->timers, TIMER_250_MS);
     return READER_WAITS;
 }
 
@@ -92,7 +93,7 @@ enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader 
     struct inode *inode = r->handle->inode;
     const struct store_rewrite_end *end = &inode->end;
     uint64_t version = r->result.attr.version;
-    const uint32_t tree_replacements = r->mount->files.tree_replacements;
+    const uint32_t tree_replacements = r->mount->files->tree_replacements;
     const bool polled = reader->parked && r->wait_status == -ETIME, own = inode->marked;
     reader->parked = false;
     if (r->status < 0 || !reader->counted)

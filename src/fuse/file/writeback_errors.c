@@ -8,15 +8,17 @@
 #include "base/array.h"
 #include "base/report.h"
 #include "fuse/caller/process.h"
+#include "fuse/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/keeper/ledger.h"
+#include "fuse/keeper/ledger_updates.h"
 #include "fuse/request/request.h"
 
 /* ---- Unsynced errors ---- */
 
 static struct unsynced_error *find_unsynced(struct mount *m, uint64_t ino)
 {
-    struct writeback_errors *all = &m->files.writeback_errors;
+    struct writeback_errors *all = &m->files->writeback_errors;
     for (unsigned i = 0; i < all->count; i++)
         if (all->unsynced[i].ino == ino)
             return &all->unsynced[i];
@@ -25,14 +27,14 @@ static struct unsynced_error *find_unsynced(struct mount *m, uint64_t ino)
 
 static void remove_unsynced(struct mount *m, struct unsynced_error *e)
 {
-    struct writeback_errors *all = &m->files.writeback_errors;
+    struct writeback_errors *all = &m->files->writeback_errors;
     all->count--;
     memmove(e, e + 1, (size_t)(all->unsynced + all->count - e) * sizeof(*e));
 }
 
 static struct unsynced_error *add_unsynced(struct mount *m, uint64_t ino, int error)
 {
-    struct writeback_errors *all = &m->files.writeback_errors;
+    struct writeback_errors *all = &m->files->writeback_errors;
     struct unsynced_error *e = find_unsynced(m, ino);
     if (!e) {
         if (all->count == WRITEBACK_MOST_UNSYNCED)
@@ -118,7 +120,7 @@ static void keep(struct inode *inode, uint64_t through, unsigned cache, int stat
 /* With ENOTCONN the FSYNC would be left to the successor (keeper/ledger_updates.c). */
 static int error_for_fsync(const struct request *r, int status)
 {
-    return status == -ENOTCONN && r->mount->ledger_updates.leaves_mount ? -ETIMEDOUT : status;
+    return status == -ENOTCONN && r->mount->ledger_updates->leaves_mount ? -ETIMEDOUT : status;
 }
 
 static int amend_writeback(struct request *r, int status)
@@ -139,7 +141,7 @@ static int amend_abandoned_writeback(struct request *r, int status)
 /* A stale handle needs no error of its own, since all its calls fail. */
 static void follow_stale_handle(struct mount *m, const struct fuse_in_header *in)
 {
-    struct writeback_errors *all = &m->files.writeback_errors;
+    struct writeback_errors *all = &m->files->writeback_errors;
     if (in->opcode != FUSE_FSYNC && in->opcode != FUSE_RELEASE)
         return;
     const uint64_t handle = in->opcode == FUSE_FSYNC
@@ -164,7 +166,7 @@ void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, i
     } copy;
     if (ledger_is_writeback(in))
         memcpy(&copy, in, sizeof(copy));
-    if (!ledger_is_writeback(in) || !epoch_translate(&m->epoch, &copy.in) ||
+    if (!ledger_is_writeback(in) || !epoch_translate(m->epoch, &copy.in) ||
         nodeid_is_own(copy.in.nodeid)) {
         follow_stale_handle(m, in);
         reply_threads_answer(m, in, status);
@@ -246,7 +248,7 @@ static void abandon_writebacks(const struct handle *handle)
 {
     if (handle->special || !may_have_stored(handle) || is_fenced(handle))
         return;
-    list_for_each_entry (struct request, r, &handle->mount->requests.watchdog.live, in_watchdog)
+    list_for_each_entry (struct request, r, &handle->mount->requests->watchdog.live, in_watchdog)
         if (r->amend == amend_writeback && !request_is_detached(r) &&
             r->handle->inode == handle->inode)
             r->amend = amend_abandoned_writeback;
@@ -267,7 +269,7 @@ void writeback_errors_release(const struct handle *handle)
 /* Whether another handle's FSYNC has failed is not recorded, so it may be reported once more. */
 void writeback_errors_restore(struct mount *m)
 {
-    list_for_each_entry (const struct handle, h, &m->files.handles, of_mount)
+    list_for_each_entry (const struct handle, h, &m->files->handles, of_mount)
         if (may_have_lost_stores(h))
             add_unsynced(m, h->inode->link.key, h->writeback_error);
 }

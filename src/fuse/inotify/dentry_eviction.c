@@ -10,6 +10,8 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fuse/cache/prune.h"
+#include "fuse/epoch.h"
+#include "fuse/inotify/relay.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount_state.h"
 #include "host/mount_calls.h"
@@ -32,7 +34,7 @@ static bool is_own_mount(const struct mount *m, int root)
 {
     struct statx attr;
     return statx(root, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &attr) == 0 &&
-           makedev(attr.stx_dev_major, attr.stx_dev_minor) == m->relay.task->device;
+           makedev(attr.stx_dev_major, attr.stx_dev_minor) == m->relay->task->device;
 }
 
 static bool reconfigure(struct mount *m)
@@ -59,7 +61,7 @@ int dentry_eviction_replay(struct mount *m, const struct store_change *link,
                            dentry_eviction_fn *replay)
 {
     debug_assert_thread("relay");
-    struct time_budget *budget = &m->relay.evicting;
+    struct time_budget *budget = &m->relay->evicting;
     unsigned attempts = time_budget_wait_us(budget) ? HURRIED_ATTEMPTS : MOST_ATTEMPTS;
     uint64_t begun_us = clock_mono_us();
     for (unsigned attempt = 0; attempt < attempts; attempt++) {

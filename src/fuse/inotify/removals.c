@@ -6,6 +6,7 @@
 
 #include "base/thread.h"
 #include "fuse/cache/entry_timeouts.h"
+#include "fuse/inotify/relay.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
 
@@ -75,7 +76,7 @@ void removals_report(struct mount *m, struct array *names)
         change.attr.mode = name.type;
         change.name = (struct store_name){.dir = name.dir, .bytes = name.bytes};
         memcpy(change.name.text, text, name.bytes);
-        relay_changes(&m->relay, &change, 1);
+        relay_changes(m->relay, &change, 1);
     }
     array_free(names);
 }

@@ -22,9 +22,11 @@
 #include <sys/stat.h>
 
 #include "base/thread.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/permission_recheck.h"
 #include "fuse/file/entry_replies.h"
 #include "fuse/file/handle.h"
+#include "fuse/inotify/relay.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/nodeid.h"
 
@@ -32,17 +34,17 @@ enum { AS_IT_IS = 1, SCRATCH_SECONDS = 24 * 3600 };
 
 static struct replay current_replay(struct mount *m)
 {
-    pthread_mutex_lock(&m->relay.lock);
-    struct replay replay = m->relay.replay;
-    pthread_mutex_unlock(&m->relay.lock);
+    pthread_mutex_lock(&m->relay->lock);
+    struct replay replay = m->relay->replay;
+    pthread_mutex_unlock(&m->relay->lock);
     return replay;
 }
 
 static void note_reached(struct mount *m)
 {
-    pthread_mutex_lock(&m->relay.lock);
-    m->relay.replay.reached = true;
-    pthread_mutex_unlock(&m->relay.lock);
+    pthread_mutex_lock(&m->relay->lock);
+    m->relay->replay.reached = true;
+    pthread_mutex_unlock(&m->relay->lock);
 }
 
 /* The store does not know a stale inode, and its kernel ID takes no translation. */
@@ -57,9 +59,9 @@ static bool answer_stale(struct mount *m, fuse_req_t req)
                                                     .st_nlink = 1,
                                                     .st_uid = m->owner_uid,
                                                     .st_gid = m->owner_gid}};
-    pthread_mutex_lock(&m->relay.lock);
-    m->relay.replay.name_shown = true;
-    pthread_mutex_unlock(&m->relay.lock);
+    pthread_mutex_lock(&m->relay->lock);
+    m->relay->replay.name_shown = true;
+    pthread_mutex_unlock(&m->relay->lock);
     fuse_reply_entry(req, &entry);
     return true;
 }
@@ -68,9 +70,9 @@ static bool answer_stale(struct mount *m, fuse_req_t req)
 bool replayer_answers_scratch(fuse_req_t req, uint64_t parent, const char *name)
 {
     struct mount *m = fuse_req_userdata(req);
-    if (parent == NODEID_SCRATCH && relay_is_replayer(&m->relay, fuse_req_ctx(req)->pid))
+    if (parent == NODEID_SCRATCH && relay_is_replayer(m->relay, fuse_req_ctx(req)->pid))
         return answer_stale(m, req);
-    if (!nodeid_is_special(parent) || !relay_is_replayer(&m->relay, fuse_req_ctx(req)->pid) ||
+    if (!nodeid_is_special(parent) || !relay_is_replayer(m->relay, fuse_req_ctx(req)->pid) ||
         strcmp(name, REPLAYER_SCRATCH_NAME) != 0)
         return false;
     const struct fuse_entry_param entry = {.ino = NODEID_SCRATCH,
@@ -91,19 +93,19 @@ bool replayer_answers_scratch(fuse_req_t req, uint64_t parent, const char *name)
 /* A file that was opened before `index` is open under another name, as a rotated log is. */
 bool replayer_answers_is_in_use(struct mount *m, const struct store_attr *attr, uint64_t index)
 {
-    pthread_mutex_lock(&m->cache.notifier.lock);
-    bool used = S_ISDIR(attr->mode) && kernel_cache_has(&m->cache.notifier.cache, attr->ino);
-    pthread_mutex_unlock(&m->cache.notifier.lock);
-    pthread_mutex_lock(&m->files.open_lock);
+    pthread_mutex_lock(&m->cache->notifier.lock);
+    bool used = S_ISDIR(attr->mode) && kernel_cache_has(&m->cache->notifier.cache, attr->ino);
+    pthread_mutex_unlock(&m->cache->notifier.lock);
+    pthread_mutex_lock(&m->files->open_lock);
     const struct inode *inode = inode_find(m, attr->ino);
     used = used || (inode && inode->opens > 0 && inode->named_index && inode->named_index >= index);
-    pthread_mutex_unlock(&m->files.open_lock);
+    pthread_mutex_unlock(&m->files->open_lock);
     return used;
 }
 
 static bool is_cached_as(const struct request *r, uint64_t ino)
 {
-    struct notifier *n = &r->mount->cache.notifier;
+    struct notifier *n = &r->mount->cache->notifier;
     pthread_mutex_lock(&n->lock);
     bool cached = kernel_cache_has_name(&n->cache, (struct kernel_name){r->nodeid, r->name}, ino);
     pthread_mutex_unlock(&n->lock);
@@ -197,7 +199,7 @@ static int lookup_query(const struct request *r, struct query_result *result)
 
 static void note_shown(struct request *r)
 {
-    struct relay *relay = &r->mount->relay;
+    struct relay *relay = r->mount->relay;
     pthread_mutex_lock(&relay->lock);
     if (is_asked(&relay->replay.change.from, r))
         relay->replay.from_shown = true;
@@ -248,13 +250,13 @@ static uint32_t missing_bits(const struct mount *m, const struct store_change *c
     const uint32_t needed = search | (is_written_by(change, attr->ino) ? S_IWOTH : 0);
     if (attr->uid == m->owner_uid)
         return needed * 0100 & ~attr->mode;
-    return m->relay.is_private ? needed * 0011 & ~attr->mode : 0;
+    return m->relay->is_private ? needed * 0011 & ~attr->mode : 0;
 }
 
 bool replayer_answers_widen_mode(struct request *r)
 {
     debug_assert_thread("loop");
-    struct relay *relay = &r->mount->relay;
+    struct relay *relay = r->mount->relay;
     if (!r->replays)
         return false;
     pthread_mutex_lock(&relay->lock);

@@ -10,6 +10,7 @@
 
 #include "base/debug_assert.h"
 #include "base/thread.h"
+#include "fuse/epoch.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/mount.h"
 #include "fuse/mount_state.h"
@@ -36,7 +37,7 @@ static void record_carried(struct mount *m)
     struct handover_carried record;
     ledger_for_each (struct ledger_carried, old, m->ledger, LEDGER_CARRIED)
         ledger_remove(m->ledger, LEDGER_CARRIED, old);
-    epoch_save_carried(&m->epoch, &h);
+    epoch_save_carried(m->epoch, &h);
     handover_for_each (cursor, &h, HANDOVER_CARRIED, record) {
         struct ledger_carried *entry = ledger_add(m->ledger, LEDGER_CARRIED);
         if (entry)
@@ -55,7 +56,7 @@ void ledger_updates_begin(struct mount *m, const struct mount_options *options)
     head->options_hash = ledger_updates_options_hash(options);
     head->caches_names = options->cache_names;
     head->mounted_ns = m->mounted_ns;
-    head->replayer = (uint64_t)m->ledger_updates.inherited_replayer;
+    head->replayer = (uint64_t)m->ledger_updates->inherited_replayer;
     snprintf(head->mountpoint, sizeof(head->mountpoint), "%s", m->mountpoint);
     for (unsigned tree = 0; tree < BROWSER_TREES; tree++)
         ledger_updates_note_snapshot(m, tree, 0);
@@ -89,15 +90,15 @@ void ledger_updates_note_progress(struct mount *m)
         return;
     struct ledger_head *head = m->ledger->head;
     const struct backend_numbering numbering = m->backend->numbering(m->backend->ctx);
-    const uint64_t changed_index = m->ledger_updates.changed_index;
-    head->changed_index = changed_index > m->ledger_updates.inherited_index
+    const uint64_t changed_index = m->ledger_updates->changed_index;
+    head->changed_index = changed_index > m->ledger_updates->inherited_index
                               ? changed_index
-                              : m->ledger_updates.inherited_index;
+                              : m->ledger_updates->inherited_index;
     ledger_updates_note_counters(m);
-    pthread_mutex_lock(&m->epoch.lock);
-    head->epoch_base = m->epoch.base;
-    head->epoch_highest = m->epoch.highest;
-    pthread_mutex_unlock(&m->epoch.lock);
+    pthread_mutex_lock(&m->epoch->lock);
+    head->epoch_base = m->epoch->base;
+    head->epoch_highest = m->epoch->highest;
+    pthread_mutex_unlock(&m->epoch->lock);
     head->volume = numbering.volume;
     head->boot = numbering.boot;
     head->key = numbering.key;
@@ -108,8 +109,8 @@ void ledger_updates_note_progress(struct mount *m)
 void ledger_updates_note_epoch(struct mount *m)
 {
     debug_assert_thread("loop");
-    m->ledger_updates.changed_index = store_applied_index(m->store);
-    m->ledger_updates.inherited_index = 0;
+    m->ledger_updates->changed_index = store_applied_index(m->store);
+    m->ledger_updates->inherited_index = 0;
     if (m->ledger)
         record_carried(m);
 }
@@ -151,7 +152,7 @@ ssize_t ledger_updates_read(struct mount *m, int fd, void *out, size_t bytes)
     struct ledger_request *entry = NULL;
     ssize_t got = m->ledger ? ledger_read(m->ledger, fd, out, bytes, &entry) : read(fd, out, bytes);
     if (entry)
-        map_insert(&m->ledger_updates.requests, entry->in.unique, &entry->link);
+        map_insert(&m->ledger_updates->requests, entry->in.unique, &entry->link);
     return got;
 }
 
@@ -166,7 +167,7 @@ static void add_request(struct mount *m, const struct fuse_in_header *in, uint64
     memcpy(entry->raw, in, in->len < sizeof(entry->raw) ? in->len : sizeof(entry->raw));
     entry->in.nodeid = kernel_id;
     ledger_publish(&entry->attempt, attempt);
-    map_insert(&m->ledger_updates.requests, in->unique, &entry->link);
+    map_insert(&m->ledger_updates->requests, in->unique, &entry->link);
 }
 
 void ledger_updates_add_repeated(struct mount *m, const struct fuse_in_header *in)
@@ -188,7 +189,7 @@ void ledger_updates_add_handed_over(struct mount *m, const struct handover *h)
 
 static struct ledger_request *find_request(struct mount *m, uint64_t unique)
 {
-    return map_entry(map_find(&m->ledger_updates.requests, unique), struct ledger_request, link);
+    return map_entry(map_find(&m->ledger_updates->requests, unique), struct ledger_request, link);
 }
 
 void ledger_updates_note_read(struct mount *m, const struct ledger_view *view)
@@ -218,9 +219,9 @@ struct ledger_request *ledger_updates_end_request(struct mount *m, struct fuse_o
     *is_withheld = false;
     if (!entry)
         return NULL;
-    map_remove(&m->ledger_updates.requests, &entry->link);
+    map_remove(&m->ledger_updates->requests, &entry->link);
     ledger_updates_note_progress(m);
-    if (out->error == -ENOTCONN && m->ledger_updates.leaves_mount) {
+    if (out->error == -ENOTCONN && m->ledger_updates->leaves_mount) {
         *is_withheld = ledger_is_repeatable(entry);
         out->error = -ETIMEDOUT;
     }

@@ -8,10 +8,12 @@
 #include "base/number.h"
 #include "base/thread.h"
 #include "base/timeout_cap.h"
+#include "fuse/cache/layer.h"
 #include "fuse/caller/caller.h"
 #include "fuse/epoch_change.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/writeback_errors.h"
+#include "fuse/keeper/ledger_updates.h"
 #include "fuse/opcodes.h"
 #include "fuse/special/special.h"
 
@@ -19,10 +21,10 @@ enum { BACKGROUND_WAIT_US = 10 * 1000 * 1000 };
 
 static bool is_behind(struct mount *m)
 {
-    if (m->ledger_updates.inherited_index &&
-        store_applied_index(m->store) >= m->ledger_updates.inherited_index)
-        m->ledger_updates.inherited_index = 0;
-    return m->ledger_updates.inherited_index != 0;
+    if (m->ledger_updates->inherited_index &&
+        store_applied_index(m->store) >= m->ledger_updates->inherited_index)
+        m->ledger_updates->inherited_index = 0;
+    return m->ledger_updates->inherited_index != 0;
 }
 
 static bool reads_content(const struct fuse_in_header *in)
@@ -54,8 +56,8 @@ static uint64_t longest_wait_us(const struct mount *m, const struct fuse_in_head
 bool takeover_admission_holds(struct mount *m, const struct fuse_in_header *in)
 {
     debug_assert_thread("loop");
-    return is_behind(m) && epoch_change_concerns_tree(in) && !m->cache.notifier.closing &&
-           clock_mono_us() < m->takeover_admission.since_us + longest_wait_us(m, in) &&
+    return is_behind(m) && epoch_change_concerns_tree(in) && !m->cache->notifier.closing &&
+           clock_mono_us() < m->takeover_admission->since_us + longest_wait_us(m, in) &&
            !reads_current_file(m, in);
 }
 
@@ -84,9 +86,9 @@ static bool is_stale(const struct mount *m, uint64_t handle)
 /* Its process ID may be another's by now. */
 static bool is_of_dead_replayer(const struct mount *m, const struct fuse_in_header *in)
 {
-    return in->pid && (pid_t)in->pid == m->ledger_updates.inherited_replayer &&
+    return in->pid && (pid_t)in->pid == m->ledger_updates->inherited_replayer &&
            in->opcode != FUSE_FLUSH && in->opcode != FUSE_RELEASE &&
-           caller_is_dying(m->ledger_updates.inherited_replayer);
+           caller_is_dying(m->ledger_updates->inherited_replayer);
 }
 
 static bool refuse(struct mount *m, const struct fuse_in_header *in, int status)

@@ -7,13 +7,14 @@
 
 #include "fuse/channel.h"
 #include "fuse/fence/fenced_handles.h"
+#include "fuse/fence/layer.h"
 #include "fuse/file/handle.h"
 #include "fuse/keeper/takeover_admission.h"
 
 /* The first scan may have ended before the backlog had shown which sessions are suspects. */
 static void on_timer(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, fencing.backlog);
+    struct mount *m = map_entry(timer, struct fence_layer, backlog)->mount;
     channel_end_backlog(m);
     if (resend_rules_has_any_close(m))
         fenced_handles_find(m);
@@ -29,15 +30,15 @@ static pid_t guess_lock_session(const struct handle *lost)
 
 void waiting_at_crash_begin(struct mount *m)
 {
-    if (list_is_empty(&m->files.lost))
+    if (list_is_empty(&m->files->lost))
         return;
-    list_for_each_entry (struct handle, h, &m->files.lost, of_lost)
+    list_for_each_entry (struct handle, h, &m->files->lost, of_lost)
         h->lock_session = guess_lock_session(h);
     resend_rules_note_crash(m);
     channel_begin_backlog(m);
     fence_begin_scan(m);
-    m->fencing.backlog.expired = on_timer;
-    timer_start(&m->timers, &m->fencing.backlog, TIMER_NOW);
+    m->fencing->backlog.expired = on_timer;
+    timer_start(m->timers, &m->fencing->backlog, TIMER_NOW);
 }
 
 static bool releases_lock(const struct fuse_in_header *in)

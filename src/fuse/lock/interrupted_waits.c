@@ -4,6 +4,7 @@
 #include <xxhash.h>
 
 #include "base/memory.h"
+#include "fuse/lock/held_locks.h"
 
 struct interrupted_wait {
     struct map_link link; /* in held_locks.interrupted */
@@ -27,7 +28,7 @@ static uint64_t key_of(const struct lock_request *l)
 
 static void forget(struct interrupted_wait *wait)
 {
-    map_remove(&wait->mount->locks.interrupted, &wait->link);
+    map_remove(&wait->mount->locks->interrupted, &wait->link);
     timer_stop(&wait->expiry);
     memory_free(wait);
 }
@@ -43,13 +44,13 @@ void interrupted_waits_add(const struct lock_request *l, uint64_t place)
     struct interrupted_wait *wait = memory_alloc(sizeof(*wait));
     *wait = (struct interrupted_wait){
         .mount = m, .expiry = {.expired = on_expiry, .behind_requests = true}, .place = place};
-    map_insert(&m->locks.interrupted, key_of(l), &wait->link);
-    timer_start(&m->timers, &wait->expiry, TIMER_1_S);
+    map_insert(&m->locks->interrupted, key_of(l), &wait->link);
+    timer_start(m->timers, &wait->expiry, TIMER_1_S);
 }
 
 uint64_t interrupted_waits_take(const struct lock_request *l)
 {
-    struct map_link *link = map_find(&l->request.mount->locks.interrupted, key_of(l));
+    struct map_link *link = map_find(&l->request.mount->locks->interrupted, key_of(l));
     if (!link)
         return 0;
     struct interrupted_wait *wait = map_entry(link, struct interrupted_wait, link);
@@ -60,7 +61,7 @@ uint64_t interrupted_waits_take(const struct lock_request *l)
 
 void interrupted_waits_free(struct mount *m)
 {
-    map_for_each (link, &m->locks.interrupted)
+    map_for_each (link, &m->locks->interrupted)
         forget(map_entry(link, struct interrupted_wait, link));
-    map_close(&m->locks.interrupted);
+    map_close(&m->locks->interrupted);
 }

@@ -71,7 +71,7 @@ bool optimistic_locks_refuse_read(const struct request *r, bool is_direct)
         if (may_see && is_outdated(o->version, r))
             return true;
     }
-    list_for_each_entry (const struct handle, h, &r->mount->files.lost, of_lost)
+    list_for_each_entry (const struct handle, h, &r->mount->files->lost, of_lost)
         if ((is_direct ? h == r->handle : h->inode == r->handle->inode) &&
             is_outdated(h->locked_version, r))
             return true;

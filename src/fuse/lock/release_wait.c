@@ -5,6 +5,7 @@
 
 #include "fuse/file/submit.h"
 #include "fuse/lock/lock_owner.h"
+#include "fuse/writeback/failed_pages.h"
 
 static void await_deferred(struct release_wait *wait);
 

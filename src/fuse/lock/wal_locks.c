@@ -8,12 +8,13 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/propose.h"
 #include "fuse/lock/command_delivery.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/lock/wal_sets.h"
 
 void wal_locks_each(struct mount *m, wal_lock_fn *each, void *ctx)
 {
-    map_for_each (link, &m->files.inodes) {
+    map_for_each (link, &m->files->inodes) {
         const struct inode *inode = map_entry(link, struct inode, link);
         for (const struct lock_owner *o = inode->locks; o; o = o->next) {
             for (uint64_t byte = WAL_FIRST_BYTE; byte <= WAL_LAST_BYTE; byte++) {
@@ -60,7 +61,7 @@ static void on_probed(struct request *r, int status, const struct store_result *
 {
     (void)result;
     struct lock_request *l = lock_request_of(r);
-    struct held_locks *locks = &r->mount->locks;
+    struct held_locks *locks = r->mount->locks;
     if (status == 0) {
         l->wal.step = WAL_STEP_PROBED;
         raise_to(&locks->settled_changes, l->wal.unknown_changes);
@@ -78,7 +79,7 @@ static void probe(struct lock_request *l)
     struct submit_options options = propose_options(r);
     options.origin.locks = true;
     options.passed_fence = true;
-    l->wal.unknown_changes = r->mount->files.unknown_changes;
+    l->wal.unknown_changes = r->mount->files->unknown_changes;
     propose_with(r, &nothing, &options, on_probed);
 }
 
@@ -98,8 +99,8 @@ static void await_barrier(struct lock_request *l)
 
 bool wal_locks_hold_grant(struct lock_request *l)
 {
-    const struct held_locks *locks = &l->request.mount->locks;
-    if (locks->settled_changes < l->request.mount->files.unknown_changes ||
+    const struct held_locks *locks = l->request.mount->locks;
+    if (locks->settled_changes < l->request.mount->files->unknown_changes ||
         (locks->in_doubt && l->wal.step != WAL_STEP_PROBED))
         probe(l);
     else if (l->wal.step == WAL_STEP_NONE)
@@ -124,7 +125,7 @@ void wal_locks_grant(struct lock_request *l)
     l->request.handle->lock_session = o->holders.session;
     lock_owner_set_handle(o, l->request.handle);
     lock_owner_check(l->request.mount, o);
-    l->request.mount->requests.op_stats.wal_locks++;
+    l->request.mount->requests->op_stats.wal_locks++;
 }
 
 /* ---- A request to the cluster ---- */
@@ -178,7 +179,7 @@ static void on_moved(void *ctx, int status, const struct store_result *result)
     struct mount *m = move.request->request.mount;
     memory_free(ctx);
     end_move(&move, status, result ? status == 0 || result->replayed : status != -EROFS);
-    waiters_resume(&m->locks.tests, 0);
+    waiters_resume(&m->locks->tests, 0);
     lock_waiters_resume(m, move.lock.ino);
     move.done(move.request, result && result->status == -EOWNERDEAD ? 0 : status);
 }
@@ -197,7 +198,7 @@ static void begin_move(struct lock_request *l, struct lock_owner *o, uint64_t by
                                    .offset = byte,
                                    .size = byte,
                                    .pid = o->wal.pid,
-                                   .lease = held_locks_lease(&m->locks)},
+                                   .lease = held_locks_lease(m->locks)},
                           .done = done};
     wal_sets_expect(o, &move->lock);
     o->asking++;
@@ -255,7 +256,7 @@ bool wal_locks_hold_unlock(struct lock_request *l)
         return false;
     lock_owner_set_claim(m, o, false); /* so its other threads add no local lock */
     if (kept & o->wal.moving)
-        request_park(&l->request, &m->locks.tests, flow_retry);
+        request_park(&l->request, &m->locks->tests, flow_retry);
     else
         begin_move(l, o, wal_set_first_byte(kept), on_moved_for_unlock);
     return true;

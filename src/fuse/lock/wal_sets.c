@@ -92,5 +92,5 @@ void wal_sets_release(struct mount *m, struct lock_owner *o, const struct comman
 void wal_sets_note_close(const struct inode *inode, const struct lock_owner *o)
 {
     if (held_bits(o) && (o->wal.has_claim || inode->shared_memory))
-        inode->mount->files.unknown_changes++;
+        inode->mount->files->unknown_changes++;
 }

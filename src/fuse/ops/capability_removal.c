@@ -24,15 +24,15 @@ bool capability_removal_may_follow(const struct request *r)
 void capability_removal_note_answer(const struct request *r)
 {
     if (capability_removal_may_follow(r) && r->status == 0)
-        last_walk_note(&r->mount->requests.probed, walker_of(r), r->nodeid);
+        last_walk_note(&r->mount->requests->probed, walker_of(r), r->nodeid);
     else if (names_capability(r))
-        (void)last_walk_take(&r->mount->requests.probed, walker_of(r));
+        (void)last_walk_take(&r->mount->requests->probed, walker_of(r));
 }
 
 bool capability_removal_is_kernels(const struct request *r)
 {
     return names_capability(r) &&
-           last_walk_take(&r->mount->requests.probed, walker_of(r)) == r->nodeid;
+           last_walk_take(&r->mount->requests->probed, walker_of(r)) == r->nodeid;
 }
 
 bool capability_removal_is_needless(const struct request *r)

@@ -14,6 +14,7 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry_replies.h"
 #include "fuse/file/propose.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/lock_call.h"
 #include "fuse/ops/new_handle.h"

@@ -144,7 +144,7 @@ static int reply_last_root(struct request *r)
     static const struct store_attr unknown = {
         .ino = STORE_ROOT_INO, .mode = S_IFDIR | S_IRWXU, .nlink = 2};
     r->status = 0;
-    r->result.attr = r->mount->requests.root_attr.ino ? r->mount->requests.root_attr : unknown;
+    r->result.attr = r->mount->requests->root_attr.ino ? r->mount->requests->root_attr : unknown;
     own_new_root(r->mount, &r->result.attr);
     request_reply_attr(r, 0, 0);
     return FLOW_ENDED;
@@ -188,7 +188,7 @@ static int settle_size(struct request *r)
     if (r->handle && size_refresh_must_stay(r->mount, r->nodeid, &r->result.attr))
         return flow_reply(r, -ESTALE); /* the caller would go by the kernel's size */
     if (r->nodeid == STORE_ROOT_INO)
-        r->mount->requests.root_attr = r->result.attr;
+        r->mount->requests->root_attr = r->result.attr;
     own_new_root(r->mount, &r->result.attr);
     cached_note_volume(r);
     const double timeout_s = notify_attr_timeout(r);

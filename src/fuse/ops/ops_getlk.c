@@ -14,10 +14,12 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fuse/lock/command_delivery.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/lock/node_only_locks.h"
 #include "fuse/lock/wal_locks.h"
 #include "fuse/ops/lock_call.h"
 #include "fuse/ops/ops.h"
+#include "fuse/writeback/dying_callers.h"
 
 enum getlk_step {
     GETLK_BARRIER,
@@ -61,7 +63,7 @@ static void begin_check(struct lock_request *l)
     struct request *r = &l->request;
     const struct backend *backend = r->mount->backend;
     l->is_check = true;
-    r->mount->locks.checked_us = clock_mono_us();
+    r->mount->locks->checked_us = clock_mono_us();
     for (const struct lock_owner *o = r->handle->inode->locks; o; o = o->next)
         l->checks_flock = l->checks_flock || (o->whole && o->handle == r->handle);
     l->lock.lease = r->fencing.lease;
@@ -109,7 +111,7 @@ static int take_answer(struct lock_request *l)
     }
     if (r->status == -EOWNERDEAD) { /* only a command learns which locks are lost */
         r->status = 0;
-        return l->lock.lease == held_locks_lease(&r->mount->locks) ? GETLK_PROBE : GETLK_OWN_LOCK;
+        return l->lock.lease == held_locks_lease(r->mount->locks) ? GETLK_PROBE : GETLK_OWN_LOCK;
     }
     if (r->status == -ENOENT)
         r->status = 0;
@@ -134,8 +136,8 @@ static int run_getlk(struct request *r, int step)
         flow_retry_at(r, GETLK_OWN_LOCK);
         if (!l->is_check)
             return FLOW_NEXT;
-        l->lock.lease = held_locks_lease(&r->mount->locks);
-        return r->handle->lost || r->mount->locks.stopping ? flow_reply(r, -EIO) : FLOW_NEXT;
+        l->lock.lease = held_locks_lease(r->mount->locks);
+        return r->handle->lost || r->mount->locks->stopping ? flow_reply(r, -EIO) : FLOW_NEXT;
     case GETLK_KILLED:
         return flow_wait_if(dying_callers_hold_lock(r));
     case GETLK_UNLOCKS:
@@ -153,7 +155,7 @@ static int run_getlk(struct request *r, int step)
         break;
     }
     held_locks_doubt(r->mount);
-    request_park(r, &r->mount->locks.checks, flow_retry);
+    request_park(r, &r->mount->locks->checks, flow_retry);
     return FLOW_WAITS;
 }
 

@@ -9,6 +9,7 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/data_request.h"
 #include "fuse/ops/ops.h"
+#include "fuse/writeback/failed_pages.h"
 
 struct range_request {
     struct request request;

@@ -78,7 +78,7 @@ static int lookup_query(const struct request *r, struct query_result *result)
 static void note_parent(struct request *r)
 {
     if (strcmp(r->name, "..") == 0 && r->result.attr.ino != STORE_ROOT_INO)
-        last_walk_note(&r->mount->requests.retried, request_walker(r), r->result.attr.ino);
+        last_walk_note(&r->mount->requests->retried, request_walker(r), r->result.attr.ino);
 }
 
 static void note_answer(struct request *r)

@@ -17,6 +17,7 @@
 #include "fuse/cache/unseen_stores.h"
 #include "fuse/file/pins.h"
 #include "fuse/keeper/ledger.h"
+#include "fuse/keeper/ledger_updates.h"
 #include "fuse/lock/optimistic_locks.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/data_request.h"
@@ -26,6 +27,7 @@
 #include "fuse/special/special.h"
 #include "fuse/special/special_pages.h"
 #include "fuse/special/txn_file.h"
+#include "fuse/writeback/layer.h"
 
 enum read_step {
     READ_ADMISSION,
@@ -81,7 +83,7 @@ static bool read_view(struct request *r)
     const bool direct = is_direct(r);
     request_alloc_content(r);
     if (direct &&
-        pins_read(&r->mount->files.pins, view, r->offset, r->bytes, r->out, &r->result.bytes))
+        pins_read(&r->mount->files->pins, view, r->offset, r->bytes, r->out, &r->result.bytes))
         return true;
     state_of(r)->view_version = direct ? view->version : 0;
     /* A view without a pin compares versions, and so may revocation_check_read(). */
@@ -155,7 +157,7 @@ static void check_later_part(struct request *r)
     if (r->status == 0 && view_version && view_version != r->result.attr.version)
         r->status = -ESTALE;
     if (r->status == 0 && view_version)
-        pins_confirm_read(&r->mount->files.pins, &r->handle->view, view_version, r->offset);
+        pins_confirm_read(&r->mount->files->pins, &r->handle->view, view_version, r->offset);
 }
 
 static int await_value(struct request *r)
@@ -190,11 +192,11 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
     struct store_attr attr = r->result.attr;
     if (r->buffering.uses_queue)
         attr.version = PINS_PRIVATE_VERSION | r->handle->id.key;
-    if (pins_look_at(&r->mount->files.pins, &r->handle->view, data_request_process(r), &attr,
+    if (pins_look_at(&r->mount->files->pins, &r->handle->view, data_request_process(r), &attr,
                      r->bytes, bytes == size ? data : NULL) ||
         (bytes == size && !r->buffering.uses_queue))
         return true;
-    pins_drop(&r->mount->files.pins, &r->handle->view);
+    pins_drop(&r->mount->files->pins, &r->handle->view);
     if (bytes == size) /* there is no room for a copy */
         r->buffering.may_use_queue = false;
     static_assert((int)PINS_VALUE_BYTES == (int)COMMAND_DATA_BYTES,
@@ -225,7 +227,7 @@ static void check_locked_version(struct request *r)
     if (r->status < 0 || !r->result.attr.ino || !optimistic_locks_refuse_read(r, is_direct(r)))
         return;
     if (is_direct(r))
-        pins_drop(&r->mount->files.pins, &r->handle->view);
+        pins_drop(&r->mount->files->pins, &r->handle->view);
     r->status = -ESTALE;
 }
 
@@ -293,7 +295,7 @@ static int run_read(struct request *r, int step)
         begin_read(r);
         return FLOW_NEXT;
     case READ_QUERY:
-        state_of(r)->removals = r->mount->writeback.failed_pages.removals;
+        state_of(r)->removals = r->mount->writeback->failed_pages.removals;
         request_ask(r, read_query, flow_resume);
         return FLOW_WAITS;
     case READ_ANSWER:

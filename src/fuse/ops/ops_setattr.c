@@ -137,7 +137,7 @@ static int reply_setattr(struct request *r, int status, const struct store_resul
         size_refresh_note_setattr(r);
     }
     if (status == 0 && r->nodeid == STORE_ROOT_INO)
-        r->mount->requests.root_attr = result->attr;
+        r->mount->requests->root_attr = result->attr;
     if (status == 0 && (op->to_set & FUSE_SET_ATTR_SIZE))
         handle_note_change(r->mount, r->ino, (struct process){.thread = r->caller},
                            op->stat.st_size == 0);

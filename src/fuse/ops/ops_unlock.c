@@ -6,8 +6,10 @@
  * is the delivery that waits for the holder's changes, unless the lock is local and needs none.
  */
 #include "fuse/buffer/buffer.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/lock/wal_locks.h"
 #include "fuse/ops/lock_call.h"
+#include "fuse/writeback/dying_callers.h"
 
 enum unlock_step {
     UNLOCK_KILLED,

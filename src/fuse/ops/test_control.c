@@ -7,6 +7,8 @@
 
 #include "base/stretch.h"
 #include "fuse/buffer/buffer.h"
+#include "fuse/cache/notify.h"
+#include "fuse/file/layer.h"
 #include "fuse/file/rewrite.h"
 #include "fuse/request/request.h"
 
@@ -14,7 +16,7 @@ static void reply_state(struct request *r)
 {
     char text[32];
     unsigned parked = 0;
-    list_for_each_entry (const struct request, other, &r->mount->requests.watchdog.live,
+    list_for_each_entry (const struct request, other, &r->mount->requests->watchdog.live,
                          in_watchdog)
         parked += other->wait == REQUEST_PARKED;
     int bytes = snprintf(text, sizeof(text), "%u %u", r->mount->running - 1, parked);
@@ -56,9 +58,9 @@ static const struct flow current_flow = {"test control", current_steps, loop_cur
 static void pass_deadlines(struct mount *m, bool of_truncations)
 {
     rewrite_age_all(m);
-    timers_expire(&m->timers, TIMER_50_MS);
+    timers_expire(m->timers, TIMER_50_MS);
     if (of_truncations)
-        timers_expire(&m->timers, TIMER_STRETCHED_1_S);
+        timers_expire(m->timers, TIMER_STRETCHED_1_S);
 }
 
 static int obey(struct mount *m, const char *word)
@@ -68,13 +70,13 @@ static int obey(struct mount *m, const char *word)
     else if (strcmp(word, "deadline") == 0)
         pass_deadlines(m, true);
     else if (strcmp(word, "land") == 0)
-        m->files.next_fault = SUBMIT_FAULT_LANDS;
+        m->files->next_fault = SUBMIT_FAULT_LANDS;
     else if (strcmp(word, "lose") == 0)
-        m->files.next_fault = SUBMIT_FAULT_LOST;
+        m->files->next_fault = SUBMIT_FAULT_LOST;
     else if (strcmp(word, "refuse") == 0)
-        m->files.next_fault = SUBMIT_FAULT_NO_SPACE;
+        m->files->next_fault = SUBMIT_FAULT_NO_SPACE;
     else if (strcmp(word, "disarm") == 0)
-        m->files.next_fault = SUBMIT_FAULT_NONE;
+        m->files->next_fault = SUBMIT_FAULT_NONE;
     else if (strcmp(word, "state") != 0)
         return buffer_obey(m, word);
     return 0;

@@ -12,7 +12,7 @@
  * that request waits for an event: the thread's read(2) may turn out to be a later one.
  */
 struct sender {
-    struct map_link link; /* in mount->requests.senders, by thread id */
+    struct map_link link; /* in mount->requests->senders, by thread id */
     struct mount *mount;
     struct request *request; /* NULL: none is left */
     enum allowance_kind kind;
@@ -23,7 +23,7 @@ struct sender {
 
 static struct sender *find(struct mount *m, pid_t thread)
 {
-    return map_entry(map_find(&m->requests.senders, (uint64_t)thread), struct sender, link);
+    return map_entry(map_find(&m->requests->senders, (uint64_t)thread), struct sender, link);
 }
 
 static void forget_request(struct sender *s)
@@ -32,13 +32,13 @@ static void forget_request(struct sender *s)
     s->is_outdated = true;
     if (s->is_examined)
         return;
-    map_remove(&s->mount->requests.senders, &s->link);
+    map_remove(&s->mount->requests->senders, &s->link);
     memory_free(s);
 }
 
 static bool take(struct request *r, struct allowance *a, enum allowance_kind kind, size_t amount)
 {
-    user_allowance_open(a, &r->mount->requests.allowances, r->raw->uid, kind);
+    user_allowance_open(a, &r->mount->requests->allowances, r->raw->uid, kind);
     bool covered = user_allowance_covers(a, amount);
     if (covered)
         user_allowance_charge(a, amount);
@@ -140,7 +140,7 @@ void fair_share_admit(struct request *r, enum allowance_kind kind, request_fn *t
     if (!s) {
         s = memory_zalloc(sizeof(*s));
         s->mount = m;
-        map_insert(&m->requests.senders, (uint64_t)r->caller, &s->link);
+        map_insert(&m->requests->senders, (uint64_t)r->caller, &s->link);
     }
     assert(!s->request);
     request_keep_data(r);

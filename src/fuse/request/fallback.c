@@ -17,7 +17,7 @@ bool fallback_is_active(const struct mount *m)
 
 static void read_replica(struct request *r)
 {
-    r->mount->requests.op_stats.fallback_reads++;
+    r->mount->requests->op_stats.fallback_reads++;
     r->unreached = NULL;
     flow_resume(r);
 }
@@ -45,6 +45,6 @@ bool fallback_continue(struct request *r)
     if (state == BACKEND_FALLBACK_NEVER || m->leaving || clock_mono_us() >= until_us)
         return false;
     request_park(r, NULL, fallback_read);
-    waiter_poll(&r->waiter, &r->mount->timers, TIMER_20_MS);
+    waiter_poll(&r->waiter, r->mount->timers, TIMER_20_MS);
     return true;
 }

@@ -15,7 +15,10 @@
 #include "base/thread.h"
 #include "fuse/guard.h"
 #include "fuse/keeper/ledger.h"
+#include "fuse/keeper/ledger_updates.h"
 #include "fuse/mount_state.h"
+#include "fuse/request/hooks.h"
+#include "fuse/request/layer.h"
 #include "fuse/request/rewalk_record.h"
 
 enum {
@@ -218,16 +221,16 @@ static bool is_direct_read(const struct fuse_in_header *in)
 
 void reply_threads_note(struct mount *m, const struct fuse_in_header *in)
 {
-    if (!is_direct_read(in) || map_find(&m->requests.reply_threads.reads, in->unique))
+    if (!is_direct_read(in) || map_find(&m->requests->reply_threads.reads, in->unique))
         return;
     struct direct_read *read = memory_alloc(sizeof(*read));
     *read = (struct direct_read){.uid = in->uid, .caller = in->pid};
-    map_insert(&m->requests.reply_threads.reads, in->unique, &read->link);
+    map_insert(&m->requests->reply_threads.reads, in->unique, &read->link);
 }
 
 bool reply_threads_is_full(struct mount *m, const struct fuse_in_header *in)
 {
-    struct reply_pool *pool = m->requests.reply_threads.pool;
+    struct reply_pool *pool = m->requests->reply_threads.pool;
     if (!is_direct_read(in) || !pool->unwritten)
         return false;
     pthread_mutex_lock(&pool->lock);
@@ -241,14 +244,14 @@ bool reply_threads_is_full(struct mount *m, const struct fuse_in_header *in)
 
 static void retry_soon(struct mount *m)
 {
-    if (!timer_runs(&m->requests.reply_threads.retry))
-        timer_start(&m->timers, &m->requests.reply_threads.retry, TIMER_10_MS);
+    if (!timer_runs(&m->requests->reply_threads.retry))
+        timer_start(m->timers, &m->requests->reply_threads.retry, TIMER_10_MS);
 }
 
 static void on_retry(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, requests.reply_threads.retry);
-    struct reply_pool *pool = m->requests.reply_threads.pool;
+    struct mount *m = map_entry(timer, struct request_layer, reply_threads.retry)->mount;
+    struct reply_pool *pool = m->requests->reply_threads.pool;
     pthread_mutex_lock(&pool->lock);
     map_for_each (link, &pool->users)
         if (!call_thread(map_entry(link, struct reply_user, link)))
@@ -266,8 +269,8 @@ static bool is_only_connection(int fusectl)
 /* The buffer was pinned before its READ was sent, so its mapping is older than this check. */
 static bool may_block(const struct mount *m)
 {
-    return m->requests.reply_threads.read_write_handles ||
-           !is_only_connection(m->requests.reply_threads.fusectl);
+    return m->requests->reply_threads.read_write_handles ||
+           !is_only_connection(m->requests->reply_threads.fusectl);
 }
 
 static struct reply *copy_reply(const struct iovec *iov, int count, uint32_t caller,
@@ -285,7 +288,7 @@ static struct reply *copy_reply(const struct iovec *iov, int count, uint32_t cal
 
 static void enqueue(struct mount *m, uint32_t uid, struct reply *reply)
 {
-    struct reply_pool *pool = m->requests.reply_threads.pool;
+    struct reply_pool *pool = m->requests->reply_threads.pool;
     pthread_mutex_lock(&pool->lock);
     struct reply_user *user = get_user(pool, uid);
     list_push_back(&user->queued, &reply->link);
@@ -300,14 +303,14 @@ static bool take(struct mount *m, const struct iovec *iov, int count, struct led
 {
     const struct fuse_out_header *out = iov[0].iov_base;
     struct map_link *link =
-        out->unique ? map_find(&m->requests.reply_threads.reads, out->unique) : NULL;
+        out->unique ? map_find(&m->requests->reply_threads.reads, out->unique) : NULL;
     if (!link)
         return false;
     struct direct_read *read = map_entry(link, struct direct_read, link);
     const bool takes = may_block(m);
     if (takes)
         enqueue(m, read->uid, copy_reply(iov, count, read->caller, entry));
-    map_remove(&m->requests.reply_threads.reads, link);
+    map_remove(&m->requests->reply_threads.reads, link);
     memory_free(read);
     return takes;
 }
@@ -339,12 +342,12 @@ void reply_threads_answer(struct mount *m, const struct fuse_in_header *in, int 
 
 bool reply_threads_is_idle(struct mount *m)
 {
-    return !m->requests.reply_threads.pool->unwritten;
+    return !m->requests->reply_threads.pool->unwritten;
 }
 
 bool reply_threads_is_blocked(struct mount *m, uint64_t since_us)
 {
-    struct reply_pool *pool = m->requests.reply_threads.pool;
+    struct reply_pool *pool = m->requests->reply_threads.pool;
     bool blocked = false;
     pthread_mutex_lock(&pool->lock);
     map_for_each (link, &pool->users) {
@@ -369,9 +372,9 @@ void reply_threads_open(struct mount *m)
     if (pool->fd < 0)
         report_fatal("cannot duplicate the descriptor of %s: %s; raise the limit of open files",
                      m->mountpoint, strerror(errno));
-    m->requests.reply_threads = (struct reply_threads){
+    m->requests->reply_threads = (struct reply_threads){
         .pool = pool, .retry.expired = on_retry, .fusectl = guard_open_fusectl()};
-    map_init(&m->requests.reply_threads.reads);
+    map_init(&m->requests->reply_threads.reads);
 }
 
 static bool close_pool(struct reply_pool *pool)
@@ -399,7 +402,7 @@ static bool close_pool(struct reply_pool *pool)
 
 bool reply_threads_close(struct mount *m)
 {
-    struct reply_threads *threads = &m->requests.reply_threads;
+    struct reply_threads *threads = &m->requests->reply_threads;
     map_free_all(&threads->reads, offsetof(struct direct_read, link));
     if (threads->fusectl >= 0)
         close(threads->fusectl);

@@ -19,9 +19,9 @@ static void record(struct mount *m, uint64_t walker, uint64_t given_by)
     struct ledger_rewalk *slot = slot_of(m, walker);
     ledger_publish(&slot->walker, 0);
     *slot = (struct ledger_rewalk){.given_by = given_by,
-                                   .stale = last_walk_peek(&m->requests.retried, walker),
-                                   .index = last_walk_peek(&m->requests.retried_at, walker),
-                                   .looked = last_walk_peek(&m->requests.looked, walker)};
+                                   .stale = last_walk_peek(&m->requests->retried, walker),
+                                   .index = last_walk_peek(&m->requests->retried_at, walker),
+                                   .looked = last_walk_peek(&m->requests->looked, walker)};
     ledger_publish(&slot->walker, walker);
 }
 
@@ -31,8 +31,8 @@ void rewalk_record_note(struct mount *m, const struct ledger_request *request, i
     const uint64_t walker = walker_of(request), unique = request->in.unique;
     struct ledger_rewalk *slot = slot_of(m, walker);
     const bool has_begun = slot->walker == walker && !slot->used_by;
-    const bool runs = last_walk_peek(&m->requests.retried, walker);
-    if (runs && !last_walk_peek(&m->requests.refused, walker))
+    const bool runs = last_walk_peek(&m->requests->retried, walker);
+    if (runs && !last_walk_peek(&m->requests->refused, walker))
         record(m, walker, has_begun && error != -ESTALE ? slot->given_by : unique);
     else if (has_begun && !runs)
         ledger_publish(&slot->used_by, unique);
@@ -64,9 +64,9 @@ void rewalk_record_restore(struct mount *m, const struct ledger_head *earlier,
         const struct ledger_rewalk *was = &earlier->rewalks[i];
         if (!was->walker || !goes_on(was, unanswered, count))
             continue;
-        last_walk_note(&m->requests.retried, was->walker, was->stale);
-        last_walk_note(&m->requests.retried_at, was->walker, was->index);
-        last_walk_note(&m->requests.looked, was->walker, was->looked);
+        last_walk_note(&m->requests->retried, was->walker, was->stale);
+        last_walk_note(&m->requests->retried_at, was->walker, was->index);
+        last_walk_note(&m->requests->looked, was->walker, was->looked);
         if (m->ledger)
             record(m, was->walker, 0);
     }

@@ -38,9 +38,9 @@ void watchdog_remove(struct request *r)
 {
     list_remove(&r->in_watchdog);
     watchdog_wait_end(&r->own_wait);
-    r->mount->requests.watchdog.live_count--;
+    r->mount->requests->watchdog.live_count--;
     if (r->fi.writepage)
-        r->mount->requests.watchdog.writeback_us = clock_mono_us();
+        r->mount->requests->watchdog.writeback_us = clock_mono_us();
 }
 
 void watchdog_wait_begin(struct watchdog *w, struct watchdog_wait *wait, enum watchdog_place place,
@@ -98,7 +98,8 @@ static bool outlasts(uint64_t age_ms, uint64_t timeout_ms)
 static uint64_t stuck_ms(const struct mount *m, uint64_t since_us, uint64_t now_us)
 {
     const uint64_t age_ms = age_ms_of(since_us, now_us);
-    const uint64_t led_ms = age_ms_of(max_of(since_us, m->requests.watchdog.leaderless_us), now_us);
+    const uint64_t led_ms =
+        age_ms_of(max_of(since_us, m->requests->watchdog.leaderless_us), now_us);
     const bool stuck = outlasts(age_ms, m->backend->timeout_ms) || outlasts(led_ms, TIMEOUT_CAP_MS);
     return stuck ? age_ms : 0;
 }
@@ -158,7 +159,7 @@ static void count_inquiring(const struct watchdog *w, uint64_t now_us, struct mo
 
 static void count_overdue(const struct mount *m, uint64_t now_us, struct mount_stuck *places)
 {
-    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog) {
+    list_for_each_entry (struct request, r, &m->requests->watchdog.live, in_watchdog) {
         uint64_t age_ms = stuck_ms(m, r->since_us, now_us);
         if (age_ms == 0)
             break;
@@ -181,7 +182,7 @@ static void report_once(struct watchdog *w, const struct mount_stuck *stuck)
 
 struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
 {
-    struct watchdog *w = &m->requests.watchdog;
+    struct watchdog *w = &m->requests->watchdog;
     struct mount_stuck places[WATCHDOG_PLACES] = {0};
     if (!m->backend->has_leader(m->backend->ctx))
         w->leaderless_us = now_us;
@@ -201,7 +202,7 @@ struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
 uint64_t mount_oldest_query(struct mount *m)
 {
     uint64_t oldest_us = 0;
-    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog) {
+    list_for_each_entry (struct request, r, &m->requests->watchdog.live, in_watchdog) {
         if (!r->query.may_wait || has_no_deadline(r))
             continue;
         uint64_t since_us = query_lanes_still_since_us(&r->query.job);

@@ -16,6 +16,7 @@
 #include "fuse/mount_state.h"
 #include "fuse/request/fair_share.h"
 #include "fuse/request/request.h"
+#include "fuse/special/layer.h"
 #include "fuse/special/special_internal.h"
 #include "store/apply/permit.h"
 
@@ -48,7 +49,7 @@ static const char *const open_steps[] = {
 
 static struct event_reader *new_reader(struct mount *m, uint64_t nodeid)
 {
-    const struct event_ring *ring = &m->special.events.ring;
+    const struct event_ring *ring = &m->special->events.ring;
     struct event_reader *reader = memory_zalloc(sizeof(*reader));
     uint64_t from = special_events_from(nodeid);
     reader->skips = special_is_updates(nodeid) ? EVENT_NOT_IN_UPDATES : EVENT_NOT_IN_EVENTS;
@@ -90,7 +91,7 @@ static int start_events(struct request *r)
  */
 [[nodiscard]] static bool end_start(struct request *r)
 {
-    struct events *events = &r->mount->special.events;
+    struct events *events = &r->mount->special->events;
     if (r->status == 0 && r->result.number == 0) {
         if (!events->ended && !fuse_req_interrupted(r->fuse))
             return false;
@@ -137,13 +138,13 @@ void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
         request_reply(r, status);
         return;
     }
-    r->mount->special.events.readers++;
+    r->mount->special->events.readers++;
     flow_start(r, &open_flow, OPEN_START);
 }
 
 void event_file_release(struct handle *handle)
 {
-    struct events *events = &handle->mount->special.events;
+    struct events *events = &handle->mount->special->events;
     count_down(events->readers);
     events->left = events->ring.next;
     if (handle->events)
@@ -177,7 +178,7 @@ static bool is_for(const struct event_reader *reader, const struct event *event)
 
 static void take_events(struct request *r)
 {
-    const struct event_ring *ring = &r->mount->special.events.ring;
+    const struct event_ring *ring = &r->mount->special->events.ring;
     struct event_reader *reader = r->handle->events;
     const struct event *event;
     struct events_request *op = request_state(r, struct events_request);
@@ -341,7 +342,7 @@ static void interrupt(struct request *r)
 
 static int await_event(struct request *r)
 {
-    struct events *events = &r->mount->special.events;
+    struct events *events = &r->mount->special->events;
     if (events->ended) {
         request_reply_data(r); /* nothing: the end of the file */
         return FLOW_ENDED;
@@ -359,7 +360,7 @@ static int await_event(struct request *r)
 /* Skips what is not for this reader, so that poll(2) does not promise a line. */
 static bool has_more(const struct mount *m, struct event_reader *reader)
 {
-    const struct event_ring *ring = &m->special.events.ring;
+    const struct event_ring *ring = &m->special->events.ring;
     while (reader->place >= ring->first && reader->place < ring->next &&
            !is_for(reader, event_ring_at(ring, reader->place)))
         reader->place++;
@@ -368,7 +369,7 @@ static bool has_more(const struct mount *m, struct event_reader *reader)
 
 static int look_for_lines(struct request *r)
 {
-    const struct events *events = &r->mount->special.events;
+    const struct events *events = &r->mount->special->events;
     struct event_reader *reader = r->handle->events;
     r->status = 0;
     memory_free(r->out);
@@ -447,7 +448,7 @@ static void read_on(struct mount *m)
 {
     struct list waiting;
     list_init(&waiting);
-    list_splice(&waiting, &m->special.events.waiting);
+    list_splice(&waiting, &m->special->events.waiting);
     for (struct list_link *link; (link = list_pop_front(&waiting));) {
         struct request *r = list_entry(link, struct request, waiter.link);
         r->wait = REQUEST_RUNS;
@@ -457,25 +458,25 @@ static void read_on(struct mount *m)
 
 static void on_wake(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, special.events.wake);
+    struct mount *m = map_entry(timer, struct special_layer, events.wake)->mount;
     read_on(m);
     special_wake_event_pollers(m);
 }
 
 static void wake_soon(struct mount *m)
 {
-    if (!timer_runs(&m->special.events.wake))
-        timer_start(&m->timers, &m->special.events.wake, TIMER_10_MS);
+    if (!timer_runs(&m->special->events.wake))
+        timer_start(m->timers, &m->special->events.wake, TIMER_10_MS);
 }
 
 /* The store's tree may have been replaced while the last events of the old one are on their way. */
 void mount_event(struct mount *m, struct event *event)
 {
     debug_assert_thread("loop");
-    event_ring_miss(&m->special.events.ring, store_events_from(m->store));
-    event_ring_add(&m->special.events.ring, event);
+    event_ring_miss(&m->special->events.ring, store_events_from(m->store));
+    event_ring_add(&m->special->events.ring, event);
     wake_soon(m);
-    if (m->special.events.readers == 0 && m->special.events.left < m->special.events.ring.first)
+    if (m->special->events.readers == 0 && m->special->events.left < m->special->events.ring.first)
         store_end_events(m->store);
 }
 
@@ -488,15 +489,15 @@ void mount_events_missed(struct mount *m)
 void mount_events_rewound(struct mount *m)
 {
     debug_assert_thread("loop");
-    event_ring_miss(&m->special.events.ring, UINT64_MAX);
-    m->special.events.ring.from = 0;
+    event_ring_miss(&m->special->events.ring, UINT64_MAX);
+    m->special->events.ring.from = 0;
     wake_soon(m);
 }
 
 void event_file_leave(struct mount *m)
 {
     debug_assert_thread("loop");
-    m->special.events.ended = true;
+    m->special->events.ended = true;
     read_on(m);
 }
 
@@ -511,7 +512,7 @@ void event_file_init(struct events *events)
 
 void event_file_save_ring(struct mount *m, struct handover *h)
 {
-    struct event_ring *ring = &m->special.events.ring;
+    struct event_ring *ring = &m->special->events.ring;
     const uint64_t from = store_events_from(m->store);
     if (from == 0)
         return;
@@ -519,7 +520,7 @@ void event_file_save_ring(struct mount *m, struct handover *h)
     const struct handover_event_ring record = {.from = ring->from,
                                                .through = store_applied_index(m->store),
                                                .first = ring->first,
-                                               .left = m->special.events.left};
+                                               .left = m->special->events.left};
     handover_add(h, HANDOVER_EVENT_RING, record);
     for (uint64_t place = ring->first; place < ring->next; place++) {
         struct event *event = event_ring_at(ring, place);
@@ -541,7 +542,7 @@ static void restart_events(struct store *store)
 
 static bool restore_ring(struct mount *m, const struct handover *h)
 {
-    struct event_ring *ring = &m->special.events.ring;
+    struct event_ring *ring = &m->special->events.ring;
     struct handover_event_ring record;
     struct handover_event head;
     if (!handover_get(h, HANDOVER_EVENT_RING, record) ||
@@ -549,7 +550,7 @@ static bool restore_ring(struct mount *m, const struct handover *h)
         return false;
     ring->from = record.from;
     ring->first = ring->next = record.first;
-    m->special.events.left = record.left;
+    m->special->events.left = record.left;
     handover_for_each (cursor, h, HANDOVER_EVENT, head) {
         const size_t line_bytes = cursor.data_bytes - head.dir_count * sizeof(uint64_t);
         struct event *event = event_new(head.index, (uint32_t)head.dir_count, (uint32_t)line_bytes);
@@ -584,6 +585,6 @@ void event_file_restore_all(struct mount *m, const struct handover *h)
         handle->events->place = has_ring ? record.place : 0;
         if (cursor.data_bytes)
             keep_rest(handle->events, cursor.data, cursor.data_bytes);
-        m->special.events.readers++;
+        m->special->events.readers++;
     }
 }

@@ -7,6 +7,7 @@
 
 #include "base/thread.h"
 #include "fuse/special/history_files.h"
+#include "fuse/special/layer.h"
 
 enum { SLOTS = 1024, LOG_LINES = 10000, MOST_LOG_LINES = 100000 };
 
@@ -75,7 +76,7 @@ struct history_name *history_name_find(const struct mount *m, uint64_t nodeid)
 {
     debug_assert_thread("loop");
     struct history_name *name =
-        m->special.history_names ? m->special.history_names[nodeid % SLOTS] : NULL;
+        m->special->history_names ? m->special->history_names[nodeid % SLOTS] : NULL;
     return name && name->nodeid == nodeid ? name : NULL;
 }
 
@@ -96,10 +97,10 @@ static uint64_t remember(struct mount *m, const char *path, const char *file, ui
     do
         name->nodeid = HISTORY_FILES_ROOT | flags | (hash++ & (HISTORY_FILES_WRITABLE - 1));
     while (is_in_use(m, name));
-    if (!m->special.history_names)
-        m->special.history_names = memory_zalloc(SLOTS * sizeof(struct history_name *));
-    memory_free(m->special.history_names[name->nodeid % SLOTS]);
-    m->special.history_names[name->nodeid % SLOTS] = name;
+    if (!m->special->history_names)
+        m->special->history_names = memory_zalloc(SLOTS * sizeof(struct history_name *));
+    memory_free(m->special->history_names[name->nodeid % SLOTS]);
+    m->special->history_names[name->nodeid % SLOTS] = name;
     return name->nodeid;
 }
 
@@ -142,7 +143,7 @@ void history_files_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
 
 void history_files_free(struct mount *m)
 {
-    for (int i = 0; m->special.history_names && i < SLOTS; i++)
-        memory_free(m->special.history_names[i]);
-    memory_free(m->special.history_names);
+    for (int i = 0; m->special->history_names && i < SLOTS; i++)
+        memory_free(m->special->history_names[i]);
+    memory_free(m->special->history_names);
 }

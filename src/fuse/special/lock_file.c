@@ -9,7 +9,9 @@
 #include "base/escape.h"
 #include "base/text.h"
 #include "base/thread.h"
+#include "fuse/fence/fenced_processes.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/lock/wal_locks.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
@@ -135,7 +137,7 @@ static void collect_own(struct request *r)
     fenced_processes_each(r->mount, add_lost, &own);
     struct store_listed_lock *all = (void *)own.data;
     for (size_t i = 0; i < own.bytes / sizeof(*all); i++) {
-        all[i].lapsed = r->mount->locks.has_lapsed;
+        all[i].lapsed = r->mount->locks->has_lapsed;
         all[i].of_client = backend->is_client;
         all[i].writer = backend->own_writer(backend->ctx);
         if (backend->is_client)

@@ -29,7 +29,7 @@ enum { SPECIAL_MEMBER_TEXT_BYTES = 256 };
 
 /* An open file. Its handle owns it. */
 struct special_file {
-    struct list_link link; /* in mount->special.files */
+    struct list_link link; /* in mount->special->files */
     struct mount *mount;
     uint64_t nodeid;
     char new_member[NAME_MAX + 1];   /* that is to be made, or empty */

@@ -4,11 +4,12 @@
 
 #include "base/thread.h"
 #include "fuse/special/event_file.h"
+#include "fuse/special/layer.h"
 #include "fuse/special/special_internal.h"
 
 static struct list *polled(struct mount *m, bool of_events)
 {
-    return of_events ? &m->special.polled_events : &m->special.polled_others;
+    return of_events ? &m->special->polled_events : &m->special->polled_others;
 }
 
 unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph)
@@ -47,7 +48,7 @@ static void wake_pollers(struct mount *m, bool of_events)
 void mount_health_changed(struct mount *m)
 {
     debug_assert_thread("loop");
-    list_for_each_entry (struct special_file, file, &m->special.files, link) {
+    list_for_each_entry (struct special_file, file, &m->special->files, link) {
         if (file->nodeid != SPECIAL_STATUS)
             continue;
         file->seen = 0;

@@ -306,7 +306,7 @@ static const struct flow member_flow = {"lookup of a member", member_steps, loop
 static bool has_just_timed_out(const struct mount *m)
 {
     enum { SAME_COMMAND_US = 250000 };
-    const uint64_t at_us = m->requests.unconfirmed_us;
+    const uint64_t at_us = m->requests->unconfirmed_us;
     return at_us && clock_mono_us() < at_us + stretched(SAME_COMMAND_US);
 }
 

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fuse/request/request.h"
+#include "fuse/special/layer.h"
 
 /* A sender is a lane, above a uid. */
 enum lane { LANE_LIGHT = 1, LANE_HEAVY, LANE_QUERIES };
@@ -13,8 +14,8 @@ enum { ASSUMED_US = 3 }; /* of work, for each unit of weight */
 /* A restart waits for running requests, so none starts meanwhile. */
 static void on_poll(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, special.admission.poll);
-    struct txn_admission *all = &m->special.admission;
+    struct mount *m = map_entry(timer, struct special_layer, admission.poll)->mount;
+    struct txn_admission *all = &m->special->admission;
     struct ticket *ticket;
     while (
         !m->intake.holds_back &&
@@ -24,7 +25,7 @@ static void on_poll(struct timer *timer)
         waiter_resume(&r->waiter, m->leaving ? -EROFS : 0);
     }
     if (admission_has_waiters(&all->accounts) && !timer_runs(timer))
-        timer_start(&m->timers, timer, TIMER_10_MS);
+        timer_start(m->timers, timer, TIMER_10_MS);
 }
 
 void txn_admission_init(struct txn_admission *all)
@@ -46,12 +47,12 @@ void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, ui
     t->request = r;
     t->sender = sender;
     r->wait_status = 0;
-    if (admission_ask(&m->special.admission.accounts, &t->ticket, t->sender, clock_mono_us())) {
+    if (admission_ask(&m->special->admission.accounts, &t->ticket, t->sender, clock_mono_us())) {
         flow_resume(r);
         return;
     }
-    request_park_in_line(r, NULL, &m->special.admission.admitted, flow_resume);
-    timer_start(&m->timers, &m->special.admission.poll, TIMER_NOW);
+    request_park_in_line(r, NULL, &m->special->admission.admitted, flow_resume);
+    timer_start(m->timers, &m->special->admission.poll, TIMER_NOW);
 }
 
 /* The command of a caller that was killed is still in the log, but its work is never reported. */
@@ -61,7 +62,7 @@ void txn_admission_end(struct txn_ticket *t, int status, const struct store_resu
     if (t->ticket.state == TICKET_NONE)
         return;
     struct mount *m = t->request->mount;
-    struct admission_control *accounts = &m->special.admission.accounts;
+    struct admission_control *accounts = &m->special->admission.accounts;
     struct work work = result ? result->work : (struct work){0};
     if (!result && status == -EINTR)
         work.elapsed_us = t->ticket.weight * ASSUMED_US;
@@ -71,12 +72,12 @@ void txn_admission_end(struct txn_ticket *t, int status, const struct store_resu
         admission_charge(accounts, t->sender, work, clock_mono_us());
     admission_end(accounts, &t->ticket);
     if (admission_has_waiters(accounts))
-        timer_start(&m->timers, &m->special.admission.poll, TIMER_NOW);
+        timer_start(m->timers, &m->special->admission.poll, TIMER_NOW);
 }
 
 bool mount_overloading_user(struct mount *m, uint64_t now_us, uint32_t *uid)
 {
-    uint64_t sender = admission_overloader(&m->special.admission.accounts, now_us);
+    uint64_t sender = admission_overloader(&m->special->admission.accounts, now_us);
     *uid = (uint32_t)sender;
     return sender != 0;
 }

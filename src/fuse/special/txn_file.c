@@ -63,7 +63,7 @@ struct txn_file *txn_file_open(struct mount *m, uid_t uid, gid_t gid)
     struct txn_file *file = memory_zalloc(sizeof(*file));
     file->uid = uid;
     file->gid = gid;
-    user_allowance_open(&file->allowance, &m->requests.allowances, uid, ALLOWANCE_TEXTS);
+    user_allowance_open(&file->allowance, &m->requests->allowances, uid, ALLOWANCE_TEXTS);
     return file;
 }
 
@@ -352,7 +352,7 @@ void txn_file_restore_all(struct mount *m, const struct handover *h)
         array_append(&file->output, line + record.line_bytes, record.output_bytes);
         if (record.committed && record.output_bytes == 0)
             file->commit = COMMIT_HANDED_OVER;
-        user_allowance_open(&file->allowance, &m->requests.allowances, file->uid, ALLOWANCE_TEXTS);
+        user_allowance_open(&file->allowance, &m->requests->allowances, file->uid, ALLOWANCE_TEXTS);
         update_charge(file);
         handle_find(m, record.handle)->txn = file;
     }

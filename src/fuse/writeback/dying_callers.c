@@ -16,26 +16,27 @@
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/request/request.h"
+#include "fuse/writeback/layer.h"
 #include "fuse/writeback/mappers.h"
 
 static void on_poll(struct timer *timer);
 
 static void poll_in(struct mount *m, enum timer_delay delay)
 {
-    m->writeback.dying_callers.poll.expired = on_poll;
-    timer_start(&m->timers, &m->writeback.dying_callers.poll, delay);
+    m->writeback->dying_callers.poll.expired = on_poll;
+    timer_start(m->timers, &m->writeback->dying_callers.poll, delay);
 }
 
 /* A process may have hundreds of files to close, and must not wait again for each. */
 static void note_progress(struct mount *m)
 {
-    m->writeback.dying_callers.awaited_index = store_applied_index(m->store) + 1;
+    m->writeback->dying_callers.awaited_index = store_applied_index(m->store) + 1;
     poll_in(m, TIMER_10_MS);
 }
 
 static bool is_overdue(const struct request *r)
 {
-    return r->mount->writeback.dying_callers.awaited_index > store_applied_index(r->mount->store) ||
+    return r->mount->writeback->dying_callers.awaited_index > store_applied_index(r->mount->store) ||
            clock_mono_us() > r->since_us + stretched(DYING_CALLER_PATIENCE_US);
 }
 
@@ -49,30 +50,30 @@ static void resume_waiters(struct timer *timer)
 /* Its caller may still use the handle, which a RELEASE would free. */
 static void on_detached_end(struct request *r)
 {
-    struct dying_callers *e = &r->mount->writeback.dying_callers;
+    struct dying_callers *e = &r->mount->writeback->dying_callers;
     count_down(e->detached);
     e->resume.expired = resume_waiters;
-    timer_start(&r->mount->timers, &e->resume, TIMER_NOW);
+    timer_start(r->mount->timers, &e->resume, TIMER_NOW);
 }
 
 static void detach(struct request *r, int status)
 {
     debug_assert(!r->cleanup);
     r->cleanup = on_detached_end;
-    r->mount->writeback.dying_callers.detached++;
+    r->mount->writeback->dying_callers.detached++;
     request_detach(r, status);
 }
 
 bool dying_callers_hold_lock(struct request *r)
 {
     struct mount *m = r->mount;
-    if (m->writeback.dying_callers.detached == 0)
+    if (m->writeback->dying_callers.detached == 0)
         return false;
-    list_for_each_entry (const struct request, earlier, &m->requests.watchdog.live, in_watchdog) {
+    list_for_each_entry (const struct request, earlier, &m->requests->watchdog.live, in_watchdog) {
         if (earlier == r)
             break;
         if (request_is_detached(earlier) && earlier->handle->inode == r->handle->inode) {
-            request_park(r, &m->writeback.dying_callers.behind, flow_retry);
+            request_park(r, &m->writeback->dying_callers.behind, flow_retry);
             return true;
         }
     }
@@ -82,9 +83,9 @@ bool dying_callers_hold_lock(struct request *r)
 bool dying_callers_awaits_handle(const struct handle *handle)
 {
     const struct mount *m = handle->mount;
-    if (m->writeback.dying_callers.detached == 0)
+    if (m->writeback->dying_callers.detached == 0)
         return false;
-    list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog)
+    list_for_each_entry (const struct request, r, &m->requests->watchdog.live, in_watchdog)
         if (request_is_detached(r) && r->handle == handle && r->opcode != FUSE_RELEASE)
             return true;
     return false;
@@ -95,7 +96,7 @@ static void resume_release(struct waiter *waiter, int status)
     (void)status;
     struct request *r = map_entry(waiter, struct request, waiter);
     if (dying_callers_awaits_handle(r->handle))
-        waiters_add(&r->mount->writeback.dying_callers.behind, waiter);
+        waiters_add(&r->mount->writeback->dying_callers.behind, waiter);
     else
         flow_resume(r);
 }
@@ -107,7 +108,7 @@ void dying_callers_delay_release(struct request *r)
     handle_record(r->handle);
     detach(r, 0);
     r->waiter.resume = resume_release;
-    waiters_add(&r->mount->writeback.dying_callers.behind, &r->waiter);
+    waiters_add(&r->mount->writeback->dying_callers.behind, &r->waiter);
 }
 
 /* ---- Writeback and AIO, whose process is not their waiting caller ---- */
@@ -257,7 +258,7 @@ static bool is_suspected_of(const struct suspect *c, const struct request *r)
 
 static struct request *find_to_end(const struct search *s, const struct suspect *c)
 {
-    list_for_each_entry (struct request, r, &s->mount->requests.watchdog.live, in_watchdog)
+    list_for_each_entry (struct request, r, &s->mount->requests->watchdog.live, in_watchdog)
         if (is_cancellable_write(r) && is_suspected_of(c, r) &&
             (!r->fi.writepage || failed_pages_has_room(r)))
             return r;
@@ -282,7 +283,7 @@ static void on_searched(struct inquiry *inquiry, bool known)
 {
     const struct search *s = (struct search *)inquiry;
     struct mount *m = s->mount;
-    m->writeback.dying_callers.is_searching = false;
+    m->writeback->dying_callers.is_searching = false;
     for (size_t i = 0; known && i < count_suspects(s); i++) {
         const struct suspect *c = &suspects_of(s)[i];
         for (struct request *r; c->has_ending_user && (r = find_to_end(s, c));) {
@@ -312,7 +313,7 @@ static void add_suspect(struct search *s, const struct handle *h, pid_t submitte
 
 static void add_locks(struct search *s)
 {
-    map_for_each (link, &s->mount->files.inodes)
+    map_for_each (link, &s->mount->files->inodes)
         for (const struct lock_owner *o = map_entry(link, struct inode, link)->locks; o;
              o = o->next)
             if (o->replicated)
@@ -327,7 +328,7 @@ static void start_search(struct mount *m)
     *s = (struct search){.inquiry = {.ask = ask, .answered = on_searched, .destroy = destroy},
                          .mount = m,
                          .has_leader = m->backend->has_leader(m->backend->ctx)};
-    list_for_each_entry (const struct request, r, &m->requests.watchdog.live, in_watchdog) {
+    list_for_each_entry (const struct request, r, &m->requests->watchdog.live, in_watchdog) {
         if (!is_cancellable_write(r) || !is_overdue(r))
             continue;
         const pid_t submitter = submitter_of(r);
@@ -338,7 +339,7 @@ static void start_search(struct mount *m)
                 add_suspect(s, h, 0);
     }
     add_locks(s);
-    m->writeback.dying_callers.is_searching = true;
+    m->writeback->dying_callers.is_searching = true;
     m->running++;
     inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
 }
@@ -370,9 +371,9 @@ static bool is_watched(const struct request *r)
 static void on_poll(struct timer *timer)
 {
     debug_assert_thread("loop");
-    struct mount *m = map_entry(timer, struct mount, writeback.dying_callers.poll);
+    struct mount *m = map_entry(timer, struct writeback_layer, dying_callers.poll)->mount;
     bool has_watched = false, has_overdue_writes = false;
-    list_for_each_entry (struct request, r, &m->requests.watchdog.live, in_watchdog) {
+    list_for_each_entry (struct request, r, &m->requests->watchdog.live, in_watchdog) {
         if (!is_watched(r))
             continue;
         has_watched = true;
@@ -384,7 +385,7 @@ static void on_poll(struct timer *timer)
             note_progress(m);
         }
     }
-    if (has_overdue_writes && !m->writeback.dying_callers.is_searching && !m->intake.paused &&
+    if (has_overdue_writes && !m->writeback->dying_callers.is_searching && !m->intake.paused &&
         !m->leaving)
         start_search(m);
     if (has_watched && !timer_runs(timer))
@@ -394,6 +395,6 @@ static void on_poll(struct timer *timer)
 void dying_callers_watch(struct request *r)
 {
     r->writeback.is_watched_for_exit = true;
-    if (!timer_runs(&r->mount->writeback.dying_callers.poll))
+    if (!timer_runs(&r->mount->writeback->dying_callers.poll))
         poll_in(r->mount, TIMER_250_MS);
 }

@@ -9,9 +9,12 @@
 #include "base/report.h"
 #include "fuse/cache/coherence.h"
 #include "fuse/fence/fenced_handles.h"
+#include "fuse/fence/layer.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/writeback/byte_overlay.h"
+#include "fuse/writeback/layer.h"
 #include "fuse/writeback/mappers.h"
 
 enum { ROUND_COMMANDS = 32, LONGEST_RETRY_S = 16 };
@@ -47,16 +50,16 @@ static void make_due(struct retained_file *f)
 {
     struct mount *m = f->inode->mount;
     f->is_due = true;
-    if (m->writeback.failed_pages.state != RETAINED_IDLE)
+    if (m->writeback->failed_pages.state != RETAINED_IDLE)
         return;
-    m->writeback.failed_pages.state = RETAINED_DUE;
+    m->writeback->failed_pages.state = RETAINED_DUE;
     m->running++;
-    timer_start(&m->timers, &m->writeback.failed_pages.timer, TIMER_NOW);
+    timer_start(m->timers, &m->writeback->failed_pages.timer, TIMER_NOW);
 }
 
 static void remove_bytes(struct retained_file *f, uint64_t start, uint64_t end)
 {
-    struct failed_pages *all = &f->inode->mount->writeback.failed_pages;
+    struct failed_pages *all = &f->inode->mount->writeback->failed_pages;
     if (start >= end || byte_overlay_count(&f->bytes) == 0)
         return;
     all->memory_bytes -= f->bytes.memory_bytes;
@@ -158,7 +161,7 @@ void failed_pages_drop(struct inode *inode, const char *why)
 
 void failed_pages_drop_all(struct mount *m, const char *why)
 {
-    list_for_each_entry (const struct retained_file, f, &m->writeback.failed_pages.files, link)
+    list_for_each_entry (const struct retained_file, f, &m->writeback->failed_pages.files, link)
         failed_pages_drop(f->inode, why);
 }
 
@@ -173,7 +176,7 @@ static bool has_guard(const struct retained_file *f, uint64_t ino)
 
 void failed_pages_note_taken(struct mount *m, uint64_t ino)
 {
-    list_for_each_entry (const struct retained_file, f, &m->writeback.failed_pages.files, link)
+    list_for_each_entry (const struct retained_file, f, &m->writeback->failed_pages.files, link)
         if (f->inode->link.key == ino || mappers_have_lock_on(&f->mappers, ino) ||
             has_guard(f, ino))
             failed_pages_drop(f->inode, "another node has taken their lock");
@@ -196,7 +199,7 @@ static const char *find_obstacle(const struct retained_file *f)
 {
     if (!f->has_lease && !f->is_acknowledged)
         return "they cannot be written back";
-    if (f->has_lease && f->mark <= f->inode->mount->locks.ended_mark)
+    if (f->has_lease && f->mark <= f->inode->mount->locks->ended_mark)
         return "the lock lease has ended";
     if (fence_refuses_pages(f->inode) || !resend_rules_allow_file(f->inode, f->mark))
         return "a process that has lost a lock has the file open";
@@ -207,7 +210,7 @@ static const char *find_obstacle(const struct retained_file *f)
 
 void failed_pages_watch(struct request *r)
 {
-    const struct held_locks *held = &r->mount->locks;
+    const struct held_locks *held = r->mount->locks;
     if (r->handle->inode->locks || held->holders || held->local)
         request_keep_data(r);
 }
@@ -223,7 +226,7 @@ static bool may_be_mapped(const struct inode *inode)
 static void on_mappers_decided(struct mappers *mappers)
 {
     struct retained_file *f = map_entry(mappers, struct retained_file, mappers);
-    struct failed_pages *all = &f->inode->mount->writeback.failed_pages;
+    struct failed_pages *all = &f->inode->mount->writeback->failed_pages;
     if (!find(f->inode) || (mappers->locks.count == 0 && !f->is_acknowledged)) {
         discard(f);
     } else if (!all->has_warned) {
@@ -238,7 +241,7 @@ static void on_mappers_decided(struct mappers *mappers)
 static struct retained_file *add_file(struct inode *inode)
 {
     struct mount *m = inode->mount;
-    struct failed_pages *all = &m->writeback.failed_pages;
+    struct failed_pages *all = &m->writeback->failed_pages;
     struct retained_file *f = memory_alloc(sizeof(*f));
     *f = (struct retained_file){.inode = inode_get(m, inode->link.key),
                                 .mappers = {.inode = inode, .decided = on_mappers_decided}};
@@ -250,7 +253,7 @@ static struct retained_file *add_file(struct inode *inode)
         all->retry_s = 1;
         all->idle_s = 0;
         if (all->state == RETAINED_IDLE)
-            timer_start(&m->timers, &all->timer, TIMER_STRETCHED_1_S);
+            timer_start(m->timers, &all->timer, TIMER_STRETCHED_1_S);
     }
     list_push_back(&all->files, &f->link);
     return inode->retained = f;
@@ -259,7 +262,7 @@ static struct retained_file *add_file(struct inode *inode)
 /* Bytes that a later write has replaced are skipped, as by the writeback itself. */
 static void put_bytes(struct retained_file *f, const struct request *r)
 {
-    struct failed_pages *all = &r->mount->writeback.failed_pages;
+    struct failed_pages *all = &r->mount->writeback->failed_pages;
     const uint64_t end = r->offset + r->bytes;
     follow_truncations(f);
     all->memory_bytes -= f->bytes.memory_bytes;
@@ -290,10 +293,10 @@ void failed_pages_retain(struct request *r)
     /* Their holder may have gone, while its UNLOCK waits. */
     const bool keeps_lease =
         earlier && earlier->has_lease && (earlier->is_acknowledged || request_is_detached(r));
-    m->writeback.failed_pages.error = request_is_detached(r) ? -ETIMEDOUT : r->status;
+    m->writeback->failed_pages.error = request_is_detached(r) ? -ETIMEDOUT : r->status;
     struct retained_file *f = inode->retained ? inode->retained : add_file(inode);
     f->mark = mark;
-    f->has_lease = r->fencing.lease || held_locks_lease(&m->locks) || keeps_lease;
+    f->has_lease = r->fencing.lease || held_locks_lease(m->locks) || keeps_lease;
     put_bytes(f, r);
     f->is_acknowledged |= request_is_detached(r);
     const char *obstacle = find_obstacle(f);
@@ -302,13 +305,13 @@ void failed_pages_retain(struct request *r)
         drop(inode, obstacle);
     else if (f->mappers.inquiries == 0)
         on_mappers_decided(&f->mappers);
-    keep_bound(&m->writeback.failed_pages);
+    keep_bound(&m->writeback->failed_pages);
 }
 
 bool failed_pages_has_room(const struct request *r)
 {
     return r->handle->cache == r->handle->inode->cache && may_be_mapped(r->handle->inode) &&
-           r->mount->writeback.failed_pages.memory_bytes + 2 * r->bytes <= RETAINED_MAX_BYTES;
+           r->mount->writeback->failed_pages.memory_bytes + 2 * r->bytes <= RETAINED_MAX_BYTES;
 }
 
 /* One that has kept no data has sent all of it that is left to write. */
@@ -353,7 +356,7 @@ bool failed_pages_read(struct request *r, uint64_t removals)
 {
     if (r->status == 0 && failed_pages_concerns(r))
         byte_overlay_read(&r->handle->inode->retained->bytes, r->offset, r->out, r->result.bytes);
-    return r->status < 0 || removals == r->mount->writeback.failed_pages.removals;
+    return r->status < 0 || removals == r->mount->writeback->failed_pages.removals;
 }
 
 static struct extent extent_changed(const struct command *change, uint64_t size_bytes)
@@ -384,12 +387,12 @@ void failed_pages_supersede(struct mount *m, const struct buf *command,
     struct command change;
     uint32_t groups[COMMAND_MAX_GROUPS];
     struct retained_file *f =
-        m->writeback.failed_pages.memory_bytes ? find(inode_find(m, result->attr.ino)) : NULL;
+        m->writeback->failed_pages.memory_bytes ? find(inode_find(m, result->attr.ino)) : NULL;
     if (!f || !command_decode(&change, groups, command->data, command->bytes))
         return;
     const struct extent changed = extent_changed(&change, result->attr.size_bytes);
     remove_bytes(f, changed.start, changed.end);
-    keep_bound(&m->writeback.failed_pages);
+    keep_bound(&m->writeback->failed_pages);
 }
 
 /* ---- Rounds ---- */
@@ -431,7 +434,7 @@ static void note_outcome(struct failed_pages *all, struct retained_file *f)
 /* The files take turns. */
 static void end_round(struct mount *m)
 {
-    struct failed_pages *all = &m->writeback.failed_pages;
+    struct failed_pages *all = &m->writeback->failed_pages;
     struct retained_file *f = all->file;
     note_outcome(all, f);
     all->file = NULL;
@@ -449,20 +452,20 @@ static void end_round(struct mount *m)
     submit_resume(m);
     if (find_due(all)) {
         all->state = RETAINED_DUE;
-        timer_start(&m->timers, &all->timer, TIMER_NOW);
+        timer_start(m->timers, &all->timer, TIMER_NOW);
         return;
     }
     all->state = RETAINED_IDLE;
     all->idle_s = 0;
     if (!list_is_empty(&all->files))
-        timer_start(&m->timers, &all->timer, TIMER_STRETCHED_1_S);
+        timer_start(m->timers, &all->timer, TIMER_STRETCHED_1_S);
     mount_ran(m);
 }
 
 static void on_sent(void *ctx, int status, const struct store_result *result)
 {
     struct mount *m = ctx;
-    struct failed_pages *all = &m->writeback.failed_pages;
+    struct failed_pages *all = &m->writeback->failed_pages;
     if (result && result->status == -EOWNERDEAD)
         all->file->has_grown = true; /* they are dropped by now, or go under the next number */
     else if (status < 0)
@@ -482,18 +485,18 @@ static void send_piece(struct mount *m, const struct retained_file *f,
                                   .data_bytes = (uint32_t)(piece->end - piece->start)};
     const struct submit_options options = {.target = f->inode->orphan ? SUBMIT_ORPHAN
                                                                       : SUBMIT_TREE_OR_ORPHAN,
-                                           .lease = f->has_lease ? m->locks.lease : 0,
+                                           .lease = f->has_lease ? m->locks->lease : 0,
                                            .passed_fence = true,
                                            .ignores_pause = true};
-    m->writeback.failed_pages.end = piece->end;
-    m->writeback.failed_pages.unanswered++;
+    m->writeback->failed_pages.end = piece->end;
+    m->writeback->failed_pages.unanswered++;
     rewrite_note_plain_change(m, write.ino, NULL);
     submit_change(m, &write, &options, on_sent, m);
 }
 
 static void send_round(struct mount *m, struct retained_file *f)
 {
-    struct failed_pages *all = &m->writeback.failed_pages;
+    struct failed_pages *all = &m->writeback->failed_pages;
     all->state = RETAINED_SENDING;
     all->unanswered = 1; /* so that the round outlives this loop */
     f->has_grown = false;
@@ -511,8 +514,8 @@ static void send_round(struct mount *m, struct retained_file *f)
 static void on_paused(struct waiter *waiter, int status)
 {
     (void)status;
-    struct mount *m = map_entry(waiter, struct mount, writeback.failed_pages.pause);
-    struct retained_file *f = m->writeback.failed_pages.file;
+    struct mount *m = map_entry(waiter, struct writeback_layer, failed_pages.pause)->mount;
+    struct retained_file *f = m->writeback->failed_pages.file;
     if (find(f->inode) && (fence_await_scans(m, waiter) || submit_pause(m, waiter)))
         return;
     const char *obstacle = find_obstacle(f);
@@ -537,21 +540,21 @@ static void begin_round(struct failed_pages *all)
 /* Without a leader a round would only hold other changes up. */
 static void on_timer(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct mount, writeback.failed_pages.timer);
-    struct failed_pages *all = &m->writeback.failed_pages;
+    struct mount *m = map_entry(timer, struct writeback_layer, failed_pages.timer)->mount;
+    struct failed_pages *all = &m->writeback->failed_pages;
     if (all->state == RETAINED_DUE)
         begin_round(all);
     else if (++all->idle_s >= all->retry_s && m->backend->has_leader(m->backend->ctx))
         failed_pages_commit_all(m);
     else
-        timer_start(&m->timers, timer, TIMER_STRETCHED_1_S);
+        timer_start(m->timers, timer, TIMER_STRETCHED_1_S);
 }
 
 /* ---- Waiting for a commit ---- */
 
 void failed_pages_commit_all(struct mount *m)
 {
-    list_for_each_entry (struct retained_file, f, &m->writeback.failed_pages.files, link)
+    list_for_each_entry (struct retained_file, f, &m->writeback->failed_pages.files, link)
         make_due(f);
 }
 
@@ -566,10 +569,10 @@ static bool keeps_shared_memory(const struct inode *inode)
 /* Where the release of this lock has to wait, or NULL. *ino: for which file. */
 static struct list *queue_of_release(struct mount *m, const struct command *lock, uint64_t *ino)
 {
-    if (m->writeback.failed_pages.memory_bytes == 0 ||
+    if (m->writeback->failed_pages.memory_bytes == 0 ||
         keeps_shared_memory(inode_find(m, lock->ino)))
         return NULL;
-    list_for_each_entry (struct retained_file, f, &m->writeback.failed_pages.files, link) {
+    list_for_each_entry (struct retained_file, f, &m->writeback->failed_pages.files, link) {
         *ino = f->inode->link.key;
         const bool precedes_all = f->is_acknowledged && !f->inode->shared_memory;
         const enum mapper_verdict verdict =
@@ -577,7 +580,7 @@ static struct list *queue_of_release(struct mount *m, const struct command *lock
         if ((verdict == MAPPER_STRANGER && !precedes_all) || !find(f->inode))
             continue;
         if (verdict == MAPPER_UNDECIDED)
-            return &m->fencing.fence.waiting;
+            return &m->fencing->fence.waiting;
         make_due(f);
         return verdict == MAPPER_STRANGER ? &f->strangers : &f->waiters;
     }
@@ -612,7 +615,7 @@ void failed_pages_note_unlock(struct handle *handle)
 
 int failed_pages_error(const struct mount *m)
 {
-    const struct failed_pages *all = &m->writeback.failed_pages;
-    const bool is_settled = all->state == RETAINED_IDLE && m->fencing.fence.scans == 0;
+    const struct failed_pages *all = &m->writeback->failed_pages;
+    const bool is_settled = all->state == RETAINED_IDLE && m->fencing->fence.scans == 0;
     return is_settled && !list_is_empty(&all->files) ? all->error : 0;
 }

@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
+#include "fuse/fence/layer.h"
 #include "fuse/file/descriptor_match.h"
 #include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
@@ -212,7 +213,7 @@ void mappers_find(struct mappers *mappers)
     const bool guards_itself = mapped->shared_memory && (mapped->locks || mappers->locks.count);
     struct map searches;
     map_init(&searches);
-    map_for_each (link, &mapped->mount->files.inodes) {
+    map_for_each (link, &mapped->mount->files->inodes) {
         const struct inode *locked = map_entry(link, struct inode, link);
         if (locked != mapped && guards_itself)
             continue;
@@ -247,7 +248,7 @@ void mappers_fence(struct mappers *mappers)
         if (lock->verdict == MAPPER_CONFIRMED)
             lose(mappers, lock);
         else
-            lock->has_lost_stores = m->fencing.fence.expects_loss = true;
+            lock->has_lost_stores = m->fencing->fence.expects_loss = true;
     }
 }
 

@@ -1,24 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-/* state.h - this folder's part of a mount (mount_state.h) and of a request (request/request.h). */
+/* state.h - this folder's part of a request (request/request.h). */
 #ifndef RAFTFS_FUSE_WRITEBACK_STATE_H
 #define RAFTFS_FUSE_WRITEBACK_STATE_H
-
-#include "fuse/writeback/dying_callers.h"
-#include "fuse/writeback/failed_pages.h"
 
 struct request_writeback {
     bool is_watched_for_exit; /* dying_callers.h */
 };
-
-struct writeback_layer {
-    struct failed_pages failed_pages;
-    struct dying_callers dying_callers;
-};
-
-static inline void writeback_layer_init(struct writeback_layer *layer)
-{
-    failed_pages_init(&layer->failed_pages);
-    list_init(&layer->dying_callers.behind);
-}
 
 #endif

@@ -18,6 +18,7 @@
 #include "cluster/statements.h"
 #include "formats/level.h"
 #include "fuse/buffer/state.h"
+#include "fuse/file/layer.h"
 #include "fuse/mount_state.h"
 #include "kernel/kernel.h"
 #include "machine/fiber.h"
@@ -75,7 +76,7 @@ static const char *unrest_of(int node)
     const struct mount *m = cluster_mount(node);
     if (m->running || kernel_pending_requests(node))
         return "something is still running";
-    return list_is_empty(&m->files.handles) ? NULL : "a handle is left";
+    return list_is_empty(&m->files->handles) ? NULL : "a handle is left";
 }
 
 /* Until no node has a reason to wait for. */

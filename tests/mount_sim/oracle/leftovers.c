@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* leftovers.c - at rest, no node keeps anything of the files that were closed. */
 #include "cluster/cluster.h"
+#include "fuse/file/layer.h"
 #include "fuse/mount_state.h"
 #include "oracle/delays.h"
 #include "oracle/holders.h"
@@ -50,7 +51,7 @@ static void judge_store(struct store *store)
 static void judge(void)
 {
     for (int node = 0; node < NODES; node++) {
-        const char *leftover = leftover_of(&cluster_mount(node)->files);
+        const char *leftover = leftover_of(cluster_mount(node)->files);
         if (leftover)
             fail("at rest, n%d still has %s", node + 1, leftover);
     }

@@ -13,7 +13,9 @@
 #include "base/memory.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/entry_timeouts.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/rename_race.h"
+#include "fuse/file/layer.h"
 #include "fuse/mount_state.h"
 
 enum { INDEX = 50 };
@@ -38,8 +40,8 @@ static int setup(void **state)
     const struct kernel_volume volume = {.id = 1, .is_cached = true};
     now_ms = 100000;
     m = memory_zalloc(sizeof(*m));
-    map_init(&m->files.inodes);
-    cache = &m->cache.notifier.cache;
+    map_init(&m->files->inodes);
+    cache = &m->cache->notifier.cache;
     notify_init(m, false);
     kernel_cache_add(cache, dir, true, (struct kernel_name){STORE_ROOT_INO, "dir"});
     kernel_cache_add(cache, file, false, (struct kernel_name){dir, "file"});
@@ -54,7 +56,7 @@ static int teardown(void **state)
 {
     (void)state;
     notify_free(m);
-    map_close(&m->files.inodes);
+    map_close(&m->files->inodes);
     memory_free(m);
     return 0;
 }
@@ -199,11 +201,11 @@ static void no_name_is_kept_while_invalidations_are_stuck(void **state)
 {
     (void)state;
     const struct invalidation item = {.nodeid = subdir, .expires_us = (now_ms + 2000) * 1000};
-    m->cache.notifier.names.busy = true;
-    watchdog_notify_begin(&m->requests.watchdog, WATCHDOG_NAMES);
+    m->cache->notifier.names.busy = true;
+    watchdog_notify_begin(&m->requests->watchdog, WATCHDOG_NAMES);
     now_ms += 500;
     assert_int_equal(look_up(dir, "file", file, S_IFREG), 1000);
-    cached_note_invalidation(&m->cache.notifier, &item);
+    cached_note_invalidation(&m->cache->notifier, &item);
     assert_int_equal(look_up(dir, "file", file, S_IFREG), 0);
 }
 
@@ -227,7 +229,7 @@ static void a_new_name_is_not_kept_beside_the_old_one(void **state)
 static void names_to_drop_do_not_outgrow_the_kernels_cache(void **state)
 {
     (void)state;
-    const struct map *dropped = &m->cache.notifier.dropped;
+    const struct map *dropped = &m->cache->notifier.dropped;
     for (uint64_t ino = inner + 1; ino < inner + 1000; ino++) {
         kernel_cache_add(cache, ino, false, (struct kernel_name){dir, "temporary"});
         notify_drop_names(m, ino);
@@ -242,8 +244,8 @@ static void names_to_drop_do_not_outgrow_the_kernels_cache(void **state)
 /* A thread has been told ESTALE. Its walk: `-` finds nothing, `g` checks the directory. */
 static bool counts_as_repeated(const char *steps)
 {
-    struct walk *looked = &m->requests.looked;
-    last_walk_note(&m->requests.retried, 1, inner);
+    struct walk *looked = &m->requests->looked;
+    last_walk_note(&m->requests->retried, 1, inner);
     for (const char *step = steps;; step++) {
         struct request r = arrive(*step == 'g' ? FUSE_GETATTR : FUSE_LOOKUP, dir);
         snprintf(r.name, sizeof(r.name), "file");

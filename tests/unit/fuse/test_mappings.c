@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/mappings.h"
 #include "fuse/file/handle.h"
 
@@ -47,7 +48,7 @@ void __wrap_request_reply(struct request *r, int status)
 
 static void begin_write(struct request *r)
 {
-    watchdog_add(&m->requests.watchdog, r);
+    watchdog_add(&m->requests->watchdog, r);
     unanswered++;
 }
 
@@ -73,12 +74,12 @@ static void read_requests(void *ctx)
         flusher_admit(r);
     }
     reads++;
-    timers_all_read(&m->timers);
+    timers_all_read(m->timers);
 }
 
 static void answer_writes(void)
 {
-    for (struct request *r; (r = watchdog_newest(&m->requests.watchdog)); unanswered--) {
+    for (struct request *r; (r = watchdog_newest(&m->requests->watchdog)); unanswered--) {
         watchdog_remove(r);
         flusher_note_answered(r);
         memory_free(r);
@@ -96,7 +97,7 @@ static void unlock(struct request *r, unsigned dirty)
     *r = (struct request){.mount = m, .nodeid = handle.nodeid, .status = 1};
     unsent += dirty;
     if (dirty)
-        list_push_back(&m->cache.newly_paged, &inode.of_paged);
+        list_push_back(&m->cache->newly_paged, &inode.of_paged);
     mappings_write_back(r);
 }
 
@@ -114,22 +115,22 @@ static int open_mount(void **state)
     (void)state;
     m = memory_zalloc(sizeof(*m));
     m->backend = &backend;
-    list_init(&m->cache.newly_paged);
-    list_init(&m->requests.watchdog.live);
-    list_init(&m->requests.watchdog.waits);
+    list_init(&m->cache->newly_paged);
+    list_init(&m->requests->watchdog.live);
+    list_init(&m->requests->watchdog.waits);
     handle = (struct handle){.flags = O_RDWR, .nodeid = UINT32_MAX + UINT64_C(2)};
     list_init(&inode.handles);
     list_push_back(&inode.handles, &handle.of_inode);
     unsent = unanswered = 0;
     uv_loop_init(&loop);
-    timers_init(&m->timers, &loop, read_requests, NULL);
+    timers_init(m->timers, &loop, read_requests, NULL);
     return 0;
 }
 
 static int close_mount(void **state)
 {
     (void)state;
-    timers_close(&m->timers);
+    timers_close(m->timers);
     uv_run(&loop, UV_RUN_DEFAULT);
     memory_free(m);
     return uv_loop_close(&loop);
@@ -141,7 +142,7 @@ static void an_unlock_waits_for_writes_that_had_no_slot(void **state)
     struct request r;
     unlock(&r, 3 * SLOTS + 1);
     assert_int_equal(settle(&r), 0);
-    assert_null(m->cache.writeback);
+    assert_null(m->cache->writeback);
 }
 
 /* A restart in place reads requests only as long as the mount has a writeback. */
@@ -152,19 +153,19 @@ static void an_earlier_writeback_is_tracked_until_it_ends(void **state)
     unlock(&first, SLOTS);
     turn();
     answer_writes();
-    list_push_back(&m->cache.newly_paged, &inode.of_paged);
+    list_push_back(&m->cache->newly_paged, &inode.of_paged);
     unlock(&second, 0);
     assert_int_equal(settle(&second), 0);
-    assert_int_equal(m->cache.writeback != NULL, first.status == 1);
+    assert_int_equal(m->cache->writeback != NULL, first.status == 1);
     assert_int_equal(settle(&first), 0);
-    assert_null(m->cache.writeback);
+    assert_null(m->cache->writeback);
 }
 
 static void no_unlock_succeeds_after_a_skipped_writeback(void **state)
 {
     (void)state;
     struct request r;
-    m->cache.notifier.closing = true;
+    m->cache->notifier.closing = true;
     unlock(&r, 0);
     assert_int_equal(r.status, 0);
     unlock(&r, 1);

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "base/memory.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/mappings.h"
 #include "fuse/file/handle.h"
 
@@ -107,14 +108,14 @@ static int open_mount(void **)
 {
     m = memory_zalloc(sizeof(*m));
     m->maps_direct = true;
-    kernel_cache_init(&m->cache.notifier.cache);
-    kernel_cache_add(&m->cache.notifier.cache, INO, false, (struct kernel_name){});
+    kernel_cache_init(&m->cache->notifier.cache);
+    kernel_cache_add(&m->cache->notifier.cache, INO, false, (struct kernel_name){});
     inode = (struct inode){.mount = m, .refs = 1};
     reader = (struct handle){.flags = O_RDONLY, .nodeid = INO, .inode = &inode};
     list_init(&inode.handles);
     list_push_back(&inode.handles, &reader.of_inode);
-    map_init(&m->files.inodes);
-    map_insert(&m->files.inodes, INO, &inode.link);
+    map_init(&m->files->inodes);
+    map_insert(&m->files->inodes, INO, &inode.link);
     drops = 0;
     drop_status = 0;
     return 0;
@@ -123,9 +124,9 @@ static int open_mount(void **)
 static int close_mount(void **)
 {
     assert_true(!queued && m->running == 0 && inode.refs == 1);
-    map_remove(&m->files.inodes, &inode.link);
-    map_close(&m->files.inodes);
-    kernel_cache_close(&m->cache.notifier.cache);
+    map_remove(&m->files->inodes, &inode.link);
+    map_close(&m->files->inodes);
+    kernel_cache_close(&m->cache->notifier.cache);
     memory_free(m);
     return 0;
 }
@@ -142,14 +143,14 @@ static void current_pages_stay_without_a_writer(void **)
 {
     struct request r;
     read_page();
-    m->cache.notifier.applying_us = 1;
+    m->cache->notifier.applying_us = 1;
     begin_open(&r);
     assert_true(keeps_pages(&r));
     inode.size.other_version = 1;
     assert_false(keeps_pages(&r));
     inode.size = (struct kernel_size){.has_foreign_pages = true};
     assert_false(keeps_pages(&r));
-    m->cache.notifier.applying_us = 0;
+    m->cache->notifier.applying_us = 0;
     assert_true(keeps_pages(&r));
 }
 
@@ -186,7 +187,7 @@ static void a_late_drop_spares_new_pages(void **)
     run_queued();
     assert_true(keeps_pages(&r));
     assert_int_equal(drops, 0);
-    assert_true(kernel_cache_may_have_pages(&m->cache.notifier.cache, INO));
+    assert_true(kernel_cache_may_have_pages(&m->cache->notifier.cache, INO));
 }
 
 static void every_open_drops_pages_that_serve_reads(void **)

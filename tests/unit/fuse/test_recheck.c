@@ -8,8 +8,9 @@
 
 #include <cmocka.h>
 
-#include "base/memory.h"
+#include "fuse/cache/layer.h"
 #include "fuse/cache/permission_recheck.h"
+#include "fuse/file/layer.h"
 #include "fuse/mount_state.h"
 #include "fuse/request/request.h"
 #include "store/apply/permit.h"
@@ -19,17 +20,19 @@ static const uint64_t file = UINT64_C(1) << 32 | 1;
 /* After the kernel has got these modes in this order. A 0 ends them. */
 static bool is_write_rechecked(const uint32_t *modes)
 {
-    struct mount *m = memory_zalloc(sizeof(*m));
-    map_init(&m->files.inodes);
+    struct file_layer files = {};
+    struct cache_layer cache = {};
+    struct request_layer requests = {};
+    struct mount *m = &(struct mount){.files = &files, .cache = &cache, .requests = &requests};
+    map_init(&m->files->inodes);
     notify_init(m, false);
-    kernel_cache_add(&m->cache.notifier.cache, file, false,
+    kernel_cache_add(&m->cache->notifier.cache, file, false,
                      (struct kernel_name){STORE_ROOT_INO, "file"});
     for (; *modes; modes++)
         recheck_note_entry(m, file, &(struct store_attr){.ino = file, .mode = S_IFREG | *modes});
     const bool is_due = recheck_is_due(&(struct request){.mount = m}, file, PERMIT_WRITE);
     notify_free(m);
-    map_close(&m->files.inodes);
-    memory_free(m);
+    map_close(&m->files->inodes);
     return is_due;
 }
 

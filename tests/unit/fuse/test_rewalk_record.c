@@ -23,6 +23,7 @@ static uint64_t last_unique;
 static struct mount *new_mount(void)
 {
     struct mount *made = memory_zalloc(sizeof(*made));
+    made->requests = memory_zalloc(sizeof(*made->requests));
     made->ledger = ledger_create();
     assert_non_null(made->ledger);
     return made;
@@ -38,6 +39,7 @@ static int create(void **state)
 static void free_mount(struct mount *ended)
 {
     ledger_close(ended->ledger);
+    memory_free(ended->requests);
     memory_free(ended);
 }
 
@@ -64,13 +66,13 @@ static struct ledger_request reply(uint32_t thread, uint32_t opcode, int error)
 
 static struct ledger_request refuse_open(uint32_t thread)
 {
-    last_walk_note(&m->requests.retried, thread, FILE_ID);
+    last_walk_note(&m->requests->retried, thread, FILE_ID);
     return reply(thread, FUSE_OPEN, -ESTALE);
 }
 
 static struct ledger_request grant_open(void)
 {
-    assert_int_equal(last_walk_take(&m->requests.retried, THREAD), FILE_ID);
+    assert_int_equal(last_walk_take(&m->requests->retried, THREAD), FILE_ID);
     return reply(THREAD, FUSE_OPEN, 0);
 }
 
@@ -85,7 +87,7 @@ static struct mount *take_over(const struct ledger_request *unanswered)
 static uint64_t after_crash(const struct ledger_request *unanswered)
 {
     struct mount *next = take_over(unanswered);
-    const uint64_t stale = last_walk_peek(&next->requests.retried, THREAD);
+    const uint64_t stale = last_walk_peek(&next->requests->retried, THREAD);
     free_mount(next);
     return stale;
 }
@@ -136,7 +138,7 @@ static void it_ends_at_a_closed_directory(void **state)
 {
     (void)state;
     refuse_open(THREAD);
-    last_walk_note(&m->requests.refused, THREAD, FILE_ID);
+    last_walk_note(&m->requests->refused, THREAD, FILE_ID);
     reply(THREAD, FUSE_LOOKUP, 0);
     assert_int_equal(after_crash(NULL), 0);
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <sys/syscall.h>
 
+#include "fuse/file/layer.h"
 #include "fuse/request/request.h"
 #include "rewrite_fixture.h"
 
@@ -113,7 +114,7 @@ static void submit_byte(struct solo_child *child, char byte, int offset)
 
 static void count_handles(struct solo *s)
 {
-    counted = s->fs->files.handle_ids.count;
+    counted = s->fs->files->handle_ids.count;
 }
 
 static void the_mark_outlasts_a_write_that_was_displaced_in_flight(void **state)

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "fuse/mount_state.h"
+#include "fuse/suspension.h"
 
 static void rewriters_of_one_node_take_turns_in_order(void **state)
 {
@@ -197,15 +198,15 @@ static void count_left(struct solo *s)
     const struct mount *m = s->fs;
     struct handover_request record;
     counted = 0;
-    handover_for_each (cursor, &m->suspension.held_back, HANDOVER_REQUEST, record)
+    handover_for_each (cursor, &m->suspension->held_back, HANDOVER_REQUEST, record)
         counted++;
 }
 
 static void serve_as_successor(struct solo *s)
 {
     struct mount *m = s->fs;
-    struct handover left = m->suspension.held_back;
-    m->suspension.held_back = (struct handover){0};
+    struct handover left = m->suspension->held_back;
+    m->suspension->held_back = (struct handover){0};
     m->intake.is_stopping = false;
     suspension_restore(m, &left);
     handover_free(&left);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: MIT */
-/* state.h - this folder's part of a mount (mount_state.h). */
-#ifndef RAFTFS_FUSE_SPECIAL_STATE_H
-#define RAFTFS_FUSE_SPECIAL_STATE_H
+/* layer.h - this folder's part of a mount (mount_state.h). */
+#ifndef RAFTFS_FUSE_SPECIAL_LAYER_H
+#define RAFTFS_FUSE_SPECIAL_LAYER_H
 
 #include "fuse/special/event_file.h"
 #include "fuse/special/txn_admission.h"
 #include "fuse/special/txn_executables.h"
 
 struct special_layer {
+    struct mount *mount;
     bool hidden;               /* from listings of the root */
     struct list files;         /* that are open */
     struct list polled_events; /* those of them that poll(2) waits for */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
-/* state.h - this folder's part of a mount (mount_state.h). */
-#ifndef RAFTFS_FUSE_REQUEST_STATE_H
-#define RAFTFS_FUSE_REQUEST_STATE_H
+/* layer.h - this folder's part of a mount (mount_state.h). */
+#ifndef RAFTFS_FUSE_REQUEST_LAYER_H
+#define RAFTFS_FUSE_REQUEST_LAYER_H
 
 #include "fuse/request/last_walk.h"
 #include "fuse/request/op_stats.h"
@@ -21,6 +21,7 @@ struct request_activity {
 };
 
 struct request_layer {
+    struct mount *mount;
     struct reply_threads reply_threads;
     struct op_stats op_stats;
     struct watchdog watchdog;
