@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * connection.h - the FUSE connection as libfuse sees it: mount options, INIT, the table of
- * operations, and what this libfuse lacks. mount_check_options() of mount.h is here too.
+ * operations, and what this libfuse lacks.
  *
  * Thread: the one that opens and closes the mount.
  */
@@ -11,7 +11,7 @@
 #include <semaphore.h>
 
 #include "base/array.h"
-#include "fuse/mount.h"
+#include "fuse/mount_types.h"
 
 struct connection {
     struct array init_request; /* the kernel's, for a successor */
@@ -40,5 +40,8 @@ void connection_close(struct mount *m);
 
 /* Whether the comma-separated list has this word. */
 bool connection_has_option(const char *options, const char *name);
+
+/* For mount_check_options() of mount.h. */
+int connection_check_options(const char *fuse_options, char why[MOUNT_WHY_BYTES]);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * epoch_change.h - mount_renumber(): replaces the tree between two epochs (epoch.h).
+ * epoch_change.h - epoch_change_run(): replaces the tree between two epochs (epoch.h).
  *
  * The mount keys its state by inode number, so that is *drained* first: waiting requests end, open
  * files are closed as if by RELEASE, and orphans are freed. The caller, which waits meanwhile, then
@@ -12,10 +12,12 @@
  * in the old one could then have reached the new one by the same path. So working directories and
  * bind mounts go on.
  *
- * Thread: the loop's, except mount_renumber().
+ * Thread: the loop's, except epoch_change_run().
  */
 #ifndef RAFTFS_FUSE_EPOCH_CHANGE_H
 #define RAFTFS_FUSE_EPOCH_CHANGE_H
+
+#include <stdatomic.h>
 
 struct fuse_in_header;
 struct mount;
@@ -28,5 +30,9 @@ bool epoch_change_holds(const struct mount *m, const struct fuse_in_header *in);
 
 /* For one that need not: replaces its kernel IDs with nodeids. False: it was answered instead. */
 bool epoch_change_admit(struct mount *m, struct fuse_in_header *in);
+
+/* For mount_renumber() of mount.h. */
+int epoch_change_run(struct mount *m, const atomic_bool *cancel, int (*replace)(void *ctx),
+                     void *ctx);
 
 #endif

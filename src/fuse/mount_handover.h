@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * mount_handover.h - the mount's part of a handover (formats/handover.h): which modules have one,
- * and in which order they are restored. mount_save() of mount.h is here too.
+ * and in which order they are restored.
  *
  * Thread: the one that opens and closes the mount, while neither the loop nor any other runs.
  */
@@ -12,5 +12,8 @@
 
 /* Into a new mount with a session, timers and a channel. */
 void mount_handover_restore(struct mount *m, const struct handover *h);
+
+/* For mount_save() of mount.h. */
+void mount_handover_save(struct mount *m, struct handover *h);
 
 #endif

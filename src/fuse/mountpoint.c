@@ -24,7 +24,7 @@
 
 #include "base/overdue.h"
 #include "base/report.h"
-#include "fuse/mount.h"
+#include "fuse/mount_types.h"
 #include "host/mount_calls.h"
 #include "host/mountinfo.h"
 
@@ -148,7 +148,7 @@ int mountpoint_check(const char *mountpoint, char why[MOUNT_WHY_BYTES])
     return 0;
 }
 
-int mount_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
+int mountpoint_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
 {
     int status = detach_dead(mountpoint, why);
     if (status == 0)

@@ -2,7 +2,7 @@
 /*
  * mountpoint.h - the directory beneath a mount: looked at before, detached at the end.
  *
- * mount_prepare() of mount.h is here too. Any thread; they may wait for the kernel.
+ * Any thread; they may wait for the kernel.
  */
 #ifndef RAFTFS_FUSE_MOUNTPOINT_H
 #define RAFTFS_FUSE_MOUNTPOINT_H
@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "fuse/mount.h"
+#include "fuse/mount_types.h"
 
 /*
  * Whether it is a directory: 0, or a negative errno with a line in `why`. A raftfs that is mounted
@@ -33,5 +33,8 @@ void mountpoint_look_up_special(const char *mountpoint);
 
 /* Needs root, and to set the flag that no file is open for writing. 0 or a negative errno. */
 int mountpoint_set_read_only(const char *mountpoint, bool read_only);
+
+/* For mount_prepare() of mount.h. */
+int mountpoint_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES]);
 
 #endif

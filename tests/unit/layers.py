@@ -20,12 +20,13 @@ LAYERS = {
             "deploy", "keys", "cluster", "fleet", "."],
     "csi": ["main", "services identity controller node", "arguments busy claim group target",
             "flush in_use removal", "mount_records", "server volume", "claim_paths reply"],
-    "fuse": ["mount keeper/planned_stop", "keeper/takeover", "connection mount_handover",
+    "fuse": ["mount mount_calls", "keeper/planned_stop", "keeper/takeover", "connection mount_handover",
              "keeper/takeover_admission keeper/waiting_at_crash keeper/supervisor",
              "epoch_change suspension keeper/keeper", "held_requests", "channel", "ops", "special inotify",
              "buffer", "lock fence writeback", "file cache", "request",
              "keeper/ledger_updates keeper/spool", "epoch guard keeper/ledger",
-             "caller request/timer mountpoint nodeid opcodes lifeline keeper/protocol"],
+             "caller request/timer mountpoint nodeid opcodes lifeline keeper/protocol",
+             "mount_state", "mount_types"],
     "node": ["node", "dispatch", "opening advertising backend node_backend", "loop", "status restart",
              "fallback", "repair", "clients snapshot identity", "applier reconcile admin history",
              "requests", "duties", "node_state alarm identity/datadir"],
@@ -33,9 +34,6 @@ LAYERS = {
               "tables", "sqlite"],
 }
 HOOKS = {"table_hooks"}
-
-# Every layer of fuse/ uses the mount's interface and its state.
-MOUNT_TYPES = {pathlib.Path("mount.h"), pathlib.Path("mount_state.h")}
 
 Use = tuple[pathlib.Path, pathlib.Path, str]  # the user, the used file, and what of it
 
@@ -55,7 +53,7 @@ def includes(sources: pathlib.Path) -> Iterator[Use]:
         for header in re.findall(rf'^#include "{sources.name}/({name})"', path.read_text(), re.M):
             user, used = path.relative_to(sources), pathlib.Path(header)
             is_embedded = user.suffix == ".h" and used.name == "state.h"  # a member of a shared struct
-            if not {user, used} & MOUNT_TYPES and not is_embedded:
+            if not is_embedded:
                 yield user, used, "the header"
 
 

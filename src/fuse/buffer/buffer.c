@@ -183,7 +183,7 @@ int buffer_obey(struct mount *m, const char *word)
     return 0;
 }
 
-void mount_note_applied(struct mount *m)
+void buffer_note_applied(struct mount *m)
 {
     debug_assert_thread("loop");
     struct buffer *b = m->buffer;

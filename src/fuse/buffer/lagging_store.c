@@ -22,6 +22,7 @@
 #include "base/number.h"
 #include "base/report.h"
 #include "base/thread.h"
+#include "fuse/buffer/buffer.h"
 #include "fuse/buffer/delegation.h"
 #include "fuse/request/buffering.h"
 
@@ -96,7 +97,7 @@ static bool is_push_due(const struct buffer *b, uint64_t now_us)
            m->backend->session(m->backend->ctx);
 }
 
-uint64_t mount_note_lag(struct mount *m, uint64_t committed, bool has_begun)
+uint64_t buffer_note_lag(struct mount *m, uint64_t committed, bool has_begun)
 {
     debug_assert_thread("loop");
     struct buffer *b = m->buffer;

@@ -234,7 +234,7 @@ void notify_drop_names(struct mount *m, uint64_t ino)
     pthread_mutex_unlock(&n->lock);
 }
 
-void mount_snapshot_removed(struct mount *m, const char *name)
+void notify_snapshot_removed(struct mount *m, const char *name)
 {
     struct notifier *n = &m->cache->notifier;
     struct invalidation item = notify_of_name(NODEID_SNAPSHOTS, name);

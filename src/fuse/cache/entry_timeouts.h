@@ -82,4 +82,7 @@ bool notify_holds(struct mount *m, uint64_t ino);
 /* Invalidates the names under which the kernel knows a removed file. */
 void notify_drop_names(struct mount *m, uint64_t ino);
 
+/* For mount_snapshot_removed() of mount.h. */
+void notify_snapshot_removed(struct mount *m, const char *name);
+
 #endif

@@ -362,7 +362,7 @@ static void add_file(struct sentence *s, const struct handle *lost)
                  describe_user(lost, user));
 }
 
-bool mount_describe_fenced(struct mount *m, struct text *t)
+bool fenced_processes_describe(struct mount *m, struct text *t)
 {
     if (!m)
         return false;

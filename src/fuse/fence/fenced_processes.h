@@ -28,8 +28,9 @@
 #include "base/map.h"
 #include "fuse/request/timer.h"
 
-struct process_scan;
 struct mount;
+struct process_scan;
+struct text;
 
 struct fenced_process {
     pid_t process; /* 0: all in other PID namespaces, or one that was not found */
@@ -55,5 +56,8 @@ void fenced_processes_each(const struct mount *m,
 
 /* Once no timer runs. */
 void fenced_processes_free(struct mount *m);
+
+/* For mount_describe_fenced() of mount.h. */
+bool fenced_processes_describe(struct mount *m, struct text *text);
 
 #endif

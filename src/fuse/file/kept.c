@@ -167,7 +167,7 @@ static void on_kept(struct inbox_item *item)
     kept_unused(m, ino); /* it may be by now */
 }
 
-bool mount_has_descriptor(struct mount *m, uint64_t ino)
+bool kept_has_descriptor(struct mount *m, uint64_t ino)
 {
     pthread_mutex_lock(&m->files->open_lock);
     bool open = inode_find(m, ino);
@@ -179,7 +179,7 @@ static bool keep_if_used(struct mount *m, uint64_t ino, bool may_be_found)
 {
     if (m->epoch->state == EPOCH_DRAINED) /* an orphan would hide the next file of its number */
         return false;
-    if (!may_be_found && !mount_has_descriptor(m, ino) && !notify_holds(m, ino))
+    if (!may_be_found && !kept_has_descriptor(m, ino) && !notify_holds(m, ino))
         return false;
     struct kept *k = new_kept(m, ino);
     k->item.deliver = on_kept;
@@ -187,13 +187,13 @@ static bool keep_if_used(struct mount *m, uint64_t ino, bool may_be_found)
     return true;
 }
 
-bool mount_is_open(struct mount *m, uint64_t ino)
+bool kept_is_open(struct mount *m, uint64_t ino)
 {
     return keep_if_used(m, ino, false);
 }
 
 /* The flag is read first, since the loop counts the handle before it clears that. */
-bool mount_may_open(struct mount *m, uint64_t ino)
+bool kept_may_open(struct mount *m, uint64_t ino)
 {
     return keep_if_used(m, ino, m->files->is_creating);
 }

@@ -4,7 +4,7 @@
  *
  * The kernel may use an inode from the reply that names it until FORGET: through a descriptor, a
  * working directory or a bind mount, or between two requests of one path walk. So when an inode
- * leaves the tree while it is open or known to the kernel (mount_is_open()), the store keeps it as
+ * leaves the tree while it is open or known to the kernel (kept_is_open()), the store keeps it as
  * an orphan, and it is released when it is neither.
  *
  * The kernel forgets an inode only when no cached name leads to it, and it does not know that
@@ -13,9 +13,9 @@
  *
  * A creation without O_EXCL may find another node's file, whose number only its result tells. By
  * then later entries may have removed that file. So while such a command is in flight, all that
- * entries remove is kept (mount_may_open()), until its result has been taken.
+ * entries remove is kept (kept_may_open()), until its result has been taken.
  *
- * Thread: the loop's, except mount_is_open(), mount_may_open() and mount_has_descriptor().
+ * Thread: the loop's, except kept_is_open(), kept_may_open() and kept_has_descriptor().
  */
 #ifndef RAFTFS_FUSE_KEPT_H
 #define RAFTFS_FUSE_KEPT_H
@@ -56,5 +56,10 @@ void kept_release_all(struct mount *m);
 
 /* Keeps the orphans of a handover, once handles and the kernel's inodes are restored. */
 void kept_restore(struct mount *m, const struct handover *h);
+
+/* For mount_is_open(), mount_may_open() and mount_has_descriptor() of mount.h. */
+bool kept_is_open(struct mount *m, uint64_t ino);
+bool kept_may_open(struct mount *m, uint64_t ino);
+bool kept_has_descriptor(struct mount *m, uint64_t ino);
 
 #endif

@@ -164,4 +164,7 @@ void rewrite_age_all(struct mount *m);
 void rewrite_save_all(struct mount *m, struct handover *h);
 void rewrite_restore_all(struct mount *m, const struct handover *h);
 
+/* For mount_rewrite_ended() of mount.h. */
+void rewrite_note_store_end(struct mount *m, const struct store_rewrite_end *end);
+
 #endif

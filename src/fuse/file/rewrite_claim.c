@@ -131,9 +131,9 @@ static void on_news(struct inbox_item *item)
     memory_free(news);
 }
 
-void mount_rewrite_ended(struct mount *m, const struct store_rewrite_end *end)
+void rewrite_note_store_end(struct mount *m, const struct store_rewrite_end *end)
 {
-    if (!end->next_session && !end->removed && !mount_has_readers(m, end->attr.ino))
+    if (!end->next_session && !end->removed && !waiting_readers_exist(m, end->attr.ino))
         return;
     struct news *news = memory_alloc(sizeof(*news));
     *news = (struct news){.item.deliver = on_news, .mount = m, .end = *end};

@@ -40,7 +40,7 @@ void waiting_readers_leave(struct request *r, struct reader *reader)
     inode->end = (struct store_rewrite_end){0};
 }
 
-bool mount_has_readers(struct mount *m, uint64_t ino)
+bool waiting_readers_exist(struct mount *m, uint64_t ino)
 {
     pthread_mutex_lock(&m->files->open_lock);
     const struct inode *inode = inode_find(m, ino);
@@ -49,7 +49,7 @@ bool mount_has_readers(struct mount *m, uint64_t ino)
     return has;
 }
 
-void mount_premature_end_pending(struct mount *m, uint64_t ino, uint64_t index)
+void waiting_readers_note_premature_end(struct mount *m, uint64_t ino, uint64_t index)
 {
     pthread_mutex_lock(&m->files->open_lock);
     struct inode *inode = inode_find(m, ino);

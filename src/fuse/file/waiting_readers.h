@@ -59,4 +59,8 @@ void waiting_readers_wake(struct inode *inode);
 /* The store has ended a rewrite of the inode. */
 void waiting_readers_note_end(struct inode *inode, const struct store_rewrite_end *end);
 
+/* For mount_has_readers() and mount_premature_end_pending() of mount.h. */
+bool waiting_readers_exist(struct mount *m, uint64_t ino);
+void waiting_readers_note_premature_end(struct mount *m, uint64_t ino, uint64_t index);
+
 #endif

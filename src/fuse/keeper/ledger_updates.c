@@ -12,8 +12,8 @@
 #include "base/thread.h"
 #include "fuse/epoch.h"
 #include "fuse/keeper/ledger.h"
-#include "fuse/mount.h"
 #include "fuse/mount_state.h"
+#include "fuse/mount_types.h"
 
 static_assert((int)LEDGER_SNAPSHOTS == (int)BROWSER_TREES, "each number has an entry");
 

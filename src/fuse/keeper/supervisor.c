@@ -22,7 +22,7 @@
 #include "fuse/keeper/keeper.h"
 #include "fuse/keeper/protocol.h"
 #include "fuse/lifeline.h"
-#include "fuse/mount.h"
+#include "fuse/mount_types.h"
 #include "host/degraded.h"
 #include "host/service.h"
 
@@ -46,7 +46,7 @@ struct supervisor {
 /* One of the last two enumerators, or the byte with which the keeper has confirmed. */
 static atomic_int holder;
 
-const char *mount_keeper_kind(void)
+const char *supervisor_keeper_kind(void)
 {
     const int now = holder;
     return now == NO_TETHER              ? "-"

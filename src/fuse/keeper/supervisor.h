@@ -46,4 +46,7 @@ void supervisor_stop(struct supervisor *supervisor, bool is_stuck);
 /* Has the directory's keeper, if there is one, close its mount. */
 void supervisor_dismiss(const char *dir);
 
+/* For mount_keeper_kind() of mount.h. */
+const char *supervisor_keeper_kind(void);
+
 #endif

@@ -27,6 +27,7 @@
 #define RAFTFS_FUSE_KEEPER_TAKEOVER_H
 
 #include "formats/handover.h"
+#include "fuse/mount_types.h"
 
 struct ledger;
 struct ledger_request;
@@ -52,5 +53,9 @@ void takeover_restore(struct takeover *t, struct mount *m);
 
 /* Once the keeper has the new ledger: serves or fails the requests. */
 void takeover_end(struct takeover *t, struct mount *m);
+
+/* For mount_is_kept() and mount_was_kept_with_other_key() of mount.h. */
+int takeover_finds_mount(const char *dir, const char *mountpoint, char why[MOUNT_WHY_BYTES]);
+bool takeover_finds_other_key(const struct mount_options *options);
 
 #endif

@@ -180,7 +180,7 @@ static void report_once(struct watchdog *w, const struct mount_stuck *stuck)
     w->has_reported = stuck->requests > 0;
 }
 
-struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
+struct mount_stuck watchdog_find_stuck(struct mount *m, uint64_t now_us)
 {
     struct watchdog *w = &m->requests->watchdog;
     struct mount_stuck places[WATCHDOG_PLACES] = {0};
@@ -199,7 +199,7 @@ struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
     return stuck;
 }
 
-uint64_t mount_oldest_query(struct mount *m)
+uint64_t watchdog_oldest_query(struct mount *m)
 {
     uint64_t oldest_us = 0;
     list_for_each_entry (struct request, r, &m->requests->watchdog.live, in_watchdog) {

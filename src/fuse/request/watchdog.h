@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * watchdog.h - finds stuck requests and a stuck notifier, for the `health:` line (mount_stuck()).
+ * watchdog.h - finds stuck requests and a stuck notifier, for the `health:` line
+ * (watchdog_find_stuck()).
  *
  * A request is *stuck* once it is older than its deadlines can explain. Requests that have no
  * deadline by design never are: those that wait for a lock, for other rewrites, for an event or for
@@ -13,8 +14,9 @@
  * No timeout explains a wait for this node's own work, so that is stuck after STUCK_LEAST_MS. Code
  * that starts such a wait marks it with its place, which `health:` names. Reads of /proc need no
  * mark: the oldest inquiry counts (caller/inquiry.h). Nor do queries, which the daemon reports as
- * stalled reads (mount_oldest_query()). The kernel may in turn wait for the cluster, so a wait for
- * it is excused while a request has long waited for that, and while pages are being written back.
+ * stalled reads (watchdog_oldest_query()). The kernel may in turn wait for the cluster, so a wait
+ * for it is excused while a request has long waited for that, and while pages are being written
+ * back.
  *
  * `health:` also names the step (flow.h) of the oldest stuck request. The log does so once.
  *
@@ -29,7 +31,9 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "fuse/mount_types.h"
 
+struct mount;
 struct request;
 
 enum watchdog_queue { WATCHDOG_INODES, WATCHDOG_NAMES, WATCHDOG_QUEUES }; /* cache/notify.h */
@@ -58,7 +62,7 @@ struct watchdog {
     uint32_t live_count;
     struct list waits;      /* oldest first */
     uint64_t writeback_us;  /* when a WRITE of dirty pages last ended */
-    uint64_t leaderless_us; /* when mount_stuck() last found no leader */
+    uint64_t leaderless_us; /* when watchdog_find_stuck() last found no leader */
     bool has_reported;      /* the requests that are stuck now, in the log */
     _Atomic uint64_t notify_since_us[WATCHDOG_QUEUES]; /* 0: no invalidation is in progress */
 };
@@ -84,5 +88,9 @@ void watchdog_notify_end(struct watchdog *watchdog, enum watchdog_queue queue);
 
 /* When the oldest of those in progress began; or 0. */
 uint64_t watchdog_notify_since_us(const struct watchdog *watchdog);
+
+/* For mount_stuck() and mount_oldest_query() of mount.h. */
+struct mount_stuck watchdog_find_stuck(struct mount *m, uint64_t now_us);
+uint64_t watchdog_oldest_query(struct mount *m);
 
 #endif

@@ -470,7 +470,7 @@ static void wake_soon(struct mount *m)
 }
 
 /* The store's tree may have been replaced while the last events of the old one are on their way. */
-void mount_event(struct mount *m, struct event *event)
+void event_file_add(struct mount *m, struct event *event)
 {
     debug_assert_thread("loop");
     event_ring_miss(&m->special->events.ring, store_events_from(m->store));
@@ -480,13 +480,13 @@ void mount_event(struct mount *m, struct event *event)
         store_end_events(m->store);
 }
 
-void mount_events_missed(struct mount *m)
+void event_file_note_gap(struct mount *m)
 {
     debug_assert_thread("loop");
     wake_soon(m);
 }
 
-void mount_events_rewound(struct mount *m)
+void event_file_note_rewind(struct mount *m)
 {
     debug_assert_thread("loop");
     event_ring_miss(&m->special->events.ring, UINT64_MAX);

@@ -2,7 +2,7 @@
 /*
  * event_file.h - .raft/events and .raft/events@INDEX: an endless stream with one line per event.
  *
- *     mount_event() -> the ring -> READ, now or once there is something to read
+ *     event_file_add() -> the ring -> READ, now or once there is something to read
  *
  * .raft/updates is another view of the same ring, in which a rewrite has one line, at its end.
  * .raft/timed-events@INDEX begins each line with its time.
@@ -76,5 +76,10 @@ void event_file_leave(struct mount *m);
 void event_file_save_ring(struct mount *m, struct handover *h);
 void event_file_save(const struct handle *handle, struct handover *h);
 void event_file_restore_all(struct mount *m, const struct handover *h);
+
+/* For mount_event(), mount_events_missed() and mount_events_rewound() of mount.h. */
+void event_file_add(struct mount *m, struct event *event);
+void event_file_note_gap(struct mount *m);
+void event_file_note_rewind(struct mount *m);
 
 #endif

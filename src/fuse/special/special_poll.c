@@ -45,7 +45,7 @@ static void wake_pollers(struct mount *m, bool of_events)
         wake_poller(list_entry(link, struct special_file, of_polled));
 }
 
-void mount_health_changed(struct mount *m)
+void special_note_health_change(struct mount *m)
 {
     debug_assert_thread("loop");
     list_for_each_entry (struct special_file, file, &m->special->files, link) {
@@ -56,7 +56,7 @@ void mount_health_changed(struct mount *m)
     }
 }
 
-void mount_state_changed(struct mount *m)
+void special_note_state_change(struct mount *m)
 {
     debug_assert_thread("loop");
     m->counters.state++;

@@ -75,7 +75,7 @@ void txn_admission_end(struct txn_ticket *t, int status, const struct store_resu
         timer_start(m->timers, &m->special->admission.poll, TIMER_NOW);
 }
 
-bool mount_overloading_user(struct mount *m, uint64_t now_us, uint32_t *uid)
+bool txn_admission_find_overloader(struct mount *m, uint64_t now_us, uint32_t *uid)
 {
     uint64_t sender = admission_overloader(&m->special->admission.accounts, now_us);
     *uid = (uint32_t)sender;

@@ -16,6 +16,7 @@
 #include "fuse/request/timer.h"
 #include "load/admission.h"
 
+struct mount;
 struct request;
 struct store_result;
 
@@ -44,5 +45,8 @@ void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, ui
 
 /* With the outcome of its command, if it has sent one. Accepts a ticket in any state. */
 void txn_admission_end(struct txn_ticket *t, int status, const struct store_result *result);
+
+/* For mount_overloading_user() of mount.h. */
+bool txn_admission_find_overloader(struct mount *m, uint64_t now_us, uint32_t *uid);
 
 #endif
