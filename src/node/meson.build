@@ -27,8 +27,8 @@ sources = files(
   'status/health_members.c', 'status/key_watch.c', 'status/timeout_watch.c',
   'status/health_watch.c', 'status/progress_watch.c', 'status/stall_text.c',
   'status/event_lines.c', 'status/health.c', 'status/metrics.c', 'status/status.c',
-  'status/status_files.c', 'status/status_guard.c', 'status/vitals.c',
-  'status/quorum_watch.c', 'status/recall_watch.c', 'status/texts.c',
+  'status/status_files.c', 'status/status_guard.c', 'status/health_facts.c',
+  'status/quorum_watch.c', 'status/recall_watch.c', 'status/status_facts.c',
 )
 daemon_sources += sources
 node_lib = static_library('node', sources, build_by_default: false,

@@ -7,8 +7,8 @@
 #include "base/crc32c.h"
 #include "base/memory.h"
 #include "node/node_state.h"
+#include "node/status/health_facts.h"
 #include "node/status/status_state.h"
-#include "node/status/vitals.h"
 
 enum { EVERY_US = 1000 * 1000 };
 
@@ -27,7 +27,7 @@ static uint32_t gist_of(const char *line)
 
 void health_watch_line(struct node *n, const struct raft_driver_status *raft, struct health *out)
 {
-    vitals_describe(n, raft, out);
+    health_facts_describe(n, raft, out);
     struct mount *mount = n->mount;
     uint32_t gist = gist_of(out->line);
     if (mount && gist != n->status->health.gist)

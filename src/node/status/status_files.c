@@ -14,8 +14,8 @@
 #include "fuse/request/op_stats.h"
 #include "node/alarm.h"
 #include "node/node_state.h"
+#include "node/status/status_facts.h"
 #include "node/status/status_state.h"
-#include "node/status/texts.h"
 
 enum { EVERY_MS = 15 * 1000, CHECK_MS = 1000, SOON_MS = 500, METRICS_BYTES = 1024 * 1024 };
 
@@ -86,8 +86,8 @@ static void make_texts(struct node *n)
     assert(!f->writes);
     f->status = memory_alloc(BACKEND_STATUS_BYTES);
     f->metrics = memory_alloc(METRICS_BYTES);
-    texts_status(n, f->status, BACKEND_STATUS_BYTES);
-    texts_metrics(n, &no_mount, f->metrics, METRICS_BYTES);
+    status_facts_status(n, f->status, BACKEND_STATUS_BYTES);
+    status_facts_metrics(n, &no_mount, f->metrics, METRICS_BYTES);
     f->writes = true;
     f->work.data = n;
 }

@@ -9,7 +9,7 @@
 #include "cluster/quorum.h"
 #include "machine/clock.h"
 #include "machine/random.h"
-#include "node/status/texts.h"
+#include "node/status/status_facts.h"
 
 enum { LEASE_PERIOD_US = 16 * MS, FREE_BYTES = 1 << 30, LITTLE_FREE_BYTES = 60 << 20 };
 
@@ -94,7 +94,7 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
     return status;
 }
 
-uint64_t texts_free_bytes(void *ctx)
+uint64_t status_facts_free_bytes(void *ctx)
 {
     (void)ctx;
     return full_disks ? 0 : host_current()->is_disk_nearly_full ? LITTLE_FREE_BYTES : FREE_BYTES;

@@ -37,8 +37,8 @@
 #include "node/status/progress_watch.h"
 #include "node/status/recall_watch.h"
 #include "node/status/status.h"
+#include "node/status/status_facts.h"
 #include "node/status/status_files.h"
-#include "node/status/texts.h"
 #include "raft/driver/driver.h"
 #include "raft/log/log.h"
 #include "raft/net/keyring.h"
@@ -130,9 +130,9 @@ size_t status_leader(const struct raft_driver_status *raft, char *out, size_t ou
 void status_files_pump(struct node *node) {}
 void status_files_start(struct node *node) {}
 void status_files_stop(struct node *node, bool hands_over) {}
-size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size_t out_bytes)
+size_t status_facts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size_t out_bytes)
 { return 0; }
-size_t texts_status(void *ctx, char *out, size_t out_bytes) { return 0; }
+size_t status_facts_status(void *ctx, char *out, size_t out_bytes) { return 0; }
 int raft_driver_make_log(const char *log_dir, raft_id id, char why[RAFT_DRIVER_WHY_BYTES])
 { return 0; }
 bool raft_driver_prepare_stop(struct raft_driver *driver) { return true; }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/vitals.h"
+#include "node/status/health_facts.h"
 
 #include <stdio.h>
 
@@ -40,7 +40,8 @@ static const char *former_member_at(const struct node *n, uint64_t now_us)
     return recent ? b->former_member_at : NULL;
 }
 
-void vitals_describe(struct node *n, const struct raft_driver_status *raft, struct health *out)
+void health_facts_describe(struct node *n, const struct raft_driver_status *raft,
+                           struct health *out)
 {
     char why[JOINING_WHY_BYTES] = "", degraded[DEGRADED_BYTES];
     char other_cluster_at[RAFT_ADDRESS_BYTES], refusal[RAFT_DRIVER_WHY_BYTES];

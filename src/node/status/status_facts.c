@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/texts.h"
+#include "node/status/status_facts.h"
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -26,7 +26,7 @@ static uint8_t stalls_of(struct node *n, const struct raft_driver_status *raft)
     return progress_watch_stalls(n, raft) | (node_fallback_is_suspended(n) ? RAFT_STALL_READS : 0);
 }
 
-size_t texts_status(void *ctx, char *out, size_t out_bytes)
+size_t status_facts_status(void *ctx, char *out, size_t out_bytes)
 {
     debug_assert_thread("loop");
     struct node *n = ctx;
@@ -84,7 +84,7 @@ static uint64_t majority_free_bytes(const struct raft_driver_status *raft, uint6
     return voters > 1 && count >= majority ? best[majority - 1] : own_bytes;
 }
 
-uint64_t texts_free_bytes(void *ctx)
+uint64_t status_facts_free_bytes(void *ctx)
 {
     struct node *n = ctx;
     struct raft_driver_status *raft = raft_driver_status(n->driver);
@@ -93,7 +93,7 @@ uint64_t texts_free_bytes(void *ctx)
     return min_of(space_writable(bytes, store_stored_bytes(n->store)), keep_free_writable());
 }
 
-size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size_t out_bytes)
+size_t status_facts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size_t out_bytes)
 {
     debug_assert_thread("loop");
     struct node *n = ctx;
@@ -129,7 +129,7 @@ size_t texts_metrics(void *ctx, const struct op_stats *op_stats, char *out, size
                                     .disk = disk_space(n->dir.path),
                                     .journal = n->journal,
                                     .stored_bytes = store_stored_bytes(n->store),
-                                    .writable_bytes = texts_free_bytes(n),
+                                    .writable_bytes = status_facts_free_bytes(n),
                                     .changes_took = changes_took(n->requests->changes),
                                     .log_took = &log_took,
                                     .history = recorder_usage(n->recorder),
