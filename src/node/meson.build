@@ -23,12 +23,12 @@ sources = files(
   'restart/node_handover.c',
   'snapshot/catchup.c', 'snapshot/compaction.c', 'snapshot/fetching.c', 'snapshot/intake.c',
   'snapshot/rescue.c', 'snapshot/room.c', 'snapshot/serving.c', 'snapshot/snapshots.c',
-  'status/clock_skew.c', 'status/clock_watch.c', 'status/fleet_watch.c',
-  'status/health_members.c', 'status/key_watch.c', 'status/timeout_watch.c',
-  'status/health_watch.c', 'status/progress_watch.c', 'status/stall_text.c',
-  'status/event_lines.c', 'status/health.c', 'status/metrics.c', 'status/status.c',
-  'status/status_files.c', 'status/status_guard.c', 'status/health_facts.c',
-  'status/quorum_watch.c', 'status/recall_watch.c', 'status/status_facts.c',
+  'status/clock_skew.c', 'status/event_lines.c', 'status/health.c', 'status/health_facts.c',
+  'status/health_members.c', 'status/metrics.c', 'status/stall_text.c', 'status/status.c',
+  'status/status_facts.c', 'status/status_files.c', 'status/status_guard.c',
+  'status/watches/clock_watch.c', 'status/watches/fleet_watch.c', 'status/watches/health_watch.c',
+  'status/watches/key_watch.c', 'status/watches/progress_watch.c', 'status/watches/quorum_watch.c',
+  'status/watches/recall_watch.c', 'status/watches/timeout_watch.c',
 )
 daemon_sources += sources
 node_lib = static_library('node', sources, build_by_default: false,

@@ -18,8 +18,8 @@
 #include "node/repair/store_repair.h"
 #include "node/requests/requests.h"
 #include "node/snapshot/catchup.h"
-#include "node/status/clock_watch.h"
 #include "node/status/status_state.h"
+#include "node/status/watches/clock_watch.h"
 #include "store/sqlite/vfs.h"
 
 enum {

@@ -8,8 +8,8 @@
 #include "base/build.h"
 #include "base/number.h"
 #include "daemon/exposition.h"
-#include "node/status/key_watch.h"
 #include "node/status/status.h"
+#include "node/status/watches/key_watch.h"
 
 enum { LABELS_BYTES = 128 };
 

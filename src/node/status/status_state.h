@@ -3,16 +3,16 @@
 #ifndef RAFTFS_NODE_STATUS_STATUS_STATE_H
 #define RAFTFS_NODE_STATUS_STATUS_STATE_H
 
-#include "node/status/clock_watch.h"
 #include "node/status/event_lines.h"
-#include "node/status/fleet_watch.h"
-#include "node/status/health_watch.h"
-#include "node/status/key_watch.h"
-#include "node/status/progress_watch.h"
-#include "node/status/quorum_watch.h"
-#include "node/status/recall_watch.h"
 #include "node/status/status_files.h"
-#include "node/status/timeout_watch.h"
+#include "node/status/watches/clock_watch.h"
+#include "node/status/watches/fleet_watch.h"
+#include "node/status/watches/health_watch.h"
+#include "node/status/watches/key_watch.h"
+#include "node/status/watches/progress_watch.h"
+#include "node/status/watches/quorum_watch.h"
+#include "node/status/watches/recall_watch.h"
+#include "node/status/watches/timeout_watch.h"
 
 struct status_state {
     struct clock_watch clocks;

@@ -6,7 +6,7 @@ cluster_sources += files('crash_points.c', 'interventions.c', 'keepers.c', 'rest
 # The node's own wiring. The other files of these two libraries are simulated, or stubs.
 cluster_objects = [
   node_lib.extract_objects('applier.c', 'backend.c', 'dispatch.c', 'fallback.c', 'loop.c', 'node.c',
-    'node_state.c', 'opening.c', 'reconcile.c', 'restart/node_handover.c', 'status/quorum_watch.c',
+    'node_state.c', 'opening.c', 'reconcile.c', 'restart/node_handover.c', 'status/watches/quorum_watch.c',
     'admin/admin_queue.c', 'admin/leader_transfer.c', 'admin/member_spec.c', 'admin/members.c',
     'duties/ages.c', 'duties/delegation_disclaim.c', 'duties/delegation_return.c',
     'duties/delegation_revoke.c', 'duties/file_expiry.c', 'duties/lock_lease_expiry.c',

@@ -9,7 +9,7 @@ node_tests = {
   'datadir': ['node/identity/datadir', 'daemon/directory_lock'],
   'fetching': ['node/snapshot/fetching'],
   'health': ['node/status/clock_skew', 'node/status/health', 'node/status/health_members',
-             'node/status/key_watch', 'base/shrink', 'daemon/health_conditions',
+             'node/status/watches/key_watch', 'base/shrink', 'daemon/health_conditions',
              'node/status/stall_text', 'daemon/stall', 'daemon/timeouts'],
   'lock_entries': ['node/requests/lock_entries'],
   'repair_states': ['node/repair/states'],

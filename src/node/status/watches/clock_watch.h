@@ -12,8 +12,8 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_STATUS_CLOCK_WATCH_H
-#define RAFTFS_NODE_STATUS_CLOCK_WATCH_H
+#ifndef RAFTFS_NODE_STATUS_WATCHES_CLOCK_WATCH_H
+#define RAFTFS_NODE_STATUS_WATCHES_CLOCK_WATCH_H
 
 #include "node/status/clock_skew.h"
 #include "raft/driver/driver.h"

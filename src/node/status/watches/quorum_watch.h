@@ -6,8 +6,8 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_STATUS_QUORUM_WATCH_H
-#define RAFTFS_NODE_STATUS_QUORUM_WATCH_H
+#ifndef RAFTFS_NODE_STATUS_WATCHES_QUORUM_WATCH_H
+#define RAFTFS_NODE_STATUS_WATCHES_QUORUM_WATCH_H
 
 #include "raft/driver/driver.h"
 

@@ -7,8 +7,8 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_STATUS_RECALL_WATCH_H
-#define RAFTFS_NODE_STATUS_RECALL_WATCH_H
+#ifndef RAFTFS_NODE_STATUS_WATCHES_RECALL_WATCH_H
+#define RAFTFS_NODE_STATUS_WATCHES_RECALL_WATCH_H
 
 #include "store/store.h"
 

@@ -8,8 +8,8 @@
  *
  * Threads: as each function says.
  */
-#ifndef RAFTFS_NODE_STATUS_FLEET_WATCH_H
-#define RAFTFS_NODE_STATUS_FLEET_WATCH_H
+#ifndef RAFTFS_NODE_STATUS_WATCHES_FLEET_WATCH_H
+#define RAFTFS_NODE_STATUS_WATCHES_FLEET_WATCH_H
 
 #include <pthread.h>
 

@@ -22,8 +22,8 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_STATUS_PROGRESS_WATCH_H
-#define RAFTFS_NODE_STATUS_PROGRESS_WATCH_H
+#ifndef RAFTFS_NODE_STATUS_WATCHES_PROGRESS_WATCH_H
+#define RAFTFS_NODE_STATUS_WATCHES_PROGRESS_WATCH_H
 
 #include "backend.h"
 #include "daemon/stall.h"

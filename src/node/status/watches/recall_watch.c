@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/recall_watch.h"
+#include "node/status/watches/recall_watch.h"
 
 #include "daemon/stall.h"
 #include "store/buffering/buffering.h"

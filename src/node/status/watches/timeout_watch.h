@@ -9,8 +9,8 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_STATUS_TIMEOUT_WATCH_H
-#define RAFTFS_NODE_STATUS_TIMEOUT_WATCH_H
+#ifndef RAFTFS_NODE_STATUS_WATCHES_TIMEOUT_WATCH_H
+#define RAFTFS_NODE_STATUS_WATCHES_TIMEOUT_WATCH_H
 
 #include "node/status/stall_text.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/health_watch.h"
+#include "node/status/watches/health_watch.h"
 
 #include <ctype.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/clock_watch.h"
+#include "node/status/watches/clock_watch.h"
 
 #include "base/bytes.h"
 #include "base/clock.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/quorum_watch.h"
+#include "node/status/watches/quorum_watch.h"
 
 #include "base/memory.h"
 #include "base/report.h"

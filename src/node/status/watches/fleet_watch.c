@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/fleet_watch.h"
+#include "node/status/watches/fleet_watch.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

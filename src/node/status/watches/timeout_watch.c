@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/timeout_watch.h"
+#include "node/status/watches/timeout_watch.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/progress_watch.h"
+#include "node/status/watches/progress_watch.h"
 
 #include <errno.h>
 

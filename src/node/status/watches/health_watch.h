@@ -8,8 +8,8 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_STATUS_HEALTH_WATCH_H
-#define RAFTFS_NODE_STATUS_HEALTH_WATCH_H
+#ifndef RAFTFS_NODE_STATUS_WATCHES_HEALTH_WATCH_H
+#define RAFTFS_NODE_STATUS_WATCHES_HEALTH_WATCH_H
 
 #include "node/status/health.h"
 

@@ -8,8 +8,8 @@
  *
  * Pure; any thread.
  */
-#ifndef RAFTFS_NODE_STATUS_KEY_WATCH_H
-#define RAFTFS_NODE_STATUS_KEY_WATCH_H
+#ifndef RAFTFS_NODE_STATUS_WATCHES_KEY_WATCH_H
+#define RAFTFS_NODE_STATUS_WATCHES_KEY_WATCH_H
 
 #include "raft/driver/member_details.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status/key_watch.h"
+#include "node/status/watches/key_watch.h"
 
 #include <string.h>
 
