@@ -24,7 +24,7 @@
 #include "fuse/request/watchdog.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
-#include "fuse/special/txn_admission.h"
+#include "fuse/special/txn/admission.h"
 
 void mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t count)
 {

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "base/escape.h"
-#include "fuse/special/txn_text.h"
+#include "fuse/special/txn/text.h"
 #include "fuzz.h"
 
 static void expect_same_steps(const struct txn_text *a, const struct txn_text *b)

@@ -19,7 +19,7 @@ if cc.has_argument(traced)
     'log': [files(source / 'raft/log/format.c', source / 'raft/log/recovery.c'), 30000, []],
     'options': [options_sources, 200000, [raft_net, store_lib]],
     'member_spec': [files(net / 'names.c', source / 'node/admin/member_spec.c'), 1000000, []],
-    'txn': [files(source / 'base/escape.c', source / 'fuse/special/txn_text.c',
+    'txn': [files(source / 'base/escape.c', source / 'fuse/special/txn/text.c',
       source / 'store/transaction/steps.c'), 100000, []],
   }
   foreach name, what : fuzzed

@@ -32,7 +32,7 @@ struct rewriting {
     unsigned doubtful_line;
 };
 
-/* ---- Words, as fuse/special/txn_text.c splits them ---- */
+/* ---- Words, as fuse/special/txn/text.c splits them ---- */
 
 static bool is_blank(char c)
 {

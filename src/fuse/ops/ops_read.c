@@ -26,7 +26,7 @@
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
 #include "fuse/special/special_pages.h"
-#include "fuse/special/txn_file.h"
+#include "fuse/special/txn/file.h"
 #include "fuse/writeback/layer.h"
 
 enum read_step {

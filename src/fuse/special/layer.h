@@ -4,8 +4,8 @@
 #define RAFTFS_FUSE_SPECIAL_LAYER_H
 
 #include "fuse/special/event_file.h"
-#include "fuse/special/txn_admission.h"
-#include "fuse/special/txn_executables.h"
+#include "fuse/special/txn/admission.h"
+#include "fuse/special/txn/executables.h"
 
 struct special_layer {
     struct mount *mount;

@@ -19,7 +19,7 @@
 #include "fuse/special/fleet_file.h"
 #include "fuse/special/history_files.h"
 #include "fuse/special/special_internal.h"
-#include "fuse/special/txn_file.h"
+#include "fuse/special/txn/file.h"
 
 /* What was written, without the newline that `echo` adds; false if that is no text for an order. */
 static bool copy_text(const struct request *r, char *out, size_t out_bytes)

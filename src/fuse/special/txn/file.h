@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * txn_file.h - a descriptor of .raft/txn: one transaction (store/transaction/transaction.h).
+ * file.h - a descriptor of .raft/txn: one transaction (store/transaction/transaction.h).
  *
- *     WRITEs -> txn_text.h -> `commit` -> txn_commit.h -> the kernel's caches are invalidated
+ *     WRITEs -> text.h -> `commit` -> commit.h -> the kernel's caches are invalidated
  *            -> the WRITE returns the outcome -> READs
  *
  * The text of a transaction that changes nothing may also come by ioctl(2), which a read-only mount

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/special/txn_rewrite_wait.h"
+#include "fuse/special/txn/rewrite_wait.h"
 
 #include "base/thread.h"
 #include "fuse/file/descriptor_search.h"

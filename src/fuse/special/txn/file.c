@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/special/txn_file.h"
+#include "fuse/special/txn/file.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -12,7 +12,7 @@
 #include "fuse/file/handle.h"
 #include "fuse/request/fair_share.h"
 #include "fuse/special/special.h"
-#include "fuse/special/txn_commit.h"
+#include "fuse/special/txn/commit.h"
 
 enum { HEAD_BYTES = 64 };
 
@@ -232,7 +232,7 @@ static int run_text(struct request *r, int step)
             return FLOW_NEXT;
         fair_share_admit(r, ALLOWANCE_TRANSFERS, flow_resume);
         return FLOW_WAITS;
-    case TEXT_PARSING: /* after `commit`, the flow of txn_commit.h takes the request over */
+    case TEXT_PARSING: /* after `commit`, the flow of commit.h takes the request over */
         return take_write(r);
     case TEXT_CACHES: /* and gives it back here, if it succeeds */
         notify_drain(r, flow_resume);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * txn_commit.h - runs a transaction whose text is complete, for the request that has completed it.
+ * commit.h - runs a transaction whose text is complete, for the request that has completed it.
  *
- * run_commit() lists what it waits for. Admission (txn_admission.h) and the command are repeated
- * while rewrites block it (txn_rewrite_wait.h).
+ * run_commit() lists what it waits for. Admission (admission.h) and the command are repeated
+ * while rewrites block it (rewrite_wait.h).
  *
  * Most subtrees are small, but admission must assume the largest. So a transaction that walks one
  * is first sent as *short* (STEP_SHORT), which makes it light. If it has too many names for that,
@@ -21,7 +21,7 @@
 #define RAFTFS_FUSE_TXN_COMMIT_H
 
 #include "fuse/request/request.h"
-#include "fuse/special/txn_text.h"
+#include "fuse/special/txn/text.h"
 
 /* Each replies. Line 0: none is to blame. */
 typedef void txn_succeeded_fn(struct request *r, const struct store_result *result);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/special/txn_executables.h"
+#include "fuse/special/txn/executables.h"
 
 #include "base/thread.h"
 #include "fuse/file/handle.h"

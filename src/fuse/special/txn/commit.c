@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/special/txn_commit.h"
+#include "fuse/special/txn/commit.h"
 
 #include <errno.h>
 
@@ -11,10 +11,10 @@
 #include "fuse/file/propose.h"
 #include "fuse/file/txn_replacements.h"
 #include "fuse/special/special_internal.h"
-#include "fuse/special/txn_admission.h"
-#include "fuse/special/txn_executables.h"
-#include "fuse/special/txn_lookups.h"
-#include "fuse/special/txn_rewrite_wait.h"
+#include "fuse/special/txn/admission.h"
+#include "fuse/special/txn/executables.h"
+#include "fuse/special/txn/lookups.h"
+#include "fuse/special/txn/rewrite_wait.h"
 #include "store/apply/work.h"
 #include "store/buffering/buffering.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/special/txn_admission.h"
+#include "fuse/special/txn/admission.h"
 
 #include "base/clock.h"
 #include "base/thread.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * txn_executables.h - a transaction's `put` does not overwrite a program that runs on this node.
+ * executables.h - a transaction's `put` does not overwrite a program that runs on this node.
  *
  * The kernel refuses to open such a file for writing, but it never sees a transaction's paths. So
  * the command lists the files that execve(2) has open here, and a `put` to one of them fails with

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * txn_lookups.h - which files and volumes a transaction's paths lead to on this replica.
+ * lookups.h - which files and volumes a transaction's paths lead to on this replica.
  *
  * Thread: a query's.
  */
@@ -8,7 +8,7 @@
 #define RAFTFS_FUSE_SPECIAL_TXN_LOOKUPS_H
 
 #include "fuse/request/query.h"
-#include "fuse/special/txn_text.h"
+#include "fuse/special/txn/text.h"
 
 /* A query's body. result->value: the u64 numbers of the files that a `put` or `rename` names. */
 int txn_lookups_find_files(struct store *store, const struct txn_text *text,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * txn_admission.h - keeps one user's transactions from holding up everybody else's requests.
+ * admission.h - keeps one user's transactions from holding up everybody else's requests.
  *
  * Each user has three accounts (load/admission.h): for light commands, for heavy ones, and for
  * heavy queries, which occupy libuv's pool. So a server's cheap transactions never wait behind the

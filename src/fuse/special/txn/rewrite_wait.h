@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * txn_rewrite_wait.h - how a transaction waits for the rewrites of files that it names.
+ * rewrite_wait.h - how a transaction waits for the rewrites of files that it names.
  *
  * The store reports the first such file (TRANSACTION_BLOCKED). To retry when its rewrite ends would
  * starve behind a loop of writers, so the transaction queues like another rewrite (file/rewrite.h):

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/special/txn_lookups.h"
+#include "fuse/special/txn/lookups.h"
 
 #include <errno.h>
 #include <sys/stat.h>

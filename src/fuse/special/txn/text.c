@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/special/txn_text.h"
+#include "fuse/special/txn/text.h"
 
 #include <errno.h>
 #include <stdckdint.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * txn_text.h - the parser of .raft/txn: text in, steps (store/transaction/steps.h) out.
+ * text.h - the parser of .raft/txn: text in, steps (store/transaction/steps.h) out.
  *
  *     if PATH exists | absent | revision N | equals VALUE | tag N
  *     put PATH VALUE      delete PATH      mkdir PATH      rename FROM TO      symlink PATH TARGET
