@@ -34,8 +34,8 @@ daemon_libraries = [client_lib, node_lib, daemon_lib, feed_lib, mount_lib, store
   raft_core, raft_log, raft_net, common]
 
 options_sources = files('host/absolute.c', 'options/changes.c', 'options/checks.c',
-  'options/message.c', 'options/options.c', 'options/paths.c', 'options/suggestion.c',
-  'options/table.c', 'options/usage.c', 'options/values.c')
+  'options/kinds.c', 'options/message.c', 'options/options.c', 'options/paths.c',
+  'options/suggestion.c', 'options/table.c', 'options/usage.c', 'options/values.c')
 daemon_main = files('background.c', 'main.c', 'host/host.c', 'host/privileges.c') + options_sources
 daemon_main += files('base/assertion.c')
 daemon_dependencies = [uv, sqlite, fuse, isal, ssl, xxhash, threads]

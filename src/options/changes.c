@@ -55,20 +55,13 @@ int change_protect(const struct options *o, const struct options *old)
     return refuse_if(o->protect != old->protect, "-o protect cannot change in place");
 }
 
-int change_join(const struct options *o, const struct options *old)
+int change_peers(const struct options *o, const struct options *old)
 {
     char why[NODE_WHY_BYTES];
-    (void)old;
     if (options_judge_list(o, why) != OPTIONS_LIST_GOOD)
         return options_fail(OPTIONS_FAILED, "%s", why);
-    return OPTIONS_RUN;
-}
-
-int change_connect(const struct options *o, const struct options *old)
-{
-    if (!o->node.connect != !old->node.connect)
-        return refuse_if(true, "-connect cannot be added or removed in place");
-    return change_join(o, old);
+    return refuse_if(!o->node.connect != !old->node.connect,
+                     "-connect cannot be added or removed in place");
 }
 
 /* In the background, the daemon has left the directory in which it was started. */

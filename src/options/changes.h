@@ -20,10 +20,10 @@ change_rule change_freely;
 /* Of an option that runs no node. A reread refuses it at once, before it has any effect. */
 change_rule change_never;
 
-change_rule change_id, change_data, change_nomount, change_protect, change_connect, change_join,
-    change_key, change_consistency, change_linger;
+change_rule change_id, change_data, change_nomount, change_protect, change_peers, change_key,
+    change_consistency, change_linger;
 
-/* Of what has no row: the mount point, the options of FUSE, and -f. */
+/* Of what no row parses: the mount point, the options of FUSE, and -f. */
 change_rule change_others;
 
 #endif

@@ -21,7 +21,7 @@ int options_print(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    bool printed = vprintf(format, args) >= 0 && fflush(stdout) == 0;
+    bool printed = vprintf(format, args) >= 0 && fflush(stdout) == 0 && !ferror(stdout);
     va_end(args);
     return printed ? OPTIONS_DONE
                    : options_fail(OPTIONS_FAILED, "standard output: %s", strerror(errno));

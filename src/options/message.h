@@ -8,7 +8,7 @@
 /* Prints one line on standard error, and returns `status`. */
 __attribute__((format(printf, 2, 3))) int options_fail(int status, const char *format, ...);
 
-/* Answers --help or its like. OPTIONS_DONE, or OPTIONS_FAILED. */
+/* Ends the answer to --help or its like. OPTIONS_DONE; OPTIONS_FAILED if any of it was lost. */
 __attribute__((format(printf, 1, 2))) int options_print(const char *format, ...);
 
 #endif

@@ -41,8 +41,6 @@ struct options {
     } text; /* what the strings above point to, so do not copy the struct */
 };
 
-extern const char options_usage[];
-
 /*
  * OPTIONS_RUN: go on. OPTIONS_DONE: --help or its like was answered. OPTIONS_USAGE,
  * OPTIONS_FAILED: one line on standard error has said why; the value is the exit status. One

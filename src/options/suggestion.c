@@ -43,26 +43,21 @@ static const char *equivalent_of(const char *name)
     return name;
 }
 
-/* The settings of -o are those with a line "  -o NAME=VALUE" in the help. NULL: none is near. */
-static const char *nearest_setting(const char *name, const char *rival)
+/* The option that only -o takes, and that is nearer than the rival; or NULL. */
+static const struct option_row *nearest_setting(const char *name, const char *rival)
 {
-    enum { MOST = 32 };
-    static const char start[] = "\n  -o ";
-    char names[MOST][SPELLING_NAME_BYTES];
-    const char *words[MOST + 1] = {rival}, *lines[MOST + 1] = {NULL};
-    size_t count = 1;
-    for (const char *at = options_usage; count <= MOST && (at = strstr(at, start));) {
-        at += strlen(start);
-        if (at[strcspn(at, "= ")] != '=')
-            continue;
-        spelling_option_name(at, names[count - 1]);
-        words[count] = names[count - 1];
-        lines[count++] = at;
+    const struct option_row *nearest = nullptr;
+    char best[SPELLING_NAME_BYTES], next[SPELLING_NAME_BYTES];
+    const char *const words[] = {best, next};
+    spelling_option_name(rival, best);
+    for (const struct option_row *row = option_rows; row->name; row++) {
+        spelling_option_name(row->name, next);
+        if (row->form == FORM_O && spelling_nearest(name, words, 2) == next) {
+            memcpy(best, next, sizeof(best));
+            nearest = row;
+        }
     }
-    const char *nearest = spelling_nearest(name, words, count);
-    while (--count > 0 && words[count] != nearest)
-        continue;
-    return lines[count];
+    return nearest;
 }
 
 /* `value` is the word's own, the word after it, or NULL. False: nothing is near. */
@@ -73,14 +68,14 @@ static bool find_right_form(const char *word, const char *value, bool behind_o,
     spelling_option_name(word, typed);
     const char *name = equivalent_of(typed);
     const struct option *option = spelling_nearest_option(name, options_for_getopt());
-    const char *setting = nearest_setting(name, option ? option->name : "");
+    const struct option_row *setting = nearest_setting(name, option ? option->name : "");
     if (*name == '-')
         snprintf(form, OPTIONS_FORM_BYTES, "%s", name);
-    else if (setting && value)
-        snprintf(form, OPTIONS_FORM_BYTES, "-o %.*s=%s", (int)strcspn(setting, "="), setting,
-                 value);
+    else if (setting && setting->operand)
+        snprintf(form, OPTIONS_FORM_BYTES, "-o %s=%s", setting->name,
+                 value ? value : setting->operand);
     else if (setting)
-        snprintf(form, OPTIONS_FORM_BYTES, "-o %.*s", (int)strcspn(setting, " \n"), setting);
+        snprintf(form, OPTIONS_FORM_BYTES, "-o %s", setting->name);
     else if (option && behind_o && option->has_arg && options_find_row(option->name, FORM_O))
         snprintf(form, OPTIONS_FORM_BYTES, "-o %s=%s", option->name, value ? value : "VALUE");
     else if (option && option->has_arg)

@@ -1,8 +1,15 @@
 /* SPDX-License-Identifier: MIT */
-/* usage.c - the text of raftfs --help. */
-#include "options/options.h"
+#include "options/usage.h"
 
-const char options_usage[] =
+#include <stdio.h>
+#include <string.h>
+
+#include "options/message.h"
+#include "options/table.h"
+
+constexpr int HELP_COLUMN = 22;
+
+static const char head[] =
     "usage: raftfs [options] MOUNTPOINT\n"
     "       raftfs [options] -nomount\n"
     "       raftfs -connect HOST:PORT[,…] -key FILE [options] MOUNTPOINT\n"
@@ -14,88 +21,53 @@ const char options_usage[] =
     "       raftfs --keeper DIR\n"
     "\n"
     "Runs one node of a cluster and mounts its Raft-replicated filesystem. See raftfs(8).\n"
-    "\n"
-    "  -id NAME            this node's name (default: the host name)\n"
-    "  -addr HOST:PORT     listen address for peers (default 127.0.0.1:8001)\n"
-    "  -advertise HOST:PORT\n"
-    "                      address that peers connect to (default: -addr or, if that is a\n"
-    "                      wildcard such as 0.0.0.0:8001, the one that leads to them)\n"
-    "  -join HOST:PORT[,…] join the cluster through any of these members; without it, a node\n"
-    "                      with an empty data directory bootstraps a new cluster\n"
-    "  -bootstrap          give all nodes the same -join list: its first address creates the\n"
-    "                      cluster once all of them run with empty data directories\n"
-    "  -bootstrap-expect N the same for a name that stands for many nodes: one of them creates\n"
-    "                      the cluster once all its addresses, and at least N nodes, are empty\n"
-    "  -data DIR           data directory (default: /var/lib/raftfs/NAME as root, else\n"
-    "                      $XDG_STATE_HOME/raftfs/NAME, else ~/.local/state/raftfs/NAME)\n"
-    "  -key FILE           peers must authenticate with one of these keys; traffic is\n"
-    "                      encrypted (TLS 1.3). Same file on every node; reloaded on SIGHUP\n"
-    "                      (default: /etc/raftfs/key as root, else $XDG_CONFIG_HOME/raftfs/key,\n"
-    "                      else ~/.config/raftfs/key; created if all peers are on this machine)\n"
-    "  --new-key           print a new key for that file\n"
-    "  -client-addr HOST:PORT\n"
-    "                      also serve clients, on this address\n"
-    "  -connect HOST:PORT[,…]\n"
-    "                      be a client: mount one volume from the -client-addr of any of these\n"
-    "                      members. -key is then a file that raftfsctl client add has printed, "
-    "and\n"
-    "                      -data a cache. With an ro credential, consistency=local is the default\n"
-    "  -nonvoter           join as a replica that does not vote\n"
-    "  -nomount            vote and store data without mounting: a tie-breaker node\n"
-    "  -f                  stay in the foreground\n"
-    "  --recover           after permanent loss of the majority, make this stopped node a\n"
-    "                      cluster of one; writes that it had not received are lost\n"
-    "  --force             with --recover: proceed even if the other members have a leader\n"
-    "                      with --restore: proceed even if the backup is corrupt\n"
-    "  --cut-log           with --recover: cut a corrupt end of the log, and lose its writes\n"
-    "  --restore FILE      create a new cluster from the snapshot FILE, in an empty DIR\n"
-    "  --check-backup FILE read all of a backup, and exit with status 1 unless it is sound\n"
-    "  --check-conf FILE   check a conf file of the unit raftfs@, and start nothing; exit with\n"
-    "                      status 1 if it has a mistake\n"
-    "  --keeper DIR        hold the lingering mounts of the data directory DIR, in a container\n"
-    "                      of its own; without it, the daemon starts a keeper itself\n"
-    "  -o timeout=SECONDS  how long an operation waits for a quorum (default 5)\n"
-    "  -o lock_lease=SECONDS\n"
-    "                      how long an unreachable node keeps its locks and ephemeral files\n"
-    "                      (default 10); use the same value on every node\n"
-    "  -o consistency=linearizable|fallback|local\n"
-    "                      fallback: read this node's replica while there is no quorum\n"
-    "                      local: read this node's replica, which may be stale\n"
-    "                      (default linearizable)\n"
-    "  -o lease=on|off     serve reads under a lease, without a round trip; safe if clock\n"
-    "                      rates differ by at most 25% (default on). Turn it off in virtual\n"
-    "                      machines that get paused (live migration): their clocks stop, so\n"
-    "                      reads could be stale for 130 ms afterwards\n"
-    "  -o voters=N         keep N voters, from 1 to 9; further members are standbys, and one\n"
-    "                      takes the vote of a voter that has been silent for 30 s\n"
-    "  -o remove_after=DURATION\n"
-    "                      remove a member that does not vote once it has been silent for so\n"
-    "                      long; it joins again if it returns (default off)\n"
-    "  -o max_level=N      keep the cluster's feature level from rising above N, so that an\n"
-    "                      upgrade can be taken back (default off)\n"
-    "  -o snapshot=ENTRIES changes between snapshots (default 10000; 0: only on request)\n"
-    "  -o keep=24h+7d+4w   snapshot retention: keep the first snapshot of each of the last 24\n"
-    "                      hours, 7 days and 4 weeks with changes, in .raft/snapshots. Each is\n"
-    "                      a full copy; the oldest are deleted before the disk fills\n"
-    "                      (default: keep the newest two)\n"
-    "  -o keep_free=SIZE|PERCENT%\n"
-    "                      refuse this mount's writes while the disk has less than that free,\n"
-    "                      and less than the data directory occupies (default off)\n"
-    "  -o history=SIZE|off disk space for this node's record of changes and earlier values,\n"
-    "                      for raftfsctl log, diff and undo (default 64M)\n"
-    "  -o scrub=TIME|off   time between background scrubs, which check all stored data\n"
-    "                      against its fingerprint (default 1d)\n"
-    "  -o log=info|debug   debug also logs role changes, connections and slow requests\n"
-    "                      (default info); SIGUSR1 toggles it while the node runs\n"
-    "  -o protect=on|off   make the mount point immutable (chattr +i), so that writes fail\n"
-    "                      while the node is down (default off; on under the systemd unit)\n"
-    "  -o linger=DURATION  after a crash, the mount waits so long for the next daemon, and open\n"
-    "                      files and bind mounts go on (default off)\n"
-    "  -o stop=unmount|linger\n"
-    "                      linger: SIGTERM leaves the mount waiting too (default unmount)\n"
-    "  -o special=visible|hidden\n"
-    "                      whether listings show .status and .leader (default hidden)\n"
+    "\n";
+
+static const char tail[] =
     "  -o id=… addr=… advertise=… join=… data=… key=… client-addr=… connect=…\n"
     "                      the options above in fstab form; join= and connect= may be repeated\n"
     "  -o …                FUSE mount options (allow_other, ro, fsname=…)\n"
     "  --help, --version\n";
+
+/* An option that runs no node is shown with two dashes. */
+static const char *prefix_of(const struct option_row *row)
+{
+    return row->form == FORM_O ? "-o " : row->check_change == change_never ? "--" : "-";
+}
+
+/* In characters of UTF-8. */
+static int width_of(const char *text)
+{
+    int width = 0;
+    for (; *text; text++)
+        width += (*text & 0xc0) != 0x80;
+    return width;
+}
+
+static void print_row(const struct option_row *row)
+{
+    char label[OPTIONS_FORM_BYTES];
+    const char *separator = row->form == FORM_O ? "=" : " ";
+    snprintf(label, sizeof(label), "  %s%s%s%s", prefix_of(row), row->name,
+             row->operand ? separator : "", row->operand ? row->operand : "");
+    int column = width_of(label);
+    printf("%s", label);
+    if (column >= HELP_COLUMN) {
+        printf("\n");
+        column = 0;
+    }
+    for (const char *line = row->help; *line; line += *line == '\n', column = 0) {
+        const int bytes = (int)strcspn(line, "\n");
+        printf("%*s%.*s\n", HELP_COLUMN - column, "", bytes, line);
+        line += bytes;
+    }
+}
+
+int options_print_usage(void)
+{
+    printf("%s", head);
+    for (const struct option_row *row = option_rows; row->name; row++)
+        if (row->help)
+            print_row(row);
+    return options_print("%s", tail);
+}

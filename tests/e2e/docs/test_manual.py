@@ -11,6 +11,7 @@ import subprocess
 
 import pytest
 
+from cluster import RAFTFS, run
 from commands import SOURCE
 from machine import run_on_machine
 
@@ -81,6 +82,27 @@ def rendered(path):
                        capture_output=True, text=True, check=True)
     assert r.stderr == ""
     return r.stdout
+
+
+def documented(text):
+    """Each option in a list whose entries start with a dash, and its default if that is one word."""
+    entries = re.findall(r"^ {2,7}(?:-o |--?)([\w-]+)(.*(?:\n {8}.*)*)", text, re.M)
+    defaults = {}
+    for name, entry in entries:
+        default = re.search(r"(?:\(default |Default: )([\w.:]*\w)(?:[);,]|\.(?!\S))", entry)
+        defaults.setdefault(name, default and default[1])
+    return defaults
+
+
+@pytest.mark.needs_no_mount
+def test_the_page_has_the_options_and_defaults_of_the_help():
+    """The help is printed from the table of options."""
+    in_help = documented(run(RAFTFS, "--help").stdout.split("\n\n")[-1])
+    in_page = documented(rendered(f"{PAGES}/raftfs.8").split("\nOPTIONS\n")[1].split("\nSIGNALS\n")[0])
+    assert in_help["timeout"] == "5"
+    del in_page["OPTION"], in_help["o"]  # the entry for the options of FUSE
+    del in_page["preflight"]  # only the daemon uses it
+    assert in_page == in_help
 
 
 def garbled(text):

@@ -10,6 +10,12 @@ exe = executable('test-daemon-stop-deadline', 'test_stop_deadline.c', link_args:
   include_directories: inc, link_with: [daemon_lib, common], dependencies: [cmocka, threads])
 test('daemon-stop-deadline', exe, suite: 'unit', timeout: 120)
 
+exe = executable('test-daemon-options', 'test_options.c', options_sources,
+  override_options: unoptimized, include_directories: inc,
+  link_with: [raft_net, raft_core, store_lib, common],
+  dependencies: [cmocka, isal, sqlite, ssl, threads, uv, xxhash])
+test('daemon-options', exe, suite: 'unit')
+
 exe = executable('test-client-health', 'test_client_health.c', override_options: unoptimized,
   link_args: ['-Wl,--wrap=mount_stuck'], include_directories: inc,
   link_with: daemon_libraries, dependencies: [cmocka] + daemon_dependencies)
