@@ -21,10 +21,12 @@ LAYERS = {
     "csi": ["main", "services identity controller node", "arguments busy claim group target",
             "flush in_use removal", "mount_records", "server volume", "claim_paths reply"],
     "fuse": ["mount mount_calls", "keeper/planned_stop", "keeper/takeover", "connection mount_handover",
+             "handle_handover",
              "keeper/takeover_admission keeper/waiting_at_crash keeper/supervisor",
              "epoch_change suspension keeper/keeper", "held_requests", "channel", "ops", "special inotify",
-             "buffer", "lock fence writeback", "file cache", "request",
+             "buffer", "lock fence writeback", "rewrite file pages cache", "request",
              "keeper/ledger_updates keeper/spool", "epoch guard keeper/ledger",
+             "file/handle_states",
              "caller request/timer mountpoint nodeid opcodes lifeline keeper/protocol",
              "mount_state", "mount_types"],
     "node": ["node", "dispatch", "opening advertising backend node_backend", "loop", "status restart",
@@ -40,6 +42,8 @@ Use = tuple[pathlib.Path, pathlib.Path, str]  # the user, the used file, and wha
 
 def depth(part: str, path: pathlib.Path) -> int:
     depths = {name: i for i, layer in enumerate(LAYERS[part]) for name in layer.split()}
+    if part == "fuse" and path.name == "state.h":  # of members of shared structs, so a leaf that all may use
+        return depths["file/handle_states"]
     for name in str(path.with_suffix("")), path.parts[0] if len(path.parts) > 1 else ".":
         if name in depths:
             return depths[name]
@@ -51,10 +55,7 @@ def includes(sources: pathlib.Path) -> Iterator[Use]:
     name = ".+" if sources.name in ("csi", "fuse", "node") else ".+/.+"
     for path in sources.rglob("*.[ch]"):
         for header in re.findall(rf'^#include "{sources.name}/({name})"', path.read_text(), re.M):
-            user, used = path.relative_to(sources), pathlib.Path(header)
-            is_embedded = user.suffix == ".h" and used.name == "state.h"  # a member of a shared struct
-            if not is_embedded:
-                yield user, used, "the header"
+            yield path.relative_to(sources), pathlib.Path(header), "the header"
 
 
 def calls(sources: pathlib.Path, target: str) -> Iterator[Use]:

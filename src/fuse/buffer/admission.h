@@ -25,7 +25,7 @@
 #ifndef RAFTFS_FUSE_BUFFER_ADMISSION_H
 #define RAFTFS_FUSE_BUFFER_ADMISSION_H
 
-#include "fuse/buffer/state.h"
+#include "fuse/buffer/layer.h"
 
 /* The tick's: lets the changes go on that need wait no more. */
 void admission_advance_all(struct buffer *b);

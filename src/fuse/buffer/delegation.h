@@ -37,8 +37,8 @@
 #define RAFTFS_FUSE_BUFFER_DELEGATION_H
 
 #include "fuse/buffer/delegation_states.h"
+#include "fuse/buffer/layer.h"
 #include "fuse/buffer/queue.h"
-#include "fuse/buffer/state.h"
 
 /* One for each volume that this node has recently changed or recalled. */
 struct delegation {

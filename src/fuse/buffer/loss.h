@@ -25,8 +25,8 @@
 #ifndef RAFTFS_FUSE_BUFFER_LOSS_H
 #define RAFTFS_FUSE_BUFFER_LOSS_H
 
+#include "fuse/buffer/layer.h"
 #include "fuse/buffer/queue.h"
-#include "fuse/buffer/state.h"
 
 struct handle;
 struct request;

@@ -11,8 +11,8 @@
 #ifndef RAFTFS_FUSE_BUFFER_LOSS_DIRECTORIES_H
 #define RAFTFS_FUSE_BUFFER_LOSS_DIRECTORIES_H
 
+#include "fuse/buffer/layer.h"
 #include "fuse/buffer/loss_record.h"
-#include "fuse/buffer/state.h"
 
 /* Before the volume's pending changes are dropped (store/predict/overlay.h). */
 void loss_directories_revive(struct buffer *b, struct ledger_loss *loss);

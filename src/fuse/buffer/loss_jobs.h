@@ -25,8 +25,8 @@
 #ifndef RAFTFS_FUSE_BUFFER_LOSS_JOBS_H
 #define RAFTFS_FUSE_BUFFER_LOSS_JOBS_H
 
+#include "fuse/buffer/layer.h"
 #include "fuse/buffer/loss_record.h"
-#include "fuse/buffer/state.h"
 
 /*
  * Whether a call in this volume has to wait until its job is known. The tick runs afterwards.

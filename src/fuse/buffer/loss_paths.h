@@ -16,7 +16,7 @@
 #ifndef RAFTFS_FUSE_BUFFER_LOSS_PATHS_H
 #define RAFTFS_FUSE_BUFFER_LOSS_PATHS_H
 
-#include "fuse/buffer/state.h"
+#include "fuse/buffer/layer.h"
 
 /* Before its query. */
 void loss_paths_note_lookup(struct buffer *b, pid_t thread);

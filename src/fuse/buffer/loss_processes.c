@@ -62,7 +62,7 @@ static void add_handle_users(const struct survey *s, const struct process_scan *
     const struct scanned_process *opener = process_scan_find(scan, c->opener);
     const uint64_t at_us = min_of(loss->at_us, s->last_us);
     if (handle)
-        handle->lost_volume = c->volume;
+        handle->buffer.lost_volume = c->volume;
     if (c->opener_has_it || !opener || opener->is_hidden || !opener->shows_mappings)
         loss_record_add_victim(record, loss, c->opener, at_us);
     array_for_each (const struct closing, closing, &s->closings)
@@ -102,7 +102,7 @@ static bool is_held_by_victim(const struct survey *s, const struct process_scan 
 /* Whether it had any. */
 static bool lose_locks(struct handle *handle)
 {
-    if (handle->lost || !handle->is_locked)
+    if (fence_is_lost(&handle->fence) || !lock_is_held_or_lost(&handle->lock))
         return false;
     fence_lose(handle);
     lock_owner_record(handle);
@@ -118,7 +118,9 @@ static void take_locks(const struct survey *s, const struct process_scan *scan)
         any |= handle && lose_locks(handle);
     }
     list_for_each_entry (struct handle, h, &m->files->handles, of_mount)
-        for (const struct lock_owner *o = h->is_locked ? h->inode->locks : NULL; o; o = o->next)
+        for (const struct lock_owner *o =
+                 lock_is_held_or_lost(&h->lock) ? lock_first_owner(&h->inode->lock) : NULL;
+             o; o = o->next)
             if (o->handle == h && lock_owner_holds(o) && is_held_by_victim(s, scan, o))
                 any |= lose_locks(h);
     if (!any)
@@ -133,7 +135,7 @@ static void fence_pages(struct handle *handle)
 {
     if (!handle || !handle_may_be_mapped(handle) || !handle->inode->paged)
         return;
-    handle->fenced = true;
+    fence_set_fenced(&handle->fence, true);
     handle_record(handle);
     failed_pages_drop(handle->inode, "earlier changes of its volume are lost");
 }
@@ -214,7 +216,8 @@ static struct survey *plan_survey(struct losses *losses, uint64_t at_us)
 
 static bool is_of_tree(const struct handle *h)
 {
-    return h->opened && !h->special && !nodeid_tree(h->nodeid) && !nodeid_is_own(h->nodeid);
+    return h->opened && !handle_is_special(h) && !nodeid_tree(h->nodeid) &&
+           !nodeid_is_own(h->nodeid);
 }
 
 static uint64_t ino_of(const struct handle *h)
@@ -281,9 +284,9 @@ void loss_processes_inherit_handles(struct buffer *b, const struct ledger_loss *
 {
     uint32_t volume;
     list_for_each_entry (struct handle, h, &b->mount->files->handles, of_mount)
-        if (is_of_tree(h) && h->id.key <= loss->last_handle && !h->lost_volume &&
+        if (is_of_tree(h) && h->id.key <= loss->last_handle && !h->buffer.lost_volume &&
             buffer_find_volume(b->mount->store, ino_of(h), &volume) && volume == loss->volume)
-            h->lost_volume = volume;
+            h->buffer.lost_volume = volume;
 }
 
 /* It becomes a victim as of now, so that the survey takes the locks of no earlier one. */
@@ -306,9 +309,9 @@ static void add_late_victim(struct buffer *b, struct ledger_loss *loss, pid_t th
 void buffer_note_close(const struct handle *handle, pid_t thread)
 {
     struct buffer *b = handle->mount->buffer;
-    if (handle->lost_volume)
+    if (handle->buffer.lost_volume)
         loss_record_for_each (loss, losses_record(b))
-            if (loss->volume == handle->lost_volume)
+            if (loss->volume == handle->buffer.lost_volume)
                 add_late_victim(b, loss, thread);
     if (!loss_processes_are_unknown(b))
         return;

@@ -21,9 +21,9 @@
 #ifndef RAFTFS_FUSE_BUFFER_LOSS_PROCESSES_H
 #define RAFTFS_FUSE_BUFFER_LOSS_PROCESSES_H
 
+#include "fuse/buffer/layer.h"
 #include "fuse/buffer/loss_record.h"
 #include "fuse/buffer/queue.h"
-#include "fuse/buffer/state.h"
 #include "fuse/request/last_walk.h"
 
 struct survey;

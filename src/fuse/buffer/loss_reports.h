@@ -13,8 +13,8 @@
 #ifndef RAFTFS_FUSE_BUFFER_LOSS_REPORTS_H
 #define RAFTFS_FUSE_BUFFER_LOSS_REPORTS_H
 
+#include "fuse/buffer/layer.h"
 #include "fuse/buffer/loss_record.h"
-#include "fuse/buffer/state.h"
 
 struct loss_report {
     uint64_t volume, at_us; /* of its loss */

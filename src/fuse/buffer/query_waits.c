@@ -343,8 +343,9 @@ int buffer_check_unlock(struct request *r, bool has_landed)
     const bool is_found =
         (r->buffering.ino && volume != BUFFER_ANY_VOLUME) ||
         buffer_find_volume(r->mount->store, inode_resolve(r->mount, r->nodeid), &volume);
-    return loss_check_unlock(r, volume, is_found || r->handle->lost ? r->handle : NULL,
-                             r->handle->lost);
+    return loss_check_unlock(r, volume,
+                             is_found || fence_is_lost(&r->handle->fence) ? r->handle : NULL,
+                             fence_is_lost(&r->handle->fence));
 }
 
 /* A daemon that crashes during an unlock has forgotten the lock, so the next finds none lost. */
@@ -353,8 +354,8 @@ static void reply_unlocked(struct request *r)
     const struct handle *handle = r->handle;
     const bool may_be_repeated =
         handle->id.key <= r->mount->counters.handle_at_takeover && loss_follows_open(handle);
-    request_reply(
-        r, loss_check_unlock(r, r->buffering.volume, handle, handle->lost || may_be_repeated));
+    request_reply(r, loss_check_unlock(r, r->buffering.volume, handle,
+                                       fence_is_lost(&handle->fence) || may_be_repeated));
 }
 
 static void await_unlock(struct request *r)

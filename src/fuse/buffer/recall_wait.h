@@ -14,7 +14,7 @@
 #ifndef RAFTFS_FUSE_BUFFER_RECALL_WAIT_H
 #define RAFTFS_FUSE_BUFFER_RECALL_WAIT_H
 
-#include "fuse/buffer/state.h"
+#include "fuse/buffer/layer.h"
 #include "fuse/request/buffering.h"
 
 /*

@@ -215,7 +215,7 @@ double notify_attr_timeout(const struct request *r)
     if (!caches_names || nodeid != attr->ino || attr->nlink == 0)
         return 0;
     const struct inode *inode = inode_find(m, nodeid);
-    if (inode && inode->pending)
+    if (inode && deferred_is_any_pending(&inode->rewrite))
         return 0;
     if (m->cache->notifier.caches_names)
         return CACHE_SECONDS;

@@ -26,6 +26,8 @@
 #include "fuse/cache/notify.h"
 #include "fuse/request/request.h"
 
+struct notifier;
+
 /*
  * Waits for the directory's lock, and perhaps for the disk. If the name is only `suspect`, no
  * change is known to have outdated it. The thread of names, without the notifier's lock.

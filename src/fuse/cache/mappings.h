@@ -18,6 +18,7 @@
 #ifndef RAFTFS_FUSE_CACHE_MAPPINGS_H
 #define RAFTFS_FUSE_CACHE_MAPPINGS_H
 
+#include "formats/handover.h"
 #include "fuse/request/request.h"
 
 struct inode;
@@ -58,5 +59,9 @@ void mappings_drop_old_pages(struct request *r);
  * by then the file may be mapped. So no open drops any, unless some may be stale.
  */
 [[nodiscard]] bool mappings_survive_open(const struct request *r, uint64_t version);
+
+/* Its fields in the record of an inode (handle_handover.h). */
+void mappings_save_inode(const struct inode *inode, struct handover_inode *record);
+void mappings_restore_inode(struct inode *inode, const struct handover_inode *record);
 
 #endif

@@ -369,20 +369,20 @@ bool revocation_is_unchecked(struct request *r, uint64_t retried)
 void revocation_begin_open(struct request *r)
 {
     struct notifier *n = &r->mount->cache->notifier;
-    r->handle->admission.index = store_applied_index(r->mount->store);
+    r->handle->cache.admission.index = store_applied_index(r->mount->store);
     pthread_mutex_lock(&n->lock);
-    r->handle->admission.revocations = n->revocations.queued;
+    r->handle->cache.admission.revocations = n->revocations.queued;
     pthread_mutex_unlock(&n->lock);
 }
 
 int revocation_opened(struct request *r)
 {
     debug_assert_thread("loop");
-    struct admission *a = &r->handle->admission;
+    struct admission *a = &r->handle->cache.admission;
     uint64_t retried_at = last_walk_take(&r->mount->requests->retried_at, request_walker(r));
     retried_at = r->caching.rewalked_at ? r->caching.rewalked_at : r->stale ? retried_at : 0;
-    a->version = r->result.attr.version;
-    a->ctime_ns = r->result.attr.ctime_ns;
+    r->handle->opened_version = r->result.attr.version;
+    r->handle->opened_ctime_ns = r->result.attr.ctime_ns;
     if (!r->mount->cache->notifier.caches_names || fuse_req_ctx(r->fuse)->uid == r->result.attr.uid)
         return 0;
     a->at_us = clock_mono_us();
@@ -391,13 +391,13 @@ int revocation_opened(struct request *r)
         return 0;
     a->revocations = 0; /* for READ, the revocation has come after this open */
     a->index = retried_at;
-    bool shows_newer = handle_reads(r->handle) && a->version > retried_at;
+    bool shows_newer = handle_reads(r->handle) && r->handle->opened_version > retried_at;
     return shows_newer && !caller_is_root_with(r->fuse, CAP_DAC_OVERRIDE) ? -ESTALE : 0;
 }
 
 static bool may_have_lost_access(const struct request *r)
 {
-    const struct admission *a = &r->handle->admission;
+    const struct admission *a = &r->handle->cache.admission;
     return (made_until_now(r->mount) != a->revocations && is_path_revoked_since(r, a->index)) ||
            (has_new_permissions(r->mount, r->nodeid, a->index) &&
             !grants_everybody(&r->result.attr, PERMIT_READ));
@@ -406,12 +406,26 @@ static bool may_have_lost_access(const struct request *r)
 void revocation_check_read(struct request *r)
 {
     debug_assert_thread("loop");
-    struct admission *a = &r->handle->admission;
+    struct admission *a = &r->handle->cache.admission;
     if (r->status < 0 || a->at_us == 0)
         return;
-    if (r->result.attr.version != a->version && is_recent_time(a->at_us) &&
+    if (r->result.attr.version != r->handle->opened_version && is_recent_time(a->at_us) &&
         may_have_lost_access(r) && !caller_is_root_with(r->fuse, CAP_DAC_OVERRIDE))
         r->status = -ESTALE;
     else
         a->at_us = 0;
+}
+
+void revocation_save_handle(const struct handle *handle, struct handover_handle *record)
+{
+    record->admitted_us = handle->cache.admission.at_us;
+    record->admitted_revocations = handle->cache.admission.revocations;
+    record->admitted_index = handle->cache.admission.index;
+}
+
+void revocation_restore_handle(struct handle *handle, const struct handover_handle *record)
+{
+    handle->cache.admission = (struct admission){.at_us = record->admitted_us,
+                                                 .revocations = record->admitted_revocations,
+                                                 .index = record->admitted_index};
 }

@@ -46,6 +46,9 @@
 
 #include <stdint.h>
 
+#include "formats/handover.h"
+
+struct handle;
 struct mount;
 struct query_result;
 struct request;
@@ -65,15 +68,6 @@ struct revocations {
     uint64_t trespass_us;    /* a walk may have passed a closed directory; 0: none has */
     uint64_t replaced_us;    /* any path may have changed: by a snapshot, or before a restart */
     uint64_t replaced_index;
-};
-
-/* The state at the time when a user opened another user's file. */
-struct admission {
-    uint64_t at_us;       /* 0: opened by its owner, or read since */
-    uint64_t revocations; /* that its checks have seen */
-    uint64_t version;     /* of the data */
-    int64_t ctime_ns;     /* exact even while that version is an estimate; 0: unknown */
-    uint64_t index;       /* the replica had applied at least this */
 };
 
 /* A batch is about to be visible. The applying thread. */
@@ -114,5 +108,9 @@ int revocation_opened(struct request *r);
 
 /* The store has answered a READ: r->status may become -ESTALE. */
 void revocation_check_read(struct request *r);
+
+/* Its fields in the record of a handle (handle_handover.h). */
+void revocation_save_handle(const struct handle *handle, struct handover_handle *record);
+void revocation_restore_handle(struct handle *handle, const struct handover_handle *record);
 
 #endif

@@ -66,7 +66,7 @@ static void run(struct notify_task *task)
 {
     struct push *p = (struct push *)task;
     struct mount *m = p->inode->mount;
-    struct kernel_size *k = &p->inode->size;
+    struct kernel_size *k = &p->inode->pages.size;
     const uint64_t ino = p->inode->link.key;
     if (!p->attr.ino) {
         if (store_getattr(m->store, ino, &p->attr) < 0 || !S_ISREG(p->attr.mode))
@@ -93,9 +93,9 @@ static void run(struct notify_task *task)
 static void make_due(struct inode *inode)
 {
     debug_assert_locked(&inode->mount->files->open_lock);
-    inode->push.repeated_bytes = 0;
-    list_unlink(&inode->push.of_due);
-    list_push_back(&inode->mount->cache->pushes.due, &inode->push.of_due);
+    inode->pages.push.repeated_bytes = 0;
+    list_unlink(&inode->pages.push.of_due);
+    list_push_back(&inode->mount->cache->pushes.due, &inode->pages.push.of_due);
 }
 
 static void on_retry(struct timer *timer)
@@ -125,9 +125,9 @@ static void repeat_later(struct inode *inode, uint64_t bytes)
     struct mount *m = inode->mount;
     struct size_pushes *pushes = &m->cache->pushes;
     pthread_mutex_lock(&m->files->open_lock);
-    if (!list_is_linked(&inode->push.of_due)) {
-        inode->push.repeated_bytes = bytes;
-        list_push_back(&pushes->doubted, &inode->push.of_due);
+    if (!list_is_linked(&inode->pages.push.of_due)) {
+        inode->pages.push.repeated_bytes = bytes;
+        list_push_back(&pushes->doubted, &inode->pages.push.of_due);
     }
     pthread_mutex_unlock(&m->files->open_lock);
     pushes->repeat.expired = on_repeat;
@@ -137,7 +137,7 @@ static void repeat_later(struct inode *inode, uint64_t bytes)
 
 void size_push_note_answer(struct inode *inode)
 {
-    inode->push.doubted_until_us = clock_mono_us() + stretched(ANSWER_US);
+    inode->pages.push.doubted_until_us = clock_mono_us() + stretched(ANSWER_US);
 }
 
 void size_push_now(struct inode *inode)
@@ -182,9 +182,9 @@ static void wake_loop(struct mount *m)
 static bool note_change(struct inode *inode, const struct store_change *change)
 {
     const uint64_t bytes = change->attr.size_bytes;
-    const bool is_resized = bytes != inode->push.seen_bytes || change->emptied;
-    inode->push.seen_bytes = bytes;
-    return is_resized && bytes > 0 && (!change->local || inode->size.has_lost_change);
+    const bool is_resized = bytes != inode->pages.push.seen_bytes || change->emptied;
+    inode->pages.push.seen_bytes = bytes;
+    return is_resized && bytes > 0 && (!change->local || inode->pages.size.has_lost_change);
 }
 
 /* With consistency=local. Before the open files are searched, so that an OPEN misses no change. */
@@ -245,7 +245,7 @@ void size_push_all(struct mount *m)
     pthread_mutex_lock(&m->files->open_lock);
     map_for_each (link, &m->files->inodes) {
         struct inode *inode = map_entry(link, struct inode, link);
-        inode->push.seen_bytes = 0;
+        inode->pages.push.seen_bytes = 0;
         if (!nodeid_is_own(link->key))
             make_due(inode);
     }
@@ -274,7 +274,7 @@ static void on_pushed(struct inbox_item *item)
         notify_drop_pages(m, inode->link.key, on_dropped, p);
         return;
     }
-    inode->push.running = nullptr;
+    inode->pages.push.running = nullptr;
     if (p->is_cancelled && p->sent_bytes)
         size_refresh_note_hidden(inode, p->sent_bytes);
     if (p->is_cancelled)
@@ -296,11 +296,11 @@ static void begin(struct inode *inode)
     *p = (struct push){.task = {.item.deliver = on_pushed, .run = run},
                        .inode = inode_get(m, inode->link.key)};
     list_init(&p->requests);
-    p->is_doubted = inode->remote_version && clock_mono_us() < inode->push.doubted_until_us;
+    p->is_doubted = inode->remote_version && clock_mono_us() < inode->pages.push.doubted_until_us;
     pthread_mutex_lock(&m->files->open_lock);
-    p->repeated_bytes = inode->push.repeated_bytes;
+    p->repeated_bytes = inode->pages.push.repeated_bytes;
     pthread_mutex_unlock(&m->files->open_lock);
-    inode->push.running = p;
+    inode->pages.push.running = p;
     m->cache->sizes.settlings++;
     m->running++;
     notify_run(m, NOTIFY_SIZES, &p->task);
@@ -335,10 +335,10 @@ static struct inode *take_next(struct mount *m, struct list *files, bool *has_ot
 {
     struct inode *inode;
     pthread_mutex_lock(&m->files->open_lock);
-    while ((inode = list_entry(list_pop_front(files), struct inode, push.of_due)) &&
-           inode->push.running)
+    while ((inode = list_entry(list_pop_front(files), struct inode, pages.push.of_due)) &&
+           inode->pages.push.running)
         make_due(inode);
-    *has_other_access = inode && inode->size.has_other_access;
+    *has_other_access = inode && inode->pages.size.has_other_access;
     pthread_mutex_unlock(&m->files->open_lock);
     return inode;
 }
@@ -367,7 +367,7 @@ bool size_push_hold(struct request *r)
 {
     debug_assert_thread("loop");
     const struct inode *inode = sets_size(r) ? inode_find(r->mount, r->nodeid) : nullptr;
-    struct push *p = inode ? inode->push.running : nullptr;
+    struct push *p = inode ? inode->pages.push.running : nullptr;
     if (!p)
         return false;
     pthread_mutex_lock(&r->mount->files->open_lock);

@@ -50,15 +50,6 @@ struct size_pushes {
     struct timer repeat; /* makes those due */
 };
 
-/* An inode's. */
-struct pushed_size {
-    struct list_link of_due;   /* or of `doubted` */
-    uint64_t seen_bytes;       /* after its last visible change; under mount->files->open_lock */
-    uint64_t doubted_until_us; /* rule 4 */
-    uint64_t repeated_bytes;   /* 0: more than a repetition is due; under that lock */
-    struct push *running;
-};
-
 /* These changes are visible. The applying thread. */
 void size_push_note_changes(struct mount *m, const struct store_change *items, uint32_t count);
 

@@ -63,7 +63,7 @@ static void unsettle(struct kernel_size *k, uint64_t most_bytes)
 /* An alias has a size of its own, of which nothing is known. */
 static bool is_due(const struct inode *inode, uint64_t nodeid, uint64_t version, bool has_handle)
 {
-    const struct kernel_size *k = &inode->size;
+    const struct kernel_size *k = &inode->pages.size;
     if (nodeid != inode->link.key)
         return has_handle;
     return k->is_unsettled && version > (has_handle ? k->settled_version : k->tried_version);
@@ -71,7 +71,7 @@ static bool is_due(const struct inode *inode, uint64_t nodeid, uint64_t version,
 
 static bool was_left_to_answer(const struct inode *inode, uint64_t nodeid)
 {
-    return nodeid == inode->link.key && inode->size.left_version > 0;
+    return nodeid == inode->link.key && inode->pages.size.left_version > 0;
 }
 
 static bool has_same_access(const struct store_attr *a, const struct store_attr *b)
@@ -86,7 +86,7 @@ static bool has_same_access(const struct store_attr *a, const struct store_attr 
 static void note_change(struct mount *m, struct inode *inode, const struct store_change *change)
 {
     debug_assert_locked(&m->files->open_lock);
-    struct kernel_size *k = &inode->size;
+    struct kernel_size *k = &inode->pages.size;
     const uint64_t bytes = change->attr.size_bytes;
     const bool shrinks_by_write = change->emptied && bytes > 0 && bytes < k->most_bytes;
     const bool is_followed = change->local && !shrinks_by_write && !k->is_unsettled &&
@@ -96,7 +96,8 @@ static void note_change(struct mount *m, struct inode *inode, const struct store
         k->is_unsettled = true;
     if (!change->local && k->attr.ino && !has_same_access(&k->attr, &change->attr))
         k->has_other_access = true;
-    if (change->data && (!is_followed || change->emptied || (inode->paged && inode->credits == 0)))
+    if (change->data &&
+        (!is_followed || change->emptied || (inode->paged && inode->pages.credits == 0)))
         k->other_version = change->attr.version;
     if (change->data && (!change->local || k->has_lost_change))
         k->has_foreign_pages = true;
@@ -121,7 +122,7 @@ void size_refresh_unsettle_all(struct mount *m)
 {
     pthread_mutex_lock(&m->files->open_lock);
     map_for_each (link, &m->files->inodes) {
-        struct kernel_size *k = &map_entry(link, struct inode, link)->size;
+        struct kernel_size *k = &map_entry(link, struct inode, link)->pages.size;
         limit_store(k, 0);
         k->attr = (struct store_attr){0};
         unsettle(k, UINT64_MAX);
@@ -146,7 +147,7 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
 {
     debug_assert_thread("loop");
     struct mount *m = r->mount;
-    struct kernel_size *k = &r->handle->inode->size;
+    struct kernel_size *k = &r->handle->inode->pages.size;
     uint64_t told = last_walk_take(&m->cache->sizes.told, r->caller);
     if (!r->stale && notify_is_cached(m, r->nodeid))
         told = 0; /* of another file, if this walk has asked nothing */
@@ -157,7 +158,7 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
     pthread_mutex_lock(&m->files->open_lock);
     if (!k->attr.ino) { /* otherwise it was open at all changes */
         may_be_short = has_missed;
-        r->handle->inode->push.seen_bytes = told && !(r->fi.flags & O_TRUNC) ? told - 1 : 0;
+        r->handle->inode->pages.push.seen_bytes = told && !(r->fi.flags & O_TRUNC) ? told - 1 : 0;
         k->attr = *attr;
         k->most_bytes = max_of(k->most_bytes, attr->size_bytes);
     }
@@ -184,8 +185,8 @@ void size_refresh_note_setattr(const struct request *r)
     if (!inode)
         return;
     pthread_mutex_lock(&r->mount->files->open_lock);
-    const bool is_outdated = inode->size.attr.size_bytes > r->result.attr.size_bytes;
-    note_shown(&inode->size, &r->result.attr);
+    const bool is_outdated = inode->pages.size.attr.size_bytes > r->result.attr.size_bytes;
+    note_shown(&inode->pages.size, &r->result.attr);
     pthread_mutex_unlock(&r->mount->files->open_lock);
     size_push_note_answer(inode);
     if (is_outdated)
@@ -195,7 +196,7 @@ void size_refresh_note_setattr(const struct request *r)
 void size_refresh_note_hidden(struct inode *inode, uint64_t bytes)
 {
     pthread_mutex_lock(&inode->mount->files->open_lock);
-    unsettle(&inode->size, bytes);
+    unsettle(&inode->pages.size, bytes);
     pthread_mutex_unlock(&inode->mount->files->open_lock);
 }
 
@@ -219,11 +220,13 @@ bool size_refresh_must_stay(struct mount *m, uint64_t nodeid, const struct store
     if (!inode)
         return false;
     pthread_mutex_lock(&m->files->open_lock);
-    const bool has_shrunk = inode->size.most_bytes > attr->size_bytes;
-    const uint64_t version = attr->version ? attr->version : inode->size.attr.version; /* listed */
+    const bool has_shrunk = inode->pages.size.most_bytes > attr->size_bytes;
+    const uint64_t version =
+        attr->version ? attr->version : inode->pages.size.attr.version; /* listed */
     pthread_mutex_unlock(&m->files->open_lock);
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
-        if (has_shrunk && h->is_locked && h->locked_version && h->locked_version != version + 1)
+        if (has_shrunk && lock_is_held_or_lost(&h->lock) && lock_version_of(&h->lock) &&
+            lock_version_of(&h->lock) != version + 1)
             return true;
     return false;
 }
@@ -232,7 +235,7 @@ bool size_refresh_must_stay(struct mount *m, uint64_t nodeid, const struct store
 static void keep_pages_at_entry(struct inode *inode)
 {
     struct mount *m = inode->mount;
-    const struct kernel_size *k = &inode->size;
+    const struct kernel_size *k = &inode->pages.size;
     if (!mappings_may_be_dirty(inode, inode->link.key))
         return;
     pthread_mutex_lock(&m->files->open_lock);
@@ -256,14 +259,14 @@ void size_refresh_note_entry(struct mount *m, uint64_t nodeid, const struct stor
 void size_refresh_note_moved_append(const struct request *r)
 {
     pthread_mutex_lock(&r->mount->files->open_lock);
-    unsettle(&r->handle->inode->size, r->offset + r->bytes);
+    unsettle(&r->handle->inode->pages.size, r->offset + r->bytes);
     pthread_mutex_unlock(&r->mount->files->open_lock);
     size_push_now(r->handle->inode);
 }
 
 void size_refresh_note_lost_change(const struct request *r)
 {
-    struct kernel_size *k = &r->handle->inode->size;
+    struct kernel_size *k = &r->handle->inode->pages.size;
     pthread_mutex_lock(&r->mount->files->open_lock);
     k->has_lost_change = true;
     unsettle(k, UINT64_MAX); /* it may have been a truncation, and be applied already */
@@ -351,9 +354,9 @@ static void settle(struct settling *s)
         grow(s);
     pthread_mutex_lock(&m->files->open_lock);
     if (s->nodeid == s->inode->link.key)
-        note_left(&s->inode->size, s, was_taken);
+        note_left(&s->inode->pages.size, s, was_taken);
     if (s->nodeid == s->inode->link.key && !s->is_outdated)
-        note_settled(&s->inode->size, s, was_taken);
+        note_settled(&s->inode->pages.size, s, was_taken);
     pthread_mutex_unlock(&m->files->open_lock);
 }
 
@@ -411,7 +414,7 @@ static struct settling *new_settling(struct request *r, struct inode *inode)
 {
     debug_assert_locked(&r->mount->files->open_lock);
     const struct store_attr *attr = &r->result.attr;
-    struct kernel_size *k = &inode->size;
+    struct kernel_size *k = &inode->pages.size;
     const bool is_lock = r->opcode != FUSE_GETATTR;
     const bool may_be_larger = k->most_bytes > attr->size_bytes || r->nodeid != inode->link.key;
     const bool needs_answer = k->has_other_access || (may_be_larger && inode->paged);
@@ -468,7 +471,7 @@ static struct inode *find_inode(const struct request *r)
     if (nodeid_is_local(r->nodeid) || r->replays || size_refresh_is_own(r))
         return NULL;
     struct inode *inode = inode_find(r->mount, r->result.attr.ino);
-    return inode && !inode->pending ? inode : NULL;
+    return inode && !deferred_is_any_pending(&inode->rewrite) ? inode : NULL;
 }
 
 void size_refresh_settle(struct request *r)
@@ -495,7 +498,7 @@ void size_refresh_settle(struct request *r)
 /* A larger size is harmless: a read then ends early, which lowers it. */
 void size_refresh_settle_open(struct request *r)
 {
-    struct kernel_size *k = &r->handle->inode->size;
+    struct kernel_size *k = &r->handle->inode->pages.size;
     if (!handle_reads(r->handle)) {
         flow_resume(r);
         return;
@@ -528,7 +531,7 @@ void size_refresh_keep_pages(const struct request *r)
     struct inode *inode = find_inode(r);
     if (!inode || r->nodeid != inode->link.key || !m->maps_direct)
         return;
-    struct kernel_size *k = &inode->size;
+    struct kernel_size *k = &inode->pages.size;
     pthread_mutex_lock(&m->files->open_lock);
     const uint64_t shown = k->shown_version, version = r->result.attr.version;
     const bool has_size =
@@ -549,7 +552,7 @@ bool size_refresh_is_own(const struct request *r)
 bool size_refresh_hold_read(struct request *r)
 {
     debug_assert_thread("loop");
-    list_for_each_entry (struct settling, s, &r->handle->inode->size.settlings, of_inode) {
+    list_for_each_entry (struct settling, s, &r->handle->inode->pages.size.settlings, of_inode) {
         if (s->holds_reads) {
             request_park(r, &s->reads, flow_retry);
             request_mark_wait(r, WATCHDOG_KERNEL);

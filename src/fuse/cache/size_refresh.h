@@ -56,24 +56,6 @@ struct sizes {
     struct walk told;     /* by thread: the size of the last regular file that it was told, + 1 */
 };
 
-/* An inode's, under mount->files->open_lock. */
-struct kernel_size {
-    struct store_attr attr;   /* the latest; ino 0: unknown */
-    uint64_t most_bytes;      /* that the kernel may have */
-    bool is_unsettled;        /* for requests that show a later version than these: */
-    uint64_t settled_version; /* with a handle */
-    uint64_t tried_version;   /* without one, whose caller may have no descriptor */
-    uint64_t left_version;    /* whose size was left to an answer, which may be discarded; or 0 */
-    uint64_t shown_version;   /* in the last GETATTR that the kernel was free to take; or 0 */
-    uint64_t shown_bytes;     /* in the last GETATTR */
-    pid_t writer;             /* the thread of the last change; only the loop uses it */
-    uint64_t other_version;   /* of the last change that was no covered write (coherence.h) */
-    bool has_other_access;    /* the kernel may have an older mode or owner */
-    bool has_lost_change;     /* one has timed out, so the kernel may miss this node's changes */
-    bool has_foreign_pages;   /* a change that it has not followed may have left some stale */
-    struct list settlings;    /* only the loop changes the list */
-};
-
 /* A batch is about to be visible. The applying thread. */
 void size_refresh_note_changes(struct mount *m, const struct store_change *items, uint32_t count);
 

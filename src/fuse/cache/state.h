@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* state.h - this folder's part of a request (request/request.h). */
+/* state.h - this folder's part of a request and a handle. */
 #ifndef RAFTFS_FUSE_CACHE_STATE_H
 #define RAFTFS_FUSE_CACHE_STATE_H
 
@@ -27,5 +27,22 @@ struct request_caching {
         uint64_t busy_us;
     } move; /* moved_directories.h */
 };
+
+/* The state at the time when a user opened another user's file (permission_revocation.h). */
+struct admission {
+    uint64_t at_us;       /* 0: opened by its owner, or read since */
+    uint64_t revocations; /* that its checks have seen */
+    uint64_t index;       /* the replica had applied at least this */
+};
+
+struct handle_cache {
+    struct admission admission;
+};
+
+/* Whether revocation_check_read() may compare versions. */
+[[nodiscard]] static inline bool cache_checks_next_read(const struct handle_cache *handle)
+{
+    return handle->admission.at_us != 0;
+}
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/cache/unseen_stores.h"
 
+#include <string.h>
 #include <unistd.h>
 
 #include "base/number.h"
@@ -30,7 +31,7 @@ static uint64_t bit_of(uint64_t page)
 
 void unseen_stores_begin(const struct request *r)
 {
-    struct unseen_stores *u = &r->handle->unseen_stores;
+    struct unseen_stores *u = &r->handle->pages.unseen_stores;
     *u = (struct unseen_stores){};
     if (handle_writes(r->handle) || !mappings_may_be_dirty(r->handle->inode, r->nodeid))
         return;
@@ -45,7 +46,7 @@ bool unseen_stores_may_need(const struct request *r)
 
 static void add_to_view(const struct request *r, struct handle *reader, struct extent part)
 {
-    struct unseen_stores *u = &reader->unseen_stores;
+    struct unseen_stores *u = &reader->pages.unseen_stores;
     for (uint64_t page = part.start / page_bytes(); page < page_from(part.end); page++) {
         if (!(u->doubted[page / WORD_BITS] & bit_of(page)))
             continue;
@@ -62,7 +63,7 @@ static void add_to_view(const struct request *r, struct handle *reader, struct e
 /* A second inode (fence/second_inode.h) has pages of its own. */
 static bool shares_pages(const struct request *r, const struct handle *h)
 {
-    return h->nodeid == r->nodeid && h->cache == r->handle->cache;
+    return h->nodeid == r->nodeid && h->cache_number == r->handle->cache_number;
 }
 
 void unseen_stores_add(const struct request *r, struct extent part)
@@ -81,5 +82,17 @@ void unseen_stores_end_doubt(const struct request *r)
     const uint64_t first = r->offset / page_bytes(), end = page_from(r->offset + r->bytes);
     list_for_each_entry (struct handle, h, &r->handle->inode->handles, of_inode)
         for (uint64_t page = first; page < end && shares_pages(r, h); page++)
-            h->unseen_stores.doubted[page / WORD_BITS] &= ~bit_of(page);
+            h->pages.unseen_stores.doubted[page / WORD_BITS] &= ~bit_of(page);
+}
+
+void unseen_stores_save_handle(const struct handle *handle, struct handover_handle *record)
+{
+    memcpy(record->doubted_pages, handle->pages.unseen_stores.doubted,
+           sizeof(record->doubted_pages));
+}
+
+void unseen_stores_restore_handle(struct handle *handle, const struct handover_handle *record)
+{
+    memcpy(handle->pages.unseen_stores.doubted, record->doubted_pages,
+           sizeof(record->doubted_pages));
 }

@@ -20,15 +20,10 @@
 
 #include <stdint.h>
 
+#include "formats/handover.h"
 #include "fuse/cache/notify.h"
 
-enum { UNSEEN_STORES_WORDS = 4 };
-
-/* A handle's. */
-struct unseen_stores {
-    uint64_t doubted[UNSEEN_STORES_WORDS]; /* a bit for each page */
-    bool has_missed;                       /* a writeback, before it had a view */
-};
+struct handle;
 
 /* A direct READ at offset 0 is about to ask the store. */
 void unseen_stores_begin(const struct request *r);
@@ -41,5 +36,9 @@ void unseen_stores_add(const struct request *r, struct extent part);
 
 /* A writeback, or a READ for the page cache, has succeeded. */
 void unseen_stores_end_doubt(const struct request *r);
+
+/* Its fields in the record of a handle (handle_handover.h). */
+void unseen_stores_save_handle(const struct handle *handle, struct handover_handle *record);
+void unseen_stores_restore_handle(struct handle *handle, const struct handover_handle *record);
 
 #endif

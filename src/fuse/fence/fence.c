@@ -43,20 +43,20 @@ void fence_close(struct mount *m)
     array_free(&fence->dead_locks);
     array_free(&fence->users);
     fenced_processes_free(m);
-    while (list_pop_front(&m->files->lost))
+    while (list_pop_front(&m->fencing->lost))
         continue;
     fence_init(fence);
 }
 
 bool fence_has_losses(const struct mount *m)
 {
-    return !list_is_empty(&m->files->lost) || m->fencing->fence.dead_locks.bytes ||
+    return !list_is_empty(&m->fencing->lost) || m->fencing->fence.dead_locks.bytes ||
            m->fencing->fence.expects_loss;
 }
 
 bool fence_has_foreign_holder(const struct mount *m)
 {
-    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->fencing->lost, fence.of_lost)
         if (h->opener == 0)
             return true;
     return false;
@@ -69,17 +69,18 @@ void fence_forget_searches(struct mount *m)
 
 void fence_lose(struct handle *handle)
 {
-    if (!handle->lost)
-        list_push_back(&handle->mount->files->lost, &handle->of_lost);
+    if (!handle->fence.lost)
+        list_push_back(&handle->mount->fencing->lost, &handle->fence.of_lost);
     fence_forget_searches(handle->mount);
-    handle->lost = true;
+    handle->fence.lost = true;
 }
 
 void fence_release(struct handle *handle)
 {
-    list_unlink(&handle->of_lost);
-    handle->fenced = handle->fenced || handle->lost; /* its deferred change outlives it */
-    handle->lost = false;
+    list_unlink(&handle->fence.of_lost);
+    handle->fence.fenced =
+        handle->fence.fenced || handle->fence.lost; /* its deferred change outlives it */
+    handle->fence.lost = false;
     handle->released = true;
     lock_owner_record(handle);
 }
@@ -87,7 +88,7 @@ void fence_release(struct handle *handle)
 bool fence_file_is_lost(const struct handle *handle)
 {
     list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
-        if (h->lost)
+        if (h->fence.lost)
             return true;
     return previous_holders_had_locked(&handle->mount->fencing->fence.dead_locks,
                                        handle_ino(handle));
@@ -185,7 +186,7 @@ static void on_examined(struct fence_inquiry *q, bool known);
 /* A lock lifts the handle's fence, which would let its truncation or its pages pass. */
 static bool withholds_changes(const struct handle *h)
 {
-    return h->fenced && (h->deferred || handle_may_be_mapped(h));
+    return h->fence.fenced && (deferred_is_pending(&h->rewrite) || handle_may_be_mapped(h));
 }
 
 static void start_examination(const struct check *check, enum search_kind kind)
@@ -203,9 +204,9 @@ static void start_examination(const struct check *check, enum search_kind kind)
 /* Once it has the lock, it then explains its opener's descriptor. */
 static void note_kept(struct handle *handle)
 {
-    if (!handle->may_be_spare)
+    if (!handle->fence.may_be_spare)
         return;
-    handle->may_be_spare = false;
+    handle->fence.may_be_spare = false;
     handle_record(handle);
     handle->mount->fencing->fence.closes++; /* its sharers are searched afresh */
 }
@@ -217,7 +218,7 @@ static void on_examined(struct fence_inquiry *q, bool known)
     const struct check *check = &e->check;
     const bool is_fenced = !known || e->holder.answer == ANSWER_YES;
     if (known && e->verdict == LOCK_HANDLE_IS_KEPT && !q->saw_close &&
-        !check->origin.handle->closed_by_thread)
+        !check->origin.handle->fence.closed_by_thread)
         note_kept(check->origin.handle);
     if (known && e->holder.process && e->kind == SEARCH_ALL)
         fenced_processes_note(check->mount, e->holder.process, e->holder.ino);
@@ -255,7 +256,8 @@ bool fence_await_scans(struct mount *m, struct waiter *waiter)
 
 static bool taints_pages(const struct handle *h)
 {
-    return handle_may_be_mapped(h) && (h->lost || h->fenced) && h->cache == h->inode->cache;
+    return handle_may_be_mapped(h) && (h->fence.lost || h->fence.fenced) &&
+           h->cache_number == h->inode->cache_number;
 }
 
 /* Mappings share their pages, and the kernel writes them through any one of the handles. */
@@ -264,7 +266,7 @@ bool fence_refuses_pages(const struct inode *inode)
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
         if (taints_pages(h))
             return true;
-    return inode->purges > 0;
+    return inode->fence.purges > 0;
 }
 
 static bool awaits_scans(const struct fence *fence, const struct fence_origin *origin)
@@ -309,7 +311,7 @@ static void run_check(const struct check *check)
     const struct handle *handle = origin->handle;
     const bool awaits = awaits_scans(&m->fencing->fence, origin);
     const bool may_be_holder = origin->is_foreign && fence_has_foreign_holder(m);
-    if ((handle && handle->lost) || may_be_holder || (!awaits && is_suspected(check))) {
+    if ((handle && handle->fence.lost) || may_be_holder || (!awaits && is_suspected(check))) {
         check->done(check->ctx, -EIO);
     } else if (awaits) {
         await_scans(check);
@@ -320,7 +322,7 @@ static void run_check(const struct check *check)
     } else if (origin->writeback) {
         check_pages(check);
     } else {
-        check->done(check->ctx, handle->fenced ? -EIO : 0);
+        check->done(check->ctx, handle->fence.fenced ? -EIO : 0);
     }
 }
 
@@ -366,4 +368,39 @@ void fence_end_scan(struct mount *m)
         waiters_resume(&m->fencing->fence.waiting, 0);
     }
     mount_ran(m);
+}
+
+/* ---- A restart in place ---- */
+
+/*
+ * The successor does not know who was fenced, and may read a change before the FLUSH of this
+ * handle. So beside a lost descriptor, only a lock vouches for it (lost_descriptors.h).
+ */
+static bool stays_kept_by_opener(const struct handle *handle)
+{
+    if (!lock_is_held_or_lost(&handle->lock))
+        list_for_each_entry (const struct handle, lost, &handle->mount->fencing->lost,
+                             fence.of_lost)
+            if (lost->inode == handle->inode)
+                return false;
+    return !handle->fence.may_be_spare;
+}
+
+void fence_save_handle(const struct handle *handle, struct handover_handle *record)
+{
+    record->lost = handle->fence.lost;
+    record->fenced = handle->fence.fenced;
+    record->is_kept_by_opener = stays_kept_by_opener(handle);
+    record->closed_by_thread = handle->fence.closed_by_thread;
+}
+
+void fence_restore_handle(struct handle *handle, const struct handover_handle *record,
+                          bool has_losses)
+{
+    handle->fence.lost = record->lost;
+    if (handle->fence.lost)
+        list_push_back(&handle->mount->fencing->lost, &handle->fence.of_lost);
+    handle->fence.fenced = record->fenced;
+    handle->fence.may_be_spare = !record->is_kept_by_opener && (record->flushed || has_losses);
+    handle->fence.closed_by_thread = record->closed_by_thread;
 }

@@ -14,7 +14,7 @@
 /* A later loss starts afresh, so its first search counts no handle that is still being opened. */
 static bool is_announced(const struct handle *h)
 {
-    return h->opened || h->announced_loss == h->mount->fencing->fence.loss;
+    return h->opened || h->fence.announced_loss == h->mount->fencing->fence.loss;
 }
 
 static void copy_handles(struct lost_files *files, const struct inode *inode,
@@ -22,7 +22,7 @@ static void copy_handles(struct lost_files *files, const struct inode *inode,
 {
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
         if (is_announced(h) && !h->released)
-            *array_add(struct open_file, h->lost ? &files->lost : &files->sound) =
+            *array_add(struct open_file, h->fence.lost ? &files->lost : &files->sound) =
                 (struct open_file){.id = h->id.key,
                                    .nodeid = h->nodeid,
                                    .ino = handle_st_ino(h),
@@ -31,14 +31,14 @@ static void copy_handles(struct lost_files *files, const struct inode *inode,
                                    .opened_us = h->opened_us,
                                    .is_locked = lock_owner_through(h),
                                    .was_closed = h->flushed,
-                                   .may_be_spare = h->may_be_spare,
+                                   .may_be_spare = h->fence.may_be_spare,
                                    .is_used = h == through && h->opened};
 }
 
 static const struct handle *first_lost(const struct inode *inode)
 {
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
-        if (h->lost)
+        if (h->fence.lost)
             return h;
     return NULL;
 }
@@ -51,7 +51,7 @@ static struct lost_files copy_files(struct mount *m, const struct handle *throug
                                .closes = fence->closes,
                                .copied_us = clock_boot_us(),
                                .dead_locks = previous_holders_copy(&fence->dead_locks)};
-    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->fencing->lost, fence.of_lost)
         if (h == first_lost(h->inode))
             copy_handles(&files, h->inode, through);
     array_for_each (const struct dead_lock, lock, &files.dead_locks) {
@@ -140,7 +140,7 @@ void fence_inquiry_announce(struct handle *handle, struct waiter *waiter)
 {
     const struct fence *fence = &handle->mount->fencing->fence;
     struct fence_inquiry *newest = inquiry_at(list_last(&fence->inquiries));
-    handle->announced_loss = fence->loss;
+    handle->fence.announced_loss = fence->loss;
     if (newest)
         waiters_add(&newest->opens, waiter);
     else

@@ -26,7 +26,7 @@ static enum standing judge_changes(const struct handle_users *u, const struct ha
 /* Its lock has not been taken, so its pages cannot overwrite a successor's work. */
 static bool is_kept_shared_memory(const struct handle *h)
 {
-    return lock_owner_through(h) && !h->lost && !h->deferred &&
+    return lock_owner_through(h) && !h->fence.lost && !deferred_is_pending(&h->rewrite) &&
            second_inode_is_shared_memory(h->inode);
 }
 
@@ -40,7 +40,7 @@ static void fence_changes(const struct handle_users *u, struct handle *h)
     if (standing == SUSPECT)
         resend_rules_purge_pages(h);
     if (standing == FENCED) {
-        h->fenced = true;
+        h->fence.fenced = true;
         handle_record(h);
     }
 }
@@ -56,7 +56,7 @@ static bool is_held_by_fenced(const struct handle_users *u, const struct lock_ow
 void fenced_handles_lose_file(struct inode *inode)
 {
     list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
-        if (!h->lost && (h->doubted || lock_owner_through(h))) {
+        if (!h->fence.lost && (lock_is_doubted(&h->lock) || lock_owner_through(h))) {
             fence_lose(h);
             lock_owner_record(h);
         }
@@ -69,8 +69,8 @@ static bool lose_other_locks(struct mount *m, const struct handle_users *u)
     const bool has_foreign_holder = fence_has_foreign_holder(m);
     bool any = false;
     list_for_each_entry (struct handle, h, &m->files->handles, of_mount)
-        for (const struct lock_owner *o = h->inode->locks; o; o = o->next)
-            if (o->handle == h && o->replicated && !h->lost &&
+        for (const struct lock_owner *o = lock_first_owner(&h->inode->lock); o; o = o->next)
+            if (o->handle == h && o->replicated && !h->fence.lost &&
                 ((has_foreign_holder && !h->opener) || is_held_by_fenced(u, o))) {
                 fenced_handles_lose_file(h->inode);
                 any = true;
@@ -80,11 +80,11 @@ static bool lose_other_locks(struct mount *m, const struct handle_users *u)
 
 static void on_scan(struct mount *m, const struct process_scan *scan)
 {
-    struct handle_users users = handle_users_begin(scan, &m->files->lost);
+    struct handle_users users = handle_users_begin(scan, &m->fencing->lost);
     if (!scan->is_known || users.has_unlisted_holder)
         resend_rules_refuse_all(m);
     list_for_each_entry (struct handle, h, &m->files->handles, of_mount)
-        if (handle_may_be_mapped(h) || h->deferred)
+        if (handle_may_be_mapped(h) || deferred_is_pending(&h->rewrite))
             fence_changes(&users, h);
     resend_rules_refuse_processes(m, scan);
     fenced_processes_note_all(m, scan);

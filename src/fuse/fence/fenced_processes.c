@@ -119,7 +119,7 @@ static const struct handle *find_waiting_handle(const struct member *member)
         const struct handle *h = l->request.handle;
         if (process && h && h->nodeid == member->fenced.ino &&
             (process_id(l->request.caller) == process ||
-             (!h->may_be_spare && process_id(handle_opener(h)) == process)))
+             (!h->fence.may_be_spare && process_id(handle_opener(h)) == process)))
             return h;
     }
     return nullptr;
@@ -143,7 +143,7 @@ static void on_timer(struct timer *timer)
 
 static bool lacks_holder(const struct handle *lost)
 {
-    return lost->scans_without_holder == SCANS_TO_NAME_A_HANDLE;
+    return lost->fence.scans_without_holder == SCANS_TO_NAME_A_HANDLE;
 }
 
 static const char *describe_user(const struct handle *h, char text[USER_TEXT_BYTES])
@@ -158,8 +158,8 @@ static void note_no_holder(struct handle *lost, bool is_timers_scan)
     char user[USER_TEXT_BYTES];
     if (lacks_holder(lost))
         return;
-    if (is_timers_scan || lost->scans_without_holder == 0)
-        lost->scans_without_holder++;
+    if (is_timers_scan || lost->fence.scans_without_holder == 0)
+        lost->fence.scans_without_holder++;
     if (!lacks_holder(lost))
         fenced_processes_search(lost->mount);
     else
@@ -197,7 +197,7 @@ static bool add_member(struct mount *m, pid_t process, uint64_t ino, bool is_sca
 void fenced_processes_note(struct mount *m, pid_t process, uint64_t ino)
 {
     if (add_member(m, process, ino, false))
-        list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
+        list_for_each_entry (const struct handle, h, &m->fencing->lost, fence.of_lost)
             if (lacks_holder(h)) /* this may be it */
                 fenced_processes_search(m);
 }
@@ -213,7 +213,7 @@ static bool has_descriptor(const struct process_scan *scan, const struct scanned
 
 static void add_holders(struct mount *m, const struct process_scan *scan, bool is_scanned)
 {
-    list_for_each_entry (struct handle, h, &m->files->lost, of_lost) {
+    list_for_each_entry (struct handle, h, &m->fencing->lost, fence.of_lost) {
         bool has_holder = h->opener == 0;
         if (h->opener == 0)
             add_member(m, 0, h->nodeid, is_scanned);
@@ -226,7 +226,7 @@ static void add_holders(struct mount *m, const struct process_scan *scan, bool i
                 add_member(m, p->id, h->nodeid, is_scanned);
         }
         if (has_holder)
-            h->scans_without_holder = 0;
+            h->fence.scans_without_holder = 0;
         else
             note_no_holder(h, !is_scanned);
     }
@@ -303,7 +303,7 @@ static void on_search(struct timer *timer)
         return;
     if (m->fencing->fence.dead_locks.bytes)
         search_previous_holders(m);
-    if (!list_is_empty(&m->files->lost))
+    if (!list_is_empty(&m->fencing->lost))
         scan_passes_start(m, on_scan);
 }
 
@@ -322,7 +322,7 @@ void fenced_processes_each(const struct mount *m,
     map_for_each (link, &m->fencing->fenced.members)
         if (!map_entry(link, struct member, link)->is_standby)
             each(ctx, map_entry(link, struct member, link)->fenced);
-    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->fencing->lost, fence.of_lost)
         if (lacks_holder(h))
             each(ctx, (struct fenced_process){0, h->nodeid, h->opener_user});
 }
@@ -369,7 +369,7 @@ bool fenced_processes_describe(struct mount *m, struct text *t)
     struct sentence s = {.text = t};
     s.start = ", but its holder cannot be found, and may still write. Restart the program that has "
               "open";
-    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->fencing->lost, fence.of_lost)
         if (lacks_holder(h))
             add_file(&s, h);
     end_sentence(&s);
@@ -378,7 +378,7 @@ bool fenced_processes_describe(struct mount *m, struct text *t)
               "program there that has open";
     const struct member *foreign =
         map_entry(map_find(&m->fencing->fenced.members, 0), struct member, link);
-    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->fencing->lost, fence.of_lost)
         if (foreign && foreign->is_named && h->opener == 0)
             add_file(&s, h);
     end_sentence(&s);

@@ -68,7 +68,7 @@ struct handle_users handle_users_begin(const struct process_scan *scan, const st
     for (size_t i = 0; i < scan->count; i++)
         if (scan->processes[i].is_suspect)
             *array_add(size_t, &u.suspects) = i;
-    list_for_each_entry (const struct handle, h, lost, of_lost) {
+    list_for_each_entry (const struct handle, h, lost, fence.of_lost) {
         u.has_unlisted_holder |= h->opener && !opener_of(scan, h) && !is_orphaned(scan, h);
         if (!h->opener || process_scan_accounts_for(scan, h))
             continue;

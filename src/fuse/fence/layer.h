@@ -9,6 +9,7 @@
 
 struct fence_layer {
     struct mount *mount;
+    struct list lost; /* handles whose locks were */
     struct fence fence;
     struct fenced_processes fenced;
     struct resend_rules resend_rules;
@@ -17,9 +18,13 @@ struct fence_layer {
 
 static inline void fence_layer_init(struct fence_layer *layer)
 {
+    list_init(&layer->lost);
     fence_init(&layer->fence);
     map_init(&layer->fenced.members);
     resend_rules_init(&layer->resend_rules);
 }
+
+#define fence_for_each_lost(type, handle, m) \
+    list_for_each_entry (type, handle, &(m)->fencing->lost, fence.of_lost)
 
 #endif

@@ -18,7 +18,8 @@ struct user {
 
 static bool may_store_pages(const struct handle *h)
 {
-    return handle_may_be_mapped(h) && !h->lost && !h->fenced && h->cache == h->inode->cache;
+    return handle_may_be_mapped(h) && !h->fence.lost && !h->fence.fenced &&
+           h->cache_number == h->inode->cache_number;
 }
 
 void passed_descriptors_note_users(struct mount *m, const struct process_scan *scan)
@@ -41,16 +42,18 @@ void passed_descriptors_note_users(struct mount *m, const struct process_scan *s
 static void note_sound_close(struct handle *closed, pid_t thread)
 {
     const bool looks_lost = fence_has_losses(closed->mount) && fence_file_is_lost(closed);
-    const pid_t process = looks_lost || closed->inode->locks ? process_id(thread) : thread;
+    const pid_t process =
+        looks_lost || lock_has_owners(&closed->inode->lock) ? process_id(thread) : thread;
     const bool is_by_opener = thread == closed->opener || process == handle_opener(closed);
     if (is_by_opener)
         fence_inquiry_note_close(closed);
-    if (is_by_opener && !closed->may_be_spare) {
-        closed->may_be_spare = true;
+    if (is_by_opener && !closed->fence.may_be_spare) {
+        closed->fence.may_be_spare = true;
         handle_record(closed);
     }
-    if (process != thread && !closed->closed_by_thread && process_phase(thread) != PROCESS_EXITS) {
-        closed->closed_by_thread = true;
+    if (process != thread && !closed->fence.closed_by_thread &&
+        process_phase(thread) != PROCESS_EXITS) {
+        closed->fence.closed_by_thread = true;
         handle_record(closed);
     }
     if (looks_lost)
@@ -59,7 +62,7 @@ static void note_sound_close(struct handle *closed, pid_t thread)
 
 void passed_descriptors_note_close(struct handle *closed, pid_t thread)
 {
-    if (!closed->lost) {
+    if (!closed->fence.lost) {
         note_sound_close(closed, thread);
         return;
     }
@@ -73,7 +76,7 @@ void passed_descriptors_note_close(struct handle *closed, pid_t thread)
     list_for_each_entry (struct handle, h, &m->files->handles, of_mount) {
         if (process && may_store_pages(h) && h->inode->paged &&
             process_id(handle_opener(h)) == process) {
-            h->fenced = true;
+            h->fence.fenced = true;
             handle_record(h);
         }
     }
@@ -144,15 +147,15 @@ void passed_descriptors_examine(const struct inode *inode, void (*done)(void *ct
 
 static bool may_have_pages(const struct handle *h)
 {
-    return handle_may_be_mapped(h) && h->inode->paged && !h->lost && !h->fenced;
+    return handle_may_be_mapped(h) && h->inode->paged && !h->fence.lost && !h->fence.fenced;
 }
 
 static void on_later_scan(struct mount *m, const struct process_scan *scan)
 {
-    struct handle_users users = handle_users_begin(scan, &m->files->lost);
+    struct handle_users users = handle_users_begin(scan, &m->fencing->lost);
     list_for_each_entry (struct handle, h, &m->files->handles, of_mount) {
         if (may_have_pages(h) && handle_users_worst(&users, h, true) == FENCED) {
-            h->fenced = true;
+            h->fence.fenced = true;
             handle_record(h);
         }
     }

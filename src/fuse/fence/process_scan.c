@@ -81,7 +81,7 @@ bool process_scan_has_file(const struct process_scan *scan, const struct scanned
 static bool has_lookalike(const struct handle *lost)
 {
     list_for_each_entry (const struct handle, h, &lost->inode->handles, of_inode)
-        if (h != lost && h->lost && other_number(h) == other_number(lost))
+        if (h != lost && h->fence.lost && other_number(h) == other_number(lost))
             return true;
     return false;
 }

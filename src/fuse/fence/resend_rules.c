@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "fuse/cache/flusher.h"
+#include "fuse/cache/notify.h"
 #include "fuse/caller/process.h"
 #include "fuse/fence/layer.h"
 #include "fuse/fence/process_scan.h"
@@ -48,7 +49,7 @@ void resend_rules_refuse_all(struct mount *m)
 
 void resend_rules_refuse_file(struct inode *inode)
 {
-    inode->suspect_mark = inode->mount->fencing->resend_rules.mark - 1;
+    inode->fence.suspect_mark = inode->mount->fencing->resend_rules.mark - 1;
 }
 
 static void add_process(struct resend_rules *rules, pid_t process)
@@ -85,7 +86,7 @@ static void end_purge(struct flusher_wait *wait)
 {
     struct purge *purge = map_entry(wait, struct purge, writes);
     struct mount *m = purge->inode->mount;
-    purge->inode->purges--;
+    purge->inode->fence.purges--;
     m->fencing->resend_rules.purges--;
     inode_put(purge->inode);
     memory_free(purge);
@@ -107,7 +108,7 @@ void resend_rules_purge_pages(const struct handle *handle)
     struct purge *purge = memory_alloc(sizeof(*purge));
     *purge =
         (struct purge){.inode = inode_get(m, handle->inode->link.key), .nodeid = handle->nodeid};
-    purge->inode->purges++;
+    purge->inode->fence.purges++;
     m->fencing->resend_rules.purges++;
     m->running++;
     notify_drop_pages(m, purge->nodeid, on_pages_dropped, purge);
@@ -149,7 +150,7 @@ void resend_rules_note_release(struct mount *m, uint64_t ino, pid_t session)
 
 static void note_session(const struct handle *handle, pid_t session, bool is_tentative)
 {
-    if (!handle->lost || is_tentative)
+    if (!handle->fence.lost || is_tentative)
         resend_rules_note_release(handle->mount, handle->inode->link.key, session);
     else if (handle->mount->fencing->fence.scans)
         add_session(handle->mount, session);
@@ -158,21 +159,21 @@ static void note_session(const struct handle *handle, pid_t session, bool is_ten
 /* A daemon has left the session in which it took the lock. */
 static void note_sessions(const struct handle *handle, pid_t thread, bool may_be_tentative)
 {
-    if (!(handle->lost || handle->doubted) || !handle->opener)
+    if (!(handle->fence.lost || lock_is_doubted(&handle->lock)) || !handle->opener)
         return;
     const pid_t process = process_id(thread), session = process ? getsid(process) : 0;
     const bool is_tentative = may_be_tentative && process != process_id(handle_opener(handle));
-    note_session(handle, handle->lock_session, is_tentative);
+    note_session(handle, lock_session_of(&handle->lock), is_tentative);
     if (session > 0)
         note_session(handle, session, is_tentative);
-    if (process && handle->lost) /* the scan may have come between close(2) and its FLUSH */
+    if (process && handle->fence.lost) /* the scan may have come between close(2) and its FLUSH */
         add_process(&handle->mount->fencing->resend_rules, process);
 }
 
 void resend_rules_note_close(const struct handle *handle, pid_t thread)
 {
     note_sessions(handle, thread, false);
-    if (handle->lost)
+    if (handle->fence.lost)
         resend_rules_confirm_flushes(handle);
 }
 
@@ -261,7 +262,7 @@ bool resend_rules_restore(struct mount *m, const struct handover *h)
 
 bool resend_rules_allow_file(const struct inode *inode, uint64_t mark)
 {
-    return mark > inode->mount->fencing->resend_rules.all_mark && mark > inode->suspect_mark;
+    return mark > inode->mount->fencing->resend_rules.all_mark && mark > inode->fence.suspect_mark;
 }
 
 bool resend_rules_allow(const struct mount *m, const struct fence_origin *origin)

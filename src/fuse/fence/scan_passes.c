@@ -104,10 +104,11 @@ static void destroy(struct fence_inquiry *q)
 static uint64_t hash_lost_files(const struct mount *m)
 {
     uint64_t hash = 0;
-    list_for_each_entry (const struct handle, lost, &m->files->lost, of_lost)
+    list_for_each_entry (const struct handle, lost, &m->fencing->lost, fence.of_lost)
         list_for_each_entry (const struct handle, h, &lost->inode->handles, of_inode)
             if (h->opened && !h->released)
-                hash = (hash + 3 * h->id.key + h->flushed + h->may_be_spare) * 0x9e3779b97f4a7c15u;
+                hash = (hash + 3 * h->id.key + h->flushed + h->fence.may_be_spare) *
+                       0x9e3779b97f4a7c15u;
     return hash;
 }
 
@@ -132,7 +133,8 @@ static void start_pass(struct mount *m, struct settings settings, const struct s
     if (first)
         pass->first = copy_arrays(first);
     list_for_each_entry (const struct handle, h, &m->files->handles, of_mount)
-        if (settings.is_full || h->is_locked || h->lost || h->deferred || handle_may_be_mapped(h))
+        if (settings.is_full || lock_is_held_or_lost(&h->lock) || h->fence.lost ||
+            deferred_is_pending(&h->rewrite) || handle_may_be_mapped(h))
             array_append(&pass->wanted, (uint64_t[]){h->nodeid, handle_st_ino(h)},
                          2 * sizeof(uint64_t));
     if (pass->wanted.bytes)
@@ -180,7 +182,7 @@ static bool may_be_closing(const struct process_scan *scan, const struct handle 
 static void note_closes(const struct mount *m, const struct process_scan *scan)
 {
     const struct handle *closing = NULL;
-    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost) {
+    list_for_each_entry (const struct handle, h, &m->fencing->lost, fence.of_lost) {
         if (!is_with_opener(scan, h))
             resend_rules_confirm_flushes(h);
         if (!h->opener || !may_be_closing(scan, h))
@@ -211,7 +213,7 @@ static bool has_left_all(const struct mount *m, const struct process_scan *scan,
                          const struct scanned_process *p)
 {
     bool any = false;
-    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost) {
+    list_for_each_entry (const struct handle, h, &m->fencing->lost, fence.of_lost) {
         if (process_scan_has_file(scan, p, h, true))
             return false;
         if (process_scan_find(scan, handle_opener(h)) != p)
@@ -229,7 +231,7 @@ static bool plan_second(struct mount *m, const struct process_scan *scan,
 {
     bool has_pages = false, has_former_holders = false;
     note_closes(m, scan);
-    list_for_each_entry (const struct handle, h, &m->files->lost, of_lost)
+    list_for_each_entry (const struct handle, h, &m->fencing->lost, fence.of_lost)
         settings->reads_all_mappings |=
             h->opener && handle_reads(h) && !process_scan_accounts_for(scan, h);
     mark_suspects(m, scan, arrays);

@@ -82,8 +82,8 @@ static void save(const struct deferred *d, struct handover *h)
 void deferred_save_all(struct mount *m, struct handover *h)
 {
     list_for_each_entry (const struct handle, handle, &m->files->handles, of_mount)
-        if (handle->deferred)
-            save(handle->deferred, h);
+        if (handle->rewrite.deferred)
+            save(handle->rewrite.deferred, h);
 }
 
 static void restore(struct handle *handle, const struct handover_deferred *record, const char *data)

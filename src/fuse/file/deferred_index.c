@@ -70,7 +70,7 @@ void deferred_index_remove(struct deferred *d)
 void deferred_index_note_close(struct handle *handle, pid_t thread)
 {
     struct deferred_groups *closers = &handle->mount->files->deferred_index.closers;
-    struct deferred_member *closed = &handle->deferred->closed;
+    struct deferred_member *closed = &handle->rewrite.deferred->closed;
     leave(closers, closed);
     *closed = (struct deferred_member){.stamp = clock_boot_us(), .handle = handle};
     join(closers, thread, closed);
@@ -96,5 +96,5 @@ void deferred_index_mark_group(const struct deferred_group *group, uint64_t firs
 {
     list_for_each_entry (struct deferred_member, member, &group->members, of_group)
         if (member->stamp >= first && member->stamp <= last)
-            deferred_index_mark(member->handle->deferred);
+            deferred_index_mark(member->handle->rewrite.deferred);
 }

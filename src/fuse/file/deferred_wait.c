@@ -15,7 +15,7 @@
 /* A truncation may be queued behind other nodes' rewrites. */
 void deferred_park(struct deferred *d, struct request *r, struct list *queue)
 {
-    request_park_in_line(r, queue, &d->handle->inode->progress, flow_retry);
+    request_park_in_line(r, queue, &d->handle->inode->rewrite.progress, flow_retry);
 }
 
 void deferred_park_and_commit(struct deferred *d, struct request *r, struct list *queue)
@@ -49,7 +49,7 @@ bool deferred_hold_change(struct deferred *d, struct request *r)
 /* The opener's other threads race with it like other processes: they must see no empty value. */
 static bool hold_own_read(struct request *r, const struct inode *inode)
 {
-    struct deferred *d = inode->pending;
+    struct deferred *d = inode->rewrite.pending;
     while (d && deferred_has_failed(state_of(d)))
         d = d->next;
     if (!d)
@@ -59,7 +59,7 @@ static bool hold_own_read(struct request *r, const struct inode *inode)
     if (r->holder != HOLDER_YES)
         return false;
     if (r->opcode == FUSE_GETATTR) /* SEEK_END: the first write is still to come */
-        d->handle->rewriter.guessed = true;
+        d->handle->rewrite.rewriter.guessed = true;
     deferred_park(d, r, &d->held);
     deferred_commit_alone(d);
     return true;
@@ -70,10 +70,11 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino)
     const struct inode *inode = r->replays ? NULL : inode_find(r->mount, ino);
     if (!inode)
         return false;
-    bool reads_own = r->opcode == FUSE_READ && r->handle->deferred; /* also for the page cache */
+    bool reads_own =
+        r->opcode == FUSE_READ && r->handle->rewrite.deferred; /* also for the page cache */
     if ((need == DEFERRED_CONTENT || reads_own) && hold_own_read(r, inode))
         return true;
-    for (struct deferred *d = inode->pending; d; d = d->next) {
+    for (struct deferred *d = inode->rewrite.pending; d; d = d->next) {
         if (need == DEFERRED_CHANGE && deferred_hold_change(d, r))
             return true;
         if (must_wait(d, r, need)) {
@@ -94,7 +95,7 @@ static struct deferred *find_among(const struct request *r, enum deferred_need n
     for (uint32_t at = 0; files && at < files->bytes; at += sizeof(ino)) {
         memcpy(&ino, files->data + at, sizeof(ino));
         const struct inode *inode = inode_find(r->mount, ino);
-        for (struct deferred *d = inode ? inode->pending : NULL; d; d = d->next)
+        for (struct deferred *d = inode ? inode->rewrite.pending : NULL; d; d = d->next)
             if (d->handle->id.key <= last_handle && must_wait(d, r, need))
                 return d;
     }
@@ -114,21 +115,22 @@ bool deferred_hold_files(struct request *r, enum deferred_need need, const struc
 
 struct handle *deferred_next(const struct mount *m, const struct handle *after)
 {
-    const struct list_link *link = after ? list_next(&m->files->pending, &after->deferred->of_mount)
-                                         : list_first(&m->files->pending);
+    const struct list_link *link =
+        after ? list_next(&m->files->pending, &after->rewrite.deferred->of_mount)
+              : list_first(&m->files->pending);
     return link ? list_entry(link, struct deferred, of_mount)->handle : NULL;
 }
 
 void deferred_precede_unlocks(struct handle *handle)
 {
-    deferred_index_mark(handle->deferred);
+    deferred_index_mark(handle->rewrite.deferred);
 }
 
 void deferred_precede_unlocks_by(struct mount *m, const struct descriptor *descriptor,
                                  uint64_t last_handle)
 {
     const struct inode *inode = inode_find(m, inode_resolve(m, descriptor->file.ino));
-    for (struct deferred *d = inode ? inode->pending : NULL; d; d = d->next) {
+    for (struct deferred *d = inode ? inode->rewrite.pending : NULL; d; d = d->next) {
         const struct shared_handle handle = descriptor_search_describe(d->handle);
         if (d->handle->id.key <= last_handle && descriptor_match_is_possible(&handle, descriptor))
             deferred_precede_unlocks(d->handle);
@@ -166,7 +168,7 @@ bool deferred_await_all(struct mount *m, struct deferred_horizon horizon, struct
 
 bool deferred_hold_commit(struct request *r)
 {
-    struct deferred *d = r->handle->deferred;
+    struct deferred *d = r->handle->rewrite.deferred;
     if (d)
         deferred_park_and_commit(d, r, &d->needing);
     return d != NULL;
@@ -178,7 +180,7 @@ bool deferred_hold_fsync(struct request *r)
     const struct inode *inode = r->handle->inode;
     if (deferred_hold_commit(r))
         return true;
-    if (!inode->pending)
+    if (!inode->rewrite.pending)
         return false;
     if (descriptor_search_hold(r, inode))
         return true;

@@ -8,6 +8,8 @@
 #include <errno.h>
 
 #include "fuse/file/deferred_change.h"
+#include "fuse/file/level8.h"
+#include "fuse/file/rewrite.h"
 
 static void carry(struct deferred *d, struct command *command)
 {
@@ -20,7 +22,7 @@ bool deferred_hold_write(struct request *r, const struct command *command,
                          struct deferred_write *write)
 {
     struct handle *handle = r->handle;
-    struct deferred *own = handle->deferred;
+    struct deferred *own = handle->rewrite.deferred;
     if (own && !deferred_is_waiting(state_of(own))) { /* the write may fail before it carries it */
         write->took_duty |= own->duty == DUTY_OWED;
         own->duty = DUTY_REPORTED;
@@ -35,8 +37,8 @@ bool deferred_hold_write(struct request *r, const struct command *command,
     }
     if (own && deferred_is_overtaken(own))
         deferred_drop(own);
-    bool empties = handle->deferred || rewrite_write_empties(handle, command);
-    for (struct deferred *d = handle->inode->pending; d; d = d->next)
+    bool empties = handle->rewrite.deferred || rewrite_write_empties(handle, command);
+    for (struct deferred *d = handle->inode->rewrite.pending; d; d = d->next)
         if (d->handle != handle && !empties && deferred_hold_change(d, r))
             return true;
     return false;
@@ -44,13 +46,13 @@ bool deferred_hold_write(struct request *r, const struct command *command,
 
 void deferred_note_paged(const struct inode *inode)
 {
-    for (struct deferred *d = inode->pending; d; d = d->next)
+    for (struct deferred *d = inode->rewrite.pending; d; d = d->next)
         d->is_paged = true;
 }
 
 bool deferred_hold_writeback(struct request *r)
 {
-    for (struct deferred *d = r->handle->inode->pending; d; d = d->next)
+    for (struct deferred *d = r->handle->inode->rewrite.pending; d; d = d->next)
         if (d->is_paged && deferred_hold_change(d, r))
             return true;
     return false;
@@ -59,15 +61,15 @@ bool deferred_hold_writeback(struct request *r)
 void deferred_begin_write(struct request *r, struct command *command, struct deferred_write *write)
 {
     struct handle *handle = r->handle;
-    *write =
-        (struct deferred_write){.carries = handle->deferred != NULL, .took_duty = write->took_duty};
-    if (handle->deferred)
-        carry(handle->deferred, command);
+    *write = (struct deferred_write){.carries = handle->rewrite.deferred != NULL,
+                                     .took_duty = write->took_duty};
+    if (handle->rewrite.deferred)
+        carry(handle->rewrite.deferred, command);
     rewrite_write(r, command);
     write->claims = command->claim != 0;
     if (command->flags & COMMAND_TRUNCATE) {
         write->emptied = inode_get(handle->mount, handle->inode->link.key);
-        write->emptied->emptying++;
+        write->emptied->rewrite.emptying++;
     }
 }
 
@@ -77,8 +79,8 @@ static void end_emptying(struct inode *inode, struct handle *handle, int status,
     level8_note_outcome(handle, status);
     if (status == 0)
         deferred_overtake_others(handle, result->attr.version);
-    if (--inode->emptying == 0)
-        waiters_resume(&inode->behind_emptying, 0);
+    if (--inode->rewrite.emptying == 0)
+        waiters_resume(&inode->rewrite.behind_emptying, 0);
     inode_put(inode);
 }
 
@@ -95,11 +97,11 @@ bool deferred_end_write(struct handle *handle, struct deferred_write *write, int
                         const struct store_result *result)
 {
     if (write->carries && status == STORE_CHANGED)
-        write->is_stale = !deferred_yield(handle->deferred);
+        write->is_stale = !deferred_yield(handle->rewrite.deferred);
     const bool again = rewrite_written(handle, write->claims, status, result);
     if (write->emptied)
         end_emptying(write->emptied, handle, status, result);
     if (write->carries)
-        end_carrying(handle->deferred, write->took_duty, status);
+        end_carrying(handle->rewrite.deferred, write->took_duty, status);
     return again;
 }

@@ -26,7 +26,7 @@ void failed_write_watch(struct request *r)
 /* The version of the content if the kernel has seen all of its changes, else NO_VERSION. */
 static uint64_t version_known_to_kernel(const struct handle *handle)
 {
-    uint64_t opened = handle->admission.version, changed = handle->inode->changed_version;
+    uint64_t opened = handle->opened_version, changed = handle->inode->changed_version;
     uint64_t latest = changed > opened ? changed : opened;
     return latest == 0 || handle->inode->remote_version > opened ? NO_VERSION : latest;
 }

@@ -18,7 +18,6 @@ struct file_layer {
     struct mount *mount;
     struct list handles; /* newest first */
     struct map handle_ids;
-    struct list lost;     /* handles whose locks were (fence/fence.h) */
     struct list executed; /* inodes of running programs, newest first */
     struct pins pins;
     struct replacements replacements;
@@ -51,7 +50,6 @@ static inline void file_layer_init(struct file_layer *layer)
 {
     list_init(&layer->handles);
     map_init(&layer->handle_ids);
-    list_init(&layer->lost);
     list_init(&layer->executed);
     pins_init(&layer->pins);
     list_init(&layer->replacements.watches);

@@ -15,9 +15,9 @@ void level8_note_base(struct handle *handle)
     const struct backend *backend = handle->mount->backend;
     const uint32_t level =
         backend->level ? backend->level(backend->ctx) : store_level(backend->store);
-    struct level8_rewriter *old = &handle->rewriter.level8;
+    struct level8_rewriter *old = &handle->rewrite.rewriter.level8;
     old->store_decides = level >= LEVEL_LATE_TRUNCATIONS;
-    old->base_plain_changes = handle->inode->level8.plain_changes;
+    old->base_plain_changes = handle->inode->rewrite.level8.plain_changes;
     old->base_us = old->store_decides ? 0 : clock_mono_us();
     old->is_in_doubt = false;
 }
@@ -25,25 +25,28 @@ void level8_note_base(struct handle *handle)
 void level8_note_outcome(struct handle *handle, int status)
 {
     if (status == 0)
-        handle->inode->level8.truncated_version = 0;
+        handle->inode->rewrite.level8.truncated_version = 0;
     else if (status == -ETIMEDOUT || status == -EINTR)
-        handle->rewriter.level8.is_in_doubt = true;
+        handle->rewrite.rewriter.level8.is_in_doubt = true;
 }
 
 void level8_note_emptied(struct handle *handle)
 {
-    struct rewriter *w = &handle->rewriter;
+    struct rewriter *w = &handle->rewrite.rewriter;
     w->level8.has_other_value = false;
-    list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
-        w->level8.has_other_value |= h != handle && h->rewriter.written && h->rewriter.writing &&
-                                     !rewrite_is_same_writer(&h->rewriter, w);
+    list_for_each_entry (struct handle, h, &handle->inode->rewrite.rewriters,
+                         rewrite.rewriter.of_inode)
+        w->level8.has_other_value |= h != handle && h->rewrite.rewriter.written &&
+                                     h->rewrite.rewriter.writing &&
+                                     !rewrite_is_same_writer(&h->rewrite.rewriter, w);
 }
 
 void level8_note_plain_change(struct inode *inode)
 {
-    inode->level8.plain_changes++;
-    if (inode->level8.has_idle_rewrite) { /* which replaces nothing now, also after a crash */
-        inode->level8.has_idle_rewrite = false;
+    inode->rewrite.level8.plain_changes++;
+    if (inode->rewrite.level8
+            .has_idle_rewrite) { /* which replaces nothing now, also after a crash */
+        inode->rewrite.level8.has_idle_rewrite = false;
         list_for_each_entry (struct handle, h, &inode->handles, of_inode)
             handle_record(h);
     }
@@ -51,21 +54,21 @@ void level8_note_plain_change(struct inode *inode)
 
 void level8_note_write(struct handle *handle, const struct command *command)
 {
-    handle->rewriter.level8.expects_empty =
+    handle->rewrite.rewriter.level8.expects_empty =
         command->offset == 0 && !(command->flags & COMMAND_TRUNCATE);
 }
 
 void level8_note_displaced_write(const struct handle *handle)
 {
     list_for_each_entry (struct handle, h, &handle->inode->handles, of_inode)
-        h->rewriter.level8.has_other_value |= h != handle;
+        h->rewrite.rewriter.level8.has_other_value |= h != handle;
 }
 
 /* ---- Questions ---- */
 
 bool level8_applies(const struct handle *handle)
 {
-    return !handle->rewriter.level8.store_decides;
+    return !handle->rewrite.rewriter.level8.store_decides;
 }
 
 /* Its truncation was meant to go with its first write, and still does unless others have written.
@@ -78,18 +81,18 @@ static bool was_deferred(const struct handle *handle)
 /* The version at which the handle has last emptied the file, also by a command that timed out. */
 static uint64_t own_version(const struct handle *handle)
 {
-    const struct rewriter *w = &handle->rewriter;
+    const struct rewriter *w = &handle->rewrite.rewriter;
     return max_of(w->base_version,
-                  w->level8.is_in_doubt ? handle->inode->level8.truncated_version : 0);
+                  w->level8.is_in_doubt ? handle->inode->rewrite.level8.truncated_version : 0);
 }
 
 static bool meets_other_value(const struct handle *handle)
 {
-    const struct rewriter *w = &handle->rewriter;
+    const struct rewriter *w = &handle->rewrite.rewriter;
     const uint64_t version = own_version(handle);
     return handle_may_replace(handle) &&
            ((w->level8.has_other_value && version == w->base_version) ||
-            handle->inode->emptied_version > version);
+            handle->inode->rewrite.emptied_version > version);
 }
 
 /*
@@ -107,7 +110,7 @@ bool level8_is_blind(const struct handle *handle, uint64_t offset)
 {
     if (!level8_applies(handle))
         return false;
-    if (handle->deferred)
+    if (handle->rewrite.deferred)
         return offset > 0 && was_deferred(handle);
     return offset == 0 && handle_may_replace(handle) && !meets_other_value(handle);
 }
@@ -118,12 +121,12 @@ bool level8_is_blind(const struct handle *handle, uint64_t offset)
  */
 bool level8_needs_barrier(const struct handle *handle, uint64_t offset)
 {
-    const struct level8_rewriter *old = &handle->rewriter.level8;
+    const struct level8_rewriter *old = &handle->rewrite.rewriter.level8;
     if (!level8_applies(handle))
         return false;
     if (was_deferred(handle))
-        return handle->deferred ? offset > 0 : handle_may_replace(handle);
-    return !handle->deferred && offset == 0 && handle_may_replace(handle) &&
+        return handle->rewrite.deferred ? offset > 0 : handle_may_replace(handle);
+    return !handle->rewrite.deferred && offset == 0 && handle_may_replace(handle) &&
            (old->is_in_doubt || rewrite_has_skipped_changes(handle) ||
             clock_mono_us() >= old->base_us + IDLE_MS * UINT64_C(1000));
 }
@@ -131,7 +134,7 @@ bool level8_needs_barrier(const struct handle *handle, uint64_t offset)
 /* What a snapshot brings meanwhile counts as a value, since an error would leave the mixture. */
 bool level8_has_mixed(const struct handle *handle, int status, const struct store_result *result)
 {
-    const struct rewriter *w = &handle->rewriter;
+    const struct rewriter *w = &handle->rewrite.rewriter;
     const bool has_tail = status == 0 && result->attr.size_bytes > w->copy_bytes &&
                           handle_may_replace(handle) && rewrite_has_skipped_changes(handle);
     return level8_applies(handle) && w->level8.expects_empty &&

@@ -24,21 +24,6 @@ struct handle;
 struct inode;
 struct store_result;
 
-struct level8_inode {
-    _Atomic(uint64_t) truncated_version; /* emptied by a command of ours that got no result */
-    uint32_t plain_changes;              /* of the content, by this node, outside of rewrites */
-    bool has_idle_rewrite; /* the ledger may have one without a turn that may replace */
-};
-
-struct level8_rewriter {
-    bool store_decides; /* so these rules do not apply */
-    uint32_t base_plain_changes;
-    uint64_t base_us;
-    bool is_in_doubt;     /* a command that would empty it has timed out since */
-    bool has_other_value; /* a rewrite that it has displaced on this node has written on */
-    bool expects_empty;   /* its write in flight is at offset 0, and does not empty the file */
-};
-
 /* ---- Events ---- */
 
 /* The handle is opened, or as rewrite_note_base(). This chooses its rules. */

@@ -21,45 +21,10 @@
 #define RAFTFS_FUSE_REWRITE_H
 
 #include "base/list.h"
+#include "formats/handover.h"
 #include "fuse/file/handle_states.h"
 #include "fuse/file/level8.h"
 #include "fuse/request/request.h"
-
-/* A handle's part. */
-struct rewriter {
-    enum rewrite_state state;
-    bool written;              /* the handle was, as a rewrite or not */
-    bool guessed;              /* committed early: at SEEK_END, or for lack of knowledge */
-    struct list_link of_inode; /* with the turn */
-    struct list_link of_mount;
-
-    /* The claiming command that is in flight. */
-    uint32_t claiming;
-    uint32_t turns; /* the inode's, when it was sent */
-    bool displaces;
-
-    /* When the handle emptied the file; with `may_be_intact`, when the node stopped. */
-    uint64_t base_version;
-    uint32_t base_tree_replacements;
-    bool shares;        /* the file has parts, so its first write does not empty it */
-    bool may_be_intact; /* it counts as displaced only for the gap of a planned stop */
-
-    uint8_t *copy;
-    size_t copy_bytes;
-    size_t copy_capacity;
-    bool copy_lost; /* the value is not just what its writes say */
-
-    struct timer tick;
-    pid_t thread;   /* the writer */
-    uint64_t files; /* its descriptor table, which tells writers apart that have no thread id */
-    bool writing;
-    uint32_t activity; /* of that thread, at the last tick */
-    uint32_t idle_ms;
-    uint32_t age_ms;
-    uint32_t leaderless_ms;
-
-    struct level8_rewriter level8;
-};
 
 /* ---- Opening ---- */
 
@@ -166,5 +131,12 @@ void rewrite_restore_all(struct mount *m, const struct handover *h);
 
 /* For mount_rewrite_ended() of mount.h. */
 void rewrite_note_store_end(struct mount *m, const struct store_rewrite_end *end);
+
+/* Its fields in the record of a handle (handle_handover.h). */
+void rewrite_restore_handle(struct handle *handle, const struct handover_handle *record);
+
+/* Its fields in the record of an inode (handle_handover.h). */
+void rewrite_save_inode(const struct inode *inode, struct handover_inode *record);
+void rewrite_restore_inode(struct inode *inode, const struct handover_inode *record);
 
 #endif

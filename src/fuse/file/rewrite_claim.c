@@ -11,6 +11,7 @@
 
 #include "base/memory.h"
 #include "fuse/file/rewrite_parts.h"
+#include "fuse/file/stream.h"
 #include "fuse/file/waiting_readers.h"
 
 /* The store has ended a rewrite: on its way to the loop. */
@@ -22,11 +23,11 @@ struct news {
 
 void rewrite_claim(struct handle *handle, struct command *command, bool displaces)
 {
-    struct rewriter *w = &handle->rewriter;
+    struct rewriter *w = &handle->rewrite.rewriter;
     if (!rewrite_has_turn(w->state))
         rewrite_take_turn(handle);
     w->claiming++;
-    w->turns = handle->inode->turns;
+    w->turns = handle->inode->rewrite.turns;
     w->displaces = displaces;
     command->claim = ++handle->mount->counters.claim;
 }
@@ -38,9 +39,9 @@ void rewrite_reserve(struct handle *handle, struct command *command)
 
 void rewrite_reserved(struct handle *handle)
 {
-    handle->rewriter.claiming--;
-    handle->inode->claimed = true;
-    rewrite_step(&handle->rewriter.state, REWRITE_ON_CLAIM);
+    handle->rewrite.rewriter.claiming--;
+    handle->inode->rewrite.claimed = true;
+    rewrite_step(&handle->rewrite.rewriter.state, REWRITE_ON_CLAIM);
 }
 
 bool rewrite_is_same_writer(const struct rewriter *a, const struct rewriter *b)
@@ -51,11 +52,12 @@ bool rewrite_is_same_writer(const struct rewriter *a, const struct rewriter *b)
 /* One thread with two descriptors does not race itself: it gets what a local disk would give. */
 static void displace_others(struct handle *handle)
 {
-    list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode) {
-        struct rewriter *w = &h->rewriter;
+    list_for_each_entry (struct handle, h, &handle->inode->rewrite.rewriters,
+                         rewrite.rewriter.of_inode) {
+        struct rewriter *w = &h->rewrite.rewriter;
         if (h != handle && !w->written)
             rewrite_step(&w->state, REWRITE_ON_SUPERSEDE);
-        else if (rewrite_is_same_writer(w, &handle->rewriter))
+        else if (rewrite_is_same_writer(w, &handle->rewrite.rewriter))
             rewrite_step(&w->state, REWRITE_ON_INTACT);
         else
             rewrite_step(&w->state, REWRITE_ON_DISPLACE);
@@ -68,9 +70,10 @@ static void displace_others(struct handle *handle)
  */
 static void displace_in_doubt(const struct handle *handle)
 {
-    list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode) {
-        struct rewriter *w = &h->rewriter;
-        if (w->written && !rewrite_is_same_writer(w, &handle->rewriter))
+    list_for_each_entry (struct handle, h, &handle->inode->rewrite.rewriters,
+                         rewrite.rewriter.of_inode) {
+        struct rewriter *w = &h->rewrite.rewriter;
+        if (w->written && !rewrite_is_same_writer(w, &handle->rewrite.rewriter))
             rewrite_step(&w->state,
                          rewrite_has_claim(w->state) ? REWRITE_ON_MIX : REWRITE_ON_DISPLACE);
     }
@@ -79,14 +82,14 @@ static void displace_in_doubt(const struct handle *handle)
 void rewrite_note_claimed(struct handle *handle, int status, const struct store_result *result)
 {
     struct inode *inode = handle->inode;
-    struct rewriter *w = &handle->rewriter;
+    struct rewriter *w = &handle->rewrite.rewriter;
     bool granted = status == 0 && result;
     const bool is_in_doubt = status == -ETIMEDOUT || status == -EINTR;
     assert(w->claiming && rewrite_has_turn(w->state));
     w->claiming--;
     if (granted || status == REWRITES_QUEUED || is_in_doubt) {
-        inode->claimed = true;
-        handle_set_owes_close(handle, true);
+        inode->rewrite.claimed = true;
+        stream_set_owes_close(handle, true);
         rewrite_step(&w->state, REWRITE_ON_CLAIM);
     }
     if (granted && w->displaces)
@@ -96,7 +99,7 @@ void rewrite_note_claimed(struct handle *handle, int status, const struct store_
     if (granted && !w->written)
         rewrite_take_turn(handle); /* its time starts afresh */
     if (granted || status == REWRITES_QUEUED)
-        inode->marked = granted;
+        inode->rewrite.marked = granted;
     if (w->state == REWRITE_ENDING && !w->claiming)
         rewrite_give_up_turn(handle);
     rewrite_end_unused_claim(inode);
@@ -106,9 +109,10 @@ void rewrite_note_claimed(struct handle *handle, int status, const struct store_
 void rewrite_await_turn(struct handle *handle, struct waiter *waiter)
 {
     struct inode *inode = handle->inode;
-    waiters_add(&inode->claims, waiter);
+    waiters_add(&inode->rewrite.claims, waiter);
     waiter_poll(waiter, handle->mount->timers, TIMER_250_MS);
-    if (inode->turns != handle->rewriter.turns) /* announced before the result came */
+    if (inode->rewrite.turns !=
+        handle->rewrite.rewriter.turns) /* announced before the result came */
         waiter_resume(waiter, 0);
 }
 
@@ -119,11 +123,11 @@ static void on_news(struct inbox_item *item)
     const struct store_rewrite_end *end = &news->end;
     if (inode_find(m, end->attr.ino)) {
         struct inode *inode = inode_get(m, end->attr.ino);
-        inode->progress++;
+        inode->rewrite.progress++;
         waiting_readers_note_end(inode, end);
         if (end->removed || end->next_session == m->backend->session(m->backend->ctx)) {
-            inode->turns++;
-            waiters_resume(&inode->claims, 0);
+            inode->rewrite.turns++;
+            waiters_resume(&inode->rewrite.claims, 0);
         }
         inode_put(inode);
     }

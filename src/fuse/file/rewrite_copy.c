@@ -13,7 +13,7 @@
 static bool grow_copy(struct handle *handle, size_t bytes)
 {
     enum { SMALL_COPY_BYTES = 16 * 1024, ALL_COPIES_BYTES = 128 * 1024 * 1024 };
-    struct rewriter *w = &handle->rewriter;
+    struct rewriter *w = &handle->rewrite.rewriter;
     size_t capacity = bytes > 2 * w->copy_capacity ? bytes : 2 * w->copy_capacity;
     size_t all = handle->mount->files->rewrite_copy_bytes - w->copy_capacity + capacity;
     if (bytes > SMALL_COPY_BYTES && all > ALL_COPIES_BYTES)
@@ -26,7 +26,7 @@ static bool grow_copy(struct handle *handle, size_t bytes)
 
 void rewrite_add_to_copy(struct handle *handle, const struct command *write)
 {
-    struct rewriter *w = &handle->rewriter;
+    struct rewriter *w = &handle->rewrite.rewriter;
     uint64_t end = write->offset + write->data_bytes;
     w->copy_lost = w->copy_lost || end > STORE_VALUE_BYTES ||
                    (end > w->copy_capacity && !grow_copy(handle, end));
@@ -40,7 +40,7 @@ void rewrite_add_to_copy(struct handle *handle, const struct command *write)
 
 void rewrite_drop_copy(struct handle *handle)
 {
-    struct rewriter *w = &handle->rewriter;
+    struct rewriter *w = &handle->rewrite.rewriter;
     handle->mount->files->rewrite_copy_bytes -= w->copy_capacity;
     memory_free(w->copy);
     w->copy = NULL;

@@ -25,7 +25,7 @@ void waiting_readers_enter(struct request *r, struct reader *reader)
     reader->counted = true;
     reader->applied_index = store_applied_index(r->mount->store);
     reader->tree_replacements = r->mount->files->tree_replacements;
-    r->handle->inode->reader_count++;
+    r->handle->inode->rewrite.reader_count++;
 }
 
 void waiting_readers_leave(struct request *r, struct reader *reader)
@@ -34,17 +34,17 @@ void waiting_readers_leave(struct request *r, struct reader *reader)
         return;
     struct inode *inode = r->handle->inode;
     reader->counted = false;
-    if (--inode->reader_count > 0)
+    if (--inode->rewrite.reader_count > 0)
         return;
-    buf_unref(inode->end.value);
-    inode->end = (struct store_rewrite_end){0};
+    buf_unref(inode->rewrite.end.value);
+    inode->rewrite.end = (struct store_rewrite_end){0};
 }
 
 bool waiting_readers_exist(struct mount *m, uint64_t ino)
 {
     pthread_mutex_lock(&m->files->open_lock);
     const struct inode *inode = inode_find(m, ino);
-    bool has = inode && inode->reader_count > 0;
+    bool has = inode && inode->rewrite.reader_count > 0;
     pthread_mutex_unlock(&m->files->open_lock);
     return has;
 }
@@ -54,7 +54,7 @@ void waiting_readers_note_premature_end(struct mount *m, uint64_t ino, uint64_t 
     pthread_mutex_lock(&m->files->open_lock);
     struct inode *inode = inode_find(m, ino);
     if (inode)
-        inode->premature_index = index;
+        inode->rewrite.premature_index = index;
     pthread_mutex_unlock(&m->files->open_lock);
 }
 
@@ -66,8 +66,8 @@ static bool local_read_gives_up(struct request *r)
     if (!m->cache->notifier.caches_names)
         return false;
     if (clock_mono_us() + POLL_US > r->since_us + stretched(LOCAL_READER_WAIT_US))
-        inode->overdue_version = r->result.attr.version;
-    return inode->overdue_version == r->result.attr.version ||
+        inode->rewrite.overdue_version = r->result.attr.version;
+    return inode->rewrite.overdue_version == r->result.attr.version ||
            !m->backend->has_leader(m->backend->ctx);
 }
 
@@ -83,7 +83,7 @@ static enum reader_verdict await_end(struct request *r, struct reader *reader)
     if (local_read_gives_up(r))
         return READER_DONE;
     reader->parked = true;
-    request_park(r, &r->handle->inode->readers, flow_retry);
+    request_park(r, &r->handle->inode->rewrite.readers, flow_retry);
     waiter_poll(&r->waiter, r->mount->timers, TIMER_250_MS);
     return READER_WAITS;
 }
@@ -91,14 +91,14 @@ static enum reader_verdict await_end(struct request *r, struct reader *reader)
 enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader *reader)
 {
     struct inode *inode = r->handle->inode;
-    const struct store_rewrite_end *end = &inode->end;
+    const struct store_rewrite_end *end = &inode->rewrite.end;
     uint64_t version = r->result.attr.version;
     const uint32_t tree_replacements = r->mount->files->tree_replacements;
-    const bool polled = reader->parked && r->wait_status == -ETIME, own = inode->marked;
+    const bool polled = reader->parked && r->wait_status == -ETIME, own = inode->rewrite.marked;
     reader->parked = false;
     if (r->status < 0 || !reader->counted)
         return READER_DONE;
-    const uint64_t premature_index = inode->premature_index;
+    const uint64_t premature_index = inode->rewrite.premature_index;
     const uint64_t applied_index = store_applied_index(r->mount->store);
     if (premature_index > applied_index) /* the query may have seen it, but no recall would yet */
         return polled ? READER_BARRIER : await_end(r, reader);
@@ -121,10 +121,11 @@ enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader 
     }
     if (ended && end->attr.size_bytes > STORE_VALUE_BYTES && ++reader->large_ends >= LARGE_ENDS)
         return READER_DONE;
-    if (inode->whole_version == version || (own && descriptor_search_found_caller(r)))
+    if (inode->rewrite.whole_version == version || (own && descriptor_search_found_caller(r)))
         return READER_DONE;
     const bool is_removed = end->removed || store_is_orphan(r->store, inode->link.key);
-    if (ended || (is_removed && !inode->orphan_marked) || inode->whole_version > version)
+    if (ended || (is_removed && !inode->rewrite.orphan_marked) ||
+        inode->rewrite.whole_version > version)
         return READER_ASK_AGAIN;
     if (own && descriptor_search_hold(r, inode))
         return READER_WAITS;
@@ -135,15 +136,15 @@ enum reader_verdict waiting_readers_hold_value(struct request *r, struct reader 
 
 void waiting_readers_wake(struct inode *inode)
 {
-    waiters_resume(&inode->readers, 0);
+    waiters_resume(&inode->rewrite.readers, 0);
 }
 
 void waiting_readers_note_end(struct inode *inode, const struct store_rewrite_end *end)
 {
-    if (inode->reader_count == 0)
+    if (inode->rewrite.reader_count == 0)
         return;
-    buf_unref(inode->end.value);
-    inode->end = *end;
+    buf_unref(inode->rewrite.end.value);
+    inode->rewrite.end = *end;
     buf_ref(end->value);
     waiting_readers_wake(inode);
 }

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/report.h"
+#include "fuse/cache/notify.h"
 #include "fuse/caller/process.h"
 #include "fuse/epoch.h"
 #include "fuse/file/handle.h"
@@ -76,7 +77,7 @@ static bool may_have_lost_stores(const struct handle *h)
 
 static bool is_fenced(const struct handle *h)
 {
-    return h->lost || h->fenced;
+    return fence_is_lost_or_fenced(&h->fence);
 }
 
 /* Of a reader, only the thread is recorded. */
@@ -92,7 +93,7 @@ static bool is_opened_by_any(const struct handle *h, const struct array *process
 
 static bool is_open_in(const struct handle *h, unsigned cache)
 {
-    return h->opened && !h->released && h->cache == cache;
+    return h->opened && !h->released && h->cache_number == cache;
 }
 
 /* `through` is the id of the WRITE's handle, which is never exempt. */
@@ -126,7 +127,8 @@ static int error_for_fsync(const struct request *r, int status)
 static int amend_writeback(struct request *r, int status)
 {
     if (status < 0)
-        keep(r->handle->inode, r->handle->id.key, r->handle->cache, error_for_fsync(r, status));
+        keep(r->handle->inode, r->handle->id.key, r->handle->cache_number,
+             error_for_fsync(r, status));
     return 0;
 }
 
@@ -179,7 +181,8 @@ void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, i
     if (inode)
         keep(inode, copy.write.fh, epoch_cache_of(&copy.in), status);
     if (!inode ||
-        !inode->locks) /* a holder's mapping must not go back (writeback/failed_pages.h) */
+        !lock_has_owners(
+            &inode->lock)) /* a holder's mapping must not go back (writeback/failed_pages.h) */
         notify_drop_pages_later(m, copy.in.nodeid); /* they hold what was never written */
     struct fuse_write_out written = {.size = copy.write.size};
     struct fuse_out_header out = {.len = sizeof(out) + sizeof(written), .unique = in->unique};
@@ -246,7 +249,7 @@ bool writeback_errors_fail_fsync(struct fuse_req *req, struct handle *handle)
 /* Before Linux 6.16 munmap(2) does not wait for the WRITE, which may use another handle. */
 static void abandon_writebacks(const struct handle *handle)
 {
-    if (handle->special || !may_have_stored(handle) || is_fenced(handle))
+    if (handle_is_special(handle) || !may_have_stored(handle) || is_fenced(handle))
         return;
     list_for_each_entry (struct request, r, &handle->mount->requests->watchdog.live, in_watchdog)
         if (r->amend == amend_writeback && !request_is_detached(r) &&

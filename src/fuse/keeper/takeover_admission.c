@@ -37,7 +37,7 @@ static bool reads_content(const struct fuse_in_header *in)
 static bool reads_current_file(struct mount *m, const struct fuse_in_header *in)
 {
     const struct handle *handle = handle_find(m, takeover_admission_handle_of(in));
-    const uint64_t index = handle ? handle->inode->inherited_index : 0;
+    const uint64_t index = handle ? handle->inode->keeper.inherited_index : 0;
     return index && index <= store_applied_index(m->store) && reads_content(in) &&
            in->opcode != FUSE_COPY_FILE_RANGE;
 }

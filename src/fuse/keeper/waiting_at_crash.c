@@ -30,10 +30,10 @@ static pid_t guess_lock_session(const struct handle *lost)
 
 void waiting_at_crash_begin(struct mount *m)
 {
-    if (list_is_empty(&m->files->lost))
+    if (list_is_empty(&m->fencing->lost))
         return;
-    list_for_each_entry (struct handle, h, &m->files->lost, of_lost)
-        h->lock_session = guess_lock_session(h);
+    fence_for_each_lost (struct handle, h, m)
+        lock_set_session(&h->lock, guess_lock_session(h));
     resend_rules_note_crash(m);
     channel_begin_backlog(m);
     fence_begin_scan(m);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/optimistic_locks.h"
 
+#include "fuse/fence/layer.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/nodeid.h"
@@ -48,11 +49,11 @@ void optimistic_locks_note_grant(struct lock_request *l)
     struct lock_owner *own = *lock_owner_of(l);
     if (!own->version)
         own->version = l->version;
-    if (!handle->lost)
-        handle->locked_version = own->version;
-    for (const struct lock_owner *o = handle->inode->locks; o; o = o->next)
-        if (o->handle == handle && o->version && o->version < handle->locked_version)
-            handle->locked_version = o->version;
+    if (!fence_is_lost(&handle->fence))
+        handle->lock.locked_version = own->version;
+    for (const struct lock_owner *o = handle->inode->lock.owners; o; o = o->next)
+        if (o->handle == handle && o->version && o->version < handle->lock.locked_version)
+            handle->lock.locked_version = o->version;
     handle_record(handle);
     request_barrier(&l->request, (struct backend_barrier){.need_applied = true}, flow_resume);
 }
@@ -66,14 +67,14 @@ bool optimistic_locks_refuse_read(const struct request *r, bool is_direct)
 {
     if (!r->mount->backend->is_read_only)
         return false;
-    for (const struct lock_owner *o = r->handle->inode->locks; o; o = o->next) {
+    for (const struct lock_owner *o = r->handle->inode->lock.owners; o; o = o->next) {
         const bool may_see = !is_direct || o->handle == r->handle || o->owner == r->fi.lock_owner;
         if (may_see && is_outdated(o->version, r))
             return true;
     }
-    list_for_each_entry (const struct handle, h, &r->mount->files->lost, of_lost)
+    fence_for_each_lost (const struct handle, h, r->mount)
         if ((is_direct ? h == r->handle : h->inode == r->handle->inode) &&
-            is_outdated(h->locked_version, r))
+            is_outdated(h->lock.locked_version, r))
             return true;
     return false;
 }

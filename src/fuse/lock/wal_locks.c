@@ -16,7 +16,7 @@ void wal_locks_each(struct mount *m, wal_lock_fn *each, void *ctx)
 {
     map_for_each (link, &m->files->inodes) {
         const struct inode *inode = map_entry(link, struct inode, link);
-        for (const struct lock_owner *o = inode->locks; o; o = o->next) {
+        for (const struct lock_owner *o = inode->lock.owners; o; o = o->next) {
             for (uint64_t byte = WAL_FIRST_BYTE; byte <= WAL_LAST_BYTE; byte++) {
                 if (!(wal_set_local(o) & wal_set_of_byte(byte)))
                     continue;
@@ -35,7 +35,7 @@ bool wal_locks_are_local(const struct lock_request *l)
     const struct lock_owner *own = *lock_owner_of(l);
     if (!own || !own->wal.has_claim || !wal_set_is_all_of(&l->lock))
         return false;
-    for (const struct lock_owner *o = l->request.handle->inode->locks; o; o = o->next)
+    for (const struct lock_owner *o = l->request.handle->inode->lock.owners; o; o = o->next)
         if (wal_set_in_cluster(o) & wal_set_of_lock(&l->lock))
             return false;
     return true;
@@ -45,7 +45,7 @@ bool wal_locks_find(const struct lock_request *l, struct store_lock *found)
 {
     const bool exclusive = l->lock.mode & COMMAND_LOCK_EXCLUSIVE;
     const uint8_t wanted = wal_set_of_lock(&l->lock);
-    for (const struct lock_owner *o = l->request.handle->inode->locks; o; o = o->next) {
+    for (const struct lock_owner *o = l->request.handle->inode->lock.owners; o; o = o->next) {
         const uint8_t conflicts = wanted & (exclusive ? wal_set_local(o) : o->wal.exclusive);
         if (conflicts && o->owner != l->lock.owner) {
             *found = wal_sets_describe(o, wal_set_first_byte(conflicts));
@@ -122,7 +122,7 @@ void wal_locks_grant(struct lock_request *l)
         o->wal.shared |= bits;
     o->wal.pid = l->lock.pid;
     byte_ranges_add(&o->bytes, (struct range){l->lock.offset, l->lock.size});
-    l->request.handle->lock_session = o->holders.session;
+    l->request.handle->lock.locker_session = o->holders.session;
     lock_owner_set_handle(o, l->request.handle);
     lock_owner_check(l->request.mount, o);
     l->request.mount->requests->op_stats.wal_locks++;
@@ -208,7 +208,7 @@ static void begin_move(struct lock_request *l, struct lock_owner *o, uint64_t by
 
 bool wal_locks_are_moving(const struct lock_request *l)
 {
-    for (const struct lock_owner *o = l->request.handle->inode->locks; o; o = o->next)
+    for (const struct lock_owner *o = l->request.handle->inode->lock.owners; o; o = o->next)
         if (o->wal.moving & wal_set_of_lock(&l->lock))
             return true;
     return false;
@@ -222,7 +222,7 @@ static void on_moved_for_lock(struct lock_request *l, int status)
 bool wal_locks_move(struct lock_request *l)
 {
     const uint8_t wanted = wal_set_of_lock(&l->lock);
-    for (struct lock_owner *o = l->request.handle->inode->locks; o; o = o->next) {
+    for (struct lock_owner *o = l->request.handle->inode->lock.owners; o; o = o->next) {
         if (wal_set_local(o) & wanted) {
             begin_move(l, o, wal_set_first_byte(wal_set_local(o) & wanted), on_moved_for_lock);
             return true;

@@ -3,6 +3,7 @@
 
 #include "fuse/cache/mappings.h"
 #include "fuse/file/deferred.h"
+#include "fuse/file/rewrite.h"
 #include "fuse/writeback/dying_callers.h"
 #include "store/locks/wal_bytes.h"
 

@@ -2,8 +2,10 @@
 #include "fuse/ops/new_handle.h"
 
 #include "fuse/cache/mappings.h"
+#include "fuse/cache/size_refresh.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
+#include "fuse/file/level8.h"
 #include "fuse/nodeid.h"
 #include "store/apply/permit.h"
 

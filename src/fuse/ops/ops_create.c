@@ -14,6 +14,7 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry_replies.h"
 #include "fuse/file/propose.h"
+#include "fuse/file/rewrite.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/lock_call.h"
@@ -148,7 +149,7 @@ static int take_result(struct request *r, int status, const struct store_result 
     if (status < 0 && !queued)
         return flow_reply(r, status);
     r->result.attr = result->attr;
-    r->handle->has_new_file = !found;
+    r->handle->ops.has_new_file = !found;
     if (queued)
         new_handle_defer_truncation(r);
     return (r->fi.flags & O_EXCL) && r->name[0] ? CREATE_NAMES : CREATE_REPLY;

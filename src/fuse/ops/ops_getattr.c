@@ -14,6 +14,7 @@
 #include "fuse/cache/moved_directories.h"
 #include "fuse/cache/permission_recheck.h"
 #include "fuse/cache/rename_race.h"
+#include "fuse/cache/size_refresh.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/descriptor_search.h"

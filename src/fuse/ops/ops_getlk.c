@@ -64,7 +64,7 @@ static void begin_check(struct lock_request *l)
     const struct backend *backend = r->mount->backend;
     l->is_check = true;
     r->mount->locks->checked_us = clock_mono_us();
-    for (const struct lock_owner *o = r->handle->inode->locks; o; o = o->next)
+    for (const struct lock_owner *o = lock_first_owner(&r->handle->inode->lock); o; o = o->next)
         l->checks_flock = l->checks_flock || (o->whole && o->handle == r->handle);
     l->lock.lease = r->fencing.lease;
     l->lock.ino = r->handle->inode->link.key;
@@ -123,9 +123,9 @@ static int run_getlk(struct request *r, int step)
     struct lock_request *l = lock_request_of(r);
     switch ((enum getlk_step)step) {
     case GETLK_BARRIER:
-        if (r->handle->special || r->mount->backend->is_read_only)
+        if (handle_is_special(r->handle) || r->mount->backend->is_read_only)
             return FLOW_NEXT;
-        if (r->handle->lost)
+        if (fence_is_lost(&r->handle->fence))
             return flow_reply(r, -EIO);
         if (lock_owner_through(r->handle))
             begin_check(l);
@@ -137,7 +137,8 @@ static int run_getlk(struct request *r, int step)
         if (!l->is_check)
             return FLOW_NEXT;
         l->lock.lease = held_locks_lease(r->mount->locks);
-        return r->handle->lost || r->mount->locks->stopping ? flow_reply(r, -EIO) : FLOW_NEXT;
+        return fence_is_lost(&r->handle->fence) || r->mount->locks->stopping ? flow_reply(r, -EIO)
+                                                                             : FLOW_NEXT;
     case GETLK_KILLED:
         return flow_wait_if(dying_callers_hold_lock(r));
     case GETLK_UNLOCKS:

@@ -6,6 +6,7 @@
 
 #include "fuse/caller/caller.h"
 #include "fuse/file/propose.h"
+#include "fuse/file/rewrite.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/data_request.h"
 #include "fuse/ops/ops.h"
@@ -107,7 +108,7 @@ void op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off
                   struct fuse_file_info *fi)
 {
     struct handle *handle = handle_of(req, fi);
-    if (handle->special) {
+    if (handle_is_special(handle)) {
         fuse_reply_err(req, EOPNOTSUPP);
         return;
     }
@@ -175,7 +176,7 @@ void op_lseek(fuse_req_t req, fuse_ino_t nodeid, off_t offset, int whence,
               struct fuse_file_info *fi)
 {
     struct handle *handle = handle_of(req, fi);
-    if (handle->special) {
+    if (handle_is_special(handle)) {
         fuse_reply_err(req, EINVAL);
         return;
     }

@@ -14,6 +14,7 @@
 #include "base/thread.h"
 #include "fuse/buffer/buffer.h"
 #include "fuse/cache/mappings.h"
+#include "fuse/cache/size_refresh.h"
 #include "fuse/cache/unseen_stores.h"
 #include "fuse/file/pins.h"
 #include "fuse/keeper/ledger.h"
@@ -87,7 +88,8 @@ static bool read_view(struct request *r)
         return true;
     state_of(r)->view_version = direct ? view->version : 0;
     /* A view without a pin compares versions, and so may revocation_check_read(). */
-    r->buffering.may_use_queue = direct && !view->active && !r->handle->admission.at_us;
+    r->buffering.may_use_queue =
+        direct && !view->active && !cache_checks_next_read(&r->handle->cache);
     return false;
 }
 
@@ -101,7 +103,7 @@ static bool hold_behind_deferred(struct request *r)
 static void note_page_read(struct request *r)
 {
     struct handle *handle = r->handle;
-    if (handle->cache == handle->inode->cache)
+    if (handle->cache_number == handle->inode->cache_number)
         coherence_note_read(r);
     mappings_note_page_read(handle->inode);
     inode_note_paged(handle->inode); /* first, so that a change invalidates the pages */
@@ -185,10 +187,8 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
         return true;
     if (failed_pages_concerns(r)) /* those bytes belong to no version */
         return true;
-    if (r->handle->unseen_stores.has_missed) { /* at most once for each page */
-        r->handle->unseen_stores.has_missed = false;
+    if (pages_take_missed_store(&r->handle->pages)) /* at most once for each page */
         return false;
-    }
     struct store_attr attr = r->result.attr;
     if (r->buffering.uses_queue)
         attr.version = PINS_PRIVATE_VERSION | r->handle->id.key;
@@ -255,11 +255,11 @@ static void write_copy(struct request *r)
 static void copy_what_was_read(struct request *r)
 {
     struct handle *source = r->handle;
-    const bool has_changed = source->view.version != source->admission.version &&
-                             r->result.attr.ctime_ns != source->admission.ctime_ns;
+    const bool has_changed = source->view.version != source->opened_version &&
+                             r->result.attr.ctime_ns != source->opened_ctime_ns;
     bool cut_short = r->offset == 0 && source->view.active && source->view.size_bytes > r->bytes &&
-                     has_changed && !source->copied;
-    source->copied = true;
+                     has_changed && !source->ops.copied;
+    source->ops.copied = true;
     if (r->status < 0 || cut_short)
         request_reply(r, r->status < 0 ? r->status : -EINVAL);
     else
@@ -348,15 +348,15 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
     if (bytes > COMMAND_DATA_BYTES)
         bytes = COMMAND_DATA_BYTES; /* of what INIT agreed on */
     bool direct = fi->lock_owner != 0;
-    if (direct && handle->txn) {
-        txn_file_read(handle->txn, req, (uint64_t)offset, bytes);
+    if (direct && special_txn_of(&handle->special)) {
+        txn_file_read(special_txn_of(&handle->special), req, (uint64_t)offset, bytes);
         return;
     }
-    if (direct && handle->events) {
+    if (direct && special_has_events(&handle->special)) {
         event_file_read(req, nodeid, bytes, fi);
         return;
     }
-    if (direct && handle->special) {
+    if (direct && handle_is_special(handle)) {
         read_special(req, bytes, offset, handle);
         return;
     }
@@ -364,7 +364,7 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
         ledger_updates_note_read(handle->mount, &handle->entry->view);
     struct request *r = data_request_new(req, nodeid, fi, offset, bytes);
     r->fi = *fi;
-    if (handle->special)
+    if (handle_is_special(handle))
         special_pages_read(r);
     else
         flow_start(r, &read_flow, direct ? READ_ADMISSION : READ_VIEW);
@@ -387,7 +387,7 @@ void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
     struct handle *target = handle_of(req, to_fi);
     bool ordinary = !nodeid_is_own(from) && !nodeid_is_own(to) && !flags;
     if (!ordinary || handle_writes(source) || handle_may_map_writably(target->inode, to)) {
-        fuse_reply_err(req, source->special ? EINVAL : EOPNOTSUPP);
+        fuse_reply_err(req, handle_is_special(source) ? EINVAL : EOPNOTSUPP);
         return;
     }
     struct request *r = data_request_new(req, from, from_fi, from_offset,
@@ -403,7 +403,7 @@ void op_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
 {
     (void)nodeid;
     struct handle *handle = handle_of(req, fi);
-    if (handle->special) {
+    if (handle_is_special(handle)) {
         handle->poller = ((const struct fuse_poll_in *)(handle->mount->intake.request + 1))->kh;
         handle_record(handle);
         fuse_reply_poll(req, special_poll(handle, ph));

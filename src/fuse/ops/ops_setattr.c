@@ -11,6 +11,8 @@
 
 #include "base/thread.h"
 #include "fuse/cache/permission_recheck.h"
+#include "fuse/cache/size_push.h"
+#include "fuse/cache/size_refresh.h"
 #include "fuse/caller/caller.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
@@ -18,6 +20,7 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
+#include "fuse/file/rewrite.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
@@ -153,7 +156,7 @@ static bool starts_rewrite(const struct setattr_request *op)
 {
     const struct handle *handle = op->request.handle;
     return (op->to_set & FUSE_SET_ATTR_SIZE) && handle && op->stat.st_size == 0 &&
-           !handle->rewriter.written && !(handle->flags & O_APPEND);
+           !rewrite_has_written(&handle->rewrite) && !(handle->flags & O_APPEND);
 }
 
 /* A truncation that has failed makes no rewrite, whose first write could empty the file. */
@@ -167,7 +170,7 @@ static void send_emptying(struct request *r)
 {
     struct setattr_request *op = setattr_of(r);
     struct command command = setattr_command(op);
-    if (!rewrite_is_active(r->handle->rewriter.state))
+    if (!rewrite_is_under_way(&r->handle->rewrite))
         r->cleanup = end_unless_emptied;
     rewrite_yield_previous(r->handle->inode, r->caller);
     rewrite_begin(r->handle);

@@ -65,7 +65,7 @@ static struct event_reader *new_reader(struct mount *m, uint64_t nodeid)
 static void reply_opened(struct request *r)
 {
     struct handle *handle = r->handle;
-    handle->events = new_reader(r->mount, r->nodeid);
+    handle->special.reader = new_reader(r->mount, r->nodeid);
     r->fi.fh = handle->id.key;
     r->fi.direct_io = true;
     r->fi.nonseekable = true;
@@ -147,9 +147,9 @@ void event_file_release(struct handle *handle)
     struct events *events = &handle->mount->special->events;
     count_down(events->readers);
     events->left = events->ring.next;
-    if (handle->events)
-        memory_free(handle->events->rest);
-    memory_free(handle->events);
+    if (handle->special.reader)
+        memory_free(handle->special.reader->rest);
+    memory_free(handle->special.reader);
 }
 
 /* ---- What a READ takes out of the ring ---- */
@@ -179,7 +179,7 @@ static bool is_for(const struct event_reader *reader, const struct event *event)
 static void take_events(struct request *r)
 {
     const struct event_ring *ring = &r->mount->special->events.ring;
-    struct event_reader *reader = r->handle->events;
+    struct event_reader *reader = r->handle->special.reader;
     const struct event *event;
     struct events_request *op = request_state(r, struct events_request);
     if (!r->kept)
@@ -309,7 +309,7 @@ static void keep_rest(struct event_reader *reader, const char *text, size_t byte
 
 static int reply_rest(struct request *r)
 {
-    struct event_reader *reader = r->handle->events;
+    struct event_reader *reader = r->handle->special.reader;
     size_t left = reader->rest_bytes - reader->rest_start;
     r->result.bytes = left < r->bytes ? left : r->bytes;
     r->out = memory_alloc(r->result.bytes);
@@ -322,13 +322,13 @@ static int reply_rest(struct request *r)
 static int reply_shown(struct request *r)
 {
     if (r->status < 0) {
-        r->handle->events->place = 0; /* what was taken is missing: the next READ says so */
+        r->handle->special.reader->place = 0; /* what was taken is missing: the next READ says so */
         return flow_reply(r, r->status);
     }
     if (r->result.bytes == 0)
         return READ_LINES; /* there may be more */
     if (r->result.bytes > r->bytes) {
-        keep_rest(r->handle->events, r->out + r->bytes, r->result.bytes - r->bytes);
+        keep_rest(r->handle->special.reader, r->out + r->bytes, r->result.bytes - r->bytes);
         r->result.bytes = r->bytes;
     }
     request_reply_data(r);
@@ -370,7 +370,7 @@ static bool has_more(const struct mount *m, struct event_reader *reader)
 static int look_for_lines(struct request *r)
 {
     const struct events *events = &r->mount->special->events;
-    struct event_reader *reader = r->handle->events;
+    struct event_reader *reader = r->handle->special.reader;
     r->status = 0;
     memory_free(r->out);
     r->out = NULL;
@@ -565,7 +565,7 @@ static bool restore_ring(struct mount *m, const struct handover *h)
 
 void event_file_save(const struct handle *handle, struct handover *h)
 {
-    const struct event_reader *reader = handle->events;
+    const struct event_reader *reader = handle->special.reader;
     const struct handover_event_reader record = {
         .handle = handle->id.key, .from = reader->from, .place = reader->place};
     handover_add(h, HANDOVER_EVENT_READER, record);
@@ -580,11 +580,11 @@ void event_file_restore_all(struct mount *m, const struct handover *h)
     const bool has_ring = restore_ring(m, h);
     handover_for_each (cursor, h, HANDOVER_EVENT_READER, record) {
         struct handle *handle = handle_find(m, record.handle);
-        handle->events = new_reader(m, handle->nodeid);
-        handle->events->from = record.from;
-        handle->events->place = has_ring ? record.place : 0;
+        handle->special.reader = new_reader(m, handle->nodeid);
+        handle->special.reader->from = record.from;
+        handle->special.reader->place = has_ring ? record.place : 0;
         if (cursor.data_bytes)
-            keep_rest(handle->events, cursor.data, cursor.data_bytes);
+            keep_rest(handle->special.reader, cursor.data, cursor.data_bytes);
         m->special->events.readers++;
     }
 }

@@ -13,6 +13,7 @@
 #define RAFTFS_FUSE_SPECIAL_INTERNAL_H
 
 #include "fuse/nodeid.h"
+#include "fuse/request/user_allowance.h"
 #include "fuse/special/special.h"
 
 enum { SPECIAL_MEMBER_TEXT_BYTES = 256 };
@@ -47,7 +48,7 @@ struct special_file {
 /* Of .raft/txn or an event file: no request on it has more rights (caller/credentials.h). */
 static inline const struct command_caller *special_opener(const struct handle *handle)
 {
-    return &handle->special->opener;
+    return &handle->special.file->opener;
 }
 
 /* ---- special_names.c ---- */

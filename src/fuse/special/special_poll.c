@@ -15,15 +15,15 @@ static struct list *polled(struct mount *m, bool of_events)
 unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph)
 {
     debug_assert_thread("loop");
-    struct special_file *file = handle->special;
+    struct special_file *file = handle->special.file;
     if (ph && file->poll)
         fuse_pollhandle_destroy(file->poll);
     else if (ph)
         list_push_back(polled(handle->mount, special_is_events(file->nodeid)), &file->of_polled);
     if (ph)
         file->poll = ph;
-    if (handle->events)
-        return event_file_is_ready(handle->mount, handle->events) ? POLLIN | POLLRDNORM : 0;
+    if (handle->special.reader)
+        return event_file_is_ready(handle->mount, handle->special.reader) ? POLLIN | POLLRDNORM : 0;
     bool changed = file->seen != handle->mount->counters.state;
     return POLLIN | POLLOUT | POLLRDNORM | POLLWRNORM | (changed ? POLLPRI | POLLERR : 0);
 }

@@ -232,7 +232,7 @@ static void write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_
 {
     struct order_request *op = request_new_with(struct order_request, req, nodeid);
     struct request *r = &op->request;
-    struct special_file *file = handle_of(req, fi)->special;
+    struct special_file *file = handle_of(req, fi)->special.file;
     r->data = data;
     r->bytes = bytes;
     int status = read_order(r, file, &op->order);

@@ -36,7 +36,8 @@ static void note_progress(struct mount *m)
 
 static bool is_overdue(const struct request *r)
 {
-    return r->mount->writeback->dying_callers.awaited_index > store_applied_index(r->mount->store) ||
+    return r->mount->writeback->dying_callers.awaited_index >
+               store_applied_index(r->mount->store) ||
            clock_mono_us() > r->since_us + stretched(DYING_CALLER_PATIENCE_US);
 }
 
@@ -314,8 +315,9 @@ static void add_suspect(struct search *s, const struct handle *h, pid_t submitte
 static void add_locks(struct search *s)
 {
     map_for_each (link, &s->mount->files->inodes)
-        for (const struct lock_owner *o = map_entry(link, struct inode, link)->locks; o;
-             o = o->next)
+        for (const struct lock_owner *o =
+                 lock_first_owner(&map_entry(link, struct inode, link)->lock);
+             o; o = o->next)
             if (o->replicated)
                 *(struct held_lock *)array_extend(&s->locks, sizeof(struct held_lock)) =
                     (struct held_lock){link->key, descriptor_search_describe(o->handle),

@@ -11,6 +11,7 @@
 #include "fuse/fence/fenced_handles.h"
 #include "fuse/fence/layer.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/rewrite.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/writeback/byte_overlay.h"
@@ -69,7 +70,7 @@ static void remove_bytes(struct retained_file *f, uint64_t start, uint64_t end)
     if (byte_overlay_count(&f->bytes) > 0)
         return;
     list_for_each_entry (struct handle, h, &f->inode->handles, of_inode) {
-        h->has_unlocked_retained = false;
+        h->writeback.has_unlocked_retained = false;
         handle_record(h);
     }
     f->is_acknowledged = false;
@@ -81,13 +82,13 @@ static void remove_bytes(struct retained_file *f, uint64_t start, uint64_t end)
 /* Truncations by transactions and by other nodes are known only from the changes of the tree. */
 static void follow_truncations(struct retained_file *f)
 {
-    remove_bytes(f, atomic_exchange(&f->inode->least_size, UINT64_MAX), UINT64_MAX);
+    remove_bytes(f, atomic_exchange(&f->inode->writeback.least_size, UINT64_MAX), UINT64_MAX);
 }
 
 /* NULL if the inode has no retained bytes, or is NULL itself. */
 static struct retained_file *find(const struct inode *inode)
 {
-    struct retained_file *f = inode ? inode->retained : NULL;
+    struct retained_file *f = inode ? inode->writeback.retained : NULL;
     if (f)
         follow_truncations(f);
     return f && byte_overlay_count(&f->bytes) > 0 ? f : NULL;
@@ -99,7 +100,7 @@ static struct retained_file *find(const struct inode *inode)
  */
 static bool relies_on_bytes(const struct handle *h)
 {
-    return (h->has_unlocked_retained && !h->released) || lock_owner_any_through(h) ||
+    return (h->writeback.has_unlocked_retained && !h->released) || lock_owner_any_through(h) ||
            (h->inode->shared_memory && mappers_may_use(h) && !h->flushed);
 }
 
@@ -141,7 +142,7 @@ static void discard(struct retained_file *f)
 
 static void drop(struct inode *inode, const char *why)
 {
-    struct retained_file *f = inode->retained;
+    struct retained_file *f = inode->writeback.retained;
     static thread_local uint64_t reported_us; /* a fenced process may store for ever */
     if (!fence_refuses_pages(inode) || report_is_due(&reported_us))
         report_warn("changes to the mapping of inode %" PRIu64 " are lost because %s",
@@ -211,7 +212,7 @@ static const char *find_obstacle(const struct retained_file *f)
 void failed_pages_watch(struct request *r)
 {
     const struct held_locks *held = r->mount->locks;
-    if (r->handle->inode->locks || held->holders || held->local)
+    if (lock_has_owners(&r->handle->inode->lock) || held->holders || held->local)
         request_keep_data(r);
 }
 
@@ -256,7 +257,7 @@ static struct retained_file *add_file(struct inode *inode)
             timer_start(m->timers, &all->timer, TIMER_STRETCHED_1_S);
     }
     list_push_back(&all->files, &f->link);
-    return inode->retained = f;
+    return inode->writeback.retained = f;
 }
 
 /* Bytes that a later write has replaced are skipped, as by the writeback itself. */
@@ -281,7 +282,7 @@ void failed_pages_retain(struct request *r)
 {
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
-    if (r->handle->cache != inode->cache) /* fence/second_inode.h */
+    if (r->handle->cache_number != inode->cache_number) /* fence/second_inode.h */
         return;
     if (!r->kept || !may_be_mapped(inode)) {
         notify_drop_pages_later(m, r->nodeid); /* they hold what was never written */
@@ -294,7 +295,8 @@ void failed_pages_retain(struct request *r)
     const bool keeps_lease =
         earlier && earlier->has_lease && (earlier->is_acknowledged || request_is_detached(r));
     m->writeback->failed_pages.error = request_is_detached(r) ? -ETIMEDOUT : r->status;
-    struct retained_file *f = inode->retained ? inode->retained : add_file(inode);
+    struct retained_file *f =
+        inode->writeback.retained ? inode->writeback.retained : add_file(inode);
     f->mark = mark;
     f->has_lease = r->fencing.lease || held_locks_lease(m->locks) || keeps_lease;
     put_bytes(f, r);
@@ -310,7 +312,8 @@ void failed_pages_retain(struct request *r)
 
 bool failed_pages_has_room(const struct request *r)
 {
-    return r->handle->cache == r->handle->inode->cache && may_be_mapped(r->handle->inode) &&
+    return r->handle->cache_number == r->handle->inode->cache_number &&
+           may_be_mapped(r->handle->inode) &&
            r->mount->writeback->failed_pages.memory_bytes + 2 * r->bytes <= RETAINED_MAX_BYTES;
 }
 
@@ -332,7 +335,7 @@ void failed_pages_acknowledge(struct request *r, const uint64_t *guards, size_t 
 {
     const struct inode *inode = r->handle->inode;
     list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
-        h->has_unlocked_retained |= mappers_may_use(h);
+        h->writeback.has_unlocked_retained |= mappers_may_use(h);
         handle_record(h);
     }
     request_detach(r, 0);
@@ -355,7 +358,8 @@ bool failed_pages_concerns(const struct request *r)
 bool failed_pages_read(struct request *r, uint64_t removals)
 {
     if (r->status == 0 && failed_pages_concerns(r))
-        byte_overlay_read(&r->handle->inode->retained->bytes, r->offset, r->out, r->result.bytes);
+        byte_overlay_read(&r->handle->inode->writeback.retained->bytes, r->offset, r->out,
+                          r->result.bytes);
     return r->status < 0 || removals == r->mount->writeback->failed_pages.removals;
 }
 
@@ -409,7 +413,7 @@ static void free_file(struct retained_file *f, struct list *waiters)
 {
     list_splice(waiters, &f->waiters);
     list_remove(&f->link);
-    f->inode->retained = NULL;
+    f->inode->writeback.retained = NULL;
     inode_put(f->inode);
     assert(f->mappers.locks.count == 0);
     map_close(&f->mappers.locks);
@@ -560,7 +564,7 @@ void failed_pages_commit_all(struct mount *m)
 
 static bool keeps_shared_memory(const struct inode *inode)
 {
-    const struct lock_owner *o = inode ? inode->locks : NULL;
+    const struct lock_owner *o = inode ? lock_first_owner(&inode->lock) : NULL;
     while (o && !o->replicated)
         o = o->next;
     return o && inode->shared_memory;
@@ -600,8 +604,8 @@ bool failed_pages_hold(struct request *r)
 {
     if (!failed_pages_concerns(r))
         return false;
-    make_due(r->handle->inode->retained);
-    request_park(r, &r->handle->inode->retained->waiters, flow_retry);
+    make_due(r->handle->inode->writeback.retained);
+    request_park(r, &r->handle->inode->writeback.retained->waiters, flow_retry);
     r->fails_with_wait = true;
     return true;
 }
@@ -609,7 +613,7 @@ bool failed_pages_hold(struct request *r)
 void failed_pages_note_unlock(struct handle *handle)
 {
     if (find(handle->inode))
-        handle->has_unlocked_retained = true;
+        handle->writeback.has_unlocked_retained = true;
     handle_record(handle);
 }
 

@@ -47,7 +47,8 @@ static uint64_t key_of(uint64_t ino, uint64_t owner)
 
 bool mappers_may_use(const struct handle *handle)
 {
-    return (handle->flags & O_ACCMODE) == O_RDWR && !handle->lost && !handle->released;
+    return (handle->flags & O_ACCMODE) == O_RDWR && !fence_is_lost(&handle->fence) &&
+           !handle->released;
 }
 
 /* ---- The inquiry ---- */
@@ -111,7 +112,8 @@ static void set_verdict(struct mappers *mappers, struct mapper_lock *lock, enum 
 {
     struct handle *h = handle_find(mappers->inode->mount, lock->handle_id);
     if (h) {
-        h->retained_files += (to == MAPPER_CONFIRMED) - (lock->verdict == MAPPER_CONFIRMED);
+        h->writeback.retained_files +=
+            (to == MAPPER_CONFIRMED) - (lock->verdict == MAPPER_CONFIRMED);
         handle_record(h);
     }
     lock->verdict = to;
@@ -210,14 +212,15 @@ static void add_lock(struct mappers *mappers, const struct lock_owner *o, struct
 void mappers_find(struct mappers *mappers)
 {
     const struct inode *mapped = mappers->inode;
-    const bool guards_itself = mapped->shared_memory && (mapped->locks || mappers->locks.count);
+    const bool guards_itself =
+        mapped->shared_memory && (lock_has_owners(&mapped->lock) || mappers->locks.count);
     struct map searches;
     map_init(&searches);
     map_for_each (link, &mapped->mount->files->inodes) {
         const struct inode *locked = map_entry(link, struct inode, link);
         if (locked != mapped && guards_itself)
             continue;
-        for (const struct lock_owner *o = locked->locks; o; o = o->next)
+        for (const struct lock_owner *o = lock_first_owner(&locked->lock); o; o = o->next)
             if (lock_owner_holds(o) && !nodeid_is_own(o->handle->nodeid))
                 add_lock(mappers, o, &searches);
     }

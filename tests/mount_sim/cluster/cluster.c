@@ -17,7 +17,7 @@
 #include "cluster/request_steps.h"
 #include "cluster/statements.h"
 #include "formats/level.h"
-#include "fuse/buffer/state.h"
+#include "fuse/buffer/layer.h"
 #include "fuse/file/layer.h"
 #include "fuse/mount_state.h"
 #include "kernel/kernel.h"

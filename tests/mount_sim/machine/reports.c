@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fuse/special/audit.h"
 #include "machine/fiber.h"
 #include "machine/wrap.h"
 #include "oracle/buffered_changes.h"

@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "fuse/special/audit.h"
 #include "solo.h"
 
 static atomic_uint root_getattrs;

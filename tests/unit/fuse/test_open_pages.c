@@ -146,9 +146,9 @@ static void current_pages_stay_without_a_writer(void **)
     m->cache->notifier.applying_us = 1;
     begin_open(&r);
     assert_true(keeps_pages(&r));
-    inode.size.other_version = 1;
+    inode.pages.size.other_version = 1;
     assert_false(keeps_pages(&r));
-    inode.size = (struct kernel_size){.has_foreign_pages = true};
+    inode.pages.size = (struct kernel_size){.has_foreign_pages = true};
     assert_false(keeps_pages(&r));
     m->cache->notifier.applying_us = 0;
     assert_true(keeps_pages(&r));

@@ -622,12 +622,12 @@ static void make_handles(void)
                              .opener = f->opener,
                              .opener_user = world.processes[f->opener].user,
                              .inode = &known.inodes[f->id.ino],
-                             .lost = known.is_lost[file],
+                             .fence.lost = known.is_lost[file],
                              .flushed = true,
                              .released = !world_is_open(file)};
         list_push_back(&h->inode->handles, &h->of_inode);
-        if (h->lost && !h->released)
-            list_push_back(&known.lost, &h->of_lost);
+        if (h->fence.lost && !h->released)
+            list_push_back(&known.lost, &h->fence.of_lost);
     }
 }
 

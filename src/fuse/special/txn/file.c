@@ -9,6 +9,7 @@
 #include "base/debug_assert.h"
 #include "base/escape.h"
 #include "base/thread.h"
+#include "fuse/cache/notify.h"
 #include "fuse/file/handle.h"
 #include "fuse/request/fair_share.h"
 #include "fuse/special/special.h"
@@ -80,7 +81,7 @@ void txn_file_close(struct txn_file *file)
 /* r->handle is another one while the request waits for a turn; r->fuse is freed by the reply. */
 static struct txn_file *file_of(const struct request *r)
 {
-    return handle_find(r->mount, r->fi.fh)->txn;
+    return handle_find(r->mount, r->fi.fh)->special.txn;
 }
 
 static size_t held_bytes(const struct txn_file *file)
@@ -302,7 +303,7 @@ void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_
 
 void txn_file_save(const struct handle *handle, struct handover *h)
 {
-    const struct txn_file *file = handle->txn;
+    const struct txn_file *file = handle->special.txn;
     const struct txn_text *text = &file->text;
     const struct handover_transaction record = {.handle = handle->id.key,
                                                 .uid = file->uid,
@@ -354,6 +355,6 @@ void txn_file_restore_all(struct mount *m, const struct handover *h)
             file->commit = COMMIT_HANDED_OVER;
         user_allowance_open(&file->allowance, &m->requests->allowances, file->uid, ALLOWANCE_TEXTS);
         update_charge(file);
-        handle_find(m, record.handle)->txn = file;
+        handle_find(m, record.handle)->special.txn = file;
     }
 }

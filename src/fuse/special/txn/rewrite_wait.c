@@ -4,6 +4,7 @@
 #include "base/thread.h"
 #include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/rewrite.h"
 #include "store/transaction/steps.h"
 
 struct txn_turn {
@@ -64,7 +65,7 @@ bool txn_rewrite_wait_hold(struct txn_rewrite_wait *turns, struct request *r)
 void txn_rewrite_wait_await(struct txn_rewrite_wait *turns, struct request *r)
 {
     struct handle *handle = last_taken(turns)->handle;
-    request_park_in_line(r, NULL, &handle->inode->progress, flow_retry);
+    request_park_in_line(r, NULL, rewrite_progress_of(&handle->inode->rewrite), flow_retry);
     rewrite_await_turn(handle, &r->waiter);
 }
 
