@@ -105,7 +105,7 @@ constexpr int HELD_LOCKS_VOUCHES_US = 1000 * 1000; /* a probe or a grant, for th
 static_assert(HELD_LOCKS_VOUCHES_US < LEAST_TRUSTED_LEASE_MS * 1000,
               "a probe must not vouch for longer than the shortest lease is trusted");
 
-/* ---- Rewrites (fuse/file/rewrite.h) ---- */
+/* ---- Rewrites (fuse/rewrite/rewrite.h) ---- */
 
 /* Then its own node ends it. The time starts again with its first write. */
 constexpr int REWRITE_LONGEST_MS = 2000;

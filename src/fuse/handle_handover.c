@@ -4,13 +4,13 @@
 #include <assert.h>
 
 #include "fuse/cache/layer.h"
-#include "fuse/cache/mappings.h"
 #include "fuse/cache/permission_revocation.h"
-#include "fuse/cache/unseen_stores.h"
 #include "fuse/fence/fence.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/rewrite.h"
 #include "fuse/lock/held_locks.h"
+#include "fuse/pages/mappings.h"
+#include "fuse/pages/unseen_stores.h"
+#include "fuse/rewrite/rewrite.h"
 
 static void save_handle(const struct handle *handle, struct handover *h)
 {

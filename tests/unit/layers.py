@@ -26,7 +26,7 @@ LAYERS = {
              "epoch_change suspension keeper/keeper", "held_requests", "channel", "ops", "special inotify",
              "buffer", "lock fence writeback", "rewrite file pages cache", "request",
              "keeper/ledger_updates keeper/spool", "epoch guard keeper/ledger",
-             "file/handle_states",
+             "rewrite/handle_states",
              "caller request/timer mountpoint nodeid opcodes lifeline keeper/protocol",
              "mount_state", "mount_types"],
     "node": ["node", "dispatch", "opening advertising backend node_backend", "loop", "status restart",
@@ -43,7 +43,7 @@ Use = tuple[pathlib.Path, pathlib.Path, str]  # the user, the used file, and wha
 def depth(part: str, path: pathlib.Path) -> int:
     depths = {name: i for i, layer in enumerate(LAYERS[part]) for name in layer.split()}
     if part == "fuse" and path.name == "state.h":  # of members of shared structs, so a leaf that all may use
-        return depths["file/handle_states"]
+        return depths["rewrite/handle_states"]
     for name in str(path.with_suffix("")), path.parts[0] if len(path.parts) > 1 else ".":
         if name in depths:
             return depths[name]

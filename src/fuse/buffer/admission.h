@@ -3,7 +3,8 @@
  * admission.h - which changes are accepted, and what the others wait for.
  *
  * A change first needs its volume. While a thread reads that from the disk, later changes wait too:
- * a write that empties a file relies on following a truncation in flight (file/deferred_write.c).
+ * a write that empties a file relies on following a truncation in flight
+ * (rewrite/deferred_write.c).
  *
  * The changes of a delegated volume are *held* in one line, and leave it in order. The first is
  * accepted if its success is predicted. Otherwise it waits until the queue is empty and goes to the

@@ -3,13 +3,13 @@
 
 #include "base/clock.h"
 #include "fuse/cache/cached_volumes.h"
-#include "fuse/cache/coherence.h"
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/layer.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/file/inode.h"
 #include "fuse/keeper/ledger_updates.h"
 #include "fuse/mount_state.h"
+#include "fuse/pages/coherence.h"
 
 /* Without cached names only the pages of open files matter. */
 static bool outdates_pages(struct mount *m, const struct store_change *change)

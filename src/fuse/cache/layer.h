@@ -3,10 +3,10 @@
 #ifndef RAFTFS_FUSE_CACHE_LAYER_H
 #define RAFTFS_FUSE_CACHE_LAYER_H
 
-#include "fuse/cache/flusher.h"
 #include "fuse/cache/notify.h"
-#include "fuse/cache/size_push.h"
-#include "fuse/cache/size_refresh.h"
+#include "fuse/pages/flusher.h"
+#include "fuse/pages/size_push.h"
+#include "fuse/pages/size_refresh.h"
 
 struct cache_layer {
     struct mount *mount;

@@ -6,7 +6,7 @@
  * process has an open file must infer that. Those rules read nothing but a table, and answer yes,
  * no or unknown. Each caller decides what unknown means for it.
  *
- *     file/descriptor_match.h     has this process a descriptor of that handle?
+ *     rewrite/descriptor_match.h     has this process a descriptor of that handle?
  *     lock/release_order.h        was this file opened for a lock's holder?
  *     writeback/dying_callers.h   does this process work under that lock?
  *     fence/lost_descriptors.h    has it a descriptor whose lock was lost?

@@ -4,12 +4,12 @@
 #include <unistd.h>
 
 #include "base/memory.h"
-#include "fuse/cache/flusher.h"
 #include "fuse/cache/notify.h"
 #include "fuse/caller/process.h"
 #include "fuse/fence/layer.h"
 #include "fuse/fence/process_scan.h"
 #include "fuse/file/handle.h"
+#include "fuse/pages/flusher.h"
 
 struct close {
     uint64_t ino;
@@ -99,7 +99,7 @@ static void on_pages_dropped(void *ctx)
     flusher_await(purge->inode->mount, &purge->writes, purge->nodeid, end_purge);
 }
 
-/* No unlock of another file writes shared memory back (cache/mappings.h). */
+/* No unlock of another file writes shared memory back (pages/mappings.h). */
 void resend_rules_purge_pages(const struct handle *handle)
 {
     struct mount *m = handle->mount;

@@ -7,12 +7,12 @@
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/moved_directories.h"
 #include "fuse/cache/permission_recheck.h"
-#include "fuse/cache/size_refresh.h"
 #include "fuse/epoch.h"
 #include "fuse/file/inode.h"
 #include "fuse/file/kept.h"
 #include "fuse/keeper/ledger_updates.h"
 #include "fuse/nodeid.h"
+#include "fuse/pages/size_refresh.h"
 
 static bool note(struct mount *m, uint64_t dir, const char *name, uint64_t nodeid,
                  const struct store_attr *attr, bool unless_leaving)

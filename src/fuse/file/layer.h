@@ -7,12 +7,12 @@
 #include <stdatomic.h>
 
 #include "base/map.h"
-#include "fuse/file/deferred_index.h"
 #include "fuse/file/pins.h"
-#include "fuse/file/rewrite_ending.h"
 #include "fuse/file/submit.h"
 #include "fuse/file/txn_replacements.h"
 #include "fuse/file/writeback_errors.h"
+#include "fuse/rewrite/deferred_index.h"
+#include "fuse/rewrite/rewrite_ending.h"
 
 struct file_layer {
     struct mount *mount;

@@ -9,13 +9,13 @@
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
-#include "fuse/file/deferred.h"
-#include "fuse/file/deferred_index.h"
-#include "fuse/file/descriptor_search.h"
+#include "fuse/rewrite/deferred.h"
+#include "fuse/rewrite/deferred_index.h"
+#include "fuse/rewrite/descriptor_search.h"
 
 /* One that has deferred changes, and is no known holder. */
 struct opener {
-    pid_t id;                /* of its group (file/deferred_index.h) */
+    pid_t id;                /* of its group (rewrite/deferred_index.h) */
     pid_t process;           /* 0: unknown */
     bool has_opened_under;   /* the lock */
     enum answer before_lock; /* whether what it has opened then precedes the release */

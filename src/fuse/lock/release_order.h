@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * release_order.h - which deferred changes (file/deferred.h) precede the release of a lock.
+ * release_order.h - which deferred changes (rewrite/deferred.h) precede the release of a lock.
  *
  * The next holder of a lock must find all that the last one did. But a release must not commit the
  * truncation of an unrelated `producer > key`, or readers would get an empty value. So it commits
@@ -15,7 +15,7 @@
  * file. Processes outside the daemon's PID namespace cannot be told apart, and count as one.
  *
  * Only /proc tells what an opener is to the lock. So the work grows with the processes that have
- * deferred changes, but not with how many changes they have (file/deferred_index.h).
+ * deferred changes, but not with how many changes they have (rewrite/deferred_index.h).
  *
  * Thread: the loop's.
  */
@@ -25,7 +25,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "fuse/file/descriptor_match.h"
+#include "fuse/rewrite/descriptor_match.h"
 
 struct handle;
 struct mount;

@@ -5,10 +5,10 @@
  * The next holder must find all that the last one did. So a release waits, in this order, for
  *
  *   1. the search for its holders' deferred changes (release_order.h);
- *   2. the commit of those, and of the changes of closed files (file/deferred.h);
+ *   2. the commit of those, and of the changes of closed files (rewrite/deferred.h);
  *   3. the commit of retained bytes (writeback/failed_pages.h).
  *
- * After each commit it goes on at 2. Dirty pages were written back before (cache/mappings.h): that
+ * After each commit it goes on at 2. Dirty pages were written back before (pages/mappings.h): that
  * may leave retained bytes, and needs a caller, which RELEASE lacks.
  *
  * An outage ends the wait with its error. So does a refusal, such as ENOSPC, if the command is a
@@ -22,8 +22,8 @@
 #ifndef RAFTFS_FUSE_LOCK_RELEASE_WAIT_H
 #define RAFTFS_FUSE_LOCK_RELEASE_WAIT_H
 
-#include "fuse/file/deferred.h"
 #include "fuse/request/waiter.h"
+#include "fuse/rewrite/deferred.h"
 
 struct lock_owner;
 struct release_wait;

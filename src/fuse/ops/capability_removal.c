@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "fuse/file/deferred.h"
 #include "fuse/file/inode.h"
+#include "fuse/rewrite/deferred.h"
 
 static bool names_capability(const struct request *r)
 {

@@ -7,11 +7,11 @@
 #ifndef RAFTFS_FUSE_OPS_DATA_REQUEST_H
 #define RAFTFS_FUSE_OPS_DATA_REQUEST_H
 
-#include "fuse/cache/coherence.h"
-#include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/waiting_readers.h"
+#include "fuse/pages/coherence.h"
 #include "fuse/request/request.h"
+#include "fuse/rewrite/deferred.h"
+#include "fuse/rewrite/waiting_readers.h"
 
 struct read_state {
     struct reader reader;

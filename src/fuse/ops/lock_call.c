@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/ops/lock_call.h"
 
-#include "fuse/cache/mappings.h"
-#include "fuse/file/deferred.h"
-#include "fuse/file/rewrite.h"
+#include "fuse/pages/mappings.h"
+#include "fuse/rewrite/deferred.h"
+#include "fuse/rewrite/rewrite.h"
 #include "fuse/writeback/dying_callers.h"
 #include "store/locks/wal_bytes.h"
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/ops/new_handle.h"
 
-#include "fuse/cache/mappings.h"
-#include "fuse/cache/size_refresh.h"
 #include "fuse/caller/caller.h"
-#include "fuse/file/deferred.h"
-#include "fuse/file/level8.h"
 #include "fuse/nodeid.h"
+#include "fuse/pages/mappings.h"
+#include "fuse/pages/size_refresh.h"
+#include "fuse/rewrite/deferred.h"
+#include "fuse/rewrite/level8.h"
 #include "store/apply/permit.h"
 
 void new_handle_open(struct request *r, uint64_t nodeid, request_fn *abandon)

@@ -6,10 +6,10 @@
 
 #include "fuse/caller/caller.h"
 #include "fuse/file/propose.h"
-#include "fuse/file/rewrite.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/data_request.h"
 #include "fuse/ops/ops.h"
+#include "fuse/rewrite/rewrite.h"
 #include "fuse/writeback/failed_pages.h"
 
 struct range_request {

@@ -3,7 +3,7 @@
  * ops_read.c - READ, COPY_FILE_RANGE, which begins as one, and POLL.
  *
  * READ needs no barrier: what may be seen was settled by OPEN. A direct one at offset 0 waits for a
- * whole value (file/waiting_readers.h), and makes that the handle's view (file/pins.h).
+ * whole value (rewrite/waiting_readers.h), and makes that the handle's view (file/pins.h).
  */
 #include <errno.h>
 #include <linux/fuse.h>
@@ -13,9 +13,6 @@
 #include "base/memory.h"
 #include "base/thread.h"
 #include "fuse/buffer/buffer.h"
-#include "fuse/cache/mappings.h"
-#include "fuse/cache/size_refresh.h"
-#include "fuse/cache/unseen_stores.h"
 #include "fuse/file/pins.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/ledger_updates.h"
@@ -23,6 +20,9 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/data_request.h"
 #include "fuse/ops/ops.h"
+#include "fuse/pages/mappings.h"
+#include "fuse/pages/size_refresh.h"
+#include "fuse/pages/unseen_stores.h"
 #include "fuse/request/fair_share.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"

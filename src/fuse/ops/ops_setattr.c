@@ -3,7 +3,7 @@
  * ops_setattr.c - SETATTR: chmod(2), chown(2), utimensat(2) and truncate(2).
  *
  * It is one command, and permissions are checked when that is applied. ftruncate(2) to 0 before a
- * descriptor's first write starts a rewrite (file/rewrite.h).
+ * descriptor's first write starts a rewrite (rewrite/rewrite.h).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -11,19 +11,19 @@
 
 #include "base/thread.h"
 #include "fuse/cache/permission_recheck.h"
-#include "fuse/cache/size_push.h"
-#include "fuse/cache/size_refresh.h"
 #include "fuse/caller/caller.h"
 #include "fuse/caller/system_call.h"
-#include "fuse/file/deferred.h"
 #include "fuse/file/failed_write.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
-#include "fuse/file/rewrite.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
+#include "fuse/pages/size_push.h"
+#include "fuse/pages/size_refresh.h"
 #include "fuse/request/request.h"
+#include "fuse/rewrite/deferred.h"
+#include "fuse/rewrite/rewrite.h"
 #include "fuse/special/special.h"
 
 enum setattr_step {

@@ -9,8 +9,8 @@
 #include "fuse/buffer/buffer.h"
 #include "fuse/cache/notify.h"
 #include "fuse/file/layer.h"
-#include "fuse/file/rewrite.h"
 #include "fuse/request/request.h"
+#include "fuse/rewrite/rewrite.h"
 
 static void reply_state(struct request *r)
 {

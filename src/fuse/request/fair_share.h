@@ -17,7 +17,7 @@
  *
  * Any WRITE also takes disk space: the tree's under flow control and quotas, a removed file's as
  * store/orphans/orphans.h allows. Writeback is never refused, since its data would be lost; an
- * unlock that waits for it is spared one commit for each page (cache/flusher.h).
+ * unlock that waits for it is spared one commit for each page (pages/flusher.h).
  *
  * FUSE does not mark a request as asynchronous. So every direct READ and WRITE is charged to its
  * user (user_allowance.h), and only one that is not covered is examined:

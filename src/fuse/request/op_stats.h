@@ -47,7 +47,7 @@ struct op_stats {
     uint64_t kernel_inodes;    /* that the kernel has cached (cache/kernel_cache_record.h) */
     uint64_t fenced_processes; /* that stay fenced (fence/fenced_processes.h) */
     uint64_t fallback_reads;   /* requests that were answered without a quorum (fallback.h) */
-    uint64_t rewrite_timeouts; /* rewrites that this mount has ended by time (file/rewrite.h) */
+    uint64_t rewrite_timeouts; /* rewrites that this mount has ended by time (rewrite/rewrite.h) */
     uint64_t lease_lapses;     /* of its lock lease, that it has heard of (lock/held_locks.h) */
     uint64_t lease_resumptions;
     uint64_t taken_files;

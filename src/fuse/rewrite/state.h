@@ -12,8 +12,8 @@
 #include <sys/types.h>
 
 #include "base/list.h"
-#include "fuse/file/handle_states.h"
 #include "fuse/request/timer.h"
+#include "fuse/rewrite/handle_states.h"
 #include "store/store.h"
 
 /* These two are level8.h's. */

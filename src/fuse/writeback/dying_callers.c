@@ -11,11 +11,11 @@
 #include "base/thread.h"
 #include "formats/deadlines.h"
 #include "fuse/caller/inquiry.h"
-#include "fuse/file/descriptor_match.h"
-#include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
 #include "fuse/request/request.h"
+#include "fuse/rewrite/descriptor_match.h"
+#include "fuse/rewrite/descriptor_search.h"
 #include "fuse/writeback/layer.h"
 #include "fuse/writeback/mappers.h"
 

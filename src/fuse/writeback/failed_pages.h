@@ -10,7 +10,7 @@
  *  1. This node's READs get them, except in .raft/local.
  *  2. A later change on this node supersedes them, and so does a truncation on any node.
  *  3. They are committed as soon as the cluster accepts them. FSYNC waits for that, and so does a
- *     call that releases or weakens such a lock. Shared memory (cache/mappings.h) is no
+ *     call that releases or weakens such a lock. Shared memory (pages/mappings.h) is no
  *     other node's concern until its last lock is released.
  *  4. Otherwise they are dropped, and those holders lose their locks and are fenced
  *     (fence/fence.h) before they can see the older bytes. The node's other locks stay.

@@ -6,10 +6,10 @@
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/fence/layer.h"
-#include "fuse/file/descriptor_match.h"
-#include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_owner.h"
+#include "fuse/rewrite/descriptor_match.h"
+#include "fuse/rewrite/descriptor_search.h"
 
 struct mapper_lock {
     struct map_link link; /* in mappers.locks */

@@ -9,7 +9,7 @@
  *   - has a descriptor of that open, or has inherited a mapping; or
  *   - has exited, and such an opener has the locked file open: a program that has daemonized.
  *
- * Any other lock is a *stranger's*. Shared memory (cache/mappings.h) is guarded by its own locks
+ * Any other lock is a *stranger's*. Shared memory (pages/mappings.h) is guarded by its own locks
  * alone. While /proc is asked, a lock is *undecided*. That counts as a scan of the fence
  * (fence/fence.h), so no page is committed meanwhile. If /proc blocks, only other users are
  * strangers.

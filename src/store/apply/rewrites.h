@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * rewrites.h - the replicated side of rewrites: which files hold a partly written value, and which
- * node may rewrite a file next. fuse/file/rewrite.h says what a rewrite is.
+ * node may rewrite a file next. fuse/rewrite/rewrite.h says what a rewrite is.
  *
  * A command that starts a rewrite carries a *rewrite claim*, a number that only grows within its
  * session. The claims on one file form a queue, with at most one claim per session:

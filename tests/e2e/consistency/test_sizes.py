@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The kernel has a file's size once a lock call or a stat has returned (src/fuse/cache/size_refresh.h)."""
+"""The kernel has a file's size once a lock call or a stat has returned (src/fuse/pages/size_refresh.h)."""
 import concurrent.futures
 import contextlib
 import ctypes
@@ -141,7 +141,7 @@ def wait_pushed(fd, size):
 
 @pytest.mark.parametrize("mapped", [False, True])
 def test_calls_that_ask_for_no_size_follow_the_appends_of_another_node(pair, mapped):
-    """src/fuse/cache/size_push.h"""
+    """src/fuse/pages/size_push.h"""
     other, node = pair
     with opened(other.path("f"), os.O_WRONLY | os.O_APPEND) as writer, opened(node.path("f")) as fd:
         if mapped:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A write through this node invalidates only the pages that it changes (src/fuse/cache/coherence.h)."""
+"""A write through this node invalidates only the pages that it changes (src/fuse/pages/coherence.h)."""
 import contextlib
 import ctypes
 import errno

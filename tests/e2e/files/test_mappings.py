@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""On one node, mappings agree with read(2) and write(2) as on a local disk (src/fuse/cache/coherence.h)."""
+"""On one node, mappings agree with read(2) and write(2) as on a local disk (src/fuse/pages/coherence.h)."""
 import contextlib
 import fcntl
 import glob
@@ -175,7 +175,7 @@ def rest_of(reader):
 
 @pytest.mark.skipif(KERNEL < (6, 6), reason="an open writes all pages back")
 def test_a_reader_of_a_mapped_file_gets_one_version_with_the_earlier_stores(cluster):
-    """src/fuse/cache/unseen_stores.h"""
+    """src/fuse/pages/unseen_stores.h"""
     cluster.start(2)
     other, node = cluster.nodes
     page = mmap.PAGESIZE

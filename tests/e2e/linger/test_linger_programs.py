@@ -403,7 +403,7 @@ def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
 def test_a_rename_that_the_keeper_fails_leaves_no_name_cached(start_pair, program):
     """The daemon is killed as it is about to reply, and its notifier waits for a page being read."""
     node, other = start_pair(f"consistency=local,{PATIENT}")
-    # A push of the size leaves an empty last page, which readahead skips (src/fuse/cache/size_push.h).
+    # A push of the size leaves an empty last page, which readahead skips (src/fuse/pages/size_push.h).
     sh(other, "truncate -s 128K mapped; echo 1 >old")
     wait_applied(node, other)
     mapper = program(node.mount, "pages = mmap.mmap(open('mapped', O_RDONLY), 4, mmap.MAP_PRIVATE)")

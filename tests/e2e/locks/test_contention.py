@@ -295,7 +295,7 @@ def test_a_counter_in_a_shared_mapping_loses_nothing(cluster, consistency):
 @pytest.mark.parametrize("cause", ["unlock", *(pytest.param(cause, marks=pytest.mark.long)
                                                for cause in ("open", "restart", "client"))])
 def test_a_dirty_mapping_is_not_committed_page_by_page(fleet, cause):
-    """The kernel does so when it drops the pages (src/fuse/cache/flusher.h)."""
+    """The kernel does so when it drops the pages (src/fuse/pages/flusher.h)."""
     pages = 4096
     member = fleet.add()
     fleet.start_all(["-o", "timeout=30"])

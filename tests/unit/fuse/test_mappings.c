@@ -15,8 +15,8 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/cache/layer.h"
-#include "fuse/cache/mappings.h"
 #include "fuse/file/handle.h"
+#include "fuse/pages/mappings.h"
 
 enum { SLOTS = 80, HOUR_MS = 3600 * 1000 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Which OPENs leave the pages alone (fuse/cache/mappings.h). Any other drops them at an unknown
+ * Which OPENs leave the pages alone (fuse/pages/mappings.h). Any other drops them at an unknown
  * time, when a read(2) into a new mapping may have pinned one.
  */
 #include <errno.h>
@@ -13,8 +13,8 @@
 
 #include "base/memory.h"
 #include "fuse/cache/layer.h"
-#include "fuse/cache/mappings.h"
 #include "fuse/file/handle.h"
+#include "fuse/pages/mappings.h"
 
 static constexpr uint64_t INO = UINT32_MAX + UINT64_C(2);
 static constexpr int WAITS = 1; /* a request's status until it goes on */

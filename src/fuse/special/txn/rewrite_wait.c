@@ -2,9 +2,9 @@
 #include "fuse/special/txn/rewrite_wait.h"
 
 #include "base/thread.h"
-#include "fuse/file/descriptor_search.h"
 #include "fuse/file/handle.h"
-#include "fuse/file/rewrite.h"
+#include "fuse/rewrite/descriptor_search.h"
+#include "fuse/rewrite/rewrite.h"
 #include "store/transaction/steps.h"
 
 struct txn_turn {

@@ -3,14 +3,14 @@
  * rewrite_wait.h - how a transaction waits for the rewrites of files that it names.
  *
  * The store reports the first such file (TRANSACTION_BLOCKED). To retry when its rewrite ends would
- * starve behind a loop of writers, so the transaction queues like another rewrite (file/rewrite.h):
- * it takes this node's turn with a handle of its own, and then the cluster's turn with a claim on
- * its next attempt. It keeps its turns until it is answered.
+ * starve behind a loop of writers, so the transaction queues like another rewrite
+ * (rewrite/rewrite.h): it takes this node's turn with a handle of its own, and then the cluster's
+ * turn with a claim on its next attempt. It keeps its turns until it is answered.
  *
  * Turns are taken in ascending order of inode numbers, or two transactions could deadlock. Blocked
  * by a lower file, a transaction gives up the higher turns and takes them again afterwards.
  *
- * If the caller has the rewrite's descriptor (file/descriptor_search.h), it shares that turn and
+ * If the caller has the rewrite's descriptor (rewrite/descriptor_search.h), it shares that turn and
  * does not wait.
  *
  * Thread: the loop's.
