@@ -3,7 +3,6 @@
 
 #include <assert.h>
 
-#include "fuse/cache/layer.h"
 #include "fuse/cache/permission_revocation.h"
 #include "fuse/fence/fence.h"
 #include "fuse/file/handle.h"
@@ -102,9 +101,9 @@ static void restore_inode(struct mount *m, const struct handover_inode *record)
     inode->orphan = record->orphan;
     inode->paged = record->paged;
     if (record->paged)
-        list_push_back(&m->cache->newly_paged, &inode->of_paged);
+        list_push_back(&m->files->newly_paged, &inode->of_paged);
     inode->counted = record->counted;
-    m->cache->paged_inodes += inode->counted;
+    m->files->paged_inodes += inode->counted;
     inode->shared_memory = record->shared_memory;
     inode->changed_version = record->changed_version;
     inode->remote_version = record->remote_version;

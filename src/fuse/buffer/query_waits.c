@@ -29,6 +29,7 @@
 #include "fuse/file/handle.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/opcodes.h"
+#include "fuse/pages/size_refresh.h"
 #include "fuse/request/fallback.h"
 #include "store/buffering/buffering.h"
 #include "store/predict/overlay.h"

@@ -10,6 +10,7 @@
 #include "fuse/keeper/ledger_updates.h"
 #include "fuse/mount_state.h"
 #include "fuse/pages/coherence.h"
+#include "fuse/pages/size_refresh.h"
 
 /* Without cached names only the pages of open files matter. */
 static bool outdates_pages(struct mount *m, const struct store_change *change)

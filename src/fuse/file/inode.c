@@ -4,7 +4,6 @@
 #include <assert.h>
 
 #include "base/memory.h"
-#include "fuse/cache/layer.h"
 #include "fuse/epoch.h"
 #include "fuse/file/kept.h"
 #include "fuse/nodeid.h"
@@ -52,7 +51,7 @@ void inode_put(struct inode *inode)
     map_remove(&m->files->inodes, &inode->link);
     pages_close_inode(&inode->pages);
     pthread_mutex_unlock(&m->files->open_lock);
-    m->cache->paged_inodes -= inode->counted;
+    m->files->paged_inodes -= inode->counted;
     list_unlink(&inode->of_paged);
     inode_set_cache(inode, 0);
     memory_free(inode);
@@ -70,10 +69,10 @@ void inode_note_paged(struct inode *inode)
 {
     inode->paged = true;
     if (!list_is_linked(&inode->of_paged))
-        list_push_back(&inode->mount->cache->newly_paged, &inode->of_paged);
+        list_push_back(&inode->mount->files->newly_paged, &inode->of_paged);
     if (!inode->counted && !inode->shared_memory) {
         inode->counted = true;
-        inode->mount->cache->paged_inodes++;
+        inode->mount->files->paged_inodes++;
     }
 }
 

@@ -11,25 +11,18 @@
 #include "fuse/file/submit.h"
 #include "fuse/file/txn_replacements.h"
 #include "fuse/file/writeback_errors.h"
-#include "fuse/rewrite/deferred_index.h"
-#include "fuse/rewrite/rewrite_ending.h"
 
 struct file_layer {
-    struct mount *mount;
     struct list handles; /* newest first */
     struct map handle_ids;
-    struct list executed; /* inodes of running programs, newest first */
+    struct list executed;    /* inodes of running programs, newest first */
+    struct list newly_paged; /* inodes, since a lock was last released (pages/mappings.h) */
+    uint32_t paged_inodes;   /* of which the kernel may have pages, but for shared memory */
     struct pins pins;
     struct replacements replacements;
-    struct list pending; /* all deferred changes, oldest first */
-    struct list leaving; /* those of closed files */
-    struct deferred_index deferred_index;
-    struct map kept;        /* removed inodes, by number (kept.h) */
-    uint32_t kept_releases; /* of those, that are running */
-    struct map listings;    /* of open directories (listings.h) */
-    struct list rewriters;  /* that have a turn (rewrite.h) */
-    size_t rewrite_copy_bytes;
-    struct endings endings;
+    struct map kept;          /* removed inodes, by number (kept.h) */
+    uint32_t kept_releases;   /* of those, that are running */
+    struct map listings;      /* of open directories (listings.h) */
     uint32_t changing;        /* requests that wait for the result of their change */
     uint64_t unknown_changes; /* so far: their outcome was unknown (lock/wal_locks.h) */
     enum submit_fault next_fault;
@@ -51,16 +44,12 @@ static inline void file_layer_init(struct file_layer *layer)
     list_init(&layer->handles);
     map_init(&layer->handle_ids);
     list_init(&layer->executed);
+    list_init(&layer->newly_paged);
     pins_init(&layer->pins);
     list_init(&layer->replacements.watches);
-    list_init(&layer->pending);
-    list_init(&layer->leaving);
-    deferred_index_init(&layer->deferred_index);
     map_init(&layer->kept);
     list_init(&layer->creating);
     map_init(&layer->listings);
-    list_init(&layer->rewriters);
-    endings_init(&layer->endings);
     list_init(&layer->pause.held);
     pthread_mutex_init(&layer->open_lock, NULL);
     map_init(&layer->inodes);

@@ -12,6 +12,7 @@
 #include "fuse/rewrite/deferred.h"
 #include "fuse/rewrite/deferred_index.h"
 #include "fuse/rewrite/descriptor_search.h"
+#include "fuse/rewrite/layer.h"
 
 /* One that has deferred changes, and is no known holder. */
 struct opener {
@@ -134,7 +135,7 @@ static void ask(struct inquiry *inquiry)
 static void mark_opened(const struct search *s, const struct opener *o, bool known)
 {
     const struct deferred_group *group =
-        deferred_index_find(&s->mount->files->deferred_index.openers, o->id);
+        deferred_index_find(&s->mount->rewrites->deferred_index.openers, o->id);
     const uint64_t since = s->lock.holders.since_handle;
     if (group && known && o->before_lock == ANSWER_YES)
         deferred_index_mark_group(group, 0, since);
@@ -163,7 +164,7 @@ static void destroy(struct inquiry *inquiry)
 /* A process that releases the lock by exiting has no descriptors left for /proc to show. */
 static void mark_closed(const struct search *s)
 {
-    const struct list *closers = &s->mount->files->deferred_index.closers.all;
+    const struct list *closers = &s->mount->rewrites->deferred_index.closers.all;
     const uint64_t since_us = s->lock.holders.since_us;
     list_for_each_entry (const struct deferred_group, group, closers, of_groups)
         if (group->highest_stamp > since_us &&
@@ -174,7 +175,7 @@ static void mark_closed(const struct search *s)
 /* Marks what the known holders have opened, and lists the other openers. */
 static void list_openers(struct search *s)
 {
-    const struct list *openers = &s->mount->files->deferred_index.openers.all;
+    const struct list *openers = &s->mount->rewrites->deferred_index.openers.all;
     struct array others = {0};
     list_for_each_entry (const struct deferred_group, group, openers, of_groups) {
         const struct opener o = {.id = (pid_t)group->link.key,

@@ -11,9 +11,10 @@
 #include "base/thread.h"
 #include "fuse/cache/layer.h"
 #include "fuse/file/handle.h"
+#include "fuse/pages/layer.h"
 
 struct extent_io {
-    struct list_link link; /* in mount->cache->extent_changes or mount->cache->extent_writebacks */
+    struct list_link link; /* in mount->pages->extent_changes or mount->pages->extent_writebacks */
     struct mount *mount;
     uint64_t ino;
     uint64_t nodeid; /* whose pages are invalidated */
@@ -45,7 +46,7 @@ bool coherence_hold(struct request *r, struct extent extent)
     debug_assert_thread("loop");
     struct mount *m = r->mount;
     struct list *others =
-        coherence_is_page_io(r) ? &m->cache->extent_changes : &m->cache->extent_writebacks;
+        coherence_is_page_io(r) ? &m->pages->extent_changes : &m->pages->extent_writebacks;
     list_for_each_entry (struct extent_io, io, others, link) {
         if (!io->applied && concerns(io, r, extent)) {
             request_park(r, &io->waiters, flow_retry);
@@ -134,7 +135,7 @@ struct extent_io *coherence_begin(struct request *r, struct extent extent)
     give_credit(io, r);
     if (!r->fi.writepage)
         r->handle->inode->pages.size.writer = r->caller;
-    list_push_back(r->fi.writepage ? &m->cache->extent_writebacks : &m->cache->extent_changes,
+    list_push_back(r->fi.writepage ? &m->pages->extent_writebacks : &m->pages->extent_changes,
                    &io->link);
     m->running++;
     return io;
@@ -147,7 +148,7 @@ void coherence_note_read(const struct request *r)
 {
     debug_assert_thread("loop");
     const struct extent read = {r->offset, r->offset + r->bytes};
-    list_for_each_entry (struct extent_io, io, &r->mount->cache->extent_changes, link)
+    list_for_each_entry (struct extent_io, io, &r->mount->pages->extent_changes, link)
         if (io->applied && io->nodeid == r->nodeid && concerns(io, r, read))
             array_append(&io->reread, &read, sizeof(read));
 }
@@ -167,7 +168,7 @@ static bool is_stale(const struct request *r, uint64_t offset, uint64_t *until)
     const uint64_t page_bytes = (uint64_t)getpagesize();
     struct extent rest = {offset, offset - offset % page_bytes + page_bytes};
     bool stale = false;
-    list_for_each_entry (const struct extent_io, io, &r->mount->cache->extent_changes, link) {
+    list_for_each_entry (const struct extent_io, io, &r->mount->pages->extent_changes, link) {
         if (!io->applied || !concerns(io, r, rest) || is_reread(io, rest))
             continue;
         const bool covers = io->extent.start <= offset;
@@ -271,7 +272,7 @@ void coherence_write_back(struct request *r, struct extent extent)
 
 bool coherence_is_invalidating(const struct mount *m)
 {
-    list_for_each_entry (const struct extent_io, io, &m->cache->extent_changes, link)
+    list_for_each_entry (const struct extent_io, io, &m->pages->extent_changes, link)
         if (io->applied)
             return true;
     return false;

@@ -13,9 +13,9 @@
 #include "base/clock.h"
 #include "base/debug_assert.h"
 #include "base/thread.h"
-#include "fuse/cache/layer.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/ledger_updates.h"
+#include "fuse/pages/layer.h"
 #include "fuse/request/request.h"
 
 enum {
@@ -54,9 +54,9 @@ static bool spawn_child(struct mount *m)
     char name[] = FLUSHER_NAME, device[DEVICE_BYTES];
     char *argv[] = {name, m->mountpoint, device, NULL};
     format_device(device, m->device);
-    int status = ledger_updates_spawn(m, argv, -1, &m->cache->flusher.child);
+    int status = ledger_updates_spawn(m, argv, -1, &m->pages->flusher.child);
     if (status == 0 && m->ledger)
-        m->ledger->head->flusher = (uint64_t)m->cache->flusher.child;
+        m->ledger->head->flusher = (uint64_t)m->pages->flusher.child;
     return status == 0;
 }
 
@@ -74,16 +74,16 @@ static void release_held(struct flusher *f)
 
 static void become_idle(struct mount *m)
 {
-    release_held(&m->cache->flusher);
-    timer_stop(&m->cache->flusher.poll);
-    m->cache->flusher.state = FLUSHER_IDLE;
+    release_held(&m->pages->flusher);
+    timer_stop(&m->pages->flusher.poll);
+    m->pages->flusher.state = FLUSHER_IDLE;
     mount_ran(m);
 }
 
 static void on_poll(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct cache_layer, flusher.poll)->mount;
-    struct flusher *f = &m->cache->flusher;
+    struct mount *m = map_entry(timer, struct pages_layer, flusher.poll)->mount;
+    struct flusher *f = &m->pages->flusher;
     if (waitpid(f->child, NULL, WNOHANG) != 0) {
         become_idle(m);
         return;
@@ -95,9 +95,9 @@ static void on_poll(struct timer *timer)
 
 static void hold(struct request *r)
 {
-    debug_assert(!r->mount->cache->flusher.held);
+    debug_assert(!r->mount->pages->flusher.held);
     struct mount *m = r->mount;
-    struct flusher *f = &m->cache->flusher;
+    struct flusher *f = &m->pages->flusher;
     request_keep_data(r);
     f->held = r;
     f->state = FLUSHER_STARTING;
@@ -109,17 +109,17 @@ static void hold(struct request *r)
 
 void flusher_note_opendir(struct mount *m, pid_t thread)
 {
-    if (thread == m->cache->flusher.child)
-        release_held(&m->cache->flusher);
+    if (thread == m->pages->flusher.child)
+        release_held(&m->pages->flusher);
 }
 
 /* The child is not waited for: it may sleep until the connection is closed. */
 void flusher_leave(struct mount *m)
 {
     debug_assert_thread("loop");
-    if (m->cache->flusher.state == FLUSHER_IDLE)
+    if (m->pages->flusher.state == FLUSHER_IDLE)
         return;
-    kill(m->cache->flusher.child, SIGKILL);
+    kill(m->pages->flusher.child, SIGKILL);
     become_idle(m);
 }
 
@@ -127,8 +127,8 @@ void flusher_leave(struct mount *m)
 
 void flusher_note_answered(struct request *r)
 {
-    count_down(r->mount->cache->flusher.writebacks);
-    r->mount->cache->flusher.answered++;
+    count_down(r->mount->pages->flusher.writebacks);
+    r->mount->pages->flusher.answered++;
 }
 
 static void extend_run(struct flusher *f, const struct request *r)
@@ -143,7 +143,7 @@ static void extend_run(struct flusher *f, const struct request *r)
 void flusher_admit(struct request *r)
 {
     debug_assert_thread("loop");
-    struct flusher *f = &r->mount->cache->flusher;
+    struct flusher *f = &r->mount->pages->flusher;
     extend_run(f, r);
     if (++f->writebacks > f->peak)
         f->peak = f->writebacks;
@@ -157,7 +157,7 @@ void flusher_admit(struct request *r)
 
 void flusher_note_fsync(struct mount *m)
 {
-    m->cache->flusher.run_pages = 0;
+    m->pages->flusher.run_pages = 0;
 }
 
 /* ---- Waiting for writeback ---- */
@@ -166,7 +166,7 @@ void flusher_note_fsync(struct mount *m)
 static bool has_writeback(const struct flusher_wait *w)
 {
     const struct mount *m = w->mount;
-    if (m->cache->flusher.writebacks == 0)
+    if (m->pages->flusher.writebacks == 0)
         return false;
     list_for_each_entry (const struct request, r, &m->requests->watchdog.live, in_watchdog)
         if (r->fi.writepage && r->since_us <= w->read_us && (!w->nodeid || r->nodeid == w->nodeid))
@@ -177,7 +177,7 @@ static bool has_writeback(const struct flusher_wait *w)
 static void begin_round(struct flusher_wait *w, enum timer_delay delay)
 {
     struct mount *m = w->mount;
-    w->answered = m->cache->flusher.answered;
+    w->answered = m->pages->flusher.answered;
     w->ended = m->intake.count - m->requests->watchdog.live_count;
     w->read_us = 0;
     timer_start(m->timers, &w->timer, delay);
@@ -186,7 +186,7 @@ static void begin_round(struct flusher_wait *w, enum timer_delay delay)
 /* Any request of the round may have had a slot. */
 static bool may_have_been_full(const struct flusher_wait *w)
 {
-    const struct flusher *f = &w->mount->cache->flusher;
+    const struct flusher *f = &w->mount->pages->flusher;
     return f->answered - w->answered + f->writebacks >= FEWEST_SLOTS &&
            w->mount->intake.count - w->ended >= f->peak;
 }

@@ -11,6 +11,7 @@
 #include "fuse/cache/layer.h"
 #include "fuse/epoch.h"
 #include "fuse/file/handle.h"
+#include "fuse/pages/layer.h"
 
 /* ---- Releasing ---- */
 
@@ -26,7 +27,7 @@ struct writeback {
 static void go_on(struct request *r)
 {
     watchdog_wait_end(&r->own_wait);
-    if (r->mount->cache->has_left_pages)
+    if (r->mount->pages->has_left_pages)
         request_reply(r, -ENOTCONN);
     else
         flow_resume(r);
@@ -34,7 +35,7 @@ static void go_on(struct request *r)
 
 static void finish(struct writeback *w)
 {
-    struct writeback **at = &w->mount->cache->writeback;
+    struct writeback **at = &w->mount->pages->writeback;
     while (*at && *at != w)
         at = &(*at)->earlier;
     if (*at)
@@ -58,11 +59,11 @@ static void on_written_back(void *ctx)
     struct mount *m = w->mount;
     if (count_down(w->files) > 0)
         return;
-    if (m->cache->writeback != w && w->requests.bytes == 0) {
+    if (m->pages->writeback != w && w->requests.bytes == 0) {
         finish(w); /* it had no file */
         return;
     }
-    m->cache->has_left_pages = m->cache->notifier.closing;
+    m->pages->has_left_pages = m->cache->notifier.closing;
     flusher_await(m, &w->writes, 0, on_writes_answered);
 }
 
@@ -75,7 +76,7 @@ static void write_back(struct writeback *w, const struct inode *inode)
             continue;
         last = h->nodeid;
         w->files++;
-        w->mount->cache->writeback = w;
+        w->mount->pages->writeback = w;
         notify_drop_pages(w->mount, h->nodeid, on_written_back, w);
     }
 }
@@ -83,9 +84,9 @@ static void write_back(struct writeback *w, const struct inode *inode)
 static void write_back_newly_paged(struct mount *m)
 {
     struct writeback *w = memory_alloc(sizeof(*w));
-    *w = (struct writeback){.mount = m, .earlier = m->cache->writeback};
+    *w = (struct writeback){.mount = m, .earlier = m->pages->writeback};
     w->files = 1; /* so that it outlives this function */
-    for (struct list_link *link; (link = list_pop_front(&m->cache->newly_paged));) {
+    for (struct list_link *link; (link = list_pop_front(&m->files->newly_paged));) {
         const struct inode *inode = list_entry(link, struct inode, of_paged);
         if (!inode->shared_memory)
             write_back(w, inode);
@@ -102,11 +103,11 @@ void mappings_write_back(struct request *r)
         flow_resume(r);
         return;
     }
-    if (!list_is_empty(&m->cache->newly_paged))
+    if (!list_is_empty(&m->files->newly_paged))
         write_back_newly_paged(m);
     request_mark_wait(r, WATCHDOG_KERNEL);
-    if (m->cache->writeback)
-        array_append(&m->cache->writeback->requests, (const void *)&r, sizeof(struct request *));
+    if (m->pages->writeback)
+        array_append(&m->pages->writeback->requests, (const void *)&r, sizeof(struct request *));
     else
         go_on(r);
 }
@@ -142,7 +143,7 @@ void mappings_refresh(struct request *r)
     if ((inode->paged || caches_names) && attr->ino &&
         attr->version != inode->pages.refreshed_version)
         notify_drop_pages(m, r->nodeid, on_refreshed, r);
-    else if (m->cache->paged_inodes)
+    else if (m->files->paged_inodes)
         notify_drop_pages(m, 0, await_names, r);
     else
         await_names(r);
@@ -230,7 +231,7 @@ static void on_old_pages_dropped(struct inbox_item *item)
     if (old->are_gone && !inode->paged && inode->cache_number == 0)
         set_paged(inode, false);
     inode->pages.dropped = nullptr;
-    count_down(m->cache->sizes.settlings);
+    count_down(m->pages->sizes.settlings);
     waiters_resume(&old->requests, 0);
     inode_put(inode);
     memory_free(old);
@@ -254,7 +255,7 @@ void mappings_drop_old_pages(struct request *r)
     *old = (struct old_pages){.task = {.item.deliver = on_old_pages_dropped, .run = drop_old_pages},
                               .inode = inode_get(m, inode->link.key)};
     list_init(&old->requests);
-    m->cache->sizes.settlings++;
+    m->pages->sizes.settlings++;
     m->running++;
     request_await_kernel(r, &old->requests, flow_resume);
     notify_run(m, NOTIFY_SIZES, &old->task);

@@ -17,6 +17,7 @@
 #include "fuse/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
+#include "fuse/pages/layer.h"
 #include "fuse/rewrite/deferred.h"
 
 /* Within which a caller is taken to act on an answer. */
@@ -95,17 +96,17 @@ static void make_due(struct inode *inode)
     debug_assert_locked(&inode->mount->files->open_lock);
     inode->pages.push.repeated_bytes = 0;
     list_unlink(&inode->pages.push.of_due);
-    list_push_back(&inode->mount->cache->pushes.due, &inode->pages.push.of_due);
+    list_push_back(&inode->mount->pages->pushes.due, &inode->pages.push.of_due);
 }
 
 static void on_retry(struct timer *timer)
 {
-    begin_due(map_entry(timer, struct cache_layer, pushes.retry)->mount);
+    begin_due(map_entry(timer, struct pages_layer, pushes.retry)->mount);
 }
 
 static void retry_later(struct mount *m)
 {
-    struct timer *retry = &m->cache->pushes.retry;
+    struct timer *retry = &m->pages->pushes.retry;
     retry->expired = on_retry;
     if (!timer_runs(retry))
         timer_start(m->timers, retry, TIMER_10_MS);
@@ -113,9 +114,9 @@ static void retry_later(struct mount *m)
 
 static void on_repeat(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct cache_layer, pushes.repeat)->mount;
+    struct mount *m = map_entry(timer, struct pages_layer, pushes.repeat)->mount;
     pthread_mutex_lock(&m->files->open_lock);
-    list_splice(&m->cache->pushes.due, &m->cache->pushes.doubted);
+    list_splice(&m->pages->pushes.due, &m->pages->pushes.doubted);
     pthread_mutex_unlock(&m->files->open_lock);
     begin_due(m);
 }
@@ -123,7 +124,7 @@ static void on_repeat(struct timer *timer)
 static void repeat_later(struct inode *inode, uint64_t bytes)
 {
     struct mount *m = inode->mount;
-    struct size_pushes *pushes = &m->cache->pushes;
+    struct size_pushes *pushes = &m->pages->pushes;
     pthread_mutex_lock(&m->files->open_lock);
     if (!list_is_linked(&inode->pages.push.of_due)) {
         inode->pages.push.repeated_bytes = bytes;
@@ -157,9 +158,9 @@ void size_push_later(struct inode *inode)
 
 static void on_woken(struct inbox_item *item)
 {
-    struct mount *m = map_entry(item, struct cache_layer, pushes.wake)->mount;
+    struct mount *m = map_entry(item, struct pages_layer, pushes.wake)->mount;
     pthread_mutex_lock(&m->cache->notifier.lock);
-    m->cache->pushes.is_waking = false;
+    m->pages->pushes.is_waking = false;
     pthread_mutex_unlock(&m->cache->notifier.lock);
     begin_due(m);
 }
@@ -167,7 +168,7 @@ static void on_woken(struct inbox_item *item)
 /* The loop outlasts the notifier, so the item is delivered before the mount is freed. */
 static void wake_loop(struct mount *m)
 {
-    struct size_pushes *pushes = &m->cache->pushes;
+    struct size_pushes *pushes = &m->pages->pushes;
     struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
     if (!pushes->is_waking && !n->closing && !n->suspended) {
@@ -249,7 +250,7 @@ void size_push_all(struct mount *m)
         if (!nodeid_is_own(link->key))
             make_due(inode);
     }
-    const bool any = !list_is_empty(&m->cache->pushes.due);
+    const bool any = !list_is_empty(&m->pages->pushes.due);
     pthread_mutex_unlock(&m->files->open_lock);
     if (any)
         wake_loop(m);
@@ -281,7 +282,7 @@ static void on_pushed(struct inbox_item *item)
         size_push_later(inode); /* the request may fail */
     else if (p->is_doubted && p->sent_bytes)
         repeat_later(inode, p->sent_bytes);
-    count_down(m->cache->sizes.settlings);
+    count_down(m->pages->sizes.settlings);
     waiters_resume(&p->requests, 0);
     inode_put(inode);
     memory_free(p);
@@ -301,7 +302,7 @@ static void begin(struct inode *inode)
     p->repeated_bytes = inode->pages.push.repeated_bytes;
     pthread_mutex_unlock(&m->files->open_lock);
     inode->pages.push.running = p;
-    m->cache->sizes.settlings++;
+    m->pages->sizes.settlings++;
     m->running++;
     notify_run(m, NOTIFY_SIZES, &p->task);
 }
@@ -347,12 +348,12 @@ static void begin_due(struct mount *m)
 {
     debug_assert_thread("loop");
     if (m->cache->notifier.closing || m->cache->notifier.suspended ||
-        timer_runs(&m->cache->pushes.retry))
+        timer_runs(&m->pages->pushes.retry))
         return;
     struct list files;
     list_init(&files);
     pthread_mutex_lock(&m->files->open_lock);
-    list_splice(&files, &m->cache->pushes.due);
+    list_splice(&files, &m->pages->pushes.due);
     pthread_mutex_unlock(&m->files->open_lock);
     bool has_other_access;
     for (struct inode *inode; (inode = take_next(m, &files, &has_other_access));) {

@@ -14,6 +14,7 @@
 #include "fuse/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
+#include "fuse/pages/layer.h"
 #include "fuse/pages/mappings.h"
 #include "fuse/rewrite/deferred.h"
 
@@ -148,7 +149,7 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
     debug_assert_thread("loop");
     struct mount *m = r->mount;
     struct kernel_size *k = &r->handle->inode->pages.size;
-    uint64_t told = last_walk_take(&m->cache->sizes.told, r->caller);
+    uint64_t told = last_walk_take(&m->pages->sizes.told, r->caller);
     if (!r->stale && notify_is_cached(m, r->nodeid))
         told = 0; /* of another file, if this walk has asked nothing */
     if (r->opcode == FUSE_OPEN && handle_writes(r->handle))
@@ -348,7 +349,7 @@ static void settle(struct settling *s)
 {
     debug_assert_thread("sizes");
     struct mount *m = s->mount;
-    m->cache->sizes.asker = gettid();
+    m->pages->sizes.asker = gettid();
     const bool was_taken = s->fd >= 0 && ask_until_taken(s->fd, &s->attr);
     if (!was_taken && s->may_store)
         grow(s);
@@ -390,7 +391,7 @@ static void on_settled(struct inbox_item *item)
     pthread_mutex_lock(&m->files->open_lock);
     list_remove(&s->of_inode);
     pthread_mutex_unlock(&m->files->open_lock);
-    count_down(m->cache->sizes.settlings);
+    count_down(m->pages->sizes.settlings);
     waiters_resume(&s->reads, 0);
     inode_put(s->inode);
     waiters_resume(&s->request, 0);
@@ -444,7 +445,7 @@ static void begin(struct settling *s, struct request *r)
     struct mount *m = s->mount;
     const struct file_id file = {.device = m->device, .ino = s->attr.ino};
     inode_get(m, s->inode->link.key);
-    m->cache->sizes.settlings++;
+    m->pages->sizes.settlings++;
     m->running++;
     request_await_kernel(r, &s->request, flow_resume);
     if (s->must_ask && r->caller && m->device && r->opcode != FUSE_OPEN)
@@ -481,7 +482,7 @@ void size_refresh_settle(struct request *r)
     const bool is_regular = S_ISREG(r->result.attr.mode);
     struct inode *inode = is_regular ? find_inode(r) : NULL;
     if (is_regular && !r->handle && !m->cache->notifier.caches_names)
-        last_walk_note(&m->cache->sizes.told, r->caller, r->result.attr.size_bytes + 1);
+        last_walk_note(&m->pages->sizes.told, r->caller, r->result.attr.size_bytes + 1);
     if (!inode || size_refresh_must_stay(m, r->nodeid, &r->result.attr)) {
         flow_resume(r);
         return;
@@ -546,7 +547,7 @@ void size_refresh_keep_pages(const struct request *r)
 
 bool size_refresh_is_own(const struct request *r)
 {
-    return r->caller && r->caller == r->mount->cache->sizes.asker;
+    return r->caller && r->caller == r->mount->pages->sizes.asker;
 }
 
 bool size_refresh_hold_read(struct request *r)

@@ -47,6 +47,7 @@
 #include "fuse/caller/caller.h"
 #include "fuse/file/submit.h"
 #include "fuse/rewrite/deferred_change.h"
+#include "fuse/rewrite/layer.h"
 #include "fuse/rewrite/level8.h"
 #include "fuse/rewrite/rewrite.h"
 #include "fuse/rewrite/stream.h"
@@ -70,7 +71,7 @@ struct deferred *deferred_add(struct handle *handle, const struct command_caller
     d->turn.resume = on_turn;
     list_init(&d->held);
     list_init(&d->needing);
-    list_push_back(&handle->mount->files->pending, &d->of_mount);
+    list_push_back(&handle->mount->rewrites->pending, &d->of_mount);
     deferred_index_add(d);
     d->deadline = (struct timer){.expired = on_deadline, .behind_requests = true};
     timer_start(handle->mount->timers, &d->deadline, deadline);
@@ -485,7 +486,7 @@ static void release(struct deferred *d)
         d->yields = true;
     d->duty = DUTY_LEAVING;
     if (!list_is_linked(&d->of_leaving))
-        list_push_back(&d->handle->mount->files->leaving, &d->of_leaving);
+        list_push_back(&d->handle->mount->rewrites->leaving, &d->of_leaving);
     deferred_precede_unlocks(d->handle);
     deferred_commit_alone(d);
 }

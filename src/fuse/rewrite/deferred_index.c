@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "base/number.h"
 #include "fuse/rewrite/deferred_change.h"
+#include "fuse/rewrite/layer.h"
 
 void deferred_index_init(struct deferred_index *index)
 {
@@ -56,12 +57,12 @@ void deferred_index_add(struct deferred *d)
 {
     struct handle *handle = d->handle;
     d->opened = (struct deferred_member){.stamp = handle->id.key, .handle = handle};
-    join(&handle->mount->files->deferred_index.openers, handle_opener(handle), &d->opened);
+    join(&handle->mount->rewrites->deferred_index.openers, handle_opener(handle), &d->opened);
 }
 
 void deferred_index_remove(struct deferred *d)
 {
-    struct deferred_index *index = &d->handle->mount->files->deferred_index;
+    struct deferred_index *index = &d->handle->mount->rewrites->deferred_index;
     leave(&index->openers, &d->opened);
     leave(&index->closers, &d->closed);
     list_unlink(&d->before_unlocks);
@@ -69,7 +70,7 @@ void deferred_index_remove(struct deferred *d)
 
 void deferred_index_note_close(struct handle *handle, pid_t thread)
 {
-    struct deferred_groups *closers = &handle->mount->files->deferred_index.closers;
+    struct deferred_groups *closers = &handle->mount->rewrites->deferred_index.closers;
     struct deferred_member *closed = &handle->rewrite.deferred->closed;
     leave(closers, closed);
     *closed = (struct deferred_member){.stamp = clock_boot_us(), .handle = handle};
@@ -89,7 +90,8 @@ const struct handle *deferred_index_example(const struct deferred_group *group)
 void deferred_index_mark(struct deferred *d)
 {
     if (!list_is_linked(&d->before_unlocks))
-        list_push_back(&d->handle->mount->files->deferred_index.before_unlocks, &d->before_unlocks);
+        list_push_back(&d->handle->mount->rewrites->deferred_index.before_unlocks,
+                       &d->before_unlocks);
 }
 
 void deferred_index_mark_group(const struct deferred_group *group, uint64_t first, uint64_t last)

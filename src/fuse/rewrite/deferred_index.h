@@ -19,6 +19,8 @@
 #include "base/map.h"
 
 struct deferred;
+struct deferred_groups;
+struct deferred_index;
 struct handle;
 
 /* It exists while it has members. */
@@ -34,18 +36,6 @@ struct deferred_member {
     struct list_link of_group;
     uint64_t stamp;
     struct handle *handle;
-};
-
-struct deferred_groups {
-    struct map by_id;
-    struct list all;
-};
-
-/* A mount's. */
-struct deferred_index {
-    struct deferred_groups openers;
-    struct deferred_groups closers;
-    struct list before_unlocks; /* the marked changes, and those of closed files */
 };
 
 void deferred_index_init(struct deferred_index *index);

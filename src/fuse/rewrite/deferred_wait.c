@@ -11,6 +11,7 @@
 #include "fuse/rewrite/deferred_change.h"
 #include "fuse/rewrite/descriptor_match.h"
 #include "fuse/rewrite/descriptor_search.h"
+#include "fuse/rewrite/layer.h"
 
 /* A truncation may be queued behind other nodes' rewrites. */
 void deferred_park(struct deferred *d, struct request *r, struct list *queue)
@@ -88,7 +89,7 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino)
 static struct deferred *find_among(const struct request *r, enum deferred_need need,
                                    const struct buf *files, uint64_t last_handle)
 {
-    list_for_each_entry (struct deferred, d, &r->mount->files->leaving, of_leaving)
+    list_for_each_entry (struct deferred, d, &r->mount->rewrites->leaving, of_leaving)
         if (must_wait(d, r, need))
             return d;
     uint64_t ino;
@@ -116,8 +117,8 @@ bool deferred_hold_files(struct request *r, enum deferred_need need, const struc
 struct handle *deferred_next(const struct mount *m, const struct handle *after)
 {
     const struct list_link *link =
-        after ? list_next(&m->files->pending, &after->rewrite.deferred->of_mount)
-              : list_first(&m->files->pending);
+        after ? list_next(&m->rewrites->pending, &after->rewrite.deferred->of_mount)
+              : list_first(&m->rewrites->pending);
     return link ? list_entry(link, struct deferred, of_mount)->handle : NULL;
 }
 
@@ -149,7 +150,7 @@ static bool is_within(const struct deferred *d, struct deferred_horizon horizon)
 
 static struct deferred *first_within(const struct mount *m, struct deferred_horizon horizon)
 {
-    list_for_each_entry (struct deferred, d, &m->files->deferred_index.before_unlocks,
+    list_for_each_entry (struct deferred, d, &m->rewrites->deferred_index.before_unlocks,
                          before_unlocks)
         if (is_within(d, horizon))
             return d;

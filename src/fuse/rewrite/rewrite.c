@@ -29,6 +29,7 @@
 #include "base/stretch.h"
 #include "formats/deadlines.h"
 #include "fuse/rewrite/descriptor_search.h"
+#include "fuse/rewrite/layer.h"
 #include "fuse/rewrite/rewrite_ending.h"
 #include "fuse/rewrite/rewrite_parts.h"
 #include "fuse/rewrite/stream.h"
@@ -56,7 +57,7 @@ void rewrite_take_turn(struct handle *handle)
         return;
     rewrite_step(&w->state, REWRITE_ON_TURN);
     list_push_front(&handle->inode->rewrite.rewriters, &handle->rewrite.rewriter.of_inode);
-    list_push_front(&m->files->rewriters, &handle->rewrite.rewriter.of_mount);
+    list_push_front(&m->rewrites->rewriters, &handle->rewrite.rewriter.of_mount);
     w->tick.expired = on_tick;
     timer_start(m->timers, &w->tick, TIMER_50_MS);
     handle_record(handle);
@@ -272,7 +273,7 @@ void rewrite_end_all(struct mount *m)
         if (stream_close(handle))
             rewrite_request_end(handle->inode);
     }
-    list_for_each (link, &m->files->rewriters)
+    list_for_each (link, &m->rewrites->rewriters)
         rewrite_end(list_entry(link, struct handle, rewrite.rewriter.of_mount));
 }
 
@@ -290,7 +291,7 @@ static bool is_in_progress(const struct mount *m, const struct rewriter *w)
 
 bool rewrite_is_in_progress(const struct mount *m)
 {
-    list_for_each_entry (const struct rewriter, w, &m->files->rewriters, of_mount)
+    list_for_each_entry (const struct rewriter, w, &m->rewrites->rewriters, of_mount)
         if (is_in_progress(m, w))
             return true;
     return false;
@@ -298,7 +299,7 @@ bool rewrite_is_in_progress(const struct mount *m)
 
 bool rewrite_is_continued_by(const struct mount *m, pid_t thread, uint64_t handle_id)
 {
-    list_for_each_entry (const struct handle, h, &m->files->rewriters, rewrite.rewriter.of_mount)
+    list_for_each_entry (const struct handle, h, &m->rewrites->rewriters, rewrite.rewriter.of_mount)
         if (((thread && h->rewrite.rewriter.thread == thread) || h->id.key == handle_id) &&
             is_in_progress(m, &h->rewrite.rewriter))
             return true;
@@ -307,7 +308,7 @@ bool rewrite_is_continued_by(const struct mount *m, pid_t thread, uint64_t handl
 
 void rewrite_age_all(struct mount *m)
 {
-    list_for_each_entry (struct handle, handle, &m->files->rewriters, rewrite.rewriter.of_mount)
+    list_for_each_entry (struct handle, handle, &m->rewrites->rewriters, rewrite.rewriter.of_mount)
         handle->rewrite.rewriter.age_ms = (uint32_t)stretched(REWRITE_LONGEST_MS);
 }
 

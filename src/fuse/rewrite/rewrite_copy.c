@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "fuse/rewrite/layer.h"
 #include "fuse/rewrite/rewrite_parts.h"
 
 /* One byte at a large offset takes a large copy, so their sum is limited. Small ones always fit. */
@@ -15,10 +16,10 @@ static bool grow_copy(struct handle *handle, size_t bytes)
     enum { SMALL_COPY_BYTES = 16 * 1024, ALL_COPIES_BYTES = 128 * 1024 * 1024 };
     struct rewriter *w = &handle->rewrite.rewriter;
     size_t capacity = bytes > 2 * w->copy_capacity ? bytes : 2 * w->copy_capacity;
-    size_t all = handle->mount->files->rewrite_copy_bytes - w->copy_capacity + capacity;
+    size_t all = handle->mount->rewrites->rewrite_copy_bytes - w->copy_capacity + capacity;
     if (bytes > SMALL_COPY_BYTES && all > ALL_COPIES_BYTES)
         return false;
-    handle->mount->files->rewrite_copy_bytes = all;
+    handle->mount->rewrites->rewrite_copy_bytes = all;
     w->copy_capacity = capacity;
     w->copy = memory_realloc(w->copy, capacity);
     return true;
@@ -41,7 +42,7 @@ void rewrite_add_to_copy(struct handle *handle, const struct command *write)
 void rewrite_drop_copy(struct handle *handle)
 {
     struct rewriter *w = &handle->rewrite.rewriter;
-    handle->mount->files->rewrite_copy_bytes -= w->copy_capacity;
+    handle->mount->rewrites->rewrite_copy_bytes -= w->copy_capacity;
     memory_free(w->copy);
     w->copy = NULL;
     w->copy_bytes = w->copy_capacity = 0;

@@ -9,6 +9,7 @@
 #include "fuse/file/inode.h"
 #include "fuse/file/submit.h"
 #include "fuse/rewrite/handle_states.h"
+#include "fuse/rewrite/layer.h"
 #include "fuse/rewrite/stream.h"
 
 enum { END_DELAY_US = 4000 };
@@ -16,7 +17,7 @@ enum { END_DELAY_US = 4000 };
 /* It counts as running while it is delayed; afterwards its command does. */
 struct ending {
     enum ending_state state;
-    struct list_link link; /* in mount->files->endings, while it is delayed or has failed */
+    struct list_link link; /* in mount->rewrites->endings, while it is delayed or has failed */
     struct list_link unconfirmed;
     uint64_t number; /* in that list */
     struct inode *inode;
@@ -39,8 +40,8 @@ static struct ending *new_ending(struct mount *m, uint64_t ino, uint64_t claim)
     struct ending *e = memory_alloc(sizeof(*e));
     *e = (struct ending){.inode = inode_get(m, ino), .claim = claim};
     if (claim) {
-        e->number = ++m->files->endings.begun;
-        list_push_back(&m->files->endings.unconfirmed, &e->unconfirmed);
+        e->number = ++m->rewrites->endings.begun;
+        list_push_back(&m->rewrites->endings.unconfirmed, &e->unconfirmed);
     }
     return e;
 }
@@ -49,9 +50,9 @@ static struct ending *new_ending(struct mount *m, uint64_t ino, uint64_t claim)
 static struct ending *load(struct mount *m, struct command *command, uint32_t most)
 {
     struct ending *chain = NULL, **last = &chain;
-    for (struct ending *e; most > 0 && (e = first_of(&m->files->endings.delayed)); most--) {
+    for (struct ending *e; most > 0 && (e = first_of(&m->rewrites->endings.delayed)); most--) {
         command_add_end(command, (struct command_end){e->inode->link.key, e->claim},
-                        m->files->endings.encoded);
+                        m->rewrites->endings.encoded);
         step(e, ENDING_ON_PIGGYBACK);
         *last = e;
         last = &e->next;
@@ -85,17 +86,17 @@ static void enter_state(struct ending *e, bool was_delayed)
     case ENDING_DELAYED:
         assert(!e->inode->rewrite.ending);
         e->inode->rewrite.ending = e;
-        m->files->endings.count++;
-        list_push_back(&m->files->endings.delayed, &e->link);
+        m->rewrites->endings.count++;
+        list_push_back(&m->rewrites->endings.delayed, &e->link);
         m->running++;
         break;
     case ENDING_SENT:
         send_alone(e, was_delayed);
         break;
     case ENDING_FAILED:
-        list_push_back(&m->files->endings.failed, &e->link);
-        if (!timer_runs(&m->files->endings.retry))
-            timer_start(m->timers, &m->files->endings.retry, TIMER_1_S);
+        list_push_back(&m->rewrites->endings.failed, &e->link);
+        if (!timer_runs(&m->rewrites->endings.retry))
+            timer_start(m->timers, &m->rewrites->endings.retry, TIMER_1_S);
         break;
     default:
         break;
@@ -112,7 +113,7 @@ static void step(struct ending *e, enum ending_event event)
     list_unlink(&e->link);
     if (was_delayed) {
         e->inode->rewrite.ending = NULL;
-        m->files->endings.count--;
+        m->rewrites->endings.count--;
     }
     ending_step(&e->state, event);
     enter_state(e, was_delayed);
@@ -129,32 +130,32 @@ static void on_sent(void *ctx, int status, const struct store_result *result)
 
 static void start_timer(struct mount *m)
 {
-    m->files->endings.requests = m->intake.count;
-    timer_start(m->timers, &m->files->endings.timer,
+    m->rewrites->endings.requests = m->intake.count;
+    timer_start(m->timers, &m->rewrites->endings.timer,
                 rare(RARE_EARLY_TIMER) ? TIMER_NOW : TIMER_150_US);
 }
 
 void rewrite_ending_send_overdue(struct mount *m, uint64_t now_us)
 {
-    bool quiet = m->files->endings.requests == m->intake.count && !m->files->changing;
+    bool quiet = m->rewrites->endings.requests == m->intake.count && !m->files->changing;
     struct ending *e;
-    while ((e = first_of(&m->files->endings.delayed)) &&
+    while ((e = first_of(&m->rewrites->endings.delayed)) &&
            (quiet || now_us >= e->since_us + END_DELAY_US))
         step(e, ENDING_ON_TIMER);
 }
 
 static void on_timer(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct file_layer, endings.timer)->mount;
+    struct mount *m = map_entry(timer, struct rewrite_layer, endings.timer)->mount;
     rewrite_ending_send_overdue(m, clock_mono_us());
-    if (m->files->endings.count)
+    if (m->rewrites->endings.count)
         start_timer(m);
 }
 
 static void step_failed(struct mount *m, enum ending_event event)
 {
     struct list failed; /* one that fails at once waits for the next round */
-    waiters_move(&m->files->endings.failed, &failed);
+    waiters_move(&m->rewrites->endings.failed, &failed);
     list_for_each (link, &failed)
         step(list_entry(link, struct ending, link), event);
 }
@@ -162,7 +163,7 @@ static void step_failed(struct mount *m, enum ending_event event)
 /* A mount that is coming to rest would never get there without a quorum. */
 static void on_retry(struct timer *timer)
 {
-    struct mount *m = map_entry(timer, struct file_layer, endings.retry)->mount;
+    struct mount *m = map_entry(timer, struct rewrite_layer, endings.retry)->mount;
     if (m->leaving || m->intake.paused || !m->backend->has_leader(m->backend->ctx))
         timer_start(m->timers, timer, TIMER_1_S);
     else
@@ -196,7 +197,7 @@ void rewrite_ending_begin(struct inode *inode)
     delay_end(inode);
     if (m->hooks->is_buffering(m, inode->link.key))
         step(inode->rewrite.ending, ENDING_ON_TIMER);
-    else if (!timer_runs(&m->files->endings.timer))
+    else if (!timer_runs(&m->rewrites->endings.timer))
         start_timer(m);
 }
 
@@ -214,8 +215,8 @@ struct ending *rewrite_ending_piggyback(struct mount *m, struct command *command
 {
     const uint32_t most = COMMAND_MAX_ENDS;
     rewrite_ending_resend_failed(m);
-    while (m->files->endings.count > most)
-        step(first_of(&m->files->endings.delayed), ENDING_ON_TIMER);
+    while (m->rewrites->endings.count > most)
+        step(first_of(&m->rewrites->endings.delayed), ENDING_ON_TIMER);
     return load(m, command, most);
 }
 
@@ -223,7 +224,7 @@ struct ending *rewrite_ending_piggyback(struct mount *m, struct command *command
 bool rewrite_ending_precedes(const struct mount *m, uint64_t begun, const struct ending *carried)
 {
     const struct ending *oldest =
-        list_entry(list_first(&m->files->endings.unconfirmed), struct ending, unconfirmed);
+        list_entry(list_first(&m->rewrites->endings.unconfirmed), struct ending, unconfirmed);
     return oldest && oldest != carried && oldest->number <= begun;
 }
 
@@ -245,16 +246,16 @@ void rewrite_ending_drop_failed(struct mount *m)
 
 void rewrite_ending_suspend(struct mount *m)
 {
-    list_for_each_entry (const struct ending, e, &m->files->endings.failed, link) {
+    list_for_each_entry (const struct ending, e, &m->rewrites->endings.failed, link) {
         const struct handover_ending record = {.ino = e->inode->link.key, .claim = e->claim};
-        array_append(&m->files->endings.suspended, &record, sizeof(record));
+        array_append(&m->rewrites->endings.suspended, &record, sizeof(record));
     }
     rewrite_ending_drop_failed(m);
 }
 
 void rewrite_ending_save_all(struct mount *m, struct handover *h)
 {
-    struct array *suspended = &m->files->endings.suspended;
+    struct array *suspended = &m->rewrites->endings.suspended;
     for (size_t at = 0; at < suspended->bytes; at += sizeof(struct handover_ending))
         handover_add_record(h, HANDOVER_ENDING, suspended->data + at,
                             sizeof(struct handover_ending));

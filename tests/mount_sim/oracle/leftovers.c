@@ -3,21 +3,23 @@
 #include "cluster/cluster.h"
 #include "fuse/file/layer.h"
 #include "fuse/mount_state.h"
+#include "fuse/rewrite/layer.h"
 #include "oracle/delays.h"
 #include "oracle/holders.h"
 #include "oracle/topics.h"
 #include "schedule/outcome.h"
 #include "store/store.h"
 
-static const char *leftover_of(const struct file_layer *files)
+static const char *leftover_of(const struct mount *m)
 {
-    if (files->inodes.count && list_is_empty(&files->endings.failed))
+    const struct file_layer *files = m->files;
+    if (files->inodes.count && list_is_empty(&m->rewrites->endings.failed))
         return "an inode";
-    if (!list_is_empty(&files->pending))
+    if (!list_is_empty(&m->rewrites->pending))
         return "a deferred change";
     if (files->pins.bytes || files->pins.map.count)
         return "a pin";
-    if (files->rewrite_copy_bytes)
+    if (m->rewrites->rewrite_copy_bytes)
         return "a copy of a value";
     if (files->listings.count)
         return "a listing";
@@ -51,7 +53,7 @@ static void judge_store(struct store *store)
 static void judge(void)
 {
     for (int node = 0; node < NODES; node++) {
-        const char *leftover = leftover_of(cluster_mount(node)->files);
+        const char *leftover = leftover_of(cluster_mount(node));
         if (leftover)
             fail("at rest, n%d still has %s", node + 1, leftover);
     }

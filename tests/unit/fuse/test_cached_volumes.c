@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "bare_mount.h"
 #include "base/memory.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/entry_timeouts.h"
@@ -39,7 +40,7 @@ static int setup(void **state)
     (void)state;
     const struct kernel_volume volume = {.id = 1, .is_cached = true};
     now_ms = 100000;
-    m = memory_zalloc(sizeof(*m));
+    m = bare_mount_new();
     map_init(&m->files->inodes);
     cache = &m->cache->notifier.cache;
     notify_init(m, false);

@@ -12,10 +12,12 @@
 
 #include <cmocka.h>
 
+#include "bare_mount.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/cache/layer.h"
 #include "fuse/file/handle.h"
+#include "fuse/pages/layer.h"
 #include "fuse/pages/mappings.h"
 
 enum { SLOTS = 80, HOUR_MS = 3600 * 1000 };
@@ -97,7 +99,7 @@ static void unlock(struct request *r, unsigned dirty)
     *r = (struct request){.mount = m, .nodeid = handle.nodeid, .status = 1};
     unsent += dirty;
     if (dirty)
-        list_push_back(&m->cache->newly_paged, &inode.of_paged);
+        list_push_back(&m->files->newly_paged, &inode.of_paged);
     mappings_write_back(r);
 }
 
@@ -113,9 +115,9 @@ static int settle(const struct request *r)
 static int open_mount(void **state)
 {
     (void)state;
-    m = memory_zalloc(sizeof(*m));
+    m = bare_mount_new();
     m->backend = &backend;
-    list_init(&m->cache->newly_paged);
+    list_init(&m->files->newly_paged);
     list_init(&m->requests->watchdog.live);
     list_init(&m->requests->watchdog.waits);
     handle = (struct handle){.flags = O_RDWR, .nodeid = UINT32_MAX + UINT64_C(2)};
@@ -142,7 +144,7 @@ static void an_unlock_waits_for_writes_that_had_no_slot(void **state)
     struct request r;
     unlock(&r, 3 * SLOTS + 1);
     assert_int_equal(settle(&r), 0);
-    assert_null(m->cache->writeback);
+    assert_null(m->pages->writeback);
 }
 
 /* A restart in place reads requests only as long as the mount has a writeback. */
@@ -153,12 +155,12 @@ static void an_earlier_writeback_is_tracked_until_it_ends(void **state)
     unlock(&first, SLOTS);
     turn();
     answer_writes();
-    list_push_back(&m->cache->newly_paged, &inode.of_paged);
+    list_push_back(&m->files->newly_paged, &inode.of_paged);
     unlock(&second, 0);
     assert_int_equal(settle(&second), 0);
-    assert_int_equal(m->cache->writeback != NULL, first.status == 1);
+    assert_int_equal(m->pages->writeback != NULL, first.status == 1);
     assert_int_equal(settle(&first), 0);
-    assert_null(m->cache->writeback);
+    assert_null(m->pages->writeback);
 }
 
 static void no_unlock_succeeds_after_a_skipped_writeback(void **state)

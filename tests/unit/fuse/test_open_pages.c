@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "bare_mount.h"
 #include "base/memory.h"
 #include "fuse/cache/layer.h"
 #include "fuse/file/handle.h"
@@ -106,7 +107,7 @@ static void use_and_close()
 
 static int open_mount(void **)
 {
-    m = memory_zalloc(sizeof(*m));
+    m = bare_mount_new();
     m->maps_direct = true;
     kernel_cache_init(&m->cache->notifier.cache);
     kernel_cache_add(&m->cache->notifier.cache, INO, false, (struct kernel_name){});

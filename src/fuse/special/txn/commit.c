@@ -10,6 +10,7 @@
 #include "fuse/file/propose.h"
 #include "fuse/file/txn_replacements.h"
 #include "fuse/rewrite/deferred.h"
+#include "fuse/rewrite/layer.h"
 #include "fuse/special/special_internal.h"
 #include "fuse/special/txn/admission.h"
 #include "fuse/special/txn/executables.h"
@@ -232,7 +233,7 @@ static int files_query(const struct request *r, struct query_result *result)
 /* A `put` follows the pending truncations of its file, which would destroy the value. */
 static int find_files(struct request *r)
 {
-    if (!txn_text_has(text_of(r), STEP_PUT) || list_is_empty(&r->mount->files->pending))
+    if (!txn_text_has(text_of(r), STEP_PUT) || list_is_empty(&r->mount->rewrites->pending))
         return COMMIT_DEFERRED;
     op_of(r)->handle_counter = r->mount->counters.handle;
     request_ask(r, files_query, flow_resume);
