@@ -36,6 +36,7 @@ LAYERS = {
               "tables", "sqlite"],
 }
 HOOKS = {"table_hooks"}
+MOST_SHARED_FIELDS = 25  # of struct handle, and of struct inode
 
 Use = tuple[pathlib.Path, pathlib.Path, str]  # the user, the used file, and what of it
 
@@ -87,6 +88,36 @@ def layer_states(sources: pathlib.Path) -> Iterator[Use]:
             yield path, owners[field], f"the mount's `{field}`"
 
 
+def body_of(struct: str, text: str) -> str:
+    return text.split(f"\nstruct {struct} {{")[1].split("\n};")[0]
+
+
+def fields_of(struct: str, text: str) -> list[str]:
+    return re.findall(r"(\w+)(?:\[\w+\])?[,;]", body_of(struct, text))
+
+
+def member_faults(sources: pathlib.Path) -> Iterator[str]:
+    """A handle and an inode have a member for each folder, and no other folder looks into it."""
+    texts = {path.relative_to(sources): re.sub(r"/\*.*?\*/", "", path.read_text(), flags=re.S)
+             for path in sources.rglob("*.[ch]")}
+    for kind in "handle", "inode":
+        header = pathlib.Path(f"file/{kind}.h")
+        members = re.findall(rf"struct {kind}_(\w+) (\w+);", body_of(kind, texts[header]))
+        assert members, f"struct {kind} has no member of a folder"
+        if len(fields_of(kind, texts[header])) - len(members) > MOST_SHARED_FIELDS:
+            yield f"struct {kind} has too many fields: move one into the member of a folder"
+        for folder, member in members:
+            assert member == folder, f"struct {kind}: name `{member}` after {folder}/"
+            fields = "|".join(fields_of(f"{kind}_{folder}", texts[pathlib.Path(folder, "state.h")]))
+            look = (rf"\b{member}\)?\s*(?:\.|\)->)\s*(?:{fields})\b|\bstruct {kind}_{folder}\b"
+                    rf"|\b{kind}->{member}\s*=[^=]|\bauto \w+ = [^;(]*\b{kind}->{member};")
+            for path, text in texts.items():
+                if path.parts[0] != folder:
+                    for found in re.findall(look, text.replace(f"struct {kind}_{folder} {member};", "")
+                                            if path == header else text):
+                        yield f"{path} has `{found}`, which belongs to {folder}/: ask {folder}/state.h"
+
+
 def check_no_cycle(uses: list[Use]) -> None:
     graph: graphlib.TopologicalSorter[pathlib.Path] = graphlib.TopologicalSorter()
     for user, used, _ in uses:
@@ -112,6 +143,7 @@ def main() -> int:
     kinds = [includes(sources), calls(sources, sys.argv[2])]
     if sources.name == "fuse":
         kinds.append(layer_states(sources))
+        faults += member_faults(sources)
     for uses in kinds:
         down = 0
         for user, used, what in uses:
