@@ -53,7 +53,7 @@ WRAP(int, mountpoint_detach, const char *mountpoint)
 }
 
 /* Only a dead mount can be there. */
-WRAP(int, mount_prepare, const char *mountpoint, char why[MOUNT_WHY_BYTES])
+WRAP(int, mountpoint_prepare, const char *mountpoint, char why[MOUNT_WHY_BYTES])
 {
     kernel_unmount(fiber_node());
     return 0;

@@ -100,7 +100,7 @@ test('fuse-cached-volumes', exe, suite: 'unit')
 
 exe = executable('test-fuse-planned-stop', 'test_planned_stop.c', include_directories: inc,
   link_with: [mount_lib, store_lib, common],
-  link_args: ['-Wl,--wrap=keeper_ask', '-Wl,--wrap=mount_is_kept'],
+  link_args: ['-Wl,--wrap=keeper_ask', '-Wl,--wrap=takeover_finds_mount'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-planned-stop', exe, suite: 'unit')
 
