@@ -6,7 +6,7 @@
 #include "fuse/buffer/delegation.h"
 #include "fuse/buffer/loss_processes.h"
 #include "fuse/cache/entry_timeouts.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "store/predict/overlay.h"
 
 /* A witness's `told_us` has both numbers. */

@@ -3,8 +3,8 @@
  * loss_directories.h - a directory whose removal is lost works again.
  *
  * The kernel allows no new name in a directory that it has seen removed, and keeps that inode while
- * a process is in it. So the directory gets another inode, by a cache number (epoch.h), until the
- * kernel has forgotten it. The record (loss_record.h) has that number for later daemons.
+ * a process is in it. So the directory gets another inode, by a cache number (continuity/epoch.h),
+ * until the kernel has forgotten it. The record (loss_record.h) has that number for later daemons.
  *
  * Thread: the loop's.
  */

@@ -12,7 +12,7 @@
 #include "fuse/cache/layer.h"
 #include "fuse/cache/prune.h"
 #include "fuse/cache/rename_race.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/inode.h"
 #include "fuse/mount_state.h"

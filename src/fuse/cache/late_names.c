@@ -13,7 +13,7 @@
 #include "fuse/cache/layer.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/caller/system_call.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 
 enum {
     WALK_US = 1000 * 1000, /* from a LOOKUP that the kernel has sent to the GETATTR after it */

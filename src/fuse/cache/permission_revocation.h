@@ -109,7 +109,7 @@ int revocation_opened(struct request *r);
 /* The store has answered a READ: r->status may become -ESTALE. */
 void revocation_check_read(struct request *r);
 
-/* Its fields in the record of a handle (handle_handover.h). */
+/* Its fields in the record of a handle (continuity/handle_handover.h). */
 void revocation_save_handle(const struct handle *handle, struct handover_handle *record);
 void revocation_restore_handle(struct handle *handle, const struct handover_handle *record);
 

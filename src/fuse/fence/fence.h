@@ -82,8 +82,8 @@ bool fence_file_is_lost(const struct handle *handle);
 /* RELEASE. */
 void fence_release(struct handle *handle);
 
-/* Its fields in the record of a handle (handle_handover.h). `has_losses`: any record is of a lost
- * one. That is for 0.9.0's records, which lack `is_kept_by_opener`. */
+/* Its fields in the record of a handle (continuity/handle_handover.h). `has_losses`: any record is
+ * of a lost one. That is for 0.9.0's records, which lack `is_kept_by_opener`. */
 void fence_save_handle(const struct handle *handle, struct handover_handle *record);
 void fence_restore_handle(struct handle *handle, const struct handover_handle *record,
                           bool has_losses);

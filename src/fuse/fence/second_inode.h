@@ -8,10 +8,10 @@
  * idle connection would block a SQLite or LMDB database.
  *
  * So if all handles of such a file are lost, its next OPEN gives it another cache number
- * (epoch.h), and fails with ESTALE. The kernel looks the name up again, and makes a second inode.
- * The lost handles stay with the first: they still read, but it is no longer invalidated
- * or opened. Only databases' shared memory is treated so, since the name loses its inotify watches
- * and bind mounts. If no number is free, the pages are shared.
+ * (continuity/epoch.h), and fails with ESTALE. The kernel looks the name up again, and makes a
+ * second inode. The lost handles stay with the first: they still read, but it is no longer
+ * invalidated or opened. Only databases' shared memory is treated so, since the name loses its
+ * inotify watches and bind mounts. If no number is free, the pages are shared.
  *
  * Thread: the loop's.
  */

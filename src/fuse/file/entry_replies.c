@@ -7,7 +7,7 @@
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/moved_directories.h"
 #include "fuse/cache/permission_recheck.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/file/inode.h"
 #include "fuse/file/kept.h"
 #include "fuse/keeper/ledger_updates.h"

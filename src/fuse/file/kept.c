@@ -5,7 +5,7 @@
 
 #include "base/memory.h"
 #include "fuse/cache/entry_timeouts.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"

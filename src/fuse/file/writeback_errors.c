@@ -9,7 +9,7 @@
 #include "base/report.h"
 #include "fuse/cache/notify.h"
 #include "fuse/caller/process.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/ledger_updates.h"

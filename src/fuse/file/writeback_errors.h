@@ -55,8 +55,8 @@ struct writeback_errors {
 /* A writeback or a FLUSH has arrived. */
 void writeback_errors_watch(struct request *r);
 
-/* As reply_threads_answer(), for any request that fails before it is translated (epoch.h) and
- * served. */
+/* As reply_threads_answer(), for any request that fails before it is translated
+ * (continuity/epoch.h) and served. */
 void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, int status);
 
 /* What a FLUSH that is no request has to fail with, or 0. */

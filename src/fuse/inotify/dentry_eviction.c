@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fuse/cache/prune.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/inotify/relay.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount_state.h"

@@ -40,7 +40,7 @@ void replay_prepare_read_only(const char *mountpoint);
 /* Stops the replayer, if there is one. */
 void replay_stop(struct relay *relay);
 
-/* Raises IN_DELETE_SELF on an inode of an earlier epoch (epoch.h). */
+/* Raises IN_DELETE_SELF on an inode of an earlier epoch (continuity/epoch.h). */
 void replay_stale(struct mount *m, const struct stale_inode *inode);
 
 #endif

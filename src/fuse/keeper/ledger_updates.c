@@ -10,7 +10,7 @@
 
 #include "base/debug_assert.h"
 #include "base/thread.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/mount_state.h"
 #include "fuse/mount_types.h"

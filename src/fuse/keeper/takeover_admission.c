@@ -10,7 +10,7 @@
 #include "base/timeout_cap.h"
 #include "fuse/cache/layer.h"
 #include "fuse/caller/caller.h"
-#include "fuse/epoch_change.h"
+#include "fuse/continuity/epoch_change.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/writeback_errors.h"
 #include "fuse/keeper/ledger_updates.h"

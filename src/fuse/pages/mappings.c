@@ -9,7 +9,7 @@
 #include "base/thread.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/layer.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/pages/layer.h"
 

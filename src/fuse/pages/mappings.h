@@ -60,7 +60,7 @@ void mappings_drop_old_pages(struct request *r);
  */
 [[nodiscard]] bool mappings_survive_open(const struct request *r, uint64_t version);
 
-/* Its fields in the record of an inode (handle_handover.h). */
+/* Its fields in the record of an inode (continuity/handle_handover.h). */
 void mappings_save_inode(const struct inode *inode, struct handover_inode *record);
 void mappings_restore_inode(struct inode *inode, const struct handover_inode *record);
 

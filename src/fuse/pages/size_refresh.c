@@ -11,7 +11,7 @@
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/layer.h"
 #include "fuse/caller/open_callers_file.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/pages/layer.h"

@@ -37,7 +37,7 @@ void unseen_stores_add(const struct request *r, struct extent part);
 /* A writeback, or a READ for the page cache, has succeeded. */
 void unseen_stores_end_doubt(const struct request *r);
 
-/* Its fields in the record of a handle (handle_handover.h). */
+/* Its fields in the record of a handle (continuity/handle_handover.h). */
 void unseen_stores_save_handle(const struct handle *handle, struct handover_handle *record);
 void unseen_stores_restore_handle(struct handle *handle, const struct handover_handle *record);
 

@@ -13,7 +13,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/thread.h"
-#include "fuse/guard.h"
+#include "fuse/keeper/guard.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/keeper/ledger_updates.h"
 #include "fuse/mount_state.h"

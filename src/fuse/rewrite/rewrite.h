@@ -132,10 +132,10 @@ void rewrite_restore_all(struct mount *m, const struct handover *h);
 /* For mount_rewrite_ended() of mount.h. */
 void rewrite_note_store_end(struct mount *m, const struct store_rewrite_end *end);
 
-/* Its fields in the record of a handle (handle_handover.h). */
+/* Its fields in the record of a handle (continuity/handle_handover.h). */
 void rewrite_restore_handle(struct handle *handle, const struct handover_handle *record);
 
-/* Its fields in the record of an inode (handle_handover.h). */
+/* Its fields in the record of an inode (continuity/handle_handover.h). */
 void rewrite_save_inode(const struct inode *inode, struct handover_inode *record);
 void rewrite_restore_inode(struct inode *inode, const struct handover_inode *record);
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "daemon/health_conditions.h"
-#include "fuse/guard.h"
+#include "fuse/keeper/guard.h"
 
 enum { LOCK_POLLS = 300, POLL_US = 10 * 1000 };
 

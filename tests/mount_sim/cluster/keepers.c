@@ -11,7 +11,7 @@
 #include "base/memory.h"
 #include "cluster/host.h"
 #include "fuse/keeper/keeper.h"
-#include "fuse/lifeline.h"
+#include "fuse/keeper/lifeline.h"
 #include "machine/descriptor.h"
 #include "machine/fiber.h"
 #include "machine/wrap.h"

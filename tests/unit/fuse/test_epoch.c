@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/mount_state.h"
 #include "store/transaction/transaction.h"
 

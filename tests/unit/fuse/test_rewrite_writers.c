@@ -4,8 +4,8 @@
 
 #include <errno.h>
 
+#include "fuse/continuity/suspension.h"
 #include "fuse/mount_state.h"
-#include "fuse/suspension.h"
 
 static void rewriters_of_one_node_take_turns_in_order(void **state)
 {

@@ -21,7 +21,7 @@ enum { HEAD_BYTES = 64 };
 enum commit_state {
     COMMIT_NONE, /* it has not come, or is answered */
     COMMIT_RUNS,
-    COMMIT_HANDED_OVER, /* it comes again, without its text (suspension.h) */
+    COMMIT_HANDED_OVER, /* it comes again, without its text (continuity/suspension.h) */
 };
 
 enum text_step {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/held_requests.h"
+#include "fuse/continuity/held_requests.h"
 
 #include <errno.h>
 #include <linux/fuse.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 
 #include <assert.h>
 #include <linux/fuse.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/guard.h"
+#include "fuse/keeper/guard.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
-#include "fuse/lifeline.h"
+#include "fuse/keeper/lifeline.h"
 #include "fuse/mountpoint.h"
 #include "host/degraded.h"
 #include "host/mount_calls.h"

@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/mount_handover.h"
+#include "fuse/continuity/mount_handover.h"
 #include "fuse/cache/layer.h"
 #include "fuse/connection.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/fence/fenced_handles.h"
 
 #include "base/clock.h"
 #include "base/thread.h"
 #include "fuse/buffer/buffer.h"
+#include "fuse/continuity/handle_handover.h"
+#include "fuse/continuity/suspension.h"
 #include "fuse/fence/layer.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/listings.h"
 #include "fuse/file/writeback_errors.h"
-#include "fuse/handle_handover.h"
 #include "fuse/inotify/relay.h"
 #include "fuse/keeper/ledger_updates.h"
 #include "fuse/lock/held_locks.h"
@@ -21,7 +22,6 @@
 #include "fuse/rewrite/rewrite.h"
 #include "fuse/rewrite/rewrite_ending.h"
 #include "fuse/special/special.h"
-#include "fuse/suspension.h"
 
 enum { WALK_TABLES = 7 };
 

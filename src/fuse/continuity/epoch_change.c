@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/epoch_change.h"
+#include "fuse/continuity/epoch_change.h"
 
 #include <errno.h>
 #include <linux/fuse.h>
@@ -9,10 +9,10 @@
 #include "base/thread.h"
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/rename_race.h"
-#include "fuse/epoch.h"
+#include "fuse/continuity/epoch.h"
+#include "fuse/continuity/held_requests.h"
 #include "fuse/fence/fence.h"
 #include "fuse/file/kept.h"
-#include "fuse/held_requests.h"
 #include "fuse/inotify/relay.h"
 #include "fuse/keeper/ledger_updates.h"
 #include "fuse/lock/held_locks.h"

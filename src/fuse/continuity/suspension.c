@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/suspension.h"
+#include "fuse/continuity/suspension.h"
 
 #include "base/clock.h"
 #include "base/timeout_cap.h"
 #include "formats/deadlines.h"
 #include "fuse/channel.h"
+#include "fuse/continuity/held_requests.h"
 #include "fuse/fence/layer.h"
 #include "fuse/file/inode.h"
-#include "fuse/held_requests.h"
 #include "fuse/keeper/ledger_updates.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_request.h"

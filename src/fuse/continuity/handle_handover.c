@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/handle_handover.h"
+#include "fuse/continuity/handle_handover.h"
 
 #include <assert.h>
 

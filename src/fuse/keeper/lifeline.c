@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/lifeline.h"
+#include "fuse/keeper/lifeline.h"
 
 #include <errno.h>
 #include <unistd.h>
