@@ -115,4 +115,6 @@ test('fuse-inquiry', exe, suite: 'unit', timeout: 120)
 if not sanitized
   test('fuse-cycles', find_program('../cycles.py'), suite: 'unit',
     args: [meson.project_source_root() / 'src/fuse', '5', mount_lib])
+  test('fuse-include-cycles', find_program('../cycles.py'), suite: 'unit',
+    args: [meson.project_source_root() / 'src/fuse', '25'])
 endif
