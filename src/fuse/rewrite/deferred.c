@@ -7,7 +7,7 @@
  *
  * The rule: on this node it has happened when its open(2) returned. So a later change that it could
  * destroy, or that could prevent it, first commits it, also after an earlier commit has failed; and
- * so does the release of a lock that its opener may have held (lock/holders.h). Only a write that
+ * so does the release of a lock that its opener may have held (release_order.h). Only a write that
  * empties the file itself goes ahead. If that succeeds, the truncation is *overtaken*, and dropped.
  * If the cluster fails, so does the later change. If the commit is *refused* (fenced, no space, no
  * permission), the later change goes on, unless it is the same handle's and would keep old content.

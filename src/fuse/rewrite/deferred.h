@@ -46,7 +46,7 @@ bool deferred_hold_files(struct request *r, enum deferred_need need, const struc
  */
 struct handle *deferred_next(const struct mount *m, const struct handle *after);
 
-/* A lock's holder is answerable for the handle's change (lock/holders.h). */
+/* A lock's holder is answerable for the handle's change (release_order.h). */
 void deferred_precede_unlocks(struct handle *handle);
 
 /* Likewise for the handles up to `last_handle` from which the descriptor may have come. */
