@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "fuse/cache/layer.h"
+#include "fuse/continuity/epoch.h"
 #include "fuse/file/layer.h"
 #include "fuse/mount_state.h"
 #include "fuse/pages/layer.h"
@@ -19,14 +20,16 @@
         struct pages_layer pages;
         struct cache_layer cache;
         struct request_layer requests;
+        struct epoch epoch;
         struct timers timers;
     } *all = memory_zalloc(sizeof(*all));
     all->mount = (struct mount){.files = &all->files,
                                 .pages = &all->pages,
                                 .cache = &all->cache,
                                 .requests = &all->requests,
+                                .epoch = &all->epoch,
                                 .timers = &all->timers};
-    all->pages.mount = all->requests.mount = &all->mount;
+    all->pages.mount = all->requests.mount = all->epoch.mount = &all->mount;
     return &all->mount;
 }
 
