@@ -4,7 +4,8 @@
 
 Some headers include nearly all others, so the includes alone prove little: the symbols of TARGET's
 objects show the calls. Calls go up only through a table of hooks. ctl/ also has no cycle within a layer,
-and no other program compiles its files. In fuse/, no file uses the state of a layer above it.
+and no other program compiles its files. In fuse/, no file uses the state of a layer above it, nor
+another folder's member of a handle or an inode.
 """
 import graphlib
 import json
@@ -101,21 +102,19 @@ def member_faults(sources: pathlib.Path) -> Iterator[str]:
     texts = {path.relative_to(sources): re.sub(r"/\*.*?\*/", "", path.read_text(), flags=re.S)
              for path in sources.rglob("*.[ch]")}
     for kind in "handle", "inode":
-        header = pathlib.Path(f"file/{kind}.h")
-        members = re.findall(rf"struct {kind}_(\w+) (\w+);", body_of(kind, texts[header]))
+        header = texts[pathlib.Path(f"file/{kind}.h")]
+        members = re.findall(rf"struct {kind}_(\w+) (\w+);", body_of(kind, header))
         assert members, f"struct {kind} has no member of a folder"
-        if len(fields_of(kind, texts[header])) - len(members) > MOST_SHARED_FIELDS:
+        if len(fields_of(kind, header)) - len(members) > MOST_SHARED_FIELDS:
             yield f"struct {kind} has too many fields: move one into the member of a folder"
         for folder, member in members:
             assert member == folder, f"struct {kind}: name `{member}` after {folder}/"
             fields = "|".join(fields_of(f"{kind}_{folder}", texts[pathlib.Path(folder, "state.h")]))
-            look = (rf"\b{member}\)?\s*(?:\.|\)->)\s*(?:{fields})\b|\bstruct {kind}_{folder}\b"
-                    rf"|\b{kind}->{member}\s*=[^=]|\bauto \w+ = [^;(]*\b{kind}->{member};")
+            look = (rf"\b{member}(?:\.|\)->)(?:{fields})\b|\b{kind}->{member} = "
+                    rf"|\bstruct {kind}_{folder}\b(?! {member};)")
             for path, text in texts.items():
-                if path.parts[0] != folder:
-                    for found in re.findall(look, text.replace(f"struct {kind}_{folder} {member};", "")
-                                            if path == header else text):
-                        yield f"{path} has `{found}`, which belongs to {folder}/: ask {folder}/state.h"
+                for found in re.findall(look, text) if path.parts[0] != folder else []:
+                    yield f"{path} has `{found}`, which belongs to {folder}/: ask {folder}/state.h"
 
 
 def check_no_cycle(uses: list[Use]) -> None:

@@ -180,9 +180,8 @@ void writeback_errors_refuse(struct mount *m, const struct fuse_in_header *in, i
         add_unsynced(m, ino, status)->stale_handle = copy.write.fh;
     if (inode)
         keep(inode, copy.write.fh, epoch_cache_of(&copy.in), status);
-    if (!inode ||
-        !lock_has_owners(
-            &inode->lock)) /* a holder's mapping must not go back (writeback/failed_pages.h) */
+    /* A holder's mapping must not go back (writeback/failed_pages.h). */
+    if (!inode || !lock_has_owners(&inode->lock))
         notify_drop_pages_later(m, copy.in.nodeid); /* they hold what was never written */
     struct fuse_write_out written = {.size = copy.write.size};
     struct fuse_out_header out = {.len = sizeof(out) + sizeof(written), .unique = in->unique};

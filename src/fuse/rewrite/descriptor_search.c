@@ -61,7 +61,7 @@ struct search {
     uint64_t handle_id;
     uint64_t opened_us;
     pid_t writer;
-    pid_t cleared; /* handle.h */
+    pid_t cleared; /* state.h */
     bool is_sibling;
 
     /* FLUSH's. */
