@@ -94,8 +94,9 @@ static_assert(HTTP_KEYS_MS > DEFAULT_TIMEOUT_MS,
 constexpr int DEFAULT_LOCK_LEASE_MS = 10 * 1000; /* other programs assume it until they know */
 constexpr int LEAST_LOCK_LEASE_MS = 3000;
 
-/* A holder trusts its lease for a quarter less than the leader counts. */
-constexpr int LEAST_TRUSTED_LEASE_MS = LEAST_LOCK_LEASE_MS - LEAST_LOCK_LEASE_MS / 4;
+/* Without a leader, a holder's node trusts its lease for this long, in the lease's own unit. */
+#define TRUSTED_LEASE(lease) ((lease) - (lease) / 4)
+constexpr int LEAST_TRUSTED_LEASE_MS = TRUSTED_LEASE(LEAST_LOCK_LEASE_MS);
 static_assert(LEAST_TRUSTED_LEASE_MS > USUAL_ELECTION_MS,
               "one election must not put a holder in doubt of its locks");
 static_assert(LEAST_TRUSTED_LEASE_MS > 2 * FEED_HEARTBEAT_MS,
@@ -122,7 +123,7 @@ constexpr int REWRITE_OVERDUE_MS = (REWRITE_EXPIRY_TICKS + 1) * REWRITE_EXPIRY_T
 
 constexpr int LOCAL_READER_WAIT_US = 3000 * 1000; /* under consistency=local */
 static_assert(LOCAL_READER_WAIT_US > REWRITE_OVERDUE_MS * 1000,
-              "a reader must outwait one claim, even that of a dead node");
+              "a reader must outwait one claim, even that of a dead follower");
 
 constexpr int CLIENT_STAGED_US = 10 * 1000 * 1000; /* a copy waits for whole values */
 static_assert(CLIENT_STAGED_US > 2 * REWRITE_OVERDUE_MS * 1000,

@@ -20,6 +20,7 @@
 #include "base/thread.h"
 #include "ctl/ctl.h"
 #include "ctl/keys/job_tree.h"
+#include "formats/deadlines.h"
 
 enum {
     CHECK_MS = 100,
@@ -182,7 +183,8 @@ static void *kill_on_time(void *unused)
 static void terminate(const struct job *job)
 {
     killing.group = job->pid;
-    killing.at_ms = lock.error ? now_ms() + GRACE_MS : lock.confirmed_ms + job->lease_ms * 3 / 4;
+    killing.at_ms =
+        lock.error ? now_ms() + GRACE_MS : lock.confirmed_ms + TRUSTED_LEASE(job->lease_ms);
     if (now_ms() < killing.at_ms && thread_try_detached("killer", kill_on_time, nullptr) == 0) {
         job_tree_signal(job->pid, SIGTERM);
         kill(-job->pid, SIGCONT);

@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "base/number.h"
 #include "base/thread.h"
+#include "formats/deadlines.h"
 #include "fuse/mount.h"
 
 enum { LOOK_US = 1000 * 1000, FIRST_HOLDERS = 64 };
@@ -313,7 +314,7 @@ uint64_t lock_lease_expiry_pump(struct lock_lease_expiry *l, struct raft_driver 
 {
     uint64_t heard_us = contact->no_leader_since_us ? contact->no_leader_since_us : now_us;
     if (mount)
-        mount_trust_lease(mount, heard_us + l->length_us - l->length_us / 4);
+        mount_trust_lease(mount, heard_us + TRUSTED_LEASE(l->length_us));
     bool has_checks =
         mount && contact->no_leader_since_us && mount_expire_lock_checks(mount, l->length_us);
     const bool was_paused = now_us > l->iteration_us + 2 * LOOK_US;

@@ -130,3 +130,14 @@ def test_the_documents_that_it_names_exist(page):
     assert named
     for name in named:
         assert os.path.exists(f"{SOURCE}/docs/{name.removeprefix('/usr/share/doc/raftfs/docs/')}"), name
+
+
+def test_the_unit_and_the_chart_wait_for_a_stop_as_long_as_the_daemon_assumes():
+    def number(path, pattern):
+        with open(f"{SOURCE}/{path}") as file:
+            return int(re.search(pattern, file.read())[1])
+
+    grace_s = number("src/formats/deadlines.h", r"STOP_GRACE_S = (\d+);")
+    assert 60 * number("src/system/raftfs@.service.in", r"TimeoutStopSec=(\d+)min") == grace_s
+    for name in "members", "voters":
+        assert number(f"packaging/chart/templates/{name}.yaml", r"GracePeriodSeconds: (\d+)") == grace_s
