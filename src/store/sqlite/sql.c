@@ -118,19 +118,60 @@ int sql_open_alone(struct sql *sql, const char *path)
     return error;
 }
 
+static void finalize_statements(struct sql *sql)
+{
+    for (unsigned i = 0; i < registered_count; i++) {
+        sqlite3_finalize(sql->statements[i]);
+        sql->statements[i] = nullptr;
+    }
+}
+
 void sql_close(struct sql *sql)
 {
-    for (unsigned i = 0; i < registered_count; i++)
-        sqlite3_finalize(sql->statements[i]);
+    if (sql->held)
+        sql->write_back->end(sql);
+    finalize_statements(sql);
     int rc = sqlite3_close(sql->db);
     assert(rc == SQLITE_OK);
     *sql = (struct sql){0};
 }
 
-int sql_exec(struct sql *sql, const char *text)
+/* SQLite's authorizer. Every action on a table has its name first. */
+static int note_table(void *ctx, int, const char *table, const char *, const char *, const char *)
+{
+    struct sql *sql = ctx;
+    if (sql->preparing && table && strcmp(table, sql->write_back->table) == 0)
+        *sql->preparing = true;
+    return SQLITE_OK;
+}
+
+void sql_hold_rows(struct sql *sql, const struct sql_write_back *write_back)
+{
+    if (!sql->write_back) {
+        finalize_statements(sql); /* the authorizer has not seen them */
+        sql->write_back = write_back;
+        sqlite3_set_authorizer(sql->db, note_table, sql);
+    }
+    assert(sql->write_back == write_back);
+    write_back->begin(sql);
+}
+
+static void flush_held(struct sql *sql)
+{
+    if (sql->held)
+        sql->write_back->flush(sql);
+}
+
+static int exec(struct sql *sql, const char *text)
 {
     int rc = sqlite3_exec(sql->db, text, NULL, NULL, NULL);
     return rc == SQLITE_OK ? 0 : sql_error_of(sql, rc);
+}
+
+int sql_exec(struct sql *sql, const char *text)
+{
+    flush_held(sql);
+    return sql->held && sql->error ? sql->error : exec(sql, text);
 }
 
 bool sql_applies(const struct sql *sql)
@@ -159,6 +200,9 @@ bool sql_begin_at_once(struct sql *sql)
 int sql_end(struct sql *sql)
 {
     sql->check = NULL;
+    flush_held(sql);
+    if (sql->held)
+        sql->write_back->end(sql);
     if (sql->error == 0)
         sql_run(sql, sql_get(sql, SQL_COMMIT));
     int error = sql->error;
@@ -177,8 +221,10 @@ int sql_end(struct sql *sql)
 void sql_savepoint(struct sql *sql)
 {
     if (sql->error == 0)
-        sql->error = sql_exec(sql, "PRAGMA cache_spill=1000000000");
+        sql->error = exec(sql, "PRAGMA cache_spill=1000000000");
     sql_run(sql, sql_get(sql, SQL_SAVEPOINT));
+    if (sql->held)
+        sql->write_back->savepoint(sql);
 }
 
 void sql_release(struct sql *sql, bool roll_back)
@@ -186,7 +232,9 @@ void sql_release(struct sql *sql, bool roll_back)
     if (roll_back)
         sql_run(sql, sql_get(sql, SQL_SAVEPOINT_ROLLBACK));
     sql_run(sql, sql_get(sql, SQL_SAVEPOINT_RELEASE));
-    (void)sql_exec(sql, "PRAGMA cache_spill=1"); /* the default: when the cache is full */
+    (void)exec(sql, "PRAGMA cache_spill=1"); /* the default: when the cache is full */
+    if (sql->held)
+        sql->write_back->release(sql, roll_back);
 }
 
 sqlite3_stmt *sql_get(struct sql *sql, const struct sql_statement *which)
@@ -195,11 +243,15 @@ sqlite3_stmt *sql_get(struct sql *sql, const struct sql_statement *which)
     if (!sql->db && sql->error == 0) /* a draft's (tables/draft.h) */
         sql->error = -EOPNOTSUPP;
     if (!sql->statements[which->slot] && sql->error == 0) {
+        sql->preparing = &sql->uses_held_table[which->slot];
         int rc = sqlite3_prepare_v3(sql->db, which->text, -1, SQLITE_PREPARE_PERSISTENT,
                                     &sql->statements[which->slot], NULL);
+        sql->preparing = nullptr;
         if (rc != SQLITE_OK)
             fail(sql, rc);
     }
+    if (sql->uses_held_table[which->slot] && !which->knows_held)
+        flush_held(sql);
     return sql->statements[which->slot];
 }
 
@@ -288,11 +340,13 @@ uint64_t sql_number(struct sql *sql, const struct sql_statement *which, uint64_t
 
 uint64_t sql_page_count(struct sql *sql)
 {
+    flush_held(sql);
     return sql_number(sql, SQL_PAGE_COUNT, 0, 0);
 }
 
 uint64_t sql_free_page_count(struct sql *sql)
 {
+    flush_held(sql);
     return sql_number(sql, SQL_FREELIST_COUNT, 0, 0);
 }
 
