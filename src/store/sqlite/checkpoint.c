@@ -480,9 +480,9 @@ int checkpoint_open(struct checkpoint **out, const char *path, const struct stor
     return 0;
 }
 
-void checkpoint_make_room(struct checkpoint *c, int pages)
+static void preallocate(struct checkpoint *c, int pages)
 {
-    if (checkpoint_has_room(c, pages))
+    if (pages <= c->room_pages)
         return;
     int more = pages + ROOM_PAGES;
     off_t bytes = (off_t)more * WAL_FRAME_BYTES;
@@ -492,9 +492,17 @@ void checkpoint_make_room(struct checkpoint *c, int pages)
         c->room_pages = more;
 }
 
-bool checkpoint_has_room(const struct checkpoint *c, int pages)
+void checkpoint_make_room(struct checkpoint *c, int pages, int least, int wanted)
 {
-    return pages <= c->room_pages;
+    int most = c->max_pages - ROOM_PAGES - pages;
+    if (wanted > least && most > least)
+        preallocate(c, pages + (wanted < most ? wanted : most));
+    preallocate(c, pages + least);
+}
+
+bool checkpoint_has_room(const struct checkpoint *c, int pages, int more)
+{
+    return more <= c->max_pages / 2 && pages + more <= c->room_pages;
 }
 
 /* The arguments of space_headroom(). */

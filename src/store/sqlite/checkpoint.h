@@ -40,11 +40,14 @@ int checkpoint_open(struct checkpoint **out, const char *path, const struct stor
                     const _Atomic(uint32_t) *level);
 
 /*
- * That the write-ahead log can grow to so many pages though the disk is full. Where a file system
- * cannot promise that, it is taken as granted. Apply thread, or under the lock that it holds.
+ * Preallocates the write-ahead log, which has `pages`, so that it can grow by `least` though the
+ * disk is full; by `wanted`, if the disk and the log's limit allow that. Where a file system cannot
+ * promise that, it is taken as granted. Apply thread, or under the lock that it holds.
  */
-void checkpoint_make_room(struct checkpoint *c, int pages);
-bool checkpoint_has_room(const struct checkpoint *c, int pages);
+void checkpoint_make_room(struct checkpoint *c, int pages, int least, int wanted);
+
+/* Likewise: whether one transaction may add `more`. It never gets more than half of the limit. */
+[[nodiscard]] bool checkpoint_has_room(const struct checkpoint *c, int pages, int more);
 
 /*
  * How many bytes of changes the disk still has room for: each is written to the write-ahead log and

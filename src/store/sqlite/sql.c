@@ -276,6 +276,7 @@ void sql_bind_blob(struct sql *sql, sqlite3_stmt *s, int at, const void *data, s
 {
     if (sql->error)
         return;
+    sql->blob_bytes += bytes;
     /* A NULL pointer would bind NULL, which is not the empty blob. */
     int rc = sqlite3_bind_blob64(s, at, bytes ? data : "", bytes, SQLITE_STATIC);
     assert(rc == SQLITE_OK);

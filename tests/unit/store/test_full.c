@@ -213,7 +213,7 @@ static void what_is_unsaved_has_its_room(void **state)
         bool before = round % 2;
         if (before)
             leave_room(0);
-        for (unsigned i = 0; i < 1 + round % (UNSAVED_ENTRIES + 3); i++)
+        for (unsigned i = 0; i < 1 + round; i++)
             taken += put_next(false) == 0;
         if (!before)
             leave_room(0);
