@@ -23,6 +23,8 @@ static struct {
     int status; /* of store_apply() */
     int unsaved_status;
     uint32_t unsaved_most; /* entries that store_apply_unsaved() takes; 0: all */
+    bool cold;             /* the loop finds nothing little */
+    bool thread_may;       /* the apply thread finds entries little */
     int save_status;
     int reclaim_status;
     uint64_t weight;  /* of each entry */
@@ -52,6 +54,7 @@ static struct {
 } told;
 
 static uv_loop_t loop;
+static pthread_t loop_thread;
 static struct inbox inbox;
 static struct applier *applier;
 
@@ -114,7 +117,8 @@ int store_apply_unsaved(struct store *s, const struct store_entry *entries, uint
 {
     (void)s;
     pthread_mutex_lock(&store.lock);
-    int status = store.waiting ? -EAGAIN : store.unsaved_status;
+    bool may = pthread_equal(pthread_self(), loop_thread) ? !store.cold : store.thread_may;
+    int status = store.waiting || !may ? -EAGAIN : store.unsaved_status;
     uint32_t most = store.unsaved_most && store.unsaved_most < count ? store.unsaved_most : count;
     uint32_t little = 0;
     while (little < most && entries[little].kind != STORE_ENTRY_CONFIG)
@@ -128,6 +132,15 @@ int store_apply_unsaved(struct store *s, const struct store_entry *entries, uint
     }
     pthread_mutex_unlock(&store.lock);
     return status;
+}
+
+bool store_is_saved(const struct store *s)
+{
+    (void)s;
+    pthread_mutex_lock(&store.lock);
+    bool is_saved = store.saved_index == store.applied_index;
+    pthread_mutex_unlock(&store.lock);
+    return is_saved;
 }
 
 int store_save(struct store *s)
@@ -255,6 +268,7 @@ static int setup(void **state)
     memset((char *)&store + offsetof(__typeof__(store), status), 0,
            sizeof(store) - offsetof(__typeof__(store), status));
     memset(&told, 0, sizeof(told));
+    loop_thread = pthread_self();
     uv_loop_init(&loop);
     inbox_init(&inbox, &loop);
     applier = applier_init(&(struct applier_options){.inbox = &inbox,
@@ -448,6 +462,32 @@ static void what_is_unsaved_is_saved_when_nothing_follows(void **state)
         WAIT_UNTIL(store.saved_index == index);
     }
     end();
+}
+
+static void what_the_thread_leaves_unsaved_is_saved_too(void **state)
+{
+    (void)state;
+    SET(cold, true);
+    SET(thread_may, true);
+    add_some(1, 5);
+    WAIT_UNTIL(told.index == 5 && store.saved_index == 5);
+    end();
+    assert_int_equal(store.applies, 0);
+}
+
+static void little_entries_are_answered_though_the_rest_finds_no_room(void **state)
+{
+    (void)state;
+    SET(cold, true);
+    SET(thread_may, true);
+    SET(unsaved_most, 2);
+    SET(status, -ENOSPC);
+    add_some(1, 5);
+    WAIT_UNTIL(told.index == 2 && store.applies > 0);
+    SET(status, 0);
+    WAIT_UNTIL(told.index == 5);
+    end();
+    assert_int_equal(store.at_once, 2);
 }
 
 /* A slow machine only makes fewer. */
@@ -690,6 +730,8 @@ int main(void)
         T(one_that_the_store_wants_saved_is_for_the_thread),
         T(it_comes_after_what_the_thread_has_to_do),
         T(what_is_unsaved_is_saved_when_nothing_follows),
+        T(what_the_thread_leaves_unsaved_is_saved_too),
+        T(little_entries_are_answered_though_the_rest_finds_no_room),
         T(a_steady_writer_causes_at_most_ten_saves_a_second),
         T(a_save_that_fails_is_tried_again),
         T(it_closes_with_something_unsaved),
