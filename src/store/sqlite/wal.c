@@ -66,7 +66,7 @@ bool wal_header_commits(const uint8_t header[WAL_FRAME_HEADER_BYTES])
 
 void wal_watch_init(struct wal_watch *w)
 {
-    *w = (struct wal_watch){.unsettled = INT64_MAX, .headed = -1};
+    *w = (struct wal_watch){.unsettled = INT64_MAX, .headed = -1, .paged = -1};
 }
 
 static void unsettle(struct wal_watch *w, int64_t frame)
@@ -83,10 +83,13 @@ void wal_watch_write(struct wal_watch *w, const uint8_t *data, int bytes, int64_
     if (offset == 0) {
         wal_watch_init(w); /* the log starts over */
     } else if (page >= 0) {
-        if (page != w->headed)
-            unsettle(w, page); /* over an earlier one of the same transaction */
+        w->paged = page == w->headed ? -1 : page;
+        w->headed = -1;
+        if (w->paged >= 0) /* before its header, or over an earlier page of the transaction */
+            unsettle(w, page);
     } else if (header >= 0) {
-        w->headed = header;
+        w->headed = header == w->paged ? -1 : header;
+        w->paged = -1;
         if (memcmp(data + FRAME_SUMMED_BYTES, none, sizeof(none)) == 0)
             unsettle(w, header);
         else if (header == w->unsettled)

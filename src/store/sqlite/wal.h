@@ -38,7 +38,8 @@ enum {
 
 struct wal_watch {
     int64_t unsettled; /* from this frame on sums may not be right yet */
-    int64_t headed;    /* the frame whose header was written last */
+    int64_t headed;    /* the frame whose header was just written before its page; or -1 */
+    int64_t paged;     /* the frame whose page was just written without its header; or -1 */
 };
 
 void wal_watch_init(struct wal_watch *w);

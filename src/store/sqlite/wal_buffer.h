@@ -2,11 +2,12 @@
 /*
  * wal_buffer.h - coalesces the writes to SQLite's write-ahead log.
  *
- * SQLite writes each frame with two calls, header and page. The buffer holds consecutive ones back,
- * and the file gets the same bytes in the same order, with fewer calls.
+ * SQLite writes each frame with two calls, header and page; since version 3.55 the page may come
+ * first. The buffer holds consecutive frames back, and writes them with fewer calls, in the file's
+ * order. As before that version, checksums then reject a frame that a kill has torn.
  *
- * Only frames before a transaction's commit frame are ever held. The header of that one flushes the
- * buffer, and its page is written directly. So a commit is in the file, or has failed, before
+ * The header of a transaction's commit frame flushes the buffer, and if its page follows, that is
+ * written directly. So a commit is in the file, or has failed, before
  * SQLite syncs it or shows it to other connections; and a sync, a checkpoint or a truncation never
  * needs what is held. Only the transaction itself reads those frames, and flushes them first.
  *
@@ -28,6 +29,8 @@ struct wal_buffer {
     uint8_t *data;  /* allocated at the first use */
     int64_t offset; /* in the file */
     int bytes;
+    bool has_lone_page; /* of the frame after those bytes, whose header may come next */
+    int64_t header_end; /* in the file, if the last write was a frame's header; otherwise 0 */
 };
 
 void wal_buffer_free(struct wal_buffer *buffer);

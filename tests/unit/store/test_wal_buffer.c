@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 
 #include "store/sqlite/vfs.h"
+#include "store/sqlite/wal.h"
 
 /* A row fills a page. */
 #define INSERT(rows)                                                         \
@@ -16,6 +17,57 @@
 
 /* So few pages that a transaction spills them into the log before its commit. */
 #define SMALL_CACHE "PRAGMA cache_size=10;"
+
+/* ---- Writes in the order of SQLite 3.55, whichever version this is ---- */
+
+static bool pages_come_first;
+static const sqlite3_io_methods *real;
+static sqlite3_io_methods reordering;
+static uint8_t delayed_header[WAL_FRAME_HEADER_BYTES];
+static int64_t delayed_at; /* 0: none */
+static int64_t passed_at;  /* a header whose page will not follow */
+
+/* To correct a header, SQLite first reads its frame. */
+static int note_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 offset)
+{
+    passed_at = bytes == WAL_FRAME_BYTES ? offset : 0;
+    return real->xRead(file, out, bytes, offset);
+}
+
+static int write_page_first(sqlite3_file *file, const void *data, int bytes, sqlite3_int64 offset)
+{
+    int64_t header_at = delayed_at;
+    bool delays = wal_frame_of_header(bytes, offset) >= 0 && offset != passed_at;
+    passed_at = header_at ? 0 : offset - WAL_FRAME_HEADER_BYTES;
+    delayed_at = delays ? offset : 0;
+    if (delays) {
+        memcpy(delayed_header, data, sizeof(delayed_header));
+        return SQLITE_OK;
+    }
+    int rc = real->xWrite(file, data, bytes, offset);
+    if (rc == SQLITE_OK && header_at)
+        rc = real->xWrite(file, delayed_header, sizeof(delayed_header), header_at);
+    return rc;
+}
+
+static sqlite3_file *log_of(sqlite3 *db)
+{
+    sqlite3_file *log = nullptr;
+    sqlite3_file_control(db, "main", SQLITE_FCNTL_JOURNAL_POINTER, (void *)&log);
+    return log;
+}
+
+static void reorder_writes(sqlite3_file *log)
+{
+    real = log->pMethods;
+    reordering = *real;
+    reordering.xRead = note_read;
+    reordering.xWrite = write_page_first;
+    log->pMethods = &reordering;
+    passed_at = 0;
+}
+
+/* ---- Tests ---- */
 
 static void exec(sqlite3 *db, const char *text)
 {
@@ -33,6 +85,8 @@ static sqlite3 *open_database(const char *name, const char *settings)
     exec(db, settings);
     exec(db, "PRAGMA synchronous=OFF; PRAGMA journal_mode=WAL; PRAGMA wal_autocheckpoint=0;"
              "CREATE TABLE IF NOT EXISTS t(n, data)");
+    if (pages_come_first && sqlite3_libversion_number() < 3055000)
+        reorder_writes(log_of(db));
     return db;
 }
 
@@ -102,6 +156,7 @@ static void a_mib_takes_few_calls(void **state)
 {
     (void)state;
     sqlite3 *db = open_database("a.db", SMALL_CACHE);
+    exec(db, INSERT(300) "; DELETE FROM t; PRAGMA wal_checkpoint(RESTART)"); /* to be overwritten */
     uint64_t before = write_calls();
     exec(db, INSERT(256));
     assert_in_range(write_calls() - before, 1, 16);
@@ -173,6 +228,26 @@ static void a_failed_write_fails_the_transaction(void **state)
     in_each_mode(run_out_of_room);
 }
 
+/* Its checksum is outdated until the commit, and so must not be checked. */
+static void the_last_frame_is_overwritten_and_read(void **state)
+{
+    (void)state;
+    uint8_t header[WAL_FRAME_HEADER_BYTES] = {[8] = 1}, page[VFS_PAGE_BYTES] = {1};
+    sqlite3 *db = open_database("a.db", "");
+    sqlite3_file *log = log_of(db);
+    sqlite3_int64 at;
+    assert_int_equal(log->pMethods->xFileSize(log, &at), SQLITE_OK);
+    const sqlite3_int64 page_at = at + WAL_FRAME_HEADER_BYTES;
+    assert_int_equal(log->pMethods->xWrite(log, header, sizeof(header), at), SQLITE_OK);
+    assert_int_equal(log->pMethods->xWrite(log, page, sizeof(page), page_at), SQLITE_OK);
+    page[0] = 2;
+    assert_int_equal(log->pMethods->xWrite(log, page, sizeof(page), page_at), SQLITE_OK);
+    page[0] = 0;
+    assert_int_equal(log->pMethods->xRead(log, page, sizeof(page), page_at), SQLITE_OK);
+    assert_int_equal(page[0], 2);
+    sqlite3_close(db);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,6 +257,9 @@ int main(void)
         T(a_rollback_leaves_nothing),
         T(frames_that_were_rolled_back_overwrite_no_later_commit),
         T(a_failed_write_fails_the_transaction),
+        T(the_last_frame_is_overwritten_and_read),
     };
-    return cmocka_run_group_tests_name("wal_buffer", tests, NULL, NULL);
+    int failures = cmocka_run_group_tests_name("wal_buffer", tests, NULL, NULL);
+    pages_come_first = true;
+    return failures + cmocka_run_group_tests_name("wal_buffer, pages first", tests, NULL, NULL);
 }
