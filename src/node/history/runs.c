@@ -124,6 +124,26 @@ static int compare_runs(const void *left, const void *right)
     return (a->seq > b->seq) - (a->seq < b->seq);
 }
 
+/* In this order. Those that have no values between them go together. */
+static void put_runs(struct writer *w, struct run **runs, size_t count)
+{
+    struct archive_item *items = memory_alloc(count * sizeof(*items));
+    size_t waiting = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct array *records = &runs[i]->records;
+        if (runs[i]->values.bytes) {
+            archive_put_runs(w->archive, items, waiting);
+            waiting = 0;
+            put_run(w, runs[i]);
+        } else if (records->bytes) {
+            items[waiting++] =
+                (struct archive_item){flags_of(records), records->data, records->bytes};
+        }
+    }
+    archive_put_runs(w->archive, items, waiting);
+    memory_free(items);
+}
+
 /* By id: SQLite then fills one page after another, and writes each once. */
 static void put_all(struct writer *w)
 {
@@ -136,8 +156,8 @@ static void put_all(struct writer *w)
         map_remove(&w->runs, link);
     }
     qsort(runs, count, sizeof(struct run *), compare_runs);
+    put_runs(w, runs, count);
     for (size_t i = 0; i < count; i++) {
-        put_run(w, runs[i]);
         array_free(&runs[i]->records);
         array_free(&runs[i]->values);
         memory_free(runs[i]);
@@ -188,7 +208,7 @@ static void reopen(struct writer *w, struct run *run, const struct record *r)
         run->records.bytes = 0;
 }
 
-static void add_change(struct writer *w, const struct record *r)
+static void add_change(struct writer *w, const struct record *r, struct bytes_reader encoded)
 {
     struct run *run = run_of(w, r);
     if (run->records.bytes == 0)
@@ -207,7 +227,7 @@ static void add_change(struct writer *w, const struct record *r)
     if (run->records.bytes > RUN_BYTES)
         put_run(w, run);
     run->last = run->records.bytes;
-    record_append(&run->records, r);
+    array_append(&run->records, encoded.at, bytes_left(&encoded));
 }
 
 /* ---- Records ---- */
@@ -238,8 +258,8 @@ static void add(struct writer *w, struct record *r, struct bytes_reader encoded,
     if (is_of_sessions(r))
         return;
     r->head.seq = a->next_seq++;
+    memcpy((void *)encoded.at, &r->head, sizeof(r->head));
     if (r->head.kind == RECORD_VALUE) {
-        memcpy((void *)encoded.at, &r->head, sizeof(r->head));
         if (bytes_left(&encoded) <= a->limit_bytes / 4)
             array_append(&run_of(w, r)->values, &encoded, sizeof(encoded));
         return;
@@ -250,7 +270,7 @@ static void add(struct writer *w, struct record *r, struct bytes_reader encoded,
         if (!eviction_forget(a, r->path, only_values) && only_values)
             return; /* with no record before it, this one would say that they were erased */
     }
-    add_change(w, r);
+    add_change(w, r, encoded);
 }
 
 static void evict(struct writer *w)

@@ -5,17 +5,19 @@
 
 /* The items of one path, which are adjacent in the index. */
 struct group {
+    struct survey *survey;
+    uint64_t busy_bytes;
     struct array path;
     uint64_t bytes;
     uint64_t items;
 };
 
-static void end_group(struct survey *survey, struct group *group, uint64_t busy_bytes)
+static void end_group(struct group *group)
 {
-    if (group->items > 2 && group->bytes > busy_bytes) {
+    if (group->items > 2 && group->bytes > group->busy_bytes) {
         array_append(&group->path, "", 1);
         const struct busy_path busy = {memory_strdup(group->path.data), group->bytes};
-        array_append(&survey->busy, &busy, sizeof(busy));
+        array_append(&group->survey->busy, &busy, sizeof(busy));
     }
     group->path.bytes = group->bytes = group->items = 0;
 }
@@ -26,32 +28,38 @@ static int compare_busy(const void *left, const void *right)
     return a->bytes != b->bytes ? (a->bytes < b->bytes ? 1 : -1) : strcmp(a->path, b->path);
 }
 
+static void add_item(void *ctx, sqlite3_value **columns)
+{
+    struct group *group = ctx;
+    struct survey *survey = group->survey;
+    const void *path = sqlite3_value_blob(columns[0]);
+    size_t path_bytes = (size_t)sqlite3_value_bytes(columns[0]);
+    uint64_t kind = (uint64_t)sqlite3_value_int64(columns[1]);
+    uint64_t bytes = (uint64_t)sqlite3_value_int64(columns[2]);
+    survey->bytes += bytes;
+    if (kind & ITEM_TRANSIENT)
+        *(kind & ITEM_RENAMED ? &survey->renamed_bytes : &survey->brief_bytes) += bytes;
+    survey->deleted_bytes += kind & ITEM_DELETED ? bytes : 0;
+    survey->deletion_bytes += kind & ITEM_DELETION ? bytes : 0;
+    if (kind & (ITEM_TRANSIENT | ITEM_SUBTREE))
+        return;
+    if (path_bytes != group->path.bytes ||
+        (path_bytes && memcmp(path, group->path.data, path_bytes) != 0)) {
+        end_group(group);
+        array_append(&group->path, path, path_bytes);
+    }
+    group->bytes += bytes;
+    group->items++;
+}
+
 struct survey survey_take(struct archive *a, uint64_t busy_bytes)
 {
     struct survey survey = {0};
-    struct group group = {0};
-    sqlite3_stmt *s =
-        archive_query(a, "SELECT path, kind, bytes FROM item INDEXED BY by_path ORDER BY path", "");
-    while (archive_step(a, s)) {
-        const void *path = sqlite3_column_blob(s, 0);
-        size_t path_bytes = (size_t)sqlite3_column_bytes(s, 0);
-        uint64_t kind = archive_number(s, 1), bytes = archive_number(s, 2);
-        survey.bytes += bytes;
-        if (kind & ITEM_TRANSIENT)
-            *(kind & ITEM_RENAMED ? &survey.renamed_bytes : &survey.brief_bytes) += bytes;
-        survey.deleted_bytes += kind & ITEM_DELETED ? bytes : 0;
-        survey.deletion_bytes += kind & ITEM_DELETION ? bytes : 0;
-        if (kind & (ITEM_TRANSIENT | ITEM_SUBTREE))
-            continue;
-        if (path_bytes != group.path.bytes ||
-            (path_bytes && memcmp(path, group.path.data, path_bytes) != 0)) {
-            end_group(&survey, &group, busy_bytes);
-            array_append(&group.path, path, path_bytes);
-        }
-        group.bytes += bytes;
-        group.items++;
-    }
-    end_group(&survey, &group, busy_bytes);
+    struct group group = {.survey = &survey, .busy_bytes = busy_bytes};
+    archive_visit(
+        a, "SELECT 1 FROM item INDEXED BY by_path WHERE visit(?, path, kind, bytes) ORDER BY path",
+        add_item, &group);
+    end_group(&group);
     array_free(&group.path);
     if (survey.busy.bytes)
         qsort(survey.busy.data, survey.busy.bytes / sizeof(struct busy_path),
