@@ -4,8 +4,8 @@
  *
  * What is little work is applied by the loop itself, at once, and saved later (store/batch.c): a
  * client that makes one change after the other waits for no other thread. All else is applied by
- * the apply thread, which may wait for a disk: what came together in one transaction, then what is
- * unsaved, then garbage. While it has entries the loop applies none.
+ * the apply thread, which may wait for a disk, and which leaves little entries unsaved too. First
+ * comes a save that is due, then entries, then garbage. While it has entries the loop applies none.
  *
  * Threads: all functions and callbacks are the loop's, save what says otherwise.
  */
