@@ -114,7 +114,7 @@ void notify_begin_change(struct mount *m, struct kernel_name name)
     debug_assert_thread("loop");
     struct notifier *n = &m->cache->notifier;
     pthread_mutex_lock(&n->lock);
-    struct kernel_name_state *state = kernel_cache_name_state(&n->cache, name);
+    struct kernel_name_state *state = kernel_cache_suspect(&n->cache, name);
     if (state)
         state->is_changing = true;
     pthread_mutex_unlock(&n->lock);

@@ -11,6 +11,7 @@
 #include "formats/deadlines.h"
 #include "fuse/keeper/ledger.h"
 #include "fuse/nodeid.h"
+#include "store/locks/berkeley_names.h"
 
 #define SEVERAL_DIRS UINT64_MAX
 
@@ -28,10 +29,11 @@ struct known_name {
 struct known_inode {
     struct map_link link; /* by nodeid */
     struct list_link by_use;
-    uint64_t lookups : 62; /* to be forgotten */
+    uint64_t lookups : 61; /* to be forgotten */
     bool is_dir : 1;
     bool is_paged : 1;
-    struct list names;
+    bool had_berkeley_name : 1;
+    struct list names; /* the last one given is first, and the last suspect is last */
     uint64_t dir; /* in which it has had its names; 0: none */
     struct kernel_move *move;
     struct ledger_inode *entry;
@@ -148,13 +150,24 @@ static void note_link_in(struct kernel_cache *cache, uint64_t dir)
         d->volume.has_link = true;
 }
 
+static bool is_suspect(const struct known_name *name)
+{
+    const struct kernel_name_state *state = &name->state;
+    return state->is_changing || (state->doubted_us && clock_mono_us() < state->doubted_us);
+}
+
 static struct known_name *bind_name(struct kernel_cache *cache, struct known_inode *inode,
                                     struct kernel_name name)
 {
     struct known_name *known = find_name(cache, name);
     size_t bytes = strlen(name.text) + 1;
-    if (known && known->inode == inode)
+    if (known && known->inode == inode) {
+        if (!is_suspect(known)) {
+            list_remove(&known->of_inode);
+            list_push_front(&inode->names, &known->of_inode);
+        }
         return known;
+    }
     bool is_rebound = remove_name(cache, known) != NULL;
     if (inode->is_dir) /* the kernel moves a directory's only name */
         remove_names(cache, inode);
@@ -166,6 +179,7 @@ static struct known_name *bind_name(struct kernel_cache *cache, struct known_ino
     memcpy(known->text, name.text, bytes);
     map_insert(&cache->names, kernel_name_hash(name), &known->link);
     list_push_front(&inode->names, &known->of_inode);
+    inode->had_berkeley_name |= berkeley_names_contain_string(name.text);
     record_name(cache, known);
     if (inode->volume.has_link)
         note_link_in(cache, name.dir);
@@ -185,13 +199,34 @@ struct kernel_name_state *kernel_cache_name_state(struct kernel_cache *cache,
     return known ? &known->state : NULL;
 }
 
+struct kernel_name_state *kernel_cache_suspect(struct kernel_cache *cache, struct kernel_name name)
+{
+    struct known_name *known = find_name(cache, name);
+    if (!known)
+        return nullptr;
+    list_remove(&known->of_inode);
+    list_push_back(&known->inode->names, &known->of_inode);
+    return &known->state;
+}
+
 void kernel_cache_each_name(struct kernel_cache *cache, uint64_t nodeid, kernel_cache_name_fn *each,
                             void *ctx)
 {
     struct known_inode *inode = find(cache, nodeid);
-    if (inode)
-        list_for_each_entry (struct known_name, name, &inode->names, of_inode)
-            each(ctx, (struct kernel_name){name->dir, name->text}, &name->state);
+    if (!inode)
+        return;
+    const struct list_link *visited = &inode->names.head;
+    for (int i = 0; i < KERNEL_RECENT_NAMES && list_next(&inode->names, visited); i++) {
+        visited = visited->next;
+        struct known_name *name = name_of(visited);
+        each(ctx, (struct kernel_name){name->dir, name->text}, &name->state);
+    }
+    const struct list_link *link = inode->names.head.prev;
+    for (int others = 0; link != visited && others < KERNEL_RECENT_NAMES; link = link->prev) {
+        struct known_name *name = name_of(link);
+        each(ctx, (struct kernel_name){name->dir, name->text}, &name->state);
+        others += !is_suspect(name);
+    }
 }
 
 bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name name,
@@ -253,6 +288,13 @@ bool kernel_cache_any_name(const struct kernel_cache *cache, uint64_t nodeid,
             if (matches(name_of(link)->text))
                 return true;
     return false;
+}
+
+bool kernel_cache_has_berkeley_name(const struct kernel_cache *cache, uint64_t nodeid)
+{
+    const struct known_inode *inode = find(cache, nodeid);
+    return inode && inode->had_berkeley_name &&
+           kernel_cache_any_name(cache, nodeid, berkeley_names_contain_string);
 }
 
 /* ---- Inodes ---- */

@@ -73,7 +73,7 @@ struct kernel_paths {
     struct name_wait outdated; /* for the invalidations of those names */
 };
 
-enum { KERNEL_PATHS_SLOTS = 256, KERNEL_RESTLESS_SLOTS = 1024 };
+enum { KERNEL_PATHS_SLOTS = 256, KERNEL_RESTLESS_SLOTS = 1024, KERNEL_RECENT_NAMES = 16 };
 
 /* What the kernel may do with a name. */
 struct kernel_name_state {
@@ -123,13 +123,27 @@ uint64_t kernel_cache_inode_of(const struct kernel_cache *cache, struct kernel_n
 struct kernel_name_state *kernel_cache_name_state(struct kernel_cache *cache,
                                                   struct kernel_name name);
 
+/* The same, for a caller that sets `doubted_us` or `is_changing`: that makes it a *suspect*. */
+[[nodiscard]] struct kernel_name_state *kernel_cache_suspect(struct kernel_cache *cache,
+                                                             struct kernel_name name);
+
+/*
+ * The names that a running call may have used. A file can have 65,000, so these are only the
+ * KERNEL_RECENT_NAMES that were given last, and the suspects, newest first, until as many have
+ * turned out to be none any more.
+ */
 typedef void kernel_cache_name_fn(void *ctx, struct kernel_name name,
                                   struct kernel_name_state *state);
 void kernel_cache_each_name(struct kernel_cache *cache, uint64_t nodeid, kernel_cache_name_fn *each,
                             void *ctx);
 
+/* It tries all names until one matches, so it is not for each request. */
 bool kernel_cache_any_name(const struct kernel_cache *cache, uint64_t nodeid,
                            bool (*matches)(const char *name));
+
+/* See store/locks/berkeley_names.h. */
+[[nodiscard]] bool kernel_cache_has_berkeley_name(const struct kernel_cache *cache,
+                                                  uint64_t nodeid);
 
 /* And the name was given for no other inode, in a reply that the kernel may have taken later. */
 bool kernel_cache_is_sure_of(const struct kernel_cache *cache, struct kernel_name name,

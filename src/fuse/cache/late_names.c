@@ -69,9 +69,9 @@ static void note_dropped(struct notifier *n, struct kernel_name name, uint64_t n
                          uint64_t sent_us)
 {
     const bool is_taken_again = rename_race_is_taken(&n->cache, name, sent_us);
-    struct kernel_name_state *state = kernel_cache_name_state(&n->cache, name);
     n->late.dropping = (struct kernel_name){0};
-    if (state && kernel_cache_has_name(&n->cache, name, nodeid)) {
+    if (kernel_cache_has_name(&n->cache, name, nodeid)) {
+        struct kernel_name_state *state = kernel_cache_suspect(&n->cache, name);
         state->is_dropped = true;
         state->expires_us = 0;
         state->doubted_us = clock_mono_us() + (is_taken_again ? CACHED_LATEST_US : 0);

@@ -2,7 +2,7 @@
 """neighbour.py KIND COUNT - a program that has many of one thing in a mount, its working directory.
 
 It prints a line once it has them, and keeps them until its input ends. The files many/0, many/1 and so on
-must exist, and a copy of `cat`, and `shared`, which another program uses too.
+must exist, and a copy of `cat`, and `shared` and `own`, which another program uses too.
 """
 import fcntl
 import mmap
@@ -62,6 +62,9 @@ class Neighbour:
     def processes(self, path: str) -> None:
         with open(path, "a") as output:
             self.children.append(subprocess.Popen(["./cat"], stdin=self.childrens_input[0], stdout=output))
+
+    def links(self, path: str) -> None:
+        os.link("own", f"{path}.link")
 
     def volumes(self, path: str) -> None:
         os.mkdir(name := f"volume{os.path.basename(path)}")

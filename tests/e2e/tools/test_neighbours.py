@@ -28,10 +28,10 @@ from waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.common_paths]
 
-# Each group has a test, so that they run side by side. A group's last kind may leave traces in the mount.
+# Each group has a test, so that they run side by side. A group's last kinds may leave traces in the mount.
 GROUPS = {"small": ["descriptors", "partly_read_files", "waiters", "deferred_opens"],
           "small-others": ["mappings", "locks", "watches", "processes", "removed_open_files"],
-          "small-volumes": ["volumes"]}
+          "small-volumes": ["links", "volumes"]}
 KINDS = [kind for kinds in GROUPS.values() for kind in kinds]
 # A function passes or fails once it has kept or exceeded the bound in so many rounds.
 ROUNDS_TO_PASS, ROUNDS_TO_FAIL = 3, 32

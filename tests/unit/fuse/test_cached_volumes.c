@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include <cmocka.h>
@@ -226,6 +227,69 @@ static void a_new_name_is_not_kept_beside_the_old_one(void **state)
     assert_int_equal(look_up(subdir, "moved", file, S_IFREG), 1000);
 }
 
+static void add_links(int first, int count)
+{
+    for (int i = first; i < first + count; i++) {
+        char text[16];
+        snprintf(text, sizeof(text), "%d", i);
+        kernel_cache_add(cache, file, false, (struct kernel_name){dir, text});
+    }
+}
+
+struct visits {
+    const char *wanted;
+    int count;
+    bool has_wanted;
+};
+
+static void visit(void *ctx, struct kernel_name name, struct kernel_name_state *)
+{
+    struct visits *v = ctx;
+    v->count++;
+    v->has_wanted |= strcmp(name.text, v->wanted) == 0;
+}
+
+static bool is_visited(const char *text)
+{
+    struct visits v = {.wanted = text};
+    kernel_cache_each_name(cache, file, visit, &v);
+    assert_in_range(v.count, 1, 2 * KERNEL_RECENT_NAMES + 1);
+    return v.has_wanted;
+}
+
+static void of_many_links_those_in_use_are_visited(void **state)
+{
+    (void)state;
+    add_links(0, 1000);
+    assert_false(is_visited("500"));
+    add_links(500, 1);
+    assert_true(is_visited("500"));
+    notify_begin_change(m, (struct kernel_name){dir, "400"});
+    add_links(400, 1);
+    add_links(1000, 100);
+    assert_true(is_visited("400"));
+}
+
+static void an_old_name_is_found_among_many_links(void **state)
+{
+    (void)state;
+    const struct store_change move = {.kind = STORE_CHANGE_MOVE,
+                                      .ino = file,
+                                      .from = {.dir = dir, .text = "500"},
+                                      .name = {.dir = subdir, .text = "moved"}};
+    add_links(0, 1000);
+    assert_int_equal(look_up(dir, "500", file, S_IFREG), 1000);
+    rename_race_note_change(cache, &move);
+    for (int i = 0; i < 100; i++) {
+        struct store_change removal = {.kind = STORE_CHANGE_UNLINK, .ino = file, .name.dir = dir};
+        snprintf(removal.name.text, sizeof(removal.name.text), "%d", i);
+        rename_race_note_change(cache, &removal);
+    }
+    add_links(1000, 100);
+    kernel_cache_add(cache, file, false, (struct kernel_name){subdir, "moved"});
+    assert_int_equal(look_up(subdir, "moved", file, S_IFREG), 0);
+}
+
 /* No thread runs here, as if a busy directory held it up. */
 static void names_to_drop_do_not_outgrow_the_kernels_cache(void **state)
 {
@@ -285,6 +349,8 @@ int main(void)
         TEST(names_that_others_remove_are_not_kept_for_a_while),
         TEST(no_name_is_kept_while_invalidations_are_stuck),
         TEST(a_new_name_is_not_kept_beside_the_old_one),
+        TEST(of_many_links_those_in_use_are_visited),
+        TEST(an_old_name_is_found_among_many_links),
         TEST(names_to_drop_do_not_outgrow_the_kernels_cache),
         TEST(a_repeated_walk_may_miss_its_name_several_times),
     };
