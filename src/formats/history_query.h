@@ -25,6 +25,7 @@ struct history_query {
     enum history_kind kind;
     enum history_when when;
     bool only_values; /* of HISTORY_FORGET */
+    bool with_data;   /* of HISTORY_CHANGES: small files come with their content */
     uint64_t index;
     uint64_t time_ns;
     uint64_t lines;

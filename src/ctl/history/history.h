@@ -20,6 +20,7 @@ struct history_path {
     const char *command;
     char path[CTL_PATH_BYTES]; /* from the root: "/a/b", or "" */
     int fd;                    /* .raft/history */
+    bool wants_contents;       /* past_read_content() will follow: small ones are read in bulk */
 };
 
 /* `argument` is the user's; NULL is the root. */
@@ -104,7 +105,7 @@ struct past {
     struct array owned; /* blocks */
 };
 
-/* As of --to, or else its last version that differs from the present one. Without content. */
+/* As of --to, or else its last version that differs from the present one. */
 int past_read(const struct history_path *h, struct past *past);
 int past_read_when(const struct history_path *h, const char *flag, const char *when,
                    struct past *past);

@@ -158,6 +158,7 @@ int ctl_diff(const struct ctl *ctl)
     if (ctl->backup)
         return ctl_diff_backup(ctl);
     int status = history_open(&h, ctl, ctl->args[0]);
+    h.wants_contents = true;
     if (status == CTL_DONE)
         status = ctl->last ? latest_read(&h, &latest, &past) : past_read(&h, &past);
     if (status == CTL_DONE && !ctl->json) /* which has the versions of each path */

@@ -628,6 +628,7 @@ int ctl_undo(const struct ctl *ctl)
     if (!ctl->dry_run)
         streams_survive_failure(); /* `| head` must not leave half a rollback */
     int status = history_open(&u->history, ctl, ctl->args[0]);
+    u->history.wants_contents = true;
     if (status == CTL_DONE)
         status = keys_open_mount(ctl, &u->deploy.mount_fd);
     if (status == CTL_DONE)

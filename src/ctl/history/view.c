@@ -125,6 +125,7 @@ static int list_earlier(struct view *v, const struct view_query *q, struct array
     uint64_t listed = 0;
     int status = CTL_DONE;
     snprintf(v->history.path, sizeof(v->history.path), "%s", q->path);
+    v->history.wants_contents = q->wants_values;
     /* The moment may turn out to be later than the first listing. */
     for (int i = 0; status == CTL_DONE && (i == 0 || (i == 1 && listed < v->index)); i++) {
         status = list_present(v, q, found, &listed);

@@ -5,6 +5,7 @@
  *     .raft/history/PATH/@log[.LINES[.INDEX]]
  *     .raft/history/PATH/@WHEN                  WHEN: INDEX, nsNANOSECONDS or previous
  *     .raft/history/PATH/@changes.WHEN
+ *     .raft/history/PATH/@contents.WHEN
  *     .raft/history/PATH/@forget[.values]
  *     .raft/history/@value.RUN.INODE.REVISION
  *

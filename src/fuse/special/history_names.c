@@ -66,7 +66,8 @@ bool history_name_parse(const char *file, struct history_query *query)
         query->kind = HISTORY_FORGET;
         query->only_values = skip(&file, ".values");
     } else {
-        query->kind = skip(&file, "changes.") ? HISTORY_CHANGES : HISTORY_VERSION;
+        query->with_data = skip(&file, "contents.");
+        query->kind = query->with_data || skip(&file, "changes.") ? HISTORY_CHANGES : HISTORY_VERSION;
         valid = take_when(&file, query);
     }
     return valid && *file == '\0';

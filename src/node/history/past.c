@@ -640,6 +640,26 @@ static void print_content(struct past *p, const struct path_state *state, const 
         text_append(text, "missing ");
 }
 
+/* It is only a shortcut to the file @value, so it does not wait for the archive to catch up. */
+static void print_data(struct past *p, const struct path_state *state, struct array *text)
+{
+    constexpr uint64_t most_file_bytes = 16 << 10;
+    constexpr size_t most_text_bytes = 16 << 20;
+    const struct record_version *v = &state->version;
+    if (v->size_bytes == 0 || v->size_bytes > most_file_bytes || text->bytes > most_text_bytes)
+        return;
+    struct array data = {};
+    if (((state->run && read_from_item(p->archive, state->run, v->ino, v->revision, &data)) ||
+         read_from_store(p->source->store, v->ino, v->revision, &data) ||
+         read_value(p->archive, v->ino, v->revision, &data)) &&
+        data.bytes == v->size_bytes) {
+        text_append(text, "data ");
+        escape_append(text, data.data, data.bytes);
+        text_append(text, "\n");
+    }
+    array_free(&data);
+}
+
 static void print_state(struct past *p, const struct path_state *state, const char *path,
                         struct array *text)
 {
@@ -666,6 +686,8 @@ static void print_state(struct past *p, const struct path_state *state, const ch
         escape_append(text, value, bytes);
         text_append(text, "\n");
     }
+    if (is_known && p->query->with_data)
+        print_data(p, state, text);
 }
 
 static int print_changes(struct past *p, struct array *text)
