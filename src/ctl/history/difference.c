@@ -104,25 +104,41 @@ static int print_diff(char labels[2][LABEL_BYTES], const int fds[2])
     return error;
 }
 
-/* One version is empty, as for each file of a deleted tree: that is not worth a process. */
-static void print_whole(char labels[2][LABEL_BYTES], char sign, const struct deploy_entry *v)
+enum { RANGE_BYTES = 32 };
+
+static void add_lines(struct array *hunk, char sign, const struct deploy_entry *v,
+                      char range[RANGE_BYTES])
 {
-    struct array hunk = {};
-    char range[32] = "1";
     size_t lines = 0;
     for (const char *line = v->data, *end = line + v->bytes; line < end; lines++) {
         const char *newline = memchr(line, '\n', (size_t)(end - line));
         const char *next = newline ? newline + 1 : end;
-        array_append(&hunk, &sign, 1);
-        array_append(&hunk, line, (size_t)(next - line));
+        array_append(hunk, &sign, 1);
+        array_append(hunk, line, (size_t)(next - line));
         if (!newline)
-            text_append(&hunk, "\n\\ No newline at end of file\n");
+            text_append(hunk, "\n\\ No newline at end of file\n");
         line = next;
     }
-    if (lines > 1)
-        snprintf(range, sizeof(range), "1,%zu", lines);
-    printf("--- %s\n+++ %s\n@@ -%s +%s @@\n", labels[0], labels[1], sign == '-' ? range : "0,0",
-           sign == '+' ? range : "0,0");
+    if (lines == 1)
+        snprintf(range, RANGE_BYTES, "1");
+    else
+        snprintf(range, RANGE_BYTES, "%d,%zu", lines > 0, lines);
+}
+
+static bool is_one_line(const struct deploy_entry *v)
+{
+    return !memchr(v->data, '\n', v->bytes - 1);
+}
+
+/* Of two versions without a common line. A process for each key would take 2 ms. */
+static void print_whole(char labels[2][LABEL_BYTES], const struct deploy_entry *old,
+                        const struct deploy_entry *now)
+{
+    struct array hunk = {};
+    char ranges[2][RANGE_BYTES];
+    add_lines(&hunk, '-', old, ranges[0]);
+    add_lines(&hunk, '+', now, ranges[1]);
+    printf("--- %s\n+++ %s\n@@ -%s +%s @@\n", labels[0], labels[1], ranges[0], ranges[1]);
     ctl_print_value(hunk.data, hunk.bytes);
     array_free(&hunk);
 }
@@ -134,8 +150,8 @@ static int print_lines(const char *origin, const char *path, const struct deploy
     snprintf(labels[0], LABEL_BYTES, "%s\t(%s)", old->mode ? paths_shown(path) : "/dev/null",
              origin);
     snprintf(labels[1], LABEL_BYTES, "%s\t(now)", now->mode ? paths_shown(path) : "/dev/null");
-    if (!old->bytes || !now->bytes) {
-        print_whole(labels, old->bytes ? '-' : '+', old->bytes ? old : now);
+    if (!old->bytes || !now->bytes || (is_one_line(old) && is_one_line(now))) {
+        print_whole(labels, old, now);
         return CTL_DONE;
     }
     int fds[2] = {to_descriptor(old), -1};
