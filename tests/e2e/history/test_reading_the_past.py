@@ -12,6 +12,7 @@ import pytest
 import costs
 from commands import CTL, ctl, ctl_json, ctl_ok
 from histories import change, describe, index, log, shell
+from released import PREVIOUS, released
 
 LARGE = 1024 * 1024 + 1
 NO_MOUNT = "/dev/null/mount"
@@ -101,6 +102,39 @@ def test_the_past_is_printed_like_the_present(pair):
     assert "not reached" in ctl(b, "get", "like/a", "--at", 10**9, status=1).stderr
     assert "--at soon" in ctl(b, "ls", "--at", "soon", status=2).stderr
     assert "either" in ctl(b, "ls", "--at", 1, "--backup", "f", status=2).stderr
+
+
+def test_small_values_come_with_the_list_of_changes(pair):
+    a, b = pair
+    shell(a, "mkdir bulk; cd bulk; printf 'a b\\0\\n' | tee moved >written; yes | head -c 20000 >large")
+    then, tree = index(a), describe(a.path("bulk"))
+    shell(a, "echo new >bulk/written; mv bulk bulk2")
+    lines = b.read(f".raft/history/bulk/@contents.{then}").splitlines()
+    assert [line for line in lines if line.startswith("data ")] == [r"data a\040b\000\012"] * 2
+    assert "\ndata " not in b.read(f".raft/history/bulk/@changes.{then}")
+    check_view(b, "bulk", tree, "--at", then)
+
+
+@pytest.mark.long
+def test_the_past_of_the_previous_release_is_read(cluster):
+    """As after an upgrade of the package, until the daemon is restarted."""
+    (node := cluster.add()).program = released(PREVIOUS)
+    node.start()
+    node.wait_serving_level()
+    shell(node, "mkdir old; echo 1 >old/key")
+    then, tree = index(node), describe(node.path("old"))
+    node.write("old/key", "2")
+    check_view(node, "old", tree, "--at", then)
+
+
+def test_values_of_one_line_differ_as_diff_says(pair, tmp_path):
+    a, _ = pair
+    for old, new in ("a\n", "b\n"), ("a", "a\n"), ("\n", "b"), ("a\n", "a\nb\n"):
+        for name, value in ("old", old), ("new", new):
+            a.write("line", value)
+            (tmp_path / name).write_text(value)
+        expected = subprocess.run(["diff", "-u", "old", "new"], cwd=tmp_path, capture_output=True, text=True)
+        assert ctl_ok(a, "diff", "/line").splitlines()[2:] == expected.stdout.splitlines()[2:] != []
 
 
 def test_what_the_history_lacks_is_said(pair):
