@@ -54,7 +54,7 @@ def copy(nodes: ThreeNodes, leader: Node) -> Rows:
 def small(nodes: ThreeNodes, leader: Node) -> Rows:
     def totals() -> list[float]:
         statements = pathlib.Path(nodes.cluster.top, "statements").read_bytes()
-        return [int.from_bytes(statements, sys.byteorder),
+        return [int.from_bytes(statements[:8], sys.byteorder),
                 costs.commands(leader) * len(nodes.nodes),
                 sum(costs.io(node, "wchar", *costs.DISK_THREADS) for node in nodes.nodes) / 1000,
                 sum(costs.io(node, "wchar", "apply") for node in nodes.nodes) / 1000]
@@ -146,7 +146,7 @@ def measure(program: str, names: list[str]) -> dict[str, float]:
 
 def on_three_nodes(program: str, names: list[str]) -> dict[str, float]:
     with tempfile.TemporaryDirectory(prefix="raftfs-counts-") as top:
-        pathlib.Path(top, "statements").write_bytes(bytes(8))
+        pathlib.Path(top, "statements").write_bytes(bytes(16))
         counting = {"LD_PRELOAD": str(pathlib.Path(BENCH).resolve().with_name("sql_count.so")),
                     "SQL_COUNT_FILE": f"{top}/statements"}
         with contextlib.closing(ThreeNodes(program, pathlib.Path(top), environment=counting)) as nodes:

@@ -8,4 +8,5 @@ executable('raftfs-link', 'link.c')
 # Not under sanitizers, whose own runtime must be the first library that is loaded.
 if get_option('b_sanitize') == 'none'
   shared_module('sql_count', 'sql_count.c', name_prefix: '', dependencies: sqlite)
+  shared_module('request_count', 'request_count.c', name_prefix: '')
 endif

@@ -64,6 +64,8 @@ builds of the daemon, and measure them in turns:
     tests/bench/catch_up.py OLD NEW        # a backup, and catching up by snapshot and by log
     tests/bench/delays.py reach OLD NEW    # a change to one client; or watch: a new watch's first event
 
+`tests/bench/growth.py` measures each raftfsctl command, HTTP route and file operation at two sizes.
+
 `raftfs-bench` (see its `--help`) measures any directory or etcd, and prints text or JSON."""
 
 PARTS = ("links", "work", "reads", "writes", "changes", "transactions", "locks", "watching", "fleet", "killed",

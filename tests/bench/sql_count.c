@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * sql_count.c - counts the SQL statements that a daemon runs on store.db, for counts.py.
+ * sql_count.c - counts the SQL that a daemon runs, for counts.py and growth.py.
  *
- * A library for LD_PRELOAD. The count is 8 bytes in the file $SQL_COUNT_FILE, which must exist.
+ * A library for LD_PRELOAD. The file $SQL_COUNT_FILE must exist, and holds a struct counts.
  */
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -14,12 +14,18 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-static int on_statement(unsigned event, void *count, void *statement, void *text)
+struct counts {
+    _Atomic(uint64_t) statements; /* on store.db */
+    _Atomic(uint64_t) steps;      /* of SQLite's virtual machine, on any database */
+};
+
+static int on_statement(unsigned event, void *ctx, void *statement, void *)
 {
-    (void)event;
-    (void)statement;
-    (void)text;
-    atomic_fetch_add((_Atomic(uint64_t) *)count, 1);
+    struct counts *counts = ctx;
+    if (event == SQLITE_TRACE_STMT)
+        counts->statements++;
+    else
+        counts->steps += (uint64_t)sqlite3_stmt_status(statement, SQLITE_STMTSTATUS_VM_STEP, true);
     return 0;
 }
 
@@ -28,16 +34,18 @@ static int on_connection(sqlite3 *db, char **error, const void *api)
     (void)error;
     (void)api;
     const char *path = sqlite3_db_filename(db, "main"), *count_path = getenv("SQL_COUNT_FILE");
-    if (!path || !strstr(path, "/store.db") || !count_path)
+    if (!path || !count_path)
         return SQLITE_OK;
     int fd = open(count_path, O_RDWR | O_CLOEXEC);
     if (fd < 0)
         return SQLITE_CANTOPEN;
-    void *count = mmap(NULL, sizeof(uint64_t), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    void *counts = mmap(NULL, sizeof(struct counts), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     close(fd);
-    if (count == MAP_FAILED)
+    if (counts == MAP_FAILED)
         return SQLITE_NOMEM;
-    return sqlite3_trace_v2(db, SQLITE_TRACE_STMT, on_statement, count);
+    const unsigned events =
+        SQLITE_TRACE_PROFILE | (strstr(path, "/store.db") ? SQLITE_TRACE_STMT : 0);
+    return sqlite3_trace_v2(db, events, on_statement, counts);
 }
 
 /* The daemon's first call of this comes after it has configured SQLite. */

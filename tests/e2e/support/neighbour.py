@@ -64,7 +64,10 @@ class Neighbour:
             self.children.append(subprocess.Popen(["./cat"], stdin=self.childrens_input[0], stdout=output))
 
     def links(self, path: str) -> None:
-        os.link("own", f"{path}.link")
+        """It starts beyond the 64 names for which the history records a write."""
+        for _ in range(1 if self.kept else 64):
+            self.kept.append(name := f"{path}.{len(self.kept)}")
+            os.link("own", name)
 
     def volumes(self, path: str) -> None:
         os.mkdir(name := f"volume{os.path.basename(path)}")
