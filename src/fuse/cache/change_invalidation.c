@@ -5,7 +5,7 @@
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/layer.h"
-#include "fuse/cache/rename_race.h"
+#include "fuse/cache/rename_source.h"
 #include "fuse/file/inode.h"
 #include "fuse/keeper/ledger_updates.h"
 #include "fuse/mount_state.h"
@@ -102,7 +102,7 @@ void notify_changes(struct mount *m, const struct store_change *items, uint32_t 
     bool root = false;
     pthread_mutex_lock(&n->lock);
     for (const struct store_change *change = items; change < items + count; change++)
-        rename_race_note_visible(&n->cache, change);
+        rename_source_note_visible(&n->cache, change);
     pthread_mutex_unlock(&n->lock);
     for (const struct store_change *change = items; change < items + count; change++) {
         if (change->ino == STORE_ROOT_INO)

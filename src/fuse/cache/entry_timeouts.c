@@ -11,7 +11,7 @@
 #include "fuse/cache/late_names.h"
 #include "fuse/cache/layer.h"
 #include "fuse/cache/prune.h"
-#include "fuse/cache/rename_race.h"
+#include "fuse/cache/rename_source.h"
 #include "fuse/continuity/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/inode.h"
@@ -35,10 +35,10 @@ double notify_entry_timeout(const struct request *r, const char *name, uint64_t 
     struct kernel_name_state *state = kernel_cache_name_state(&n->cache, entry);
     if (state)
         state->is_dropped = false;
-    const bool is_taken = rename_race_is_taken(&n->cache, entry, r->since_us);
+    const bool is_taken = rename_source_is_taken(&n->cache, entry, r->since_us);
     const bool lasts = !late_names_note_entry(n, entry, S_ISDIR(mode)) && state &&
                        (n->caches_names ? !is_taken : r->caching.cached_at != 0) &&
-                       !rename_race_has_old_name(&n->cache, entry, nodeid);
+                       !rename_source_has_old_name(&n->cache, entry, nodeid);
     const double timeout_s = !lasts            ? 0
                              : n->caches_names ? CACHE_SECONDS
                                                : cached_name_timeout(r, entry, mode);

@@ -34,7 +34,7 @@ struct known_inode {
     bool is_paged : 1;
     bool had_berkeley_name : 1;
     struct list names; /* the last one given is first, and the last suspect is last */
-    uint64_t dir; /* in which it has had its names; 0: none */
+    uint64_t dir;      /* in which it has had its names; 0: none */
     struct kernel_move *move;
     struct ledger_inode *entry;
     struct kernel_access access;

@@ -92,7 +92,7 @@ struct kernel_cache {
     struct kernel_permissions root_permissions;
     struct kernel_paths paths[KERNEL_PATHS_SLOTS];
     uint64_t restless_us[KERNEL_RESTLESS_SLOTS]; /* by hash (cached_volumes.h) */
-    uint64_t taken_us[KERNEL_RESTLESS_SLOTS];    /* likewise (rename_race.h) */
+    uint64_t taken_us[KERNEL_RESTLESS_SLOTS];    /* likewise (rename_source.h) */
     uint64_t uncached_us;  /* when an inode's volume last ceased to be cached */
     bool had_volumes;      /* cached ones, at any time; the loop may read it without the lock */
     struct ledger *ledger; /* which has the inodes and names too (keeper/ledger.h); or NULL */
@@ -123,7 +123,7 @@ uint64_t kernel_cache_inode_of(const struct kernel_cache *cache, struct kernel_n
 struct kernel_name_state *kernel_cache_name_state(struct kernel_cache *cache,
                                                   struct kernel_name name);
 
-/* The same, for a caller that sets `doubted_us` or `is_changing`: that makes it a *suspect*. */
+/* The same, for a caller that sets `doubted_us` or `is_changing`: that makes it a suspect. */
 [[nodiscard]] struct kernel_name_state *kernel_cache_suspect(struct kernel_cache *cache,
                                                              struct kernel_name name);
 

@@ -11,7 +11,7 @@
 #include "formats/deadlines.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/layer.h"
-#include "fuse/cache/rename_race.h"
+#include "fuse/cache/rename_source.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/continuity/epoch.h"
 
@@ -68,7 +68,7 @@ static bool is_in_tree(struct mount *m, struct kernel_name name, uint64_t nodeid
 static void note_dropped(struct notifier *n, struct kernel_name name, uint64_t nodeid,
                          uint64_t sent_us)
 {
-    const bool is_taken_again = rename_race_is_taken(&n->cache, name, sent_us);
+    const bool is_taken_again = rename_source_is_taken(&n->cache, name, sent_us);
     n->late.dropping = (struct kernel_name){0};
     if (kernel_cache_has_name(&n->cache, name, nodeid)) {
         struct kernel_name_state *state = kernel_cache_suspect(&n->cache, name);

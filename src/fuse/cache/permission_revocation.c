@@ -8,7 +8,7 @@
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/layer.h"
 #include "fuse/cache/permission_recheck.h"
-#include "fuse/cache/rename_race.h"
+#include "fuse/cache/rename_source.h"
 #include "fuse/caller/credentials.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
@@ -86,7 +86,7 @@ void revocation_note_changes(struct mount *m, const struct store_change *items, 
         if (store_change_is_of_inode(change) && notify_is_cached_locked(n, change->ino) &&
             kernel_cache_is_outdated(&n->cache, change))
             note_new_permissions(m, change);
-        rename_race_note_change(&n->cache, change);
+        rename_source_note_change(&n->cache, change);
         if (n->caches_names)
             note_move(m, change);
         else

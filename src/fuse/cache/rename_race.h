@@ -7,8 +7,8 @@
  * source is cached, the same rename would thus succeed here too.
  *
  * So a LOOKUP that finds an inode asks the store about a *source*: another name by which the caller
- * may have just found that inode. If the source still leads there, the two are hard links. If not,
- * the reply depends on what is known of the call:
+ * may have just found that inode (rename_source.h). If the source still leads there, the two are
+ * hard links. If not, the reply depends on what is known of the call:
  *
  *     it is a rename  The target is shown as absent if the source is. Otherwise it is shown as a
  *                     *decoy*, a copy of the inode under a nodeid that is stale at once. Either way
@@ -23,13 +23,6 @@
  * So it does for a directory that the kernel has in another parent. It cannot move that entry
  * during a rename between two directories, and would fail with ESTALE each time (__d_unalias). If
  * the directory is only on the way to an argument, the stale decoy makes the kernel walk again.
- *
- * Between the two LOOKUPs, another thread's may displace the source: it finds that the name has
- * lost its inode, so the kernel_cache forgets it. That is recorded by name and inode.
- *
- * A name is doubted when its removal is about to be visible. A query may still find it, and the
- * kernel would then cache a source that is not doubted. So that reply has no timeout. A cached
- * volume has its own rule for this (cached_name_timeout()).
  *
  * Only a rename sends two LOOKUPs in a row. Any other walk checks the permission to search before
  * each name, which is a GETATTR unless the kernel keeps the directory's attributes.
@@ -63,20 +56,10 @@
 #ifndef RAFTFS_FUSE_CACHE_RENAME_RACE_H
 #define RAFTFS_FUSE_CACHE_RENAME_RACE_H
 
-#include "fuse/cache/kernel_cache_record.h"
 #include "fuse/request/request.h"
 
 /* A LOOKUP has the store's answer. The flow resumes with it, unless it is answered here. */
 void rename_race_check(struct request *r);
-
-/* The change is about to be visible. The applying thread, under the notifier's lock. */
-void rename_race_note_change(struct kernel_cache *cache, const struct store_change *change);
-
-/* It is visible, and its invalidations are not queued yet. Likewise. */
-void rename_race_note_visible(struct kernel_cache *cache, const struct store_change *change);
-
-/* Under that lock: whether another node may be taking the name away, or has done so since then. */
-bool rename_race_is_taken(struct kernel_cache *cache, struct kernel_name name, uint64_t since_us);
 
 /* A gate before a GETATTR, as when a walk checks a directory. */
 bool rename_race_hold_getattr(struct request *r);
@@ -89,11 +72,5 @@ void rename_race_end(const struct request *r);
 
 /* It has failed with ENOENT, upon which recent kernels drop the entries of both names. */
 void rename_race_note_lost(const struct request *r);
-
-/*
- * Under the notifier's lock: whether the inode has moved here from a name that may still be cached.
- * If this one were cached too, RENAME_EXCHANGE of the two would send no request at all.
- */
-bool rename_race_has_old_name(struct kernel_cache *cache, struct kernel_name name, uint64_t nodeid);
 
 #endif

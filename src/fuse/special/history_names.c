@@ -67,7 +67,8 @@ bool history_name_parse(const char *file, struct history_query *query)
         query->only_values = skip(&file, ".values");
     } else {
         query->with_data = skip(&file, "contents.");
-        query->kind = query->with_data || skip(&file, "changes.") ? HISTORY_CHANGES : HISTORY_VERSION;
+        query->kind =
+            query->with_data || skip(&file, "changes.") ? HISTORY_CHANGES : HISTORY_VERSION;
         valid = take_when(&file, query);
     }
     return valid && *file == '\0';

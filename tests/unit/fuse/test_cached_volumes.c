@@ -16,7 +16,7 @@
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/layer.h"
-#include "fuse/cache/rename_race.h"
+#include "fuse/cache/rename_source.h"
 #include "fuse/file/layer.h"
 #include "fuse/mount_state.h"
 
@@ -220,7 +220,7 @@ static void a_new_name_is_not_kept_beside_the_old_one(void **state)
                                       .from = {.dir = dir, .text = "file"},
                                       .name = {.dir = subdir, .text = "moved"}};
     look_up(dir, "file", file, S_IFREG);
-    rename_race_note_change(cache, &move);
+    rename_source_note_change(cache, &move);
     kernel_cache_add(cache, file, false, (struct kernel_name){subdir, "moved"});
     assert_int_equal(look_up(subdir, "moved", file, S_IFREG), 0);
     now_ms += 10000;
@@ -279,11 +279,11 @@ static void an_old_name_is_found_among_many_links(void **state)
                                       .name = {.dir = subdir, .text = "moved"}};
     add_links(0, 1000);
     assert_int_equal(look_up(dir, "500", file, S_IFREG), 1000);
-    rename_race_note_change(cache, &move);
+    rename_source_note_change(cache, &move);
     for (int i = 0; i < 100; i++) {
         struct store_change removal = {.kind = STORE_CHANGE_UNLINK, .ino = file, .name.dir = dir};
         snprintf(removal.name.text, sizeof(removal.name.text), "%d", i);
-        rename_race_note_change(cache, &removal);
+        rename_source_note_change(cache, &removal);
     }
     add_links(1000, 100);
     kernel_cache_add(cache, file, false, (struct kernel_name){subdir, "moved"});
