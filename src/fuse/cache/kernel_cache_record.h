@@ -123,7 +123,7 @@ uint64_t kernel_cache_inode_of(const struct kernel_cache *cache, struct kernel_n
 struct kernel_name_state *kernel_cache_name_state(struct kernel_cache *cache,
                                                   struct kernel_name name);
 
-/* The same, for a caller that sets `doubted_us` or `is_changing`: that makes it a suspect. */
+/* The same, for a caller that makes it a suspect: by `is_changing` or a future `doubted_us`. */
 [[nodiscard]] struct kernel_name_state *kernel_cache_suspect(struct kernel_cache *cache,
                                                              struct kernel_name name);
 

@@ -71,7 +71,9 @@ static void note_dropped(struct notifier *n, struct kernel_name name, uint64_t n
     const bool is_taken_again = rename_source_is_taken(&n->cache, name, sent_us);
     n->late.dropping = (struct kernel_name){0};
     if (kernel_cache_has_name(&n->cache, name, nodeid)) {
-        struct kernel_name_state *state = kernel_cache_suspect(&n->cache, name);
+        /* One that stops being a suspect keeps its place, or it would hide those that still are. */
+        struct kernel_name_state *state = is_taken_again ? kernel_cache_suspect(&n->cache, name)
+                                                         : kernel_cache_name_state(&n->cache, name);
         state->is_dropped = true;
         state->expires_us = 0;
         state->doubted_us = clock_mono_us() + (is_taken_again ? CACHED_LATEST_US : 0);

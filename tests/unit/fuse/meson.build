@@ -94,7 +94,8 @@ exe = executable('test-fuse-open-pages', 'test_open_pages.c', include_directorie
 test('fuse-open-pages', exe, suite: 'unit')
 
 exe = executable('test-fuse-cached-volumes', 'test_cached_volumes.c', include_directories: inc,
-  link_with: [mount_lib, store_lib, common], link_args: '-Wl,--wrap=clock_gettime',
+  link_with: [mount_lib, store_lib, common],
+  link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=fuse_session_fd'],
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-cached-volumes', exe, suite: 'unit')
 

@@ -15,7 +15,9 @@
 #include "base/memory.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/entry_timeouts.h"
+#include "fuse/cache/late_names.h"
 #include "fuse/cache/layer.h"
+#include "fuse/cache/rename_race.h"
 #include "fuse/cache/rename_source.h"
 #include "fuse/file/layer.h"
 #include "fuse/mount_state.h"
@@ -34,6 +36,13 @@ int __wrap_clock_gettime(clockid_t clock, struct timespec *time)
     (void)clock;
     *time = (struct timespec){(time_t)(now_ms / 1000), (long)(now_ms % 1000) * 1000 * 1000};
     return 0;
+}
+
+/* There is no kernel to send an invalidation to. */
+int __wrap_fuse_session_fd(struct fuse_session *session);
+int __wrap_fuse_session_fd(struct fuse_session *)
+{
+    return -1;
 }
 
 static int setup(void **state)
@@ -290,6 +299,32 @@ static void an_old_name_is_found_among_many_links(void **state)
     assert_int_equal(look_up(subdir, "moved", file, S_IFREG), 0);
 }
 
+static void an_old_name_is_found_while_earlier_ones_are_invalidated(void **state)
+{
+    (void)state;
+    enum { REMOVED = 2 * KERNEL_RECENT_NAMES };
+    struct store_change removals[REMOVED];
+    const struct store_change move = {.kind = STORE_CHANGE_MOVE,
+                                      .ino = file,
+                                      .from = {.dir = dir, .text = "50"},
+                                      .name = {.dir = subdir, .text = "moved"}};
+    add_links(0, 100);
+    assert_int_equal(look_up(dir, "50", file, S_IFREG), 1000);
+    for (int i = 0; i < REMOVED; i++) {
+        removals[i] =
+            (struct store_change){.kind = STORE_CHANGE_UNLINK, .ino = file, .name.dir = dir};
+        snprintf(removals[i].name.text, sizeof(removals[i].name.text), "%d", i);
+        rename_race_note_change(cache, &removals[i]);
+    }
+    rename_race_note_change(cache, &move);
+    for (int i = 0; i < REMOVED; i++) {
+        rename_race_note_visible(cache, &removals[i]);
+        late_names_invalidate(m, (struct kernel_name){dir, removals[i].name.text}, false);
+    }
+    kernel_cache_add(cache, file, false, (struct kernel_name){subdir, "moved"});
+    assert_int_equal(look_up(subdir, "moved", file, S_IFREG), 0);
+}
+
 /* No thread runs here, as if a busy directory held it up. */
 static void names_to_drop_do_not_outgrow_the_kernels_cache(void **state)
 {
@@ -351,6 +386,7 @@ int main(void)
         TEST(a_new_name_is_not_kept_beside_the_old_one),
         TEST(of_many_links_those_in_use_are_visited),
         TEST(an_old_name_is_found_among_many_links),
+        TEST(an_old_name_is_found_while_earlier_ones_are_invalidated),
         TEST(names_to_drop_do_not_outgrow_the_kernels_cache),
         TEST(a_repeated_walk_may_miss_its_name_several_times),
     };
