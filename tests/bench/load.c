@@ -211,11 +211,18 @@ static int run_cas(struct worker *w)
     return run_transaction(w, &t);
 }
 
+/* etcd refuses a transaction that sets a key twice, so each comes from its own part of the set. */
 static int run_txn(struct worker *w)
 {
+    const struct options *o = w->load->options;
+    const uint64_t part = o->keys / BENCH_TXN_KEYS;
     struct transaction t = {.count = BENCH_TXN_KEYS};
-    for (unsigned i = 0; i < t.count; i++)
-        snprintf(t.keys[i], BENCH_KEY_BYTES, "own-%u-%u", w->client.number, i);
+    for (unsigned i = 0; i < t.count; i++) {
+        if (part > 0)
+            key_of_set(o, t.keys[i], i * part + draw(w) % part);
+        else
+            snprintf(t.keys[i], BENCH_KEY_BYTES, "own-%u-%u", w->client.number, i);
+    }
     return run_transaction(w, &t);
 }
 

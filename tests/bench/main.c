@@ -27,7 +27,8 @@ static const char usage_text[] =
     "  list                  the whole directory, with --dirs each of those instead\n"
     "  create, remove, rename  a new file each time\n"
     "  cas                   compare a client's own key with its last value, and set the next\n"
-    "  txn                   set 100 keys of a client's own in one transaction\n"
+    "  txn                   set 100 keys of a client's own in one transaction, with --keys\n"
+    "                        random ones of a set\n"
     "  fill                  makes the set of --keys keys\n"
     "  file-write, file-read   one large file of --file-bytes in blocks of --bytes\n"
     "  lag WRITER READER     from a write's return until the reader's own replica shows it\n"
@@ -282,8 +283,10 @@ static void check(struct options *o, const struct command *command)
         o->seconds = 0;
     }
     bool transacts = strcmp(o->command, "cas") == 0 || strcmp(o->command, "txn") == 0;
-    if (transacts && (o->value_bytes > BENCH_TXN_VALUE_BYTES || o->keys || o->new_keys || o->local))
-        wrong_usage("cas and txn take at most 100 --bytes, and none of --keys, --new and --local");
+    if (transacts && (o->value_bytes > BENCH_TXN_VALUE_BYTES || o->new_keys || o->local))
+        wrong_usage("cas and txn take at most 100 --bytes, and neither --new nor --local");
+    if (transacts && o->keys && (strcmp(o->command, "cas") == 0 || o->keys < BENCH_TXN_KEYS))
+        wrong_usage("cas takes no --keys, and txn at least 100");
     if (o->kept && !transacts)
         wrong_usage("--kept is for cas and txn");
     if (o->seconds > 0)

@@ -92,6 +92,8 @@ def test_transactions(one, way):
     check_times(bench("cas", one.mount, "-n", 20, "-c", 2, "-w", 0, "-b", 3, *way), 20)
     check_times(bench("txn", one.mount, "-n", 5, "-w", 0, "-b", 3, *way), 5)
     assert [one.read(key) for key in ("own-1", "own-0-0", "own-0-99")] == ["9..", "4..", "4.."]
+    check_times(bench("txn", one.mount, "-n", 1, "-w", 0, "--keys", 1000, *way), 1)
+    assert sorted(int(name[1:]) // 10 for name in os.listdir(one.mount) if name[0] == "k") == [*range(100)]
 
 
 @pytest.mark.common_paths
@@ -120,6 +122,7 @@ def test_what_cannot_be_measured_is_an_error(top):
     assert "no-such" in bench("put", f"{top}/no-such", status=1)
     assert "has no list" in bench("list", "tcp:", status=1)
     assert "--keys" in bench("fill", top, status=2)
+    assert "--keys" in bench("txn", top, "--keys", 99, status=2)
     assert "targets" in bench("put", status=2)
     for number in "x", "-1", "":
         assert "number" in bench("put", top, "-n", number, status=2)
