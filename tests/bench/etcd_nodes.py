@@ -8,26 +8,35 @@ import os
 import pathlib
 import subprocess
 
-from three_nodes import NODES, cpu_s
+from three_nodes import NODES, PROXY
 
 from cluster import free_port
+from links import start_proxy
 
 HERE = pathlib.Path(__file__).resolve().parent
 
 
 class EtcdNodes:
-    """`ports` are those for clients. `leader` and `follower` are raftfs-bench's targets, without TLS."""
+    """
+    Peers always use TLS, as raftfs's do with their key; `tls` and `ports` are for clients. `leader` and
+    `follower` are raftfs-bench's targets, without TLS.
+    """
 
-    def __init__(self, top: pathlib.Path, tls: bool = False) -> None:
+    def __init__(self, top: pathlib.Path, round_trip_ms: float = 0, tls: bool = False) -> None:
         unpacked = os.environ.get("RAFTFS_ETCD", HERE.parents[1] / "build/etcd")
         programs = subprocess.check_output([HERE / "etcd35.sh", unpacked], text=True).rstrip("\n")
         self.ports = [free_port() for _ in range(NODES)]
-        peers = [f"http://127.0.0.1:{free_port()}" for _ in range(NODES)]
+        listening = [free_port() for _ in range(NODES)]
+        advertised = [free_port() for _ in range(NODES)] if round_trip_ms else listening
+        links = [f"{port}:{target}" for port, target in zip(advertised, listening)]
+        self.proxies = [start_proxy(PROXY, round_trip_ms, *links)] if round_trip_ms else []
+        peers = [f"https://127.0.0.1:{port}" for port in advertised]
         urls = [f"{'https' if tls else 'http'}://127.0.0.1:{port}" for port in self.ports]
         self.nodes = [subprocess.Popen(
             [f"{programs}/etcd", "--name", f"e{k}", "--data-dir", top / f"etcd{k}", *["--auto-tls"] * tls,
              "--initial-cluster", ",".join(f"e{i}={peer}" for i, peer in enumerate(peers)),
-             "--listen-peer-urls", peers[k], "--initial-advertise-peer-urls", peers[k],
+             "--listen-peer-urls", f"https://127.0.0.1:{listening[k]}", "--peer-auto-tls",
+             "--initial-advertise-peer-urls", peers[k],
              "--listen-client-urls", urls[k], "--advertise-client-urls", urls[k], "--log-level", "error"],
             stderr=subprocess.DEVNULL) for k in range(NODES)]
         # The nodes sign their own certificates.
@@ -35,18 +44,18 @@ class EtcdNodes:
                "--endpoints", ",".join(urls), "--command-timeout=60s", "--dial-timeout=60s", "endpoint"]
         try:
             subprocess.run([*ctl, "health"], check=True, capture_output=True)
-            roles = {node["Status"]["leader"] == node["Status"]["header"]["member_id"]:
-                     "etcd:" + node["Endpoint"].partition("//")[2]
+            roles = {node["Status"]["leader"] == node["Status"]["header"]["member_id"]: node["Endpoint"]
                      for node in json.loads(subprocess.check_output([*ctl, "status", "-w", "json"]))}
-            self.leader, self.follower = roles[True], roles[False]
+            self.leader, self.follower = ("etcd:" + roles[leads].partition("//")[2] for leads in (True, False))
+            self.leader_pid = self.nodes[urls.index(roles[True])].pid
         except BaseException:
             self.close()
             raise
 
-    def cpu_s(self) -> float:
-        return cpu_s([node.pid for node in self.nodes])
+    def pids(self) -> list[int]:
+        return [node.pid for node in self.nodes]
 
     def close(self) -> None:
-        for node in self.nodes:
-            node.kill()
-            node.wait()
+        for process in *self.nodes, *self.proxies:
+            process.kill()
+            process.communicate()

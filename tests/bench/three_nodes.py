@@ -34,8 +34,8 @@ def cpu_s(pids: list[int]) -> float:
 
 class ThreeNodes:
     """
-    `program` is a daemon, followed by its options. With a round trip, the nodes reach each other
-    through raftfs-link. `leader` and `follower` are mount points.
+    `program` is a daemon, followed by its options. The nodes have a cluster key. With a round trip,
+    they reach each other through raftfs-link. `leader` and `follower` are mount points.
     """
 
     def __init__(self, program: str, top: pathlib.Path, round_trip_ms: float = 0,
@@ -60,6 +60,10 @@ class ThreeNodes:
     def pids(self) -> list[int]:
         """In the order of `mounts`."""
         return [node.process.pid for node in self.nodes]
+
+    @property
+    def leader_pid(self) -> int:
+        return self.pids()[self.mounts.index(self.leader)]
 
     def cpu_s(self) -> float:
         return cpu_s(self.pids())

@@ -10,18 +10,24 @@ from cluster import PLAIN, Cluster, Node, free_port
 PROXY = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/bench/raftfs-link")
 
 
+def start_proxy(proxy: str, round_trip_ms: float, *arguments: str) -> "subprocess.Popen[str]":
+    """Returns once it listens."""
+    assert os.path.exists(proxy), f"{proxy} is not built"
+    process = subprocess.Popen([proxy, "--round-trip-ms", str(round_trip_ms), *arguments],
+                               stdout=subprocess.PIPE, text=True)
+    assert process.stdout and process.stdout.readline() == "ready\n"
+    return process
+
+
 class Links:
     """Adds `count` nodes to the cluster, not started yet."""
 
     def __init__(self, cluster: Cluster, count: int, round_trip_ms: float, rate: int = 0,
                  proxy: str = PROXY) -> None:
-        assert os.path.exists(proxy), f"{proxy} is not built"
         self.counters = f"{cluster.top}/link.counters"
         pairs = [self.add_node(cluster) for _ in range(count)]
-        self.process = subprocess.Popen(
-            [proxy, "--round-trip-ms", str(round_trip_ms), "--rate", str(rate),
-             "--counters", self.counters, *pairs], stdout=subprocess.PIPE, text=True)
-        assert self.process.stdout and self.process.stdout.readline() == "ready\n"
+        self.process = start_proxy(proxy, round_trip_ms, "--rate", str(rate), "--counters", self.counters,
+                                   *pairs)
 
     @staticmethod
     def add_node(cluster: Cluster) -> str:
