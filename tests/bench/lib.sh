@@ -120,7 +120,7 @@ machine() {
 {"name":"machine","date":"$(date -u +%Y-%m-%d)","cores":$(nproc),
 "cpu":"$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -n 1)",
 "memory_bytes":$(awk '/^MemTotal/ { printf "%.0f", $2 * 1024 }' /proc/meminfo),
-"linux":"$(uname -r)","disk":"$disk","commit":"$commit","peers":"${peers%, }",
+"linux":"$(uname -r)","disk":"$disk","commit":"$commit","peers":"${peers%, }","encrypted":true,
 "raftfs":"$("$raftfs" --version | awk '{ print $2 }')"}
 JSON
     echo
@@ -342,7 +342,7 @@ etcd_start() {
         take_port
         etcd_client[$i]=127.0.0.1:$free_port
         behind_link "${etcd_peer[$i]}"
-        etcd_peers+=,e$i=http://$advertised
+        etcd_peers+=,e$i=https://$advertised
         etcd_all+=,${etcd_client[$i]}
     done
     etcd_all=${etcd_all#,}
@@ -350,14 +350,14 @@ etcd_start() {
     wait_for 60 "etcd's election" etcd_roles "$etcd_all"
 }
 
-# etcd_node N: starts it, for the first time or again.
+# etcd_node N: starts it, for the first time or again. Peers use TLS, as raftfs's do with their key.
 etcd_node() {
     behind_link "${etcd_peer[$1]}"
     etcd --name "e$1" --data-dir "$work/etcd$1" --initial-cluster "${etcd_peers#,}" \
         --listen-client-urls "http://${etcd_client[$1]}" \
         --advertise-client-urls "http://${etcd_client[$1]}" \
-        --listen-peer-urls "http://${etcd_peer[$1]}" \
-        --initial-advertise-peer-urls "http://$advertised" \
+        --listen-peer-urls "https://${etcd_peer[$1]}" --peer-auto-tls \
+        --initial-advertise-peer-urls "https://$advertised" \
         --logger zap --log-level error >>"$work/etcd$1.log" 2>&1 &
     other_pid[etcd$1]=$!
     disown
@@ -370,6 +370,9 @@ etcd_at() {
         [ "${etcd_client[$i]}" != "$1" ] || echo "$i"
     done
 }
+
+# etcd_leader_pid: the process at $etcd_leader.
+etcd_leader_pid() { echo "${other_pid[etcd$(etcd_at "$etcd_leader")]}"; }
 
 etcd_answers() { "$bench_exe" get --local -n 1 -w 0 --keys 1 "etcd:${etcd_client[$1]}" >/dev/null 2>&1; }
 

@@ -100,6 +100,11 @@ def latency(f, name):
     return [ms(f, name, field) for field in ("mean_us", "p50_us", "p99_us")]
 
 
+def rate(f, name):
+    """Of a figure that was measured with the leader's process alone."""
+    return [whole(f.get(name, field)) for field in ("ops_per_s", "cpu_us_per_op")]
+
+
 def series(f, part, marker):
     """The sizes that a part has figures of: those of names PART-SIZE-marker."""
     pattern = re.compile(rf"{part}-(\d+){marker}$")
@@ -133,7 +138,8 @@ def machines(f):
             which = "The other parts were measured" if texts else "Measured"
         texts.append(f"{which} on {date} with raftfs {version}: {m['cores']} cores "
                      f"of {m['cpu']}, {m['memory_bytes'] / 1e9:.0f} GB of memory, Linux {m['linux']}, "
-                     f"disk {m['disk']}. Compared with {m['peers']}.")
+                     f"disk {m['disk']}. Compared with {m['peers']}."
+                     + (" raftfs and etcd use TLS between their nodes." if m.get("encrypted") else ""))
     steal = f.get("steal-percent")
     noise = "" if not steal else \
         f" It is a virtual machine, whose host took {steal:.0f} % of the CPU time in the median part " \
@@ -286,13 +292,14 @@ of a 16-byte overwrite.
 
 def transactions(f, _):
     ways = {"raftfs": "raftfs, by path", "raftfs-kept": "raftfs, by a kept descriptor", "etcd": "etcd"}
-    rows = [[what, way, *latency(f, f"{system}-{name}"), whole(f.get(f"{system}-{name}-16", "ops_per_s"))]
-            for what, name in (("compare-and-set", "cas"), ("100 keys", "txn")) for system, way in ways.items()]
+    rows = [[what, way, *latency(f, f"{system}-{name}"), *rate(f, f"{system}-{name}-16")]
+            for what, name in (("compare-and-set", "cas"), ("100 keys", "txn"), ("100 random keys", "random"))
+            if f"raftfs-{name}" in f.rounds for system, way in ways.items()]
     return f"""One request to `.raft/txn`, or one Txn of etcd. A writer opens `.raft/txn` by its path each time, or by a
 [kept descriptor](transactions.md#many-transactions-at-once). Each of etcd's writers keeps its connection. Times are
-those of one writer, in milliseconds.
+those of one writer, in milliseconds. A writer sets its own keys again and again, or random ones out of 100,000.
 
-{table(["", "", "mean", "median", "p99", "16 writers, per second"], rows)}"""
+{table(["", "", "mean", "median", "p99", "16 writers, per second", "leader's CPU for each, µs"], rows)}"""
 
 
 def locks(f, _):
@@ -370,15 +377,18 @@ each core, there were {whole(f.get("false-elections"))} elections in {number(rat
 
 def writers(f, folder):
     sizes, systems = series(f, "writers", "-raftfs"), ("raftfs", "etcd")
-    rows = [[whole(n), *(cell for system in systems for cell in (
-        whole(f.get(f"writers-{n}-{system}", "ops_per_s")), *latency(f, f"writers-{n}-{system}")[1:]))]
-            for n in sizes]
+    labels = {n: whole(n) for n in sizes} | {"new": "64, new keys", "random": "64, random keys out of 100,000"}
+    rows = [[label, *(cell for system in systems for cell in (
+        *rate(f, f"writers-{n}-{system}"), *latency(f, f"writers-{n}-{system}")[1:]))]
+            for n, label in labels.items() if f"writers-{n}-raftfs" in f.rounds]
+    columns = [column for system in systems for column in (f"{system}, writes/s", "CPU, µs", "median, ms", "p99")]
     plot(f"{folder}/writers.svg", "Throughput as writers grow", "writers", "writes/s",
          [[n, *(f.get(f"writers-{n}-{system}", "ops_per_s") for system in systems)] for n in sizes],
          {2: "raftfs", 3: "etcd"})
-    return f"""Each writer overwrites its own key. Writes that arrive during one sync share the next (group commit).
+    return f"""Each writer overwrites its own key, unless the row names others. Writes that arrive during one sync share the next
+(group commit). CPU time is the leader's for each write, which limits a cluster on three machines.
 
-{table(["writers", "raftfs, writes/s", "median, ms", "p99", "etcd, writes/s", "median, ms", "p99"], rows)}
+{table(["writers", *columns], rows)}
 
 ![Throughput as writers grow](performance/writers.svg)"""
 

@@ -7,7 +7,8 @@
 #   values    of 64 KiB and 1 MiB; changes.py has the small ones. Then writes on an aged cluster,
 #             whose history is full of 140,000 small files
 #   members   1, 5 and 7; links.sh has three
-#   writers   4 to 1,000, beside etcd; links.sh has one
+#   writers   4 to 1,000, beside etcd; links.sh has one. Then 64 writers of new keys, and of random
+#             ones out of a tenth of RAFTFS_BENCH_MAX_KEYS
 #
 # Nodes are a round trip of 1 ms apart, except for keys, which measures the store.
 # Each on a fresh cluster; figures go to OUTDIR/PART.jsonl (OUTDIR: the current directory), tables and
@@ -115,14 +116,19 @@ by_members() {
     done
 }
 
+# beside_etcd NAME ARGUMENT...: on both leaders, with their CPU time.
+beside_etcd() {
+    bench "$1-raftfs" "${@:2}" --pids "${node_pid[$leader]}" "$mount"
+    bench "$1-etcd" "${@:2}" --pids "$(etcd_leader_pid)" "etcd:$etcd_leader"
+}
+
 by_writers() {
-    local n
+    local n keys=$((max_keys / 10))
     start s7 s8 s9
     etcd_start
-    for n in 4 16 64 256 1000; do
-        bench "writers-$n-raftfs" put -c "$n" -w 2 -t 2 "$mount"
-        bench "writers-$n-etcd" put -c "$n" -w 2 -t 2 "etcd:$etcd_leader"
-    done
+    for n in 4 16 64 256 1000; do beside_etcd "writers-$n" put -c "$n" -w 2 -t 2; done
+    beside_etcd writers-new fill --keys "$keys" -c 64
+    beside_etcd writers-random put --keys "$keys" -c 64 -w 2 -t 2
     cluster_stop "${nodes[@]}"
 }
 

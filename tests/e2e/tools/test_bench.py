@@ -194,6 +194,7 @@ def test_the_page_is_made_of_what_was_measured(top, no_plots):
                         "raftfs-txn-16": [measured(2000)], "raftfs-kept-txn-16": [measured(1250)],
                         "reads, cached": [{"value": 1.25}], "writes, buffered": [{"value": 2.5}],
                         "writes, glusterfs": [{"value": 12}],
+                        "writers-new-raftfs": [measured(500)],
                         **{f"writers-{n}-raftfs": [measured(n * 100)] for n in (64, 4, 8)}})
     text = page(top, no_plots)
     assert "2 cores of abacus" in text
@@ -202,9 +203,10 @@ def test_the_page_is_made_of_what_was_measured(top, no_plots):
     assert "| read, follower | 2 | 0.1 | 0.1 | 0.1 | 1 | 1 | 1 |" in text
     assert "| as a multiple of bindfs | - | - | - | 1.25 |" in text
     assert "| the first seven, as a multiple of bindfs | - | 12.00 | - | 2.50 | - |" in text
-    assert "| 100 keys | raftfs, by path | 2 | 2 | 2 | 500 |" in text
+    assert "| 100 keys | raftfs, by path | 2 | 2 | 2 | 500 | 27 |" in text
     assert "| 100 keys | raftfs, by a kept descriptor | - | - | - | 800 |" in text
     assert "| rename | 1.50 | 1.50 | 1.50 |" in text
     rows = [line.split(" | ")[:2] for line in text.split("## Writers")[1].split("##")[0].splitlines()
             if line.startswith("|")][2:]
-    assert rows == [["| 4", "2,500"], ["| 8", "1,250"], ["| 64", "156"]]  # however they were measured
+    assert rows == [["| 4", "2,500"], ["| 8", "1,250"], ["| 64", "156"],  # however they were measured
+                    ["| 64, new keys", "2,000"]]
