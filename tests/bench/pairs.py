@@ -45,7 +45,12 @@ READERS = 10  # one would take too few samples for a p99
 
 
 def fill(cluster: Nodes) -> None:
-    bench("fill", KEYS, [*RANDOM, "-c", "256"], cluster.leader)
+    """The set of raftfs-bench. Transactions make it several times as fast."""
+    if isinstance(cluster, EtcdNodes):
+        bench("fill", KEYS, [*RANDOM, "-c", "256"], cluster.leader)
+        return
+    for first in range(0, KEYS, 500):
+        commit(str(cluster.leader), *(f"put k{i:07} {i:016}" for i in range(first, first + 500)))
 
 
 def age(cluster: Nodes) -> None:
@@ -68,15 +73,15 @@ FIGURES = {
     "write through a follower": Figure("put", 400, on_leader=False),
     "read on the leader": Figure("get", 1000),
     "read on a follower": Figure("get", 1000, on_leader=False),
-    "64 writers": Figure("put", 12000, ["-c", "64"]),
+    "64 writers": Figure("put", 9600, ["-c", "64", "-w", "5"]),
     "1,000 writers": Figure("put", 12000, ["-c", "1000", "-w", "2"]),
-    "compare-and-set, 16 writers": Figure("cas", 4800, ["-c", "16"]),
+    "compare-and-set, 16 writers": Figure("cas", 3200, ["-c", "16", "-w", "5"]),
     "100 keys, 16 writers": Figure("txn", 640, ["-c", "16", "-w", "2"]),
     "read beside 1,000 writers": Figure("read-beside", 0, ["-c", "1000", "-w", "2"]),
     "value of 1 MiB": Figure("put", 20, ["-b", "1048576", "-w", "2"]),
     "lock on the leader": Figure("lock", 20),
     "lock through a follower": Figure("lock", 20, on_leader=False),
-    "new keys, 64 writers": Figure("put", 6400, ["--new", "-c", "64", "-w", "2"]),
+    "new keys, 64 writers": Figure("put", 3200, ["--new", "-c", "64", "-w", "2"]),
     "random keys, 64 writers": Figure("put", 6400, [*RANDOM, "-c", "64", "-w", "2"], preparation=fill),
     "100 random keys, 16 writers": Figure("txn", 192, [*RANDOM, "-c", "16", "-w", "1"], preparation=fill),
 }
