@@ -12,7 +12,7 @@
  *     exec_update_lock   maps, syscall, kcmp(2); in later  writeback of the old program's mappings;
  *                        point releases of 6.1 and 6.12,   in earlier point releases also FLUSH of
  *                        and since, stat, fd/N, ns/user    the descriptors that close on exec;
- *                        and wchan                         the old program's AIO
+ *                        and wchan; get_robust_list(2)     the old program's AIO
  *     mmap_lock          maps                              writeback from munmap(2); some READs
  *                                                          from page faults
  *     an epoll's mutex   fdinfo/N of that epoll            POLL; READ for its events' buffer

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """No truncation erases what was written after its open(2) had returned, on members or on clients."""
+import concurrent.futures
 import contextlib
 import errno
 import os
@@ -7,6 +8,7 @@ import pathlib
 
 import pytest
 
+import costs
 from async_io import Ring, has_io_uring
 from commands import fails_with
 from locking import opened
@@ -82,3 +84,20 @@ def test_a_direct_descriptor_empties_its_file(cluster, prefix):
         assert node.read("f") == ""
     finally:
         node.kill()  # unshare passes no other signal on
+
+
+@pytest.mark.common_paths
+def test_a_second_thread_is_told_from_a_worker_without_its_status(cluster):
+    cluster.start(1)
+    node, opens = cluster.nodes[0], 200
+
+    def bytes_read():
+        before = costs.io(node, "rchar", "loop")
+        for _ in range(opens):
+            node.write("f", "value")
+        return costs.io(node, "rchar", "loop") - before
+
+    by_first = bytes_read()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        by_second = pool.submit(bytes_read).result()
+    assert by_second - by_first < opens * len(pathlib.Path("/proc/self/status").read_bytes()) / 2

@@ -91,6 +91,17 @@ static long compare(pid_t first, pid_t second, int type, int fd_in_first, int fd
     return x == y ? KCMP_SAME : x->number < y->number ? KCMP_LESS : KCMP_GREATER;
 }
 
+/* No thread has a list, as in a Go program. */
+static long get_robust_list(pid_t thread, void **head)
+{
+    const struct task *t = proc_find_task(thread);
+    if (!t)
+        return fail_with(-ESRCH);
+    proc_await_exec(t);
+    *head = nullptr;
+    return 0;
+}
+
 /* NOLINTBEGIN(performance-no-int-to-ptr): the arguments of syscall(2) */
 WRAP(long, syscall, long number, long a, long b, long c, long d, long e)
 {
@@ -98,6 +109,8 @@ WRAP(long, syscall, long number, long a, long b, long c, long d, long e)
         return writev((int)a, (const struct iovec *)b, (int)c);
     if (number == SYS_capget)
         return get_capabilities((const void *)a, (void *)b);
+    if (number == SYS_get_robust_list)
+        return get_robust_list((pid_t)a, (void **)b);
     if (number == SYS_kcmp && ((int)c == KCMP_FILE || (int)c == KCMP_FILES))
         return compare((pid_t)a, (pid_t)b, (int)c, (int)d, (int)e);
     fail("simulator: system call %ld is not modelled", number);
