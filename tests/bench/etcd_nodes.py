@@ -46,7 +46,7 @@ class EtcdNodes:
             subprocess.run([*ctl, "health"], check=True, capture_output=True)
             roles = {node["Status"]["leader"] == node["Status"]["header"]["member_id"]: node["Endpoint"]
                      for node in json.loads(subprocess.check_output([*ctl, "status", "-w", "json"]))}
-            self.leader, self.follower = ("etcd:" + roles[leads].partition("//")[2] for leads in (True, False))
+            self.leader, self.follower = (f"etcd:{roles[leads].split('//')[1]}" for leads in (True, False))
             self.leader_pid = self.nodes[urls.index(roles[True])].pid
         except BaseException:
             self.close()

@@ -374,6 +374,17 @@ etcd_at() {
 # etcd_leader_pid: the process at $etcd_leader.
 etcd_leader_pid() { echo "${other_pid[etcd$(etcd_at "$etcd_leader")]}"; }
 
+# fill_both KEYS: raftfs-bench's set, on both leaders. raftfs gets it by transactions, since the kernel
+# creates one file at a time in a directory.
+fill_both() {
+    local first
+    for ((first = 0; first < $1; first += 500)); do
+        { seq -f 'put k%07.0f ................' "$first" $((first + 500 < $1 ? first + 499 : $1 - 1)); echo commit; } \
+            >"${node_mount[$leader]}/.raft/txn"
+    done
+    "$bench_exe" fill --keys "$1" -c 256 "etcd:$etcd_leader" >/dev/null
+}
+
 etcd_answers() { "$bench_exe" get --local -n 1 -w 0 --keys 1 "etcd:${etcd_client[$1]}" >/dev/null 2>&1; }
 
 etcd_roles() {

@@ -45,7 +45,7 @@ READERS = 10  # one would take too few samples for a p99
 
 
 def fill(cluster: Nodes) -> None:
-    """The set of raftfs-bench. Transactions make it several times as fast."""
+    """raftfs-bench's set. By transactions, since the kernel creates one file at a time in a directory."""
     if isinstance(cluster, EtcdNodes):
         bench("fill", KEYS, [*RANDOM, "-c", "256"], cluster.leader)
         return
@@ -81,7 +81,7 @@ FIGURES = {
     "value of 1 MiB": Figure("put", 20, ["-b", "1048576", "-w", "2"]),
     "lock on the leader": Figure("lock", 20),
     "lock through a follower": Figure("lock", 20, on_leader=False),
-    "new keys, 64 writers": Figure("put", 3200, ["--new", "-c", "64", "-w", "2"]),
+    "new keys, 64 writers": Figure("put", 960, ["--new", "-c", "64", "-w", "0"]),
     "random keys, 64 writers": Figure("put", 6400, [*RANDOM, "-c", "64", "-w", "2"], preparation=fill),
     "100 random keys, 16 writers": Figure("txn", 192, [*RANDOM, "-c", "16", "-w", "1"], preparation=fill),
 }

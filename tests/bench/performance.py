@@ -386,7 +386,8 @@ def writers(f, folder):
          [[n, *(f.get(f"writers-{n}-{system}", "ops_per_s") for system in systems)] for n in sizes],
          {2: "raftfs", 3: "etcd"})
     return f"""Each writer overwrites its own key, unless the row names others. Writes that arrive during one sync share the next
-(group commit). CPU time is the leader's for each write, which limits a cluster on three machines.
+(group commit). CPU time is the leader's for each write, which limits a cluster on three machines. The new keys
+share a directory, in which the kernel creates one file at a time.
 
 {table(["writers", *columns], rows)}
 

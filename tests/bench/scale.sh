@@ -127,7 +127,8 @@ by_writers() {
     start s7 s8 s9
     etcd_start
     for n in 4 16 64 256 1000; do beside_etcd "writers-$n" put -c "$n" -w 2 -t 2; done
-    beside_etcd writers-new fill --keys "$keys" -c 64
+    beside_etcd writers-new put --new -c 64 -w 2 -t 2
+    fill_both "$keys"
     beside_etcd writers-random put --keys "$keys" -c 64 -w 2 -t 2
     cluster_stop "${nodes[@]}"
 }

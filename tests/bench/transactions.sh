@@ -41,6 +41,5 @@ etcd_start
 cluster_start t1 t2 t3
 in_rounds cas cas
 in_rounds txn txn
-bench raftfs-random-fill fill --keys "$keys" -c 256 "${node_mount[$leader]}"
-bench etcd-random-fill fill --keys "$keys" -c 256 "etcd:$etcd_leader"
+fill_both "$keys"
 in_rounds random txn --keys "$keys"
