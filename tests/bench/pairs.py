@@ -77,7 +77,7 @@ FIGURES = {
     "1,000 writers": Figure("put", 12000, ["-c", "1000", "-w", "2"]),
     "compare-and-set, 16 writers": Figure("cas", 3200, ["-c", "16", "-w", "5"]),
     "100 keys, 16 writers": Figure("txn", 640, ["-c", "16", "-w", "2"]),
-    "read beside 1,000 writers": Figure("read-beside", 0, ["-c", "1000", "-w", "2"]),
+    "read beside 1,000 writers": Figure("read-beside", 0, ["-c", "1000", "-w", "1"]),
     "value of 1 MiB": Figure("put", 20, ["-b", "1048576", "-w", "2"]),
     "lock on the leader": Figure("lock", 20),
     "lock through a follower": Figure("lock", 20, on_leader=False),
@@ -127,10 +127,11 @@ def samples(command: str, ops: int, options: Sequence[str], target: Target) -> l
 def read_beside(figure: Figure, target: Target) -> Result:
     """Of a key that nobody writes. Only the reads count that begin while all writers are at work."""
     bench("fill", 1, ["--keys", "1"], target)
-    timed = "-t", "2"
+    reads = []
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        writing = pool.submit(samples, "put", 0, [*figure.options, *timed], target)
-        reads = samples("get", 0, ["--keys", "1", "-c", str(READERS), "-w", "0", *timed], target)
+        writing = pool.submit(samples, "put", 0, [*figure.options, "-t", "2"], target)
+        while not writing.done():
+            reads += samples("get", 0, ["--keys", "1", "-c", str(READERS), "-w", "0", "-t", "0.5"], target)
         writes = writing.result()
     took_us = [us for start_s, us in reads if writes[0][0] <= start_s <= writes[-1][0]]
     return {"p99_us": statistics.quantiles(took_us, n=100)[-1], "max_us": max(took_us)}
