@@ -52,6 +52,7 @@ static int setup(void **state)
     now_ms = 100000;
     m = bare_mount_new();
     map_init(&m->files->inodes);
+    epoch_init(m->epoch);
     cache = &m->cache->notifier.cache;
     notify_init(m, false);
     kernel_cache_add(cache, dir, true, (struct kernel_name){STORE_ROOT_INO, "dir"});
@@ -67,6 +68,7 @@ static int teardown(void **state)
 {
     (void)state;
     notify_free(m);
+    epoch_free(m->epoch);
     map_close(&m->files->inodes);
     memory_free(m);
     return 0;
@@ -314,11 +316,11 @@ static void an_old_name_is_found_while_earlier_ones_are_invalidated(void **state
         removals[i] =
             (struct store_change){.kind = STORE_CHANGE_UNLINK, .ino = file, .name.dir = dir};
         snprintf(removals[i].name.text, sizeof(removals[i].name.text), "%d", i);
-        rename_race_note_change(cache, &removals[i]);
+        rename_source_note_change(cache, &removals[i]);
     }
-    rename_race_note_change(cache, &move);
+    rename_source_note_change(cache, &move);
     for (int i = 0; i < REMOVED; i++) {
-        rename_race_note_visible(cache, &removals[i]);
+        rename_source_note_visible(cache, &removals[i]);
         late_names_invalidate(m, (struct kernel_name){dir, removals[i].name.text}, false);
     }
     kernel_cache_add(cache, file, false, (struct kernel_name){subdir, "moved"});
