@@ -132,6 +132,7 @@ void notify_everything(struct mount *m)
     n->revocations.queued = ++n->revocations.made;
     n->revocations.after_index = n->revocations.replaced_index = store_applied_index(m->store);
     n->revocations.replaced_us = clock_mono_us();
+    kernel_cache_suspect_all(&n->cache);
     notify_wake(n);
     pthread_mutex_unlock(&n->lock);
     notify_take_back_cached(m, STORE_ROOT_INO);

@@ -36,6 +36,9 @@ double notify_entry_timeout(const struct request *r, const char *name, uint64_t 
     if (state)
         state->is_dropped = false;
     const bool is_taken = rename_source_is_taken(&n->cache, entry, r->since_us);
+    /* The name may have gone between its query and its record, and so was never doubted. */
+    if (is_taken || r->since_us <= n->revocations.replaced_us)
+        kernel_cache_suspect_inode(&n->cache, nodeid);
     const bool lasts = !late_names_note_entry(n, entry, S_ISDIR(mode)) && state &&
                        (n->caches_names ? !is_taken : r->caching.cached_at != 0) &&
                        !rename_source_has_old_name(&n->cache, entry, nodeid);

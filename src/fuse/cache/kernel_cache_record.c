@@ -29,10 +29,11 @@ struct known_name {
 struct known_inode {
     struct map_link link; /* by nodeid */
     struct list_link by_use;
-    uint64_t lookups : 61; /* to be forgotten */
+    uint64_t lookups : 60; /* to be forgotten */
     bool is_dir : 1;
     bool is_paged : 1;
     bool had_berkeley_name : 1;
+    bool has_only_suspects : 1;
     struct list names; /* the last one given is first, and the last suspect is last */
     uint64_t dir;      /* in which it has had its names; 0: none */
     struct kernel_move *move;
@@ -209,6 +210,19 @@ struct kernel_name_state *kernel_cache_suspect(struct kernel_cache *cache, struc
     return &known->state;
 }
 
+void kernel_cache_suspect_inode(struct kernel_cache *cache, uint64_t nodeid)
+{
+    struct known_inode *inode = find(cache, nodeid);
+    if (inode)
+        inode->has_only_suspects = true;
+}
+
+void kernel_cache_suspect_all(struct kernel_cache *cache)
+{
+    map_for_each (link, &cache->inodes)
+        map_entry(link, struct known_inode, link)->has_only_suspects = true;
+}
+
 void kernel_cache_each_name(struct kernel_cache *cache, uint64_t nodeid, kernel_cache_name_fn *each,
                             void *ctx)
 {
@@ -225,7 +239,7 @@ void kernel_cache_each_name(struct kernel_cache *cache, uint64_t nodeid, kernel_
     for (int others = 0; link != visited && others < KERNEL_RECENT_NAMES; link = link->prev) {
         struct known_name *name = name_of(link);
         each(ctx, (struct kernel_name){name->dir, name->text}, &name->state);
-        others += !is_suspect(name);
+        others += !inode->has_only_suspects && !is_suspect(name);
     }
 }
 

@@ -128,6 +128,13 @@ struct kernel_name_state *kernel_cache_name_state(struct kernel_cache *cache,
                                                              struct kernel_name name);
 
 /*
+ * For names that may have gone without becoming suspects, as by a snapshot. All names of the inode,
+ * or of each one, count as suspects until the kernel forgets it.
+ */
+void kernel_cache_suspect_inode(struct kernel_cache *cache, uint64_t nodeid);
+void kernel_cache_suspect_all(struct kernel_cache *cache);
+
+/*
  * The names that a running call may have used. A file can have 65,000, so these are only the
  * KERNEL_RECENT_NAMES that were given last, and the suspects, newest first, until as many have
  * turned out to be none any more.

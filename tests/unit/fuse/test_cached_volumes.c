@@ -281,6 +281,36 @@ static void of_many_links_those_in_use_are_visited(void **state)
     assert_true(is_visited("400"));
 }
 
+static void assert_visited_behind_other_links(const char *text)
+{
+    struct visits v = {.wanted = text};
+    add_links(1000, 100);
+    kernel_cache_each_name(cache, file, visit, &v);
+    assert_true(v.has_wanted);
+}
+
+static void a_name_that_has_gone_before_its_first_reply_is_visited(void **state)
+{
+    (void)state;
+    const struct store_change move = {.kind = STORE_CHANGE_MOVE,
+                                      .ino = file,
+                                      .from = {.dir = dir, .text = "500"},
+                                      .name = {.dir = subdir, .text = "moved"}};
+    add_links(0, 100);
+    rename_source_note_change(cache, &move);
+    add_links(500, 1);
+    look_up(dir, "500", file, S_IFREG);
+    assert_visited_behind_other_links("500");
+}
+
+static void after_a_snapshot_all_names_are_visited(void **state)
+{
+    (void)state;
+    add_links(0, 100);
+    kernel_cache_suspect_all(cache);
+    assert_visited_behind_other_links("50");
+}
+
 static void an_old_name_is_found_among_many_links(void **state)
 {
     (void)state;
@@ -387,6 +417,8 @@ int main(void)
         TEST(no_name_is_kept_while_invalidations_are_stuck),
         TEST(a_new_name_is_not_kept_beside_the_old_one),
         TEST(of_many_links_those_in_use_are_visited),
+        TEST(a_name_that_has_gone_before_its_first_reply_is_visited),
+        TEST(after_a_snapshot_all_names_are_visited),
         TEST(an_old_name_is_found_among_many_links),
         TEST(an_old_name_is_found_while_earlier_ones_are_invalidated),
         TEST(names_to_drop_do_not_outgrow_the_kernels_cache),
