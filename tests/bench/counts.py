@@ -122,6 +122,7 @@ def instructions(program: str) -> Rows:
         os.statvfs(node.mount)  # callgrind then writes what it has counted since the last one
         newest = max(pathlib.Path(top).glob("callgrind.*"), key=lambda path: int(path.suffix[1:]))
         (total,) = re.findall(r"^totals: (\d+)", newest.read_text(), re.M)
+        assert int(total), "callgrind has not found the event loop by its name"
         return int(total) / times
 
     with tempfile.TemporaryDirectory(prefix="raftfs-counts-") as top, \
@@ -130,8 +131,10 @@ def instructions(program: str) -> Rows:
         node.program, *options = shlex.split(program)
         node.start_argv = [
             "valgrind", "--tool=callgrind", "--quiet", "--vgdb=no", "--fair-sched=yes",
-            f"--callgrind-out-file={top}/callgrind", "--dump-before=op_statfs", "--toggle-collect=run_loop",
-            "--toggle-collect=on_alarm", *node.argv(options=["-o", "timeout=60", *options])]
+            f"--callgrind-out-file={top}/callgrind", "--dump-before=op_statfs",
+            # Link-time optimization adds a suffix to a name that two files use.
+            "--toggle-collect=run_loop*", "--toggle-collect=on_alarm",
+            *node.argv(options=["-o", "timeout=60", *options])]
         node.restart()
         node.wait_serving_level()
         for call in write, read:
