@@ -6,6 +6,8 @@ OLD and NEW are raftfs programs, each with options of its own if they stand in t
 as "build/none/src/raftfs -o lease=off". OLD may also be the word etcd, for etcd 3.5 (etcd_nodes.py).
 Each gets a cluster of three nodes, with TLS between them; both stay up, and are measured in turns,
 the first of a round second in the next one. So what the machine does meanwhile meets both.
+Two clusters of one program can still differ by a tenth for large values, so check such a
+difference with OLD and NEW swapped.
 
 Printed for each figure: the median of each, and the median of the rounds' ratios NEW / OLD with its
 95 % confidence interval, which takes at least six rounds. cpu_us is the CPU time of all nodes for one
