@@ -201,8 +201,8 @@ def test_a_child_that_cannot_exit_is_freed(start_pair, program):
     wait_applied(node, other)
     watcher = program(node.mount, "from inotify import Watcher; w = Watcher('dir')")
     maker, reader = program(node.path("dir")), program(node.mount)
-    other.write("dir/first", "")
-    watcher.do("w.wait(('create', 'first'))")
+    os.mkdir(other.path("dir/first"))  # a file's close would still be replayed after its creation
+    watcher.do("w.wait(('create dir', 'first'))")
     (replayer,) = children(node.process.pid)
 
     def is_in(states):
