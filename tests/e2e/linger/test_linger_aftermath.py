@@ -214,6 +214,8 @@ def test_a_child_that_cannot_exit_is_freed(start_pair, program):
     wait_applied(node, other)
     other.pause()
     maker.put_in_flight(node, "mkdir('mine')")
+    # That may have been its GETATTR, which comes before the lock.
+    eventually("the lock's holder", lambda: "fuse_mkdir" in proc_text(f"/proc/{maker.process.pid}/stack"))
     os.kill(replayer, signal.SIGCONT)
     eventually("its wait", lambda: is_in("D"))
     node.kill()
