@@ -127,12 +127,12 @@ def plot(path, title, x, y, rows, curves):
 
 
 def machines(f):
-    """One sentence, or one for each day and version that parts were measured with."""
+    """One sentence, or one for each day, version and processor that parts were measured with."""
     by_run = {}
     for part, m in f.machines.items():
-        by_run.setdefault((m["date"], m["raftfs"]), (m, []))[1].append(part)
+        by_run.setdefault((m["date"], m["raftfs"], m["cpu"]), (m, []))[1].append(part)
     texts = []
-    for (date, version), (m, parts) in sorted(by_run.items(), reverse=True):
+    for (date, version, _), (m, parts) in sorted(by_run.items(), reverse=True):
         which = f"Measured ({', '.join(parts)})"
         if len(texts) == len(by_run) - 1:
             which = "The other parts were measured" if texts else "Measured"
@@ -265,7 +265,7 @@ def writes(f, _):
                      rows(lambda name: whole(f.get(name, field)), targets))
     times = rows(lambda name: " / ".join(number(f.get(name, f"{which}_ms")) for which in ("mean", "median")),
                  WRITE_TARGETS)
-    means = ["the first seven, as a multiple of bindfs",
+    means = ["as a multiple of bindfs",
              *(digits(f.get(f"writes, {target}")) for target in WRITE_TARGETS)]
     return f"""The tree has 200 files, ten to a directory, and SQLite is in WAL mode. The last three columns are raftfs on a
 follower, where each program is followed by an fsync, so its time includes its last commit. The file systems took turns

@@ -18,7 +18,7 @@ all=(links-2 links-40 links-1 writers transactions killed ten-thousand work repo
     reads writes changes locks links-holders links-slow members values watching busy snapshots keys
     history sync http scrub restart size)
 out=$here/../.. total_minutes=75 minutes=0.5 tiny=''
-declare -A long_limits_s=([size]=1800)
+declare -A long_limits_s=([size]=1800 [writes]=1200)
 usual_limit_s=420
 
 usage() { echo "usage: publish.sh [-t MINUTES] [-m MINUTES] [-s DIR] [build | page | ${all[*]}]..." >&2; exit 2; }
@@ -75,7 +75,7 @@ run() {
     work) tool work --round-trip-ms 1 --scale "$(size 0.1 0.01)" --rounds "$(size 3 1)" --json \
         --on bindfs glusterfs leader follower local ;;
     reads) tool reads --round-trip-ms 1 --seconds "$(size 120 0)" --json ;;
-    writes) tool writes --round-trip-ms 1 --seconds "$(size 200 0)" --files "$(size 200 4)" --json ;;
+    writes) tool writes --round-trip-ms 1 --rounds "$(size 5 1)" --files "$(size 200 4)" --json ;;
     fleet-*) fleet "${1#fleet-}" ;;
     changes) tool changes --round-trip-ms 1 --rounds "$(size 5 1)" --count "$(size 100 3)" --json ;;
     locks) tool locks "$(size 2 1)" --round-trip-ms 1 --json ;;

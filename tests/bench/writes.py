@@ -8,8 +8,8 @@ a container, the programs reach their directory through a bind mount. On raftfs 
 its time includes its last commit.
 
 In each round the targets take turns at each program. A ratio is the median of the rounds' ratios to the first
-target. The mean is that of the first seven. Commits are entries of the Raft log, and FUSE requests include
-FLUSH and RELEASE. CPU time is that of the program and of bindfs or all three nodes. Needs root.
+target. Commits are entries of the Raft log, and FUSE requests include FLUSH and RELEASE.
+CPU time is that of the program and of bindfs or all three nodes. Needs root.
 """
 import argparse
 import collections
@@ -54,7 +54,6 @@ COMMANDS = {
     "node": 'mkdir copies; node "$SOURCE/copy.js" "$SOURCE/units/0.c" "$FILES"',
 }
 NEEDS = {"checkout": "clone", "rm": "tar", "select": "insert"}
-IN_MEAN = "tar", "cp", "rsync", "clone", "checkout", "rm", "stream"
 FLAGS: dict[str, list[str]] = {"plain": [], "old": [],
                                "buffered": ["--buffered"], "cached": ["--buffered", "--cached"]}
 TARGETS = "bindfs", "glusterfs", "plain", "buffered", "cached"
@@ -219,15 +218,15 @@ def report(args: argparse.Namespace, samples: Samples, files: int, peak_mb: floa
                     for field in ("commits", "requests", "cpu_ms")},
                  "ratio": ratio(taken, samples[files, args.on[0], program]),
                  "growth": ratio(taken, samples[least, target, program])}
-            ratios += [f["ratio"]] * (program in IN_MEAN)
+            ratios.append(f["ratio"])
             if args.json:
                 tell(f"writes {program}, {target}{suffix}", rounds=len(taken), **f)
             else:
                 print(("{:11}{:10}{:9.1f}{:9.1f}{:9.1f}{:9.0f}{:9.0f}{:9.0f}{:12.2f}" +
                        "{:9.1f}" * (files != least)).format(target, program, *f.values()))
-        if ratios and args.json:
+        if args.json:
             tell(f"writes, {target}{suffix}", value=statistics.geometric_mean(ratios))
-        elif ratios:
+        else:
             print(f"{target:11}{'geometric mean':64}{statistics.geometric_mean(ratios):12.2f}")
     if args.json:
         tell(f"writes, peak MB{suffix}", value=peak_mb)
@@ -241,7 +240,7 @@ def parse_arguments() -> argparse.Namespace:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", metavar="PROGRAM")
     parser.add_argument("--old", metavar="PROGRAM", help="the previous release")
-    parser.add_argument("--seconds", type=float, default=120, help="after which no round begins (120)")
+    parser.add_argument("--rounds", type=int, default=5, help="(5)")
     parser.add_argument("--on", nargs="+", choices=(*TARGETS, "old"), help="the targets (all)")
     parser.add_argument("--programs", nargs="+", choices=COMMANDS, default=list(COMMANDS), help="(all)")
     parser.add_argument("--files", nargs="+", type=int, default=[200],
@@ -256,10 +255,10 @@ def parse_arguments() -> argparse.Namespace:
     args = parser.parse_args()
     args.on = list(dict.fromkeys(args.on or [*TARGETS, *["old"] * bool(args.old)]))
     args.files = sorted(set(args.files))
-    if not (args.seconds >= 0 and args.round_trip_ms >= 0):
-        parser.error("--seconds and --round-trip-ms must not be negative")
-    if args.files[0] < 1 or args.volumes < 1:
-        parser.error("--files and --volumes must be at least 1")
+    if not args.round_trip_ms >= 0:
+        parser.error("--round-trip-ms must not be negative")
+    if min(args.files[0], args.volumes, args.rounds) < 1:
+        parser.error("--files, --volumes and --rounds must be at least 1")
     if "old" in args.on and not args.old:
         parser.error("the target `old` needs --old PROGRAM")
     needs = [("git", "git", True), ("bindfs", "bindfs", "bindfs" in args.on),
@@ -284,13 +283,11 @@ def main() -> int:
         targets = start_targets(args, top, end)
         samples: Samples = collections.defaultdict(list)
         peaks_mb: dict[int, float] = {}
-        end_s, number = time.monotonic() + args.seconds, 0
-        while number == 0 or time.monotonic() < end_s:
+        for number in range(args.rounds):
             for files in args.files:
                 run_round(args, targets, top / str(files), number, samples)
                 used_mb = [mb for t in targets.values() if t.nodes for mb in t.nodes.memory_mb("VmHWM")]
                 peaks_mb.setdefault(files, max(used_mb, default=0))
-            number += 1
         for files in args.files:
             report(args, samples, files, peaks_mb[files])
     return 0

@@ -27,7 +27,7 @@ if KERNEL < (7, 3):
 
 
 def measure(target: str, programs: list[str], *options: str) -> dict[str, dict[str, float]]:
-    out = subprocess.run([sys.executable, WRITES, f"{RAFTFS} -o timeout=60", "--seconds", "0", "--json",
+    out = subprocess.run([sys.executable, WRITES, f"{RAFTFS} -o timeout=60", "--rounds", "1", "--json",
                           "--on", target, "--programs", *programs, *options],
                          stdout=subprocess.PIPE, check=True, timeout=10 * PATIENCE_S).stdout
     figures = {figure["name"]: figure for figure in map(json.loads, out.splitlines())}

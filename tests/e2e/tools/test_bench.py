@@ -202,7 +202,7 @@ def test_the_page_is_made_of_what_was_measured(top, no_plots):
     assert "| programs that write: default / buffered volume | - / 2.5 | 12 |" in readme.read_text()
     assert "| read, follower | 2 | 0.1 | 0.1 | 0.1 | 1 | 1 | 1 |" in text
     assert "| as a multiple of bindfs | - | - | - | 1.25 |" in text
-    assert "| the first seven, as a multiple of bindfs | - | 12.00 | - | 2.50 | - |" in text
+    assert "| as a multiple of bindfs | - | 12.00 | - | 2.50 | - |" in text
     assert "| 100 keys | raftfs, by path | 2 | 2 | 2 | 500 | 27 |" in text
     assert "| 100 keys | raftfs, by a kept descriptor | - | - | - | 800 |" in text
     assert "| rename | 1.50 | 1.50 | 1.50 |" in text
