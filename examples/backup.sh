@@ -56,8 +56,10 @@ mv "$work/backup.db" "$backup"
 sync "$directory"
 echo "$backup"
 
-shopt -s extglob
-backups=("$directory"/raftfs-????????T??????Z-"$cluster".db?(.age)) # the oldest first
+backups=() # the oldest first
+for file in "$directory"/raftfs-????????T??????Z-"$cluster".db*; do
+    if [[ $file =~ Z-$cluster\.db(\.age)?$ ]]; then backups+=("$file"); fi
+done
 for ((k = 0; k < ${#backups[@]} - count; k++)); do
     [ "${backups[k]}" = "$backup" ] || rm "${backups[k]}"
 done
