@@ -34,6 +34,9 @@ constexpr int USUAL_ELECTION_MS = 2 * RAFT_DRIVER_ELECTION_US / 1000;
 constexpr int MOST_PATIENCE_FACTOR = 4;
 constexpr int MOST_PATIENCE_MS = MOST_PATIENCE_FACTOR * RAFT_DRIVER_ELECTION_US / 1000;
 
+/* A deadline that outlasts only a usual election says why a slow one does no harm. */
+constexpr int SLOW_ELECTION_MS = MOST_PATIENCE_MS + RAFT_DRIVER_ELECTION_US / 1000;
+
 constexpr int DUPLICATE_SILENCE_MS = 3000; /* raft/net/duplicate.c */
 static_assert(DUPLICATE_SILENCE_MS > MOST_PATIENCE_MS,
               "a member that is only slow must not be displaced by a copy of itself");
@@ -46,10 +49,12 @@ constexpr int PROBE_ELECTION_US = 6 * 1000 * 1000; /* node/repair/probe.c */
 static_assert(PROBE_ELECTION_US >= 2 * MOST_PATIENCE_MS * 1000,
               "slow members get two timeouts to elect a leader before a probe finds none");
 
+/* After a slow one, the batch is sent again, or the next daemon returns the delegation. */
 constexpr int DELEGATION_ELECTION_US = 2000 * 1000; /* fuse/buffer/delegation.c */
 static_assert(DELEGATION_ELECTION_US > USUAL_ELECTION_MS * 1000,
               "a batch must not count as stuck because of one election");
 
+/* In a slow one, the process ends first, and its flush and writeback go on without it. */
 constexpr int DYING_CALLER_PATIENCE_US = 3 * 1000 * 1000; /* fuse/writeback/dying_callers.h */
 static_assert(DYING_CALLER_PATIENCE_US > USUAL_ELECTION_MS * 1000,
               "one election must not cost a process that ends its last writes");
@@ -69,6 +74,7 @@ static_assert(CLIENT_SILENCE_MS > 2 * FEED_HEARTBEAT_MS,
 /* After which a client gives up a member: in the first round, and beyond a heartbeat. */
 constexpr int UPLINK_SILENCE_MS = 2000;
 
+/* Beyond two timeouts. If a slow election outlasts one timeout, the read falls back. */
 constexpr int FALLBACK_DETECTION_MS = 3000; /* fuse/request/fallback.c */
 static_assert(FALLBACK_DETECTION_MS > USUAL_ELECTION_MS,
               "a read that may fall back must outwait an election");
@@ -78,7 +84,7 @@ static_assert(FALLBACK_DETECTION_MS >= FEED_HEARTBEAT_MS + UPLINK_SILENCE_MS,
 /* ---- -o timeout ---- */
 
 constexpr int DEFAULT_TIMEOUT_MS = 5000;
-static_assert(DEFAULT_TIMEOUT_MS > MOST_PATIENCE_MS + RAFT_DRIVER_ELECTION_US / 1000,
+static_assert(DEFAULT_TIMEOUT_MS > SLOW_ELECTION_MS,
               "a request must outwait the loss of the leader, on a slow machine too");
 
 constexpr int ADMISSION_MOST_DEBT_US = 2250 * 1000; /* load/admission.c */
@@ -94,8 +100,12 @@ static_assert(HTTP_KEYS_MS > DEFAULT_TIMEOUT_MS,
 constexpr int DEFAULT_LOCK_LEASE_MS = 10 * 1000; /* other programs assume it until they know */
 constexpr int LEAST_LOCK_LEASE_MS = 3000;
 
-/* Without a leader, a holder's node trusts its lease for this long, in the lease's own unit. */
+/* After its last sign of a quorum, a node trusts its lease for this long, in the lease's unit. */
 #define TRUSTED_LEASE(lease) ((lease) - (lease) / 4)
+static_assert(TRUSTED_LEASE(DEFAULT_LOCK_LEASE_MS) > SLOW_ELECTION_MS,
+              "by default, one election must not fail a holder's check, on a slow machine too");
+
+/* A slow election can outlast it. That fails a check, but the node keeps its locks. */
 constexpr int LEAST_TRUSTED_LEASE_MS = TRUSTED_LEASE(LEAST_LOCK_LEASE_MS);
 static_assert(LEAST_TRUSTED_LEASE_MS > USUAL_ELECTION_MS,
               "one election must not put a holder in doubt of its locks");

@@ -309,14 +309,21 @@ static void watch_leader(struct lock_lease_expiry *l, raft_id leader, bool was_p
     l->leader = leader;
 }
 
-uint64_t lock_lease_expiry_pump(struct lock_lease_expiry *l, struct raft_driver *driver,
-                                const struct contact *contact, struct mount *mount, uint64_t now_us)
+/* True: checks of locks wait without a quorum. */
+static bool watch_own_lease(const struct lock_lease_expiry *l, struct raft_driver *driver,
+                            uint64_t unanswered_us, struct mount *mount, uint64_t now_us)
 {
-    uint64_t heard_us = contact->no_leader_since_us ? contact->no_leader_since_us : now_us;
-    if (mount)
-        mount_trust_lease(mount, heard_us + TRUSTED_LEASE(l->length_us));
-    bool has_checks =
-        mount && contact->no_leader_since_us && mount_expire_lock_checks(mount, l->length_us);
+    const uint64_t trusted_us = TRUSTED_LEASE(l->length_us);
+    const uint64_t silent_us = raft_driver_quorum_silence_us(driver);
+    mount_trust_lease(mount, excess_of(now_us + trusted_us, silent_us));
+    return max_of(silent_us, unanswered_us) + MOUNT_LOCK_CHECKS_US >= trusted_us &&
+           mount_expire_lock_checks(mount, l->length_us);
+}
+
+uint64_t lock_lease_expiry_pump(struct lock_lease_expiry *l, struct raft_driver *driver,
+                                uint64_t unanswered_us, struct mount *mount, uint64_t now_us)
+{
+    const bool has_checks = mount && watch_own_lease(l, driver, unanswered_us, mount, now_us);
     const bool was_paused = now_us > l->iteration_us + 2 * LOOK_US;
     if (was_paused)
         l->led_from_us = 0; /* that is no silence of the others */

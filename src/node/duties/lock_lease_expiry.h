@@ -13,8 +13,11 @@
  * LAPSE says when the silence began at the earliest, which may be before this leader's election.
  * Clocks may differ, so that is at most the stamp which the log had reached about then.
  *
- * The node itself trusts its lease for a quarter less: if it has had no leader or was paused for
- * that long, it is in doubt (fuse/lock/held_locks.h).
+ * The node itself trusts its lease for a quarter less, from when it last heard a leader or, as the
+ * leader, a majority. It is then in doubt (fuse/lock/held_locks.h), and its holders' checks fail.
+ * They also fail if it gets no read index for that long: the leader that it hears may have no
+ * quorum, or may not hear this node. Heartbeats do not tell that, so the doubt of such a node
+ * begins later, by as long as its leader takes to step down.
  *
  * A client's lease is its session's, and is renewed by the member that serves it, in a note to the
  * leader. That member has got a read index for the client first, so any later leader started to
@@ -75,10 +78,12 @@ void lock_lease_expiry_close(struct lock_lease_expiry *leases);
 
 struct stall_sample lock_lease_expiry_progress(const struct lock_lease_expiry *leases);
 
-/* Once per loop iteration; returns when to call again. `mount` may be NULL. */
+/*
+ * Once per loop iteration; returns when to call again. `unanswered_us` is barriers_unanswered_us().
+ * `mount` may be NULL.
+ */
 uint64_t lock_lease_expiry_pump(struct lock_lease_expiry *leases, struct raft_driver *driver,
-                                const struct contact *contact, struct mount *mount,
-                                uint64_t now_us);
+                                uint64_t unanswered_us, struct mount *mount, uint64_t now_us);
 
 /*
  * The leader promises to propose neither command for this session for a whole lease. False: it is

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/memory.h"
+#include "base/number.h"
 #include "base/thread.h"
 
 enum {
@@ -153,6 +154,11 @@ static void note_unanswered(struct barriers *b, uint64_t now_us)
         b->unanswered_at = 0;
     else if (b->unanswered_at == 0)
         b->unanswered_at = contact_clock(b->contact, now_us);
+}
+
+uint64_t barriers_unanswered_us(const struct barriers *b, uint64_t now_us)
+{
+    return b->unanswered_at ? excess_of(contact_clock(b->contact, now_us), b->unanswered_at) : 0;
 }
 
 bool barriers_lack_quorum(const struct barriers *b, uint64_t now_us)

@@ -36,6 +36,9 @@ uint64_t barriers_pump(struct barriers *barriers, struct raft_driver *driver, ui
 /* Whether barriers_pump() would ask on behalf of a barrier. */
 bool barriers_runnable(struct barriers *barriers, struct raft_driver *driver, uint64_t now_us);
 
+/* For how long a read index has been wanted in vain, without this process's pauses. */
+uint64_t barriers_unanswered_us(const struct barriers *barriers, uint64_t now_us);
+
 /*
  * Whether no quorum has answered for the timeout: no leader is known, or it gives no read index. A
  * barrier that times out with its index known, behind a backlog, does not count.

@@ -24,6 +24,7 @@
  * Votes are given without a look at the local configuration, which may be older than the
  * candidate's (thesis 4.1); a learner that was promoted without knowing it must vote.
  */
+#include "base/number.h"
 #include "raft/core/core.h"
 
 static uint64_t random_below(struct raft *r, uint64_t bound)
@@ -364,23 +365,36 @@ void election_on_lost(struct raft *r, raft_id peer)
         r->election_at_us = otherwise_us;
 }
 
+/* When a majority had last answered this leader, or elected it. */
+static uint64_t majority_heard_us(const struct raft *r, uint64_t now_us)
+{
+    uint64_t contact_us[RAFT_MAX_MEMBERS];
+    for (uint32_t i = 0; i < r->config.count; i++) {
+        contact_us[i] = r->peers[i].contact_us;
+        if (contact_us[i] < r->role_since_us)
+            contact_us[i] = r->role_since_us;
+        if (peer_is_self(r, r->config.members[i].id))
+            contact_us[i] = now_us;
+    }
+    return quorum_commit(&r->config, contact_us);
+}
+
+uint64_t raft_quorum_silence_us(const struct raft *r, uint64_t now_us)
+{
+    if (r->role == RAFT_LEADER)
+        return now_us - majority_heard_us(r, now_us);
+    return now_us - max_of(r->leader_contact_us, r->quorum_contact_us);
+}
+
 /*
  * Check-quorum: a leader that a majority has not answered for too long steps down and falls silent,
  * or its heartbeats would keep a bridge node loyal to it (openraft #2080).
  */
 void election_check(struct raft *r)
 {
-    uint64_t contact_us[RAFT_MAX_MEMBERS];
     if (r->role != RAFT_LEADER)
         return;
-    for (uint32_t i = 0; i < r->config.count; i++) {
-        contact_us[i] = r->peers[i].contact_us;
-        if (contact_us[i] < r->role_since_us)
-            contact_us[i] = r->role_since_us;
-        if (peer_is_self(r, r->config.members[i].id))
-            contact_us[i] = r->now_us;
-    }
-    uint64_t heard_us = quorum_commit(&r->config, contact_us);
+    uint64_t heard_us = majority_heard_us(r, r->now_us);
     uint64_t since_us = silent_since_us(r, r->quorum_contact_us);
     if (heard_us > since_us && r->quorum_contact_us >= r->role_since_us)
         patience_learn(&r->patience, heard_us - since_us, r->options.election_us, r->now_us);

@@ -27,6 +27,11 @@ bool raft_driver_leads(const struct raft_driver *d)
     return raft_role(d->core) == RAFT_LEADER;
 }
 
+uint64_t raft_driver_quorum_silence_us(const struct raft_driver *d)
+{
+    return raft_quorum_silence_us(d->core, clock_boot_us());
+}
+
 uint64_t raft_driver_leader_applied_index(struct raft_driver *d)
 {
     raft_id leader = raft_leader(d->core);

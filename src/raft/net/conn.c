@@ -295,8 +295,8 @@ int net_conn_start(struct net_conn *c)
     if (rc < 0)
         return rc;
     /*
-     * Data that nobody acknowledges breaks the connection, and it is dialled again. Without this a
-     * partition that heals would be noticed only when TCP's backed-off retransmission says so.
+     * If sent data stays unacknowledged, the connection times out and is reopened. Otherwise a
+     * healed partition would be noticed only at TCP's next retransmission, after a long backoff.
      */
     unsigned unacknowledged_ms = NET_UNACKNOWLEDGED_MS;
     setsockopt(c->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms, sizeof(unacknowledged_ms));

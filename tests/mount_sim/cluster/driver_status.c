@@ -46,6 +46,11 @@ raft_id raft_driver_leader(const struct raft_driver *d)
     return d->leader;
 }
 
+uint64_t raft_driver_quorum_silence_us(const struct raft_driver *d)
+{
+    return quorum_silence_us(d->host->node);
+}
+
 uint64_t raft_driver_settled_last_index(const struct raft_driver *d)
 {
     const bool is_settled = raft_driver_leads(d) && d->commit_index > 0 &&

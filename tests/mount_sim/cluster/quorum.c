@@ -36,6 +36,7 @@ static struct quorum {
     uint64_t tail_count;
     struct belief beliefs[NODES];
     uint64_t silent_since_us[NODES][NODES];
+    uint64_t leader_seen_us[NODES]; /* NEVER while it does */
 } quorum;
 
 int quorum_leader(void)
@@ -205,6 +206,17 @@ static bool sees_leader(int node)
            raft_driver_leads(hosts[leader].driver);
 }
 
+uint64_t quorum_silence_us(int node)
+{
+    return excess_of(clock_us, quorum.leader_seen_us[node]);
+}
+
+static void note_leader_seen(int node)
+{
+    uint64_t *seen_us = &quorum.leader_seen_us[node];
+    *seen_us = runs(node) && sees_leader(node) ? NEVER : min_of(*seen_us, clock_us);
+}
+
 static void review_belief(int node)
 {
     struct belief *belief = &quorum.beliefs[node];
@@ -227,6 +239,7 @@ void quorum_review(void)
     for (int node = 0; node < NODES; node++) {
         for (int peer = 0; peer < NODES; peer++)
             note_silence(node, peer);
+        note_leader_seen(node);
         review_belief(node);
         driver_wake(&hosts[node]); /* a link may be open again */
     }

@@ -46,6 +46,9 @@ bool quorum_answers(int node);
 /* Since when `listener` has heard nothing of `sender`; NEVER while it does. */
 uint64_t quorum_silent_since_us(int listener, int sender);
 
+/* For how long it has not heard the real leader or, being that, a quorum. */
+uint64_t quorum_silence_us(int node);
+
 /* Begins a new term with this leader, if it can lead. */
 void quorum_elect(int node);
 

@@ -173,8 +173,7 @@ static void judge_without_quorum(const struct call *call)
         call->begin.us > cut->began_us + RAFT_DRIVER_ELECTION_US)
         fail("a lock call succeeds without a quorum: %s", call_text(call));
     const uint64_t lease_us = lock_lease_us();
-    const uint64_t due_us = max_of(call->begin.us + lease_us - lease_us / 4,
-                                   cut->began_us + 2 * RAFT_DRIVER_ELECTION_US);
+    const uint64_t due_us = call->begin.us + lease_us - lease_us / 4;
     if (call->lock->action == LOCK_TESTS && holds_flock(call) &&
         min_of(call->end.us, cut->ended_us) > due_us + CALM_MOMENT_US)
         fail("a holder's F_GETLK outlasts three quarters of lock_lease: %s", call_text(call));

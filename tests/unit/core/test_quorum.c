@@ -112,6 +112,59 @@ static void who_knows_no_member_knows_no_quorum(void **state)
     assert_false(has_quorum_by_the_leaders_word(NULL));
 }
 
+static uint64_t silence_us(const struct rig *g)
+{
+    return raft_quorum_silence_us(g->core, g->now_us);
+}
+
+static void silence_counts_from_the_last_heartbeat(void **state)
+{
+    (void)state;
+    static const char *const roles[] = {"vvv", "lvv"};
+    for (size_t i = 0; i < 2; i++) {
+        struct rig g;
+        rig_start(&g, 0, 1, roles[i]);
+        const uint64_t election_us = g.core->options.election_us;
+        rig_tick(&g, 1000);
+        rig_message(&g, (struct raft_msg){.kind = RAFT_MSG_HEARTBEAT, .from = 2, .term = 1});
+        const uint64_t heard_us = g.now_us;
+        while (raft_leader(g.core)) {
+            rig_tick(&g, election_us / 2);
+            assert_int_equal(silence_us(&g), g.now_us - heard_us);
+        }
+        rig_stop(&g);
+    }
+}
+
+static void a_leaders_silence_counts_from_the_last_majority(void **state)
+{
+    (void)state;
+    struct rig g;
+    rig_start(&g, 0, 1, "vvvl");
+    rig_lead(&g);
+    rig_tick(&g, g.core->options.heartbeat_us);
+    rig_echo(&g, 3);
+    const uint64_t heard_us = g.now_us;
+    while (raft_leader(g.core)) {
+        rig_echo(&g, 4);
+        rig_tick(&g, g.core->options.heartbeat_us);
+        assert_int_equal(silence_us(&g), g.now_us - heard_us);
+    }
+    rig_stop(&g);
+}
+
+/* It has no timer, so its last step may be long ago. */
+static void a_sole_voter_knows_no_silence(void **state)
+{
+    (void)state;
+    struct rig g;
+    rig_start(&g, 0, 1, "v");
+    rig_lead(&g);
+    g.now_us += 100 * (uint64_t)g.core->options.election_us;
+    assert_int_equal(silence_us(&g), 0);
+    rig_stop(&g);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +172,9 @@ int main(void)
         cmocka_unit_test(agrees_with_counting),
         cmocka_unit_test(nobody_is_no_quorum),
         cmocka_unit_test(who_knows_no_member_knows_no_quorum),
+        cmocka_unit_test(silence_counts_from_the_last_heartbeat),
+        cmocka_unit_test(a_leaders_silence_counts_from_the_last_majority),
+        cmocka_unit_test(a_sole_voter_knows_no_silence),
     };
     return cmocka_run_group_tests_name("quorum", tests, NULL, NULL);
 }

@@ -77,6 +77,12 @@ bool raft_net_note(struct raft_net *net, raft_id to, const void *data, size_t by
     abort();
 }
 
+uint64_t raft_driver_quorum_silence_us(const struct raft_driver *driver)
+{
+    (void)driver;
+    abort();
+}
+
 void mount_trust_lease(struct mount *mount, uint64_t until_us)
 {
     (void)mount, (void)until_us;
@@ -104,9 +110,9 @@ static void pass_quietly(uint64_t seconds)
 {
     for (; seconds > 0; seconds--) {
         assert_null(proposed);
-        lock_lease_expiry_pump(&leases, NULL, &(struct contact){0}, NULL, ++now_s * SECOND_US);
+        lock_lease_expiry_pump(&leases, NULL, 0, NULL, ++now_s * SECOND_US);
         uv_run(&loop, UV_RUN_DEFAULT); /* the query of holders */
-        lock_lease_expiry_pump(&leases, NULL, &(struct contact){0}, NULL, now_s * SECOND_US);
+        lock_lease_expiry_pump(&leases, NULL, 0, NULL, now_s * SECOND_US);
     }
 }
 
