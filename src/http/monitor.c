@@ -118,7 +118,7 @@ static json_t *client_json(const struct facts *f)
 
 static json_t *node_json(const struct facts *f, struct period *period)
 {
-    static const char *const strings[] = {"id", "cluster", "version", "health"};
+    static const char *const strings[] = {"id", "cluster", "version", "health", "health_condition"};
     static const char *const numbers[] = {"term",  "commit_index", "applied_index", "keys",
                                           "bytes", "uptime_ms",    "feature_level"};
     json_t *node = json_object(), *members = json_array();

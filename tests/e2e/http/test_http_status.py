@@ -41,6 +41,7 @@ def test_an_election_and_a_lost_quorum(three, serve):
     assert members(after)[after["node"]["leader"]]["role"] == "leader"
     server.wait("/health", 503, f"{leader.name} at {leader.address} cannot be reached")
     server.wait("/health?quorum", 200, "cannot be reached")
+    server.wait_status("the condition", lambda s: s["node"]["health_condition"] == "voter_down")
 
     third.kill()
     lost = server.wait_status("the loss of the quorum", lambda s: s["state"] == "no_quorum")
