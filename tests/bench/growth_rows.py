@@ -315,7 +315,7 @@ FILES = [
     path("listxattr", "tree/files/new", os.listxattr),
     path("removexattr", "tree/files/new", lambda p: os.removexattr(p, "user.name")),
     path("rename", "tree/files/new", rename_and_back),
-    path("rename", "tree/files", rename_and_back, "steps"),
+    path("rename", "tree/files", rename_and_back),
     path("unlink", "tree/files/new", os.unlink),
     path("link", "links/new", lambda p: os.link(p.with_name("0"), p)),
     path("rename", "links/new", rename_and_back),
