@@ -25,6 +25,11 @@ bool space_disk_is_below(struct disk_space disk, uint64_t bytes)
     return disk.total_bytes > 0 && disk.total_bytes < bytes;
 }
 
+bool space_allows_start(struct disk_space disk)
+{
+    return disk.total_bytes == 0 || disk.free_bytes >= SPACE_MIB;
+}
+
 static int64_t beyond_reserve(int64_t available_bytes, bool has_reserves)
 {
     return available_bytes - (has_reserves ? STORE_RESERVE_BYTES : SPACE_MIB);

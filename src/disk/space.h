@@ -50,8 +50,6 @@ enum {
     SPACE_NEARLY_PACKED_BYTES = 4 * SPACE_MIB, /* keeps space for what was forwarded already */
     SPACE_PACKED_BYTES = 2 * SPACE_MIB,
 
-    SPACE_START_BYTES = 8 * SPACE_MIB, /* free space that a node needs to start */
-
     /* Sizes of a member's disk. */
     SPACE_LEAST_DISK_BYTES = 48 * SPACE_MIB,  /* two segments, and the headroom that ends "full" */
     SPACE_USABLE_DISK_BYTES = 96 * SPACE_MIB, /* also a third, a ballast and a small snapshot */
@@ -59,6 +57,9 @@ enum {
 
 /* Whether the disk's size is known, and below `bytes`. */
 bool space_disk_is_below(struct disk_space disk, uint64_t bytes);
+
+/* Whether a node can create the small files of a start. */
+bool space_allows_start(struct disk_space disk);
 
 /* ---- The store ---- */
 

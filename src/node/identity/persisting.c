@@ -2,6 +2,7 @@
 #include "node/identity/persisting.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -18,9 +19,14 @@ static void write_copy(uv_work_t *work)
 {
     struct node *n = work->data;
     struct persisting *p = &n->identity->persisting;
-    if (p->has_boot_id)
-        gaps_save(&n->identity->rollback.gaps, p->copy.path);
-    p->status = p->has_boot_id ? datadir_record_boot_id(&p->copy) : datadir_save(&p->copy);
+    if (!p->has_boot_id) {
+        p->status = datadir_save(&p->copy);
+        return;
+    }
+    gaps_save(&n->identity->rollback.gaps, p->copy.path);
+    do /* deletes wait for this, and a full btrfs refuses even the write in place */
+        p->status = datadir_record_boot_id(&p->copy);
+    while (p->status == -ENOSPC && store_spare_room(n->store));
 }
 
 static void note_boot_id(struct node *n)

@@ -11,7 +11,7 @@
  * the next one. A node with nothing to write makes neither again. When the spare cannot be made, or
  * the reserve had to be begun, the log is full: on_space() says so, and says so again once both
  * are there. Until then it is tried every second, and at once when a segment was removed.
- * A full log recycles that segment as its next reserve, so deletes go on without any free space.
+ * A log without a reserve recycles that segment as one, so deletes go on without any free space.
  *
  * A *cramped* log, whose disk is too small for three files beside the store, has no spare. Its
  * reserve is its next segment, and is always the previous one recycled. It is full if that is not
@@ -33,7 +33,7 @@ enum { RETRY_US = 1000 * 1000, BULK_BATCH_BYTES = 96 * 1024 };
 static void remove_oldest(struct raft_log *log)
 {
     uint64_t number = log->oldest_file;
-    bool recycle = (log->full || log->is_cramped) && !log->has_reserve;
+    bool recycle = !log->has_reserve;
     pthread_mutex_unlock(&log->lock);
     int status = segment_remove(log->dir, number, recycle);
     if (status == 0 || status == -ENOENT) {

@@ -168,7 +168,7 @@ void raft_log_make_room(const char *dir)
 {
     static const char *const names[] = {SEGMENT_SPARE, SEGMENT_RESERVE, RECYCLED};
     char path[SEGMENT_PATH_BYTES];
-    for (int i = 0; i < 3 && disk_space(dir).free_bytes < SPACE_START_BYTES; i++) {
+    for (int i = 0; i < 3; i++) {
         file_join(dir, names[i], path);
         if (unlink(path) == 0)
             return; /* one is enough, though XFS and btrfs show its room only later */

@@ -156,6 +156,10 @@ def test_more_deletes_than_the_log_has_blocks(cluster):
         batches = [[f"k{i}.{k}" for k in range(900)] for i in range(10)]
         for keys in batches:
             commit(node.mount, *(f"put {key} x" for key in keys))
+        node.kill()
+        disk.fill_whole()
+        node.restart()
+        cluster.wait_whole()
         for keys in batches:
             disk.fill_whole()
             for key in keys:

@@ -15,10 +15,11 @@ import pytest
 
 from cluster import PATIENCE_S, run, until_done
 from commands import ctl
-from disks import IMAGE_MIB, MIB, MKFS_OPTIONS, small_disks
+from disks import IMAGE_MIB, KINDS, MIB, MKFS_OPTIONS, small_disks
 from faults import FaultyDisk
 from released import V0_5, released
 from snapshots import OFTEN, fill, pause_for_snapshot
+from transactions import commit
 from waiting import eventually
 
 DISK_MIB = 160
@@ -119,6 +120,43 @@ def test_deleting_makes_room_beside_only_two_log_segments(cluster, mib, count):
         nodes[0].stop()
         nodes[0].restart()
         rewrite_one_key(nodes[0], 17)
+
+
+@pytest.mark.long
+def test_a_start_on_a_small_disk_that_the_tree_has_filled_keeps_the_reserve(cluster):
+    """Without it, deletes would end with the segment, long before they have freed another one."""
+    node = cluster.add()
+    with small_disks(cluster, [node], 64):
+        cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
+        node.wait_level()
+        for batch in range(10):
+            commit(node.mount, *(f"put {batch}.{i} x" for i in range(900)))
+        write_until_full(node, "big")
+        node.kill()
+        node.restart()
+        for i in range(600):  # more than the end of a segment holds
+            os.unlink(node.path(f"0.{i}"))
+        eventually("the reserve", lambda: os.path.exists(f"{node.data}/log/reserve"))
+
+
+@pytest.mark.long
+@pytest.mark.repeats("xfs-stop", "btrfs-kill")
+@pytest.mark.parametrize("end", ["kill", "stop"])
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_node_starts_and_deletes_beside_a_program_that_takes_every_byte(cluster, kind, end):
+    """A full XFS cannot create the store's WAL, and a full btrfs cannot record the start."""
+    node = cluster.add()
+    with small_disks(cluster, [node], IMAGE_MIB, kind) as (disk,):
+        cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
+        for key in "ab":
+            node.write(key, "x")
+        for key in "ab":
+            getattr(node, end)()
+            disk.fill_whole()
+            node.restart()
+            disk.fill_whole()
+            os.unlink(node.path(key))
+        assert os.path.exists(f"{node.data}/log/reserve")
 
 
 @pytest.mark.release

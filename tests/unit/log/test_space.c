@@ -237,6 +237,28 @@ static void a_full_log_recycles_its_segments(void **state)
     disk_set_room(DISK_PLAIN, UINT32_MAX);
 }
 
+/* It has not tried to make another yet, so it does not know that the disk is full. */
+static void a_log_that_starts_in_its_reserve_recycles_too(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t first, last;
+    open_with_reserve(f);
+    ino_t file = wait_for(f, "00000001.seg");
+    disk_set_room(DISK_PLAIN, 0);
+    do
+        fixture_wait_durable(f, submit(f));
+    while (fixture_segments(f, &first, &last) == 1);
+    uint64_t index = raft_log_old_index(f->log);
+    fixture_close(f);
+    fixture_open(f, false);
+    raft_log_compact(f->log, index);
+    while (exists(f, "00000001.seg"))
+        a_moment();
+    assert_true(exists(f, "reserve.new") || exists(f, "reserve"));
+    assert_int_equal(wait_for(f, "reserve"), file);
+    disk_set_room(DISK_PLAIN, UINT32_MAX);
+}
+
 /* The process ended right after the segment had lost its name, with all its batches still in it. */
 static void recycling_goes_on_at_the_next_start(void **state)
 {
@@ -350,6 +372,7 @@ int main(void)
         TEST(a_burst_within_the_room_is_written),
         TEST(dropped_segments_make_room),
         TEST(a_full_log_recycles_its_segments),
+        TEST(a_log_that_starts_in_its_reserve_recycles_too),
         TEST(recycling_goes_on_at_the_next_start),
         TEST(a_restart_may_use_the_reserve),
         TEST(closing_gives_up_what_finds_no_room),
