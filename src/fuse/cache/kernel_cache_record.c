@@ -577,11 +577,11 @@ static struct handover_permissions save_permissions(const struct kernel_permissi
 
 static struct kernel_permissions restore_permissions(const struct handover_permissions *p)
 {
-    const bool may_lack_gid = p->has_older_owner && !p->is_answered;
     return (struct kernel_permissions){.mode = (uint16_t)p->mode,
                                        .uid = (uint32_t)p->uid,
                                        .gid = (uint32_t)p->gid,
-                                       .answered_gid = may_lack_gid ? UINT32_MAX : (uint32_t)p->gid,
+                                       .older_gid = UINT32_MAX,
+                                       .has_older_group = p->has_older_owner,
                                        .older_modes = (uint16_t)p->older_modes,
                                        .has_older_owner = p->has_older_owner,
                                        .is_unknown = p->is_unknown,

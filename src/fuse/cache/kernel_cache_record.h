@@ -37,13 +37,14 @@ struct kernel_permissions {
                                (permission_revocation.h) */
     uint32_t uid;
     uint32_t gid;
-    uint32_t answered_gid; /* `gid` also follows changes that no answer has had yet */
-    uint16_t mode;         /* 0: none yet */
-    uint16_t older_modes;  /* the union of their bits; 0: none */
-    bool has_older_owner;  /* or group */
-    bool is_unknown;       /* it may have any, as when an ACL that it has cached changes */
-    bool had_xattrs;       /* at any time */
-    bool is_answered;      /* while it was closed, and not disturbed since */
+    uint32_t older_gid;   /* with has_older_group; UINT32_MAX: any of several */
+    uint16_t mode;        /* 0: none yet */
+    uint16_t older_modes; /* the union of their bits; 0: none */
+    bool has_older_owner; /* or group */
+    bool has_older_group; /* only with has_older_owner, but it can end sooner */
+    bool is_unknown;      /* it may have any, as when an ACL that it has cached changes */
+    bool had_xattrs;      /* at any time */
+    bool is_answered;     /* while it was closed, and not disturbed since */
 };
 
 /* An inode's volume (cached_volumes.h). */

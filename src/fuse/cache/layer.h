@@ -7,6 +7,7 @@
 
 struct cache_layer {
     struct notifier notifier; /* has a lock of its own, for other threads */
+    struct list openings;     /* own_descriptor.h */
 };
 
 #endif

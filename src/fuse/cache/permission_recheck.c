@@ -81,16 +81,14 @@ static void give(struct kernel_permissions *p, const struct store_attr *attr)
         p->has_older_owner = p->has_older_owner || p->uid != attr->uid || p->gid != attr->gid;
         p->is_answered = false;
     }
+    if (p->mode && p->gid != attr->gid) {
+        p->older_gid = p->has_older_group ? UINT32_MAX : p->gid;
+        p->has_older_group = true;
+    }
     p->mode = (uint16_t)attr->mode;
     p->uid = attr->uid;
     p->gid = attr->gid;
     p->had_xattrs = p->had_xattrs || attr->has_xattrs;
-}
-
-static void answer(struct kernel_permissions *p, const struct store_attr *attr)
-{
-    give(p, attr);
-    p->answered_gid = attr->gid;
 }
 
 void recheck_note_entry(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
@@ -98,7 +96,7 @@ void recheck_note_entry(struct mount *m, uint64_t nodeid, const struct store_att
     struct kernel_permissions *p = lock_permissions(m, nodeid);
     if (!p)
         return;
-    answer(p, attr);
+    give(p, attr);
     unlock_permissions(m);
 }
 
@@ -107,7 +105,7 @@ bool recheck_note_getattr(struct mount *m, uint64_t nodeid, const struct store_a
     struct kernel_permissions *p = lock_permissions(m, nodeid);
     if (!p)
         return true;
-    answer(p, attr);
+    give(p, attr);
     if (is_uncertain(p) && !p->is_answered)
         p->is_answered = !is_open(m, nodeid);
     const bool may_be_cached = !is_uncertain(p) || p->is_answered;
@@ -138,9 +136,20 @@ void recheck_note_setattr(struct mount *m, uint64_t nodeid, const struct store_a
         p->uid = set & COMMAND_SET_UID ? attr->uid : p->uid;
         p->gid = set & COMMAND_SET_GID ? attr->gid : p->gid;
     }
-    if (attr)
-        answer(p, attr);
+    if (attr) {
+        give(p, attr);
+        p->has_older_group = false; /* a chmod(2) waits for the inode's lock until then */
+    }
     disturb(p);
+    unlock_permissions(m);
+}
+
+void recheck_note_kept_group(struct mount *m, uint64_t nodeid, uint32_t gid)
+{
+    struct kernel_permissions *p = lock_permissions(m, nodeid);
+    if (!p)
+        return;
+    p->has_older_group = p->has_older_group && p->gid != gid;
     unlock_permissions(m);
 }
 
@@ -206,24 +215,26 @@ bool recheck_is_due(const struct request *r, uint64_t nodeid, unsigned want)
         return false;
     if (is_uncertain(p) && must_have_taken(m, nodeid, p)) {
         p->older_modes = 0;
-        p->has_older_owner = p->is_unknown = false;
+        p->has_older_owner = p->has_older_group = p->is_unknown = false;
     }
     const bool is_due = may_grant_more(p, want);
     unlock_permissions(m);
     return is_due;
 }
 
-enum recheck_group recheck_group(const struct request *r, const struct store_attr *attr)
+/* A snapshot reports no changes, so only the result may show a new group. */
+bool recheck_doubts_group(const struct request *r, const struct store_attr *attr, bool has_sgid)
 {
     const struct kernel_permissions *p = r->replays ? NULL : lock_permissions(r->mount, r->nodeid);
     if (!p)
-        return RECHECK_GROUP_SURE;
-    enum recheck_group group = p->has_older_owner ? RECHECK_GROUP_UNCERTAIN : RECHECK_GROUP_SURE;
-    if (p->mode && p->answered_gid != (attr ? attr->gid : p->gid) &&
-        p->answered_gid != fuse_req_ctx(r->fuse)->gid)
-        group = RECHECK_GROUP_OLD;
+        return false;
+    const struct fuse_ctx *caller = fuse_req_ctx(r->fuse);
+    const bool is_new = attr && p->mode && p->gid != attr->gid;
+    const bool may_have_stripped =
+        (p->has_older_group && p->older_gid != caller->gid) || (is_new && p->gid != caller->gid);
+    const bool may_have_passed = (p->has_older_group || is_new) && caller->uid != 0;
     unlock_permissions(r->mount);
-    return group;
+    return has_sgid ? may_have_passed : may_have_stripped;
 }
 
 /* A program cannot be open for writing, so one answer while it is closed will do. */

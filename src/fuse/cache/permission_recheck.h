@@ -60,14 +60,14 @@ void recheck_note_change(struct mount *m, const struct store_change *change);
 /* Whether the kernel may have granted the request `want` (permit_want) by older permissions. */
 bool recheck_is_due(const struct request *r, uint64_t nodeid, unsigned want);
 
-enum recheck_group {
-    RECHECK_GROUP_SURE,      /* the file's, or the caller's own */
-    RECHECK_GROUP_UNCERTAIN, /* the kernel may have discarded the answer that had the new one */
-    RECHECK_GROUP_OLD,       /* no answer has had the new one */
-};
+/*
+ * Whether a former group may have decided if a chmod(2) has the set-group-ID bit. `attr`: the
+ * command's result, or NULL.
+ */
+bool recheck_doubts_group(const struct request *r, const struct store_attr *attr, bool has_sgid);
 
-/* By which group the kernel has judged a chmod(2). `attr`: the command's result, or NULL. */
-enum recheck_group recheck_group(const struct request *r, const struct store_attr *attr);
+/* The kernel has taken this group, while a SETATTR holds the inode's lock (own_descriptor.h). */
+void recheck_note_kept_group(struct mount *m, uint64_t nodeid, uint32_t gid);
 
 /*
  * Whether execve(2) may apply a set-ID bit that is gone, or one for a former owner. No test can

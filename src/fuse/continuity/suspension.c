@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/timeout_cap.h"
 #include "formats/deadlines.h"
+#include "fuse/cache/own_descriptor.h"
 #include "fuse/channel.h"
 #include "fuse/continuity/held_requests.h"
 #include "fuse/fence/layer.h"
@@ -326,7 +327,7 @@ static bool needs_requests(struct mount *m, const struct census *census, uint64_
     uint64_t notifying_us = watchdog_notify_since_us(&m->requests->watchdog);
     return census->orders || m->pages->writeback || m->pages->flusher.state != FLUSHER_IDLE ||
            coherence_is_invalidating(m) || m->pages->sizes.settlings ||
-           m->fencing->resend_rules.purges ||
+           own_descriptor_needs_requests() || m->fencing->resend_rules.purges ||
            (notifying_us && now_us > notifying_us + BLOCKED_US) ||
            reply_threads_is_blocked(m, now_us - BLOCKED_US) ||
            query_lanes_are_busy(&m->requests->query_lanes, now_us);

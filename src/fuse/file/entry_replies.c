@@ -55,6 +55,22 @@ void entry_reply_lookup(struct request *r)
         request_delay(r);
 }
 
+/* The references to an alias are not counted. */
+void entry_reply_again(struct request *r)
+{
+    const struct store_attr *attr = &r->result.attr;
+    struct fuse_entry_param entry;
+    if (r->status < 0) {
+        request_reply(r, r->status);
+        return;
+    }
+    attr_to_entry(attr, 0, &entry);
+    entry.ino = r->nodeid;
+    if (r->nodeid == attr->ino)
+        note(r->mount, r->nodeid, ".", r->nodeid, attr, false);
+    request_reply_entry(r, &entry);
+}
+
 bool entry_reply_create(struct request *r, const struct store_attr *attr)
 {
     note(r->mount, r->nodeid, r->name, attr->ino, attr, false);

@@ -21,7 +21,13 @@ void entry_reply(struct request *r, const struct store_attr *attr);
  */
 void entry_reply_lookup(struct request *r);
 
-/* The same for CREATE. False if the caller is gone: then no RELEASE will come. */
+/*
+ * Answers with r->nodeid itself and r->result.attr, or with the error in r->status. The kernel has
+ * that inode already, and drops the new name after its use (cache/own_descriptor.h).
+ */
+void entry_reply_again(struct request *r);
+
+/* As entry_reply(), for CREATE. False if the caller is gone: then no RELEASE will come. */
 bool entry_reply_create(struct request *r, const struct store_attr *attr);
 
 /* The entries of a READDIRPLUS are about to be its answer: they get kernel IDs and timeouts. */

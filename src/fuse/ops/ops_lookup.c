@@ -16,9 +16,11 @@
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/entry_timeouts.h"
 #include "fuse/cache/moved_directories.h"
+#include "fuse/cache/own_descriptor.h"
 #include "fuse/cache/permission_recheck.h"
 #include "fuse/cache/rename_race.h"
 #include "fuse/file/entry_replies.h"
+#include "fuse/file/inode.h"
 #include "fuse/inotify/replayer_answers.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
@@ -171,6 +173,24 @@ static void lookup_snapshot(fuse_req_t req, const char *name)
     flow_start(r, &lookup_flow, LOOKUP_BARRIER);
 }
 
+static int own_query(const struct request *r, struct query_result *result)
+{
+    return store_getattr(r->store, r->ino, &result->attr);
+}
+
+/* The request for which the daemon opens the file has had its barrier. */
+static bool lookup_own(fuse_req_t req, const char *name)
+{
+    struct mount *m = fuse_req_userdata(req);
+    const uint64_t nodeid = own_descriptor_wanted(m, fuse_req_ctx(req)->pid, name);
+    if (!nodeid)
+        return false;
+    struct request *r = request_new(req, nodeid);
+    r->ino = inode_resolve(m, nodeid);
+    request_ask(r, own_query, entry_reply_again);
+    return true;
+}
+
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     debug_assert_thread("loop");
@@ -186,7 +206,8 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         lookup_snapshot(req, name);
         return;
     }
-    if (replayer_answers_scratch(req, parent, name))
+    if (replayer_answers_scratch(req, parent, name) ||
+        (nodeid_is_special(parent) && lookup_own(req, name)))
         return;
     struct fuse_entry_param entry;
     int special = special_lookup(fuse_req_userdata(req), parent, name, &entry);

@@ -10,6 +10,7 @@
 #include <stdckdint.h>
 
 #include "base/thread.h"
+#include "fuse/cache/own_descriptor.h"
 #include "fuse/cache/permission_recheck.h"
 #include "fuse/caller/caller.h"
 #include "fuse/caller/system_call.h"
@@ -57,7 +58,7 @@ struct setattr_request {
     struct stat stat;
     uint32_t to_set; /* FUSE's bits */
     bool claims;
-    enum recheck_group group; /* the worst that the caller's mode was asked for */
+    bool knows_mode; /* from the caller's system call */
     struct truncation_doubt doubt;
 };
 
@@ -191,10 +192,17 @@ static int take_emptied(struct request *r, int status, const struct store_result
 
 /* ---- The set-group-ID bit ---- */
 
+static void refuse_mode(struct request *r)
+{
+    request_reply(r, -ESTALE);
+}
+
 /*
  * The kernel takes that bit out of a new mode unless the caller is in the group that it has cached.
  * If another node has changed the group, the system call tells whether the bit was wanted, and the
- * store decides. A call that /proc does not show gets ESTALE, so its path is looked up again.
+ * store decides. A call that /proc does not show gets ESTALE, once the kernel has the new group.
+ * So it does with the bit: the caller's groups may be unknown too, and it then counts as a member
+ * of the file's (file/propose.c). The kernel repeats a call by path itself.
  */
 static void on_system_call(void *ctx, struct system_call call)
 {
@@ -202,23 +210,20 @@ static void on_system_call(void *ctx, struct system_call call)
     struct setattr_request *op = setattr_of(r);
     if (call.sets_sgid)
         op->stat.st_mode |= S_ISGID;
-    if (call.kind == SYSTEM_CALL_UNKNOWN && op->group == RECHECK_GROUP_OLD &&
-        fuse_req_ctx(r->fuse)->uid != 0)
-        request_reply(r, -ESTALE);
-    else
+    op->knows_mode = call.kind != SYSTEM_CALL_UNKNOWN;
+    if (op->knows_mode)
         flow_resume(r);
+    else
+        own_descriptor_renew_group(r, refuse_mode);
 }
 
 /* False: there is no new reason to. `attr`: the command's result, which may show a new group. */
 static bool ask_for_mode(struct request *r, const struct store_attr *attr)
 {
     struct setattr_request *op = setattr_of(r);
-    if (to_set_bits(op->to_set) != COMMAND_SET_MODE || (op->stat.st_mode & S_ISGID))
+    if (to_set_bits(op->to_set) != COMMAND_SET_MODE || op->knows_mode ||
+        !recheck_doubts_group(r, attr, op->stat.st_mode & S_ISGID))
         return false;
-    const enum recheck_group group = recheck_group(r, attr);
-    if (group <= op->group)
-        return false;
-    op->group = group;
     if (attr)
         r->result.attr = *attr;
     system_call_ask(r->mount->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, on_system_call, r);
@@ -245,7 +250,7 @@ static int run_setattr(struct request *r, int step)
     case SETATTR_MODE:
         return flow_wait_if(ask_for_mode(r, NULL));
     case SETATTR_DEFERRED:
-        flow_retry_at(r, SETATTR_DEFERRED);
+        flow_retry_at(r, SETATTR_MODE);
         r->ino = inode_resolve(r->mount, r->nodeid);
         if (size_push_hold(r) || deferred_hold(r, DEFERRED_CHANGE, r->ino))
             return FLOW_WAITS;
@@ -283,7 +288,7 @@ static int run_setattr(struct request *r, int step)
     case SETATTR_LATE_MODE:
         break;
     }
-    if (op->stat.st_mode & S_ISGID)
+    if (op->stat.st_mode & ~r->result.attr.mode & S_ISGID)
         return SETATTR_DEFERRED;
     return reply_setattr(r, 0, &(struct store_result){.attr = r->result.attr});
 }

@@ -29,7 +29,7 @@ struct push {
     struct inode *inode; /* a reference */
     struct list requests;
     bool is_doubted;         /* rule 4 */
-    uint64_t repeated_bytes; /* of an earlier push, which has dropped the pages; or 0 */
+    uint64_t repeated_bytes; /* for which an earlier push or an open has dropped pages; or 0 */
     struct store_attr attr;  /* ino 0: it is yet to be read */
     bool needs_drop;         /* of cached pages, before it runs again */
 
@@ -91,12 +91,17 @@ static void run(struct notify_task *task)
 
 /* ---- Files that are due ---- */
 
-static void make_due(struct inode *inode)
+static void enqueue(struct inode *inode)
 {
     debug_assert_locked(&inode->mount->files->open_lock);
-    inode->pages.push.repeated_bytes = 0;
     list_unlink(&inode->pages.push.of_due);
     list_push_back(&inode->mount->pages->pushes.due, &inode->pages.push.of_due);
+}
+
+static void make_due(struct inode *inode)
+{
+    inode->pages.push.repeated_bytes = 0;
+    enqueue(inode);
 }
 
 static void on_retry(struct timer *timer)
@@ -154,6 +159,19 @@ void size_push_later(struct inode *inode)
 {
     retry_later(inode->mount);
     size_push_now(inode);
+}
+
+/* The open has dropped all older pages, and later ones have the content up to that size. */
+void size_push_missed(struct inode *inode, uint64_t bytes)
+{
+    struct mount *m = inode->mount;
+    pthread_mutex_lock(&m->files->open_lock);
+    if (bytes > 0 && !list_is_linked(&inode->pages.push.of_due)) {
+        inode->pages.push.repeated_bytes = bytes;
+        enqueue(inode);
+    }
+    pthread_mutex_unlock(&m->files->open_lock);
+    retry_later(m);
 }
 
 static void on_woken(struct inbox_item *item)
@@ -338,7 +356,7 @@ static struct inode *take_next(struct mount *m, struct list *files, bool *has_ot
     pthread_mutex_lock(&m->files->open_lock);
     while ((inode = list_entry(list_pop_front(files), struct inode, pages.push.of_due)) &&
            inode->pages.push.running)
-        make_due(inode);
+        enqueue(inode);
     *has_other_access = inode && inode->pages.size.has_other_access;
     pthread_mutex_unlock(&m->files->open_lock);
     return inode;
@@ -357,10 +375,14 @@ static void begin_due(struct mount *m)
     pthread_mutex_unlock(&m->files->open_lock);
     bool has_other_access;
     for (struct inode *inode; (inode = take_next(m, &files, &has_other_access));) {
-        if (may_push(m) && !must_wait(inode, has_other_access))
+        if (may_push(m) && !must_wait(inode, has_other_access)) {
             begin(inode);
-        else
-            size_push_later(inode);
+            continue;
+        }
+        pthread_mutex_lock(&m->files->open_lock);
+        enqueue(inode);
+        pthread_mutex_unlock(&m->files->open_lock);
+        retry_later(m);
     }
 }
 

@@ -66,6 +66,9 @@ void size_push_later(struct inode *inode);
  */
 [[nodiscard]] bool size_push_take_missed(const struct request *r);
 
+/* If so, it is due for the size that the open has found. That push drops no page. */
+void size_push_missed(struct inode *inode, uint64_t bytes);
+
 /* Rule 4: an answer that sets the kernel's size is about to be sent. */
 void size_push_note_answer(struct inode *inode);
 

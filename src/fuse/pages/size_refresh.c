@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/pages/size_refresh.h"
 
+#include <errno.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include "base/thread.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/layer.h"
+#include "fuse/cache/own_descriptor.h"
 #include "fuse/caller/open_callers_file.h"
 #include "fuse/continuity/epoch.h"
 #include "fuse/file/handle.h"
@@ -42,6 +44,7 @@ struct settling {
     bool may_store;   /* if it does not ask, or does so in vain */
     bool invalidates; /* before that */
     int fd;           /* with O_PATH, or -1 */
+    bool has_failed;  /* a caller with a descriptor may go by an old size */
 };
 
 /* ---- What the kernel may have (under open_lock) ---- */
@@ -155,10 +158,10 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
     if (r->opcode == FUSE_OPEN && handle_writes(r->handle))
         notify_take_back_cached(m, r->nodeid); /* entry_timeouts.c */
     const bool has_missed = r->opcode == FUSE_OPEN && size_push_take_missed(r);
-    bool may_be_short = false;
+    bool may_be_short = false, was_missed = false;
     pthread_mutex_lock(&m->files->open_lock);
     if (!k->attr.ino) { /* otherwise it was open at all changes */
-        may_be_short = has_missed;
+        was_missed = has_missed && !(r->fi.flags & O_TRUNC);
         r->handle->inode->pages.push.seen_bytes = told && !(r->fi.flags & O_TRUNC) ? told - 1 : 0;
         k->attr = *attr;
         k->most_bytes = max_of(k->most_bytes, attr->size_bytes);
@@ -176,8 +179,12 @@ void size_refresh_note_open(const struct request *r, const struct store_attr *at
         may_be_short = true;
     }
     pthread_mutex_unlock(&m->files->open_lock);
-    if (may_be_short && !nodeid_is_own(r->handle->inode->link.key))
+    if (nodeid_is_own(r->handle->inode->link.key))
+        return;
+    if (may_be_short)
         size_push_later(r->handle->inode);
+    else if (was_missed)
+        size_push_missed(r->handle->inode, attr->size_bytes);
 }
 
 void size_refresh_note_setattr(const struct request *r)
@@ -326,7 +333,7 @@ static void close_file(struct settling *s)
 static void note_settled(struct kernel_size *k, const struct settling *s, bool was_taken)
 {
     k->tried_version = max_of(k->tried_version, s->attr.version);
-    if (s->must_ask && !was_taken && !s->has_handle)
+    if (s->has_failed || (s->must_ask && !was_taken && !s->has_handle))
         return;
     k->settled_version = max_of(k->settled_version, s->attr.version);
     if (k->attr.version > s->attr.version || (k->attr.ino && !has_same_access(&k->attr, &s->attr)))
@@ -353,6 +360,8 @@ static void settle(struct settling *s)
     const bool was_taken = s->fd >= 0 && ask_until_taken(s->fd, &s->attr);
     if (!was_taken && s->may_store)
         grow(s);
+    /* Before Linux 6.6 the request may be a read's, beside a write that discards all answers. */
+    s->has_failed = s->must_ask && !was_taken && s->has_handle && (s->fd < 0 || m->maps_direct);
     pthread_mutex_lock(&m->files->open_lock);
     if (s->nodeid == s->inode->link.key)
         note_left(&s->inode->pages.size, s, was_taken);
@@ -382,6 +391,12 @@ static bool has_descriptor(const struct request *r)
     return r->handle && r->opcode != FUSE_OPEN;
 }
 
+/* NULL if its caller was killed. */
+static struct request *request_of(const struct settling *s)
+{
+    return list_entry(list_first(&s->request), struct request, waiter.link);
+}
+
 static void on_settled(struct inbox_item *item)
 {
     debug_assert_thread("loop");
@@ -394,6 +409,9 @@ static void on_settled(struct inbox_item *item)
     count_down(m->pages->sizes.settlings);
     waiters_resume(&s->reads, 0);
     inode_put(s->inode);
+    struct request *r = request_of(s);
+    if (r && r->opcode == FUSE_GETATTR && s->has_failed)
+        r->status = -ESTALE;
     waiters_resume(&s->request, 0);
     memory_free(s);
     mount_ran(m);
@@ -405,6 +423,17 @@ static void on_reopened(void *ctx, int fd)
     s->fd = fd;
     s->holds_reads = fd >= 0;
     notify_run(s->mount, NOTIFY_SIZES, &s->task);
+}
+
+/* A stat(2) returns its own answer, so only a caller with a descriptor is worth a second way. */
+static void on_searched(void *ctx, int fd)
+{
+    struct settling *s = ctx;
+    const struct request *r = request_of(s);
+    if (fd < 0 && r && s->has_handle && s->must_ask)
+        own_descriptor_open(r, on_reopened, s);
+    else
+        on_reopened(s, fd);
 }
 
 /*
@@ -449,9 +478,9 @@ static void begin(struct settling *s, struct request *r)
     m->running++;
     request_await_kernel(r, &s->request, flow_resume);
     if (s->must_ask && r->caller && m->device && r->opcode != FUSE_OPEN)
-        open_callers_file(m->inbox, r->raw->uid, r->caller, file, s->has_handle, on_reopened, s);
+        open_callers_file(m->inbox, r->raw->uid, r->caller, file, s->has_handle, on_searched, s);
     else
-        on_reopened(s, -1);
+        on_searched(s, -1);
 }
 
 /*

@@ -19,9 +19,11 @@
  *                the new size. Direct reads wait meanwhile. That also serves a file with a new mode
  *                or owner, whose answer a STORE must not discard.
  *
- * If /proc shows no such descriptor, a shrunk file is left to the caller's own answer. A caller can
- * make that search as slow as it likes, so no request waits for another's. A file that only
- * may have shrunk, as any may after a restart, may also have grown, so the next OPEN raises it.
+ * A caller can make that search in /proc as slow as it likes, so no request waits for another's. If
+ * it finds nothing, a stat is left to its own answer. For a request through a descriptor the daemon
+ * opens the file by itself (cache/own_descriptor.h), and if that fails too, SEEK_END gets ESTALE.
+ * A file that only may have shrunk, as any may after a restart, may also have grown, so the next
+ * OPEN raises it.
  *
  * Growth is also sent without a request, but nothing waits for that (size_push.h).
  *
@@ -86,7 +88,7 @@ bool size_refresh_is_own(const struct request *r);
 
 /*
  * The flow resumes once the kernel has the size in r->result.attr, or a later one. The request is a
- * GETATTR or has got a lock; it cannot fail meanwhile.
+ * GETATTR, which may get an error in r->status, or has got a lock and cannot fail.
  */
 void size_refresh_settle(struct request *r);
 

@@ -13,6 +13,7 @@ import threading
 import pytest
 
 from cluster import PATIENCE_S, until_done
+from costs import io
 from faults import delayed_calls
 from locking import applied, opened
 from surroundings import KERNEL
@@ -37,13 +38,10 @@ def uncached_pages(mapping):
 
 @contextlib.contextmanager
 def cached_file(node):
-    """
-    A descriptor, a write-only one, and a mapping of which all pages are cached. A reader opens the file
-    first: just after a start, a writer would cause a push of its size, which drops the pages later.
-    """
+    """A descriptor, a write-only one, and a mapping of which all pages are cached."""
     path = node.path("f")
     node.write("f", "x" * PAGES * PAGE)
-    with opened(path, os.O_RDONLY), opened(path) as fd, opened(path, os.O_WRONLY) as writer:
+    with opened(path) as fd, opened(path, os.O_WRONLY) as writer:
         with mmap.mmap(fd, 0) as mapping:
             control(node, "current")
             assert mapping[::PAGE] == b"x" * PAGES
@@ -80,6 +78,24 @@ def test_fstat_shows_a_write_and_keeps_the_other_pages(cluster, options):
         assert (len(times), mapping[0]) == (4, ord("a"))
         with mmap.mmap(fd, 0) as grown:
             assert grown[-2:] == b"\0a"
+
+
+def test_the_push_of_a_size_that_an_open_may_have_missed_keeps_the_pages(cluster):
+    """A read(2) into the mapping would lose its data. src/fuse/pages/size_push.h"""
+    cluster.start(2, ["-o", "consistency=local"])
+    other, node = cluster.nodes
+    node.write("f", "x")
+    cluster.wait_equal()
+    os.truncate(other.path("f"), PAGES * PAGE)
+    cluster.wait_equal()
+    control(node, "current")
+    before = io(node, "syscw", "sizes")
+    with contextlib.ExitStack() as stack:
+        with stopped_thread(node, "sizes"):
+            mapping = stack.enter_context(mmap.mmap(stack.enter_context(opened(node.path("f"))), 0))
+            assert mapping[::PAGE] == b"x" + bytes(PAGES - 1)
+        eventually("the push", lambda: io(node, "syscw", "sizes") > before)
+        assert not uncached_pages(mapping)
 
 
 @pytest.mark.long

@@ -2,6 +2,9 @@
 """The kernel discards attributes while a file is being changed, and checks permissions by old ones."""
 import contextlib
 import ctypes
+import errno
+import fcntl
+import mmap
 import os
 import pathlib
 import shutil
@@ -15,6 +18,7 @@ import pytest
 import costs
 from cached_cluster import CachedCluster
 from cluster import RAFTFS, run, until_done
+from locking import opened
 from restarts import install, restart
 from waiting import eventually
 from watchdog import connections, fusectl
@@ -58,9 +62,9 @@ def python(node, script, *prefix):
 
 
 @contextlib.contextmanager
-def user(node, groups=()):
+def user(node, groups=(), uid=USER, *options):
     """Gives a function that evaluates an expression as that user: its value, "ok" or an errno."""
-    ids = f"--reuid={USER}", f"--regid={USER}"
+    ids = f"--reuid={uid}", f"--regid={uid}", *options
     member = f"--groups={','.join(map(str, groups))}" if groups else "--clear-groups"
     with python(node, CALLER, "setpriv", *ids, member) as process:
         def call(expression, meanwhile=lambda: None):
@@ -204,6 +208,14 @@ def hide_callers(cluster, node):
     install(node.program, script=f'exec unshare --pid --fork --kill-child {RAFTFS} "$@"')
 
 
+@pytest.fixture
+def unseen(cluster):
+    """As start(), and the second node sees no caller."""
+    there, here = start(cluster, prepare=lambda node: hide_callers(cluster, node))
+    yield there, here
+    here.kill()  # unshare passes no other signal on
+
+
 def hold_as_owner(there, here, call):
     """The user's `fd` is open on its own file, in a group that it is not in."""
     grant(there, here, f"chown {USER}:0 f; chmod 755 f")
@@ -225,20 +237,80 @@ def test_chmod_keeps_the_set_group_id_bit_by_the_group_that_the_file_has_now(clu
             assert mode_of(there) == result
 
 
-def test_chmod_by_a_caller_that_cannot_be_seen_never_drops_the_set_group_id_bit(cluster):
-    there, here = start(cluster, prepare=lambda node: hide_callers(cluster, node))
-    try:
-        with user(here, [GROUP]) as call:
-            for refused, repeated in [("os.fchmod(fd, 0o2750)", "os.fstat(fd) and os.fchmod(fd, 0o2750)"),
-                                      (None, "os.chmod('dir/f', 0o2750)")]:
+def test_chmod_by_a_caller_that_cannot_be_seen_never_drops_the_set_group_id_bit(unseen):
+    there, here = unseen
+    with user(here, [GROUP]) as call:
+        for expression, refusals in ("os.fchmod(fd, 0o2750)", 1), ("os.chmod('dir/f', 0o2750)", 0):
+            for discards in True, True, False:
                 hold_as_owner(there, here, call)
-                change(there, here, f"chgrp {GROUP} f")
-                until_done(lambda: os.getxattr(here.path(".status"), "trusted.raftfs.current"))
-                if refused:
-                    assert (call(refused), mode_of(there)) == ("ESTALE", 0o755)
-                assert (call(repeated), mode_of(there)) == ("ok", 0o2750)
-    finally:
-        here.kill()  # unshare passes no other signal on
+                with copying(here) if discards else contextlib.nullcontext():
+                    change(there, here, f"chgrp {GROUP} f")
+                    assert not discards or call("os.fstat(fd).st_gid") == str(GROUP)
+                results = [(call(expression), mode_of(there)) for _ in range(1 + refusals)]
+                assert set(results[:-1]) <= {("ESTALE", 0o755), ("ok", 0o2750)}
+                assert results[-1] == ("ok", 0o2750)
+
+
+def test_nor_does_it_set_that_bit_for_a_group_that_it_is_not_in(unseen):
+    there, here = unseen
+    with user(here, [GROUP]) as call:
+        hold_as_owner(there, here, call)
+        os.chown(here.path("dir/f"), -1, GROUP)
+        change(there, here, f"chgrp {GROUP + 1} f")
+        results = [(call("os.fchmod(fd, 0o2750)"), mode_of(there)) for _ in range(2)]
+        assert results == [("ESTALE", 0o755), ("ok", 0o750)]
+
+
+def test_a_directory_keeps_the_bit_for_unseen_root_without_the_capability(unseen):
+    """Nothing shows that a mode was meant to lack the bit, so that one is refused too."""
+    there, here = unseen
+    there.shell("mkdir -p dir/a/b").check_returncode()
+    with user(here, [GROUP], 0, "--bounding-set=-fsetid", "--inh-caps=-fsetid") as call:
+        for path, mode in ("dir/a/b", 0o2755), (".", 0o751):
+            os.chown(here.path(path), -1, GROUP + 1)
+            fd = call(f"os.open('{path}', os.O_RDONLY)")
+            change(there, here, f"chgrp {GROUP} ../{path}")
+            assert [call(f"os.fchmod({fd}, {mode})") for _ in range(2)] == ["ESTALE", "ok"]
+            assert os.stat(here.path(path)).st_mode & 0o7777 == mode
+
+
+@contextlib.contextmanager
+def mapped(path):
+    """The invalidation of its pages discards the answer for which a seek is waiting."""
+    with opened(path, os.O_RDONLY) as fd:
+        with mmap.mmap(fd, 0, access=mmap.ACCESS_COPY) as mapping:
+            assert mapping[0] == ord("\n")
+        yield fd
+
+
+def test_a_seek_by_a_caller_that_cannot_be_seen_finds_the_end(unseen):
+    there, here = unseen
+    with opened(there.path("dir/f")) as writer, mapped(here.path("dir/f")) as fd:
+        there.shell("mv dir/f public/moved").check_returncode()
+        for i, size in enumerate(10 * [9000, 5, 0, 7]):
+            os.fchmod(writer, 0o644 + i % 2)
+            os.ftruncate(writer, size)
+            assert os.lseek(fd, 0, os.SEEK_END) == size
+        os.ftruncate(writer, 9)
+        with opened(here.path("public/moved"), os.O_WRONLY | os.O_APPEND) as appender:
+            os.ftruncate(writer, 3)
+            fcntl.flock(appender, fcntl.LOCK_EX)
+            os.write(appender, b"x")
+            assert os.lseek(appender, 0, os.SEEK_CUR) == 4
+    assert not any(os.path.lexists(here.path(f".raft/inode.{thread}")) for thread in range(50))
+
+
+def test_that_seek_is_refused_while_the_daemon_cannot_reach_its_mount(unseen):
+    there, here = unseen
+    with mapped(here.path("dir/f")) as fd:
+        run("mount", "-t", "tmpfs", "tmpfs", here.mount)
+        try:
+            os.truncate(there.path("dir/f"), 0)
+            with pytest.raises(OSError) as refused:
+                os.lseek(fd, 0, os.SEEK_END)
+        finally:
+            run("umount", here.mount)
+        assert (refused.value.errno, os.lseek(fd, 0, os.SEEK_END)) == (errno.ESTALE, 0)
 
 
 @pytest.mark.long

@@ -16,6 +16,7 @@
 #include "base/memory.h"
 #include "base/number.h"
 #include "kernel/inodes.h"
+#include "kernel/path_walk.h"
 #include "kernel/proc_text.h"
 #include "machine/fiber.h"
 #include "machine/memory_file.h"
@@ -123,11 +124,26 @@ static int open_file(struct proc_path path, struct kernel_inode *inode, int flag
     return descriptor_open(&file->description, flags);
 }
 
+/* A daemon's thread walks its own mount (src/fuse/cache/own_descriptor.h). */
+static int open_in_mount(const char *path, int flags)
+{
+    struct dentry *dentry;
+    const int status = path_walk_resolve(proc_find_task(gettid()), path, 0, &dentry);
+    if (status < 0)
+        return fail_with(status);
+    const int fd = open_file((struct proc_path){.name = ""}, dentry->inode, flags);
+    dentry_put(dentry);
+    return fd;
+}
+
 WRAP(int, open64, const char *path, int flags, mode_t mode)
 {
     struct proc_path parsed;
     if (strcmp(path, "/proc") == 0)
         return open_file((struct proc_path){.name = ""}, NULL, flags);
+    const char *special = strstr(path, "/.raft/");
+    if (special && (flags & O_PATH))
+        return open_in_mount(special, flags);
     if (!parse_path(path, &parsed))
         return memory_file_exists(path) ? memory_file_open(path, flags)
                                         : __real_open64(path, flags, mode);
