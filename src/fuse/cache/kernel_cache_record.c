@@ -575,13 +575,14 @@ static struct handover_permissions save_permissions(const struct kernel_permissi
                                          .revoked_index = p->revoked_index};
 }
 
+/* After a crash there is no mode, and the kernel may have any group. */
 static struct kernel_permissions restore_permissions(const struct handover_permissions *p)
 {
     return (struct kernel_permissions){.mode = (uint16_t)p->mode,
                                        .uid = (uint32_t)p->uid,
                                        .gid = (uint32_t)p->gid,
                                        .older_gid = UINT32_MAX,
-                                       .has_older_group = p->has_older_owner,
+                                       .has_older_group = p->has_older_owner || !p->mode,
                                        .older_modes = (uint16_t)p->older_modes,
                                        .has_older_owner = p->has_older_owner,
                                        .is_unknown = p->is_unknown,

@@ -18,6 +18,7 @@ import pytest
 import costs
 from cached_cluster import CachedCluster
 from cluster import RAFTFS, run, until_done
+from lingering import LINGER, crash
 from locking import opened
 from restarts import install, restart
 from waiting import eventually
@@ -235,6 +236,16 @@ def test_chmod_keeps_the_set_group_id_bit_by_the_group_that_the_file_has_now(clu
             os.chown(there.path("dir/f"), -1, group)
             assert call(f"os.fchmod(fd, {mode})") == "ok"
             assert mode_of(there) == result
+
+
+def test_it_does_so_after_a_crash_too(cluster):
+    there, here = start(cluster, prepare=lambda node: node.own_options.extend(["-o", LINGER]))
+    with user(here, [GROUP]) as call:
+        hold_as_owner(there, here, call)
+        change(there, here, f"chgrp {GROUP} f")
+        crash(here)
+        cluster.wait_whole()
+        assert (call("os.fchmod(fd, 0o2750)"), mode_of(there)) == ("ok", 0o2750)
 
 
 def test_chmod_by_a_caller_that_cannot_be_seen_never_drops_the_set_group_id_bit(unseen):
