@@ -28,7 +28,10 @@ from pathlib import Path
 TOP = Path(__file__).resolve().parents[1]
 SUFFIXES = {".c": "c", ".h": "c", ".py": "python", ".sh": "shell", ".bash": "shell"}
 
+TIDY_COMMANDS = 64  # enough to keep all processors busy; each start of clang-tidy costs a tenth of a file
+
 Command = list[str | Path]
+Check = list[Command]  # they run one after another
 
 
 def language(path: Path) -> str | None:
@@ -80,7 +83,7 @@ def each_file_once(build: Path) -> Path:
 
 
 def clang_tidy(build: Path, new: list[Path], chosen: list[Path], analyzer: bool) -> list[Command]:
-    """One command a file, the largest first, so that all processors finish together."""
+    """The files are dealt out by size, so that all processors finish together."""
     database = each_file_once(build)
     reported = "|".join(re.escape(str(p)) for p in new if p.suffix == ".h")
     headers = [p for p in chosen if p.suffix == ".h"]
@@ -88,22 +91,23 @@ def clang_tidy(build: Path, new: list[Path], chosen: list[Path], analyzer: bool)
     files.sort(key=lambda p: (TOP / p).stat().st_size, reverse=True)
     # Without the analyzer, the build's -Werror makes errors of the warnings that .clang-tidy turns off.
     checks = [] if analyzer else ["--checks=-clang-analyzer-*", "--extra-arg=-Wno-error"]
-    return [["clang-tidy-22", "--quiet", *checks, "-p", database, f"--header-filter=/({reported})$", path]
-            for path in files]
+    return [["clang-tidy-22", "--quiet", *checks, "-p", database, f"--header-filter=/({reported})$",
+             *files[first::TIDY_COMMANDS]] for first in range(min(len(files), TIDY_COMMANDS))]
 
 
-def mypy(build: Path, tools: list[Path]) -> list[Command]:
+def mypy(build: Path, tools: list[Path]) -> Check:
     """
     One command a directory: tools import their neighbours, and module names repeat. Installed
     packages are ignored, or one could be taken for a module of the tests, such as watchdog.
+    The commands share a cache, since most of the work is for the standard library.
     """
     return [["mypy", "--disallow-untyped-defs", "--follow-imports=silent", "--scripts-are-modules",
-             "--ignore-missing-imports", "--no-site-packages", "--cache-dir", build / "lint/mypy" / folder,
+             "--ignore-missing-imports", "--no-site-packages", "--cache-dir", build / "lint/mypy",
              *(p for p in tools if p.parent == folder)]
             for folder in sorted({p.parent for p in tools})]
 
 
-def commands_for(build: Path, found: dict[Path, str], chosen: list[Path], analyzer: bool) -> list[Command]:
+def checks_for(build: Path, found: dict[Path, str], chosen: list[Path], analyzer: bool) -> list[Check]:
     old = old_paths()
 
     def new(kind: str) -> list[Path]:
@@ -114,9 +118,9 @@ def commands_for(build: Path, found: dict[Path, str], chosen: list[Path], analyz
         (["shellcheck"], new("shell")),
         (["flake8"], new("python")),
     ]
-    return [*([*program, *files] for program, files in over_all if files),
-            *mypy(build, [p for p in new("python") if is_tool(p)]),
-            *clang_tidy(build, [p for p in found if p not in old], new("c"), analyzer)]
+    single = [*([*program, *files] for program, files in over_all if files),
+              *clang_tidy(build, [p for p in found if p not in old], new("c"), analyzer)]
+    return [mypy(build, [p for p in new("python") if is_tool(p)]), *([command] for command in single)]
 
 
 def passes(argv: Command) -> bool:
@@ -145,11 +149,13 @@ def main() -> int:
     found = sources()
     wanted = [path.resolve() for path in args.files]
     chosen = [p for p in found if any((TOP / p).is_relative_to(w) for w in wanted)]
-    commands = commands_for(args.build.resolve(), found, chosen, args.analyzer)
+    checks = checks_for(args.build.resolve(), found, chosen, args.analyzer)
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        failed = list(pool.map(passes, commands)).count(False)
+        by_check = pool.map(lambda check: [passes(command) for command in check], checks)
+        results = [result for each in by_check for result in each]
+    failed = results.count(False)
     print(f"lint.py: {len(chosen)} source files, {len(set(chosen) - old_paths())} of them new: "
-          f"{failed} of {len(commands)} checks failed")
+          f"{failed} of {len(results)} checks failed")
     return 1 if failed else 0
 
 
