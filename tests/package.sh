@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# package.sh [--readme] [SUITE] - builds the Debian packages in a bare Debian root, and uses them.
+# package.sh [--build-only] [SUITE] - builds the Debian packages in a bare Debian root, and uses them.
 #
 # SUITE is bookworm (Debian 12, the default) or trixie (13). The commands are those of README's
-# section "Install", as they stand there. Then one of two things follows:
+# section "Install", as they stand there. Without --build-only, two things follow:
 #
-# - By default, the packages are installed in a second root, which has only their dependencies,
+# - README's section "Try it" runs in that root, and compiles for itself.
+# - The packages are installed in a second root, which has only their dependencies,
 #   systemd, python3, curl and acl. systemd-nspawn boots it, and tests/package/cases.sh runs in it.
-# - With --readme, README's section "Try it" runs in the first root, and compiles for itself.
 #
 # The roots are in memory, in a mount namespace, and gone with it. The packages and the logs stay in
 # build/package/SUITE, and the packages' programs in its src/, laid out as in a build so that tests
@@ -17,8 +17,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 arguments=("$@")
-readme=false
-[ "${1:-}" != --readme ] || { readme=true && shift; }
+build_only=false
+[ "${1:-}" != --build-only ] || { build_only=true && shift; }
 suite=${1:-bookworm}
 out=$PWD/build/package/$suite
 
@@ -28,7 +28,7 @@ say() { printf '\n== %s\n' "$*"; }
 if [ -z "${RAFTFS_IN_NAMESPACE:-}" ]; then
     [ "$(id -u)" = 0 ] || die "must be root, to make another Debian's root directory"
     hash mmdebstrap || die "first run: apt-get install mmdebstrap"
-    $readme || hash systemd-nspawn pgrep || die "first run: apt-get install systemd-container procps"
+    $build_only || hash systemd-nspawn pgrep || die "first run: apt-get install systemd-container procps"
     RAFTFS_IN_NAMESPACE=1 exec unshare --mount --propagation private tests/package.sh "${arguments[@]}"
 fi
 
@@ -80,15 +80,14 @@ install -D "$top/files/usr/bin/raftfsctl" "$out/src/ctl/raftfsctl"
 install -D "$top/files/usr/bin/raftfs-http" "$out/src/http/raftfs-http"
 install -D "$top/files/usr/bin/raftfs-csi" "$out/src/csi/raftfs-csi"
 
-if $readme; then
-    say "Trying it"
-    script=$(commands "Try it")
-    # Its daemons end with their PID namespace, also if it fails.
-    run build "cd /raftfs; $script" unshare --pid --fork --kill-child --mount-proc="$top/build/proc" \
-        >"$out/quickstart.log" 2>&1 || die "README's quickstart fails: $(tail -n 20 "$out/quickstart.log")"
-    say "README's commands work on $suite"
-    exit
-fi
+say "README's commands install the package on $suite"
+! $build_only || exit 0
+
+say "Trying it"
+script=$(commands "Try it")
+# Its daemons end with their PID namespace, also if it fails.
+run build "cd /raftfs; $script" unshare --pid --fork --kill-child --mount-proc="$top/build/proc" \
+    >"$out/quickstart.log" 2>&1 || die "README's quickstart fails: $(tail -n 20 "$out/quickstart.log")"
 
 run build 'apt-get install -y -q --no-install-recommends lintian' >"$out/lintian.log" 2>&1 ||
     die "$(tail -n 5 "$out/lintian.log")"

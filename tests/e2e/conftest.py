@@ -18,13 +18,17 @@ from lingering import remove_tree
 from links import Links
 from mounting import obstacle
 from released import IN_CI, SHORT
-from schedule import costly, make_scheduler, processor_seconds, start_longest_first
+from schedule import costly, longest_ranks, make_scheduler, name_of, processor_seconds, start_longest_first
 from untidy_site import Site
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
 GIVEN_RARE_SEED = os.environ.get(RARE)  # for all tests; if it is empty, none has a seed
 # These examine the log's files, disk space or stored data, or count work.
 REAL_SEGMENTS = {"recovery", "storage", "tools", "upgrade", "test_adding.py", "test_user_disk.py"}
+
+# These feed hostile input or disk errors to a daemon.
+SANITIZED_FILES = {"test_sweep.py", "test_lying_clients.py", "test_disk_errors.py", "test_failed_syncs.py",
+                   "test_unreadable.py"}
 
 
 def missing():
@@ -64,6 +68,18 @@ def mark_repeats(items):
                 item.add_marker(pytest.mark.release)
 
 
+def mark_sanitized(items):
+    """
+    ASan makes a daemon cost three times as much, so CI has it in a sixth of the tests, but not in the
+    longest. An odd remainder selects tests whose first node runs RAFTFS (cluster.next_program()).
+    """
+    longest = longest_ranks()
+    for item in items:
+        is_sampled = zlib.crc32(item.nodeid.encode()) % 6 == 1 and name_of(item) not in longest
+        if is_sampled or item.path.name in SANITIZED_FILES:
+            item.add_marker(pytest.mark.sanitized)
+
+
 def pytest_addoption(parser):
     parser.addoption("--on-clients", action="store_true",
                      help="run the tests on rw clients instead of members, except those marked members_only")
@@ -85,6 +101,7 @@ def pytest_generate_tests(metafunc):
 def pytest_collection_modifyitems(config, items):
     mark_further_parameters(items)
     mark_repeats(items)
+    mark_sanitized(items)
     for item in costly(items):
         item.add_marker(pytest.mark.release)
     items[:] = [item for item in items if config.option.slice.has(zlib.crc32(item.nodeid.encode()))]

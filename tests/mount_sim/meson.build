@@ -24,18 +24,26 @@ mount_sim = executable('mount_sim', sources, include_directories: [inc, include_
 test('mount-sim-excuses', mount_sim, args: ['--excuses', meson.project_source_root() / 'docs/reference'],
   suite: 'mount-sim')
 test('mount-sim-itself', find_program('self_test.py'), args: mount_sim, suite: 'mount-sim', timeout: 600)
-test('mount-sim-scripts', mount_sim, args: ['--timings', '1', meson.current_source_dir() / 'scripts'],
-  suite: 'mount-sim', timeout: 600)
-test('mount-sim-scripts-long', mount_sim, args: meson.current_source_dir() / 'scripts',
-  suite: 'mount-sim-long', timeout: 600)
-test('mount-sim-replay', find_program('machine/replay.py'), args: [mount_sim, '21'],
-  suite: 'mount-sim', timeout: 600)
-test('mount-sim-replay-long', find_program('machine/replay.py'), args: [mount_sim, '140'],
-  suite: 'mount-sim-long', timeout: 600)
+
+scripts = meson.current_source_dir() / 'scripts'
+foreach run, timings : {'': ['--timings', '1'], '-long': ['--timings', '3'], '-release': []}
+  test('mount-sim-scripts' + run, mount_sim, args: timings + scripts, suite: 'mount-sim' + run,
+    timeout: 600, priority: 1)
+endforeach
+foreach run, count : {'': '21', '-release': '140'}
+  test('mount-sim-replay' + run, find_program('machine/replay.py'), args: [mount_sim, count],
+    suite: 'mount-sim' + run, timeout: 600)
+endforeach
 
 foreach name, last : workload_seeds
-  test('mount-sim-' + name, mount_sim, args: ['--workload', name, '1', last[0].to_string()],
-    suite: 'mount-sim', timeout: 600)
-  test('mount-sim-' + name + '-long', mount_sim, suite: 'mount-sim-long', timeout: 600,
-    args: ['--workload', name, '--reach', (last[0] + 1).to_string(), (last[1] - last[0]).to_string()])
+  short = last[0]
+  runs = { # the first seed and the count
+    '': ['1', (short / (sanitized ? 2 : 1)).to_string()],
+    '-long': [(short + 1).to_string(), short.to_string()],
+    '-release': ['--reach', (short + 1).to_string(), (last[1] - short).to_string()],
+  }
+  foreach run, seeds : runs
+    test('mount-sim-' + name + run, mount_sim, args: ['--workload', name] + seeds,
+      suite: 'mount-sim' + run, timeout: 600)
+  endforeach
 endforeach

@@ -58,6 +58,7 @@ SYSTEM_FILES = """if [ $EUID = 0 ]; then
 fi\n"""
 # Collecting all tests would take minutes under emulation.
 OLD_KERNEL = "-m old_kernel $(grep -rl --include 'test_*.py' old_kernel tests/e2e)"
+OTHER_PLACES = "[clients or [cached or [buffered"  # of tests that also run on members
 FILE_TESTS = """tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix,special_reads}.py \\
     tests/e2e/consistency/test_{barriers,coherence,reading}.py tests/e2e/locks/test_{locks,callers}.py \\
     tests/e2e/tools/test_simulated_kernel.py \\
@@ -170,7 +171,10 @@ ON_PLAIN = daemons(PLAIN, PLAIN)
 ON_SANITIZED = daemons(SANITIZED, PLAIN)
 ON_PACKAGED = daemons(PACKAGED, PACKAGED)
 NEIGHBOURS = "tests/e2e/tools/test_neighbours.py"
-PACKAGES = Job("packages", "tests/package.sh --readme", "long shipped",
+LONG_SANITIZED = f"-m 'long and sanitized and not release' --ignore {NEIGHBOURS}"
+LONG_UNSANITIZED = f"-m 'long and not sanitized and not release' --ignore {NEIGHBOURS}"
+NOT_UNDER_ASAN = "--no-suite slow-plain --no-suite slow-tsan --no-suite repeat"
+PACKAGES = Job("packages", "tests/package.sh --build-only", "long shipped",
                inputs=SHIPPED + "tests/package.sh", mounts=True)
 
 CI = [
@@ -192,32 +196,35 @@ CI = [
     Job("e2e-shipped", e2e(ON_PACKAGED, "tests/e2e/docs/test_{docs,manual}.py "
                            "-k 'test_manual or README.md or setup.md or upgrading.md or http.md'"),
         "long shipped", needs=(PACKAGES,), inputs=E2E, mounts=True),
-    Job("unit-slow", meson_test("none", "--suite slow --no-suite slow-asan --no-suite slow-tsan"),
-        "long unit", needs=(BUILD,), inputs=UNIT),
-    Job("unit-repeat", meson_test("none", "--suite repeat"), "long unit", needs=(BUILD,), inputs=UNIT),
-    Job("unit-asan",
-        meson_test(ASAN, "--suite unit --no-suite sequential --no-suite slow-tsan --no-suite repeat"),
-        "long unit", needs=(BUILD_ASAN,), inputs=UNIT),
-    Job("e2e-long",
-        e2e(ON_SANITIZED, f"tests/e2e -m 'long and not release' --ignore {NEIGHBOURS}", "3 * $(nproc)"),
-        "long e2e", needs=(BUILD, BUILD_ASAN, RECENT_RELEASES), inputs=E2E),
+    # These two leave the most time to the jobs that compute, so they come before the unit tests.
+    Job("e2e-long", e2e(ON_PLAIN, f"tests/e2e {LONG_UNSANITIZED}", "4 * $(nproc)"), "long e2e",
+        needs=(BUILD, RECENT_RELEASES), inputs=E2E),
+    Job("e2e-asan", e2e(ON_SANITIZED, f"tests/e2e {LONG_SANITIZED}", "3 * $(nproc)"), "long e2e",
+        needs=(BUILD, BUILD_ASAN, RECENT_RELEASES), inputs=E2E),
+    Job("unit-asan", meson_test(ASAN, f"--suite unit --no-suite sequential {NOT_UNDER_ASAN}"), "long unit",
+        needs=(BUILD_ASAN,), inputs=UNIT),
     # Under load, periodic work lands in more of the counted calls, and they take ten times as long.
     Job("e2e-neighbours", e2e(ON_PLAIN, f"{NEIGHBOURS} -m 'not release'", "$(nproc)"),
         "long e2e", ALONE, (BUILD,), E2E),
-    Job("unit-tsan", meson_test("thread", "--suite unit --no-suite slow-asan --no-suite repeat"),
+    Job("unit-tsan",
+        meson_test("thread", "--suite unit --no-suite slow-plain --no-suite slow-asan --no-suite repeat"),
         "long unit", needs=(BUILD_TSAN,), inputs=UNIT),
+    Job("unit-slow", meson_test("none", "--suite slow-plain --no-suite repeat"), "long unit",
+        needs=(BUILD,), inputs=UNIT),
+    Job("unit-repeat", meson_test("none", "--suite repeat --no-suite slow"), "long unit",
+        needs=(BUILD,), inputs=UNIT),
     Job("lint", configure("none") + "tests/lint.py build/none", "long lint", COMPUTES, inputs=EVERYTHING),
     Job("chart", conda("helm", "kubernetes-helm")
         + f'{PYTHON} -m pytest tests/kubernetes/test_chart.py --junitxml="$report.xml"',
         "long lint", COMPUTES, inputs=SHIPPED + "tests/kubernetes"),
-    Job("store-asan", compute(ASAN, "sequential --no-suite repeat"), "long unit", COMPUTES,
+    Job("store-asan", compute(ASAN, f"sequential {NOT_UNDER_ASAN}"), "long unit", COMPUTES,
         (BUILD_ASAN,), UNIT),
     Job("sim-long", compute("none", "sim-long"), "long sim", COMPUTES, (BUILD,), UNIT),
     Job("sim-asan", compute(ASAN, "sim"), "long sim", COMPUTES, (BUILD_ASAN,), UNIT),
     Job("mount-sim-long", compute("none", "mount-sim-long"), "long sim", COMPUTES, (BUILD,), MOUNT_SIM),
     Job("mount-sim-asan", compute(ASAN, "mount-sim"), "long sim", COMPUTES, (BUILD_ASAN,), MOUNT_SIM),
-    Job("e2e-linux-6.1", guest_e2e("6.1", OLD_KERNEL), "long kernel", ALONE, (BUILD,),
-        E2E + "tests/kernels.sh", mounts=True),
+    Job("e2e-linux-6.1", guest_e2e("6.1", f"{OLD_KERNEL} -k 'not ({OTHER_PLACES})'"), "long kernel", ALONE,
+        (BUILD,), E2E + "tests/kernels.sh", mounts=True),
 ]
 
 # ---- The release run and the deep run: code ----
@@ -225,11 +232,12 @@ CI = [
 CODE = [
     Job("analyzer", configure("none") + "tests/lint.py build/none --analyzer", "deep/analyzer", COMPUTES,
         inputs=EVERYTHING),
-    Job("slow-plain", meson_test("none", "--suite slow-asan --suite slow-tsan --no-suite repeat"),
+    Job("slow-plain", meson_test("none", "--suite slow-asan --suite slow-tsan --suite repeat"),
         "deep/unit", needs=(BUILD,), inputs=UNIT),
-    Job("slow-asan", meson_test(ASAN, "--suite slow-tsan --suite repeat"), "deep/unit",
-        needs=(BUILD_ASAN,), inputs=UNIT),
-    Job("slow-tsan", meson_test("thread", "--suite slow-asan --suite repeat"), "deep/unit",
+    Job("slow-asan", meson_test(ASAN, "--suite slow-plain --suite slow-tsan --no-suite repeat"),
+        "release/unit", needs=(BUILD_ASAN,), inputs=UNIT),
+    Job("repeat-asan", meson_test(ASAN, "--suite repeat"), "deep/unit", needs=(BUILD_ASAN,), inputs=UNIT),
+    Job("slow-tsan", meson_test("thread", "--suite slow-plain --suite slow-asan --suite repeat"), "deep/unit",
         needs=(BUILD_TSAN,), inputs=UNIT),
     Job("fuzz-asan", compute(ASAN, "fuzz-release"), "deep/unit", COMPUTES, (BUILD_ASAN,), UNIT),
     Job("sim-long-asan", compute(ASAN, "sim-long"), "deep/sim", COMPUTES, (BUILD_ASAN,), UNIT),
@@ -238,6 +246,8 @@ CODE = [
         (BUILD,), UNIT),
     Job("sim-fresh-leases", "build/none/tests/sim/raft-sim --leases $seed-$((seed + 1999))", "deep/sim",
         COMPUTES, (BUILD,), UNIT),
+    Job("mount-sim-release", compute("none", "mount-sim-release"), "release/mount-sim", COMPUTES, (BUILD,),
+        MOUNT_SIM),
     *slices(6, lambda n, _: Job(f"mount-sim-fresh-{n}", mount_seeds("none", (n - 1) * 50000, 50000),
                                 "deep/mount-sim", COMPUTES, (BUILD,), MOUNT_SIM)),
     Job("mount-sim-fresh-asan", mount_seeds(ASAN, 300000, 10000), "deep/mount-sim", COMPUTES, (BUILD_ASAN,),
@@ -308,9 +318,12 @@ def consul(name: str, command: str) -> Job:
 QUICK_PHASES, FAULT_PHASES = "turns concurrent watchers", "faults lingering fencing lapses"
 MOUNTS = [
     *slices(2, lambda n, s: release_e2e(f"e2e-release-{n}", "e2e", f"-m 'not long' {s}")),
-    *slices(10, lambda n, s: release_e2e(f"e2e-repeats-{n}", "repeats", f"-m release {s} "
+    *slices(5, lambda n, s: release_e2e(f"e2e-long-asan-{n}", "e2e", f"{LONG_UNSANITIZED} {s}")),
+    *slices(11, lambda n, s: release_e2e(f"e2e-repeats-{n}", "repeats", f"-m release {s} "
                                          "-k 'not test_bulk_work.py and not test_load_counts.py "
                                          "and not test_reftables.py'")),
+    Job("e2e-stored", e2e(ON_PLAIN, "tests/e2e/upgrade/test_stored.py -m release"), "release/repeats",
+        needs=(BUILD,), inputs=E2E),
     Job("reftables", conda("git", "git") + "export RAFTFS_GIT=$PWD/build/conda/git/bin/git\n"
         + e2e(ON_BOTH, "tests/e2e/consistency/test_reftables.py", "1"),
         "deep/reftables", needs=BOTH, inputs=E2E),
@@ -488,6 +501,8 @@ def on_kernel(kernel: str) -> list[Job]:
 
 
 GUESTS = [
+    guest("linux-6.1-places", "kernel-6.1-files", guest_e2e("6.1", f"{OLD_KERNEL} -k '{OTHER_PLACES}'"),
+          run="release"),
     guest("kills-linux-6.1", "kills",
           in_guest("6.1", "tests/faults/kills.py --kills 10 leader client+local --seed $seed")),
     *(job for kernel in ("oldest", "6.1", "6.12") for job in on_kernel(kernel)),

@@ -21,6 +21,6 @@ if not sanitized
       '--out', meson.current_build_dir() / 'mutants',
       '--cc', ' '.join(cc.cmd_array() + sim_link_args),
       script_lib, sim_node, raft_driver, raft_core, common],
-    suite: ['unit', 'slow'], timeout: 600)
+    suite: ['unit', 'slow', 'slow-plain'], timeout: 600)
 endif
 endif

@@ -23,7 +23,7 @@ raft_sim = executable('raft-sim', link_args: sim_link_args,
   link_whole: [sim_world, sim_node], link_with: [raft_driver, raft_core, common])
 
 searches = { # name: the option; the last seed of the short run, of the long one, and of the release's
-  'seeds': ['--seeds', 500, 2000, 10000],
+  'seeds': ['--seeds', 500, 1000, 10000],
   'slow': ['--slow', 2, 10, 50],
   'leases': ['--leases', 100, 400, 2000],
   'narrow': ['--narrow', 30, 200, 2000],
@@ -52,7 +52,7 @@ if not sanitized
     '--cc', ' '.join(cc.cmd_array() + sim_link_args),
     sim_world, sim_node, raft_driver, raft_core, common]
   out = meson.current_build_dir() / 'mutants'
-  test('sim-mutants', python, args: mutate + ['--out', out, '--every', '6'],
+  test('sim-mutants', python, args: mutate + ['--out', out, '--every', '12'],
     suite: 'sim-long', timeout: 1200, priority: 1)
   test('sim-mutants-release', python, args: mutate + ['--out', out + '-release'],
     suite: 'sim-release', timeout: 1200, priority: 1)

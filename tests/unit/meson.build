@@ -1,7 +1,7 @@
 # A part's unit tests live in unit/PART, each listed by its own meson.build. The short run
 # leaves out the suites `slow` and `repeat`, and the build with ThreadSanitizer the suite
-# `sequential`. The long run has the suites `slow-asan` and `slow-tsan` only in that build, and
-# `repeat` only without a sanitizer.
+# `sequential`. Each slow test is also in `slow-plain`, `slow-asan` or `slow-tsan`, which names the
+# one build in which CI runs it. CI runs `repeat` only without a sanitizer, and only if it is not slow.
 if cmocka.found()
   # For a test's own file, which takes longer to optimize than to run.
   unoptimized = ['optimization=0']

@@ -48,11 +48,11 @@ def in_release(*parameters):
 
 @pytest.mark.long
 @pytest.mark.parametrize("phase, first, count, options", [
-    ("turns", 3, 2, ""),
+    in_release("turns", 3, 2, ""),
     in_release("turns", 5, 6, ""),
     ("turns", 101, 1, "--local"),
     in_release("turns", 102, 3, "--local"),
-    ("concurrent", 18, 7, ""),
+    in_release("concurrent", 18, 7, ""),
     in_release("concurrent", 25, 6, ""),
     ("concurrent", 31, 1, ""),  # moving directories
     in_release("concurrent", 104, 6, "--local"),
@@ -64,12 +64,12 @@ def in_release(*parameters):
     ("lingering", 1, 2, ""),
     in_release("lingering", 3, 7, ""),
     in_release("lingering", 101, 9, "--local"),
-    ("fencing", 3, 1, ""),
-    ("lapses", 0, 5, ""),
+    in_release("fencing", 3, 1, ""),
+    in_release("lapses", 0, 5, ""),
     in_release("lapses", 5, 16, ""),
     ("lapses", 21, 2, ""),  # planned stops
     in_release("lapses", 23, 19, ""),
-    ("watchers", 3, 1, ""),
+    in_release("watchers", 3, 1, ""),
     ("buffered", 1, 1, ""),
     ("turns", 4, 1, "--buffered"),
     ("concurrent", 9, 2, "--buffered"),
@@ -87,7 +87,7 @@ def test_clients_keep_it_too():
 
 @pytest.mark.long
 @pytest.mark.parametrize("phase, first, count", [
-    ("turns", 3, 1), in_release("concurrent", 1, 4), ("faults", 1, 1), in_release("faults", 2, 2),
+    in_release("turns", 3, 1), in_release("concurrent", 1, 4), ("faults", 1, 1), in_release("faults", 2, 2),
     in_release("lingering", 1, 9), ("watchers", 1, 1)])
 def test_clients_keep_it_with_more_seeds(phase, first, count):
     check_seeds(phase, first, count, program=ON_CLIENTS)

@@ -11,8 +11,10 @@ pytestmark = pytest.mark.long
 
 
 @pytest.mark.rare_paths
-def test_a_mixed_workload_survives_one_fault_after_another():
-    argv = [sys.executable, f"{SOURCE}/tests/faults/soak.py", "--seed", "1", "--seconds", "60"]
+@pytest.mark.repeats
+@pytest.mark.parametrize("seconds", ["30", "60"])
+def test_a_mixed_workload_survives_one_fault_after_another(seconds):
+    argv = [sys.executable, f"{SOURCE}/tests/faults/soak.py", "--seed", "1", "--seconds", seconds]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as run:
         try:
             output = run.communicate()[0]

@@ -3,8 +3,8 @@
 """schedule.py [REPORT...] - the order in which tests run, and how workers share them.
 
 A run ends with its last test, so the longest start first, and a worker takes one test at a time.
-longest.txt names them, longest first. It affects only the order: a line whose test is gone is
-ignored. Run as a program, this rewrites the file from JUnit reports (build/results/e2e*/report.xml).
+longest.txt names them, longest first. CI also leaves them out of its sample for ASan. A line whose
+test is gone is ignored. Run as a program, this rewrites the file from JUnit reports.
 
 costly.txt names parameters for which CI has no time, so that only `release` runs them. Each of these
 tests has another parameter in CI. That file is edited by hand.
@@ -34,8 +34,12 @@ def costly(items):
     return [item for item in items if name_of(item) in names and item.get_closest_marker("long")]
 
 
+def longest_ranks():
+    return {name: rank for rank, name in enumerate(LONGEST.read_text().splitlines())}
+
+
 def start_longest_first(items):
-    ranks = {name: rank for rank, name in enumerate(LONGEST.read_text().splitlines())}
+    ranks = longest_ranks()
     items.sort(key=lambda item: ranks.get(name_of(item), len(ranks)))
 
 
@@ -52,7 +56,7 @@ def make_scheduler(config, log):
 
 def main(reports: list[str]) -> None:
     if not reports:
-        sys.exit("usage: schedule.py build/results/{e2e,e2e-long}/report.xml")
+        sys.exit("usage: schedule.py build/results/{e2e,e2e-long,e2e-asan}/report.xml")
     seconds = {f"{case.get('classname').rpartition('.')[2]}::{case.get('name')}": float(case.get("time"))
                for report in reports for case in ElementTree.parse(report).iter("testcase")}
     names = sorted(seconds, key=seconds.get, reverse=True)

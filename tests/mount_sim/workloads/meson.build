@@ -20,7 +20,8 @@ workload_sources = files(
   'workloads.c',
 )
 
-# The seeds from 1 to the first number are in the short run, and those up to the second in the long one.
+# The short run has the first number of seeds, and the long run as many more. `release` goes on to the
+# second number, and demands the counts that the workload must reach.
 workload_seeds = {
   'buffered-files': [40, 700],
   'buffered-jobs': [40, 700],

@@ -47,7 +47,7 @@ exe = executable('test-node-file-expiry', 'test_file_expiry.c',
   meson.project_source_root() / 'src/node/duties/file_expiry.c',
   include_directories: inc, link_with: [store_harness, store_lib, common],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
-test('node-file-expiry', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 120)
+test('node-file-expiry', exe, suite: ['unit', 'slow', 'slow-plain'], timeout: 120)
 
 exe = executable('test-node-lock-lease-expiry', 'test_lock_lease_expiry.c',
   meson.project_source_root() / 'src/node/duties/lock_lease_expiry.c', link_args: '-Wl,--wrap=clock_gettime',

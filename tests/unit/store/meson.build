@@ -22,8 +22,9 @@ threaded = ['batch', 'cache-races', 'checkpoint', 'content', 'full', 'browser', 
 slow = ['cache', 'cache-races', 'confine', 'content', 'events', 'evict', 'expiry', 'feed', 'full',
   'garbage', 'garbage-whenever', 'install', 'lock-queue', 'locks', 'open',
   'rot', 'saved-later', 'scrub', 'snapshot', 'unsaved-races']
-# CI runs a slow test in one build only: these under ThreadSanitizer, the others under ASan.
-races = ['cache-races', 'unsaved-races']
+# CI runs a slow test in one build only: the one with ASan, unless it is named here.
+slow_suites = {'cache-races': 'slow-tsan', 'unsaved-races': 'slow-tsan', 'content': 'slow-plain',
+  'saved-later': 'slow-plain', 'scrub': 'slow-plain', 'snapshot': 'slow-plain'}
 # These run a second time, with commands applied ahead of the database.
 also_unsaved = ['apply', 'cache-races', 'content', 'ephemeral', 'events', 'evict', 'expiry', 'full',
   'lapses', 'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'expiry-authority', 'transaction', 'xattrs']
@@ -49,7 +50,7 @@ foreach group : groups
       dependencies: [cmocka, isal, sqlite, xxhash, threads])
     suites = ['unit'] + (name in slow ? ['slow'] : []) + (name in threaded ? [] : ['sequential'])
     if name in slow
-      suites += name in races ? 'slow-tsan' : 'slow-asan'
+      suites += slow_suites.get(name, 'slow-asan')
     endif
     test('store-' + name, exe, suite: suites, timeout: 120)
     if name in also_unsaved
@@ -68,4 +69,4 @@ exe = executable('test-store-crash', 'test_crash.c', 'disk.c',
   include_directories: inc, link_whole: store_harness, link_with: [store_lib, common],
   dependencies: [cmocka, isal, sqlite, xxhash, threads, cc.find_library('dl', required: false)])
 # The longest of all begins first.
-test('store-crash', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 240, priority: 1)
+test('store-crash', exe, suite: ['unit', 'slow', 'slow-plain'], timeout: 240, priority: 1)
