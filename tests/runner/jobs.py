@@ -69,11 +69,13 @@ FILE_TESTS = """tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix,spe
 def configure(sanitizer: str) -> str:
     """
     Reports need only line numbers, and with less optimization a build takes two thirds of the time.
+    Code that goes on after a report of UBSan would take another fifth, and never run.
     A directory that a developer has set up keeps its other options.
     """
+    c_args = "-g1 -fno-sanitize-recover=all" if sanitizer == ASAN else "-g1"
     return f"""if [ ! -f build/{sanitizer}/build.ninja ]; then
         meson setup build/{sanitizer} --werror -Dhooks=true -Db_sanitize={sanitizer} -Db_lundef=false \\
-            -Doptimization=1 -Ddebug=false -Dc_args=-g1
+            -Doptimization=1 -Ddebug=false -Dc_args={shlex.quote(c_args)}
     elif ! grep -qix 'hooks = true' build/{sanitizer}/meson-private/cmd_line.txt; then
         meson setup --reconfigure build/{sanitizer}; meson configure build/{sanitizer} -Dhooks=true
     fi\n"""
