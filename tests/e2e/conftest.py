@@ -27,7 +27,7 @@ GIVEN_RARE_SEED = os.environ.get(RARE)  # for all tests; if it is empty, none ha
 REAL_SEGMENTS = {"recovery", "storage", "tools", "upgrade", "test_adding.py", "test_user_disk.py"}
 
 # These feed hostile input or disk errors to a daemon.
-SANITIZED_FILES = {"test_sweep.py", "test_lying_clients.py", "test_disk_errors.py", "test_failed_syncs.py",
+SANITIZED_FILES = {"test_lying_clients.py", "test_disk_errors.py", "test_failed_syncs.py",
                    "test_unreadable.py"}
 
 

@@ -23,14 +23,17 @@ mount_sim = executable('mount_sim', sources, include_directories: [inc, include_
 
 test('mount-sim-excuses', mount_sim, args: ['--excuses', meson.project_source_root() / 'docs/reference'],
   suite: 'mount-sim')
-test('mount-sim-itself', find_program('self_test.py'), args: mount_sim, suite: 'mount-sim', timeout: 600)
+# CI tests the simulator itself in one build.
+own_run = sanitized ? '-long' : ''
+test('mount-sim-itself', find_program('self_test.py'), args: mount_sim, suite: 'mount-sim' + own_run,
+  timeout: 600)
 
 scripts = meson.current_source_dir() / 'scripts'
 foreach run, timings : {'': ['--timings', '1'], '-long': ['--timings', '3'], '-release': []}
   test('mount-sim-scripts' + run, mount_sim, args: timings + scripts, suite: 'mount-sim' + run,
     timeout: 600, priority: 1)
 endforeach
-foreach run, count : {'': '21', '-release': '140'}
+foreach run, count : {own_run: '21', '-release': '140'}
   test('mount-sim-replay' + run, find_program('machine/replay.py'), args: [mount_sim, count],
     suite: 'mount-sim' + run, timeout: 600)
 endforeach

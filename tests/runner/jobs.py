@@ -248,6 +248,8 @@ CODE = [
         (BUILD,), UNIT),
     Job("sim-fresh-leases", "build/none/tests/sim/raft-sim --leases $seed-$((seed + 1999))", "deep/sim",
         COMPUTES, (BUILD,), UNIT),
+    Job("mount-sim-long-asan", compute(ASAN, "mount-sim-long"), "deep/mount-sim", COMPUTES, (BUILD_ASAN,),
+        MOUNT_SIM),
     Job("mount-sim-release", compute("none", "mount-sim-release"), "release/mount-sim", COMPUTES, (BUILD,),
         MOUNT_SIM),
     *slices(6, lambda n, _: Job(f"mount-sim-fresh-{n}", mount_seeds("none", (n - 1) * 50000, 50000),

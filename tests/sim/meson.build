@@ -33,10 +33,11 @@ searches = { # name: the option; the last seed of the short run, of the long one
   'replay': ['--same', 10, 50, 200],
 }
 foreach name, search : searches
-  test('sim-' + name, raft_sim, args: [search[0], '1-@0@'.format(search[1])],
+  short = sanitized ? (search[1] + 4) / 5 : search[1] # a seed takes six times as long there
+  test('sim-' + name, raft_sim, args: [search[0], '1-@0@'.format(short)],
     suite: 'sim', timeout: 600)
   test('sim-' + name + '-long', raft_sim,
-    args: [search[0], '@0@-@1@'.format(search[1] + 1, search[2])],
+    args: [search[0], '@0@-@1@'.format(short + 1, search[2])],
     suite: 'sim-long', timeout: 600)
   test('sim-' + name + '-release', raft_sim,
     args: [search[0], '@0@-@1@'.format(search[2] + 1, search[3])],

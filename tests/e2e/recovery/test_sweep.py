@@ -34,11 +34,13 @@ def test_a_sample_of_a_client():
     assert sweep("*-copy:*:feed", "*-restart:*:feed", "--seed", "1", "--sample", "4") == 4
 
 
+@pytest.mark.sanitized
 def test_points_that_have_failed():
     assert sweep("start:read:identity:1:short", "start:write:identity.new:1:short",
                  "restore:allocate:log/first.new:1:once", "start:rename:identity:1:persistent") == 4
 
 
+@pytest.mark.sanitized
 def test_points_of_a_client_that_have_failed():
     assert sweep("client-restart:read:client:1:once", "client-follow:read:client:1:short",
                  "client-follow:read:store.db:38:persistent") == 3
