@@ -42,6 +42,7 @@ struct kernel_permissions {
     uint16_t older_modes; /* the union of their bits; 0: none */
     bool has_older_owner; /* or group */
     bool has_older_group; /* for chmod(2); it can end sooner */
+    bool trusts_answer;   /* to end that, since the daemon cannot open the inode */
     bool is_unknown;      /* it may have any, as when an ACL that it has cached changes */
     bool had_xattrs;      /* at any time */
     bool is_answered;     /* while it was closed, and not disturbed since */

@@ -24,7 +24,7 @@ enum { ASK_TRIES = 32 };
 struct opening {
     struct inquiry inquiry;
     struct list_link link; /* in the mount's list, until it is answered */
-    _Atomic(pid_t) thread;
+    _Atomic(pid_t) thread; /* while it opens the file by its special name, or asks */
     uint64_t nodeid;
     uint64_t ino;
     dev_t device;
@@ -40,6 +40,7 @@ struct opening {
     /* own_descriptor_renew_group() */
     struct request *request;
     request_fn *then;
+    bool was_reached;
     bool has_gid;
     uint32_t gid;
 };
@@ -56,6 +57,10 @@ static bool look(int fd, int sync, struct statx *st)
     return has_answer;
 }
 
+/*
+ * The cached name would keep a removed file's space in use (file/kept.h). So it is looked up again,
+ * in vain, which makes the kernel drop it.
+ */
 static int open_file(struct opening *o)
 {
     char path[PATH_MAX + 32];
@@ -63,6 +68,9 @@ static int open_file(struct opening *o)
     o->thread = gettid();
     const int fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     o->thread = 0;
+    const int again = fd < 0 ? -1 : open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (again >= 0)
+        close(again);
     return fd;
 }
 
@@ -100,6 +108,7 @@ static void renew_group(struct inquiry *inquiry)
     struct opening *o = (struct opening *)inquiry;
     struct statx answer, kept;
     open_inode(inquiry);
+    o->thread = gettid();
     for (int tries = 0; o->fd >= 0 && !o->has_gid && tries < ASK_TRIES; tries++) {
         if (!look(o->fd, AT_STATX_FORCE_SYNC, &answer) || !look(o->fd, AT_STATX_DONT_SYNC, &kept))
             break;
@@ -107,6 +116,8 @@ static void renew_group(struct inquiry *inquiry)
         o->has_gid = kept.stx_ctime.tv_sec == answer.stx_ctime.tv_sec &&
                      kept.stx_ctime.tv_nsec == answer.stx_ctime.tv_nsec;
     }
+    o->thread = 0;
+    o->was_reached = o->fd >= 0;
     if (o->fd >= 0)
         close(o->fd);
     o->fd = -1;
@@ -203,6 +214,8 @@ static void on_renewed(struct inquiry *inquiry, bool known)
     list_remove(&o->link);
     if (known && o->has_gid)
         recheck_note_kept_group(o->request->mount, o->nodeid, o->gid);
+    else if (known && !o->was_reached)
+        recheck_note_unreachable(o->request->mount, o->nodeid);
     o->then(o->request);
 }
 
@@ -223,15 +236,25 @@ void own_descriptor_renew_group(struct request *r, request_fn *then)
     inquiry_start(&o->inquiry, r->mount->inbox, r->raw->uid);
 }
 
-uint64_t own_descriptor_wanted(const struct mount *m, pid_t thread, const char *name)
+static uint64_t nodeid_of_thread(const struct mount *m, pid_t thread)
 {
     debug_assert_thread("loop");
-    if (!thread || strncmp(name, NAME_PREFIX, strlen(NAME_PREFIX)) != 0)
+    if (!thread)
         return 0;
     list_for_each_entry (const struct opening, o, &m->cache->openings, link)
         if (o->thread == thread)
             return o->nodeid;
     return 0;
+}
+
+uint64_t own_descriptor_wanted(const struct mount *m, pid_t thread, const char *name)
+{
+    return strncmp(name, NAME_PREFIX, strlen(NAME_PREFIX)) == 0 ? nodeid_of_thread(m, thread) : 0;
+}
+
+bool own_descriptor_has_sent(const struct request *r)
+{
+    return r->opcode == FUSE_GETATTR && nodeid_of_thread(r->mount, r->caller) == r->nodeid;
 }
 
 bool own_descriptor_needs_requests(void)

@@ -30,13 +30,16 @@ typedef void own_descriptor_fn(void *ctx, int fd);
 void own_descriptor_open(const struct request *r, own_descriptor_fn *done, void *ctx);
 
 /*
- * Makes the kernel take the group of r->nodeid, and if it has, tells permission_recheck.h. Then
- * `then` runs, later.
+ * Makes the kernel take the group of r->nodeid, and tells permission_recheck.h if it has, or if the
+ * inode cannot be opened. Then `then` runs, later.
  */
 void own_descriptor_renew_group(struct request *r, void (*then)(struct request *r));
 
 /* The nodeid that this thread's LOOKUP of a name in a special directory is to find; or 0. */
 [[nodiscard]] uint64_t own_descriptor_wanted(const struct mount *m, pid_t thread, const char *name);
+
+/* Whether it is a GETATTR of own_descriptor_renew_group(). */
+[[nodiscard]] bool own_descriptor_has_sent(const struct request *r);
 
 /* Whether a thread may still wait for the mount. execve(2) would wait for that thread. */
 [[nodiscard]] bool own_descriptor_needs_requests(void);

@@ -34,6 +34,12 @@ static bool is_uncertain(const struct kernel_permissions *p)
     return p->older_modes || p->has_older_owner || p->is_unknown;
 }
 
+/* After a crash only the group is in doubt. */
+static bool has_doubt(const struct kernel_permissions *p)
+{
+    return is_uncertain(p) || p->has_older_group;
+}
+
 static bool differs(const struct kernel_permissions *p, const struct store_attr *attr)
 {
     return p->mode != attr->mode || p->uid != attr->uid || p->gid != attr->gid;
@@ -84,6 +90,7 @@ static void give(struct kernel_permissions *p, const struct store_attr *attr)
     if (p->mode && p->gid != attr->gid) {
         p->older_gid = p->has_older_group ? UINT32_MAX : p->gid;
         p->has_older_group = true;
+        p->trusts_answer = false;
     }
     p->mode = (uint16_t)attr->mode;
     p->uid = attr->uid;
@@ -91,12 +98,19 @@ static void give(struct kernel_permissions *p, const struct store_attr *attr)
     p->had_xattrs = p->had_xattrs || attr->has_xattrs;
 }
 
+static void answer(struct kernel_permissions *p, const struct store_attr *attr)
+{
+    give(p, attr);
+    if (p->trusts_answer)
+        p->has_older_group = p->trusts_answer = false;
+}
+
 void recheck_note_entry(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
 {
     struct kernel_permissions *p = lock_permissions(m, nodeid);
     if (!p)
         return;
-    give(p, attr);
+    answer(p, attr);
     unlock_permissions(m);
 }
 
@@ -105,8 +119,8 @@ bool recheck_note_getattr(struct mount *m, uint64_t nodeid, const struct store_a
     struct kernel_permissions *p = lock_permissions(m, nodeid);
     if (!p)
         return true;
-    give(p, attr);
-    if (is_uncertain(p) && !p->is_answered)
+    answer(p, attr);
+    if (has_doubt(p) && !p->is_answered)
         p->is_answered = !is_open(m, nodeid);
     const bool may_be_cached = !is_uncertain(p) || p->is_answered;
     unlock_permissions(m);
@@ -150,6 +164,15 @@ void recheck_note_kept_group(struct mount *m, uint64_t nodeid, uint32_t gid)
     if (!p)
         return;
     p->has_older_group = p->has_older_group && p->gid != gid;
+    unlock_permissions(m);
+}
+
+void recheck_note_unreachable(struct mount *m, uint64_t nodeid)
+{
+    struct kernel_permissions *p = lock_permissions(m, nodeid);
+    if (!p)
+        return;
+    p->trusts_answer = true;
     unlock_permissions(m);
 }
 
@@ -213,7 +236,7 @@ bool recheck_is_due(const struct request *r, uint64_t nodeid, unsigned want)
     struct kernel_permissions *p = r->replays ? NULL : lock_permissions(m, nodeid);
     if (!p)
         return false;
-    if (is_uncertain(p) && must_have_taken(m, nodeid, p)) {
+    if (has_doubt(p) && must_have_taken(m, nodeid, p)) {
         p->older_modes = 0;
         p->has_older_owner = p->has_older_group = p->is_unknown = false;
     }

@@ -70,6 +70,12 @@ bool recheck_doubts_group(const struct request *r, const struct store_attr *attr
 void recheck_note_kept_group(struct mount *m, uint64_t nodeid, uint32_t gid);
 
 /*
+ * The daemon cannot open the inode to see that, and no chmod(2) could ever succeed. So the kernel
+ * is believed to take the next answer, such as that for its repeated walk.
+ */
+void recheck_note_unreachable(struct mount *m, uint64_t nodeid);
+
+/*
  * Whether execve(2) may apply a set-ID bit that is gone, or one for a former owner. No test can
  * make up for that, so its OPEN must fail.
  */

@@ -43,6 +43,8 @@ struct settling {
     bool must_ask;
     bool may_store;   /* if it does not ask, or does so in vain */
     bool invalidates; /* before that */
+    bool is_paged;    /* so an invalidation is likely to discard the caller's own answer */
+    bool may_fail;    /* before Linux 6.6 the request may be a read's */
     int fd;           /* with O_PATH, or -1 */
     bool has_failed;  /* a caller with a descriptor may go by an old size */
 };
@@ -360,8 +362,7 @@ static void settle(struct settling *s)
     const bool was_taken = s->fd >= 0 && ask_until_taken(s->fd, &s->attr);
     if (!was_taken && s->may_store)
         grow(s);
-    /* Before Linux 6.6 the request may be a read's, beside a write that discards all answers. */
-    s->has_failed = s->must_ask && !was_taken && s->has_handle && (s->fd < 0 || m->maps_direct);
+    s->has_failed = !was_taken && s->may_fail && (s->fd >= 0 || s->is_paged);
     pthread_mutex_lock(&m->files->open_lock);
     if (s->nodeid == s->inode->link.key)
         note_left(&s->inode->pages.size, s, was_taken);
@@ -460,7 +461,9 @@ static struct settling *new_settling(struct request *r, struct inode *inode)
                            .must_ask = may_be_larger || k->has_other_access,
                            .may_store = is_lock || !needs_answer,
                            .invalidates = inode->paged || (is_lock && may_be_larger),
+                           .is_paged = inode->paged,
                            .fd = -1};
+    s->may_fail = s->must_ask && s->has_handle && r->mount->maps_direct;
     list_init(&s->request);
     list_init(&s->reads);
     list_push_back(&k->settlings, &s->of_inode);
@@ -576,7 +579,7 @@ void size_refresh_keep_pages(const struct request *r)
 
 bool size_refresh_is_own(const struct request *r)
 {
-    return r->caller && r->caller == r->mount->pages->sizes.asker;
+    return (r->caller && r->caller == r->mount->pages->sizes.asker) || own_descriptor_has_sent(r);
 }
 
 bool size_refresh_hold_read(struct request *r)

@@ -21,6 +21,7 @@ from cluster import RAFTFS, run, until_done
 from lingering import LINGER, crash
 from locking import opened
 from restarts import install, restart
+from surroundings import KERNEL
 from waiting import eventually
 from watchdog import connections, fusectl
 
@@ -217,6 +218,14 @@ def unseen(cluster):
     here.kill()  # unshare passes no other signal on
 
 
+def confine(cluster, node):
+    """Like an ordinary user's daemon, it can neither inspect other users nor enter their directories."""
+    node.program = f"{cluster.top}/confined"
+    node.own_options += ["-o", LINGER]
+    without = "-sys_ptrace,-dac_override,-dac_read_search"
+    install(node.program, script=f'exec setpriv --bounding-set={without} --inh-caps={without} {RAFTFS} "$@"')
+
+
 def hold_as_owner(there, here, call):
     """The user's `fd` is open on its own file, in a group that it is not in."""
     grant(there, here, f"chown {USER}:0 f; chmod 755 f")
@@ -285,6 +294,45 @@ def test_a_directory_keeps_the_bit_for_unseen_root_without_the_capability(unseen
             assert os.stat(here.path(path)).st_mode & 0o7777 == mode
 
 
+def test_chmod_of_a_directory_that_the_daemon_cannot_reach(cluster):
+    there, here = start(cluster, prepare=lambda node: confine(cluster, node))
+    there.shell(f"mkdir dir/a; chown {USER} dir dir/a; chmod 700 dir").check_returncode()
+    with user(here, [GROUP, GROUP + 1]) as call:
+        fd = call("os.open('dir/a', os.O_RDONLY)")
+        change(there, here, f"chgrp {GROUP} a")
+        assert [call(f"os.fchmod({fd}, 0o2750)") for _ in range(2)] == ["ESTALE", "ESTALE"]
+        assert call(f"os.fstat({fd}) and os.fchmod({fd}, 0o2750)") == "ok"
+        change(there, here, f"chgrp {GROUP + 1} a")
+        assert call("os.chmod('dir/a', 0o2755)") == "ok"
+        assert os.stat(there.path("dir/a")).st_mode & 0o7777 == 0o2755
+
+
+def test_a_crash_fails_no_fchmod_of_a_file_that_is_opened_later(cluster):
+    there, here = start(cluster, prepare=lambda node: confine(cluster, node))
+    with user(here) as call:
+        grant(there, here, f"chown {USER}:0 f")
+        assert call("os.stat('dir/f').st_uid") == str(USER)
+        crash(here)
+        cluster.wait_whole()
+        assert call("os.stat('dir/f').st_uid") == str(USER)
+        time.sleep(SETTLED_S)
+        assert call("os.fchmod(os.open('dir/f', os.O_RDONLY), 0o640)") == "ok"
+
+
+def test_an_unseen_chmod_without_a_quorum_gets_the_usual_error(cluster):
+    def prepare(node):
+        confine(cluster, node)
+        node.own_options += ["-o", "timeout=1"]
+
+    there, here = start(cluster, prepare=prepare)
+    with user(here, [GROUP]) as call:
+        hold_as_owner(there, here, call)
+        change(there, here, f"chgrp {GROUP} f")
+        there.kill()
+        results = [call("os.fchmod(fd, 0o2750)") for _ in range(2)]
+        assert results[0] == "ESTALE" and results[1] in ("ETIMEDOUT", "EROFS")
+
+
 @contextlib.contextmanager
 def mapped(path):
     """The invalidation of its pages discards the answer for which a seek is waiting."""
@@ -311,6 +359,19 @@ def test_a_seek_by_a_caller_that_cannot_be_seen_finds_the_end(unseen):
     assert not any(os.path.lexists(here.path(f".raft/inode.{thread}")) for thread in range(50))
 
 
+def test_such_a_seek_does_not_keep_a_removed_file(unseen):
+    there, here = unseen
+    change(there, here, "seq 10000 > f")
+    with opened(here.path("dir/f")) as fd:
+        change(there, here, "truncate -s 9000 f")
+        assert os.lseek(fd, 0, os.SEEK_END) == 9000
+        os.unlink(here.path("dir/f"))
+        os.write(fd, b"x")
+        assert os.listdir(f"{here.data}/orphans")
+    eventually("its release", lambda: not os.listdir(f"{here.data}/orphans"))
+
+
+@pytest.mark.skipif(KERNEL < (6, 6), reason="read(2) sends the same request")
 def test_that_seek_is_refused_while_the_daemon_cannot_reach_its_mount(unseen):
     there, here = unseen
     with mapped(here.path("dir/f")) as fd:
@@ -322,6 +383,16 @@ def test_that_seek_is_refused_while_the_daemon_cannot_reach_its_mount(unseen):
         finally:
             run("umount", here.mount)
         assert (refused.value.errno, os.lseek(fd, 0, os.SEEK_END)) == (errno.ESTALE, 0)
+
+
+def test_but_not_if_the_file_is_not_mapped(cluster):
+    there, here = start(cluster, prepare=lambda node: confine(cluster, node))
+    with user(here) as call:
+        fd = call("os.open('dir/f', os.O_RDONLY)")
+        change(there, here, f"chown {USER} ..; chmod 700 ..")
+        for size in 9, 5:
+            change(there, here, f"truncate -s {size} f")
+            assert call(f"os.lseek({fd}, 0, os.SEEK_END)") == str(size)
 
 
 @pytest.mark.long
