@@ -70,6 +70,10 @@ def run(machines: Machines) -> str:
 
     holder, waiter = contend("first", "second")
     machines.survive_election(lambda: not has_entered("second"))
+    # A holder deletes .lockinfo before it unlocks, and a waiter whose try ends just then gives up, as it does
+    # with Consul. So let the holder finish in the pause after a try, which by now lasts 8 s or more.
+    machines.servers[1].wait_blocked(1)
+    machines.servers[1].wait_blocked(0)
     assert finish(holder, "first") == finish(waiter, "second") == 0
 
     holder, waiter = contend("killed", "after_kill")
