@@ -124,7 +124,7 @@ def move_copy(s: Scene) -> None:
 def start_joiner(s: Scene) -> None:
     joiner = s.cluster.add()
     joiner.program = PLAIN
-    joiner.start(join=f"127.0.0.1:{free_port()}")
+    joiner.start(join=f"127.0.0.1:{free_port()}", options=["-o", f"timeout={PATIENCE_S}"])
     s.words.update(joiner=joiner.name, address=joiner.address)
 
 
@@ -315,7 +315,9 @@ FILES = [
     path("listxattr", "tree/files/new", os.listxattr),
     path("removexattr", "tree/files/new", lambda p: os.removexattr(p, "user.name")),
     path("rename", "tree/files/new", rename_and_back),
-    path("rename", "tree/files", rename_and_back),
+    # The first rename of a directory after a restart visits every volume (store/apply/pinned_dirs.h).
+    Row("rename tree/files", lambda s: rename_and_back(s.root / "tree/files"),
+        prepare=lambda s: rename_and_back(s.root / "tree/files")),
     path("unlink", "tree/files/new", os.unlink),
     path("link", "links/new", lambda p: os.link(p.with_name("0"), p)),
     path("rename", "links/new", rename_and_back),
