@@ -65,7 +65,7 @@ def test_raftfsctl_names_the_cause_of_a_failed_change(shared):
     key = shared.volume("cause", "rw")
     first = shared.client(key)
     second = shared.client(key)
-    first.wait_health("another client has started")
+    first.wait_health("read-only: another client has started")
     assert first.status()["health_condition"] == "displaced"
     assert re.findall(r'condition="(\w+)"} 1', first.read(".raft/metrics")) == ["displaced"]
     for command in "put key value", "lock key -- true":

@@ -130,7 +130,7 @@ def test_a_second_machine_displaces_the_first(shared):
     first = shared.client(key)
     first.write("key", "first")
     second = shared.client(key)
-    first.wait_health("another client has started with the credential displaced")
+    first.wait_health("read-only: another client has started with the credential displaced")
     fails_with(errno.EROFS, first.write, "key", "lost")
     assert "no member takes changes from this client" in attempt(first.mount, "put key lost").text
     second.write("key", "second")

@@ -274,7 +274,7 @@ def test_clients_are_revoked_displaced_cut_off_and_killed(fleet):
 
     fleet.ctl("client", "remove", "old")
     second = fleet.client(key, options=["-id", "second"])
-    writer.wait_health("another client has started")
+    writer.wait_health("read-only: another client has started")
     revoked.wait_health("was revoked")
     for _ in range(4):
         before = member.metric("client_refusals_total")
