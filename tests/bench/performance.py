@@ -51,7 +51,8 @@ The parts are {parts}; `report` writes [docs/report/](../report/report.md). They
 Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox; `reads` needs nginx and php-cli,
 `writes` rsync, sqlite3 and nodejs, `http` `consul` in PATH, and
 `size` 50 GB of disk. etcd 3.5 is unpacked from Debian 13's
-packages into `build/etcd`, also on Debian 12. Each part
+packages into `build/etcd`, also on Debian 12; to use another 3.5, set `RAFTFS_ETCD` to a directory with `bin/etcd` and
+`bin/etcdctl`. Each part
 runs in a temporary directory and cleans up; one that fails keeps its earlier figures. publish.sh shows the script behind each part. These take any
 builds of the daemon, and measure them in turns:
 
@@ -142,8 +143,8 @@ def machines(f):
                      + (" raftfs and etcd use TLS between their nodes." if m.get("encrypted") else ""))
     steal = f.get("steal-percent")
     noise = "" if not steal else \
-        f" It is a virtual machine, whose host took {steal:.0f} % of the CPU time in the median part " \
-        f"of the run and {f.worst('steal-percent'):.0f} % in the worst; that inflates means and tails."
+        f" It is a virtual machine, whose host took {steal:.1f} % of the CPU time in the median part " \
+        f"of the run and {f.worst('steal-percent'):.1f} % in the worst; that inflates means and tails."
     return "\n\n".join(texts) + noise
 
 
