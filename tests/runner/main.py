@@ -116,9 +116,12 @@ def run_ninja(jobs: list[Job], descriptors: list[int]) -> bool:
         needs = " ".join(f"{need.name}.job" for need in job.needs if need in jobs)
         lines.append(f"build {job.name}.job: job {needs}\n  name = {job.name}\n  pool = {job.load.name}")
     (RESULTS / "build.ninja").write_text("\n".join(lines) + "\n")
+    # By default ninja would begin with a job that nothing needs, while the others wait for their builds.
+    targets = [f"{job.name}.job" for job in jobs]
     with open(RESULTS / "ninja.log", "w") as log:
-        ninja = subprocess.Popen(["ninja", "-k", "0", "-j", str(len(Load))], cwd=RESULTS, stdout=log,
-                                 stdin=subprocess.DEVNULL, pass_fds=descriptors, preexec_fn=end_with_parent)
+        ninja = subprocess.Popen(["ninja", "-k", "0", "-j", str(len(Load)), *targets], cwd=RESULTS,
+                                 stdout=log, stdin=subprocess.DEVNULL, pass_fds=descriptors,
+                                 preexec_fn=end_with_parent)
     try:
         return ninja.wait() in (0, 1)
     except KeyboardInterrupt:
