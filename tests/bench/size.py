@@ -12,7 +12,7 @@ each. A million take about 50 GB under TMPDIR. Prints a line of JSON for each fi
     by-snapshot-s the same, instead, if the leader has compacted its log
     verify-s      `raftfsctl verify --deep`, after that
     peak-mb       the most resident memory that a node has had
-    elections     since the cluster started
+    elections     since the cluster started; after one, the nodes' logs go to stderr
 """
 import concurrent.futures
 import contextlib
@@ -106,7 +106,10 @@ def main() -> None:
             peaks_mb = three.memory_mb("VmHWM")
             replace_follower(three, f"size-{files}")
             tell(f"size-{files}-peak-mb", value=max(peaks_mb + three.memory_mb("VmHWM")))
-            tell(f"size-{files}-elections", value=int(three.nodes[0].status()["term"]) - first_term)
+            elections = int(three.nodes[0].status()["term"]) - first_term
+            tell(f"size-{files}-elections", value=elections)
+            if elections:
+                print(*sorted(line for node in three.nodes for line in node.lines), sep="\n", file=sys.stderr)
 
 
 if __name__ == "__main__":
