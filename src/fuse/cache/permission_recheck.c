@@ -98,10 +98,17 @@ static void give(struct kernel_permissions *p, const struct store_attr *attr)
     p->had_xattrs = p->had_xattrs || attr->has_xattrs;
 }
 
-static void answer(struct kernel_permissions *p, const struct store_attr *attr)
+static bool is_at_rest(struct mount *m, uint64_t nodeid, const struct kernel_permissions *p)
+{
+    return clock_mono_us() >= p->disturbed_us + stretched(REVOCATION_RECENT_US) &&
+           !is_open(m, nodeid) && !has_running_setattr(m, nodeid);
+}
+
+static void answer(struct mount *m, uint64_t nodeid, struct kernel_permissions *p,
+                   const struct store_attr *attr)
 {
     give(p, attr);
-    if (p->trusts_answer)
+    if (p->trusts_answer && is_at_rest(m, nodeid, p))
         p->has_older_group = p->trusts_answer = false;
 }
 
@@ -110,7 +117,7 @@ void recheck_note_entry(struct mount *m, uint64_t nodeid, const struct store_att
     struct kernel_permissions *p = lock_permissions(m, nodeid);
     if (!p)
         return;
-    answer(p, attr);
+    answer(m, nodeid, p, attr);
     unlock_permissions(m);
 }
 
@@ -119,7 +126,7 @@ bool recheck_note_getattr(struct mount *m, uint64_t nodeid, const struct store_a
     struct kernel_permissions *p = lock_permissions(m, nodeid);
     if (!p)
         return true;
-    answer(p, attr);
+    answer(m, nodeid, p, attr);
     if (has_doubt(p) && !p->is_answered)
         p->is_answered = !is_open(m, nodeid);
     const bool may_be_cached = !is_uncertain(p) || p->is_answered;
@@ -215,11 +222,9 @@ void recheck_note_change(struct mount *m, const struct store_change *change)
 static bool must_have_taken(struct mount *m, uint64_t nodeid, const struct kernel_permissions *p)
 {
     const struct revocations *revocations = &m->cache->notifier.revocations;
-    const uint64_t now_us = clock_mono_us();
-    return p->is_answered && now_us >= p->disturbed_us + stretched(REVOCATION_RECENT_US) &&
-           revocations->invalidated == revocations->made &&
-           now_us >= revocations->invalidated_us + REVOCATION_RECENT_US && !is_open(m, nodeid) &&
-           !has_running_setattr(m, nodeid);
+    return p->is_answered && revocations->invalidated == revocations->made &&
+           clock_mono_us() >= revocations->invalidated_us + REVOCATION_RECENT_US &&
+           is_at_rest(m, nodeid, p);
 }
 
 /* Even a narrower mode can grant more than an ACL: without group bits, the kernel ignores that. */

@@ -70,8 +70,8 @@ bool recheck_doubts_group(const struct request *r, const struct store_attr *attr
 void recheck_note_kept_group(struct mount *m, uint64_t nodeid, uint32_t gid);
 
 /*
- * The daemon cannot open the inode to see that, and no chmod(2) could ever succeed. So the kernel
- * is believed to take the next answer, such as that for its repeated walk.
+ * The daemon cannot open the inode to see that. The doubt then ends with an answer that nothing can
+ * void, such as that for a repeated walk: the inode is closed, and undisturbed for a second.
  */
 void recheck_note_unreachable(struct mount *m, uint64_t nodeid);
 

@@ -5,14 +5,17 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/debug_assert.h"
 #include "base/memory.h"
 #include "base/number.h"
+#include "base/stretch.h"
 #include "base/thread.h"
 #include "fuse/cache/cached_volumes.h"
 #include "fuse/cache/layer.h"
 #include "fuse/cache/own_descriptor.h"
 #include "fuse/caller/open_callers_file.h"
+#include "fuse/caller/system_call.h"
 #include "fuse/continuity/epoch.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
@@ -35,6 +38,7 @@ struct settling {
     /* For the thread. */
     struct mount *mount;
     uint64_t nodeid;
+    uint64_t asked_us; /* when the request came */
     struct store_attr attr;
     uint64_t store_bytes; /* under open_lock: the file has had no smaller size since */
     bool is_outdated;     /* under open_lock: by something that has no version */
@@ -43,8 +47,8 @@ struct settling {
     bool must_ask;
     bool may_store;   /* if it does not ask, or does so in vain */
     bool invalidates; /* before that */
-    bool is_paged;    /* so an invalidation is likely to discard the caller's own answer */
-    bool may_fail;    /* before Linux 6.6 the request may be a read's */
+    bool may_be_read; /* before Linux 6.6, read(2) of a cached descriptor sends GETATTR too */
+    bool is_exposed;  /* it has no answer of its own, or any drop of pages may discard that */
     int fd;           /* with O_PATH, or -1 */
     bool has_failed;  /* a caller with a descriptor may go by an old size */
 };
@@ -61,6 +65,7 @@ static void limit_store(struct kernel_size *k, uint64_t bytes)
 static void unsettle(struct kernel_size *k, uint64_t most_bytes)
 {
     k->is_unsettled = true;
+    k->disturbed_us = clock_mono_us();
     k->most_bytes = max_of(k->most_bytes, most_bytes);
     list_for_each_entry (struct settling, s, &k->settlings, of_inode)
         s->is_outdated = true;
@@ -109,6 +114,7 @@ static void note_change(struct mount *m, struct inode *inode, const struct store
         k->has_foreign_pages = true;
     k->most_bytes = is_followed ? bytes : max_of(k->most_bytes, max_of(k->attr.size_bytes, bytes));
     k->attr = change->attr;
+    k->disturbed_us = clock_mono_us();
     limit_store(k, bytes);
 }
 
@@ -354,6 +360,16 @@ static void note_left(struct kernel_size *k, const struct settling *s, bool was_
         k->left_version = 0;
 }
 
+/*
+ * Whether the kernel will take the request's own answer. After a change, an invalidation or an
+ * older answer may be on its way, and any direct read may be by AIO.
+ */
+static bool is_answer_safe(const struct settling *s)
+{
+    const uint64_t rest_us = s->inode->pages.size.disturbed_us + stretched(REVOCATION_RECENT_US);
+    return s->fd < 0 && !s->is_exposed && s->asked_us >= rest_us;
+}
+
 static void settle(struct settling *s)
 {
     debug_assert_thread("sizes");
@@ -362,7 +378,7 @@ static void settle(struct settling *s)
     const bool was_taken = s->fd >= 0 && ask_until_taken(s->fd, &s->attr);
     if (!was_taken && s->may_store)
         grow(s);
-    s->has_failed = !was_taken && s->may_fail && (s->fd >= 0 || s->is_paged);
+    s->has_failed = !was_taken && s->must_ask && s->has_handle && !is_answer_safe(s);
     pthread_mutex_lock(&m->files->open_lock);
     if (s->nodeid == s->inode->link.key)
         note_left(&s->inode->pages.size, s, was_taken);
@@ -398,12 +414,9 @@ static struct request *request_of(const struct settling *s)
     return list_entry(list_first(&s->request), struct request, waiter.link);
 }
 
-static void on_settled(struct inbox_item *item)
+static void finish(struct settling *s, bool refuses)
 {
-    debug_assert_thread("loop");
-    struct settling *s = (struct settling *)item;
     struct mount *m = s->mount;
-    close_file(s); /* if the mount is stopping */
     pthread_mutex_lock(&m->files->open_lock);
     list_remove(&s->of_inode);
     pthread_mutex_unlock(&m->files->open_lock);
@@ -411,11 +424,30 @@ static void on_settled(struct inbox_item *item)
     waiters_resume(&s->reads, 0);
     inode_put(s->inode);
     struct request *r = request_of(s);
-    if (r && r->opcode == FUSE_GETATTR && s->has_failed)
+    if (r && refuses)
         r->status = -ESTALE;
     waiters_resume(&s->request, 0);
     memory_free(s);
     mount_ran(m);
+}
+
+/* A larger size does not harm a read, so a call that may be one is not refused. */
+static void on_system_call(void *ctx, struct system_call call)
+{
+    finish(ctx, call.transfer == TRANSFER_NONE);
+}
+
+static void on_settled(struct inbox_item *item)
+{
+    debug_assert_thread("loop");
+    struct settling *s = (struct settling *)item;
+    const struct request *r = request_of(s);
+    const bool refuses = r && r->opcode == FUSE_GETATTR && s->has_failed;
+    close_file(s); /* if the mount is stopping */
+    if (refuses && s->may_be_read)
+        system_call_ask(s->mount->inbox, r->raw->uid, r->caller, on_system_call, s);
+    else
+        finish(s, refuses);
 }
 
 static void on_reopened(void *ctx, int fd)
@@ -449,11 +481,14 @@ static struct settling *new_settling(struct request *r, struct inode *inode)
     const bool is_lock = r->opcode != FUSE_GETATTR;
     const bool may_be_larger = k->most_bytes > attr->size_bytes || r->nodeid != inode->link.key;
     const bool needs_answer = k->has_other_access || (may_be_larger && inode->paged);
+    const bool may_be_read = !r->mount->maps_direct && inode->paged && r->handle &&
+                             handle_reads(r->handle) && !(r->handle->flags & O_APPEND);
     struct settling *s = memory_alloc(sizeof(*s));
     *s = (struct settling){.task = {.item.deliver = on_settled, .run = run},
                            .inode = inode,
                            .mount = r->mount,
                            .nodeid = r->nodeid,
+                           .asked_us = r->since_us,
                            .attr = *attr,
                            .store_bytes = attr->size_bytes,
                            .has_handle = has_descriptor(r),
@@ -461,9 +496,9 @@ static struct settling *new_settling(struct request *r, struct inode *inode)
                            .must_ask = may_be_larger || k->has_other_access,
                            .may_store = is_lock || !needs_answer,
                            .invalidates = inode->paged || (is_lock && may_be_larger),
-                           .is_paged = inode->paged,
+                           .may_be_read = may_be_read,
+                           .is_exposed = is_lock || (inode->paged && !may_be_read),
                            .fd = -1};
-    s->may_fail = s->must_ask && s->has_handle && r->mount->maps_direct;
     list_init(&s->request);
     list_init(&s->reads);
     list_push_back(&k->settlings, &s->of_inode);
@@ -585,6 +620,7 @@ bool size_refresh_is_own(const struct request *r)
 bool size_refresh_hold_read(struct request *r)
 {
     debug_assert_thread("loop");
+    r->handle->inode->pages.size.disturbed_us = clock_mono_us();
     list_for_each_entry (struct settling, s, &r->handle->inode->pages.size.settlings, of_inode) {
         if (s->holds_reads) {
             request_park(r, &s->reads, flow_retry);

@@ -21,8 +21,9 @@
  *
  * A caller can make that search in /proc as slow as it likes, so no request waits for another's. If
  * it finds nothing, a stat is left to its own answer. For a request through a descriptor the daemon
- * opens the file by itself (cache/own_descriptor.h). If that fails too, it would fail each time, so
- * only a mapped file's SEEK_END gets ESTALE, and any other is left to its own answer.
+ * opens the file by itself (cache/own_descriptor.h). If that fails too, SEEK_END gets ESTALE until
+ * nothing can discard its own answer: the file has no pages, and was neither changed nor read for a
+ * second.
  * A file that only may have shrunk, as any may after a restart, may also have grown, so the next
  * OPEN raises it.
  *

@@ -37,6 +37,8 @@ struct kernel_size {
     bool has_lost_change;     /* one has timed out, so the kernel may miss this node's changes */
     bool has_foreign_pages;   /* a change that it has not followed may have left some stale */
     struct list settlings;    /* only the loop changes the list */
+
+    _Atomic(uint64_t) disturbed_us; /* by a change or a direct read; needs no lock */
 };
 
 /* size_push.h */

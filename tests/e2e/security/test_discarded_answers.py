@@ -294,6 +294,7 @@ def test_a_directory_keeps_the_bit_for_unseen_root_without_the_capability(unseen
             assert os.stat(here.path(path)).st_mode & 0o7777 == mode
 
 
+@pytest.mark.real_deadlines
 def test_chmod_of_a_directory_that_the_daemon_cannot_reach(cluster):
     there, here = start(cluster, prepare=lambda node: confine(cluster, node))
     there.shell(f"mkdir dir/a; chown {USER} dir dir/a; chmod 700 dir").check_returncode()
@@ -301,10 +302,26 @@ def test_chmod_of_a_directory_that_the_daemon_cannot_reach(cluster):
         fd = call("os.open('dir/a', os.O_RDONLY)")
         change(there, here, f"chgrp {GROUP} a")
         assert [call(f"os.fchmod({fd}, 0o2750)") for _ in range(2)] == ["ESTALE", "ESTALE"]
-        assert call(f"os.fstat({fd}) and os.fchmod({fd}, 0o2750)") == "ok"
+        eventually("a success", lambda: call(f"os.fstat({fd}) and os.fchmod({fd}, 0o2750)") == "ok")
         change(there, here, f"chgrp {GROUP + 1} a")
-        assert call("os.chmod('dir/a', 0o2755)") == "ok"
+        eventually("a success", lambda: call("os.chmod('dir/a', 0o2755)") == "ok")
         assert os.stat(there.path("dir/a")).st_mode & 0o7777 == 0o2755
+
+
+def shut_out(there, here):
+    """A confined daemon can then open no file of its mount."""
+    change(there, here, f"chown {USER} ..; chmod 700 ..")
+
+
+def test_chmod_of_a_busy_file_that_the_daemon_cannot_reach_is_refused(cluster):
+    there, here = start(cluster, prepare=lambda node: confine(cluster, node))
+    with user(here, [GROUP]) as call:
+        hold_as_owner(there, here, call)
+        shut_out(there, here)
+        with copying(here):
+            change(there, here, f"chgrp {GROUP} f")
+            for _ in range(3):
+                assert (call("os.fstat(fd) and os.fchmod(fd, 0o2750)"), mode_of(there)) == ("ESTALE", 0o755)
 
 
 def test_a_crash_fails_no_fchmod_of_a_file_that_is_opened_later(cluster):
@@ -371,7 +388,7 @@ def test_such_a_seek_does_not_keep_a_removed_file(unseen):
     eventually("its release", lambda: not os.listdir(f"{here.data}/orphans"))
 
 
-@pytest.mark.skipif(KERNEL < (6, 6), reason="read(2) sends the same request")
+@pytest.mark.skipif(KERNEL < (6, 6), reason="a hidden read(2) sends the same request")
 def test_that_seek_is_refused_while_the_daemon_cannot_reach_its_mount(unseen):
     there, here = unseen
     with mapped(here.path("dir/f")) as fd:
@@ -385,14 +402,49 @@ def test_that_seek_is_refused_while_the_daemon_cannot_reach_its_mount(unseen):
         assert (refused.value.errno, os.lseek(fd, 0, os.SEEK_END)) == (errno.ESTALE, 0)
 
 
-def test_but_not_if_the_file_is_not_mapped(cluster):
+def test_so_is_that_of_an_unmapped_file_which_has_just_shrunk(cluster):
+    there, here = start(cluster, prepare=lambda node: confine(cluster, node))
+    ino = os.stat(here.path("dir/f")).st_ino
+    with user(here) as call:
+        fd = call("os.open('dir/f', os.O_RDONLY)")
+        seek = f"os.lseek({fd}, 0, os.SEEK_END)"
+        shut_out(there, here)
+        change(there, here, "truncate -s 9 f")
+        assert call(seek) == "9"
+        change(there, here, "truncate -s 5 f")
+        assert call_with_first_answer_voided(cluster, here, ino, call, seek) == "ESTALE"
+
+
+@pytest.mark.real_deadlines
+def test_but_only_until_the_file_is_at_rest(cluster):
     there, here = start(cluster, prepare=lambda node: confine(cluster, node))
     with user(here) as call:
         fd = call("os.open('dir/f', os.O_RDONLY)")
-        change(there, here, f"chown {USER} ..; chmod 700 ..")
+        shut_out(there, here)
         for size in 9, 5:
             change(there, here, f"truncate -s {size} f")
-            assert call(f"os.lseek({fd}, 0, os.SEEK_END)") == str(size)
+            assert eventually("an answer", lambda: call(f"os.lseek({fd}, 0, os.SEEK_END)"),
+                              lambda result: result != "ESTALE") == str(size)
+
+
+def test_a_size_that_the_daemon_cannot_confirm_fails_a_seek_but_no_read(cluster):
+    """Before Linux 6.6 both send the same request."""
+    there, here = start(cluster)
+    change(there, here, "seq 3 > f")
+    with opened(here.path("dir/f")) as fd:
+        assert os.lseek(fd, 0, os.SEEK_END) == 6
+        (thread,) = costs.threads(here, "sizes")
+        argv = ["strace", "-e", "trace=statx", "-e", "inject=statx:error=EIO", "-p", thread.name]
+        with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True) as strace:
+            try:
+                assert "attached" in strace.stderr.readline()
+                os.truncate(there.path("dir/f"), 2)
+                with pytest.raises(OSError) as refused:
+                    os.lseek(fd, 0, os.SEEK_END)
+                assert (refused.value.errno, os.pread(fd, 9, 0)) == (errno.ESTALE, b"1\n")
+            finally:
+                strace.terminate()
+        assert os.lseek(fd, 0, os.SEEK_END) == 2
 
 
 @pytest.mark.long
