@@ -13,7 +13,8 @@ import slices
 from cached_cluster import BufferedCluster, CachedCluster
 from client_cluster import ClientCluster
 from clients import Fleet
-from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, Cluster, Timeout, rare_seed
+from cluster import (PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, Cluster, Timeout, rare_seed,
+                     release_ports)
 from lingering import remove_tree
 from links import Links
 from mounting import obstacle
@@ -174,6 +175,13 @@ def pytest_runtest_call():
     signal.alarm(MOST_S)
     yield
     signal.alarm(0)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def kept_ports():
+    """It ends after all other fixtures, so no node may outlive its test's file."""
+    yield
+    release_ports()
 
 
 @pytest.fixture
