@@ -29,25 +29,32 @@ slow_suites = {'cache-races': 'slow-tsan', 'unsaved-races': 'slow-tsan', 'conten
 also_unsaved = ['apply', 'cache-races', 'content', 'ephemeral', 'events', 'evict', 'expiry', 'full',
   'lapses', 'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'expiry-authority', 'transaction', 'xattrs']
 
+fixtures = {}
+foreach name : ['expiry', 'feed', 'predict', 'volume']
+  fixtures += {name: static_library(name + '_fixture', name + '_fixture.c', build_by_default: false,
+    include_directories: inc, dependencies: [cmocka, sqlite, threads, xxhash])}
+endforeach
+
 groups = [ # the fixtures, and the tests that use them
   [[], ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'checkpoint', 'content',
     'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'browser', 'install', 'links', 'listings',
     'lock-queue', 'locks', 'long-query', 'lost-files', 'open', 'orphans', 'retention', 'rewrites', 'rot',
     'saved-later', 'scrub', 'session', 'shadow', 'snapshot', 'transaction', 'transfer', 'unsavable',
     'unsaved-races', 'vfs', 'waiting', 'wal-buffer', 'wal-claims', 'wal-reset', 'xattrs']],
-  [['expiry_fixture.c'], ['ephemeral', 'expiry', 'expiry-authority']],
-  [['predict_fixture.c', 'volume_fixture.c'], ['predict', 'predict-races', 'predict-random']],
-  [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'delegation', 'feed', 'lapses', 'lies', 'tombstones', 'volumes', 'withhold']],
+  [[fixtures['expiry']], ['ephemeral', 'expiry', 'expiry-authority']],
+  [[fixtures['predict'], fixtures['volume']], ['predict', 'predict-races', 'predict-random']],
+  [[fixtures['feed'], fixtures['volume']],
+    ['confine', 'delegation', 'feed', 'lapses', 'lies', 'tombstones', 'volumes', 'withhold']],
 ]
 foreach group : groups
   foreach name : group[1]
     if only_threaded and name not in threaded
       continue
     endif
-    exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c', group[0],
+    exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
       override_options: name in slow ? [] : unoptimized,
-      include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, common],
-      dependencies: [cmocka, isal, sqlite, xxhash, threads])
+      include_directories: inc, link_whole: [store_cold, store_harness, group[0]],
+      link_with: [store_lib, common], dependencies: [cmocka, isal, sqlite, xxhash, threads])
     suites = ['unit'] + (name in slow ? ['slow'] : []) + (name in threaded ? [] : ['sequential'])
     if name in slow
       suites += slow_suites.get(name, 'slow-asan')
