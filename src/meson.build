@@ -8,7 +8,7 @@ daemon_sources = files('base/buf.c', 'base/crc32c.c', 'base/duration.c', 'base/e
   'disk/pace.c', 'disk/keep_free.c', 'disk/space.c', 'formats/handover.c', 'host/degraded.c',
   'host/env_file.c', 'host/misconfig.c', 'host/mountinfo.c', 'host/service.c', 'host/unit_conf.c',
   'load/admission.c')
-common = static_library('common', daemon_sources, build_by_default: false,
+common = static_library('common', daemon_sources, build_by_default: false, c_pch: precompiled,
   include_directories: inc, dependencies: [isal, uv])
 subdir('raft')
 subdir('store')

@@ -73,10 +73,15 @@ def includes_any(path: Path, headers: list[Path]) -> bool:
 
 
 def each_file_once(build: Path) -> Path:
-    """A directory with one compile command a file: clang-tidy would read the file for each."""
+    """
+    A directory with one compile command a file: clang-tidy would read the file for each.
+    It cannot read GCC's precompiled header, which would also hide a missing include.
+    """
     commands = json.loads((build / "compile_commands.json").read_text())
     once = build / "lint"
     once.mkdir(exist_ok=True)
+    for command in commands:
+        command["command"] = re.sub(r" -include(-pch)? \S*precompiled\.h\S*", "", command["command"])
     by_file = {command["file"]: command for command in commands}
     (once / "compile_commands.json").write_text(json.dumps(list(by_file.values())))
     return once

@@ -3,4 +3,4 @@ access = static_library('access',
   '../base/duration.c', '../base/escape.c', '../base/memory.c', '../host/mountinfo.c',
   '../base/report_sink.c', '../base/spare_blocks.c',
   '../base/report.c', '../base/stretch.c', '../base/text.c', '../base/thread.c',
-  include_directories: inc, dependencies: threads)
+  include_directories: inc, dependencies: threads, c_pch: precompiled)

@@ -12,4 +12,4 @@ raftfs_csi = executable('raftfs-csi', 'arguments.c', 'busy.c', 'claim.c', 'contr
   'identity.c', 'in_use.c', 'main.c', 'mount_records.c', 'node.c', 'removal.c', 'reply.c', 'server.c',
   'target.c', 'volume.c', messages_c, build_c, '../base/assertion.c', '../base/spelling.c',
   link_with: access, include_directories: inc, dependencies: [nghttp2, protobuf_c, threads],
-  install: true)
+  c_pch: precompiled, install: true)

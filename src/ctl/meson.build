@@ -21,4 +21,4 @@ raftfsctl = executable('raftfsctl',
   'restore/refusals.c', 'restore/restore.c', 'restore/source.c',
   'deploy/results.c', 'deploy/rollback.c', '../base/map.c', '../base/overdue.c', '../base/spelling.c',
   build_c, link_with: access, include_directories: inc, dependencies: [threads, xxhash],
-  install: true)
+  c_pch: precompiled, install: true)

@@ -31,5 +31,5 @@ sources = files(
   'status/watches/recall_watch.c', 'status/watches/timeout_watch.c',
 )
 daemon_sources += sources
-node_lib = static_library('node', sources, build_by_default: false,
+node_lib = static_library('node', sources, build_by_default: false, c_pch: precompiled,
   include_directories: inc, dependencies: [uv, sqlite, threads, xxhash])

@@ -19,7 +19,7 @@ endforeach
 
 mount_sim = executable('mount_sim', sources, include_directories: [inc, include_directories('.')],
   objects: cluster_objects, link_with: cluster_libraries, link_depends: machine_link_depends,
-  link_args: wrap_args + machine_link_args, dependencies: machine_dependencies)
+  link_args: wrap_args + machine_link_args, dependencies: machine_dependencies, c_pch: precompiled)
 
 test('mount-sim-excuses', mount_sim, args: ['--excuses', meson.project_source_root() / 'docs/reference'],
   suite: 'mount-sim')

@@ -34,7 +34,7 @@ LONG_PACKAGES = SHORT_PACKAGES + """chromium chromium-driver mmdebstrap clang-fo
 
 # ---- Inputs ----
 
-SOURCE = "src meson.build meson_options.txt "
+SOURCE = "src meson.build meson_options.txt tests/precompiled.h "
 HARNESS = "tests/e2e/support "
 SHIPPED = SOURCE + "README.md CONTRIBUTING.md LICENSE debian docs examples packaging "
 E2E = SHIPPED + ("tests/e2e tests/bench tests/consul tests/faults tests/model tests/sequences "
@@ -75,7 +75,7 @@ def configure(sanitizer: str) -> str:
     c_args = "-g1 -fno-sanitize-recover=all" if sanitizer == ASAN else "-g1"
     return f"""if [ ! -f build/{sanitizer}/build.ninja ]; then
         meson setup build/{sanitizer} --werror -Dhooks=true -Db_sanitize={sanitizer} -Db_lundef=false \\
-            -Doptimization=1 -Ddebug=false -Dc_args={shlex.quote(c_args)}
+            -Doptimization=1 -Ddebug=false -Dprecompiled=true -Dc_args={shlex.quote(c_args)}
     elif ! grep -qix 'hooks = true' build/{sanitizer}/meson-private/cmd_line.txt; then
         meson setup --reconfigure build/{sanitizer}; meson configure build/{sanitizer} -Dhooks=true
     fi\n"""

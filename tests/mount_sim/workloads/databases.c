@@ -151,7 +151,7 @@ static void (*const acts[])(struct plan_program *p) = {try_bytes, wait_for_bytes
                                                        look,      leave_alone,    lock_in_thread};
 
 /* The first user locks the users' byte exclusively for a moment. */
-static void connect(struct plan_program *p)
+static void connect_to_database(struct plan_program *p)
 {
     plan_step(p, "open %u db-shm O_RDWR", SHARED_MEMORY_FD);
     if (!plan_chance(4))
@@ -180,7 +180,7 @@ static void add_connection(int node, bool is_wal, unsigned delay_us)
     plan_step(p, "open %u data O_RDWR", DATA_FD);
     plan_step(p, "open %u db O_RDWR", DATABASE_FD);
     if (is_wal)
-        connect(p);
+        connect_to_database(p);
     for (unsigned count = 2 + plan_below(4); count > 0; count--) {
         plan_weak_spot(p);
         if (is_wal)
@@ -195,7 +195,7 @@ static void add_connection(int node, bool is_wal, unsigned delay_us)
             plan_step(p, "sleep %ums", swarm_length_ms());
         }
         if (is_wal && plan_chance(10))
-            connect(p);
+            connect_to_database(p);
     }
     if (!plan_chance(8))
         return;
@@ -218,7 +218,7 @@ static void add_takeover(int home)
     plan_step(p, "await-at-most 7s n%d suffers LAPSE", home + 1);
     if (plan_chance(4))
         return;
-    connect(p);
+    connect_to_database(p);
     insert(p);
 }
 
