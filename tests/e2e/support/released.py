@@ -11,8 +11,11 @@ build/released/COMMIT, by the first test that needs it. Run as a program, this b
 """
 import fcntl
 import functools
+import json
 import os
 import pathlib
+import shlex
+import shutil
 import subprocess
 import sys
 
@@ -61,6 +64,23 @@ def extract(commit, source):
     run("tar", "-x", "-C", str(source), input=run("git", "archive", commit))
 
 
+def configure(top, precompiles):
+    """Optimizing would take longer than it saves the tests, and changes no format."""
+    setup = ["meson", "setup", "-Dwerror=false", "-Doptimization=0", "-Ddebug=false",
+             str(top / "build"), str(top / "source")]
+    if not precompiles:
+        run(*setup)
+        return
+    # All targets share the header, so they need the same options, and it must suit the store.
+    header = shutil.copy(REPOSITORY / "tests/precompiled.h", top)
+    run(*setup, "-Db_staticpic=false", f"-Dc_args=-w -pthread -include {shlex.quote(header)}")
+    commands = json.loads((top / "build/compile_commands.json").read_text())
+    command = next(c["command"] for c in commands if c["file"].endswith("/store/store.c"))
+    words = shlex.split(command.partition(" -MD ")[0])
+    at = words.index("-include")
+    run(*words[:at], *words[at + 2:], "-x", "c-header", header, "-o", f"{header}.gch")
+
+
 def released(commit, program="raftfs"):
     """The path of its daemon, or of another of its programs."""
     assert not os.environ.get(SHORT), "the short run has no git history: mark this test `long`"
@@ -77,9 +97,7 @@ def build(commit, program):
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (top / "build/build.ninja").exists():
             extract(commit, top / "source")
-            # Optimizing would take longer than it saves the tests, and changes no format.
-            run("meson", "setup", "-Dwerror=false", "-Doptimization=0", "-Ddebug=false",
-                str(top / "build"), str(top / "source"))
+            configure(top, precompiles=commit in since(TOO_OLD))
         run("ninja", "-C", str(top / "build"), f"src/{program}")
     return str(top / "build/src" / program)
 
