@@ -66,8 +66,9 @@ def run(argv: list[str], copy: Path, **environment: str) -> "subprocess.Complete
 def judge(report: Path, selector: str, assertion: str, output: str) -> str | None:
     """By the one case of a JUnit report that the selector finds."""
     cases = ElementTree.parse(report).findall(f".//testcase{selector}") if report.exists() else []
-    if len(cases) != 1:
-        raise NoVerdict(f"{len(cases)} tests have run, not one\n{output}")
+    names = {case.get("name") for case in cases}  # pytest lists a failed test again if its teardown fails
+    if len(names) != 1:
+        raise NoVerdict(f"{len(names)} tests have run, not one\n{output}")
     failure = cases[0].find("failure")
     if failure is None and cases[0].find("error") is None and cases[0].find("skipped") is None:
         return None
