@@ -361,8 +361,8 @@ def test_quotas_count_what_has_landed(cluster: Cluster, program: Start) -> None:
     node, = start(cluster, 1, LONG, "--quota", "10K")
     writer = program(node, "file")
     buffer_one(node, writer, "a")
-    for _ in range(2):
-        writer.do("write(fd, bytes(4096)); fsync(fd)")
+    for name in "second", "third":  # a single file would exceed the quota by its size alone
+        writer.do(f"write(fd, bytes(4096)); fsync(fd); fd = open('{name}', O_WRONLY | O_CREAT)")
     result = writer("write(fd, bytes(4096))")
     node.kill()  # a wrong prediction would abort its stop
     assert result == "EDQUOT"

@@ -92,8 +92,8 @@ def lose(node: Node, maker: Program) -> None:
 def start_shell(node: Node, program: Start, lock: str) -> Program:
     """It holds that lock outside the volume, by way of flock(1)."""
     shell = program(node, f"import subprocess; fd = open('../{lock}', O_RDONLY | O_CREAT)")
-    shell.do("flock = lambda how: subprocess.Popen(['flock', how, str(fd)], pass_fds=[fd], cwd='/', "
-             "stderr=subprocess.PIPE)")
+    shell.do("flock = lambda how, **options: subprocess.Popen(['flock', how, str(fd)], pass_fds=[fd], "
+             "cwd='/', stderr=subprocess.PIPE, **options)")
     assert shell("flock('--exclusive').wait()") == 0
     return shell
 
@@ -242,7 +242,8 @@ def test_a_shell_learns_of_its_loss_from_an_unlock_elsewhere(cluster: Cluster, p
     if not waits:
         forfeit(node)
     for p in shell, stranger:
-        p.do("helper = flock('--unlock')")
+        # In the subshell's session it would fail as one of its jobs, whoever has opened the file.
+        p.do(f"helper = flock('--unlock', start_new_session={waits and is_subshell})")
         if waits:
             pid = p("helper.pid")
             eventually("a waiting unlock", lambda: waits_in_flock(pid))
