@@ -187,8 +187,8 @@ static enum file_order ask_kernel(const struct descriptors *a, int i, const stru
     return process_source_compare(a->thread, a->items[i].number, b->thread, b->items[k].number);
 }
 
-static enum file_order compare(const struct descriptors *a, int i, const struct descriptors *b,
-                               int k)
+enum file_order process_table_compare(const struct descriptors *a, int i,
+                                      const struct descriptors *b, int k)
 {
     const enum file_order order = compare_looks(&a->items[i], &b->items[k]);
     return order == FILE_ORDER_SAME ? ask_kernel(a, i, b, k) : order;
@@ -219,7 +219,7 @@ static enum file_order locate(const struct descriptors *own, int k, struct listi
         const bool bisects = high - low > FEW_FILES;
         const size_t probe = bisects ? (low + high) / 2 : low;
         const enum file_order order =
-            compare(own, k, &l->list, array_items(int, &l->sorted)[probe]);
+            process_table_compare(own, k, &l->list, array_items(int, &l->sorted)[probe]);
         if (order == FILE_ORDER_SAME) {
             *at = probe;
             return order;

@@ -103,6 +103,10 @@ bool process_table_probe(struct process_table *t, pid_t thread, int number, stru
 enum answer process_table_shares(const struct descriptors *own, int k,
                                  const struct descriptors *other, int *at);
 
+/* Orders items of the table's lists by inode, by access mode, and then by open file. */
+enum file_order process_table_compare(const struct descriptors *a, int i,
+                                      const struct descriptors *b, int k);
+
 /* Whether these items of the table's lists are known to be different open files. */
 bool process_table_differs(const struct descriptors *a, int i, const struct descriptors *b, int k);
 

@@ -94,18 +94,41 @@ static bool may_have_inherited(const struct process_scan *scan, const struct sca
     return is_orphaned(scan, h) || (opener && process_scan_descends(scan, p, opener->id));
 }
 
+static bool has_same_mode(const struct handle *a, const struct handle *b)
+{
+    return !((a->flags ^ b->flags) & O_ACCMODE);
+}
+
+/*
+ * Whether the fenced processes have more handles like this one than they have opened. In
+ * `flock a flock b cmd`, an open of `a` by cmd does not explain the descriptor that it has
+ * inherited.
+ */
+static bool has_surplus(const struct process_scan *scan, const struct handle *h)
+{
+    size_t left = process_scan_count_fenced(scan, h);
+    list_for_each_entry (const struct handle, other, &h->inode->handles, of_inode) {
+        if (left == 0)
+            break;
+        left -= !other->released && has_same_mode(other, h) &&
+                standing_of(opener_of(scan, other)) == FENCED;
+    }
+    return left > 0;
+}
+
 /* The process shows the handle's file. Whether it may have that through this very handle. */
 static bool may_use(const struct process_scan *scan, const struct scanned_process *p,
-                    const struct handle *h)
+                    const struct handle *h, bool with_surplus)
 {
     const bool has_descriptor = process_scan_has_file(scan, p, h, false);
     bool has_inherited = false;
     list_for_each_entry (const struct handle, other, &h->inode->handles, of_inode) {
-        if (other->released || (has_descriptor && ((other->flags ^ h->flags) & O_ACCMODE)))
+        if (other->released || (has_descriptor && !has_same_mode(other, h)))
             continue;
-        if (standing_of(opener_of(scan, other)) >= standing_of(p))
+        if (standing_of(opener_of(scan, other)) < standing_of(p))
+            has_inherited = has_inherited || may_have_inherited(scan, p, other);
+        else if (!(with_surplus && has_descriptor && p->is_fenced))
             return false;
-        has_inherited = has_inherited || may_have_inherited(scan, p, other);
     }
     /* A descriptor that it has neither opened nor inherited has come over a socket. */
     return has_inherited ? may_have_inherited(scan, p, h) : has_descriptor;
@@ -142,12 +165,13 @@ enum standing handle_users_worst(const struct handle_users *u, const struct hand
                                  bool for_pages)
 {
     enum standing worst = standing_of(opener_of(u->scan, h));
+    const bool with_surplus = worst != FENCED && has_surplus(u->scan, h);
     array_for_each (const size_t, suspect, &u->suspects) {
         const struct scanned_process *p = &u->scan->processes[*suspect];
         if (standing_of(p) <= worst)
             continue;
         if (process_scan_has_file(u->scan, p, h, for_pages)
-                ? may_use(u->scan, p, h)
+                ? may_use(u->scan, p, h, with_surplus)
                 : for_pages && may_map_unseen(u->scan, p, h))
             worst = standing_of(p);
     }

@@ -3,7 +3,8 @@
  * handle_users.h - which processes of a scan (process_scan.h) use a handle, and what follows.
  *
  * A scan shows that a process has a file, but not through which handle. A handle's *users* are its
- * opener, and the processes that have its file and may have inherited or received it.
+ * opener, and the processes that have its file and may have inherited or received it. A fenced
+ * process has done neither if the opens of fenced processes explain all their open files.
  *
  * Whether a user has lost a lock is unknown if the daemon cannot see its descriptors. A daemon
  * without root sees no other user's. There the handles of a lost lock's own user are unknown if its

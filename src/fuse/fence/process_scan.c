@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/fence/process_scan.h"
 
+#include <search.h>
 #include <stdlib.h>
 
 #include "base/array_items.h"
 #include "base/clock.h"
+#include "base/memory.h"
 #include "fuse/fence/lineage.h"
 #include "fuse/file/handle.h"
 
@@ -65,17 +67,29 @@ static uint64_t other_number(const struct handle *handle)
     return handle_st_ino(handle);
 }
 
+static bool may_be(const struct scanned_file *file, const struct handle *handle, bool or_mapped)
+{
+    return (file->ino == handle->nodeid || file->ino == other_number(handle)) &&
+           (file->access == SCAN_MAPPED ? or_mapped && handle_reads(handle)
+                                        : file->access == (handle->flags & O_ACCMODE));
+}
+
 bool process_scan_has_file(const struct process_scan *scan, const struct scanned_process *p,
                            const struct handle *handle, bool or_mapped)
 {
-    for (size_t i = p->first_file; i < p->first_file + p->file_count; i++) {
-        const struct scanned_file *file = &scan->files[i];
-        if ((file->ino == handle->nodeid || file->ino == other_number(handle)) &&
-            (file->access == SCAN_MAPPED ? or_mapped && handle_reads(handle)
-                                         : file->access == (handle->flags & O_ACCMODE)))
+    for (size_t i = p->first_file; i < p->first_file + p->file_count; i++)
+        if (may_be(&scan->files[i], handle, or_mapped))
             return true;
-    }
     return false;
+}
+
+size_t process_scan_count_fenced(const struct process_scan *scan, const struct handle *handle)
+{
+    size_t count = 0;
+    for (const struct scanned_process *p = scan->processes; p < scan->processes + scan->count; p++)
+        for (size_t i = p->first_file; p->is_fenced && i < p->first_file + p->file_count; i++)
+            count += scan->files[i].is_distinct && may_be(&scan->files[i], handle, false);
+    return count;
 }
 
 static bool has_lookalike(const struct handle *lost)
@@ -167,15 +181,67 @@ static void read_process(void *ctx, pid_t id)
                     process_table_fact(t, thread, FACT_PHASE) == PROCESS_EXITS;
     for (const struct descriptor *d = all->items; d && d < all->items + all->count; d++)
         if (r->wanted.wants(r->wanted.ctx, d->file))
-            add_file(r, p, (struct scanned_file){d->file.ino, d->flags & O_ACCMODE});
+            add_file(r, p,
+                     (struct scanned_file){.ino = d->file.ino, .access = d->flags & O_ACCMODE});
     p->lost_ino = lineage_find_self(pass->search, id, SEARCH_AT_LOSS).ino;
     r->reading = 0;
+}
+
+struct item {
+    const struct descriptors *list;
+    int at;
+};
+
+/* Descriptors that cannot be compared count as one. */
+static int compare_items(const void *left, const void *right)
+{
+    const struct item *a = left, *b = right;
+    const enum file_order order = process_table_compare(a->list, a->at, b->list, b->at);
+    return (order == FILE_ORDER_GREATER) - (order == FILE_ORDER_LESS);
+}
+
+/* Whether the search tree had no descriptor of that open file. */
+static bool add_item(void **tree, struct item item)
+{
+    struct item *copy = memcpy(memory_alloc(sizeof(item)), &item, sizeof(item));
+    struct item **node = tsearch(copy, tree, compare_items);
+    if (node && *node == copy)
+        return true;
+    memory_free(copy);
+    return false;
+}
+
+static const struct descriptors *descriptors_if_fenced(struct process_table *t,
+                                                       const struct scanned_process *p)
+{
+    const pid_t thread = p && p->is_fenced ? process_table_live_thread(t, p->id) : 0;
+    return process_table_descriptors(t, thread, DESCRIPTORS_ALL);
+}
+
+/* An inherited descriptor is counted at the parent, which takes one comparison. */
+static void mark_distinct(struct scan_reader *r, struct process_table *t)
+{
+    const struct process_scan scan = process_scan_view(&r->found, t);
+    struct scanned_file *files = array_items(struct scanned_file, &r->found.files);
+    void *tree = nullptr;
+    array_for_each (const struct scanned_process, p, &r->found.processes) {
+        const struct descriptors *own = descriptors_if_fenced(t, p);
+        const struct descriptors *parent = descriptors_if_fenced(t, process_scan_parent(&scan, p));
+        size_t next = p->first_file;
+        for (int k = 0, at; k < own->count; k++)
+            if (r->wanted.wants(r->wanted.ctx, own->items[k].file))
+                files[next++].is_distinct =
+                    process_table_shares(own, k, parent, &at) != ANSWER_YES &&
+                    add_item(&tree, (struct item){own, k});
+    }
+    tdestroy(tree, memory_free);
 }
 
 bool process_scan_read_descriptors(struct scan_reader *r, struct holder_search *s)
 {
     const bool is_listed = process_source_list(read_process, &(struct first_pass){r, s});
     fence_descendants(r, s, SEARCH_AT_LOSS);
+    mark_distinct(r, s->table);
     return is_listed;
 }
 
@@ -205,7 +271,8 @@ static void add_mappings(struct scan_reader *r, struct holder_search *s, struct 
     p->shows_mappings = !p->is_hidden && maps->is_known;
     for (int i = 0; i < maps->count; i++)
         if (r->wanted.wants(r->wanted.ctx, maps->items[i].file))
-            add_file(r, p, (struct scanned_file){maps->items[i].file.ino, SCAN_MAPPED});
+            add_file(r, p,
+                     (struct scanned_file){.ino = maps->items[i].file.ino, .access = SCAN_MAPPED});
     if (maps->count && !p->lost_ino)
         p->lost_ino = lineage_find_self(s, p->id, SEARCH_ALL).ino;
 }

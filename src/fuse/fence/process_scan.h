@@ -25,7 +25,8 @@ enum { SCAN_MAPPED = -1 };
 /* A descriptor or mapping of a wanted file. */
 struct scanned_file {
     uint64_t ino;
-    int access; /* or SCAN_MAPPED */
+    int access;       /* or SCAN_MAPPED */
+    bool is_distinct; /* the one descriptor that counts for an open file of fenced processes */
 };
 
 struct scanned_process {
@@ -80,6 +81,9 @@ bool process_scan_has_ancestor(const struct process_scan *scan, const struct sca
 /* Whether it has the handle's file open in the same mode; with `or_mapped`, or has it mapped. */
 bool process_scan_has_file(const struct process_scan *scan, const struct scanned_process *p,
                            const struct handle *handle, bool or_mapped);
+
+/* The fenced processes have descriptors of at least so many handles with that file and mode. */
+size_t process_scan_count_fenced(const struct process_scan *scan, const struct handle *handle);
 
 /* Whether a holder has been seen with this lost handle, and not only with another of its file. */
 bool process_scan_accounts_for(const struct process_scan *scan, const struct handle *lost);

@@ -697,6 +697,40 @@ static void a_holders_own_open_of_a_file_leaves_a_strangers_handle_alone(void **
     assert_int_equal(are_fenced(strangers), ANSWER_NO);
 }
 
+static void a_holders_own_open_does_not_explain_a_second_open_file(void **state)
+{
+    (void)state;
+    enum { INHERITED, RECEIVED, RECEIVED_BY_CHILD };
+    for (int kind = INHERITED; kind <= RECEIVED_BY_CHILD; kind++) {
+        reset(NULL);
+        const pid_t stranger = world_start_service();
+        const int strangers = world_open(stranger, DATA, O_RDWR);
+        const pid_t holder = kind == INHERITED ? world_fork(stranger) : world_start_service();
+        lose_lock(holder);
+        if (kind != INHERITED)
+            world_give(kind == RECEIVED ? holder : world_fork(holder), strangers);
+        world_open(holder, DATA, O_RDWR);
+        scan();
+        assert_int_equal(are_fenced(strangers), ANSWER_YES);
+    }
+}
+
+static void copies_of_a_holders_descriptor_are_one_open_file(void **state)
+{
+    (void)state;
+    const pid_t holder = world_start_service();
+    lose_lock(holder);
+    const int own = world_open(holder, DATA, O_RDWR);
+    world_give(holder, own);
+    world_fork(holder);
+    world_fork(holder);
+    world_close(holder, own);
+    const int strangers = world_open(world_start_service(), DATA, O_RDWR);
+    scan();
+    assert_int_equal(are_fenced(own), ANSWER_YES);
+    assert_int_equal(are_fenced(strangers), ANSWER_NO);
+}
+
 static void a_loss_leaves_the_hidden_handles_of_other_users_alone(void **state)
 {
     (void)state;
@@ -834,6 +868,8 @@ int main(void)
         TEST(a_scan_fences_every_process_that_a_check_would),
         TEST(a_handle_is_fenced_exactly_if_a_fenced_process_has_it),
         TEST(a_holders_own_open_of_a_file_leaves_a_strangers_handle_alone),
+        TEST(a_holders_own_open_does_not_explain_a_second_open_file),
+        TEST(copies_of_a_holders_descriptor_are_one_open_file),
         TEST(a_loss_leaves_the_hidden_handles_of_other_users_alone),
         TEST(roots_hidden_daemon_may_be_any_users_process),
         TEST(a_waiter_does_not_share_the_holders_lock),
