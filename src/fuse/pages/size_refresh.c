@@ -431,10 +431,10 @@ static void finish(struct settling *s, bool refuses)
     mount_ran(m);
 }
 
-/* A larger size does not harm a read, so a call that may be one is not refused. */
+/* A larger size does not harm a read, and many calls make one, such as io_submit(2). */
 static void on_system_call(void *ctx, struct system_call call)
 {
-    finish(ctx, call.transfer == TRANSFER_NONE);
+    finish(ctx, call.seeks);
 }
 
 static void on_settled(struct inbox_item *item)

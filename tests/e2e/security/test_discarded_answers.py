@@ -15,6 +15,7 @@ import time
 
 import pytest
 
+import async_io
 import costs
 from cached_cluster import CachedCluster
 from cluster import RAFTFS, run, until_done
@@ -442,6 +443,7 @@ def test_a_size_that_the_daemon_cannot_confirm_fails_a_seek_but_no_read(cluster)
                 with pytest.raises(OSError) as refused:
                     os.lseek(fd, 0, os.SEEK_END)
                 assert (refused.value.errno, os.pread(fd, 9, 0)) == (errno.ESTALE, b"1\n")
+                assert async_io.aio().read(fd, 9, 0) == b"1\n"
             finally:
                 strace.terminate()
         assert os.lseek(fd, 0, os.SEEK_END) == 2
