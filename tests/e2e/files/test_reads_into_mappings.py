@@ -109,7 +109,8 @@ def blocked_reply(cluster, node, other):
             other.pause()
             try:
                 holder.send_signal(signal.SIGUSR1)
-                eventually("the writeback", lambda: "State:\tD" in proc_text(f"/proc/{holder.pid}/status"))
+                eventually("the writeback", lambda: "State:\tD" in proc_text(f"/proc/{holder.pid}/status")
+                           and "fuse_" in proc_text(f"/proc/{holder.pid}/stack"))  # not just a page fault
                 os.mkdir(node.path("event"))
                 eventually("the wait", lambda: any("folio" in f for f in blocked_threads(node.process.pid)))
                 yield

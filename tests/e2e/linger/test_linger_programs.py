@@ -387,8 +387,11 @@ def test_a_daemon_that_cannot_exit_is_freed(start_pair, program):
         other.pause()
         waiter.put_in_flight(node, "fcntl.flock(fd, fcntl.LOCK_EX)")
         mapper.do("pages[:1] = b'a'")  # last, since the kernel writes it back in time
+        stored = mapper("pages[:]")
     (notifier,) = threads(node, "notifier")
     eventually("the notifier's wait", lambda: "State:\tD" in proc_text(f"{notifier}/status"))
+    # If the daemon has not read it, the next one may serve it, and then nothing has failed.
+    eventually("the WRITE", lambda: stored in ledger_start(node, 1 << 17))
     node.kill()
     assert waiter.waits()
     other.resume()

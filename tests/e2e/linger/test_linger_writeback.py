@@ -12,6 +12,8 @@ from lingering import crash, drain_requests, take_over
 from restarts import proc_text, restart
 from waiting import eventually
 
+START_WRITEBACK = "libc.sync_file_range(fd, ctypes.c_long(0), ctypes.c_long(0), 2)"  # does not wait
+
 
 @pytest.fixture
 def node(lone):
@@ -203,10 +205,19 @@ def test_a_writeback_in_flight_at_a_crash_fails_only_for_the_mapper(start_pair, 
     node.write("f", "old")
     mapper = program(node.mount, MAP)
     other.pause()
-    mapper.do(f"{STORE}; libc.sync_file_range(fd, ctypes.c_long(0), ctypes.c_long(0), 2)")  # does not wait
+    mapper.do(f"{STORE}; {START_WRITEBACK}")
     drain_requests(node)
     node.kill()
     other.resume()
     take_over(node)
     program(node.mount, f"{OPEN}; {USE}")
     assert mapper("msync()") == "ETIMEDOUT"
+
+
+@pytest.mark.long
+def test_a_writeback_that_the_dead_daemon_has_not_read_is_committed(node, program):
+    mapper = program(node.mount, MAP)
+    node.pause()
+    mapper.do(f"{STORE}; {START_WRITEBACK}")
+    crash(node)
+    assert (mapper("msync()"), node.read(".raft/local/f")) == (None, "new")
