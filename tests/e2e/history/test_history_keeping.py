@@ -12,6 +12,7 @@ import pytest
 from cluster import RAFTFS, until_done
 from commands import ctl, fails
 from corruption import flip
+from costs import history_io
 from disks import small_disks
 from faults import FaultyDisk
 from histories import describe, files_of, index, kinds, log, shell, stored_bytes, wait_written
@@ -242,11 +243,6 @@ def test_a_time_within_merged_appends_is_not_guessed(cluster):
         node.read(f".raft/history/f/@ns{between}")
 
 
-def read_calls(node):
-    with open(f"/proc/{node.process.pid}/io") as f:
-        return int(dict(line.split(": ") for line in f)["syscr"])
-
-
 @pytest.mark.common_paths
 def test_log_of_a_path_reads_no_more_with_ten_times_the_history(cluster):
     node = start_alone(cluster)
@@ -259,10 +255,10 @@ def test_log_of_a_path_reads_no_more_with_ten_times_the_history(cluster):
         node.restart()
         node.wait_quorum(1)
         log(node, "-n", "1", "none")
-        before = read_calls(node)
+        before = history_io(node, "syscr")
         assert len(log(node, "d/f")) == 2 and len(log(node, "d")) == 3
-        costs.append(read_calls(node) - before)
-    assert costs[1] < costs[0] + 100, costs  # the history has grown by more than 1,000 pages
+        costs.append(history_io(node, "syscr") - before)
+    assert 0 < costs[1] < costs[0] + 100, costs  # the history has grown by more than 1,000 pages
 
 
 def test_history_goes_first_when_the_disk_fills_and_comes_back(cluster):

@@ -250,12 +250,13 @@ def test_all_pages_together_read_the_history_once(pair):
     for batch in range(10):
         ctl(a, "txn", input="".join(f"put many/{batch}-{i} {i:01000}\n" for i in range(900)) + "commit\n")
     costs.flush_history(a, "many/0-0")
-    before, lines, name = costs.io(a, "rchar"), 0, "@log.1"
+    before, lines, name = costs.history_io(a, "rchar"), 0, "@log.1"
     while (page := a.read(f".raft/history/many/{name}").splitlines())[-1].startswith("more "):
         lines += len(page) - 1
         name = f"@log.1.{page[-1].split()[1]}"
     assert lines == 9000
-    assert costs.io(a, "rchar") - before < 3 * os.path.getsize(f"{a.data}/history.db")
+    size = os.path.getsize(f"{a.data}/history.db")
+    assert size / 4 < costs.history_io(a, "rchar") - before < 3 * size
 
 
 def test_diff(pair):

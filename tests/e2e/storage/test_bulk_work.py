@@ -8,7 +8,6 @@ import collections
 import contextlib
 import itertools
 import os
-import pathlib
 import random
 import subprocess
 import threading
@@ -17,6 +16,7 @@ import pytest
 
 from cluster import PATIENCE_S
 from commands import CTL, ctl
+from costs import io_of_all
 from disks import small_disks
 from restarts import try_restart
 from slowness import SlowDisk
@@ -110,24 +110,13 @@ SEEK_MS = {many_readers: 8, long_listing: 8}
 
 # ---- Housekeeping, by the first member ----
 
-def counted_bytes(node, threads, counters):
-    """The sum of these counters of /proc/PID/task/TID/io, for the threads of these names."""
-    total = 0
-    for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            if (task / "comm").read_text().strip() in threads:
-                io = dict(line.split(": ") for line in (task / "io").read_text().splitlines())
-                total += sum(int(io[counter]) for counter in counters)
-    return total
-
-
 def snapshot(fleet):
     """Its duration follows from its own work and from its share of the disk, so those are counted."""
     node = fleet.nodes[0]
 
     def count():
-        return (counted_bytes(node, ["snapshot"], ["rchar", "wchar"]),
-                counted_bytes(node, DISK_WRITERS, ["wchar"]))
+        return (io_of_all(node, "rchar", "snapshot") + io_of_all(node, "wchar", "snapshot"),
+                io_of_all(node, "wchar", *DISK_WRITERS))
     before = count()
     run_long(node, "snapshot")
     own, others = (after - start for after, start in zip(count(), before))

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """costs.py - counts of the work that a node does, for test_counts.py and tests/bench/counts.py."""
 import collections
+import contextlib
 import os
 import pathlib
 import re
@@ -57,10 +58,31 @@ def threads(node: Node, *names: str) -> list[pathlib.Path]:
 
 
 def io(node: Node, field: str, *names: str) -> int:
-    """A field of /proc/PID/io: of the threads with these names, or of the process."""
+    """
+    A field of /proc/PID/io: of the threads with these names, or of the process. The latter includes
+    background work, such as a checkpoint of what was written long before.
+    """
     tasks = threads(node, *names) if names else [pathlib.Path(f"/proc/{node.process.pid}")]
-    return sum(int(dict(line.split(": ") for line in (task / "io").read_text().splitlines())[field])
-               for task in tasks)
+    return sum(task_io(task, field) for task in tasks)
+
+
+def task_io(task: pathlib.Path, field: str) -> int:
+    return int(dict(line.split(": ") for line in (task / "io").read_text().splitlines())[field])
+
+
+def io_of_all(node: Node, field: str, *names: str) -> int:
+    """Of every living thread with one of these names. So "loop" includes libuv's pool."""
+    total = 0
+    for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if (task / "comm").read_text().strip() in names:
+                total += task_io(task, field)
+    return total
+
+
+def history_io(node: Node, field: str) -> int:
+    """Of the threads that use history.db: its writer, and those that run queries."""
+    return io_of_all(node, field, "history", "loop")
 
 
 def put(path: str, value: bytes) -> None:
