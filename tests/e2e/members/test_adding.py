@@ -5,13 +5,13 @@ import glob
 import os
 import socket
 import threading
-import time
 
 import pytest
 
-from cluster import PATIENCE_S, free_port
+from cluster import free_port
 from commands import errno_of, fails_with
 from orders import member, order
+from threads import stopped_thread
 from waiting import eventually
 
 
@@ -104,51 +104,33 @@ def test_who_cannot_be_added_is_not(cluster):
     fails_with(errno.ETIMEDOUT, order, one, "node3", new.address)
 
 
-def until(condition):
-    end = time.monotonic() + PATIENCE_S
-    while not condition():
-        assert time.monotonic() < end
-        time.sleep(0.01)
-
-
-def has_called(node, other):
-    """Whether the process has a connection to the other's address: the kernel accepts for it."""
-    port = f":{int(other.address.rpartition(':')[2]):04X}"
-    sockets = set()
-    for fd in os.listdir(f"/proc/{node.process.pid}/fd"):
-        try:
-            sockets.add(os.readlink(f"/proc/{node.process.pid}/fd/{fd}"))
-        except FileNotFoundError:
-            pass  # closed meanwhile
-    with open("/proc/net/tcp") as f:
-        rows = [line.split() for line in f.readlines()[1:]]
-    return any(row[2].endswith(port) and row[3] == "01" and f"socket:[{row[9]}]" in sockets
-               for row in rows)
-
-
-def log_names(node):
-    """Whether its log holds a configuration with it."""
+def log_names(node, named):
+    """Whether the node's log holds a configuration with the other."""
     def holds(path):
         with open(path, "rb") as f:
-            return node.address.encode() in f.read()
+            return named.address.encode() in f.read()
     return any(holds(path) for path in glob.glob(f"{node.data}/log/*.seg"))
 
 
 @pytest.mark.long
 def test_what_let_it_in_is_overwritten(three):
     """A node learns of its membership before that is committed, and must not rely on it."""
+    for node in three.nodes:
+        node.wait_level()
     leader = three.leader()
     others = three.others(leader)
-    leader.pause()
-    for node in others:
-        node.kill()
+    # It admits nobody while another change of the configuration is pending.
+    leader.wait("the last commit", lambda s: s["commit_index"] == s["last_index"])
     joining = three.add()
-    joining.spawn(join=leader.address)
-    until(lambda: has_called(joining, leader))
-    leader.resume()
-    until(lambda: log_names(joining))
-    joining.kill()
-    leader.kill()
+    # They store nothing but answer heartbeats, so the leader stays one however long the join takes.
+    with stopped_thread(others[0], "log-writer"), stopped_thread(others[1], "log-writer"):
+        joining.spawn(join=leader.address)
+        eventually("the admission", lambda: log_names(joining, joining), pause_s=0.05)
+        for node in three.nodes:
+            node.process.kill()
+    for node in three.nodes:
+        node.reap()
+    assert not any(log_names(node, joining) for node in others)
     for node in others:
         node.restart()
     others[0].wait("another leader", lambda s: s["leader"] not in ("-", leader.name))

@@ -47,7 +47,7 @@ def held_exit(node: Node, name: str) -> Iterator[None]:
 
 @contextlib.contextmanager
 def stopped_thread(node: Node, name: str, idle: bool = True) -> Iterator[None]:
-    """With `idle`, while it waits on a condition variable, and so holds no mutex."""
+    """With `idle`, while it waits on a condition variable, and so holds no mutex. The node may be killed."""
     thread, end = int(costs.threads(node, name)[0].name), time.monotonic() + PATIENCE_S
     while True:
         before = syscall_abi.state(thread)
@@ -63,4 +63,7 @@ def stopped_thread(node: Node, name: str, idle: bool = True) -> Iterator[None]:
     try:
         yield
     finally:
-        ptrace(PTRACE_DETACH, thread)
+        try:
+            ptrace(PTRACE_DETACH, thread)
+        except ProcessLookupError:
+            os.waitpid(thread, WAIT_ALL)  # only then can its process be reaped
