@@ -170,7 +170,7 @@ def test_one_rename_succeeds_while_other_threads_look_for_its_source(cluster, pr
 def test_names_that_another_node_has_moved_can_be_renamed(cluster, program, mode):
     """The kernel has each under its old name, and repeats a call only once."""
     there, here = start(cluster, mode)
-    dirs = "new cur done a a/b new/job new/foreign new/tagged new/way new/one new/two".split()
+    dirs = "new cur done a a/b new/job new/foreign new/tagged new/way new/one new/two new/held".split()
     files = "1 2 a/b/file new/way/file".split()
     prepare(cluster, *(f"mkdir v/{name}" for name in dirs), *(f"put v/{name} x" for name in files))
     for name in "foreign", "tagged":
@@ -178,9 +178,10 @@ def test_names_that_another_node_has_moved_can_be_renamed(cluster, program, mode
     os.setxattr(there.path("v/new/tagged"), "user.tag", b"x")
     p = program(here.path("v"))
     p.do(f"[stat(name) for name in {dirs + files}]")
+    p.do("open('new/held', O_PATH)")  # an entry in use outlives the invalidation of its old name
     time.sleep(EXPIRED_S if mode == "cached" else 0)
     moves = ["1 3", "2 4", "a x", "x/b x/y",
-             *(f"new/{name} cur/{name}" for name in ("job", "foreign", "tagged", "way", "one", "two"))]
+             *(f"new/{name} cur/{name}" for name in "job foreign tagged way one two held".split())]
     prepare(cluster, *("rename v/%s v/%s" % tuple(move.split()) for move in moves))
     renames = [("3", "4"), ("x/y/file", "x/y/renamed"), ("cur/job", "done/job"),
                ("cur/foreign", "done/foreign"), ("cur/tagged", "done/tagged"),
@@ -189,6 +190,8 @@ def test_names_that_another_node_has_moved_can_be_renamed(cluster, program, mode
         ino = os.stat(there.path(f"v/{source}")).st_ino
         assert p(f"rename('{source}', '{target}')") is None, source
         assert p(f"stat('{target}').st_ino, path.exists('{source}')") == (ino, False)
+    assert p("rename('cur/held', 'done/held')") is None
+    assert os.path.isdir(there.path("v/done/held"))
 
 
 @pytest.mark.long
