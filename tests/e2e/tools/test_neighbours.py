@@ -22,7 +22,7 @@ import pytest
 
 import instructions
 import neighbour
-from cluster import Cluster
+from cluster import STRETCH, Cluster
 from transactions import commit
 from waiting import eventually
 
@@ -125,7 +125,9 @@ def other_cluster(top):
 @pytest.mark.parametrize("kinds, size", [
     *(pytest.param(kinds, 20, id=group) for group, kinds in GROUPS.items()),
     *(pytest.param([kind], 400, id=kind, marks=pytest.mark.release) for kind in KINDS)])
-def test_calls_cost_the_same_beside_a_larger_neighbour(cluster, other_cluster, kinds, size):
+def test_calls_cost_the_same_beside_a_larger_neighbour(cluster, other_cluster, monkeypatch, kinds, size):
+    if kinds == GROUPS["small"]:
+        monkeypatch.setenv(STRETCH, "1000")  # the opens stay deferred through all rounds
     small, large = start(other_cluster, 10 * size), start(cluster, 10 * size)
     for kind in kinds:
         with beside(small.node, kind, size), beside(large.node, kind, 10 * size):
