@@ -69,6 +69,7 @@ def prepare_old(t: Trial) -> None:
     """Stored data in the oldest formats, which the next start migrates."""
     for node in t.nodes:
         node.program = released(V0_1_LEVEL_0)
+        node.key_file = None  # it has no such option
     t.options = "timeout=1"
     found(t)
     stop(t, *t.nodes)
