@@ -26,11 +26,11 @@ SHORT_PACKAGES = """gcc libc6-dev meson ninja-build pkg-config python3-pytest py
     libfuse3-dev libuv1-dev libsqlite3-dev libisal-dev libssl-dev libxxhash-dev libcmocka-dev
     libmicrohttpd-dev libjansson-dev iproute2 procps acl attr curl python3-consul openssl sqlite3 git
     rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs groff-base age
-    python3-bsddb3 libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler python3-grpcio
+    cpio python3-bsddb3 libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler python3-grpcio
     prometheus:usr/bin/promtool nginx:usr/sbin/nginx """
 LONG_PACKAGES = SHORT_PACKAGES + """chromium chromium-driver mmdebstrap clang-format clang-tidy-22 flake8
     mypy shellcheck dnsmasq-base nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86
-    cpio kmod xz-utils python3-yaml make valgrind """
+    kmod xz-utils python3-yaml make valgrind """
 
 # ---- Inputs ----
 
